@@ -87,8 +87,8 @@ func (a ACL) Check() error {
 // addr reads the host in any of its forms, since Java writes IPv6 addresses in full. An IPv4
 // address that is mapped to IPv6 is the same as the IPv4 address.
 //
-// A client's address has no zone, because nodes may have different names for one link. So a denial
-// with a zone applies on every link, and a permission with a zone applies on none.
+// A client's address has no IPv6 zone, because nodes may have different names for one network interface. So a Deny ACL
+// with a zone applies on every interface, and an Allow ACL with a zone applies on none.
 func (a ACL) addr() netip.Addr {
 	host, _ := netip.ParseAddr(a.Host)
 	if a.Permission == Deny {

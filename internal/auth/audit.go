@@ -27,8 +27,7 @@ type Attempt struct {
 	Resource, Name string
 }
 
-// Login is the Operation of a client that has yet to authenticate. The Resource is then one of
-// these.
+// Login is the Operation of a client that has yet to authenticate. The Resource is then OfListener or OfAdmin.
 const (
 	Login      = "Login"
 	OfListener = "Listener"
@@ -38,9 +37,9 @@ const (
 // Audit logs denied requests, authentication failures, changes that affect other clients, and at level
 // debug also permitted requests.
 //
-// Clients can't fill a disk with refusals, nor keep those of others out of the log. Each distinct
-// attempt gets one line a minute, and each client a fixed number of distinct attempts. Other lines
-// say how many were left out.
+// Clients can't fill a disk with denials, nor crowd other clients' denials out of the log. Each distinct attempt gets
+// one line a minute, and each client a fixed number of distinct attempts. Summary lines say how many attempts were left
+// out.
 type Audit struct {
 	log   *slog.Logger
 	clock clock.Clock
@@ -67,7 +66,7 @@ var decisions = [...]struct {
 	message string
 	level   slog.Level
 	each    int // the most different attempts of one client that are logged in a minute
-	most    int // of all clients
+	most    int // the same limit for all clients together
 }{
 	requestRefused: {"a request was refused", slog.LevelWarn, 50, 2000},
 	requestOnTrial: {"a request would be refused if ACLs were enforced", slog.LevelWarn, 500, 2000},
@@ -209,7 +208,7 @@ func (a *Audit) admit(d decision, line auditLine) bool {
 	return true
 }
 
-// turn ends the minute of a decision, and logs the counts of the lines that it omitted.
+// turn ends the current one-minute window for a kind of decision, and logs how many lines were omitted in it.
 func (a *Audit) turn(d decision) {
 	a.mu.Lock()
 	m := a.minutes[d]

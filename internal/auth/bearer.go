@@ -11,9 +11,9 @@ const maxBearer = 64 << 10
 // errBearer refuses a message that does not conform to RFC 7628.
 var errBearer = errors.New("malformed OAUTHBEARER message: it begins with n,, and has a field auth=Bearer TOKEN")
 
-// ParseBearer reads the first message of the mechanism OAUTHBEARER (RFC 7628, section 3.1). It
-// returns the token, and the user that the client wants to be, which is empty if the client leaves
-// that to the token. Extensions (KIP-342) have no meaning here.
+// ParseBearer reads the first message of the mechanism OAUTHBEARER (RFC 7628, section 3.1). It returns the token, and
+// the authorization identity (as), which is empty if the token alone determines the user. Extensions (KIP-342) have no
+// meaning here.
 func ParseBearer(message []byte) (token, as string, err error) {
 	if len(message) > maxBearer {
 		return "", "", errBearer

@@ -15,7 +15,7 @@ type Connection struct {
 	// Certificate is the name in the client's certificate, which the listener has verified. It is
 	// empty if the client has presented none.
 	Certificate string
-	// User is the user logged in to the console. On other connections users authenticate by requests.
+	// User is the user logged in to the console. On other connections users authenticate with SASL requests.
 	User string
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.
@@ -30,9 +30,9 @@ type Socket interface {
 	// ClosedByClient says whether the client has closed the connection, even if some of its requests
 	// are still unread.
 	ClosedByClient() bool
-	// Linger has a stopping server close only its own direction at first, and read the requests that
-	// the client sends until it notices.
+	// Linger makes a stopping server half-close the connection at first. The server stops writing, but reads the
+	// client's requests until the client notices the close.
 	Linger()
-	// Closing says whether that close has begun, so that new requests get no response.
+	// Closing says whether the half-close described at Linger has begun, so that new requests get no response.
 	Closing() bool
 }

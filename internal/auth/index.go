@@ -9,9 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/cow"
 )
 
-// ACLs is a set of ACLs that never changes. It finds those for one resource with a few lookups, however
-// many ACLs there are: one for the name, one for all names, and one for each length that a prefix has.
-// The nil set is empty.
+// ACLs is a set of ACLs that never changes. It finds the ACLs for one resource with a few lookups, however many ACLs
+// there are: one for the name, one for the wildcard, and one for each distinct prefix length. The nil set is empty.
 type ACLs struct {
 	n     int
 	rules cow.Map[Resource, rules]
@@ -22,8 +21,8 @@ type ACLs struct {
 // prefixLength says how many patterns have a prefix of that many bytes.
 type prefixLength struct{ bytes, patterns int }
 
-// rules are the ACLs of one resource pattern, in order. They are divided into runs, so that a
-// change copies few of them. No run is empty, and all ACLs of a principal are in one run.
+// rules are the ACLs of one resource pattern, in order. They are divided into chunks called runs, so that a change
+// copies few of them. No run is empty, and all ACLs of a principal are in one run.
 type rules []*run
 
 // runACLs is the usual number of ACLs in a run. A run is divided when it has twice as many.

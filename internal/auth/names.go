@@ -10,7 +10,7 @@ import (
 type Principal string
 
 const (
-	// Anonymous makes the requests of connections that prove no identity.
+	// Anonymous is the principal of unauthenticated connections.
 	Anonymous Principal = "User:ANONYMOUS"
 	// Everyone stands for all users in an ACL.
 	Everyone Principal = "User:*"

@@ -62,12 +62,12 @@ func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind Reso
 	return p.Super[who] || (v.allow &^ v.deny).Has(op)
 }
 
-// anyName stands for a resource that no ACL names. It is the name that Kafka asks for.
+// anyName stands for a resource that no ACL names. It is the name that Kafka uses for the same check.
 const anyName = "hardcode"
 
-// AllowedOnAny says whether a principal may do something to at least one resource of a type, which
-// need not exist. Kafka asks this for the producer ids of principals that may write to some topic.
-// The rules are those of its Authorizer.authorizeByResourceType:
+// AllowedOnAny says whether a principal may do something to at least one resource of a type, which need not exist.
+// Kafka uses this check to give producer ids to principals that may write to some topic. The rules are those of its
+// Authorizer.authorizeByResourceType:
 //
 //   - A denial for all names takes precedence.
 //   - A permission for one name counts unless that name, or a prefix of it, is denied.
@@ -111,7 +111,7 @@ func (r *run) explicit(who Principal, host netip.Addr, op Operation, permission 
 	return false
 }
 
-// dominated says whether a denial covers everything that a permission for a pattern covers.
+// dominated says whether a Deny ACL covers everything that an Allow ACL for a pattern covers.
 func (s *ACLs) dominated(pattern Resource, who Principal, host netip.Addr, op Operation) bool {
 	if pattern.Name == Wildcard && pattern.Pattern == Literal {
 		return false

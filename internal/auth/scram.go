@@ -139,7 +139,7 @@ type SCRAM struct {
 	credential *Credential
 	gs2        string
 	authText   string    // the text that both sides sign, without the end of the last message
-	nonces     [2]string // which the client may send last: both sides' nonces, alone or behind the client's own
+	nonces     [2]string // valid in the client's final message: both sides' nonces, alone or after the client's own
 	step       int
 }
 
@@ -152,9 +152,8 @@ func NewSCRAM(m Mechanism, users func() *Users) *SCRAM {
 // whether the claim is true.
 func (s *SCRAM) User() string { return s.user }
 
-// Step takes a message of the client and returns the answer. user is set with the last one, when
-// the client has authenticated. The error matches ErrCredentials if the client was understood and
-// is refused.
+// Step handles a client's message and returns the response. user is set after the final message, once the client has
+// authenticated. The error matches ErrCredentials if the message is well-formed but the client is rejected.
 func (s *SCRAM) Step(message []byte) (answer []byte, user string, err error) {
 	if len(message) > maxSCRAM {
 		return nil, "", fmt.Errorf("%w: %d bytes", errSCRAM, len(message))

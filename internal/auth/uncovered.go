@@ -1,7 +1,7 @@
 package auth
 
-// ServersTopic reports whether a topic is one that the server creates for itself. Such a topic holds
-// the data of all groups, transactions or subjects, regardless of their ACLs.
+// ServersTopic reports whether a topic is one that the server creates for itself. Such a topic holds the data of all
+// groups, transactions or schema subjects, regardless of their ACLs.
 func ServersTopic(name string) bool {
 	switch name {
 	case "__consumer_offsets", "__transaction_state", "_schemas":

@@ -68,11 +68,11 @@ func CheckUserName(name string) error {
 // Users are the users of a cluster. Each has a credential for each mechanism that it may use. The
 // set never changes. The nil set is empty.
 type Users struct {
-	// Secret makes the salts for unknown users. All nodes must make the same ones.
+	// Secret is the key from which the decoy salts for unknown users are derived. All nodes must derive the same salts.
 	Secret []byte
 	by     cow.Map[string, userEntry]
-	forms  map[form]int // how many credentials look like this
-	ended  []EndedLogin // by Ends and ID
+	forms  map[form]int // the number of credentials of each form, for decoy
+	ended  []EndedLogin // the revoked console sessions, sorted by Ends and ID
 }
 
 type userEntry struct {
@@ -95,9 +95,9 @@ func (u *Users) Account(name string) *Account {
 	return u.by.At(name).account
 }
 
-// Succeeding returns u with the accounts of earlier users, if the changes between the two sets are
-// unknown. A user keeps its account if it has kept a credential. Any other user may have been
-// deleted and created again.
+// Succeeding returns a copy of u that reuses the Accounts of the set earlier. It is used when the changes between the
+// two sets are unknown. A user keeps its account if it has kept a credential. Any other user may have been deleted and
+// created again.
 func (u *Users) Succeeding(earlier *Users) *Users {
 	if u == nil || earlier == nil {
 		return u
@@ -287,8 +287,8 @@ func (u *Users) decoy(name string, m Mechanism) *Credential {
 	return &Credential{Salt: salt, StoredKey: make([]byte, m.size()), ServerKey: make([]byte, m.size()), Iterations: as.iterations}
 }
 
-// someForm returns the form of one of the users' credentials for a mechanism, chosen by a number:
-// common ones more often. If there is none, it returns other.
+// someForm uses the number chosen to pick the form of one of the users' credentials for other.mechanism. Common forms
+// are picked more often. If there is no such credential, it returns other.
 func (u *Users) someForm(other form, chosen uint64) form {
 	var forms []form
 	total := 0
@@ -303,8 +303,8 @@ func (u *Users) someForm(other form, chosen uint64) form {
 	slices.SortFunc(forms, func(a, b form) int {
 		return cmp.Or(cmp.Compare(a.salt, b.salt), cmp.Compare(a.iterations, b.iterations))
 	})
-	// The share of each form is a part of the whole range of the number, so that another user moves
-	// few names to another form.
+	// Each form gets a contiguous part of the range of chosen, so that adding a user changes the form of only a few
+	// decoys.
 	at := float64(chosen) / math.MaxUint64 * float64(total)
 	for _, f := range forms {
 		if at -= float64(u.forms[f]); at < 0 {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Broker configs for authorization. Kafka has all of them but the first, which switches ACLs on for
+// Broker configs for authorization. Kafka has all of them but NodePorts and AuthorizerMode. The latter enables ACLs for
 // the whole cluster at run time.
 const (
 	AuthorizerMode     = "authorizer.mode"
@@ -14,8 +14,7 @@ const (
 	AllowWithoutACL    = "allow.everyone.if.no.acl.found"
 	SASLMechanisms     = "sasl.enabled.mechanisms"
 	MaxReauthenticated = "connections.max.reauth.ms"
-	// NodePorts follows from the node's flags, and tells clients and other nodes about them
-	// (Node.Ports).
+	// NodePorts reports the node's ports to clients and other nodes. It is derived from the node's flags (Node.Ports).
 	NodePorts = "node.ports"
 )
 
@@ -29,7 +28,7 @@ const (
 // StandardAuthorizer is the class of Kafka's authorizer, whose rules apply here.
 const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 
-// accessDefs returns these configs.
+// accessDefs returns the definitions of the authentication and authorization configs.
 func accessDefs() []*Def {
 	return []*Def{
 		{Name: AuthorizerMode, Type: String, NullDefault: true, OneOf: []string{AuthorizerOff, AuthorizerTrial,

@@ -27,7 +27,7 @@ func (n *Node) adopt(hostname func() (string, error)) {
 			continue
 		}
 		switch {
-		case name == "broker.id" && value == "0" && n.NodeID != 0: // releases up to e197422 start with both
+		case name == "broker.id" && value == "0" && n.NodeID != 0: // Releases up to e197422 accepted this combination.
 			n.note("node.id=0 is ignored, because this node has been given the id %d", n.NodeID)
 			value = ""
 		case name == "broker.id" && value == "-1", strings.HasPrefix(name, "max.connections") && value == fmt.Sprint(unlimited):

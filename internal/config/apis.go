@@ -5,15 +5,15 @@ import (
 )
 
 const (
-	// RegistryMark is the topic config that says whether _schemas belongs to the nodes' registry.
+	// RegistryMark is the topic config that says whether _schemas belongs to the built-in schema registry.
 	RegistryMark = "schema.registry"
 	// RegistryPort is the name of the registry's Port.
 	RegistryPort = "schema-registry"
-	// RegistryConnections bounds the connections to it.
+	// RegistryConnections bounds the connections to the schema registry.
 	RegistryConnections = 1024
-	// HTTPPort is the name of the Port for records and jobs over HTTP.
+	// HTTPPort is the name of the Port of the HTTP API for producing, consuming and job queues.
 	HTTPPort = "http"
-	// HTTPConnections bounds the connections to it.
+	// HTTPConnections bounds the connections to that HTTP API.
 	HTTPConnections = 4096
 )
 
@@ -51,7 +51,7 @@ func (a API) AsConsole(n *Node) *Node {
 	return &as
 }
 
-// api checks the flags PORT-addr and PORT-access. title names the API for people.
+// api validates an API's flags, whose names are port followed by -addr and -access. title names the API in messages.
 func (v *validator) api(a API, port, title string) {
 	if a.Addr == "" {
 		return

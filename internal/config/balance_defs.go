@@ -4,10 +4,10 @@ import "math"
 
 // Broker configs for leader and replica balancing.
 const (
-	// LeaderRebalance and LeaderCheck are Kafka's.
+	// LeaderRebalance and LeaderCheck are Kafka's configs for preferred leader election.
 	LeaderRebalance = "auto.leader.rebalance.enable"
 	LeaderCheck     = "leader.imbalance.check.interval.seconds"
-	// PartitionBalance and PartitionAbsence are not.
+	// PartitionBalance and PartitionAbsence control automatic partition reassignment. Kafka does not have them.
 	PartitionBalance = "auto.partition.balance.enable"
 	PartitionAbsence = "auto.partition.balance.absence.ms"
 	// SickNodeDetection and SickNodeDelay control when leadership moves away from a degraded node.
@@ -16,11 +16,11 @@ const (
 	// LeaderRacks is a topic config, and DefaultLeaderRacks its default.
 	LeaderRacks        = "leader.racks"
 	DefaultLeaderRacks = "default.leader.racks"
-	// Drain is set for a single node.
+	// Drain moves all leadership and replicas off a node. It is set for a single node.
 	Drain = "node.drain"
 	// ClockJumpDelay postpones deletion in a small cluster after a clock jump.
 	ClockJumpDelay = "clock.jump.deletion.delay.ms"
-	// NodeVersion tells which build a node runs.
+	// NodeVersion reports which build a node runs.
 	NodeVersion = "node.version"
 )
 

@@ -13,7 +13,7 @@ import (
 // This file handles the configs for which Kafka allows a wider range than Chronik supports. Existing
 // files and tools use such values, so they are accepted and clamped to the supported range.
 
-// widened names these configs. Their definitions give the supported range.
+// widened names the configs whose values are clamped. Their definitions give the supported range.
 var widened = []string{
 	"max.message.bytes", "message.max.bytes", CleanerRate,
 	"num.partitions", "default.replication.factor", "socket.request.max.bytes", "connections.max.idle.ms",

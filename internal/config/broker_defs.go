@@ -38,9 +38,9 @@ const (
 	CleanerBackoff   = "log.cleaner.backoff.ms"
 )
 
-// Brokers is the table of broker configs: the defaults of topic configs, under Kafka's names for
-// brokers, and the broker's own. A change of one that is not ReadOnly takes effect at once. Inert
-// ones can be changed where Kafka allows it, so that its tools work, and change nothing.
+// Brokers is the table of broker configs: the defaults of topic configs, under Kafka's names for brokers, and the
+// broker's own. A change of a config that is not ReadOnly takes effect at once. Inert configs can be changed where
+// Kafka allows it, so that its tools work, and change nothing.
 var Brokers = widen(newTable("broker", brokerDefs()))
 
 // ReplicaSelector is the broker config that says which replica consumers read from. Its values are
@@ -73,7 +73,7 @@ func brokerDefs() []*Def {
 			d.Doc = fmt.Sprintf("The default of the topic config %s. %s", t.Name, t.Doc)
 			if i > 0 {
 				d.Doc = fmt.Sprintf("The default of the topic config %s, used when %s is not set.", t.Name, t.Synonyms[i-1].Name)
-				d.ReadOnly = true // as in Kafka, where only the name that wins can be changed at run time
+				d.ReadOnly = true // As in Kafka, only the first synonym can be changed at run time.
 			}
 			if d.Inert {
 				d.Doc = t.Doc
@@ -234,8 +234,8 @@ func brokerOwnDefs() []*Def {
 			"Without effect: the load factor of the deduplication buffer is fixed at 0.75."), 0, 1)),
 		dynamic(ranged(ro(CleanerBackoff, Long, "15000",
 			"How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
-		// kafka-reassign-partitions sets the first two for its --throttle, and --verify takes all
-		// three away, whether set or not (AlterBroker).
+		// kafka-reassign-partitions sets the first two of the next three configs for its --throttle. Its --verify
+		// deletes all three, whether they are set or not (AlterBroker).
 		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "The outbound replication throttle for replicas that "+
 			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
 			"leader.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),

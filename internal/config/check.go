@@ -13,8 +13,8 @@ func (n *Node) Reject(flag, text string) {
 	n.problems = append(n.problems, Problem{Flag: flag, Text: text})
 }
 
-// Unread returns the error of Load together with the problems of the other settings. Settings are
-// not checked against each other then, because those of the file are missing.
+// Unread returns err, Load's error for an unreadable config file, together with the problems of the other settings.
+// Settings are not checked against each other then, because the file's settings are missing.
 func (n *Node) Unread(err error) error {
 	if len(n.problems) == 0 {
 		return err

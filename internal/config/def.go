@@ -1,6 +1,10 @@
-// Package config defines and validates all of Chronik's configuration: the topic, broker and group
-// configs that Kafka clients see, and the node settings from flags, environment variables and the
-// config file.
+// Package config defines and validates all of Chronik's configuration: the topic, broker and group configs that Kafka
+// clients see, and the node settings from flags, environment variables and the config file.
+//
+// A config has a dotted name in Kafka's style, such as retention.ms. A setting is one of the node's own options, such
+// as --data-dir. A setting is given if the operator has set it explicitly. The value in force is the effective value.
+// An inert config is accepted and shown, but has no effect. A problem is an error that prevents startup, and a note is
+// a warning for the log.
 //
 // To add a topic config, define it in topic_defs.go and read it by name with Layers.Topic. Partitions
 // read theirs in partition.NewTopicConfig. "make docs" regenerates the reference pages.
@@ -103,7 +107,7 @@ type Def struct {
 	// Synonyms are the broker configs that give a topic or group config its default; earlier ones
 	// win.
 	Synonyms []Synonym
-	// fallbacks are the broker configs that count, in this order, if this broker config is not set.
+	// fallbacks are the broker configs that apply, in this order, if this broker config is not set.
 	fallbacks []string
 	// Inert marks a config of Kafka's that is accepted, stored and shown, but changes nothing.
 	Inert bool
@@ -127,8 +131,8 @@ type Def struct {
 
 // rule says which values a config accepts.
 type rule struct {
-	accepts string // follows "must be"
-	why     string // may be empty
+	accepts string // describes the accepted values; it follows "must be" in errors
+	why     string // the reason for the rule; may be empty
 	holds   func(value string) bool
 }
 
@@ -208,6 +212,7 @@ func clip(v string) string {
 	return strconv.Quote(v)
 }
 
+// refuse returns why a value does not fit the config's type, range or OneOf, or "" if it fits.
 func (d *Def) refuse(value string) string {
 	switch d.Type {
 	case Boolean:

@@ -35,7 +35,7 @@ func KafkaName(flag string) string {
 	return ""
 }
 
-// flagInText finds the flags that an error speaks of. A path such as /srv/a--b has none.
+// flagInText finds the flags that an error message mentions. A path such as /srv/a--b has none.
 var flagInText = regexp.MustCompile(`(^|[^\w/.-])--([a-z][a-z-]*[a-z])`)
 
 // Renamed wraps err and replaces the flag names in its message, so that each check can be written

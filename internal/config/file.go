@@ -42,8 +42,8 @@ func parseConfig(path string, raw []byte) (f configFile, err error) {
 	return f, err
 }
 
-// checkName reports a broker config that is set twice, and removes one that does not exist. That is
-// no problem in Kafka's own format: Kafka ignores unknown names, such as those of plugins.
+// checkName reports a broker config that is set twice, and removes one that does not exist. An unknown name is only a
+// warning in a properties file, because Kafka ignores unknown names, such as those of plugins.
 func (f *configFile) checkName(name string, properties bool) {
 	at, lines := "", f.lines[name]
 	if len(lines) > 0 {

@@ -30,11 +30,11 @@ const (
 	LeastFrameBytes = MaxBatchBytes + 1<<20
 	// leastProducerMemory is the floor when producer state memory is reduced to fit explicit limits.
 	leastProducerMemory = 16 << 20
-	// leastPeerBytes is the minimum for replication, even if memory is scarce.
+	// leastPeerBytes is the minimum of Limits.PeerMemory, which replication needs, even if memory is scarce.
 	leastPeerBytes = 4 << 20
 
-	// baseFiles are listeners, locks, the event queue, directories being synced, profiles, and deleted
-	// files whose space is being freed.
+	// baseFiles is the number of file descriptors reserved for listeners, locks, the event queue, directories being
+	// synced, profiles, and deleted files whose space is being freed.
 	baseFiles = 128
 	// AdminConnections, PeerConnections and PeerConnectionsPerAddr bound the other listeners.
 	AdminConnections       = 128
@@ -46,7 +46,7 @@ const (
 	leastConnections = 64
 	// mostOpenFiles caps the automatic increase of MaxOpenFiles.
 	mostOpenFiles = 32 << 10
-	// leastExtents and mostExtents bound MaxExtents. baseFiles include the least.
+	// leastExtents and mostExtents bound MaxExtents. baseFiles already includes leastExtents.
 	leastExtents, mostExtents = 32, 4096
 )
 
@@ -119,9 +119,9 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 	return notes
 }
 
-// yieldMemory reduces the memory for decompression and for producers, in proportion, if the given
-// limits fit only then. Release d31a3a6 counted 36 MiB or more for the two, which is their minimum
-// here. So each set of limits that it accepted still fits.
+// yieldMemory reduces the memory for decompression and for producers, in proportion, if the given limits do not fit
+// otherwise. Release d31a3a6 counted 36 MiB or more for the two, which is their minimum here. So each set of limits
+// that this earlier release accepted still fits.
 func (n *Node) yieldMemory() (notes []string) {
 	l := &n.Limits
 	need, _ := n.memoryNeeded()
@@ -174,7 +174,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 // counts until it is returned to the system. The program's own code is subtracted from that bound,
 // because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
-	// half of live for memory outside the heap
+	// The factor 5/2 includes half of live for memory outside the heap.
 	goal := max(steadyMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+remoteMemory(n)+held, steadyMemory+live*5/2)
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
@@ -189,7 +189,7 @@ const (
 	// idleReplicaMemory is the memory of a partition's replica without traffic, measured with
 	// 10,000 replicas on each node by go run ./bench -partitions 10000 restart.
 	idleReplicaMemory = 16 << 10
-	// replicaMemory includes garbage and records in flight.
+	// replicaMemory is the memory of a replica including garbage and records in flight.
 	replicaMemory = 40 << 10
 )
 
@@ -222,7 +222,7 @@ func (n *Node) fitFiles(files int64) (notes []string) {
 	}
 	l.MaxExtents = leastExtents
 	without, _ := n.filesNeeded()
-	l.MaxExtents = int(min(leastExtents+max(files-without, 0)/4, mostExtents)) // a quarter of the spare
+	l.MaxExtents = int(min(leastExtents+max(files-without, 0)/4, mostExtents)) // a quarter of the spare descriptors
 	n.useSpareFiles(files)
 	need, parts := n.filesNeeded()
 	if over := need - files; over > 0 && !n.given["max-connections"] && int64(l.MaxConnections)-over >= leastConnections {

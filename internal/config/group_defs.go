@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). A config that
-// is not set on a group has the value of the broker config behind it.
+// Groups is the table of group configs of Apache Kafka 4.x (GroupConfig, KIP-848). A config that is not set on a group
+// has the value of the corresponding broker config.
 var Groups = newTable("group", groupDefs())
 
 func groupDefs() []*Def {

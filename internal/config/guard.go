@@ -24,7 +24,7 @@ const (
 
 const strategyPackage = "io.confluent.kafka.serializers.subject."
 
-// On reports whether these topic configs enable schema validation for the part.
+// On reports whether these topic configs enable schema validation for g.Part.
 func (g *GuardConfigs) On(configs map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(configs[g.Validation]), "true")
 }

@@ -35,8 +35,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// ExpandPaths applies ExpandHome to the paths of a node. Load calls it. Releases up to ca231d9d
-// took ~ for the name of a directory, and a node must not lose the data that it has there.
+// ExpandPaths applies ExpandHome to the paths of a node. Load calls it. Releases up to ca231d9d treated ~ as the name
+// of a directory, and a node must not lose the data that it has there.
 func ExpandPaths(n *Node) {
 	for _, s := range settings() {
 		path := s.get(n)
@@ -64,8 +64,8 @@ func ExpandPaths(n *Node) {
 // shellVariable matches $NAME, ${NAME} and $(COMMAND).
 var shellVariable = regexp.MustCompile(`\$(?:[A-Za-z_]\w*|\{\w[^}]*\}|\(\w[^)]*\))`)
 
-// noteVariables warns of each path that holds a shell's variable. The node takes it as it stands,
-// and may for example keep its data below a directory with the name $HOME.
+// noteVariables warns of each path that holds a shell's variable. The node uses the path literally, and may for example
+// keep its data below a directory with the name $HOME.
 func noteVariables(n *Node) {
 	look := func(name, path string) {
 		if v := shellVariable.FindString(path); v != "" { // The rest of a URL may hold a secret.

@@ -35,7 +35,7 @@ func jobDefs() []*Def {
 	}
 }
 
-// HasJobConfigs reports whether any of these configs is set on a group.
+// HasJobConfigs reports whether ShareOrder, ShareDeliveryDelay or ShareKeep is set on a group.
 func HasJobConfigs(set map[string]string) bool {
 	return slices.ContainsFunc([]string{ShareOrder, ShareDeliveryDelay, ShareKeep}, func(name string) bool {
 		_, ok := set[name]
@@ -46,7 +46,7 @@ func HasJobConfigs(set map[string]string) bool {
 // Kept is a parsed share.keep.unfinished: the maximum record age for each topic.
 type Kept map[string]time.Duration
 
-// ParseKept reads such a value. ok is false if it is not valid.
+// ParseKept parses a value of share.keep.unfinished. ok is false if it is not valid.
 func ParseKept(value string) (kept Kept, ok bool) {
 	if strings.TrimSpace(value) == "" {
 		return nil, true

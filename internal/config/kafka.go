@@ -67,7 +67,7 @@ func (d *Def) parseValid(valid string) {
 			d.Min = -1
 		}
 	case String, List:
-		if !strings.Contains(inside, ":") && !strings.HasPrefix(valid, "(") { // neither a pattern nor names in any case
+		if !strings.Contains(inside, ":") && !strings.HasPrefix(valid, "(") { // not a pattern or a case-insensitive list
 			d.OneOf = strings.Split(inside, ", ")
 		}
 	}
@@ -79,7 +79,7 @@ const (
 	refusedSSL = "Rejected: configure TLS certificates with `--certs-dir`."
 )
 
-// ofTLS reports whether a config of ofSecurity concerns certificates.
+// ofTLS reports whether a security config (see ofSecurity) concerns certificates.
 func ofTLS(name string) bool {
 	return strings.HasPrefix(name, "ssl.") || strings.Contains(name, ".ssl.")
 }
@@ -205,8 +205,8 @@ func ofSecurity(name string) bool {
 	return false
 }
 
-// authTimers are the prefixes of the configs that only set the timing of Kerberos, of delegation tokens,
-// or of a broker's own SASL login. They protect nothing. The configs that enable those are rejected.
+// authTimers are the prefixes of the configs that only set the timing of Kerberos, of delegation tokens, or of a
+// broker's own SASL login. They protect nothing. The configs that enable these features are rejected.
 var authTimers = []string{
 	"sasl.kerberos.min.time.", "sasl.kerberos.ticket.renew.",
 	"sasl.login.connect.timeout.", "sasl.login.read.timeout.", "sasl.login.refresh.", "sasl.login.retry.",
@@ -219,8 +219,8 @@ func isAuthTimer(name string) bool {
 	return slices.ContainsFunc(authTimers, func(prefix string) bool { return strings.Contains(name, prefix) })
 }
 
-// protects reports whether a value of such a config asks for protection. Some of them have values
-// that do not.
+// protects reports whether the value of a security config (see ofSecurity) asks for protection. Some values do not,
+// such as ssl.client.auth=none.
 func protects(name, value string) bool {
 	value = strings.TrimSpace(value)
 	switch name {

@@ -21,7 +21,7 @@ const (
 	SASLSSL       Protocol = "SASL_SSL"
 )
 
-// protocols are those that --kafka-addr takes.
+// protocols are the security protocols that --kafka-addr accepts.
 var protocols = []Protocol{Plaintext, SSL, SASLPlaintext, SASLSSL}
 
 // TLS reports whether connections are encrypted.
@@ -39,8 +39,8 @@ const (
 
 // Listener is an address at which a node serves Kafka clients.
 type Listener struct {
-	// Name distinguishes the listeners of a node. Nodes tell a client the addresses of their
-	// listeners of the same name.
+	// Name distinguishes the listeners of a node. A client that connects to a listener gets the addresses of all nodes'
+	// listeners with the same name.
 	Name     string
 	Protocol Protocol
 	// Addr is the host:port to listen on. The host "localhost" means both 127.0.0.1 and ::1.
@@ -80,7 +80,7 @@ func (n *Node) listeners() (out []Listener, errs []error) {
 		if l.Host == "" {
 			at := l.Addr
 			if advertised != "" {
-				at, advertised = advertised, "" // it is that of the first listener without its own
+				at, advertised = advertised, "" // It applies only to the first listener that advertises no address itself.
 			}
 			host, port, err := splitAddr(at)
 			if err == nil {
@@ -144,8 +144,8 @@ func parseListener(text string) (l Listener, err error) {
 	return l, nil
 }
 
-// addListeners adds listeners to those that were given before. One with the same name replaces the
-// earlier one, as the last --kafka-addr always did.
+// addListeners adds listeners to those that were given before. A listener with the same name replaces the earlier one,
+// as the last --kafka-addr always did.
 func addListeners(n *Node, value string) string {
 	names := map[string]bool{}
 	for _, text := range strings.Split(value, ",") {
@@ -213,7 +213,7 @@ func (l Listener) Local() bool {
 // String returns the listener in the form of Kafka's listeners: NAME://host:port.
 func (l Listener) String() string { return l.Name + "://" + l.Addr }
 
-// advertisedString returns it in the form of Kafka's advertised.listeners.
+// advertisedString returns the listener in the form of Kafka's advertised.listeners.
 func (l Listener) advertisedString() string {
 	return l.Name + "://" + net.JoinHostPort(l.Host, strconv.Itoa(int(l.Port)))
 }
@@ -222,7 +222,8 @@ func (l Listener) advertisedString() string {
 const (
 	// PeerTLSOff leaves the connections between nodes in plaintext.
 	PeerTLSOff = "off"
-	// PeerTLSOptional accepts both, and connects without TLS to nodes that do not have it yet.
+	// PeerTLSOptional accepts connections with and without TLS, and connects without TLS to nodes that do not have it
+	// yet.
 	PeerTLSOptional = "optional"
 	// PeerTLSRequired accepts only nodes with a certificate.
 	PeerTLSRequired = "required"
@@ -250,7 +251,7 @@ const (
 	ForEveryone = "everyone"
 	// ForUsers needs a client's certificate, or the name and password of a user of the cluster.
 	ForUsers = "users"
-	// ForAdmins needs those of a super user.
+	// ForAdmins needs the credentials of a super user.
 	ForAdmins = "admins"
 	// ForLocal is for users, and for all programs on the node's machine.
 	ForLocal = "local"
@@ -314,7 +315,7 @@ func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets 
 	}
 	for _, l := range n.Listeners() {
 		switch {
-		case l.Local() && !n.adminIsPrivate() && n.CertsDir != "": // without TLS, passwords are local
+		case l.Local() && !n.adminIsPrivate() && n.CertsDir != "": // Without TLS, only local clients may use passwords.
 		case l.Protocol.SASL():
 			secrets = secrets || offered(l.Protocol) && l.ClientAuth != ClientAuthRequired
 		case l.ClientAuth == ClientAuthRequired:
@@ -326,7 +327,7 @@ func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets 
 	return certificates, secrets
 }
 
-// adminIsPrivate reports whether the clients of AdminAddr are taken to be on this machine.
+// adminIsPrivate reports whether the clients of AdminAddr are assumed to be on this machine.
 func (n *Node) adminIsPrivate() bool { return n.TrustLocal && n.AdminIsLocal() }
 
 // AdminIsLocal reports whether only programs on this machine reach AdminAddr.

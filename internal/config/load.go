@@ -116,7 +116,7 @@ func (n *Node) understood(name, typed string) {
 // Sizes returns a line for the log about each size whose unit is ambiguous, such as 1GB.
 func (n *Node) Sizes() []string { return n.sizes }
 
-// setBroker sets a broker config. A value may be written as people type it.
+// setBroker sets a broker config. A value may have a unit, such as 7d (see Def.FromTyped).
 func (n *Node) setBroker(name, value string) {
 	if n.Kafka == nil {
 		n.Kafka = map[string]string{}
@@ -156,10 +156,10 @@ func (n *Node) SetKafka(name, value string) {
 // (environ is os.Environ()), then from the file that --config or CHRONIK_CONFIG names, which
 // readFile (os.ReadFile) reads. A flag wins over a variable, and a variable over the file.
 //
-// The error says why the file can't be read or understood; the rest has been read then, for Unread.
-// Validate reports bad values and unknown keys. The warnings are for the log: they name variables
-// that look like settings and are none. These are not errors, because Kubernetes sets such
-// variables for a service named chronik. Notes names the values that were overridden.
+// The error says why the file can't be read or understood; the flags and variables have still been read, so that Unread
+// can report their problems. Validate reports bad values and unknown keys. The warnings are for the log: they name
+// variables that look like settings but are not. These are not errors, because Kubernetes sets such variables for a
+// service named chronik. Notes names the values that were overridden.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	return LoadWith(n, fs, environ, readFile, func() []string { return nil })
 }

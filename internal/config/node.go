@@ -40,8 +40,8 @@ const (
 	// MaxPartitionsPerTopic bounds one topic, and so the number of partitions that a single request
 	// can make a cluster build.
 	MaxPartitionsPerTopic = 10000
-	// autoReplication is the replication factor of topics created without one, if the cluster has
-	// as many nodes.
+	// autoReplication is the replication factor of topics created without one, if the cluster has at least that many
+	// nodes.
 	autoReplication = 3
 )
 
@@ -155,8 +155,8 @@ type Node struct {
 	// KafkaAddr is the address on which the node listens for Kafka clients, or several, separated
 	// by commas. parseListener describes them. The host "localhost" means both 127.0.0.1 and ::1.
 	KafkaAddr string
-	// AdvertisedKafkaAddr is the address that clients of the first listener are told to connect to.
-	// If empty, it is that in KafkaAddr.
+	// AdvertisedKafkaAddr is the address that clients of the first listener are told to connect to. If empty, it is the
+	// address in KafkaAddr.
 	AdvertisedKafkaAddr string
 	// OneAddress enables single-endpoint (proxy) mode: the node advertises one broker as the leader of
 	// every partition, and forwards requests to the actual leaders.
@@ -180,11 +180,12 @@ type Node struct {
 	AdminAddr string
 	// Registry has the settings of the schema registry.
 	Registry API
-	// HTTP has the settings of the address for records and jobs over HTTP.
+	// HTTP has the settings of the HTTP API for producing, consuming and job queues.
 	HTTP API
 	// Remote has the object storage settings.
 	Remote Remote
-	// LinksDir has a file NAME.properties for each link. If empty, the node reaches no source.
+	// LinksDir is the directory with a file NAME.properties for each cluster link. If empty, the node can't connect to
+	// any source cluster.
 	LinksDir string
 	// MetricsAccess says which clients may read the metrics. MetricsFor resolves an empty value.
 	MetricsAccess string
@@ -192,7 +193,7 @@ type Node struct {
 	MetricsTokenFile string
 	// TrustLocal lets programs on the node's machine use parts of AdminAddr without authentication.
 	TrustLocal bool
-	// ConsoleAccess names the clients that may use the console. ConsoleFor returns the default.
+	// ConsoleAccess names the clients that may use the console. ConsoleFor resolves an empty value.
 	ConsoleAccess string
 	// DataDir is the directory that holds the node's data.
 	DataDir string
@@ -200,9 +201,9 @@ type Node struct {
 	Rack string
 	// AutoCreateTopics creates a topic when a client asks for one that does not exist.
 	AutoCreateTopics bool
-	// NumPartitions is the number of partitions of a topic created without that number.
+	// NumPartitions is the default partition count for new topics.
 	NumPartitions int32
-	// ReplicationFactor is that of a topic created without one. Replication resolves 0.
+	// ReplicationFactor is the default replication factor for new topics. The method Replication resolves the value 0.
 	ReplicationFactor int16
 	// BootstrapUserFile names a file with the initial administrators, one NAME:PASSWORD per line. It
 	// is read only if the cluster has never had any.
@@ -210,7 +211,7 @@ type Node struct {
 	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. Configs set at run
 	// time take precedence.
 	Kafka map[string]string
-	// KafkaEnv has the server read the variables of Kafka's container images.
+	// KafkaEnv makes the server read the environment variables of Kafka's container images.
 	KafkaEnv bool
 	// Users has the passwords, by name, of the users that those variables declare.
 	Users map[string]string
@@ -222,13 +223,13 @@ type Node struct {
 	Limits              Limits
 
 	problems []Problem         // found while flags, environment and file were read; for Validate
-	notes    []string          // found then too; for the log
-	unserved []unserved        // for Notes
-	sizes    []string          // for Sizes
+	notes    []string          // warnings from the same reading; for the log
+	unserved []unserved        // listeners that are configured but not opened; for Notes
+	sizes    []string          // how sizes with ambiguous units were read; for Sizes
 	given    map[string]bool   // the settings that were given, by name
-	origins  map[string]string // of the settings in given: a variable, a file, a config of Kafka's, or "" for a flag
-	fromFile map[string]bool   // the names in Kafka whose value is the file's
-	written  map[string]string // the names that configs in Kafka were given by, where those differ
+	origins  map[string]string // each given setting's source: a variable, a file, a Kafka config, or "" for a flag
+	fromFile map[string]bool   // the configs in the field Kafka whose value comes from the file
+	written  map[string]string // for a config in the field Kafka, the name that the operator used, if it differs
 }
 
 // Default returns the configuration of a single node: Kafka clients connect to localhost:9092, data

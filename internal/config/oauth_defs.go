@@ -23,7 +23,7 @@ const (
 // OAuthBearer is the SASL name of the mechanism.
 const OAuthBearer = "OAUTHBEARER"
 
-// oauthDefs returns these configs.
+// oauthDefs returns the definitions of the OAUTHBEARER configs.
 func oauthDefs() []*Def {
 	return []*Def{
 		{Name: OAuthKeys, Type: String, NullDefault: true, ReadOnly: true, check: keysAddress,

@@ -9,12 +9,12 @@ import (
 
 // Port is an address at which a node listens, with the clients that may use it.
 type Port struct {
-	// Name is that of a listener for Kafka clients, or one of PeerPort and AdminPort.
+	// Name is the name of a listener for Kafka clients, or PeerPort, AdminPort, ConsolePort, RegistryPort or HTTPPort.
 	Name string
 	// Addr is the host:port to listen on.
 	Addr string
-	// Who is ForEveryone, ForUsers (with a password or a token), ForCertified, ForAdmins, or
-	// ForNodes.
+	// Who says which clients may use the port: ForEveryone, ForUsers (with a password or a token), ForCertified,
+	// ForAdmins, ForLocal, or ForNodes.
 	Who string
 	// TLS reports that connections to the port are encrypted.
 	TLS bool
@@ -22,7 +22,8 @@ type Port struct {
 	NoLocalTrust bool
 }
 
-// noLocalTrust is the fifth word of a Port with NoLocalTrust. Earlier releases read four.
+// noLocalTrust is the fifth word in the text of a Port with NoLocalTrust (Port.String). Earlier releases read only four
+// words.
 const noLocalTrust = "no-local-trust"
 
 // The names of ports that are not for Kafka clients, in lower case unlike those of listeners.
@@ -32,7 +33,8 @@ const (
 	ConsolePort = "console" // at the same address as AdminPort
 )
 
-// The values of Port.Who, besides those of MetricsAccess.
+// The values of Port.Who, besides those of MetricsAccess. ForCertified requires a client certificate, and ForNodes a
+// node certificate.
 const (
 	ForCertified = "certified"
 	ForNodes     = "nodes"
@@ -44,8 +46,8 @@ func (p Port) Local() bool {
 	return err == nil && loopback(host)
 }
 
-// TrustsLocal reports whether this is an AdminPort that serves at least profiles to local clients
-// without authentication.
+// TrustsLocal reports whether this is an AdminPort that serves at least pprof profiles to local clients without
+// authentication.
 func (p Port) TrustsLocal() bool {
 	host, _, err := splitAddr(p.Addr)
 	return err == nil && p.Name == AdminPort && !p.NoLocalTrust &&

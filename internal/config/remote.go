@@ -26,7 +26,8 @@ type Remote struct {
 	Restore string
 	// RestoreFrom is the URL of another cluster's bucket, which has that backup and is only read.
 	RestoreFrom string
-	// TakeOver lets the cluster claim URL although it is not the first to use a bucket.
+	// TakeOver lets the cluster take ownership of URL: from the original cluster in a restore, or otherwise as an empty
+	// bucket that replaces a lost one.
 	TakeOver bool
 }
 

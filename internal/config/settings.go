@@ -17,7 +17,7 @@ type setting struct {
 	limits string // the accepted numbers, for the reference; "" if the setting has no such limits
 	set    func(n *Node, value string) error
 	get    func(n *Node) string
-	// join returns the value of a flag that is given again; nil if the last one counts.
+	// join merges the value of a repeated flag with its earlier value. If join is nil, the last value wins.
 	join  func(n *Node, value string) string
 	check func(n *Node) string // returns the problem with the value in force, or ""; nil accepts every value that set can read
 }
@@ -29,7 +29,7 @@ func (s setting) env() string {
 
 const envPrefix = "CHRONIK_"
 
-// kafkaSetting holds many values: its file key is a table.
+// kafkaSetting is the name of the setting that holds all broker configs. In the config file it is a TOML table.
 const kafkaSetting = "kafka-config"
 
 func settings() []setting {
@@ -45,7 +45,7 @@ func settingNamed(name string) setting {
 func clusterSettings() []setting {
 	return []setting{
 		integer("node-id", "this node's id, 0 or greater; required with --peers", 0, 0, func(n *Node) *int32 { return &n.NodeID }).
-			checked("", nil), // Validate knows whether the node needs one
+			checked("", nil), // Validate checks whether the node needs an id.
 		{name: "peers", kind: "id@host:port,...",
 			usage: "the cluster's initial members, for example 1@h1:5001,2@h2:5001,3@h3:5001; may include this node",
 			set:   func(n *Node, v string) (err error) { n.Peers, err = parsePeers(v); return err },
@@ -199,7 +199,7 @@ func checkElectionTimeout(n *Node) string {
 		"healthy leaders", l.ElectionTimeout, l.HeartbeatInterval)
 }
 
-// joined returns the setting with another join.
+// joined returns a copy of the setting that merges repeated flags with join.
 func (s setting) joined(join func(n *Node, value string) string) setting {
 	s.join = join
 	return s
@@ -228,7 +228,7 @@ func text(name, kind, usage string, field func(*Node) *string) setting {
 		set: func(n *Node, v string) error { *field(n) = strings.TrimSpace(v); return nil }}
 }
 
-// word is a text in lower case, however it is typed.
+// word returns a text setting whose value is converted to lower case.
 func word(name, kind, usage string, field func(*Node) *string) setting {
 	s := text(name, kind, usage, field)
 	s.set = func(n *Node, v string) error { *field(n) = strings.ToLower(strings.TrimSpace(v)); return nil }
@@ -258,7 +258,7 @@ func boolean(name, usage string, field func(*Node) *bool) setting {
 		}}
 }
 
-// integer is a whole number of at most 32 bits, from least to most, or from least on if most is 0.
+// integer returns a setting for a whole number of at most 32 bits, from least to most, or from least on if most is 0.
 func integer[T int | int32 | int16](name, usage string, least, most int64, field func(*Node) *T) setting {
 	return setting{name: name, kind: "int", usage: usage, limits: span(least, most,
 		func(i int64) string { return strconv.FormatInt(i, 10) }),
@@ -294,8 +294,8 @@ func duration(name, usage string, least time.Duration, field func(*Node) *time.D
 
 const unitsUsage = " (accepts the suffixes KiB, MiB, GiB, or decimal KB, MB, GB)"
 
-// size is a number of bytes from least to most, or from least on if most is 0. A unit may follow
-// the number (ParseBytes).
+// size returns a setting for a number of bytes from least to most, or from least on if most is 0. A unit may follow the
+// number (ParseBytes).
 func size(name, usage string, least, most int64, field func(*Node) *int64) setting {
 	return setting{name: name, kind: "bytes", usage: usage + unitsUsage, limits: span(least, most, FormatBytes),
 		get:   func(n *Node) string { return FormatBytes(*field(n)) },
@@ -328,9 +328,8 @@ func checkRange(v, least, most int64) string {
 	return ""
 }
 
-// setKafka takes one name=value; a variable may hold several, separated by semicolons or lines. No
-// name has a colon: a part with a colon belongs to the value before, because super.users has
-// semicolons too.
+// setKafka parses one name=value; an environment variable may hold several, separated by semicolons or lines. No name
+// has a colon: a part with a colon belongs to the value before, because super.users has semicolons too.
 func setKafka(n *Node, v string) error {
 	last := ""
 	for _, part := range strings.FieldsFunc(v, func(r rune) bool { return r == ';' || r == '\n' }) {

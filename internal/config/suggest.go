@@ -15,8 +15,8 @@ func (n *Node) Suggest(flag, value, origin string) {
 	n.adoptAs(flag, value, origin)
 }
 
-// SuggestKafka sets a broker config. It overrides the file, and gives way to --kafka-config and to
-// the config's own flag.
+// SuggestKafka sets a broker config. It overrides the config file, but --kafka-config and the config's own flag take
+// precedence.
 func (n *Node) SuggestKafka(name, value, origin string) {
 	if before, ok := n.Kafka[name]; ok && !n.fromFile[name] {
 		if before != value {

@@ -43,8 +43,8 @@ func plainText(raw []byte, latin1 bool) (string, error) {
 	return runes.String(), nil
 }
 
-// Unmark returns a text without its byte-order mark, and one in UTF-16 with such a mark in UTF-8.
-// It never waits for more than the text's first bytes.
+// Unmark returns a reader that removes a byte-order mark from r. If the mark indicates UTF-16, the reader converts the
+// text to UTF-8. It waits for no more than the first bytes to detect the mark.
 func Unmark(r io.Reader) io.Reader { return &unmarker{in: bufio.NewReaderSize(r, 64<<10)} }
 
 type unmarker struct {

@@ -44,7 +44,7 @@ func ParseBytes(s string) (int64, error) {
 	return n, nil
 }
 
-// cutUnit splits a text behind the digits and points that it begins with.
+// cutUnit splits s after its leading digits and decimal points.
 func cutUnit(s string) (number, rest string) {
 	end := strings.IndexFunc(s, func(r rune) bool { return r != '.' && (r < '0' || r > '9') })
 	if end < 0 {
@@ -107,8 +107,7 @@ func SayBytes(typed string) string {
 	return fmt.Sprintf("%s is %d bytes, and %s%s would be %d", typed, n, number, other, would)
 }
 
-// timeUnits has the duration units. One-letter units must be lower case, as in time.ParseDuration,
-// because M could mean a month.
+// timeUnits has the duration units. ParseDuration accepts them in any case, except for M, which could mean a month.
 var timeUnits = map[string]time.Duration{
 	"ns": time.Nanosecond, "us": time.Microsecond, "µs": time.Microsecond, "μs": time.Microsecond,
 	"ms": time.Millisecond, "millis": time.Millisecond, "millisecond": time.Millisecond, "milliseconds": time.Millisecond,
@@ -156,8 +155,8 @@ func ParseDuration(s string) (time.Duration, error) {
 	return sum, nil
 }
 
-// unit returns the unit that a config's name implies: one of timeUnits, or bytes if it is 0. counts
-// is false for other numbers.
+// unit returns the unit that a config's name implies: one of timeUnits, or 0 for bytes. counts is false if the config
+// is neither a duration nor a size.
 func (d *Def) unit() (unit time.Duration, counts bool) {
 	if d.Type != Int && d.Type != Short && d.Type != Long && d.Type != Double {
 		return 0, false
@@ -177,10 +176,9 @@ func (d *Def) unit() (unit time.Duration, counts bool) {
 	return 0, false
 }
 
-// FromTyped returns a value that a person typed as Kafka takes it: 7d for a config in milliseconds
-// becomes 604800000, 1GB for one in bytes 1000000000, and ZSTD becomes zstd. A plain number means
-// the same as in Kafka, in every config. An unreadable value is returned as it is, with an error
-// that gives the expected form.
+// FromTyped converts a human-readable value to the form that Kafka accepts: 7d for a config in milliseconds becomes
+// 604800000, 1GB for one in bytes 1000000000, and ZSTD becomes zstd. A plain number means the same as in Kafka, in
+// every config. An unreadable value is returned as it is, with an error that gives the expected form.
 func (d *Def) FromTyped(value string) (string, error) {
 	if unit, counts := d.unit(); counts {
 		return d.fromUnits(value, unit)

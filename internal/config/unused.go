@@ -30,7 +30,7 @@ func sameValue(n *Node, s setting, value string) bool {
 	return s.set(other, value) == nil && s.get(other) == s.get(n)
 }
 
-// unusedFlags returns a line for each setting that has no effect beside the others.
+// unusedFlags returns a line for each setting that has no effect because a setting that it needs is missing.
 func unusedFlags(n *Node) (lines []string) {
 	tls := n.SecuresAnything()
 	for _, c := range []struct {
@@ -81,7 +81,7 @@ func (l Layers) OverriddenAtRunTime() []string {
 func (l Layers) overridden(by func(Source) bool) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(l.Static)) {
 		d, ok := Brokers.Lookup(name)
-		if !ok || d.Inert || name == SuperUsers { // super users add up
+		if !ok || d.Inert || name == SuperUsers { // The super users of all sources are combined.
 			continue
 		}
 		if t := defaultOf(name); t != nil {

@@ -37,7 +37,7 @@ func unusedListeners(n *Node) (lines []string) {
 		lines = append(lines, fmt.Sprintf("listeners: %s needs TLS, because --certs-dir is set; --kafka-addr %[1]s serves it without", n.KafkaAddr))
 	}
 	all := listenerList{texts: SplitList(n.kafkaAddr()), listeners: served}
-	if strings.HasSuffix(n.origins["advertised-kafka-addr"], "listeners") { // --kafka-addr overrides that too
+	if strings.HasSuffix(n.origins["advertised-kafka-addr"], "listeners") { // --kafka-addr overrides advertised.listeners too.
 		all.texts[0] = withOption(all.texts[0], "advertised", n.AdvertisedKafkaAddr)
 	}
 	var missing []string
@@ -60,9 +60,9 @@ type listenerList struct {
 	listeners []Listener
 }
 
-// add adds a listener, with the options that it needs beside the others. Those keep their names,
-// so that the nodes of a cluster can be changed one after the other. If nothing can or needs to be
-// added, add returns the reason.
+// add adds a listener, with the options that it needs beside the others. The other listeners keep their names, so that
+// the nodes of a cluster can be changed one after the other. If nothing can or needs to be added, add returns the
+// reason.
 func (all *listenerList) add(text string) (whyNot string) {
 	l, err := parseListener(text)
 	if err != nil {
@@ -107,8 +107,8 @@ func withOption(text, name, value string) string {
 	return addr + "?" + strings.Join(append(options, name+"="+value), "&")
 }
 
-// furtherListeners records Kafka's listeners after the first one, whose clients are told the
-// address in told.
+// furtherListeners records as unserved Kafka's listeners after the first one, and the advertised listeners without a
+// listener. told is the advertised address of the first listener.
 func furtherListeners(n *Node, listeners, advertised []listener, told listener) {
 	used := []listener{told}
 	for _, l := range listeners[min(1, len(listeners)):] {

@@ -68,11 +68,11 @@ type validator struct {
 	out []Problem
 }
 
-// bad adds a problem, unless there is one already because the setting could not be read: its value
-// is not the one that was given then.
+// bad adds a problem for a flag. It does nothing if the flag's value could not be parsed: that is reported already, and
+// the value being checked is not the one that was given.
 func (v *validator) bad(flag, format string, args ...any) {
 	for _, p := range v.n.problems {
-		if p.Flag == flag && flag != kafkaSetting { // this one may have several problems
+		if p.Flag == flag && flag != kafkaSetting { // --kafka-config may have several problems.
 			return
 		}
 	}
@@ -311,8 +311,8 @@ func (v *validator) kafkaConfigs() {
 	}
 }
 
-// ownFlags are the broker configs that have a flag. They are set by it alone, so that the two can't
-// disagree.
+// ownFlags maps the broker configs that have an equivalent flag to that flag. Only the flag holds the value, so that
+// the two can't disagree.
 var ownFlags = map[string]string{
 	"node.id": "node-id", "broker.id": "node-id", "broker.rack": "rack", "listeners": "kafka-addr",
 	"advertised.listeners": "advertised-kafka-addr", "log.dir": "data-dir", "log.dirs": "data-dir",

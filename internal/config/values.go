@@ -81,9 +81,8 @@ func Milliseconds(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// ValidateTopic checks everything that is set, or would be, on a topic: names, values, and values
-// against each other with l behind them. It reports the first problem in order of name; the error
-// is an *Error.
+// ValidateTopic checks everything that is set, or would be, on a topic: names, values, and values against each other
+// with the defaults from l. It reports the first problem in order of name; the error is an *Error.
 func ValidateTopic(set map[string]string, l Layers) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		if err := Topics.Validate(name, set[name]); err != nil {

@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// Layers are the broker configs, by Kafka's names, that supply the values that are not set on a
-// topic or group. Behind them are the built-in defaults. The maps are only read, and any of them
-// may be nil.
+// Layers are the broker configs, by Kafka's names, that supply the values that are not set on a topic or group. The
+// built-in defaults apply if no layer has a value. The maps are only read, and any of them may be nil.
 type Layers struct {
 	Broker  map[string]string // set at run time on this broker
 	Cluster map[string]string // set at run time for all brokers
@@ -31,13 +30,13 @@ type Entry struct {
 	Value  string
 	Null   bool
 	Source Source
-	// Synonyms are all values of the config, the one in force first (KIP-226), followed by those of
-	// the broker configs that would count without them.
+	// Synonyms are all values of the config, the one in force first (KIP-226), followed by the values of the broker
+	// configs that it falls back to.
 	Synonyms []Candidate
 }
 
-// resolve returns all values of a config, the best first. set holds the configs set on the topic or
-// group, and is nil for a broker.
+// resolve returns all values of a config, highest precedence first. set holds the configs set on the topic or group,
+// and is nil for a broker.
 func (l Layers) resolve(d *Def, set map[string]string) []Candidate {
 	var out []Candidate
 	if v, ok := set[d.Name]; ok {

@@ -20,14 +20,14 @@ import (
 // confirmations tracks quorum confirmations of this node's leadership of a partition. The atomic
 // fields may be read without the shard's lock, which guards the rest.
 type confirmations struct {
-	begun   uint64        // writes and rounds that were begun
-	last    atomic.Uint64 // the last of these that a quorum has confirmed
-	lastAt  atomic.Int64  // when that was begun, on the runtime's clock, in ns
-	waiting []func(error) // answers for the next round
-	asking  bool          // a round is under way
+	begun   uint64        // how many writes and leadership checks have begun; this count numbers them
+	last    atomic.Uint64 // the number of the latest write or check that a quorum has confirmed
+	lastAt  atomic.Int64  // when that write or check began, on the runtime's clock, in ns
+	waiting []func(error) // responses that wait for the next leadership check
+	asking  bool          // a leadership check is in flight
 }
 
-// begin is called when a write or a round begins. The result is called if a quorum confirms it.
+// begin numbers a write or a leadership check that is starting. The caller calls confirm if a quorum confirms it.
 func (s *Shard) begin() (confirm func()) {
 	c := &s.run.confirmed
 	c.begun++
@@ -40,15 +40,16 @@ func (s *Shard) begin() (confirm func()) {
 	}
 }
 
-// recently reports whether a quorum has confirmed something that was begun less than age ago.
+// recently reports whether a quorum has confirmed a write or leadership check that began less than age ago.
 func (c *confirmations) recently(now, age time.Duration) bool {
 	return age > 0 && c.last.Load() > 0 && now-time.Duration(c.lastAt.Load()) < age
 }
 
-// Ask has the State to which an id belongs handle a request. handle is called with the shard's lock
-// held, and answers with the done that it is given: once, at any time, with or without the lock.
-// The client's done is called without the lock, and gets ErrNotCoordinator or ErrLoading if there
-// is no such State here, and ErrNotCoordinator or ErrNotAvailable if no quorum confirms the answer.
+// Ask passes a request to the State that owns id. handle is called with the shard's lock held. It must call the
+// callback that it is given exactly once, at any time, with or without the lock.
+//
+// The caller's done is called without the lock. It gets ErrNotCoordinator or ErrLoading if this node has no loaded
+// State for id, and ErrNotCoordinator or ErrNotAvailable if no quorum confirms this node's leadership.
 func Ask[T any](r *Runtime, id string, done func(T, error), handle func(st State, done func(T, error))) {
 	AskRecent(r, id, 0, done, handle)
 }
@@ -85,9 +86,9 @@ func askShard[T any](s *Shard, age time.Duration, done func(T, error), handle fu
 	})
 }
 
-// AskAll calls each with every State that serves, by partition, each with its shard's lock held.
-// done is then called without a lock: with nil if all of this was true after the call, ErrLoading
-// if some States are not loaded yet, and ErrNotAvailable without a quorum.
+// AskAll calls each with every loaded State, in partition order and with that shard's lock held. It then calls done
+// without a lock. done gets nil if quorums have confirmed that the States were up to date after AskAll was called,
+// ErrLoading if some States are not loaded yet, and ErrNotAvailable without a quorum.
 func (r *Runtime) AskAll(each func(State), done func(error)) {
 	r.Observe()
 	all := r.all()
@@ -96,7 +97,7 @@ func (r *Runtime) AskAll(each func(State), done func(error)) {
 	ended := func(_ struct{}, err error) {
 		mu.Lock()
 		if errors.Is(err, ErrNotCoordinator) {
-			err = ErrNotAvailable // Another node may have the ids by now.
+			err = ErrNotAvailable // Another node may coordinate the partition's ids by now.
 		}
 		if left--; first == nil {
 			first = err
@@ -149,8 +150,8 @@ func confirmed[T any](s *Shard, age time.Duration, done func(T, error)) func(T, 
 	}
 }
 
-// awaitConfirmation calls answer, without the lock, when a quorum has confirmed that this node
-// coordinates in a run, or with the reason why that is not known.
+// awaitConfirmation calls answer, without the lock, once a quorum has confirmed that this node is still the coordinator
+// in the given run. If there is no such confirmation, answer gets the reason.
 func (s *Shard) awaitConfirmation(run *run, answer func(error)) {
 	if s.run != run {
 		s.Reply(func() { answer(ErrNotCoordinator) })

@@ -31,7 +31,7 @@ func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
 		size += r.size()
 	}
 	switch {
-	case size > maxRecordBytes/2: // A coordinator could not load it. The half is a margin, because size is an estimate.
+	case size > maxRecordBytes/2: // A load could not read this batch. Half is a margin, as size is an estimate.
 		return nil, fmt.Errorf("%w: %d bytes of records, at most %d", partition.ErrRecordTooLarge, size, maxRecordBytes/2)
 	case size >= compressedBytes:
 		b.Codec = record.Zstd
@@ -88,8 +88,8 @@ func (s *Shard) Append(records []Record, then func(base int64, err error), dropp
 	s.run.log.Append(s.run.term, batch, done)
 }
 
-// beginWrite returns the function that the log must call with the outcome of a write. That calls
-// then or dropped, as Append says.
+// beginWrite returns the function that the log must call with the outcome of a write. The returned function calls then
+// or dropped, as described at Append.
 func (s *Shard) beginWrite(then func(at int64, err error), dropped func(err error)) (done func(at int64, err error)) {
 	run, confirm := s.run, s.begin()
 	s.appending++

@@ -15,12 +15,13 @@
 //     The shard drops the State and replays the log into a new one.
 //  5. When the leadership ends, the State answers every request that still waits (State.Unloaded).
 //
-// Clients can change a State in their transactions (Transactional). Such a change is pending until
-// the log has the transaction's marker, which is written through the shard too
-// (Shard.EndTransaction).
+// Clients can change a State in their transactions (Transactional). Such a change is pending until the log has the
+// transaction's commit or abort marker, which is written through the shard too (Shard.EndTransaction).
 //
-// A shard has no goroutine, and no request blocks one. The shard runs when it is called, when one
-// of its appends completes and when its next timer is due. A request that has to wait is a callback
-// that the State keeps. Time comes from an injected clock, so that a simulator can repeat every
-// run.
+// A shard has no goroutine, and no request blocks one. The shard runs when it is called, when one of its appends
+// completes and when its next timer is due. A request that has to wait is a callback that the State keeps. Time comes
+// from an injected clock, so that a simulator can repeat every run.
+//
+// A term is a Raft term of the partition. A load is the replay in step 1. A run is the lifetime of one State, from its
+// creation until the shard drops it.
 package coord

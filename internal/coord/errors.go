@@ -27,8 +27,8 @@ func ClientError(err, tooLarge error) error {
 	case errors.Is(err, multiraft.ErrNotLeader), errors.Is(err, multiraft.ErrStopped), errors.Is(err, multiraft.ErrFenced):
 		return ErrNotCoordinator
 	case errors.Is(err, partition.ErrStorage):
-		// This does not move the coordinator. A client that was told to look it up again would find
-		// this same node.
+		// A storage error does not move the coordinator. A client that was told to look up the coordinator again would
+		// find this same node.
 		return fmt.Errorf("%w: %v", ErrNotAvailable, err)
 	case errors.Is(err, partition.ErrRecordTooLarge):
 		// The cause is not wrapped, because the broker would answer with its wire code, which is

@@ -15,7 +15,7 @@ type load struct {
 	next int64 // the offset to read next; -1 before the first read
 	end  int64 // the high watermark when the load began; the load ends there
 	buf  []byte
-	// pending has the producers whose records were replayed without a later marker.
+	// pending has the ids of the producers whose transactional records were replayed, but no marker after them yet.
 	pending map[int64]bool
 	// resume ends the pause of compaction. Without the pause, a load could read a record and miss
 	// its tombstone or marker.

@@ -15,9 +15,8 @@ type Log interface {
 	Append(term uint64, batch []byte, done func(base int64, err error))
 	// AppendTransactional is Append for a batch of a producer's transaction.
 	AppendTransactional(term uint64, t partition.Transaction, batch []byte, done func(base int64, err error))
-	// EndTransaction is Append for the marker that ends a producer's transaction. Without an error,
-	// an offset of -1 means that the log had the marker already. Only then done may be called out
-	// of the log's order.
+	// EndTransaction is Append for the marker that ends a producer's transaction. Without an error, an offset of -1
+	// means that the log had the marker already. Only in that case may done be called out of the log's order.
 	EndTransaction(term uint64, e partition.Ending, done func(offset int64, err error))
 	// Barrier calls done with nil once a quorum has confirmed that this replica leads and
 	// everything committed before the call is applied here, otherwise with the reason. It does not
@@ -26,13 +25,13 @@ type Log interface {
 	// Read returns whole committed batches from an offset on, about maxBytes in total. It uses buf
 	// if that is large enough.
 	Read(offset int64, maxBytes int, buf []byte) (batches []byte, err error)
-	// Bounds returns the offsets of the first record and after the last committed one.
+	// Bounds returns the log start offset and the high watermark.
 	Bounds() (start, end int64)
 	// OpenTransactions returns the producers whose transactions have records in the log and have
 	// not ended.
 	OpenTransactions() (producers []int64)
-	// PauseCompaction keeps the tombstone or marker of every record that Read returns from now on,
-	// until resume is called, once. Neither call blocks.
+	// PauseCompaction stops compaction from removing the tombstone or transaction marker of any record that Read
+	// returns from now on. The caller ends the pause by calling resume once. Neither call blocks.
 	PauseCompaction() (resume func())
 }
 

@@ -53,12 +53,12 @@ type Config struct {
 // Runtime runs a coordinator on the partitions that this node leads. It is safe for concurrent use.
 type Runtime struct {
 	cfg  Config
-	base time.Time // Now returns the time since then
+	base time.Time // when the runtime was created; Now counts from this time
 	wake chan struct{}
 
 	mu      sync.Mutex
 	shards  map[int32]*Shard
-	loading []*Shard // queue of Step
+	loading []*Shard // the shards that wait for Step to load their next chunk
 }
 
 // NewRuntime returns a Runtime. It works while Run runs, or a simulator calls Observe and Step.
@@ -79,8 +79,8 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 // Now returns the time since the runtime was created. The deadlines of timers are on this clock.
 func (r *Runtime) Now() time.Duration { return r.cfg.Clock.Now().Sub(r.base) }
 
-// NextTick returns the next multiple of an interval on the clock of Now. Periodic work of a State
-// is due then, so that a load does not postpone it.
+// NextTick returns the next multiple of an interval on the clock of Now. Periodic work of a State is scheduled for that
+// time, so that reloading the partition does not postpone it.
 func (r *Runtime) NextTick(every time.Duration) time.Duration { return r.Now().Truncate(every) + every }
 
 // WallTime returns the time in ms since 1970, for records.
@@ -173,7 +173,7 @@ func (r *Runtime) shard(partition int32) *Shard {
 	s := r.shards[partition]
 	log, ok := r.cfg.Log(partition)
 	if !ok {
-		return s // If it has a State, checkLeadership drops that, because the replica does not lead any more.
+		return s // The replica no longer leads, so checkLeadership drops the shard's State, if any.
 	}
 	if s == nil {
 		s = newShard(r, partition)
@@ -201,8 +201,8 @@ func (r *Runtime) all() []*Shard {
 // PartitionOf returns which of n partitions an id belongs to in this cluster.
 func (r *Runtime) PartitionOf(id string, n int32) int32 { return r.cfg.PartitionOf(id, n) }
 
-// EachServing calls f with every State that serves, by partition, each with its shard's lock held.
-// It is for metrics: the state of a partitioned node may be stale. Client requests use AskAll.
+// EachServing calls f with every loaded State, in partition order and with that shard's lock held. It is for metrics:
+// the state of a partitioned node may be stale. Client requests use AskAll.
 func (r *Runtime) EachServing(f func(State)) {
 	r.Observe()
 	for _, s := range r.all() {
@@ -214,7 +214,7 @@ func (r *Runtime) EachServing(f func(State)) {
 	}
 }
 
-// Each is EachServing with the States that are not loaded yet.
+// Each is like EachServing, but includes the States that are still loading.
 func (r *Runtime) Each(f func(State)) {
 	for _, s := range r.all() {
 		s.do(func() {

@@ -35,7 +35,7 @@ type Shard struct {
 	alarm      alarm
 	retryLoad  Timer
 	loadAfter  time.Duration // no load begins earlier
-	noProgress bool          // a write ended the last run before any write had a known outcome
+	noProgress bool          // the last run ended with a write of unknown outcome, before any confirmation
 }
 
 // run is the lifetime of one State, from its creation until it is dropped. A callback remembers the
@@ -43,7 +43,7 @@ type Shard struct {
 type run struct {
 	state State
 	log   Log    // the replica whose log the State replays
-	term  uint64 // in which this replica leads
+	term  uint64 // the Raft term in which this replica leads
 	load  *load  // nil once loaded
 
 	confirmed confirmations
@@ -184,7 +184,7 @@ func (s *Shard) Barrier(then func(err error), dropped func()) {
 	run := s.run
 	run.log.Barrier(func(err error) {
 		s.post(func() {
-			s.checkLeadership() // The confirmation may be one of a later term, whose log the State has not read.
+			s.checkLeadership() // The confirmation may belong to a later term, whose log the State has not read.
 			if s.run != run {
 				dropped()
 				return

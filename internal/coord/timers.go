@@ -13,7 +13,7 @@ type Timer struct {
 	due func(now time.Duration)
 	at  time.Duration // on the runtime's clock
 	seq uint64        // equal deadlines are due in the order in which they were set
-	pos int32         // in the heap, from 1; 0: not set
+	pos int32         // the position in the heap, from 1; 0 if the timer is not set
 }
 
 // NewTimer returns a timer that calls due, with the shard's lock held and the time of Runtime.Now.

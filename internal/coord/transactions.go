@@ -41,16 +41,16 @@ func (s *Shard) AppendTransactional(t Transaction, records []Record, then func(b
 	s.run.log.AppendTransactional(s.run.term, t.Transaction, batch, done)
 }
 
-// EndTransaction writes the marker that ends a producer's transaction. When the outcome is known,
-// it calls one of two functions, as Append does. Without an error then gets the marker's offset, or
-// -1 if the marker was in the log before and the State knows it.
+// EndTransaction writes the marker that ends a producer's transaction. When the outcome is known, it calls one of two
+// functions, as Append does. On success, the callback then gets the marker's offset, or -1 if the marker was in the log
+// before and the State knows it.
 func (s *Shard) EndTransaction(e partition.Ending, then func(offset int64, err error), dropped func(err error)) {
 	done := s.beginWrite(func(offset int64, err error) {
 		if offset >= 0 || err != nil {
 			then(offset, err)
 			return
 		}
-		// The first marker is committed, but its own call of then may still be on its way.
+		// An earlier write of this marker is committed, but that write's callback may not have run yet.
 		s.Barrier(func(err error) { then(-1, err) }, func() { dropped(ErrNotCoordinator) })
 	}, dropped)
 	s.run.log.EndTransaction(s.run.term, e, done)
@@ -87,9 +87,9 @@ func (s *Shard) replayMarker(h *record.Header, batch []byte) {
 	t.ReplayMarker(m)
 }
 
-// dropUnmarked drops the pending records of transactions that have ended without a marker in the
-// log. A repair leaves such records if it combines two replicas, one of which has compacted the
-// records and the marker away. Later records have replaced them.
+// dropUnmarked drops the pending records of transactions that have ended without a marker in the log. A log repair
+// leaves such records if it combines two replicas, one of which has compacted the records and the marker away. Later
+// records have superseded the dropped records.
 func (s *Shard) dropUnmarked(l *load) {
 	for _, producer := range s.run.log.OpenTransactions() {
 		delete(l.pending, producer)

@@ -134,8 +134,8 @@ func (i identities) tokensOnly() bool {
 	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer })
 }
 
-// mechanismsSet reports whether SASL's mechanisms are configured. Listeners without TLS take tokens
-// only then.
+// mechanismsSet reports whether the enabled SASL mechanisms are configured explicitly. Listeners without TLS accept
+// tokens only then.
 func (i identities) mechanismsSet() bool {
 	n := i.n
 	return i.broker() != nil &&
@@ -151,8 +151,8 @@ func (i identities) Super(p auth.Principal) bool {
 	return auth.ParseSuperUsers(i.n.cfg.Static()[config.SuperUsers])[p]
 }
 
-// broker returns the broker once the node is ready, and nil before: its metadata may be old then,
-// with users that were deleted since.
+// broker returns the broker once the node is ready, and nil before. Until then the node's metadata may be stale, and
+// include users that were deleted since.
 func (i identities) broker() *broker.Broker {
 	select {
 	case <-i.n.ready:

@@ -50,9 +50,9 @@ func (c *Core) newCleaner() *cleaner.Cleaner {
 	})
 }
 
-// cleanerSettings returns the settings in force. Nothing is compacted unless the image is current,
-// because an operator may have turned a topic's compaction off since. The lags of compaction and
-// the ages of tombstones also need a trusted clock.
+// cleanerSettings returns the settings in force. Nothing is compacted unless the image is current, because an
+// operator may have turned a topic's compaction off since. Compaction also waits until the node's time is reliable,
+// because compaction lags and tombstone ages depend on it.
 func (c *Core) cleanerSettings() cleaner.Settings {
 	current := c.configs.current() && c.timesync.Settled()
 	l := layers(c.cfg, c.configs.static, c.metadata.Image())

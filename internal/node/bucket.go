@@ -25,7 +25,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// Stores are the object stores of a node. Each is nil without its setting.
+// Stores are the object stores of a node. Own is the store of --remote-url, and Foreign the store of --restore-from.
+// Each is nil if its flag is not set.
 type Stores struct{ Own, Foreign objstore.Store }
 
 func (n *Node) readOwnStore() (err error) {
@@ -54,14 +55,15 @@ func openStore(flag, url string) (objstore.Store, error) {
 // tiers holds the components that use object storage. It is nil on a node without object storage, and its
 // methods accept a nil receiver.
 type tiers struct {
-	clients []*objstore.Client // the node's own first
+	clients []*objstore.Client // one per store, with Stores.Own first
 	caches  []*objformat.Cache
 	tier    *tier.Service
 	backups *backup.Service
 	ready   chan struct{} // closed once the node is registered, and its cluster restored
 }
 
-// newTiers makes the caches, which the partitions need. open adds the rest.
+// newTiers creates the object storage clients and caches, which must exist before the partitions open. The method
+// open creates the remaining components.
 func newTiers(c *Core) *tiers {
 	if c.env.Stores.Own == nil {
 		return nil

@@ -16,9 +16,9 @@ import (
 // maxCallers is how many callers a node remembers.
 const maxCallers = 1024
 
-// callers has the addresses that other nodes have announced when they connected. The metadata may
-// lack such an address permanently: a node gets later metadata only from a leader, and an election
-// may need a connection to that address. It is safe for concurrent use.
+// callers has the addresses that other nodes have announced when they connected. Without them this node might never
+// learn a peer's new address: a node gets later metadata only from a leader, and an election may need a connection to
+// that address. It is safe for concurrent use.
 type callers struct {
 	mu   sync.Mutex
 	byID map[int32]caller
@@ -86,7 +86,7 @@ func (p *peers) otherAddr(node int32) string {
 	return p.configured[node]
 }
 
-// joining reports whether the cluster may still refuse this node's directory for its id: see
+// joining reports whether the cluster has yet to accept this data directory under this node id: see
 // transport.Config.Joining. The core opens only after the cluster has admitted the node.
 func (p *peers) joining() bool {
 	return p.node.core.Load() == nil && !p.node.formation.Identity().Founding()
@@ -101,12 +101,13 @@ func (p *peers) notRemoved(peer transport.PeerInfo) error {
 	return nil
 }
 
-// listenFirst is longer than the pause between a peer's attempts to connect.
+// listenFirst is how long a new node listens for peers before it bootstraps a cluster alone. It is longer than the
+// pause between a peer's attempts to connect.
 const listenFirst = 3 * time.Second
 
-// mayBootstrapAlone keeps an empty node without --peers from bootstrapping a second cluster. It may be the
-// first node of a cluster that has grown since, and then the others keep trying to connect. The directory
-// remembers that, because a service manager repeats the start until one succeeds.
+// mayBootstrapAlone keeps an empty node without --peers from bootstrapping a second cluster. It may be the first node
+// of a cluster that has grown since, and then the others keep trying to connect. The node records such a connection
+// attempt in its data directory, because a service manager repeats the start until one succeeds.
 func (p *peers) mayBootstrapAlone() error {
 	n, id := p.node, p.node.formation.Identity()
 	other := func(m config.Peer) bool { return m.ID != n.cfg.ID() }

@@ -25,7 +25,7 @@ type certificates struct {
 	peers  *transport.Security // nil if the connections between nodes are in plaintext
 }
 
-// certificateUses returns a node's directories of certificates, and what it needs each for.
+// certificateUses returns the node's certificate directories, each with the purposes for which the node needs it.
 func certificateUses(cfg *config.Node) map[string]certs.Use {
 	uses := map[string]certs.Use{}
 	if cfg.CertsDir != "" {
@@ -60,7 +60,7 @@ func (n *Node) readCertificateNames() (err error) {
 	return nil
 }
 
-// readCertificates returns the errors of all directories.
+// readCertificates loads all certificate directories, and returns their errors joined.
 func (n *Node) readCertificates() error {
 	n.certs.stores = map[string]*certs.Store{}
 	uses := certificateUses(n.cfg)

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// openClock replaces the machine's clock by the trusted one, before any part gets to see it.
+// openClock replaces the machine's clock by the trusted one, before any component is opened.
 func (c *Core) openClock() {
 	c.timesync = timesync.Open(timesync.Config{
 		Node: c.cfg.ID(), Machine: c.env.Clock, FS: c.env.FS, Dir: c.cfg.DataDir, Peers: c.env.Peers, Logger: c.log,

@@ -27,7 +27,7 @@ type configs struct {
 	static map[string]string
 	// outdated is set from startup until the node's metadata image has caught up.
 	outdated atomic.Bool
-	// behind reports whether a peer has a later image. A node that can't reach the leader of the
+	// behind reports whether a peer has newer metadata than this node. A node that can't reach the leader of the
 	// metadata stays behind, and may still lead partitions.
 	behind func() bool
 
@@ -51,6 +51,7 @@ func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	}
 }
 
+// layers returns this node's broker configs by source: set for this node, set cluster-wide, and given at startup.
 func layers(cfg *config.Node, static map[string]string, img *metadata.Image) config.Layers {
 	return config.Layers{Broker: img.BrokerConfigs[cfg.ID()], Cluster: img.BrokerConfigs[-1], Static: static}
 }
@@ -58,7 +59,7 @@ func layers(cfg *config.Node, static map[string]string, img *metadata.Image) con
 // topic returns a topic's current configuration, or the defaults if there is no such topic. While the image is
 // not current, retention and producer expiry are disabled, because an operator may have changed them since.
 func (c *configs) topic(name string) partition.TopicConfig {
-	current := c.current() // before the image is read
+	current := c.current() // checked first, so that the image read next is at least as new
 	v := c.inImage(name)
 	if !current {
 		v.UncleanElections = false
@@ -78,7 +79,7 @@ func (c *configs) shareNeeds(group, topic string) partition.ShareNeeds {
 // current reports whether the image has caught up with the metadata changes that this node knows of.
 func (c *configs) current() bool { return !c.outdated.Load() && !c.behind() }
 
-// inImage returns a topic's configuration by the node's image.
+// inImage returns a topic's configuration according to the node's image, even if that image is outdated.
 func (c *configs) inImage(name string) partition.TopicConfig {
 	img := c.source.Image()
 	t := img.Topics.At(name)
@@ -105,8 +106,8 @@ func (c *configs) inImage(name string) partition.TopicConfig {
 		v.SyncWithin = 0
 	}
 	if v.ReadOnly = partition.MirrorRefusal(t.Mirror); v.ReadOnly != nil {
-		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1 // It follows its source's log start.
-		v.SyncWithin = 0                                          // A promotion relies on what it has seen committed.
+		v.Segment.RetentionBytes, v.Segment.RetentionAge = -1, -1 // A mirror follows its source's log start offset.
+		v.SyncWithin = 0                                          // A promotion relies on committed records being synced.
 	}
 	c.keep(img, t, v)
 	return v
@@ -154,16 +155,15 @@ func (c *configs) build(set map[string]string, img *metadata.Image) partition.To
 	return partition.NewTopicConfig(set, layers(c.cfg, c.static, img))
 }
 
-// partitionLimits returns the limits of partitions for as long as the node runs.
+// partitionLimits returns the limits of partitions, which are fixed until the node restarts.
 func (c *Core) partitionLimits() partition.Limits {
-	// Retention is one of several tasks of a partition's maintenance. So a very long or short
-	// retention interval does not set the interval of maintenance.
+	// Retention is only one task of a partition's periodic maintenance. So the maintenance interval follows the
+	// retention check interval only within these bounds.
 	const least, most = time.Second, time.Minute
 	check := config.Milliseconds(c.configs.number(config.RetentionCheck))
 	interval := min(max(check, least), most)
-	// Retention runs with the first maintenance after its interval. The interval is shortened by
-	// half of that of maintenance, so that a maintenance that comes slightly early does not delay
-	// retention by a whole round.
+	// Retention runs in the first maintenance pass after its interval has elapsed. That interval is shortened by half
+	// a maintenance interval, so that a pass that comes slightly early does not delay retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
 		ScheduleBytes: c.cfg.Limits.MemoryLimit / 16,
@@ -179,7 +179,7 @@ func millis(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// partitions returns the number of partitions of a topic that is created with -1.
+// partitions returns the default partition count for new topics.
 func (c *configs) partitions() int32 {
 	l := layers(c.cfg, c.static, c.source.Image())
 	if n, err := strconv.ParseInt(l.BrokerValue("num.partitions"), 10, 32); err == nil && n > 0 {
@@ -193,7 +193,8 @@ func (c *configs) number(name string) int64 {
 	return layers(c.cfg, c.static, c.source.Image()).BrokerNumber(name)
 }
 
-// messageBytes returns the configured max.message.bytes, which topic overrides for coordinators.
+// messageBytes returns a topic's max.message.bytes as configured, without the higher limit that inImage applies to
+// the coordinators' topics.
 func (c *configs) messageBytes(topic string) int {
 	img := c.source.Image()
 	var set map[string]string
@@ -203,5 +204,5 @@ func (c *configs) messageBytes(topic string) int {
 	return int(layers(c.cfg, c.static, img).Topic(set).Int("max.message.bytes"))
 }
 
-// replication returns the replication factor of a topic that is created with -1.
+// replication returns the default replication factor for new topics.
 func (c *configs) replication() int16 { return c.cfg.Replication(len(c.source.Image().Nodes)) }

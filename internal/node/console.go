@@ -19,7 +19,7 @@ import (
 // Console serves pages on the admin address.
 type Console interface {
 	httpserver.Console
-	// Close ends the requests of the pages, and waits for them.
+	// Close cancels the console's in-flight requests, and waits for them to end.
 	Close()
 }
 
@@ -101,7 +101,8 @@ func (f *consoleData) ClientAddr() string {
 	return n.KafkaAddr()
 }
 
-// History returns the last hour of all nodes, as history.Gather does. The node must be ready.
+// History returns the last hour of throughput or consumer lag, summed over all nodes, as history.Gather does. The
+// node must be ready.
 func (f *consoleData) History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32) {
 	n := f.of
 	nodes := slices.Sorted(maps.Keys(n.core.Load().metadata.Image().Nodes))

@@ -60,20 +60,21 @@ type Peers interface {
 type CoreConfig struct {
 	// Config has been validated.
 	Config *config.Node
-	// Identity is that of the data directory. It belongs to a cluster.
+	// Identity is the identity of the data directory, which must already belong to a cluster.
 	Identity   bootstrap.Identity
 	FS         vfs.FS
-	Clock      clock.Clock // the machine's; the parts get the trusted clock
+	Clock      clock.Clock // the machine's clock; components get the trusted clock
 	WAL        *wal.Log
 	Peers      Peers
 	Logger     *slog.Logger
-	Audit      *auth.Audit           // nil stands for one that writes to Logger
+	Audit      *auth.Audit           // nil sends audit events to Logger
 	Registerer prometheus.Registerer // nil disables metrics
-	// Restored is that of partition.ManagerConfig.
+	// Restored says that the nodes may have been restored from disk copies taken at different times
+	// (partition.ManagerConfig.Restored).
 	Restored bool
-	// Stores are those that Config.Remote names.
+	// Stores are the object stores that Config.Remote names.
 	Stores Stores
-	// Tokens is that of broker.Config.
+	// Tokens verifies an OAUTHBEARER token, and returns its user and expiry (broker.Config.Tokens).
 	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
 	// Fail stops the node. It must not block, and must not be nil.
 	Fail func(error)
@@ -88,18 +89,21 @@ type CoreConfig struct {
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.
 	Older func(member func(node int32) bool) bool
-	// Current is that of controller.Config.
+	// Current returns which of the nodes may run an older release (controller.Config.Current).
 	Current func(nodes []int32) (others []int32)
-	// Follow is bootstrap.Formation.Follow.
+	// Follow makes a joining node adopt its peers' incarnation, and returns it (bootstrap.Formation.Follow).
 	Follow func(context.Context) (incarnation uint64, err error)
-	// Callers is that of reconcile.Config.
+	// Callers returns the nodes that have connected to this one, with their announced addresses
+	// (reconcile.Config.Callers).
 	Callers func() config.Peers
-	// Invite is that of recovery.BootstrapConfig. It is needed if Identity.Recovery keeps other nodes.
+	// Invite asks a surviving node to join this node's recovery of the cluster (recovery.BootstrapConfig.Invite). It
+	// is needed if Identity.Recovery keeps other nodes.
 	Invite func(ctx context.Context, n *metadata.Node) error
-	// CheckFence is passed on as recovery.BootstrapConfig.CheckFence.
+	// CheckFence fails if a node in the image has already recovered the cluster without this node
+	// (recovery.BootstrapConfig.CheckFence).
 	CheckFence func(*metadata.Image) error
-	// Tune changes the configuration of the parts in ways that Config can't. The simulator makes
-	// everything small with it.
+	// Tune changes the configuration of the parts in ways that Config can't. The simulator uses it to shrink sizes
+	// and limits.
 	Tune *Tuning
 	// Opened is called when all parts are open, just before the core takes part in its first Raft
 	// group. Its Handle methods may be called from then on.
@@ -122,7 +126,8 @@ type Tuning struct {
 	Tier         func(*tier.Config)
 	StoreTimeout time.Duration
 	Links        func(*link.Config)
-	// Reserve and Ballast are those of diskspace.Config.
+	// Reserve is how many bytes of the disk are kept free, and Ballast is the size of the ballast file
+	// (diskspace.Config).
 	Reserve, Ballast int64
 }
 
@@ -137,7 +142,7 @@ func tuned[T any](f func(*T), cfg T) T {
 // partitions, and the APIs for Kafka's clients. It opens no port itself. Its owner, a Node or the
 // simulator, gives it the messages of peers and the requests of clients.
 type Core struct {
-	// Registry takes the requests of the schema registry's clients.
+	// Registry serves the requests of the schema registry's clients.
 	Registry *registry.Registry
 	// Recovery recovers partitions that have lost their majority.
 	Recovery *recovery.Service
@@ -179,8 +184,8 @@ type Core struct {
 	unwatch func() // stops watching the metadata; nil before Start
 }
 
-// OpenCore opens the parts, each after those that it needs. A node that joins a cluster first waits to be
-// admitted, until ctx ends. After an error the process must end, because parts may be left open.
+// OpenCore opens the components in dependency order. A node that joins a cluster first waits to be admitted, until
+// ctx ends. After an error the process must end, because components may be left open.
 func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c := &Core{env: env, cfg: env.Config, log: env.Logger, tasks: clock.Group{Clock: env.Clock}}
 	if env.Tune != nil {
@@ -249,8 +254,8 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	return c, nil
 }
 
-// Start runs the core: its Raft groups begin to work, and the node begins to follow the metadata.
-// If the clock is a clock.Scheduler, that steps Raft groups and partitions itself (see Steps), and
+// Start runs the core: its Raft groups begin to work, and the node begins to follow the metadata. If the clock is a
+// clock.Scheduler, as in the simulator, the scheduler drives the Raft groups and partitions itself (see Steps), and
 // they get no goroutines.
 func (c *Core) Start() {
 	if _, stepped := c.env.Clock.(clock.Scheduler); !stepped {
@@ -292,9 +297,9 @@ func (c *Core) Start() {
 	}
 }
 
-// tellConnection tells a core whether a peer is connected. The transport may report a change
-// between the check and the call, and the call would undo that report. So each call is followed by
-// another check.
+// tellConnection calls HandlePeerUp if a peer is already connected. The transport may report a change between the
+// check and that call, and the call would then overwrite the newer state. So tellConnection checks again after each
+// call, until the core's state matches the connection.
 func (c *Core) tellConnection(peer int32) {
 	for up := false; c.env.Peers.Connected(peer) != up; {
 		if up = !up; up {
@@ -338,16 +343,16 @@ func (c *Core) Steps() Steps {
 	return Steps{Tick: c.raft.Tick, Shards: c.raft.Shards(), Appliers: c.raft.Appliers(), Partitions: c.partitions}
 }
 
-// Broker takes the requests of Kafka clients.
+// Broker returns the component that serves the requests of Kafka clients.
 func (c *Core) Broker() *broker.Broker { return c.broker }
 
-// RaftGroups has the node's replicas of Raft groups.
+// RaftGroups returns the service that runs the node's replicas of Raft groups.
 func (c *Core) RaftGroups() *multiraft.Service { return c.raft }
 
-// Partitions has the node's topic partitions.
+// Partitions returns the manager of the node's topic partitions.
 func (c *Core) Partitions() *partition.Manager { return c.partitions }
 
-// Controller takes decisions about the cluster.
+// Controller returns the component that processes changes to the cluster metadata.
 func (c *Core) Controller() *controller.Controller { return c.controller }
 
 // Metadata is the node's copy of the cluster's metadata.

@@ -8,20 +8,23 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
-// declaredIterations marks the credentials that came from config.Node.Users. Being a part of the
-// credential, the mark is in every backup, and ends when an administrator sets another password.
+// declaredIterations is an unusual SCRAM iteration count that identifies the credentials which came from
+// config.Node.Users. Because the count is part of the credential, it is in every backup, and it disappears when an
+// administrator sets another password.
 const declaredIterations = auth.MinIterations + 7
 
-// declaration has the passwords, by name, that one start of a node asks for.
+// declaration holds the users that a node's configuration declares at startup, as passwords by user name.
 type declaration struct {
-	// followed users are kept in sync with the config. It is nil on a node without a SASL listener, which leaves
-	// users unchanged.
+	// followed holds the users that are kept in sync with the configuration. It is nil on a node without a SASL
+	// listener, and such a node changes no users.
 	followed map[string]string
-	// initial users are only created. Administrators then change or delete them permanently.
+	// initial holds the users that are created only once. A later start does not undo an administrator's changes to
+	// them.
 	initial map[string]string
 }
 
-// newDeclaration takes the cluster's users at the node's start, which are nil if it never had any.
+// newDeclaration returns the declaration for this start. users are the cluster's current users, or nil if it never
+// had any. The initial users apply only in that case.
 func newDeclaration(followed, initial map[string]string, users *auth.Users) declaration {
 	if users != nil {
 		initial = nil
@@ -29,7 +32,8 @@ func newDeclaration(followed, initial map[string]string, users *auth.Users) decl
 	return declaration{followed, initial}
 }
 
-// changes sets the passwords that differ, and deletes the users that are no longer declared.
+// changes returns the credential changes that create the missing users, update the passwords that differ, and delete
+// the users that are no longer declared.
 func (d declaration) changes(users *auth.Users) (changes []auth.UserChange, err error) {
 	if d.followed == nil {
 		return nil, nil

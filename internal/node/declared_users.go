@@ -5,8 +5,8 @@ import (
 	"errors"
 )
 
-// declareUsers syncs the cluster's users with those in the Kafka environment variables. Like createFirstUsers,
-// it goes on in the background if the cluster can't take them yet.
+// declareUsers syncs the cluster's users with those in the Kafka environment variables. Like createFirstUsers, it
+// keeps retrying in the background if the cluster can't store the users yet.
 func (n *Node) declareUsers(c *Core, d declaration) {
 	if !n.cfg.KafkaEnv {
 		return

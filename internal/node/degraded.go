@@ -58,7 +58,7 @@ func (c *Core) usage() (u health.Usage) {
 	return u
 }
 
-// usage is CoreConfig.Usage.
+// usage returns the process's CPU, disk and client traffic counters, for CoreConfig.Usage.
 func (n *Node) usage() health.Usage {
 	u := health.ProcessUsage()
 	u.ClientBytes = n.kafka.server.Traffic()

@@ -11,8 +11,8 @@ import (
 // This file has the methods for a program that embeds a node. They stand in for Kafka requests and
 // signals.
 
-// CreateTopics creates topics, and returns once each of their partitions has a leader that all
-// nodes know. The node is ready.
+// CreateTopics creates topics, and returns once each of their partitions has a leader that all nodes know. The node
+// must be ready.
 func (n *Node) CreateTopics(ctx context.Context, topics []controller.NewTopic) error {
 	c := n.core.Load()
 	var errs []error
@@ -28,8 +28,8 @@ func (n *Node) CreateTopics(ctx context.Context, topics []controller.NewTopic) e
 	return errors.Join(append(errs, c.broker.AwaitTopics(ctx, index, names))...)
 }
 
-// Leader returns the node that leads a partition. It waits until up returns true for the leader.
-// The node is ready.
+// Leader returns the node that leads a partition. It waits until up returns true for the leader. The node must be
+// ready.
 func (n *Node) Leader(ctx context.Context, topic string, partition int32, up func(node int32) bool) (leader int32, err error) {
 	c, found := n.core.Load(), true
 	err = c.view.Await(ctx, func() bool {
@@ -57,7 +57,7 @@ func (n *Node) Kill() error {
 	now, cancel := context.WithCancel(context.Background())
 	cancel()
 	if n.kafka.server != nil {
-		_ = n.kafka.server.Shutdown(now) // cut connections are not an error here
+		_ = n.kafka.server.Shutdown(now) // interrupted connections are expected here
 	}
 	if n.client != nil {
 		_ = n.client.Close() // this prevents leadership transfers

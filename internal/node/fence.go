@@ -23,8 +23,8 @@ const (
 	probeInterval = time.Second
 	// probeTimeout bounds a probe, and so the delay that an unreachable member adds to a start.
 	probeTimeout = 2 * time.Second
-	// probeMarker follows the incarnation in the payload of a Hello that asks for a bootstrap.Lineage.
-	// Earlier releases take it for an unreadable invitation, and respond without a lineage.
+	// probeMarker follows the incarnation in the payload of a Hello that asks for a bootstrap.Lineage. Earlier
+	// releases treat it as an unreadable invitation, and respond without a lineage.
 	probeMarker = "?"
 )
 
@@ -81,8 +81,8 @@ func (p *peers) checkFenceAs(id bootstrap.Identity, img *metadata.Image) error {
 	return nil
 }
 
-// recheckFence is checkFence for metadata that may have other members or addresses than those that were
-// checked. A node starts with the members of its last checkpoint, and has the others once it is registered.
+// recheckFence runs checkFence again if img has other members or addresses than checked, the image that was checked
+// before. A starting node knows only the members in its last checkpoint, and learns the rest when it registers.
 func (p *peers) recheckFence(checked, img *metadata.Image) error {
 	sameAddrs := func(a, b *metadata.Node) bool { return slices.Equal(p.addrsOf(a), p.addrsOf(b)) }
 	if maps.EqualFunc(checked.Nodes, img.Nodes, sameAddrs) {
@@ -139,7 +139,7 @@ func parseProbe(from transport.PeerInfo) (incarnation uint64, ok bool) {
 	return incarnation, n > 0 && string(from.Payload[n:]) == probeMarker
 }
 
-// respondToProbe returns this node's lineage as JSON, and logs it if that excludes the sender.
+// respondToProbe returns this node's lineage as JSON. It logs a warning if a recovery has excluded the sender.
 func (p *peers) respondToProbe(from transport.PeerInfo, incarnation uint64) []byte {
 	c := p.node.core.Load()
 	id := p.node.formation.Identity()
@@ -162,7 +162,8 @@ type excludedPeers struct {
 	logged []bootstrap.Founder
 }
 
-// add reports whether a node is yet to be logged.
+// add remembers a node, and reports whether the caller should log it. It returns false if the node is already listed,
+// or the list is full.
 func (e *excludedPeers) add(node bootstrap.Founder) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()

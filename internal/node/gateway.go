@@ -18,7 +18,8 @@ type gatewayPort struct {
 	gatewayServer atomic.Pointer[httpserver.Server]
 }
 
-// openGateway opens --http-addr. That comes last in the start, as for the registry.
+// openGateway opens --http-addr. Like the schema registry's address, it opens last during startup, so that clients
+// try another node until this one is ready.
 func openGateway(n *Node, c *Core) error {
 	if n.cfg.HTTP.Addr == "" {
 		return nil

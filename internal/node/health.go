@@ -43,7 +43,7 @@ type partitionHealth struct {
 // two watchInterval ago. It relies on their ascending ids.
 type newGroups struct {
 	mu sync.Mutex
-	// These are the image's NextGroup at the last two checks, and 0 before the first.
+	// previous and last are the image's NextGroup at the last two checks, and 0 before the first check.
 	previous, last uint64
 }
 
@@ -102,8 +102,8 @@ func (n *Node) unhealthyPartitions(names bool) string {
 	return b.String()
 }
 
-// watchPartitions logs when partitions of the cluster begin to lack a replica or a leader, and when
-// that is over, until the node closes. That is one line for all of them, regardless of the cause.
+// watchPartitions logs when partitions of the cluster begin to lack a replica or a leader, and when that is over,
+// until the node closes. It logs one line for all partitions, regardless of the cause.
 func (n *Node) watchPartitions(c *Core) {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
@@ -143,7 +143,8 @@ func (n *Node) logPartitions(state string, h *gossip.Health) {
 	n.log.Warn(state, "leaderless", h.Leaderless, "under_replicated", h.UnderReplicated, "partitions", h.Partitions, "such_as", h.Examples[0].String())
 }
 
-// troubleOf implements broker.Config.Trouble.
+// troubleOf implements broker.Config.Trouble. It returns why this node's replica of p is unhealthy, or an empty
+// cause.
 func (c *Core) troubleOf(p *metadata.Partition) (adminapi.Cause, string) {
 	if cause, detail := c.replicaTrouble(p); cause != "" || !p.Recovery.Pending() || !c.controller.Leads() {
 		return cause, detail

@@ -7,7 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/node/history"
 )
 
-// keepHistory takes a sample at each step of the wall clock, until the node closes.
+// keepHistory records a throughput and lag sample whenever the time reaches a multiple of history.Step, until the
+// node closes.
 func keepHistory(n *Node) {
 	select {
 	case <-n.Ready():
@@ -33,7 +34,7 @@ func RecordHistory(n *Node, at time.Time) {
 			s.Traffic[t.Topic] = history.Counters{history.RecordsIn: t.ProducedRecords, history.BytesIn: t.ProducedBytes, history.BytesOut: t.FetchedBytes}
 		}
 	}
-	_, s.MoreTopics = s.Traffic["(others)"] // as the metrics call those without counters of their own
+	_, s.MoreTopics = s.Traffic["(others)"] // the label that topics beyond the series limit share
 	lags, queues := c.findLags(), c.findQueues()
 	s.MoreLags = lags.left > 0 || len(queues) > maxLags
 	for _, l := range lags.all {

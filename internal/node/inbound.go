@@ -61,8 +61,8 @@ func (c *Core) HandleCall(ctx context.Context, from int32, method uint16, body [
 	return c.calls.HandleCall(ctx, from, method, body)
 }
 
-// registerCalls gives each method its handler. All parts must be open. The broker tells its own
-// methods apart, and refuses unknown ones.
+// registerCalls registers the handler of each RPC method. All components must be open. Any other method is passed to
+// the broker, which dispatches its own methods and rejects unknown ones.
 func (c *Core) registerCalls() {
 	c.calls = rpc.NewMux(c.broker)
 	c.calls.Handle(rpc.MethodController, func(ctx context.Context, from int32, body []byte) ([]byte, error) {

@@ -24,7 +24,7 @@ type input struct {
 	read func() error
 }
 
-// inputs is the list that both Open and Check go through.
+// inputs returns the inputs that both Open and Check validate.
 func (n *Node) inputs() []input {
 	return []input{
 		{"", n.readOwnStore},
@@ -98,7 +98,7 @@ func (n *Node) inspectDir() (id int32, err error) {
 	if !n.hasIdentity() {
 		return n.cfg.ID(), n.foreignDir(dir)
 	}
-	stored, err := bootstrap.Open(n.identityOptions()) // It only reads an identity that exists.
+	stored, err := bootstrap.Open(n.identityOptions()) // Open writes nothing if the identity exists.
 	if err != nil {
 		return n.cfg.ID(), err
 	}
@@ -165,7 +165,8 @@ func within(path, dir string) bool {
 	return errInner == nil && errOuter == nil && strings.HasPrefix(inner+"/", outer+"/")
 }
 
-// inspectFirstUsers returns the error of createFirstUsers in a cluster that has had none.
+// inspectFirstUsers returns the error that createFirstUsers would return in a cluster whose first users were never
+// created.
 func (n *Node) inspectFirstUsers() error {
 	if n.cfg.BootstrapUserFile == "" {
 		return nil

@@ -58,8 +58,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 		}
 	}()
 	at := endpoints(c.cfg.Listeners(), func(l config.Listener) int32 {
-		// The cluster registers no node without a port. This port is held until the node serves
-		// clients on another port, which it then registers.
+		// This listener lets the kernel choose its port, but the cluster registers no node without a port. So the
+		// node binds a temporary port while it joins, and later registers the port on which it really serves clients.
 		bound, failed := net.Listen("tcp", l.Addr)
 		if failed != nil {
 			err = fmt.Errorf("kafka address %s: %w (another --kafka-addr)", l.Addr, failed)
@@ -94,8 +94,8 @@ func (c *Core) join(ctx context.Context) (r controller.Registered, err error) {
 	return r, err
 }
 
-// Register tells the cluster where this node is, and returns once the node has opened all replicas
-// that the cluster gives it.
+// Register registers this node's addresses with the cluster, and returns once the node has opened all replicas that
+// the cluster assigns to it.
 func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	self := c.describe(at)
 	err := reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {

@@ -34,8 +34,8 @@ func (n *Node) openKafka(c *Core) (err error) {
 	return err
 }
 
-// produceBytes bounds the bytes in flight of one connection, and of one partition. It is a third of
-// the memory for requests, so that a slow one leaves memory to the others.
+// produceBytes bounds the bytes in flight of one connection, and of one partition. It is a third of the memory for
+// requests, so that one slow connection or partition leaves memory to the others.
 func produceBytes(l config.Limits) int64 { return l.RequestMemory / 3 }
 
 // endpoints returns the addresses that clients are told to connect to. port returns the port of a
@@ -58,11 +58,11 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 	return out
 }
 
-// serve registers the node with the cluster and opens the ports for clients. If the kernel chooses a port they
-// are bound first, because the registration names it. Clients then wait for the registration, because the
-// node's image may lack the current ACLs.
+// serve registers the node with the cluster and opens the ports for clients. If the kernel has to choose a port, the
+// listeners are bound first, because the registration must include that port. Clients then wait for the registration,
+// because the node's image may lack the current ACLs.
 //
-// checked are the metadata for which the fence was checked.
+// checked is the image whose nodes checkFence has already probed.
 func (n *Node) serve(c *Core, checked *metadata.Image) error {
 	listeners := n.cfg.Listeners()
 	listen := func(open func() error) error {

@@ -19,19 +19,18 @@ const (
 	lagAge = 5 * time.Second
 	// lagWait bounds how long a scrape waits for the other leaders.
 	lagWait = 2 * time.Second
-	// maxLags is how many pairs of a group and a topic have series, and maxLagOffsets how many
-	// committed offsets are looked at. Clients choose how many there are.
+	// maxLags limits the group-topic pairs that have a metric series, and maxLagOffsets limits the committed offsets
+	// that are examined. The limits are needed because clients can create any number of both.
 	maxLags       = 1000
 	maxLagOffsets = 100_000
-	// maxLabel is the longest group id that is a label. Kafka allows any bytes, up to 32 KiB of
-	// them.
+	// maxLabel is the longest group id that is used as a metric label. Kafka allows any bytes, up to 32 KiB of them.
 	maxLabel = 255
 )
 
 // groupLag is how far a consumer group is behind the end of a topic, in offsets.
 type groupLag struct {
 	group, topic string
-	sum, most    int64 // of all partitions, and of the one with the most
+	sum, most    int64 // the total lag, and the highest lag of any partition
 }
 
 // groupLags holds the lag of the groups that a node coordinates, largest first.
@@ -40,6 +39,7 @@ type groupLags struct {
 	left int // omitted group-topic pairs, plus the groups that were not examined
 }
 
+// findLags computes the lag of the consumer groups that this node coordinates.
 func (c *Core) findLags() groupLags {
 	committed, left := c.coordinator.Committed(maxLagOffsets)
 	var lags []groupLag

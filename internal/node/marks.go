@@ -36,7 +36,8 @@ func (n *Node) keepMarks() {
 	}
 }
 
-// marks returns the marks that are sent to a peer: see transport.Config.Marks.
+// marks returns this directory's latest mark, and the latest mark that this node knows of the peer's directory. Both
+// are sent to the peer (transport.Config.Marks).
 func (p *peers) marks(peer int32) (own, known string) {
 	if m := p.node.marks.Load(); m != nil {
 		return m.Latest(), m.Of(peer)
@@ -65,7 +66,8 @@ func (p *peers) verify(peer transport.PeerInfo) error {
 	return nil
 }
 
-// registered reports whether this node's metadata give the id of a peer to the peer's directory.
+// registered reports whether a peer uses the data directory that is registered for its node id in this node's
+// metadata.
 func (p *peers) registered(peer transport.PeerInfo) bool {
 	c := p.node.core.Load()
 	if c == nil {

@@ -2,9 +2,8 @@ package node
 
 import "sync"
 
-// longLivedMemory adds up the memory that stays in use for long: the keys of the log that is
-// compacted, and the partitions' state of idempotent producers. The process adjusts its garbage
-// collector to the sum.
+// longLivedMemory adds up the memory that stays in use for long: the log cleaner's offset map, and the partitions'
+// state of idempotent producers. The process adjusts its garbage collector to the sum.
 type longLivedMemory struct {
 	report func(bytes int64) // may be nil
 

@@ -6,9 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/version"
 )
 
-// labelled are metrics with a series for each of many things, such as topics. Only those that exist
-// at a scrape have one. The collect function bounds their number, because clients choose how many
-// topics and groups there are.
+// labelled is a Prometheus collector for metrics with one series per entity, such as a topic. A scrape has series
+// only for the entities that exist at that time. The collect function bounds the number of series, because clients
+// choose how many topics and groups there are.
 type labelled struct {
 	all     []labelledMetric
 	collect func(emit func(labels []string, values ...float64)) // calls emit with a value for each metric

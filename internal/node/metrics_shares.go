@@ -15,9 +15,9 @@ import (
 type queueStats struct {
 	group, topic string
 	lag, locks   int64
-	limited      map[share.Limit]int // partitions
+	limited      map[share.Limit]int // how many partitions each limit blocks
 	waiting      share.Waiting
-	atRisk       int // partitions
+	atRisk       int // partitions in which retention will soon delete unfinished records
 }
 
 // findQueues returns the statistics of all pairs of a share group and a topic, the longest queue first.
@@ -29,7 +29,7 @@ func (c *Core) findQueues() (all []*queueStats) {
 			p.Shares().Read(func(st *share.State, _ uint64) { groups = st.Groups() })
 		}
 		for _, id := range groups {
-			at, locks, _ := p.Shares().Progress(id) // zero if it was deleted meanwhile
+			at, locks, _ := p.Shares().Progress(id) // zero if the group was deleted meanwhile
 			key := [2]string{id, p.Topic()}
 			f := known[key]
 			if f == nil {
@@ -52,7 +52,8 @@ func (c *Core) findQueues() (all []*queueStats) {
 	return all
 }
 
-// fullPartitions counts by topic the partitions that are led here and take no further share group.
+// fullPartitions counts by topic the partitions that this node leads and that have reached their limit of share
+// groups.
 func fullPartitions(partitions *partition.Manager) map[string]int {
 	full := map[string]int{}
 	for _, p := range partitions.Partitions() {

@@ -1,5 +1,21 @@
 // Package node wires together the components of a running Chronik broker. It opens them in dependency order and
 // closes them in reverse. No other package refers to the concrete types of all components.
+//
+// Terms:
+//   - A Node owns the data directory and the listeners. Its Core holds the components, also called parts, that run
+//     once the node belongs to a cluster.
+//   - The image is an immutable snapshot of the cluster metadata (metadata.Image).
+//   - The trusted clock is the machine's clock, corrected by comparison with the peers (package timesync).
+//   - A Hello is the request in which nodes exchange their identities, even before they share a cluster.
+//   - A mark is a random number that a node adds to its data directory at intervals. Peers remember the latest mark,
+//     and so detect a start from an old copy of the directory.
+//   - A recovery rebuilds a cluster that has lost its metadata majority, and gives it a new incarnation, which is a
+//     random id. The node that starts the recovery (its founder) invites the other survivors to join. A node that was
+//     left out is fenced, which stops it.
+//   - A cluster's lineage lists the incarnations that it has replaced, and its current members.
+//   - The bucket is the cluster's object storage.
+//   - A link replicates topics from another cluster into read-only topics, its mirrors.
+//   - The ballast is a file that reserves disk space, which the node frees when the disk runs full.
 package node
 
 import (
@@ -50,9 +66,9 @@ const (
 type Options struct {
 	// Config has been validated.
 	Config *config.Node
-	// Logger takes the node's log. Nil stands for slog.Default().
+	// Logger receives the node's log. Nil stands for slog.Default().
 	Logger *slog.Logger
-	// FS has the data directory. Nil stands for the operating system's files.
+	// FS is the file system of the data directory. Nil selects the operating system's.
 	FS vfs.FS
 	// Clock is the machine's clock. Nil stands for the system's clock, which connections and
 	// the write-ahead log use in any case.
@@ -61,9 +77,10 @@ type Options struct {
 	Console func(*Node) Console
 	// Tune changes limits that have no setting, for tests.
 	Tune *Tuning
-	// CleanerMemory is as in CoreConfig.
+	// CleanerMemory is called when the node's long-lived memory use changes (see CoreConfig.CleanerMemory).
 	CleanerMemory func(bytes int64)
-	// InitialUsers has passwords by name. With Config.KafkaEnv, a cluster that never had users gets these.
+	// InitialUsers maps user names to passwords. If Config.KafkaEnv is set, these users are created in a cluster that
+	// has never had users.
 	InitialUsers map[string]string
 }
 
@@ -209,7 +226,7 @@ func subdirs(dir string) []string {
 
 func (n *Node) identityOptions() bootstrap.OpenOptions {
 	o := bootstrap.OpenOptions{FS: n.fs, Dir: n.cfg.DataDir, Node: n.cfg.ID(), Ignore: []string{lockName}, Rand: rand.Reader}
-	// The identity is written before the log, so a log without one is another node's.
+	// The identity is written before the log, so a write-ahead log without an identity file is another node's.
 	if _, err := n.fs.Stat(filepath.Join(o.Dir, bootstrap.FileName)); err == nil || !hasLog(n.fs, n.cfg.DataDir) {
 		o.Ignore = append(o.Ignore, walName)
 	}
@@ -226,7 +243,8 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 	return o
 }
 
-// holdsNoData reports whether a directory for topics exists, and has only incidental names.
+// holdsNoData reports whether a directory for topics exists, and has only entries that do not count as data
+// (vfs.Incidental).
 func holdsNoData(fsys vfs.FS, dir string) bool {
 	names, err := fsys.List(dir)
 	return err == nil && !slices.ContainsFunc(names, func(name string) bool {
@@ -238,15 +256,15 @@ func holdsNoData(fsys vfs.FS, dir string) bool {
 	})
 }
 
-// foreignDir returns an error if a directory has files that are not a node's. It runs before the
-// directory is locked, so that no lock file is left among another program's files.
+// foreignDir returns an error if a directory has files that are not a node's. It runs before the directory is locked,
+// so that no lock file is left among another program's files.
 //
-// bootstrap.Open decides, but is asked only if there is no lock file and a name that is unknown
-// here. Then it writes nothing: it finds either an identity or foreign files.
+// The check is left to bootstrap.Open, which is called only if the directory has no lock file and is not empty. In
+// that case bootstrap.Open writes nothing, because it finds either an identity or foreign files.
 func (n *Node) foreignDir(dir string) error {
 	names, err := n.fs.List(dir)
 	if err != nil || slices.Contains(names, lockName) {
-		return nil // it does not exist, or can't be read: the next steps have the better error
+		return nil // the directory is missing or unreadable; later steps report that with a better error
 	}
 	o := n.identityOptions()
 	if others, _ := bootstrap.Occupants(o); len(others) == 0 && !slices.Contains(names, bootstrap.FileName) {
@@ -286,13 +304,13 @@ func (n *Node) openLog() (err error) {
 	}
 	n.wal, err = wal.Open(o)
 	if errors.Is(err, syscall.ENOSPC) && diskspace.UseBallast(n.fs, n.cfg.DataDir, n.log) {
-		n.wal, err = wal.Open(o) // the copies of entries in extents may need more than FreeBallastIfLow expects
+		n.wal, err = wal.Open(o) // the copies of entries in extents may need more space than FreeBallastIfLow expects
 	}
 	if errors.Is(err, wal.ErrEmpty) {
 		return missing
 	}
 	if err == nil && n.id.Member() {
-		n.openMarks() // adds a mark, and a start that is refused must not change the directory
+		n.openMarks() // only now, because it writes a mark, and a refused start must not change the directory
 	}
 	return err
 }
@@ -382,7 +400,7 @@ func (n *Node) run() error {
 		Callers:    n.peers.callers.all,
 		Invite:     n.peers.invite,
 		CheckFence: n.peers.checkFenceBeforeRecovery,
-		Registered: func() { n.kafka.server.Accept() }, // on the ports that serve has bound first
+		Registered: func() { n.kafka.server.Accept() }, // accept clients on the ports that serve bound early
 	}
 	if n.tokens != nil {
 		core.Tokens = n.tokens.Check
@@ -393,7 +411,8 @@ func (n *Node) run() error {
 		return err
 	}
 	for _, dir := range subdirs(n.cfg.DataDir) {
-		// In a shell, topics/* must name only topics, and removing wal/* must empty a disk.
+		// The file that names the directory's owner is hidden in topics/, so that the shell glob topics/* matches
+		// only topics. It is visible in wal/, so that removing wal/* empties that disk.
 		hide := filepath.Base(dir) == topicsName
 		if err := core.Identity.Claim(n.fs, dir, hide); err != nil { // a full disk must not prevent the start
 			n.log.Warn("can't record a directory's owner; the next start tries again", "dir", dir, "error", err)
@@ -425,7 +444,7 @@ func (n *Node) run() error {
 	}
 	n.log.Info("serving clients", "kafka", n.KafkaAddr(), "admin", n.AdminAddr(), "replicas", len(c.partitions.Partitions()))
 	close(n.ready)
-	n.kafka.server.CheckCertificates() // a revocation before this point has closed no connection
+	n.kafka.server.CheckCertificates() // closes connections whose certificates were revoked during the start
 	n.wg.Go(func() { n.watchPartitions(c) })
 	if n.cfg.AllowsUnauthenticatedPeers() {
 		n.wg.Go(func() { n.watchPeerPort(c) })

@@ -21,7 +21,7 @@ type peers struct {
 	callers    callers
 	configured map[int32]string // the addresses of --peers, by node
 
-	invitations chan bootstrap.Identity // has capacity 1
+	invitations chan bootstrap.Identity // requests to join another node's recovery; capacity 1
 	excluded    excludedPeers
 }
 
@@ -82,9 +82,10 @@ func (p *peers) HandleForward(from int32, method uint16, body []byte, reply func
 	c.HandleForward(from, method, body, reply)
 }
 
-// hello returns this node's description of its cluster for a Hello, and for the answer to one.
-// The payload is the incarnation as a uvarint. In a Hello any invitation follows, and in an answer
-// one more byte if the node is joining. In the response to a probe the lineage follows instead.
+// hello returns this node's description of its cluster for a Hello, and for the answer to one. The payload is the
+// incarnation as a uvarint. In a request, the invitation to this node's recovery follows, if there is one. In a
+// response, one more byte follows if this node is still joining. In the response to a probe (fence.go), the lineage
+// follows instead.
 func (p *peers) hello(from transport.PeerInfo) transport.PeerInfo {
 	p.receiveInvitation(from)
 	in := p.node.formation.Answer()
@@ -109,7 +110,7 @@ func (p *peers) ask(ctx context.Context, addr string) (bootstrap.Info, error) {
 		return bootstrap.Info{}, err
 	}
 	in := bootstrap.Info{Node: info.NodeID, Dir: info.Dir, ClusterID: info.ClusterID}
-	if incarnation, n := binary.Uvarint(info.Payload); n > 0 { // earlier releases send none
+	if incarnation, n := binary.Uvarint(info.Payload); n > 0 { // earlier releases send no incarnation
 		in.Incarnation, in.Joining = incarnation, len(info.Payload) > n
 	}
 	for _, f := range info.Founding {

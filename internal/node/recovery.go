@@ -36,15 +36,18 @@ func newRecovery(c *Core) *recovery.Service {
 	})
 }
 
-// recovering returns metadata.Image.Recovering for the current image.
+// recovering returns a function that reports whether a partition is being recovered or restored, according to the
+// current image.
 func (c *Core) recovering() func(topic string, index int32) bool {
 	return func(topic string, index int32) bool { return c.metadata.Image().Recovering(topic, index) }
 }
 
-// choosing is metadata.Image.Choosing for the current image.
+// choosing reports whether a partition is in the first stage of a recovery, in which the logs of its surviving
+// replicas are compared.
 func (c *Core) choosing(raftGroup uint64) bool { return c.metadata.Image().Choosing(raftGroup) }
 
-// invite implements CoreConfig.Invite by a Hello, to the address of --peers or the registered one.
+// invite implements CoreConfig.Invite. It sends n a Hello, which carries the invitation, at its --peers address or
+// else at its registered address.
 func (p *peers) invite(ctx context.Context, n *metadata.Node) error {
 	err := fmt.Errorf("no address of node %d is known: name it in --peers", n.ID)
 	for _, addr := range p.addrsOf(n) {
@@ -66,7 +69,8 @@ func (p *peers) invitation() []byte {
 	return b
 }
 
-// receiveInvitation passes the invitation in a peer's Hello on to watchRecoveries, if it has one.
+// receiveInvitation passes the invitation in a peer's Hello on to watchRecoveries, if the Hello carries an
+// invitation.
 func (p *peers) receiveInvitation(from transport.PeerInfo) {
 	incarnation, n := binary.Uvarint(from.Payload)
 	founder := bootstrap.Identity{Node: from.NodeID, Dir: from.Dir, ClusterID: from.ClusterID, Incarnation: incarnation}
@@ -75,12 +79,12 @@ func (p *peers) receiveInvitation(from transport.PeerInfo) {
 	}
 	select {
 	case p.invitations <- founder:
-	default: // The founder repeats it.
+	default: // The channel is full, but the founder will repeat its invitation.
 	}
 }
 
-// considerInvitation follows the recovery of another node, unless this node's cluster works or the
-// founder is a copy of a member that still runs.
+// considerInvitation joins the recovery that the node founder has started. It declines if this node's cluster still
+// works, or if the recovery is a drill, which runs on a disk copy of a member that is itself still running.
 func (p *peers) considerInvitation(c *Core, founder bootstrap.Identity) {
 	formation := p.node.formation
 	id := formation.Identity()
@@ -93,7 +97,8 @@ func (p *peers) considerInvitation(c *Core, founder bootstrap.Identity) {
 	case bootstrap.RunsIn(seen, bootstrap.Founder{Node: founder.Node, Dir: founder.Dir}, id.Incarnation):
 		err = formation.RejectDrill(founder)
 	case p.node.ctx.Err() != nil || p.node.client.Connected(founder.Node):
-		// The probe was cut short, or the original has not responded in time.
+		// Decide nothing yet. Either this node is stopping, or the member with the founder's id is still connected
+		// but has not responded to the probe in time.
 	case c.Recovery.MayFollow(founder.Node):
 		err = formation.Accept(founder)
 	}

@@ -24,7 +24,9 @@ func newRegistry(c *Core) (*registry.Registry, error) {
 	})
 }
 
-// claimSchemas implements registry.Config.Claim. The topic has the replication factor of __consumer_offsets.
+// claimSchemas implements registry.Config.Claim. It excludes nodes of older releases, and creates the schemas topic
+// or checks that the built-in registry may use the existing one. A new topic gets the replication factor of
+// __consumer_offsets.
 func (c *Core) claimSchemas(ctx context.Context) error {
 	t := c.metadata.Image().Topics.At(metadata.SchemasTopic)
 	if !t.OfRegistry() {
@@ -68,8 +70,8 @@ func (c *Core) claimSchemas(ctx context.Context) error {
 	}}, false)[0].Err
 }
 
-// openRegistry opens the registry's address. That comes last in the start, because a client whose
-// connection is refused asks the next node.
+// openRegistry opens the registry's address. The address opens last during startup, so that until then clients are
+// refused and try the next node.
 func openRegistry(n *Node, c *Core) error {
 	if n.cfg.Registry.Addr == "" {
 		return nil

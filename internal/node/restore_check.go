@@ -13,8 +13,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// CheckRestore returns a note for each topic whose retention would delete records that a start with
-// the valid settings in cfg restores. It reads the bucket only if the start would restore a cluster.
+// CheckRestore returns a note for each topic whose retention would delete records right after a restore. It reads
+// object storage only if starting with cfg would restore a cluster. cfg must be valid.
 func CheckRestore(ctx context.Context, cfg *config.Node) (notes []string) {
 	n := &Node{cfg: cfg, fs: vfs.OS{}}
 	if cfg.Remote.Restore == "" || n.hasIdentity() {

@@ -10,7 +10,7 @@ import (
 
 // status is a node's lifecycle state. A node starts, serves clients once it is ready, and may fail at any time.
 type status struct {
-	stage    atomic.Pointer[string] // the current wait of a starting node
+	stage    atomic.Pointer[string] // what a starting node is waiting for
 	ready    chan struct{}          // closed once the node serves clients
 	failed   chan struct{}          // closed when the node can't go on
 	failOnce sync.Once

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// readTokenKeys prepares the check of the tokens of OAUTHBEARER, if the node knows an identity
-// provider. It reads keys from a file, and leaves those of a server to openTokens.
+// readTokenKeys creates the verifier of OAUTHBEARER tokens, if an identity provider is configured. It reads the
+// signing keys now if they are in a file. Keys on a server are fetched later, by openTokens.
 func (n *Node) readTokenKeys() (err error) {
 	if !n.cfg.TakesTokens() {
 		return nil

@@ -26,7 +26,8 @@ func (c *Core) openTransactions() (err error) {
 	return err
 }
 
-// joinTransaction asks the transaction coordinator to add a partition of this node to a transaction.
+// joinTransaction asks the transaction coordinator to add a partition of this node to a transaction. done receives
+// the transaction number, a counter that distinguishes the transactions of one producer.
 func (c *Core) joinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
 	c.broker.JoinTransaction(req, done)
 }
@@ -45,8 +46,9 @@ type openTransaction struct {
 	producer, start int64
 }
 
-// endHanging ends transactions in the partitions that this node leads which no coordinator would
-// end, until the core closes. A transaction's age counts from when this node saw it first.
+// endHanging periodically aborts hanging transactions in the partitions that this node leads, until the core closes.
+// A transaction hangs if it is open in a partition but no coordinator would ever end it. A transaction's age counts
+// from when this node saw it first.
 func (c *Core) endHanging() {
 	since := map[openTransaction]time.Time{}
 	for clock.Sleep(c.ctx, c.env.Clock, hangingInterval) == nil {

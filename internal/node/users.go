@@ -21,9 +21,8 @@ const (
 	firstUsersPause = time.Second
 )
 
-// createFirstUsers creates the users in --bootstrap-user-file, unless the cluster had first users
-// before. It goes on in the background if the cluster can't take them yet, because not all nodes
-// are up.
+// createFirstUsers creates the users in --bootstrap-user-file, unless the cluster has created such users before. It
+// keeps retrying in the background if the cluster can't store them yet, because not all nodes are up.
 func (n *Node) createFirstUsers(c *Core) error {
 	if n.cfg.BootstrapUserFile == "" {
 		return nil

@@ -9,18 +9,18 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// admit checks a batch on its own, without the partition's state. It runs on the caller's
-// goroutine. It returns the batch to propose, whose header agrees with its records even if the
-// client's header did not. The batch may have been prepared by another leader before, and then has
-// an offset, a leader epoch and an append time already. t is the batch's transaction, nil for a
-// plain batch. surveyed may be nil.
+// admit checks a batch on its own, without the partition's state. It runs on the caller's goroutine. It returns the
+// batch to propose, whose header agrees with its records even if the client's header did not. The batch may have been
+// prepared by another leader before, and then has an offset, a leader epoch and an append time already. t is the
+// batch's transaction, nil for a plain batch. surveyed is the result of an earlier scan of the records, which saves
+// another scan; it may be nil.
 func (p *Partition) admit(b []byte, cfg *TopicConfig, t *Transaction, surveyed *record.Surveyed) ([]byte, record.Header, error) {
 	if cfg.ReadOnly != nil {
 		return nil, record.Header{}, cfg.ReadOnly
 	}
 	validate := record.Validate
 	if t != nil && t.Number != 0 {
-		validate = record.ValidateOffsets // a coordinator has made it
+		validate = record.ValidateOffsets // the batch comes from a coordinator, not from a client
 	}
 	h, err := validate(b)
 	if err != nil {

@@ -92,9 +92,8 @@ func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
 	return bytes, nil
 }
 
-// appendBatches appends an entry's batches to the segments. Batches that are there
-// already are only compared. The headers of all batches are left in entryHeaders, and the markers
-// in entryMarkers.
+// appendBatches appends an entry's batches to the segments. A batch that the segments already hold is compared with the
+// stored one instead. The headers of all batches are left in entryHeaders, and the markers in entryMarkers.
 func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	data, check := e.Data, store.CheckBatch
 	preparedHere := p.prepared(e)
@@ -140,7 +139,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 		return 0, nil
 	}
 	at, doubtful := p.placed(e.Index, skip), !preparedHere && p.upkeep.olderEntries.possible()
-	add := func(b []byte) error { // b is the end of data: all of it, or the part that a full disk has not taken
+	add := func(b []byte) error { // b is a suffix of data: all of it, or the part that a full disk has rejected
 		rest := at
 		rest.Off += int64(len(data) - len(b))
 		return g.Append(b, rest, doubtful)
@@ -182,7 +181,7 @@ func compare(g *store.Generation, h *record.Header, logEnd int64) error {
 	sameOffsets := have.BaseOffset == h.BaseOffset && have.LastOffsetDelta == h.LastOffsetDelta && have.LeaderEpoch == h.LeaderEpoch
 	switch {
 	case h.LastOffset() >= logEnd:
-	case err != nil: // a later command has deleted it, or the read has flagged it for a repair
+	case err != nil: // a later command has deleted the batch, or the read has flagged it for repair
 		return nil
 	case have == *h, h.LastOffset() < g.State().Holes && (!ok || sameOffsets):
 		return nil
@@ -190,7 +189,7 @@ func compare(g *store.Generation, h *record.Header, logEnd int64) error {
 	return &store.UnusableError{Dir: g.Dir(), Offset: h.BaseOffset, Reason: "the segment differs from the committed log"}
 }
 
-// commitState moves the applied state past an entry.
+// commitState updates the applied state with an entry's batches and its command, which may be nil.
 func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *command) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -239,7 +238,8 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 	p.checker.NoteApplied(st.point())
 }
 
-// publish tells readers where the applied state ends. mu is held.
+// publish copies the applied state's high watermark, last stable offset and related offsets to the fields that readers
+// load without a lock. mu is held.
 func (p *Partition) publish() {
 	t := p.st.producers
 	p.lastAbort.Store(t.LastAbort())
@@ -248,8 +248,7 @@ func (p *Partition) publish() {
 	p.stable.Store(max(t.LastStable(p.st.end, -1), min(p.st.start, p.st.end)))
 }
 
-// moveLogStart lets the segments follow the applied log start. The files are removed later
-// (removeOld).
+// moveLogStart passes the applied log start offset on to the segments. The files are removed later (removeOld).
 func (p *Partition) moveLogStart() error {
 	start := p.st.start
 	err := p.store.With(func(l *segment.Log) error {

@@ -19,14 +19,14 @@ import (
 // CleanState describes the pending compaction work in a partition.
 type CleanState struct {
 	segment.Cleanable
-	// Due: a pass is worth its cost. Urgent: it is due at any ratio of dirty records, because
-	// records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms.
+	// Due says that a compaction pass is worth its cost. Urgent says that a pass is due at any ratio of dirty records,
+	// because records have waited for max.compaction.lag.ms, or tombstones for delete.retention.ms.
 	Due, Urgent bool
 }
 
-// askCleaned asks how far the other replicas have compacted, if the removal of tombstones or
-// markers waits for that. It also asks after each pass that has kept some, because DeleteAt is the
-// expiry of the newest one, and is never reached in a log that keeps getting new ones.
+// askCleaned asks how far the other replicas have compacted, if tombstones or markers can't be removed before that is
+// known. It also asks after each pass that has kept tombstones or markers. The reason is that DeleteAt is the expiry
+// time of the newest of them, which a log that keeps getting new ones never reaches.
 func (u *upkeep) askCleaned(now time.Time) {
 	waits := false
 	_ = u.p.store.With(func(l *segment.Log) error {
@@ -90,8 +90,8 @@ type Clean struct {
 	job *compact.Pass
 }
 
-// Clean begins to compact a partition. It uses keys until it is done. One caller at a time may use
-// it.
+// Clean begins a compaction pass over the partition. The pass uses the map keys until it ends. The result is not safe
+// for concurrent use.
 func (p *Partition) Clean(keys *compact.OffsetMap, now time.Time) (*Clean, error) {
 	cfg := p.m.topicConfig(p.topic)
 	c := &Clean{p: p}
@@ -123,9 +123,9 @@ func (u *upkeep) lastOfProducer(h record.Header) bool {
 	return q != nil && q.IsLastBatch(h.BaseOffset)
 }
 
-// Step reads about max bytes and writes at most as many, or puts one file in its place. It must not
-// be called again after an error, or once done. Errors: segment.ErrReplaced (start again),
-// *integrity.DamageError, ErrStorage.
+// Step reads about max bytes and writes at most as many, or swaps one compacted file into the log. It must not be
+// called again after an error, or once done. Errors: segment.ErrReplaced (start again), *integrity.DamageError,
+// ErrStorage.
 func (c *Clean) Step(max int64) (done bool, err error) {
 	p := c.p
 	g := p.store.Acquire()
@@ -141,7 +141,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	swaps := c.job.Progress().Swaps
 	done, err = c.job.Step(max)
 	if done || c.job.Progress().Swaps > swaps {
-		p.m.enqueue(p, taskFlush) // the old files take their space until then
+		p.m.enqueue(p, taskFlush) // the old files occupy disk space until the next flush
 	}
 	if err != nil {
 		c.job.Abort()
@@ -160,7 +160,7 @@ func (c *Clean) Step(max int64) (done bool, err error) {
 	return done, nil
 }
 
-// Abort ends the compaction. Files that it has put in place stay.
+// Abort ends the compaction. Compacted files that are already part of the log stay there.
 func (c *Clean) Abort() { c.job.Abort() }
 
 // Progress returns the work done so far.

@@ -34,8 +34,9 @@ const (
 	// commandShare changes share groups. The body has the operations (package share), and the
 	// argument is the term in which they were made.
 	commandShare commandKind = 3
-	// commandAdopt adds the records in the segments below the argument, an offset, to the state
-	// (TakeOver). No other replica applies it, because all later members begin with a snapshot.
+	// commandAdopt adds records that an unfinished catch-up has left in the segments to the applied state (TakeOver).
+	// The argument is the offset at which these records end. No other replica applies it, because all later members
+	// begin with a snapshot.
 	commandAdopt commandKind = 4
 	// commandList replaces the list of objects. The body has the version that it replaces, as a
 	// varint, and the new objformat.List. The argument is the leader's term.
@@ -69,7 +70,8 @@ func (c command) encode(epoch int32, body ...byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// decodeCommand refuses an unknown command: other replicas may know it, and would apply it.
+// decodeCommand decodes and checks a command. An unknown kind is an error and must not be skipped, because other
+// replicas may know that kind and would apply it.
 func decodeCommand(b []byte) (command, error) {
 	if len(b) < commandSize || !isCommand(b) || int(binary.BigEndian.Uint32(b[8:])) != len(b)-12 || b[18] != 0 || b[19] != 0 {
 		return command{}, fmt.Errorf("%w: frame of %d bytes", errCommand, len(b))

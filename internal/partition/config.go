@@ -27,15 +27,15 @@ type Limits struct {
 	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
 	// and 512.
 	ActiveProducers, QuietProducers int
-	// FlushInterval is how long applied records may stay unflushed in the segments; they are
-	// durable in the write-ahead log. FlushBytes is how many bytes may. Defaults 5 s and 64 MiB.
+	// FlushInterval is how long applied records may stay unflushed in the segments; they are durable in the write-ahead
+	// log. FlushBytes is how many bytes may stay unflushed. Defaults 5 s and 64 MiB.
 	FlushInterval time.Duration
 	FlushBytes    int64
 	// MaintenanceInterval is how often partitions are maintained, which includes retention. Default
 	// 1 min.
 	MaintenanceInterval time.Duration
-	// RetentionInterval is the least time between two searches of a leader for records that
-	// retention removes. They are part of the maintenance. Default 0: every time.
+	// RetentionInterval is the shortest time between two retention checks of a leader. The checks are part of the
+	// maintenance. With the default, 0, every maintenance includes one.
 	RetentionInterval time.Duration
 	// ProofInterval is how often a leader sends its followers the checksums of the batches that it
 	// has applied, if there are new ones. Default 10 s.
@@ -43,7 +43,7 @@ type Limits struct {
 	// DeltaBytesPerSecond bounds the rate at which this node sends to followers that catch up.
 	// Default 64 MiB/s.
 	DeltaBytesPerSecond int64
-	// DeltaChunkBytes is the size of one chunk of that. Default 1 MiB.
+	// DeltaChunkBytes is the size of one chunk of records that is sent to such a follower. Default 1 MiB.
 	DeltaChunkBytes int
 	// SnapshotBytes is the largest state that is sent to a follower in one message. Followers fetch
 	// larger states in parts. Default: the largest that fits into a message.
@@ -55,8 +55,8 @@ type Limits struct {
 	// PinBytes is how far a log may grow beyond retention.bytes to keep records for a follower that
 	// catches up. Default 1 GiB.
 	PinBytes int64
-	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written
-	// only once (extent.go). Default 16 MiB: every file costs something.
+	// ExtentSegment is the smallest segment.bytes at which a busy partition's records are written only once
+	// (extent.go). The default is 16 MiB, because each file has an overhead.
 	ExtentSegment int64
 	// Seals has the block and page sizes of the segment indexes of new replicas. Default
 	// seal.Standard.
@@ -64,8 +64,8 @@ type Limits struct {
 	// FinishTime is how long Close flushes partitions. Unflushed records stay in the write-ahead
 	// log. Default 3 s.
 	FinishTime time.Duration
-	// Workers is how many goroutines run the manager's steps. Default 16: flushes mostly wait, and
-	// those at the same time share the disk's syncs.
+	// Workers is how many goroutines run the manager's steps. Default 16: flushes mostly wait, and concurrent flushes
+	// share the disk's syncs.
 	Workers int
 }
 

@@ -8,10 +8,10 @@ import (
 
 // Cut is a partition's immutable state at the point in time of a backup.
 //
-// Only the leader keeps it, in memory and within its term. Meanwhile the log start offset does not
-// advance, and neither compaction nor the object list passes Stable, so the records stay unchanged.
-// A cut is valid only once a quorum has confirmed Term after that point, because the replica may
-// have been deposed before.
+// Only the leader keeps a cut, in memory and until its term ends at the latest. While it does, the log start offset
+// does not advance, and neither compaction nor the object list passes Stable, so the records stay unchanged. A cut is
+// valid only once a quorum has confirmed the leader of Term after the backup's point in time, because the replica may
+// have lost the leadership without knowing.
 type Cut struct {
 	Hold int64  // identifies the write pause (multiraft.Service.Hold) in which it was made
 	Term uint64 // of the leader that made it
@@ -22,13 +22,14 @@ type Cut struct {
 	Shares []byte          `json:",omitempty"` // the state of share groups (package share)
 }
 
-// cutState is what a leader knows of its cut. It is zero without one. Partition.mu guards it.
+// cutState tracks the cut that a leader keeps or is about to make. It is zero if there is no cut. Partition.mu guards
+// it.
 type cutState struct {
 	hold  int64
 	term  uint64
 	index uint64 // the raft index after which the cut is made
 	made  *Cut   // nil until that entry is applied
-	// trims are the commands that wait to move the log start.
+	// trims are the proposals to advance the log start offset that are postponed until the cut ends.
 	trims []*commandProposal
 }
 
@@ -55,7 +56,7 @@ func (t *Tier) cutIfDue() {
 	}
 	cut := &Cut{Hold: c.hold, Term: c.term, Start: max(st.start, t.p.logStart.Load()), Shares: st.encodedShares()}
 	cut.Stable = max(t.p.stable.Load(), cut.Start)
-	if st.mirror.Active { // Only its source knows the outcomes of its open transactions.
+	if st.mirror.Active { // Only a mirror's source cluster knows the outcomes of the open transactions.
 		cut.End = cut.Stable
 	} else {
 		cut.End = st.end
@@ -71,8 +72,8 @@ func (t *Tier) Cut() (hold int64, cut *Cut) {
 	return t.cut.hold, t.cut.made
 }
 
-// KeepCut lets the leader of term keep the cut of an earlier leader, unless it has one. Afterwards
-// the caller must check that the log has not gone past it in between.
+// KeepCut makes the leader of term adopt the cut of an earlier leader, unless it already keeps a cut. Afterwards the
+// caller must check that the log has not moved past the cut while no leader kept it.
 func (t *Tier) KeepCut(term uint64, cut *Cut) {
 	t.p.mu.Lock()
 	defer t.p.mu.Unlock()
@@ -84,7 +85,7 @@ func (t *Tier) KeepCut(term uint64, cut *Cut) {
 // AnyHold lets EndCut end the cut of any hold.
 const AnyHold = 0
 
-// EndCut forgets the cut of a hold, and proposes the commands that have waited for that.
+// EndCut discards the cut of a hold, and proposes the log start changes that the cut has postponed.
 func (t *Tier) EndCut(hold int64) {
 	var trims []*commandProposal
 	t.p.mu.Lock()
@@ -123,7 +124,7 @@ func (t *Tier) delayTrim(c *commandProposal, start int64) error {
 	if len(t.cut.trims) >= maxWaitingTrims {
 		return fmt.Errorf("%w: deletions of records wait for a backup", multiraft.ErrOverloaded)
 	}
-	if c.done != nil { // Retention has no caller, and decides again by the configs that are valid then.
+	if c.done != nil { // A proposal of retention has no caller, and is dropped: the next check uses the configs of its time.
 		c.arg = start
 		t.cut.trims = append(t.cut.trims, c)
 	}

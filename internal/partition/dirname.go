@@ -30,8 +30,8 @@ func IsDirName(name string) bool {
 	return ok
 }
 
-// mayBeReplica reports whether dir is a directory that is empty or holds a generation. Its name
-// does not tell, because a month or a version, such as 2026.10, has the same form.
+// mayBeReplica reports whether dir is a directory that is empty or holds a generation. The name alone is no proof,
+// because a month or a version, such as 2026.10, has the same form.
 func mayBeReplica(fsys vfs.FS, dir string) bool {
 	names, err := fsys.List(dir)
 	return err == nil && (len(names) == 0 || slices.ContainsFunc(names, func(name string) bool {

@@ -10,8 +10,26 @@
 //     the manifest of its files. A restart applies the entries after that index again.
 //   - A snapshot mark is the record in the write-ahead log that replaces a replica's checkpoint and
 //     entries by a snapshot of the leader's state (wal.KindInstall).
-//   - A raft shard is the worker that drives Raft groups, and an applier the one that applies their
-//     committed entries (package multiraft). Each serves many groups.
+//   - A raft shard is the worker that drives Raft groups, and an applier the one that applies their committed entries
+//     (package multiraft). Each serves many groups.
+//   - The manifest lists a replica's segment files. A generation is a directory with one complete set of them.
+//   - A step is one piece of background work, which a worker of the Manager runs.
+//   - A command is a raft entry that changes the state in another way than by plain record batches (command.go).
+//   - A fenced replica takes no further part in its Raft group. An ineligible replica takes part but should not lead,
+//     for example because some of its records are corrupt.
+//   - A catch-up copies records from the leader's segments to a follower that is too far behind for the Raft log. It
+//     fetches only the missing records (a delta) or all records (a full copy). The data is staged, which means durable
+//     but invisible, until Raft installs the snapshot.
+//   - The archive is a compact in-memory store for idle idempotent producers. The other producers are active.
+//   - A marker is the control batch that ends a transaction. A transaction number is assigned by the transaction
+//     coordinator and grows with each transaction of a producer, so that late requests can be recognized.
+//   - The object list, or just list, names the objects in object storage that hold the partition's records.
+//   - A restore imports records from object storage. Their source is called the partition's origin.
+//   - A hold is a pause of writes during which a backup picks its point in time. A cut is the partition's offsets, open
+//     transactions and share groups at that point.
+//   - A recovery rebuilds a Raft group that has permanently lost its majority (takeover.go).
+//   - A job is a record that a share group delivers in key order or after a delay. The delivery schedule is the
+//     leader's list of unfinished jobs. A share.Mark is a range of offsets with their delivery state.
 //
 // # How a batch is written
 //
@@ -28,7 +46,8 @@
 //     first. Then they give the write-ahead log a checkpoint, so that its files can be recycled
 //     (flush.go).
 //
-// Old records may be in object storage only: see Tier. A link writes another cluster's: see Mirror.
+// Old records may be in object storage only: see Tier. A mirror is a read-only partition into which a cluster link
+// copies another cluster's records: see Mirror.
 //
 // # Packages below this one
 //
@@ -42,11 +61,10 @@
 //
 // # Files
 //
-// A partition's files are in <dir>/<topic>/<partition>.<log id>/<generation>/. The log id names the
-// replica in the write-ahead log. There is one generation, except while a replica fetches a full
-// copy: then a second directory, named by the snapshot's index, is filled and made durable beside
-// the first. The replica's manifest says which one counts, so that the new one
-// replaces the old one at the moment at which the snapshot mark is durable.
+// A partition's files are in <dir>/<topic>/<partition>.<log id>/<generation>/. The log id names the replica in the
+// write-ahead log. There is one generation, except while a replica fetches a full copy: then a second directory, named
+// by the snapshot's index, is filled and made durable beside the first. The replica's manifest names the generation in
+// use, so the new generation replaces the old one at the moment at which the snapshot mark is durable.
 //
 // # Locks, in the order in which they are taken
 //

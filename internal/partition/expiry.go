@@ -8,10 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// Producers expire by the raft index of their last batch, which is the same on all replicas. The
-// leader finds out up to which index everything is older than producer.id.expiration.ms, and puts
-// that index into the log. For that it takes samples: how far the log had been applied at a time.
-// The timestamps in batches would not do, since clients set them.
+// Producers expire by the raft index of their last batch, which is the same on all replicas. The leader determines the
+// index up to which all entries are older than producer.id.expiration.ms, and proposes a command with that index. To
+// map times to indexes, it periodically records the time and the applied index as a sample. The timestamps in batches
+// can't be used, since clients set them.
 //
 // Every replica takes samples, so that a new leader has them already. If there are many producers,
 // checkpoints and the snapshots for followers hold the samples too. Only time that passes while a
@@ -36,7 +36,7 @@ type age struct {
 type aging struct {
 	p       *Partition
 	samples []ageSample   // oldest first
-	counted producerCount // as included in the manager's statistics
+	counted producerCount // this partition's present contribution to the manager's statistics
 	// quietNext is the raft index that was applied at the last maintenance, and quietSince the one
 	// at the maintenance before it. A producer whose last batch is at or below quietSince has sent
 	// nothing for a MaintenanceInterval.
@@ -81,7 +81,7 @@ func (a *aging) sample(now time.Time, expiry time.Duration) (expired uint64) {
 		return 0
 	}
 	if n := len(a.samples); n == 0 || now.Sub(a.samples[n-1].at) >= expiry/(maxSamples-1) {
-		if n == maxSamples { // the expiry was shorter when they were taken, so that every second one is enough now
+		if n == maxSamples { // the samples were taken under a shorter expiry, so half of them are enough now
 			for i := 1; i <= n/2; i++ {
 				a.samples[i] = a.samples[2*i]
 			}
@@ -96,7 +96,7 @@ func (a *aging) sample(now time.Time, expiry time.Duration) (expired uint64) {
 	if past == 0 {
 		return 0
 	}
-	a.samples = append(a.samples[:0], a.samples[past-1:]...) // the last one stays, because the command may be lost
+	a.samples = append(a.samples[:0], a.samples[past-1:]...) // keeps the newest expired sample, because the command may be lost
 	return a.samples[0].index
 }
 
@@ -117,9 +117,8 @@ func (a *aging) restore(ages []age, now time.Time) {
 	}
 }
 
-// sweep removes some of the expired producers from the archive. Once there are none left, it moves
-// some of the quiet ones into the archive (quietSince). It returns taskSweep if there may be more
-// to do.
+// sweep removes some of the expired producers from the archive. Once no expired producer is left, it moves some of the
+// idle producers into the archive (quietSince). It returns taskSweep if there may be more to do.
 func (a *aging) sweep() (again task) {
 	p := a.p
 	p.mu.Lock()
@@ -192,9 +191,9 @@ func (a *aging) count() {
 
 // stats counts the idempotent producers and the deliveries of all partitions of a node.
 type stats struct {
-	producers     atomic.Int64 // known now
+	producers     atomic.Int64 // producers that are known now
 	producerBytes atomic.Int64 // about how much memory they take
-	forgotten     atomic.Int64 // expired
+	forgotten     atomic.Int64 // producers that have expired
 	refused       atomic.Int64 // batches of new producers for which there was no memory
 	toldRefused   atomic.Int64 // when a refusal was logged last, in ms since 1970
 

@@ -78,23 +78,23 @@ func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	}
 }
 
-// errCopied: the abortsVersion has changed between the read of the records and that of the aborted
-// transactions among them.
+// errCopied makes Fetch try again. It says that the abortsVersion changed between reading the records and looking up
+// the aborted transactions among them, or that the object list grew during the fetch.
 var errCopied = errors.New("partition: the log was replaced during a read")
 
-// abortsVersion changes before a log's list of aborted transactions ceases to fit the batches that
-// were read earlier.
+// abortsVersion lets a read_committed fetch detect that the log changed under it. The value changes before the log's
+// list of aborted transactions stops matching the batches that the fetch has already read.
 type abortsVersion struct {
 	log      *segment.Log // a full copy replaces it
-	replaced int          // a repair may add or remove markers
-	cleaned  int64        // it rises between the removal of aborted records and that of their marker
+	replaced int          // the number of repairs, each of which may add or remove markers
+	cleaned  int64        // Cleaned.ByAll, which rises after aborted records are removed and before their marker is
 }
 
 func (p *Partition) abortsVersionOf(l *segment.Log) abortsVersion {
 	return abortsVersion{l, l.State().Repairs, p.checker.Cleaned.ByAll()}
 }
 
-// fetch is Fetch, or fails with errCopied.
+// fetch makes one attempt of Fetch. It returns errCopied if the attempt must be repeated.
 func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	res := FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 	if err := p.mayRead(req.CurrentLeaderEpoch, req.Follower); err != nil {
@@ -138,7 +138,7 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	}
 	var span *segment.Span
 	if req.Span {
-		span = new(segment.Span) // A pointer into res would put that on the heap, also for idle partitions.
+		span = new(segment.Span) // A pointer into res would move res to the heap, even for idle partitions.
 	}
 	records, next, err := p.health.Read(segment.Request{Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact, Buf: req.Buf, Span: span})
 	if span != nil {

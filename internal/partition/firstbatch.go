@@ -10,20 +10,19 @@ import (
 
 // A partition does not know a producer in two cases:
 //
-//   - The producer is new here, and its first batch has sequence 0. That batch may have been
-//     refused for a transient reason, while those behind it were under way. If one of them were
-//     written, the first could never be: its sequence would be too old (KAFKA-14359, KAFKA-15591).
+//   - The producer is new here, and its first batch has sequence 0. That batch may have been refused for a transient
+//     reason, while later batches were in flight. If a later batch were written, the first batch could never be
+//     written: its sequence would be too old (KAFKA-14359, KAFKA-15591).
 //   - The partition has forgotten the producer, or is a new one of the same name. The producer goes
 //     on with any sequence, and some clients stop permanently if they are told that it is out of
 //     order.
 //
-// The batch alone does not tell which it is, but a second attempt does. Clients send a refused
-// batch again only after everything that they had in flight to the partition is answered, and then
-// begin with the lowest sequence (Java's RecordAccumulator.shouldStopDrainBatchesForPartition,
-// librdkafka's rd_kafka_idemp_drain_toppar, franz-go's recBuf.okOnSink, Sarama's partitionMuter).
-// So a batch of an unknown producer that does not begin at 0 is refused with an error that every
-// client retries. If the same batch comes again in the same term, and none with a lower sequence
-// has come, there is none before it.
+// The batch alone does not show which case applies, but a second attempt does. Clients send a refused batch again only
+// after everything that they had in flight to the partition is answered, and then begin with the lowest sequence
+// (Java's RecordAccumulator.shouldStopDrainBatchesForPartition, librdkafka's rd_kafka_idemp_drain_toppar, franz-go's
+// recBuf.okOnSink, Sarama's partitionMuter). So a batch of an unknown producer that does not begin at 0 is refused with
+// an error that every client retries. If the same batch comes again in the same term, and no batch with a lower
+// sequence has arrived, it is accepted as the producer's first batch.
 //
 // Kafka accepts any first sequence, and from 4.5 on only 0 while a partition has never had a record
 // (KAFKA-15591). A producer that goes on in a topic that was created again may fail permanently
@@ -69,8 +68,8 @@ func (e *earlyBatches) hasCapacity(now time.Time) bool {
 // sequenceBefore says whether a is lower than b. Sequences wrap at 2^31.
 func sequenceBefore(a, b int32) bool { return a != b && (b-a)&0x7fffffff < 1<<30 }
 
-// refused notes a batch that is not written, for any reason. A batch with a higher sequence is then
-// not the first one when it comes again.
+// refused is called for a batch that is not written, for any reason. If a batch of the same producer with a higher
+// sequence is remembered, refused forgets it, so that its retry is not accepted as the producer's first batch.
 func (e *earlyBatches) refused(h *record.Header) {
 	first, ok := (*e)[h.ProducerID]
 	if ok && first.epoch == h.ProducerEpoch && sequenceBefore(h.BaseSequence, first.sequence) {

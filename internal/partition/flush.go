@@ -35,7 +35,7 @@ type upkeep struct {
 	askedClean    int64     // segment.State.DurableClean at the last call of askCleaned
 }
 
-// changed is segment.Env.Changed.
+// changed is the callback segment.Env.Changed. It requests a durable checkpoint and schedules a repair step.
 func (u *upkeep) changed() {
 	u.saveDurably()
 	u.p.m.enqueue(u.p, taskRepair)
@@ -76,7 +76,7 @@ func (u *upkeep) flush() {
 	}
 	p.mu.Unlock()
 	u.olderEntries.settle(r.Status(), term, now)
-	synced := due && u.syncWanted.Swap(false) // before the manifest is taken, like dirty
+	synced := due && u.syncWanted.Swap(false) // like dirty, it is cleared before the manifest is built
 	flushed, err := p.store.Flush(g)
 	if err != nil {
 		p.storageFailed("flushing", err)
@@ -93,7 +93,7 @@ func (u *upkeep) flush() {
 	var durable func(error)
 	if synced {
 		durable = func(err error) {
-			if err != nil { // a snapshot has overtaken it
+			if err != nil { // a snapshot has superseded the checkpoint
 				u.saveDurably()
 				return
 			}
@@ -106,20 +106,20 @@ func (u *upkeep) flush() {
 }
 
 const (
-	// smallArchive is how many bytes a partition's archive of producers may have for the state to
-	// be given to the log with every flush.
+	// smallArchive is the size in bytes, of the producer archive and the share groups together, up to which a state is
+	// small enough for a checkpoint with every flush.
 	smallArchive = 64 << 10
-	// savedPerSecond bounds the writing of larger states, of all partitions together, in bytes of
-	// memory that producers take on the node.
+	// savedPerSecond limits how often larger states are checkpointed. A partition waits one second between checkpoints
+	// for each savedPerSecond bytes of the node's producer memory and its own share group state.
 	savedPerSecond = 2 << 20
 	// manifestPerSecond bounds the writing of a partition's manifest, in bytes. That is about a
 	// thousand segments.
 	manifestPerSecond = 64 << 10
 )
 
-// saveDue says whether this flush is followed by a checkpoint. With a large state not every flush
-// is, unless the write-ahead log waits for it or the node stops. A restart then has more entries to
-// apply. mu is held.
+// saveDue says whether this flush is followed by a checkpoint. With a large state or manifest, some flushes skip the
+// checkpoint, unless the write-ahead log waits for one or the node stops. A restart then has more entries to apply. mu
+// is held.
 func (u *upkeep) saveDue(now time.Time) bool {
 	p := u.p
 	if !u.saveWanted.Load() && !p.m.ending.Load() && now.Sub(u.savedAt) < time.Duration(u.manifestBytes/manifestPerSecond)*time.Second {
@@ -188,12 +188,11 @@ func (u *upkeep) stopIfFailed(l *segment.Log) {
 
 // maintain does the periodic work:
 //
-//  1. Stop the node if the segments have failed. Give them the topic's present configuration.
-//  2. If the topic is compacted, close an old active segment, and see askCleaned.
-//  3. Note which producers and consumers are quiet.
-//  4. If this replica leads, propose a later log start if retention asks for it.
-//  5. Remove the files below the log start, and a full copy that entries had overtaken before it
-//     was complete. On a full disk, also remove the part of a file that lies below the log start.
+// 1. Stop the node if the segments have failed. Give them the topic's present configuration. 2. If the topic is
+// compacted, close an old active segment, and ask how far the other replicas have compacted. 3. Note which producers
+// and consumers are quiet. 4. If this replica leads, propose a later log start if retention asks for it. 5. Remove the
+// files below the log start, and a staged full copy that is obsolete because entries were applied up to its index. On a
+// full disk, also remove the part of a file that lies below the log start.
 func (u *upkeep) maintain() {
 	p := u.p
 	now := p.m.cfg.Clock.Now()

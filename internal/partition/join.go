@@ -18,8 +18,8 @@ type Transaction struct {
 	// Joins says that the partition joins the transaction with its first batch. Otherwise the
 	// producer has added it before (KIP-890: Produce v12 and later join).
 	Joins bool
-	// Number is that of the transaction if its coordinator has confirmed it already, 0 if it must
-	// be asked.
+	// Number is the transaction number if the coordinator has already confirmed the transaction, and 0 if the
+	// coordinator must be asked.
 	Number int64
 }
 
@@ -35,14 +35,14 @@ type JoinRequest struct {
 	Add        bool // the partition is added if it does not belong to the transaction yet
 }
 
-// joining has the batches that wait until the coordinator has said that the partition belongs to
-// their transaction. A producer's batches stay in order, and those of others pass.
+// joining has the batches that wait until the coordinator has said that the partition belongs to their transaction. A
+// producer's batches stay in order, and do not delay the batches of other producers.
 type joining struct {
 	p *Partition
 	// mu is held while batches of transactions are enqueued, so that none overtakes another. It is
 	// taken before Partition.mu.
 	mu      sync.Mutex
-	waiting map[int64][]*produceProposal // by producer; the first one's transaction is being asked for
+	waiting map[int64][]*produceProposal // by producer; the coordinator is being asked about the first batch
 }
 
 // enqueue gives a batch of a transaction to the log. If its producer has no open transaction here,
@@ -61,7 +61,8 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	if j.waiting == nil {
 		j.waiting = map[int64][]*produceProposal{}
 	}
-	// The wait may outlast the batch's request, whose whole frame would stay in memory uncounted.
+	// The batch is copied because the wait may outlast its request. Otherwise the whole request buffer would stay in
+	// memory without counting against a limit.
 	pr.batch = bytes.Clone(pr.batch)
 	j.waiting[id] = append(before, pr)
 	j.mu.Unlock()
@@ -70,7 +71,7 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	}
 }
 
-// ask asks for the transaction of the first batch of a producer that waits.
+// ask asks the coordinator for the transaction number of pr, which is its producer's first waiting batch.
 func (j *joining) ask(pr *produceProposal) {
 	join := j.p.m.cfg.Join
 	if join == nil {
@@ -83,8 +84,8 @@ func (j *joining) ask(pr *produceProposal) {
 	}, func(number int64, err error) { j.answered(pr, number, err) })
 }
 
-// answered ends the wait of the first batch, and of those behind it that belong to the same
-// transaction.
+// answered handles the coordinator's response. It proposes or fails the first waiting batch, together with the
+// following batches of the same transaction.
 func (j *joining) answered(first *produceProposal, number int64, err error) {
 	id := first.hdr.ProducerID
 	r := j.p.raft()
@@ -92,9 +93,10 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 		err = multiraft.ErrStopped
 	}
 	if _, ended := j.p.transactionOf(&first.hdr); !first.txn.Joins && first.lastEnded < ended {
-		// The producer adds the partition to a transaction only after the markers of the one
-		// before. So the batch belongs to an ended one, and checkTransaction refuses it
-		// permanently. A second attempt would join the next transaction.
+		// A transaction of this producer has ended here while the batch waited. A producer adds the partition to a new
+		// transaction only after the previous transaction's markers are written. So the batch belongs to the ended
+		// transaction, and Producer.CheckTransaction must reject it permanently. A retry would wrongly become part of
+		// the next transaction.
 		number = min(number, ended)
 	}
 	if err != nil {

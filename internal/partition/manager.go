@@ -74,7 +74,7 @@ type ManagerConfig struct {
 	// header's largest timestamp with the records. nil means never. It is called for every entry
 	// that another node has proposed: it must be quick.
 	Doubtful func() bool
-	// Restored says that the nodes may have been restored from copies of different moments. Then
+	// Restored says that the nodes' data may have been restored from copies that were made at different times. Then
 	// another replica may hold records whose tombstones are gone here.
 	Restored bool
 	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
@@ -84,18 +84,19 @@ type ManagerConfig struct {
 	// internal says that the batch is for one of the cluster's own topics, which may use the space
 	// that is kept in reserve. It is called for every batch.
 	Writable func(internal bool) error
-	// Recovering is metadata.Image.Recovering. It is called for every batch, and may be nil.
+	// Recovering reports whether a partition's recovery is unfinished (metadata.Image.Recovering). It is called for
+	// every batch, and may be nil.
 	Recovering func(topic string, index int32) bool
-	// Choosing is metadata.Image.Choosing. It may be nil.
+	// Choosing reports whether a recovery is still choosing the Raft group's surviving replica
+	// (metadata.Image.Choosing). It may be nil.
 	Choosing func(raftGroup uint64) bool
 	// FreeReserve frees the disk space that is kept in reserve, and says whether there was any. It
 	// is called when a full disk refuses a committed entry.
 	FreeReserve func() bool
 	// OnFatal is called when a disk has failed, so that the node must stop. It must not block.
 	OnFatal func(error)
-	// ProducerMemory is told how much memory the state of idempotent producers and the delivery
-	// schedules of share groups take, when that has changed much. It may be nil, and must not
-	// block.
+	// ProducerMemory is called with the memory that the state of idempotent producers and the delivery schedules of
+	// share groups use, when the amount has changed by memoryStep or more. It may be nil, and must not block.
 	ProducerMemory func(bytes int64)
 	// Join asks the coordinator of a transactional id for the number of a producer's ongoing
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
@@ -135,7 +136,7 @@ type Manager struct {
 	// it.
 	topicDirs sync.Mutex
 
-	// openMu guards the lists of open replicas for readers. They change with mu held as well.
+	// openMu lets readers use byName and byRaftGroup without mu. A writer holds both locks.
 	openMu      sync.RWMutex
 	byName      map[record.TopicPartition]*Partition
 	byRaftGroup map[uint64]*Partition
@@ -150,7 +151,7 @@ type Manager struct {
 	wg         sync.WaitGroup
 }
 
-// NewManager makes a manager without running it: Start does, or the caller steps it.
+// NewManager makes a manager that does no background work yet. The caller either calls Start, or calls Step itself.
 func NewManager(cfg ManagerConfig) (*Manager, error) {
 	if cfg.Host == nil && cfg.Service != nil && cfg.Log != nil {
 		cfg.Host = NewHost(cfg.Service, cfg.Log)
@@ -191,10 +192,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	return m, nil
 }
 
-// Open starts this node's replica of a partition. It opens the replica's log and files, or creates
-// them. The replica must be one of those that the image names (docs/internals/raft.md, rules 4 and
-// 6). A *store.UnusableError says that this partition's files can't be trusted; other partitions
-// are not affected.
+// Open starts this node's replica of a partition. It opens the replica's log and files, or creates them. The replica
+// must be listed in the cluster metadata (docs/internals/raft.md, rules 4 and 6). A *store.UnusableError says that this
+// partition's files can't be trusted; other partitions are not affected.
 func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self metadata.Replica) error {
 	if have, ok := part.Replica(self.ID); !ok || have.Dir != self.Dir || part.Lost(self.ID) {
 		return fmt.Errorf("partition: replica %d in directory %s is not one of %s-%d", self.ID, self.Dir, topic.Name, part.Index)
@@ -287,17 +287,17 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	}
 	p.replica.Store(&r)
 	p.health.Registered()
-	if fault := p.fault.Load(); fault != nil { // storageFailed had no replica to tell
+	if fault := p.fault.Load(); fault != nil { // storageFailed ran before there was a replica to fence
 		r.Fence(*fault)
 	}
-	if p.upkeep.dirty.Load() { // a flush without a replica does nothing, and is not asked for again
+	if p.upkeep.dirty.Load() { // a flush before the registration did nothing, and nothing else repeats it
 		m.enqueue(p, taskFlush)
 	}
 	p.queueForSeals()
 	return nil
 }
 
-// drop takes a partition off the lists.
+// drop removes a partition from the manager's lists of open replicas.
 func (m *Manager) drop(p *Partition) {
 	m.traffic.leave(p)
 	m.mu.Lock()
@@ -406,7 +406,7 @@ func (m *Manager) Directories(img *metadata.Image) (map[uint64]string, error) {
 	dirs := map[uint64]string{}
 	for _, topic := range topics {
 		names, err := m.cfg.FS.List(filepath.Join(m.cfg.Dir, topic))
-		t := img.Topics.At(topic) // without one, it may be a stray file
+		t := img.Topics.At(topic) // if there is no such topic, the name may be a stray file
 		if err != nil && t != nil && !isNotExist(err) {
 			return nil, fmt.Errorf("%w: %w", ErrStorage, err)
 		}

@@ -41,7 +41,8 @@ func MirrorRefusal(m *metadata.Mirror) error {
 // MirrorState is the part of the applied state that a cluster link (package link) maintains. Times
 // are ms since 1970.
 type MirrorState struct {
-	// Serial counts the changes, and Round is that of metadata.Mirror.
+	// Serial counts the changes of this state. Round is metadata.Mirror.Round, which grows each time that the topic
+	// becomes a mirror.
 	Serial int64
 	Round  int32
 	// Active says that only the link writes.
@@ -53,7 +54,8 @@ type MirrorState struct {
 	// the batch before them. -1 is unknown.
 	Epoch, EpochBefore int32
 	EpochStart         int64
-	// All that the source had at the time Synced is here. No record was fetched before Began.
+	// Synced is a time at which the source had no records that this mirror lacks now. Began is a time before which no
+	// record was fetched.
 	Synced, Began int64
 	// SourceEnd is an end offset that was observed on the source, or -1.
 	SourceEnd int64
@@ -106,7 +108,8 @@ func (m *Mirror) Position() Position {
 	return at
 }
 
-// Change commits another state, and updates at. forget drops all producers and open transactions.
+// Change replaces the MirrorState with next through the Raft log, and updates at. If forget is set, the partition also
+// drops all producers and open transactions.
 func (m *Mirror) Change(ctx context.Context, at *Position, next MirrorState, forget bool) error {
 	next.Serial = at.Serial + 1
 	body, _ := json.Marshal(mirrorChange{next, forget}) // texts and numbers can't fail
@@ -131,12 +134,12 @@ func (m *Mirror) Append(ctx context.Context, at *Position, c *Copy) error {
 	return nil
 }
 
-// mirrorWrite is what the entries of one write share. Partition.mu guards it.
+// mirrorWrite is the state that the raft entries of one Mirror.write share. Partition.mu guards it.
 type mirrorWrite struct {
 	term   uint64
 	serial int64
-	end    int64 // at which the next entry belongs
-	next   int   // its number
+	end    int64 // the offset at which the next entry must begin
+	next   int   // the number of the next entry within the write
 }
 
 // mirrorProposal is an entry of a mirrorWrite.
@@ -223,7 +226,8 @@ func (s *mirrorState) observe(h *record.Header, table *producers.Table) {
 // fetch wraps Partition.fetch and omits filler batches, on which some clients stall. If only
 // fillers are left, it returns the last one, which tells the client where the log ends.
 func (m *Mirror) fetch(req FetchRequest) (FetchResult, error) {
-	// A restore does not see the batches that stay in object storage.
+	// A fetch at or above filled needs no filtering. The exception is a restored partition's records in object storage:
+	// the restore never applied them, so filled does not cover their fillers.
 	if t := m.p.Tier(); req.Offset >= m.filled.Load() && (!t.imported.Load() || req.Offset >= t.LocalStart()) {
 		return m.p.fetch(req)
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// MaxGap is the largest gap in a mirror, in offsets. Its fillers have 122 KiB.
+// MaxGap is the largest gap in a mirror, in offsets. The fillers, the empty batches that cover a gap, need 122 KiB for
+// a gap of this size.
 const MaxGap = 1 << 42
 
 // copyEntry is the size in bytes up to which the batches of a Copy share an entry.
@@ -65,7 +66,8 @@ func (c *Copy) Add(h record.Header, b []byte) error {
 	return err
 }
 
-// mark adds a marker, with the offsets that follow from the transactions that are open here.
+// mark adds a transaction marker. It computes the marker's first offset and last stable offset from the transactions
+// that are open in this copy.
 func (c *Copy) mark(m record.Marker, offset, timestamp int64) error {
 	m.Number, m.First, m.Stable = 0, -1, offset
 	var others []ProducerState
@@ -104,8 +106,8 @@ func (c *Copy) Fill(to int64) error {
 	return c.put(to, to, nil)
 }
 
-// put adds fillers up to base, and the batch that reaches from there to end. They share an entry,
-// because the source's epoch is only known at the end of a batch.
+// put adds fillers up to base, and then the batch b, which covers [base, end). The fillers and the batch share an
+// entry, because the source's epoch is only known at the end of a batch.
 func (c *Copy) put(base, end int64, b []byte) error {
 	if base-c.end > MaxGap {
 		return fmt.Errorf("a gap of %d offsets is more than the %d that a mirror takes", base-c.end, int64(MaxGap))

@@ -135,10 +135,10 @@ func (p *Partition) EpochEnd(ctx context.Context, currentLeaderEpoch, epoch int3
 	return p.epochEnd(epoch, term, p.hw.Load())
 }
 
-// DeleteRecords moves the log start to offset, or to the high watermark if that is -1, with an
-// entry in the raft log. Files are removed later. done is called with the log start after that,
-// which is above offset if it was before. Errors: *OffsetOutOfRangeError if offset is above the
-// high watermark, ErrPolicy if the topic's cleanup.policy is compact alone. done must not block.
+// DeleteRecords moves the log start to offset, or to the high watermark if that is -1, with an entry in the raft log.
+// Files are removed later. done is called with the resulting log start offset. That is above offset if the log already
+// started later. Errors: *OffsetOutOfRangeError if offset is above the high watermark, ErrPolicy if the topic's
+// cleanup.policy is compact alone. done must not block.
 func (p *Partition) DeleteRecords(offset int64, done func(low int64, err error)) {
 	if p.m.topicConfig(p.topic).Compaction.Only {
 		done(-1, ErrPolicy)
@@ -209,7 +209,7 @@ func (c *commandProposal) decide(p *Partition) (command, error) {
 			return command{}, nil
 		}
 	case commandShare:
-		if uint64(arg) != p.ov.term { // The locks that it ends are gone, and others may hold the records.
+		if uint64(arg) != p.ov.term { // The locks of the command's term are gone, and other members may hold the records.
 			return command{}, multiraft.ErrNotLeader
 		}
 	case commandList, commandImport:

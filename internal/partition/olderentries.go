@@ -7,14 +7,13 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// olderEntriesPause is how long one leader must have led, in a cluster without an older release,
-// before its entries are trusted. It is far longer than an election timeout: a leader that was
-// restarted with another release is no longer taken for one by then.
+// olderEntriesPause is how long one leader must have led, in a cluster without an older release, before its entries are
+// trusted. It is far longer than an election timeout: by then, followers have stopped regarding a node that was
+// restarted with another release as their leader.
 const olderEntriesPause = time.Minute
 
-// olderEntries knows whether entries may still be applied that a leader of an older release has
-// accepted. Such a leader does not compare a header's largest timestamp with the records, so that
-// the records must be read.
+// olderEntries tracks whether this replica may still have to apply entries from a leader of an older release. Such a
+// leader does not compare a header's largest timestamp with the records, so that the records must be read.
 //
 // These entries may come long after that leader was upgraded, because a replica can be behind.
 // Entries are applied in the order of their terms. So none is left once this replica has applied an
@@ -24,12 +23,13 @@ type olderEntries struct {
 	expected atomic.Bool
 	mixed    atomic.Bool // an older release was in the cluster since the last call of settle
 
-	// settle alone uses these: the leader, and since when this has been known.
+	// Only settle uses these fields. They hold the current term and leader, and the time since which both are unchanged
+	// and no older release was seen.
 	term, leader uint64
 	since        time.Time
 }
 
-// note is told, before entries are applied, whether a node of the cluster runs an older release.
+// note records whether a node of the cluster runs an older release. It is called before entries are applied.
 func (o *olderEntries) note(mixed bool) {
 	if mixed {
 		o.mixed.Store(true)
@@ -39,8 +39,8 @@ func (o *olderEntries) note(mixed bool) {
 // possible reports whether the entries being applied may come from a leader of an older release.
 func (o *olderEntries) possible() bool { return o.expected.Load() || o.mixed.Load() }
 
-// settle finds out, at a flush, whether such entries may still come. applied is the term of the
-// last applied entry.
+// settle is called at each flush, and decides whether entries from a leader of an older release may still arrive.
+// applied is the term of the last applied entry.
 func (o *olderEntries) settle(s multiraft.Status, applied uint64, now time.Time) (possible bool) {
 	if !o.possible() {
 		return false

@@ -58,8 +58,8 @@ func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
 	return nil
 }
 
-// firstManifest adds the manifest of a new replica to its checkpoint. Opening it would delete any
-// records in the directory, so there must be none.
+// firstManifest adds the manifest of a new replica to its checkpoint. Opening the log with this empty manifest would
+// delete any records in the directory, so there must be none.
 func (p *Partition) firstManifest(cp *wal.Checkpoint, numbers []uint64) (*manifest.Manifest, error) {
 	if found, err := p.store.HasRecords(numbers); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStorage, err)
@@ -67,7 +67,7 @@ func (p *Partition) firstManifest(cp *wal.Checkpoint, numbers []uint64) (*manife
 		return nil, p.unusable(0, "there are records of a group whose log is gone")
 	}
 	m := p.store.Empty(0, 0)
-	m.Doubtful = true // only a flush can say who has led until then
+	m.Doubtful = true // until the first flush, a restart must assume that an older release may have led
 	cp.Local = m.Append(nil)
 	m.Doubtful = cp.Index == 0 || p.mixedReleases() // at index 0 it joins a Raft group whose earlier leaders are unknown
 	return m, nil
@@ -93,8 +93,9 @@ func (p *Partition) unusable(offset int64, reason string) error {
 	return &store.UnusableError{Dir: p.store.Dir(), Offset: offset, Reason: reason}
 }
 
-// openGeneration opens the generation of a manifest. It removes the others of numbers, which are
-// those on the disk, unless files are corrupt: they may have been moved there.
+// openGeneration opens the generation of a manifest. numbers lists the generations on disk. All other generations are
+// removed, unless the opened one has corrupt or missing files, which may have been moved into another generation's
+// directory.
 func (p *Partition) openGeneration(m *manifest.Manifest, numbers []uint64) (*store.Generation, error) {
 	if !slices.Contains(numbers, m.Generation) {
 		if err := p.m.makeDir(p.store.Path(m.Generation)); err != nil {
@@ -117,9 +118,9 @@ func (p *Partition) openGeneration(m *manifest.Manifest, numbers []uint64) (*sto
 
 // adopt makes a decoded state, whose records are in g, the applied one.
 //
-// The files may begin above the state's log start: the start may move between a state and its
-// manifest, or while a leader sends a full copy. That command is committed, and will be applied
-// here too.
+// The files may begin above the state's log start: the log start may advance after a state is encoded and before its
+// manifest is built, or while a leader sends a full copy. The command that advanced it is committed, and will be
+// applied here too.
 func (p *Partition) adopt(g *store.Generation, st state) {
 	g.SetStart(max(st.start, p.logStart.Load()))
 	st.replica, st.generation = p.self, g.Number

@@ -70,7 +70,7 @@ type Partition struct {
 	logStart      atomic.Int64
 	inFlightBytes atomic.Int64          // between Produce and done
 	fault         atomic.Pointer[error] // why the replica is fenced: Apply or Install has failed
-	filling       segment.Filling       // of the extent begun last; only the writer of the write-ahead log uses this
+	filling       segment.Filling       // tracks how full the newest extent is; only the write-ahead log's writer uses it
 	closed        atomic.Bool
 	written       atomic.Int64 // bytes of record batches applied since it was opened
 
@@ -79,13 +79,13 @@ type Partition struct {
 	mu       sync.Mutex
 	st       state
 	ov       overlay
-	early    earlyBatches // of the last term in which this replica has led
+	early    earlyBatches // rejected first batches of unknown producers, from this replica's last term as leader
 	lostTerm uint64       // the last term in which this replica lost the leadership
 	aging    aging        // finds the idempotent producers that have expired
 
-	// Of the batches in the entry that is being applied; only the applier uses them.
+	// These describe the batches of the entry that is being applied. Only the applier uses them.
 	entryHeaders []record.Header
-	entryMarkers []record.Marker // of those that end transactions
+	entryMarkers []record.Marker // one for each batch that ends a transaction
 
 	joining   joining
 	scheduled scheduled
@@ -235,7 +235,7 @@ func (p *Partition) refusal() error {
 	st := p.Status()
 	e := &multiraft.NotLeaderError{Group: p.raftGroup, Term: st.Term, LeaderNode: st.LeaderNode}
 	if st.IsLeader {
-		e.LeaderNode = -1 // it is this node, which is not ready yet
+		e.LeaderNode = -1 // the leader is this replica, which is not ready yet
 	}
 	return e
 }

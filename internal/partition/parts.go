@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// parts are the jobs that a partition delegates to packages of its own. Each of these packages
+// parts are the components to which a partition delegates work, most of them in subpackages. Each of these packages
 // declares an interface to the partition: integrityEnv and catchupEnv implement them.
 type parts struct {
 	store    *store.Store                  // the files
@@ -23,7 +23,7 @@ type parts struct {
 	server   *catchup.Server               // sends records to replicas that lack them
 	stager   *catchup.Stager               // fetches the records that a snapshot describes
 
-	traffic atomic.Pointer[topicCounters] // of the manager; nil until clients write or read
+	traffic atomic.Pointer[topicCounters] // the topic's counters in the manager; nil until clients write or read
 	opened  atomic.Bool
 	shares  Shares
 	tier    Tier
@@ -37,7 +37,8 @@ func (p *parts) Opened() bool { return p.opened.Load() }
 // addParts makes the parts of a partition whose files are in dir.
 func (p *Partition) addParts(dir string) {
 	cfg := &p.m.cfg
-	// The counter begins with the time of the start, so ids differ, and a simulator repeats them.
+	// The session counter begins at the node's start time. So ids differ between starts, and are reproducible in a
+	// simulation.
 	newID := func() uint64 { return rand.NewPCG(p.m.sessions.Add(1), p.logID<<32^p.self).Uint64() }
 	p.store = store.New(store.Config{
 		FS: cfg.FS, Dir: dir, Seals: cfg.Limits.Seals, Doubtful: p.upkeep.olderEntries.possible,
@@ -62,8 +63,8 @@ func (p *Partition) addParts(dir string) {
 	p.waiters.init()
 }
 
-// Receive implements multiraft.StateMachine. It only sorts messages: work that needs a disk is left
-// to the manager's steps.
+// Receive implements multiraft.StateMachine. It only routes messages: work that needs a disk is left to the manager's
+// steps.
 func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 	switch env.Kind {
 	case transport.KindDeltaRequest:
@@ -74,7 +75,7 @@ func (p *Partition) Receive(env transport.Envelope, from multiraft.Peer) {
 		p.shares.receive(env.Body)
 	case transport.KindDeltaChunk:
 		c, err := catchup.DecodeChunk(env.Body)
-		if err != nil { // it is asked for again when the retry timer fires
+		if err != nil { // the chunk is requested again when the retry timer fires
 			p.logger.Warn("delta chunk dropped", "from", from.Node, "error", err)
 			return
 		}

@@ -31,8 +31,8 @@ type produceProposal struct {
 	appendTime bool   // the topic had LogAppendTime when the batch came
 	term       uint64 // the only term in which it may be proposed; 0: any
 	txn        Transaction
-	lastEnded  int64         // the producer's last ended transaction when the batch came
-	refused    bool          // it did not get as far as the log
+	lastEnded  int64         // the number of the producer's last ended transaction when the batch arrived
+	refused    bool          // the batch was rejected before it was proposed
 	faults     []RecordError // of its ValidationResult
 	done       func(ProduceResult)
 

@@ -26,7 +26,7 @@ const (
 	taskRepair                     // replace corrupt records
 	taskProof                      // compare this replica with the others
 	taskExpire                     // look for idempotent producers that have expired
-	taskSweep                      // remove those from the archive
+	taskSweep                      // remove expired producers from the archive
 	taskRemoveOld                  // remove the files that a durable checkpoint omits
 	taskOffload                    // delete local records that are in object storage
 )
@@ -34,7 +34,7 @@ const (
 // trash holds the files that a deleted partition leaves.
 type trash struct {
 	dir  string
-	free []segment.OldFile // files in it that the write-ahead log may take
+	free []segment.OldFile // files in dir that the write-ahead log may reuse
 }
 
 // schedule lists the pending background work. Manager.mu guards it.
@@ -237,8 +237,8 @@ func (m *Manager) poll(now time.Time) {
 		m.proveAt = now.Add(m.cfg.Limits.ProofInterval)
 		m.proveWanted = false
 		for _, p := range m.order {
-			// markDirty sets proveWanted only for a partition that was not dirty. One that is may
-			// go on applying entries.
+			// markDirty sets proveWanted only for a partition that was not dirty. A partition that is still dirty may
+			// apply more entries, so the flag stays set.
 			m.proveWanted = m.proveWanted || p.upkeep.dirty.Load()
 			if p.leading.Load() != 0 && p.checker.TellFollowers() {
 				m.push(p, taskProof)
@@ -271,8 +271,8 @@ const (
 	emptyFlushes = 64
 )
 
-// flushAt returns when the partition is flushed that has been dirty for longest. mu is held, and
-// there is one.
+// flushAt returns when the partition that has been dirty for longest is due for its flush. mu is held, and m.dirty is
+// not empty.
 func (m *Manager) flushAt() time.Time {
 	due := m.dirty[0].scheduled.dirtySince.Add(m.cfg.Limits.FlushInterval)
 	next := m.flushedAt.Add(min(flushPace, longestWait/time.Duration(len(m.dirty))))
@@ -378,8 +378,8 @@ func (m *Manager) releaseSlot() {
 	}
 }
 
-// makeDir makes a partition's directory. Its topic's directory may be removed at the same time,
-// with the last partition of a deleted topic of the same name, so that the two exclude each other.
+// makeDir makes a partition's directory. It holds topicDirs, because the topic's directory could otherwise be removed
+// at the same moment, together with the last partition of a deleted topic of the same name.
 func (m *Manager) makeDir(dir string) error {
 	m.topicDirs.Lock()
 	defer m.topicDirs.Unlock()

@@ -21,7 +21,7 @@ import (
 type Shares struct {
 	p       *Partition
 	seen    atomic.Uint64 // Partition.leading at the last call of follow
-	led     atomic.Bool   // lead is set
+	led     atomic.Bool   // whether the field lead is set
 	watched atomic.Bool   // fetches wait for records
 
 	entryOps []share.Op // of the command that is being applied; only the applier uses them
@@ -42,10 +42,10 @@ type shareLead struct {
 	watched []*shareQueue // those with waiters
 	pending []shareChange
 	busy    bool // a command is under way, or waits for its next attempt
-	// proposed counts the commands, and applied is the number of the last one that was applied.
+	// proposed counts the commands of this term, and applied is the number of the last one that was applied.
 	proposed, applied uint64
 	unknownLocks      share.UnknownLocks
-	inherited         bool // the predecessor's handover has come
+	inherited         bool // the previous leader's locks and delays were adopted (inherit)
 }
 
 type shareQueue struct {
@@ -54,11 +54,11 @@ type shareQueue struct {
 	group   string
 	waiters []*Waiter // the one that has waited longest first
 	timer   clock.Timer
-	due     time.Duration      // of timer; 0: not set
+	due     time.Duration      // when timer fires, relative to shareLead.began; 0 if it is not armed
 	coming  *objformat.Pending // the last object storage download that its records waited for, or nil
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
-	unsent                  []*unsentLocks // only with a delivery schedule
+	unsent                  []*unsentLocks // locks whose records were not sent yet; only tracked with a delivery schedule
 }
 
 // shareChange is an operation that waits for a command.
@@ -71,7 +71,7 @@ type shareChange struct {
 const (
 	// shareCommandBytes is the size from which a command takes no further operation.
 	shareCommandBytes = 512 << 10
-	// sharePause is the time before the marks of a failed command are proposed again.
+	// sharePause is the time before the record state changes of a failed command are proposed again.
 	sharePause = 100 * time.Millisecond
 )
 
@@ -113,6 +113,9 @@ func (s *Shares) answer(done func(error), err error) {
 func (s *Shares) now(l *shareLead) time.Duration { return s.p.m.cfg.Clock.Now().Sub(l.began) }
 
 // follow is called when the leadership may have changed.
+//
+// It drops the locks of a term that has ended. On a new leader it also reports the records that wait for a dead-letter
+// topic.
 func (s *Shares) follow() {
 	term := s.p.leading.Load()
 	if s.seen.Swap(term) == term && term != 0 {
@@ -225,7 +228,7 @@ func (s *Shares) advance(q *shareQueue) {
 	}
 }
 
-// serves reports whether a queue that was found under an earlier lock is still in use.
+// serves reports whether a queue that the caller obtained before it last released Partition.mu is still in use.
 func (s *Shares) serves(q *shareQueue) bool { return q.lead == s.lead && q.Valid() }
 
 // changed must be called after each change of a queue. done, if set, is called once the change is
@@ -298,7 +301,7 @@ func (s *Shares) ended(l *shareLead, changes []shareChange, err error) {
 		s.reportDead(c.op)
 		switch q := c.queue; {
 		case q == nil || !s.serves(q):
-		case err != nil: // The marks may still be committed, so their records can't be delivered.
+		case err != nil: // The changes may still be committed, so their records can't be delivered.
 			l.pending = append(l.pending, shareChange{op: c.op, queue: q})
 		default:
 			q.Applied(&c.op, s.now(l))
@@ -334,6 +337,7 @@ func (s *Shares) apply() {
 	}
 }
 
+// reportDead schedules a call of ManagerConfig.DeadRecords if op has records for the dead-letter topic.
 func (s *Shares) reportDead(op share.Op) {
 	tell := s.p.m.cfg.DeadRecords
 	if tell != nil && slices.ContainsFunc(op.Marks, func(m share.Mark) bool { return m.Status.Dead() }) {
@@ -344,7 +348,7 @@ func (s *Shares) reportDead(op share.Op) {
 // ShareMember is a member of a share group, with the group's present settings.
 type ShareMember struct {
 	Group, ID string
-	Via       int64 // see share.Acquisition
+	Via       int64 // identifies the member's share session and its node (share.Acquisition.Via)
 	Settings  share.Settings
 	// Strict rejects acks for records that the member has not locked, even below the group's start
 	// offset.

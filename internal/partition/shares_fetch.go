@@ -123,7 +123,7 @@ func (q *shareQueue) noteSizes(h *record.Header) {
 func (d *Delivery) add(t *share.Acquisition, from int64, res *FetchResult, now time.Duration) int64 {
 	q := d.queue
 	if len(d.Records) == 0 {
-		d.Records = res.Records[:0] // Batches move only if one before them is left out.
+		d.Records = res.Records[:0] // Reuses the read buffer. Batches move only if an earlier one is left out.
 	}
 	for rest := res.Records; t.Taken < t.Most; {
 		h, err := record.ParseHeader(rest)
@@ -184,7 +184,8 @@ func (s *Shares) Confirm(d *Delivery, since ShareTicket, done func(error)) {
 	s.p.Barrier(func(err error) { done(cmp.Or(err, s.p.stillLeads(l.term))) })
 }
 
-// confirmJobs makes a delivery's locks part of a handover, unless the term has ended.
+// confirmJobs marks a delivery's locks as sent, so that they are passed to the next leader. It fails if the term has
+// already ended.
 func (s *Shares) confirmJobs(d *Delivery) error {
 	s.lock()
 	defer s.unlock()

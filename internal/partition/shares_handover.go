@@ -10,9 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Locks and delays are not replicated. A leader that steps down sends them to the other replicas,
-// and the next leader adopts them. Until then, and if the message never arrives, the new leader
-// assumes that the records of earlier terms may be locked (share.UnknownLocks).
+// Locks and delays are not replicated. A leader that steps down sends them to the other replicas in a handover message,
+// and the next leader adopts them. Until then, and if the message never arrives, the new leader assumes that the
+// records of earlier terms may be locked (share.UnknownLocks).
 
 // handoverKept is how long a replica keeps a handover in case it is elected.
 const handoverKept = 10 * time.Second
@@ -30,7 +30,7 @@ type unsentLocks struct {
 	relocked bool // they come from share.Queue.Relock
 }
 
-// undoLocks undoes some of these locks.
+// undoLocks reverts the locks of u on the offsets in marks.
 func (q *shareQueue) undoLocks(u *unsentLocks, marks []share.Mark) {
 	if u.relocked {
 		q.UndoRelock(u.member, marks)
@@ -95,8 +95,8 @@ func (s *Shares) receive(body []byte) {
 	}
 }
 
-// inherit takes the received handover over, if no other leader has served in between. Each leader
-// commits an entry before it serves, so the log shows that.
+// inherit adopts the locks and delays of the received handover, unless another leader has served between its sender and
+// this replica. The log shows such a leader, because each leader commits an entry before it serves.
 func (s *Shares) inherit(l *shareLead) {
 	h := s.received
 	if h == nil || l.inherited || h.Term != s.priorTerm || s.p.st.term != l.term {

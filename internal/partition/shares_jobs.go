@@ -23,8 +23,8 @@ const (
 	leastJobRead = 32 << 10
 )
 
-// lockJobs is Lock for a group with a delivery schedule. It is called with the lock, and releases
-// it meanwhile.
+// lockJobs is Lock for a group with a delivery schedule. The caller holds Partition.mu, which lockJobs releases while
+// it reads records.
 func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *Waiter) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
@@ -216,7 +216,7 @@ func (r *jobReader) run() error {
 	return nil
 }
 
-// add takes the jobs of one batch.
+// add appends the locked records of one batch to r.records.
 func (r *jobReader) add(h record.Header, batch []byte) error {
 	r.pass(h.BaseOffset, &r.missing)
 	end := h.LastOffset() + 1

@@ -16,7 +16,7 @@ type ShareNeeds struct {
 	Rules share.Rules
 }
 
-// under returns the retention of these records in a topic with the retention r.
+// under returns the retention that applies to the group's unfinished records in a topic with the retention r.
 func (n ShareNeeds) under(r Retention) Retention {
 	if r.Age >= 0 {
 		r.Age = max(r.Age, n.Keep)

@@ -11,9 +11,9 @@ func Summarize(state []byte) (Summary, error) {
 	return Summary{New: len(state) == 0, Writer: s.replica, Generation: s.generation, Index: s.index, Start: s.start, End: s.end}, err
 }
 
-// Directory returns which of the generations gens the replica self uses at its next start. If none
-// fits, ok is false, and gen is the one that it lacks. copied says that gen is the full copy of an
-// installed snapshot. self is 0 if it is unknown: then the replica may or may not be the writer.
+// Directory returns which of the generations gens the replica self uses at its next start. If that generation is
+// missing from gens, ok is false, and gen is its number. copied says that gen is the full copy of an installed
+// snapshot. self is 0 if it is unknown: then the replica may or may not have written the checkpoint's state.
 func (s *Summary) Directory(self uint64, gens []uint64) (gen uint64, copied, ok bool) {
 	gen, copied, err := upgrade.Generation(upgrade.Checkpoint(*s), self, gens)
 	if err != nil && self == 0 && s.Writer != 0 {

@@ -39,8 +39,8 @@ func MembersFor(part *metadata.Partition, self uint64) []multiraft.Member {
 	})
 }
 
-// Reach says how far a replica's records go, those of an unfinished catch-up included. Among
-// replicas without one, it agrees with the order of multiraft.Position.
+// Reach describes the end of a replica's records, including the records that an unfinished catch-up has fetched.
+// Replicas without such a catch-up have the same order by Reach as by multiraft.Position.
 type Reach struct {
 	Term uint64 // of the last entry or fetched batch
 	End  int64  // the offset after the last record
@@ -103,7 +103,7 @@ func (p *Partition) TailOf(s multiraft.Survivor) (Tail, error) {
 	return tail, err
 }
 
-// TakeOver has a replica continue alone with all records that it has (multiraft.Survivor). The
+// TakeOver makes a replica the only member of its Raft group, and keeps all of its records (multiraft.Survivor). The
 // caller repeats the call until the replica leads in a term above term.
 //
 // A catch-up that has not ended leaves records in the segments that no entry has. They are
@@ -132,7 +132,8 @@ func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 	return nil
 }
 
-// contradicts reports whether the segments, which end at an offset, have other batches than e.
+// contradicts reports whether a batch of the entry e differs from the batch that the segments hold at the same offset.
+// The segments end at the offset end.
 func contradicts(g *store.Generation, e raftpb.Entry, end int64) bool {
 	return nil != record.Each(Batches(e), func(h record.Header, _ []byte) error {
 		if h.BaseOffset >= end {
@@ -178,8 +179,8 @@ func Batches(e raftpb.Entry) []byte {
 	return e.Data
 }
 
-// Bounds returns the first offset of a replica that is not open, and the one after its last record,
-// if all entries behind its checkpoint count as committed.
+// Bounds returns the first offset of a replica that is not open, and the offset after its last record. It treats all
+// entries after the checkpoint as committed.
 func Bounds(cp wal.Checkpoint, entries []raftpb.Entry) (start, end int64, err error) {
 	s, err := decodeState(cp.State)
 	if err != nil {

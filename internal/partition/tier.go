@@ -36,13 +36,13 @@ type Tier struct {
 	probing    atomic.Bool // a timer will run offload again
 	missed     atomic.Bool // see Missed
 
-	// hasOrigin says that the partition begins with the records of another (metadata.Origin), or of a
-	// list that its recovery has chosen (metadata.Import).
+	// hasOrigin says that the partition must first import records from object storage: those of another partition
+	// (metadata.Origin), or those of an object list that its recovery has chosen (metadata.Import).
 	hasOrigin    bool
 	recoveryList string        // see RecoveryList
 	imported     atomic.Bool   // tierState.imported
-	restoring    atomic.Bool   // it lacks some of them yet
-	importer     atomic.Uint64 // the term in which this replica leads without serving, or 0
+	restoring    atomic.Bool   // some records of the origin are not imported yet
+	importer     atomic.Uint64 // the term in which this replica leads a restore without serving clients, or 0
 
 	cut cutState
 }
@@ -81,7 +81,7 @@ func (t *Tier) Config() TopicConfig { return t.p.m.topicConfig(t.p.topic) }
 // Term returns the term in which this replica leads, also during a restore, or 0.
 func (t *Tier) Term() uint64 { return cmp.Or(t.importer.Load(), t.p.leading.Load()) }
 
-// publish shows readers the applied state. Partition.mu is held.
+// publish copies the applied tierState to the fields that readers load without a lock. Partition.mu is held.
 func (t *Tier) publish() {
 	if l := t.p.st.tier.list; l.Version != t.List().Version {
 		t.list.Store(&l)
@@ -101,7 +101,7 @@ func (t *Tier) Local(f func(l *segment.Log) error) error {
 // LocalStart returns the first offset that this replica's files serve.
 func (t *Tier) LocalStart() int64 { return max(t.p.logStart.Load(), t.p.health.Start()) }
 
-// Saved returns what the partition would be restored from at this moment.
+// Saved returns the current object list, term and share group state, from which the partition can be restored.
 func (t *Tier) Saved() objformat.Saved {
 	p := t.p
 	p.mu.Lock()
@@ -120,11 +120,11 @@ func (s *state) encodedShares() []byte {
 // ErrOvertaken says that a command was made for a state that has changed since.
 var ErrOvertaken = errors.New("partition: the state was changed concurrently")
 
-// Commit replaces the list of the version base by next, if this replica leads in term. After an
-// error the list may be replaced nevertheless, until another one is.
+// Commit replaces the object list with next, if the list still has the version base and this replica leads in term.
+// After an error the change may still be applied, until a different change has replaced the list.
 func (t *Tier) Commit(ctx context.Context, term uint64, base int64, next objformat.List) error {
 	encoded := next.Append(nil)
-	if _, _, err := objformat.DecodeList(encoded); err != nil { // It would fence all replicas.
+	if _, _, err := objformat.DecodeList(encoded); err != nil { // An undecodable list would fence all replicas.
 		return err
 	}
 	err := t.propose(ctx, term, commandList, append(binary.AppendVarint(nil, base), encoded...))
@@ -164,14 +164,14 @@ func (t *Tier) applyList(e *raftpb.Entry) error {
 		t.publish()
 	}})
 	if t.List().Serves() {
-		p.logStart.Store(p.st.start) // Before, logStartOf may have gone by the files.
+		p.logStart.Store(p.st.start) // Until now, logStartOf may have derived the log start from the local files.
 		p.m.enqueue(p, taskOffload)
 	}
 	return nil
 }
 
-// logStartOf returns the log start of a replica with the adopted state st, whose files begin at
-// local. The config counts too, because the files may be newer than the state.
+// logStartOf returns the log start of a replica with the adopted state st, whose files begin at local. The topic's
+// tiering config is checked as well as the state, because the files may be newer than the state.
 func (t *Tier) logStartOf(st *state, local int64) int64 {
 	if st.tier.list.Serves() || t.Config().Tiering.Offloads {
 		return max(st.start, t.p.logStart.Load())
@@ -179,7 +179,8 @@ func (t *Tier) logStartOf(st *state, local int64) int64 {
 	return min(local, st.end)
 }
 
-// listed returns the offset below which a replica with this state needs no files.
+// listed returns the offset below which a replica with this state needs no local files, because object storage serves
+// the records.
 func (s *state) listed() int64 {
 	if s.tier.list.Mode != objformat.Tiered {
 		return 0
@@ -244,8 +245,9 @@ func (t *Tier) present(list *objformat.List, from, to int64) int64 {
 // Missed reports whether a fetch or an offload has failed to find an object since the last call.
 func (t *Tier) Missed() bool { return t.missed.Swap(false) }
 
-// FinalStart returns the local start, once the applied list is objformat.Closing and of a version or
-// later. Only the log start can move it further.
+// FinalStart returns the local start offset. ok says that offloading has stopped: the applied object list has the mode
+// objformat.Closing and at least the given version, and no catch-up is running. From then on the local start offset
+// advances only with the log start offset.
 func (t *Tier) FinalStart(version int64) (start int64, ok bool) {
 	t.offloading.Lock()
 	defer t.offloading.Unlock()

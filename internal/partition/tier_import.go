@@ -18,11 +18,11 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// Import is a step of a restore. The leader takes the records of the partition's origin through the
-// Raft log, so the replicas agree, and the next leader goes on where they end. Clients are refused
-// until the last step.
+// Import is a step of a restore. The leader replicates the records of the partition's origin through the Raft log, so
+// the replicas agree, and the next leader continues after the last imported record. Clients are refused until the last
+// step.
 type Import struct {
-	// From is the high watermark before the step. At any other, the step has no effect.
+	// From is the expected high watermark before the step. If the high watermark differs, the step has no effect.
 	From int64
 	// SkipTo moves the end of a log that has no records yet.
 	SkipTo int64
@@ -39,8 +39,8 @@ type Import struct {
 // Restoring reports whether the partition still lacks records of its origin.
 func (t *Tier) Restoring() bool { return t.restoring.Load() }
 
-// RecoveryList returns the name of the list in its own folder that a recovery has this replica import
-// in place of the topic's origin, or "".
+// RecoveryList returns the name of the object list that a recovery has chosen for this replica to import instead of the
+// topic's origin, or "". The list is in the partition's own folder of the bucket.
 func (t *Tier) RecoveryList() string { return t.recoveryList }
 
 // emptyState returns the first state of a partition that has lost all replicas. It does not import
@@ -87,7 +87,8 @@ func (t *Tier) applyImport(e *raftpb.Entry) (int, error) {
 		if st.end = max(st.end, step.SkipTo); !step.Last {
 			return
 		}
-		// A producer that still runs has continued since, so its old sequence must not count.
+		// A producer that still runs has sent more batches since these records were written, so the imported sequence
+		// numbers are outdated.
 		st.producers = st.producers.Cleared()
 		st.start, st.tier.imported = min(step.Start, st.end), true
 		groups.Cut(st.end)

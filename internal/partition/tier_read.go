@@ -22,7 +22,8 @@ func (t *Tier) view() (objformat.View, error) {
 	return objformat.View{Cache: b.Cache, Folder: t.Folder(), List: t.List()}, nil
 }
 
-// lacks reports whether a read of the local files has failed at an offset that is in the log.
+// lacks reports whether a local read has failed because its offset is below the local files but not below the log start
+// offset. Object storage then has the records.
 func (t *Tier) lacks(err error) bool {
 	oe, ok := errors.AsType[*segment.OffsetError](err)
 	return ok && oe.Offset < oe.Start && oe.Offset >= t.p.logStart.Load() && (t.List().Serves() || t.Config().Tiering.Offloads)
@@ -67,7 +68,7 @@ func (t *Tier) findTime(ctx context.Context, timestamp int64, committed bool) (o
 	if err != nil {
 		return -1, -1, -1, fmt.Errorf("%w: %w", ErrStorage, err)
 	}
-	older := *v.List // A recent record is found even while object storage is unavailable.
+	older := *v.List // Only objects that matter are searched, so a recent record is found without object storage.
 	older.Objects = slices.DeleteFunc(slices.Clone(older.Objects), func(o objformat.Object) bool {
 		return o.From >= local || timestamp == TimestampMax && o.Newest < ts
 	})

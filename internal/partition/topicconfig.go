@@ -74,17 +74,17 @@ type Tiering struct {
 	Offloads bool
 	// Local is local.retention.*.
 	Local Retention
-	// Lag is remote.copy.lag.*: records are uploaded once they are outside of it (KIP-1241).
+	// Lag is remote.copy.lag.*: records are uploaded once they exceed this age or size limit (KIP-1241).
 	Lag Retention
 }
 
-// Retention bounds the newest part of a log. A negative number is no bound.
+// Retention selects the newest part of a log by size and age. A negative value means no limit.
 type Retention struct {
 	Bytes int64
 	Age   time.Duration
 }
 
-// Start returns the offset at which that part of a log begins.
+// Start returns the first offset of l that is within the limits.
 func (r Retention) Start(l *segment.Log, now time.Time) int64 {
 	return segment.Uploads{Log: l}.RecentStart(now, segment.Config{RetentionBytes: r.Bytes, RetentionAge: r.Age})
 }
@@ -116,7 +116,8 @@ func (c *TopicConfig) setTiering(v config.Values) {
 	if !v.Bool(config.RemoteEnable) {
 		return
 	}
-	// The number inherit stands for the value in outer.
+	// retention reads the configs name.bytes and name.ms. A config with the special value inherit keeps the limit of
+	// outer.
 	retention := func(name string, inherit int64, outer Retention) Retention {
 		if v.Int(name+".bytes") != inherit {
 			outer.Bytes = v.Int(name + ".bytes")
@@ -137,8 +138,7 @@ func (c *TopicConfig) setTiering(v config.Values) {
 // Compaction says whether and when a log is compacted. Each replica compacts its own.
 type Compaction struct {
 	Enabled bool
-	// Only: cleanup.policy is compact without delete, so that DeleteRecords is refused, as in
-	// Kafka.
+	// Only says that cleanup.policy is compact without delete, so that DeleteRecords is refused, as in Kafka.
 	Only bool
 	// MinDirtyRatio is min.cleanable.dirty.ratio: the log is compacted if the dirty share of its
 	// compactable part is larger.
@@ -217,7 +217,7 @@ func newSegmentConfig(v config.Values) segment.Config {
 		RetentionBytes: v.Int("retention.bytes"),
 		RetentionAge:   v.Duration("retention.ms"),
 	}
-	if ahead := v.Duration("message.timestamp.after.max.ms"); ahead < math.MaxInt64 { // Without a bound, nobody has chosen one.
+	if ahead := v.Duration("message.timestamp.after.max.ms"); ahead < math.MaxInt64 { // Otherwise no limit was set.
 		c.Scheduled = ahead
 	}
 	if override := v.Int("internal.segment.bytes"); override > 0 {

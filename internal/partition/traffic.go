@@ -28,7 +28,7 @@ type Traffic struct {
 // topicCounters counts the traffic of one topic, or of all others.
 type topicCounters struct {
 	produced, records, fetched atomic.Int64
-	partitions                 int // that count here; guarded by traffic.mu
+	partitions                 int // how many partitions use these counters; guarded by traffic.mu
 }
 
 // traffic has the counters of all topics. A topic gets its own with its first record, and keeps

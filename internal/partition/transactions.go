@@ -10,14 +10,14 @@ import (
 
 // Transactions in a partition.
 //
-// A producer's transaction begins here with its first batch, and ends with a marker, which its
-// coordinator sends (record.Marker). Transactions have numbers that grow. A partition remembers the
-// number of the last one that it has ended for a producer, so that nothing that comes late has an
+// A producer's transaction begins here with its first batch, and ends with a marker, which its coordinator sends
+// (record.Marker). The coordinator gives each transaction of a producer a higher number than the one before. A
+// partition remembers the number of each producer's last ended transaction, so that late markers and batches have no
 // effect:
 //
-//   - A marker with that number or a lower one was written before. It is acknowledged, and nothing
-//     is written. The number expires with the producer. So the leader that has begun a transaction
-//     also ignores markers with a lower number than that of this transaction.
+//   - A marker with that number or a lower one was written before. It is acknowledged, and nothing is written. The
+//     partition forgets the number when the producer expires. So a leader in whose term a transaction began also
+//     ignores markers with a lower number than this open transaction has.
 //   - A batch that the coordinator had assigned to such a transaction is refused.
 //   - A marker is not written either if the producer has a later epoch here: an administrator has
 //     ended the transaction, and nothing of it is open. The coordinator is told that the
@@ -33,13 +33,12 @@ const maxOpenTransactions = 10_000
 // Ending asks a partition to end a producer's transaction.
 type Ending struct {
 	ProducerID int64
-	// Epoch is the producer's from now on. Batches with a lower one are refused.
+	// Epoch is the producer's epoch from now on. Batches with a lower epoch are rejected.
 	Epoch  int16
 	Commit bool
 	// CoordinatorEpoch is the term of the coordinator that has decided.
 	CoordinatorEpoch int32
-	// Number is the transaction's. 0 ends the open transaction, whichever it is, for an
-	// administrator.
+	// Number is the transaction number. An administrator's request has 0, which ends whichever transaction is open.
 	Number int64
 	// Before, unless it is 0, limits Number 0 to a transaction that began before this offset. It is
 	// not sent to other nodes.
@@ -92,8 +91,8 @@ func (p *Partition) EndTransaction(term uint64, e Ending, done func(offset int64
 	r.Enqueue(&endProposal{p: p, Ending: e, term: term, done: done, base: -1})
 }
 
-// placeMarker decides about a marker. ok says that it is to be written. Otherwise err is its
-// outcome. mu is held.
+// placeMarker decides whether a marker must be written. If so, it assigns the marker's offset and returns ok. Otherwise
+// err is the proposal's outcome. mu is held.
 func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) (ok bool, err error) {
 	if err := p.inTerm(pr.term, epoch); err != nil {
 		return false, err
@@ -108,7 +107,7 @@ func (p *Partition) placeMarker(pr *endProposal, e *preparedEntry, epoch int32) 
 	case p.ov.mirrorChanges:
 		return false, multiraft.ErrOverloaded
 	case p.st.mirror.Active:
-		return false, nil // The open transactions are the source's.
+		return false, nil // A mirror's open transactions belong to the source cluster.
 	case pr.Number != 0 && pr.Number <= known.LastEnded():
 		if a := p.st.producers.Get(pr.ProducerID); a == nil || a.LastEnded() < pr.Number {
 			return false, multiraft.ErrOverloaded // the first such marker is not committed yet

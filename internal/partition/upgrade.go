@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
-// upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none. An
-// ordinary flush stores it later, so a start waits for no sync. Each partition is upgraded by
-// itself, and again at every start until then.
+// upgradeFiles returns the manifest for a checkpoint of an earlier release, which has none. The next ordinary flush
+// stores the manifest, so the node's start waits for no fsync. Each partition is upgraded independently, and the
+// upgrade is repeated at every start until its manifest is stored.
 func (p *Partition) upgradeFiles(st *state, isNew bool, numbers []uint64) (*manifest.Manifest, error) {
 	c := upgrade.Checkpoint{New: isNew, Writer: st.replica, Generation: st.generation, Index: st.index, Start: st.start, End: st.end}
 	number, copied, err := upgrade.Generation(c, p.self, numbers)
@@ -39,7 +39,8 @@ func (p *Partition) upgradeFiles(st *state, isNew bool, numbers []uint64) (*mani
 const (
 	// sealRetry is the pause after a segment could not be read to build its index.
 	sealRetry = time.Minute
-	// sealPause follows each MiB within a segment, so that clients keep their share of the disk.
+	// sealPause is the pause after each MiB that is read to build a segment's index, so that clients keep their share
+	// of the disk.
 	sealPause = 10 * time.Millisecond
 )
 
@@ -53,7 +54,7 @@ type sealQueue struct {
 
 func (q *sealQueue) ready() bool { return len(q.waiting) > 0 && !q.running }
 
-// queueForSeals adds a partition to the queue, unless its upgrade is complete.
+// queueForSeals adds a partition to the sealQueue, unless the upgrade of its segments is complete.
 func (p *Partition) queueForSeals() {
 	pending := false
 	_ = p.store.With(func(l *segment.Log) error {
@@ -68,7 +69,8 @@ func (p *Partition) queueForSeals() {
 	}
 }
 
-// step reads a piece of a segment. Manager.mu is held, and released meanwhile.
+// step reads the next part of a segment to build its index. The caller holds Manager.mu, which step releases during the
+// read.
 func (q *sealQueue) step() {
 	p := q.waiting[0]
 	q.running = true
@@ -79,7 +81,7 @@ func (q *sealQueue) step() {
 		return err
 	})
 	if err == nil && !busy {
-		p.upkeep.saveDurably() // the side files wait for that
+		p.upkeep.saveDurably() // the earlier release's side files stay until a checkpoint is durable
 	} else if err != nil && !errors.Is(err, multiraft.ErrStopped) {
 		p.logger.Error("reading a segment of an earlier release; trying again", "error", err)
 		p.m.later(sealRetry, p.queueForSeals)

@@ -134,8 +134,8 @@ func (l *waitList) wake(due func(n *waitNode) bool) {
 	}
 }
 
-// Readable returns the offset below which records can be read, or with committed those of
-// transactions that have ended.
+// Readable returns the offset below which consumers may read: the last stable offset if committed is set, and otherwise
+// the high watermark.
 func (p *Partition) Readable(committed bool) int64 {
 	if committed {
 		return p.stable.Load()

@@ -14,7 +14,7 @@ import (
 // This file parses Avro schemas. It is as lenient as other registries: it accepts names in any script, any namespace,
 // defaults of the wrong type, and invalid logical types.
 
-// maxAvroName bounds a name with its namespace, in bytes. Each type inside a namespace has a copy.
+// maxAvroName bounds a name with its namespace, in bytes. The full name of each type repeats the namespace.
 const maxAvroName = 500
 
 var avroPrimitives = []string{"null", "boolean", "int", "long", "float", "double", "bytes", "string"}
@@ -37,7 +37,7 @@ func (n avroName) full() string {
 	return n.space + "." + n.name
 }
 
-// avroType is a type of Avro. All uses of a name share one.
+// avroType is a parsed Avro type. All references to a named type share one avroType.
 type avroType struct {
 	kind string // a primitive, record, enum, fixed, array, map or union
 	avroName
@@ -49,10 +49,10 @@ type avroType struct {
 	fields   []avroField
 	symbols  []string
 	indexes  map[string]int // the index of each field or symbol
-	item     *avroType      // of an array or a map
+	item     *avroType      // the element type of an array or a map
 	branches []*avroType
 	overlaps bool // the JSON of a value may fit several branches
-	size     int  // of a fixed
+	size     int  // the number of bytes of a fixed
 }
 
 type avroField struct {
@@ -62,7 +62,7 @@ type avroField struct {
 	source  *tree
 }
 
-// label tells the branches of a union apart.
+// label returns the name that identifies the type as a union branch: its full name, or else its kind.
 func (t *avroType) label() string { return cmp.Or(t.full(), t.kind) }
 
 func (t *avroType) describes(record string) bool {
@@ -97,9 +97,10 @@ func (p *Parser) parseAvro(text string) (*avroType, error) {
 	return maps.Clone(p.avro).text(text)
 }
 
+// text parses the JSON text of a schema, and adds the named types that it defines to p.
 func (p avroParser) text(text string) (*avroType, error) {
 	source, err := parseTree(text)
-	if err != nil && strings.Contains(text, "/") { // Java takes comments
+	if err != nil && strings.Contains(text, "/") { // Avro's Java parser accepts comments
 		source, err = parseTree(withoutComments(text))
 	}
 	if err != nil {
@@ -160,7 +161,7 @@ func (p avroParser) union(source *tree, space string) (*avroType, error) {
 	return t, nil
 }
 
-// define reads a type with a name.
+// define parses a record, an enum or a fixed, and registers its name.
 func (p avroParser) define(t *avroType, space string) error {
 	if own := t.source.get("namespace"); own.is('"') {
 		space = own.text

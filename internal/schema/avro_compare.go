@@ -14,7 +14,7 @@ var promotions = map[string][]string{
 func (t *avroType) compare(c *comparison, writer format) {
 	switch w := writer.(*avroType); {
 	case !c.spend(1):
-	case t == w && t.imported: // The schemas share it.
+	case t == w && t.imported: // Both schemas import this very type.
 	case w.kind == "union":
 		for _, branch := range w.branches {
 			t.compare(c, branch)
@@ -42,7 +42,8 @@ func (t *avroType) compare(c *comparison, writer format) {
 
 func (t *avroType) describe() string { return strings.TrimSpace(t.kind + " " + t.full()) }
 
-// matches compares kinds and names.
+// matches reports whether the reader's type t accepts the kind and the name of the writer's type w, allowing for
+// promotions and aliases.
 func (t *avroType) matches(c *comparison, w *avroType) bool {
 	if t.kind != w.kind {
 		return slices.Contains(promotions[t.kind], w.kind)
@@ -50,6 +51,7 @@ func (t *avroType) matches(c *comparison, w *avroType) bool {
 	return t.name == w.name || c.spend(len(t.aliases)/16) && slices.Contains(t.aliases, w.avroName)
 }
 
+// compareBranches looks for a branch of the reader's union t that can read the writer's type w.
 func (t *avroType) compareBranches(c *comparison, w *avroType) {
 	var nearest *avroType
 	c.spend(len(t.branches) / 16)

@@ -29,7 +29,7 @@ func (t *avroType) decode(value []byte, _ []int) ([]byte, error) {
 	if print, rest, err := avro.SingleObjectFingerprint(value); err == nil {
 		own := avro.NewRabin()
 		own.Write(avroPrinter{bare: true}.print(t))
-		if own.Sum64() == binary.LittleEndian.Uint64(print[:]) { // else the value begins with -98
+		if own.Sum64() == binary.LittleEndian.Uint64(print[:]) { // otherwise the marker bytes are the number -98
 			value = rest
 		}
 	}
@@ -49,7 +49,7 @@ type avroInput struct {
 	rest  []byte
 	parts int
 	err   error
-	trial avroOutput // finds out which branches must be named
+	trial avroOutput // re-encodes union values to find out whether their JSON is ambiguous
 }
 
 func (in *avroInput) fail(err error) { in.rest, in.err = nil, cmp.Or(in.err, err) }
@@ -88,7 +88,7 @@ func (in *avroInput) choice(n int) (i int64, ok bool) {
 	return i, in.err == nil
 }
 
-// items yields the numbers of the items of an array or a map, which the caller reads.
+// items yields the index of each item of an array or a map. The caller reads the item itself.
 func (in *avroInput) items(yield func(int) bool) {
 	for i, count := 0, in.long(); count != 0; count = in.long() {
 		if count < 0 { // the block's size follows
@@ -103,8 +103,8 @@ func (in *avroInput) items(yield func(int) bool) {
 	}
 }
 
-// append reads a value that lies inside depth others, and appends it as JSON: fields in the order
-// of the schema, numbers exactly, times and decimals as people read them.
+// append decodes a value of type t at the given nesting depth, and appends it as JSON. Fields are in schema order,
+// numbers are exact, and times and decimals are in human-readable form.
 func (in *avroInput) append(b []byte, t *avroType, depth int) []byte {
 	if in.parts++; in.parts > maxParts || len(b) > maxJSON {
 		in.fail(errTooLarge)
@@ -165,7 +165,7 @@ func (in *avroInput) append(b []byte, t *avroType, depth int) []byte {
 	return b
 }
 
-// appendMap sorts the keys, so that equal maps look alike.
+// appendMap decodes a map and appends it as JSON. It sorts the keys, so that equal maps look alike.
 func (in *avroInput) appendMap(b []byte, of *avroType, depth int) []byte {
 	start, spans := len(b), map[string][2]int{}
 	for range in.items {

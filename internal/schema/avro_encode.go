@@ -90,8 +90,8 @@ func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte
 	return nil, typeMismatch{t, v}
 }
 
-// union takes the first branch that fits. A value may also name its branch, as in the
-// specification's JSON: {"string": "x"}. Where branches overlap, the name counts first.
+// union encodes a value as the first branch that fits it. A value may also name its branch, as in the specification's
+// JSON encoding: {"string": "x"}. If a value could fit several branches, the named branch is tried first.
 func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, error) {
 	why := error(typeMismatch{t, v})
 	nameFirst := t.overlaps && !o.inDefault
@@ -118,7 +118,7 @@ func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, e
 	return nil, why
 }
 
-// losesPrecision reports whether a branch would round a number that another one of its union keeps better.
+// losesPrecision reports whether a branch would round a number that another branch of the union stores more precisely.
 func (o *avroOutput) losesPrecision(branch, union *avroType, v *tree) bool {
 	bits := map[string]int{"float": 32, "double": 64}[branch.kind]
 	if bits == 0 || !v.is('0') {
@@ -165,6 +165,7 @@ func (o *avroOutput) record(b []byte, t *avroType, v *tree, depth int) (_ []byte
 	return b, nil
 }
 
+// leaf encodes a value of a primitive, enum or fixed type. ok is false if the value does not fit the type.
 func (o *avroOutput) leaf(b []byte, t *avroType, v *tree) (_ []byte, ok bool) {
 	switch t.kind {
 	case "null":

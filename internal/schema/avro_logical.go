@@ -33,7 +33,8 @@ var avroTimes = map[string]struct {
 func (t *avroType) isUUID() bool     { return t.logical == "uuid" && t.size == 16 }
 func (t *avroType) isDuration() bool { return t.logical == "duration" && t.size == 12 }
 
-// formatTime returns the text for a number, if the type is a time and has a text for it.
+// formatTime formats v as a date or a time. ok is false if the type is not a logical time type, or if v is out of
+// range.
 func (t *avroType) formatTime(v int64) (text string, ok bool) {
 	unit := avroTimes[t.logical]
 	if unit.kind != t.kind || unit.layout == clockLayout && (v < 0 || v >= daySeconds*unit.perSecond) {
@@ -63,7 +64,8 @@ func (t *avroType) parseTime(text string) (v int64, ok bool) {
 	return v, time.Unix(v/unit.perSecond, v%unit.perSecond*nanos).Equal(at)
 }
 
-// parseDecimal returns the bytes of a number of JSON, unless the type lacks digits for it.
+// parseDecimal encodes a JSON number as an Avro decimal. ok is false if the number exceeds the type's scale or
+// precision.
 func (t *avroType) parseDecimal(text string) (b []byte, ok bool) {
 	v, _ := new(big.Rat).SetString(text)
 	scale, _ := t.number("scale")

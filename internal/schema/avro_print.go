@@ -17,7 +17,7 @@ var (
 // avroPrinter makes the JSON that Schema.toString of Avro's Java library makes.
 type avroPrinter struct {
 	defined map[*avroType]bool
-	names   map[avroName]bool // of the defined types
+	names   map[avroName]bool // the names of the types in defined
 	// sorted sorts aliases and properties. bare makes the specification's Parsing Canonical Form instead.
 	sorted, bare bool
 	// resolved writes imported types out at their first use.
@@ -157,7 +157,7 @@ func (p avroPrinter) value(v *tree) *tree {
 	if v == nil || !p.sorted || len(v.items) == 0 {
 		return v
 	}
-	sorted, _ := parseTree(string(v.append(nil, style{sorted: true}))) // It was parsed before.
+	sorted, _ := parseTree(string(v.append(nil, style{sorted: true}))) // Parsing can't fail a second time.
 	return sorted
 }
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// The JSON of a union's value is that of its branch. Where that would not tell the branch, it is an
-// object with the branch's name, as in the specification's JSON: {"shop.Paid": {"order": 7}}.
+// A union's value is shown as the plain JSON of its branch. If that JSON does not identify the branch, it is wrapped in
+// an object with the branch's name, as in the specification's JSON encoding: {"shop.Paid": {"order": 7}}.
 
 // shapes returns the kinds of JSON that the values of a type may have. All numbers count as one kind.
 func (t *avroType) shapes() kinds {
@@ -48,8 +48,8 @@ func (in *avroInput) appendUnion(b []byte, union *avroType, i int64, depth int) 
 	return append(slices.Insert(b, start, name...), '}')
 }
 
-// ambiguous reports whether the JSON of a value of branch number i would be encoded as another branch,
-// or could be taken for another record. When the steps for a value are used up, all are ambiguous.
+// ambiguous reports whether the JSON of a value of branch number i would be encoded as another branch, or could be
+// taken for another record. Once the work budget for the whole value is used up, it always returns true.
 func (in *avroInput) ambiguous(json []byte, union *avroType, i int64) bool {
 	if in.trial.steps += len(json); in.trial.steps > maxParts {
 		return true

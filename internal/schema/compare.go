@@ -14,8 +14,9 @@ const (
 	maxDifferences = 100
 )
 
-// Unreadable returns the reasons why a reader with the schema s can't read all values that were written with another
-// one, each with its path. There are none if it can. Where that can't be decided, this is given as a reason.
+// Unreadable returns the reasons why a reader with the schema s can't read all values of the schema writer, each with
+// its path. The result is empty if the schemas are compatible. If compatibility can't be decided, that fact is returned
+// as a reason.
 func (s *Schema) Unreadable(writer *Schema) []string {
 	if s.Type != writer.Type {
 		return []string{fmt.Sprintf("the reader's schema is %s, and the writer's is %s", s.Type, writer.Type)}
@@ -33,14 +34,15 @@ func (s *Schema) Unreadable(writer *Schema) []string {
 // comparison collects the differences between a reader's schema and a writer's.
 type comparison struct {
 	differences  []string
-	failures     int // also those that are not among the differences
+	failures     int // counts all differences, including the unreported ones
 	path         []string
 	steps, depth int
-	quiet        bool // an alternative is being tried
+	quiet        bool // fits is trying an alternative, so differences are not reported
 	results      map[pair]bool
 	assumed      []pair // pairs that are compatible if the enclosing ones are
 }
 
+// pair is the key under which once memoizes the comparison of two types.
 type pair struct {
 	reader, writer any
 	quiet          bool
@@ -52,6 +54,7 @@ func (c *comparison) run(reader, writer format) (err error) {
 	return nil
 }
 
+// differ records an incompatibility at the current path.
 func (c *comparison) differ(format string, args ...any) {
 	if c.failures++; !c.quiet && len(c.differences) < maxDifferences {
 		position := "/"
@@ -65,7 +68,7 @@ func (c *comparison) differ(format string, args ...any) {
 	}
 }
 
-// spend counts steps, and reports whether the comparison goes on.
+// spend charges steps to the work budget, and reports whether the comparison may continue.
 func (c *comparison) spend(steps int) bool {
 	if c.steps += steps; c.depth > maxPairDepth {
 		c.steps = maxSteps + 1
@@ -73,7 +76,7 @@ func (c *comparison) spend(steps int) bool {
 	return c.steps <= maxSteps
 }
 
-// at compares the parts with a name.
+// at calls compare with name appended to the current path.
 func (c *comparison) at(name string, compare func()) {
 	outer := c.path
 	c.path = append(outer, name)
@@ -81,7 +84,7 @@ func (c *comparison) at(name string, compare func()) {
 	c.path = outer
 }
 
-// fits reports whether compare finds no difference. The differences do not count.
+// fits reports whether compare finds no difference. Any differences that compare finds are discarded.
 func (c *comparison) fits(compare func()) bool {
 	quiet, before := c.quiet, c.failures
 	c.quiet = true

@@ -78,7 +78,7 @@ func containedObjects(s *avroType, codec string, in *avroInput) (out []byte, err
 	return append(out, ']'), nil
 }
 
-// decompress returns the content of a block, which may have maxValue bytes.
+// decompress returns the content of a block, which may have at most maxValue bytes.
 func decompress(name string, block []byte) (_ []byte, err error) {
 	var codec ocf.Codec
 	switch name {

@@ -26,8 +26,8 @@ const (
 	// maxJSONObjects bounds the objects and booleans in a schema and its imports, and maxJSONPaths
 	// the bytes of their paths. The compiler keeps each path, and compares it with all others.
 	maxJSONObjects, maxJSONPaths = 5000, 2 << 20
-	// maxJSONWeight bounds all values, counted with their depth. Each may be a mistake, for which
-	// the compiler keeps several errors with their paths.
+	// maxJSONWeight bounds the number of JSON values in a schema, weighted by their depth. Each value may be invalid,
+	// and the compiler then keeps several errors with their paths.
 	maxJSONWeight = 500_000
 	// maxCauses is how many mistakes in a schema or a value are named.
 	maxCauses = 5
@@ -50,11 +50,11 @@ type jsonSchema struct {
 
 // evaluator bounds the work with the rules of one compiler, whose schemas share their imports.
 type evaluator struct {
-	invalid error // found by meter
+	invalid error // an error in the schema that meter has found
 
 	mu     sync.Mutex // held while rules or patterns are evaluated
 	steps  int
-	weight int   // of a step
+	weight int   // the factor by which steps count for the current value; see validate
 	unsure error // a pattern could not be evaluated
 	// timeBudget is the time that is left for patterns that need backtracking. Comparisons have none, because their
 	// results must not depend on the load of the machine.
@@ -108,11 +108,13 @@ func (l *jsonImports) read(address, text string) (source *tree, doc any, err err
 	return source, doc, err
 }
 
+// measure adds a JSON value and all values inside it to the totals that read checks against the limits. path is the
+// length of the value's path.
 func (l *jsonImports) measure(t *tree, path, depth int) {
 	const perValue = 8                            // the weight of an error without its path
-	path += len(t.str("$id")) + len(t.str("id"))  // all addresses inside may begin with it
+	path += len(t.str("$id")) + len(t.str("id"))  // nested addresses may begin with the id
 	l.weight += perValue + depth + depth*path/512 // the compiler copies the path at each of its steps
-	if listed := t.get("enum"); listed.is('[') {  // these are not taken for schemas
+	if listed := t.get("enum"); listed.is('[') {  // enum values are not compiled as schemas
 		l.weight -= perValue * len(listed.items)
 	}
 	if t.is('{') || t.is('t') || t.is('f') {
@@ -151,12 +153,12 @@ func (p *Parser) parseJSONSchema(text string) (s *jsonSchema, err error) {
 	return nil, err
 }
 
-// jsonCompiler compiles schemas that have the same imports, and those only once.
+// jsonCompiler compiles schemas that have the same imports. It compiles the imports only once.
 type jsonCompiler struct {
 	compiler  *jsonschema.Compiler
 	loader    *jsonImports
 	evaluator *evaluator
-	address   string // of the next schema
+	address   string // the URL under which the next schema is compiled
 	// budget is how many more bytes of schemas this compiler takes before it is replaced. It keeps all of them in
 	// memory.
 	budget int
@@ -200,8 +202,8 @@ func (c *jsonCompiler) compile(text string) (*jsonSchema, error) {
 // metered is the name of the format that counts steps.
 const metered = "metered"
 
-// counter returns a format that refuses all values after maxSteps. The validator has no bound of
-// its own, but leaves a rule whose format refuses the value.
+// counter returns a JSON Schema format that counts validation steps, and rejects every value after maxSteps. The
+// validator has no work limit of its own, but stops evaluating a rule whose format rejects the value.
 func (s *evaluator) counter(r *rule) *jsonschema.Format {
 	cost := 1 + len(r.AllOf) + len(r.AnyOf) + len(r.OneOf) + len(r.Required)/8
 	return &jsonschema.Format{Name: metered, Validate: func(v any) error {
@@ -222,8 +224,8 @@ func (s *evaluator) counter(r *rule) *jsonschema.Format {
 	}}
 }
 
-// validate is called inside evaluate. Steps count more in a deep value, because each error has a
-// copy of its path.
+// validate checks a value against a rule, and must be called inside evaluate. Steps count more in a deep value, because
+// each error has a copy of its path.
 func (s *jsonSchema) validate(r *rule, value any) error {
 	s.weight = 1 + depthOf(value)/4
 	return r.Validate(value)
@@ -240,7 +242,8 @@ func depthOf(value any) (depth int) {
 	return depth
 }
 
-// meter gives all rules in v a counter. Their own formats are only annotations.
+// meter replaces the format of every rule in v by a step counter. The original formats can be dropped, because they are
+// only annotations.
 func (s *evaluator) meter(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -268,8 +271,8 @@ func (s *evaluator) meter(v reflect.Value) {
 	}
 }
 
-// firstCauses appends the innermost errors, up to maxCauses. The text of all takes the square
-// of their depth.
+// firstCauses appends the innermost errors, up to maxCauses. The text of all errors would grow with the square of their
+// depth.
 func firstCauses(out, among []*jsonschema.ValidationError) []*jsonschema.ValidationError {
 	for _, e := range among {
 		if len(e.Causes) == 0 && len(out) < maxCauses {
@@ -280,6 +283,7 @@ func firstCauses(out, among []*jsonschema.ValidationError) []*jsonschema.Validat
 	return out
 }
 
+// oneLine shortens an error of the JSON Schema library to a single line without internal URLs.
 func oneLine(err error) error {
 	inner := err
 	if e, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
@@ -292,14 +296,14 @@ func oneLine(err error) error {
 	return errors.New(strings.Join(strings.Fields(fmt.Sprintf("%.1000s", text)), " "))
 }
 
-// pattern is a regular expression that is compiled at its first use. So a schema may have one that
-// Go lacks, with a lookahead for example.
+// pattern is a regular expression that is compiled at its first use. A schema may therefore contain a pattern that Go's
+// regexp does not support, such as a lookahead.
 type pattern struct {
 	of           *evaluator
 	text         string
 	compiled     *regexp.Regexp
-	size         int             // by patternSize
-	backtracking *regexp2.Regexp // only for a pattern that Go lacks
+	size         int             // the estimate of patternSize
+	backtracking *regexp2.Regexp // set only for a pattern that Go's regexp does not support
 }
 
 // patternSize estimates the instructions of a pattern, with repetitions written out. A match
@@ -353,7 +357,7 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 	defer func() { p.of.timeBudget -= time.Since(began) }()
 	if p.backtracking == nil {
 		compiled, err := regexp2.Compile(p.text, regexp2.ECMAScript|regexp2.Unicode)
-		if err != nil { // Only the older syntax takes needless escapes.
+		if err != nil { // Only the non-Unicode syntax accepts needless escapes.
 			compiled, err = regexp2.Compile(p.text, regexp2.ECMAScript)
 		}
 		if err != nil {
@@ -366,7 +370,7 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 	return matches, err == nil
 }
 
-// check returns why a value does not fit the schema, or why that can't be told.
+// check returns why a value does not fit the schema, or why that can't be determined.
 func (s *jsonSchema) check(value any) (err error) {
 	_, unsure := s.evaluate(func() {
 		s.timeBudget = maxBacktracking
@@ -375,8 +379,8 @@ func (s *jsonSchema) check(value any) (err error) {
 	return cmp.Or(unsure, err)
 }
 
-// evaluate calls f, which uses rules or patterns of the schema. With an error, its results mean
-// nothing.
+// evaluate calls f, which uses rules or patterns of the schema. It returns the steps that f has used. After an error
+// the caller must ignore the results of f.
 func (s *jsonSchema) evaluate(f func()) (steps int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -55,8 +55,8 @@ func (k kinds) String() string {
 	return strings.Join(names, ", ")
 }
 
-// written describes the values that a writer may have at one path. They are of one of the kinds, and obey all the
-// rules, and one rule of each choice.
+// written describes the values that a writer may have at one path. Each value has one of the kinds, satisfies all the
+// rules, and satisfies one branch of each choice (an anyOf or a oneOf).
 type written struct {
 	kinds   kinds
 	rules   []*rule
@@ -76,7 +76,7 @@ func (s *jsonSchema) compare(c *comparison, writer format) {
 	jsonComparison{c, s, w}.compareRules(s.root, w.root)
 }
 
-// narrow adds rules to w, with those that they include.
+// narrow adds rules to w, together with the rules that they include through $ref and allOf.
 func (c jsonComparison) narrow(w written, rules ...*rule) written {
 	for _, r := range rules {
 		if r == nil || !c.spend(1+len(w.rules)/8) || slices.Contains(w.rules, r) {
@@ -102,10 +102,12 @@ func (c jsonComparison) compareRules(r *rule, writer ...*rule) {
 	c.once(r, string(key), func() { c.admits(r, c.narrow(written{kinds: allKinds}, writer...)) })
 }
 
+// follows reports whether the writer's rules imply the rule r. It records no difference.
 func (c jsonComparison) follows(r *rule, writer ...*rule) bool {
 	return c.fits(func() { c.compareRules(r, writer...) })
 }
 
+// admits records a difference for each way in which the reader's rule r may reject a value that w describes.
 func (c jsonComparison) admits(r *rule, w written) {
 	c.depth++
 	defer func() { c.depth-- }()
@@ -158,7 +160,8 @@ func (c jsonComparison) checkConstraint(has bool, keyword string, w written, fol
 	}
 }
 
-// listed checks the writer's values one by one, and reports whether it lists them.
+// listed reports whether the writer restricts its values with an enum or a const. If so, it checks each of these values
+// against the reader's rule.
 func (c jsonComparison) listed(r *rule, w written) bool {
 	var shortest *listing
 	for _, o := range w.rules {
@@ -178,7 +181,7 @@ func (c jsonComparison) listed(r *rule, w written) bool {
 			c.evaluate(c.writer, func() { unwritten = w.some(func(o *rule) bool { return c.writer.validate(o, values[i]) != nil }) })
 		}
 		if refused && !unwritten {
-			text, _ := json.Marshal(values[i]) // it came from JSON
+			text, _ := json.Marshal(values[i]) // a value that came from JSON always encodes
 			c.differ("the writer may have %.100s, which the reader refuses", text)
 		}
 	}
@@ -216,6 +219,7 @@ func (c jsonComparison) combined(r *rule, w written) {
 	}
 }
 
+// combines reports whether a rule applies further rules to the same value, such as through $ref or allOf.
 func combines(r *rule) bool {
 	return r.Ref != nil || r.DynamicRef != nil || r.RecursiveRef != nil || r.If != nil ||
 		len(r.AllOf)+len(r.AnyOf)+len(r.OneOf)+len(r.DependentSchemas)+len(r.Dependencies) > 0
@@ -252,7 +256,7 @@ func (c jsonComparison) numbers(r *rule, w written) {
 	})
 }
 
-// counts compares the keywords minWHAT and maxWHAT.
+// counts compares a pair of size limits, such as minItems and maxItems if what is "Items".
 func (c jsonComparison) counts(r *rule, w written, what string, of func(*rule) (least, most *int)) {
 	least, most := of(r)
 	c.checkConstraint(least != nil && *least > 0, "min"+what, w, func(o *rule) bool { n, _ := of(o); return n != nil && *n >= *least })

@@ -21,9 +21,9 @@ const keyStep = 16
 type listing struct {
 	of       *evaluator
 	values   []any
-	keys     []string          // of the values, sorted
-	checksum [sha256.Size]byte // of the keys
-	steps    int               // for reading all values
+	keys     []string          // the appendKey of each value, sorted
+	checksum [sha256.Size]byte // the hash of all keys
+	steps    int               // the cost of reading all values
 }
 
 // list replaces the const and the enum of a rule by listings, in this order.
@@ -67,7 +67,7 @@ func (l *listing) Validate(ctx *jsonschema.ValidatorContext, v any) {
 	}
 }
 
-// appendKey appends bytes that only equal values share, such as 10 and 1.0e1.
+// appendKey appends a canonical form of a JSON value. Only equal values, such as 10 and 1.0e1, have the same form.
 func appendKey(b []byte, value any) []byte {
 	switch v := value.(type) {
 	case string:
@@ -76,7 +76,7 @@ func appendKey(b []byte, value any) []byte {
 		unsigned, negative := strings.CutPrefix(strings.ToLower(string(v)), "-")
 		number, exponent, _ := strings.Cut(unsigned, "e")
 		whole, fraction, _ := strings.Cut(number, ".")
-		power, _ := strconv.Atoi(exponent) // 0 without one
+		power, _ := strconv.Atoi(exponent) // 0 without an exponent
 		digits := strings.TrimRight(whole+fraction, "0")
 		if digits == "" {
 			return append(b, '0')

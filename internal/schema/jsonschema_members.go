@@ -160,7 +160,8 @@ func (c jsonComparison) unnamed(r *rule, w written) {
 	c.checkConstraint(!c.follows(own), "additionalProperties", w, func(o *rule) bool { return covers(own, o, patterns) })
 }
 
-// dependents returns what an object with a property must also have and obey, in any draft.
+// dependents returns the other properties that an object must have, and the rules that it must satisfy, if it has the
+// named property. It supports all drafts.
 func dependents(r *rule, name string) ([]string, []*rule) {
 	names, _ := r.Dependencies[name].([]string)
 	return slices.Concat(names, r.DependentRequired[name]), []*rule{asRule(r.Dependencies[name]), r.DependentSchemas[name]}

@@ -13,7 +13,8 @@ import (
 // Generators and people write schemas that break their draft's rules, but whose meaning is clear. The compiler gets a
 // repaired copy of such a schema. The stored text is not changed.
 
-// The values of these keywords are schemas or lists of them, and objects with schemas by name.
+// The value of a keyword in schemaKeywords is a schema or a list of schemas. The value of a keyword in namingKeywords
+// is an object that maps names to schemas.
 var (
 	schemaKeywords = strings.Fields(`additionalItems additionalProperties allOf anyOf contains contentSchema else if
 		items not oneOf prefixItems propertyNames then unevaluatedItems unevaluatedProperties`)
@@ -49,7 +50,7 @@ func repair(doc any, address string) {
 func repairDraft(s map[string]any) (draft string) {
 	given, _ := s["$schema"].(string)
 	if strings.HasSuffix(strings.TrimSuffix(given, "#"), "//json-schema.org/schema") {
-		return "" // It means the latest draft.
+		return "" // This address means the latest draft.
 	}
 	delete(s, "$schema")
 	for _, draft := range drafts {
@@ -61,7 +62,7 @@ func repairDraft(s map[string]any) (draft string) {
 	return ""
 }
 
-// schema repairs a schema or a list of them, and all inside.
+// schema repairs a schema or a list of schemas, including all nested schemas.
 func (m repairer) schema(v any, base *url.URL) {
 	list, _ := v.([]any)
 	for _, item := range list {
@@ -119,11 +120,11 @@ func (m repairer) id(s map[string]any, base *url.URL) *url.URL {
 	given, _ := s[keyword].(string)
 	id, err := base.Parse(given)
 	if given == "" || err != nil || strings.HasPrefix(id.Fragment, "/") || id.Fragment != "" && m.ids[id.String()] {
-		delete(s, keyword) // A pointer finds its schema without an id.
+		delete(s, keyword) // A JSON pointer finds its schema without an id.
 		return base
 	}
 	if m.ids[id.String()] {
-		// The copy needs an id of its own, because the pointers inside it begin there.
+		// The duplicate needs an id of its own, because the JSON pointers inside it are relative to it.
 		id.RawQuery = fmt.Sprint("copy=", len(m.ids))
 		s[keyword] = id.String()
 	}

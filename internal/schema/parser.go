@@ -13,7 +13,7 @@ import (
 type Parser struct {
 	of      Type
 	imports []Import
-	// One of these has the parsed imports, unless they are not valid.
+	// The field for the current Type caches the parsed imports, unless they are invalid.
 	avro  avroParser
 	json  *jsonCompiler
 	proto protoImports
@@ -86,13 +86,13 @@ func Check(of Type, text string, imports []Import) error {
 	return nil
 }
 
-// byteMemory and descriptorMemory are the bytes of memory for a byte of a text, and for a byte of a
-// descriptor in base64.
+// byteMemory and descriptorMemory estimate the bytes of parser memory per byte of input, for a text and for a base64
+// descriptor.
 const byteMemory, descriptorMemory = 4, 80
 
-// markMemory has the bytes of memory for marks of punctuation. They stand for the nodes of the syntax
-// tree, which take most of it. The numbers follow the peak of the live heap for schemas with thousands
-// of fields, messages, maps or listed values.
+// markMemory estimates the bytes of parser memory per punctuation character. These characters stand for the nodes of
+// the syntax tree, which use most of the memory. The numbers follow the peak of the live heap for schemas with
+// thousands of fields, messages, maps or enum values.
 var markMemory = map[Type]map[string]int64{
 	Avro:     {"{": 900, "[": 300, ",": 150},
 	JSON:     {"{": 1600, "[": 300, ",": 250},

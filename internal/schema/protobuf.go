@@ -35,11 +35,12 @@ type protoFile struct {
 	file   protoreflect.FileDescriptor
 	known  *protoregistry.Files
 	types  *dynamicpb.Types
-	chosen protoreflect.MessageDescriptor // by For, or nil
-	// entries says that the text has mapEntry. Printing would remove these messages, and so change the message indexes
-	// by which the wire format refers to the others.
+	chosen protoreflect.MessageDescriptor // the message that Schema.For has selected, or nil
+	// entries says that the text declares map entries as messages (see mapEntry). Printing would remove these messages,
+	// and so change the message indexes by which the wire format refers to the others.
 	entries bool
-	// verbatim is the text if it has entries, or is of the edition 2024, whose keywords would be lost.
+	// verbatim is the original text if the file can't be printed faithfully: entries is set, or the file is of edition
+	// 2024, whose keywords would be lost.
 	verbatim string
 }
 
@@ -142,8 +143,8 @@ func addJSONNames(fields []*descriptorpb.FieldDescriptorProto) {
 	}
 }
 
-// deepOptions is tooComplex for the options in a descriptor. Their types are not known yet, so all
-// that looks like a message is taken for one.
+// deepOptions reports whether the options in a descriptor are too deep or too long, as tooComplex does for a text. The
+// options' types are not known yet, so all bytes that parse as a message are treated as a message.
 func deepOptions(b []byte, depth int) bool {
 	const uninterpreted = 999 // the field for an option that is still text
 	for depth <= 4*maxDepth {
@@ -167,7 +168,8 @@ func deepOptions(b []byte, depth int) bool {
 	return true
 }
 
-// withMapEntries parses a text with mapEntry, which the compiler takes only from descriptors.
+// withMapEntries converts a text with the option map_entry to a descriptor, because the compiler accepts that option
+// only in descriptors.
 func withMapEntries(path, text string) (*descriptorpb.FileDescriptorProto, error) {
 	result, err := parseUnlinked(path, text, false)
 	if err != nil {
@@ -242,7 +244,7 @@ func placeNested(all protoreflect.MessageDescriptors, path []int32) (out []*desc
 }
 
 func marshalFile(file *descriptorpb.FileDescriptorProto) []byte {
-	b, _ := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(file) // it was compiled
+	b, _ := proto.MarshalOptions{Deterministic: true, AllowPartial: true}.Marshal(file) // a compiled file always encodes
 	return b
 }
 

@@ -17,13 +17,13 @@ const maxUnmarshaled = 8 * maxValue
 // protoBounds checks one value before package protojson writes it, which has no limits of its own.
 type protoBounds struct {
 	types *dynamicpb.Types
-	// read counts the bytes that were unmarshaled, and names those that the JSON takes from the
-	// schema. The rest of the JSON is in proportion to the value.
+	// read counts the bytes that were unmarshaled. names counts the bytes of field and enum names that the JSON copies
+	// from the schema. The rest of the JSON is proportional to the size of the value.
 	read, names int
-	checked     map[protoreflect.MessageDescriptor]bool // by wellKnown
+	checked     map[protoreflect.MessageDescriptor]bool // the message types that wellKnown has accepted
 }
 
-// unmarshal reads a value into m, which lies inside depth other messages, and checks it.
+// unmarshal reads a value into m, which is at the given nesting depth, and checks it.
 func (b *protoBounds) unmarshal(value []byte, m protoreflect.Message, depth int) error {
 	if b.read += len(value); b.read > maxUnmarshaled {
 		return errTooLarge
@@ -91,8 +91,8 @@ func (b *protoBounds) single(f protoreflect.FieldDescriptor, v protoreflect.Valu
 	return nil
 }
 
-// wellKnown refuses a message with the name of one of Protobuf's own and other fields. protojson
-// goes by the name, and would panic or recurse without end.
+// wellKnown rejects a message that has the name of a Protobuf well-known type but different fields. protojson
+// recognizes these types by name, and would panic or recurse without end.
 func (b *protoBounds) wellKnown(of protoreflect.MessageDescriptor) error {
 	if of.FullName().Parent() != "google.protobuf" || b.checked[of] {
 		return nil

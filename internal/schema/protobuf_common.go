@@ -5,8 +5,8 @@ const (
 	confluentType = `syntax = "proto3"; package confluent.type; `
 )
 
-// commonProtos declares the types of the files that serializers import without a reference. The
-// compiler has those of google/protobuf.
+// commonProtos declares the types of the files that serializers import without a reference. The compiler has the files
+// of google/protobuf.
 var commonProtos = map[string]string{
 	"google/type/calendar_period.proto": googleType + `enum CalendarPeriod { CALENDAR_PERIOD_UNSPECIFIED = 0;
 		DAY = 1; WEEK = 2; FORTNIGHT = 3; MONTH = 4; QUARTER = 5; HALF = 6; YEAR = 7; }`,

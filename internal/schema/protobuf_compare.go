@@ -38,7 +38,7 @@ func compareDeclared(c *comparison, reader, writer protoreflect.MessageDescripto
 		w := writer.Get(i)
 		c.at(string(w.Name()), func() {
 			switch r := byName[w.Name()]; {
-			case w.IsMapEntry(): // it is compared with its field
+			case w.IsMapEntry(): // a map entry is compared through its map field
 			case r == nil:
 				c.differ("the reader lacks this message")
 			default:
@@ -49,7 +49,7 @@ func compareDeclared(c *comparison, reader, writer protoreflect.MessageDescripto
 	}
 }
 
-// oneofOf returns the oneof of a field, unless that only stands for the word optional.
+// oneofOf returns the oneof that contains a field, or nil. It ignores the synthetic oneof of a proto3 optional field.
 func oneofOf(f protoreflect.FieldDescriptor) protoreflect.OneofDescriptor {
 	if o := f.ContainingOneof(); o != nil && !o.IsSynthetic() {
 		return o
@@ -63,7 +63,7 @@ func compareMessages(c *comparison, reader, writer protoreflect.MessageDescripto
 		for i := range writer.Fields().Len() {
 			unread[writer.Fields().Get(i).Number()] = writer.Fields().Get(i)
 		}
-		first := map[protoreflect.OneofDescriptor]protoreflect.FieldDescriptor{} // the writer's, by the reader's oneof
+		first := map[protoreflect.OneofDescriptor]protoreflect.FieldDescriptor{} // writer's first field, by reader's oneof
 		for i := range reader.Fields().Len() {
 			r := reader.Fields().Get(i)
 			w := unread[r.Number()]

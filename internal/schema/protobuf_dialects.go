@@ -39,7 +39,7 @@ func withoutComments(text string) string {
 	})
 }
 
-// offerMeta reports whether another file than metaFile makes its options known.
+// offerMeta reports whether a file other than metaFile defines or publicly imports the options of metaFile.
 func (t protoTexts) offerMeta() bool {
 	for path, text := range t {
 		if path != metaFile && (strings.Contains(text, "extend") && definesMeta.MatchString(text) || exportsMeta.MatchString(text)) {
@@ -49,8 +49,8 @@ func (t protoTexts) offerMeta() bool {
 	return false
 }
 
-// lacksMeta reports whether a text has options of metaFile without importing it, as those of Kafka
-// Connect's converter have.
+// lacksMeta reports whether a text uses the options of metaFile without importing that file. Kafka Connect's converter
+// writes such texts.
 func lacksMeta(text string) bool {
 	return usesMeta.MatchString(text) && usesMeta.MatchString(commentOrString.ReplaceAllString(text, " ")) &&
 		!importsMeta.MatchString(withoutComments(text))

@@ -14,7 +14,7 @@ import (
 // protoTexts has the texts of a schema and of its references, by path.
 type protoTexts map[string]string
 
-// at returns the text of a file, which is empty for a missing one and for the compiler's own.
+// at returns the text of a file. The text is empty if the file is missing or is built into the compiler.
 func (t protoTexts) at(path string) string { return cmp.Or(t[path], commonProtos[path]) }
 
 // protoImports has the compiled files that a schema imports, by path.
@@ -25,6 +25,7 @@ type protoImport struct {
 	file protoreflect.FileDescriptor
 }
 
+// importsAmong returns all compiled files in known except the schema's own file, for reuse by the next schema.
 func importsAmong(known *protoregistry.Files, texts protoTexts) protoImports {
 	imports := protoImports{}
 	for file := range known.RangeFiles {
@@ -56,8 +57,8 @@ func (m protoImports) hasImportsOf(file protoreflect.FileDescriptor) bool {
 	return true
 }
 
-// forCompiler returns the files in the form in which one compilation gets them, except the compiler's
-// own. The caller sets linked when the compilation has ended.
+// forCompiler wraps the files for reuse in one compilation, except the files that are built into the compiler. The
+// caller sets linked when the compilation has ended.
 func (m protoImports) forCompiler(linked *atomic.Bool) map[string]*reusedFile {
 	all := map[string]*reusedFile{}
 	for path, i := range m {

@@ -60,7 +60,7 @@ func (p *protoFile) printNormalized() (string, error) {
 	})
 	linked, err := protodesc.NewFile(file, p.known)
 	if err != nil {
-		return p.print() // This library is stricter than the compiler.
+		return p.print() // Package protodesc is stricter than the compiler.
 	}
 	return (&protoFile{file: linked, known: p.known}).print()
 }
@@ -94,7 +94,7 @@ func sortEnums(all []*descriptorpb.EnumDescriptorProto) {
 	}
 }
 
-// sortFields sorts fields by their numbers. Those of a oneof stay together, behind its first one.
+// sortFields sorts fields by their numbers. The fields of a oneof stay together, at the position of its lowest number.
 func sortFields(m *descriptorpb.DescriptorProto) {
 	sortBy(m.Field, (*descriptorpb.FieldDescriptorProto).GetNumber)
 	given := slices.Clone(m.OneofDecl)

@@ -15,8 +15,9 @@ import (
 
 var errNoMessage = errors.New("the schema has no message")
 
-// For returns the schema for values that are one Protobuf message, which is named with or without its package. Without
-// a name, the frame of a value says it, or it is the first one. Other types of schemas ignore the name.
+// For returns a schema whose values are all of the named Protobuf message type. The name may omit the package. If the
+// name is empty, each value's frame selects the message, and the default is the first message. Other types of schemas
+// ignore the name.
 func (s *Schema) For(message string) (*Schema, error) {
 	p, ok := s.format.(*protoFile)
 	if ok && p.file.Messages().Len() == 0 {
@@ -84,7 +85,8 @@ type messageParent interface {
 	Messages() protoreflect.MessageDescriptors
 }
 
-// declared returns the messages that stand in the text, which are those that a frame counts.
+// declared returns the messages that the text declares explicitly. The message indexes in a frame count only these
+// messages.
 func (p *protoFile) declared(in messageParent) (out []protoreflect.MessageDescriptor) {
 	for i := range in.Messages().Len() {
 		if m := in.Messages().Get(i); !m.IsMapEntry() || p.entries {

@@ -10,8 +10,9 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-// EncodeRow is Encode for a row of a table: an object with the texts of its cells. A cell stays a text
-// if its field takes that. Otherwise it is read as JSON, and an empty one is null or is left out.
+// EncodeRow is Encode for a table row, given as a JSON object whose values are the cells as strings. A cell stays a
+// string if its field accepts that string. Otherwise the cell is parsed as JSON, and an empty cell becomes null or is
+// left out.
 func (s *Schema) EncodeRow(id uint32, row []byte) (_ []byte, err error) {
 	defer refusePanic(&err)
 	cells, err := parseTree(string(row))
@@ -86,6 +87,8 @@ func (s *jsonSchema) takes(field string, v *tree) bool {
 	return !ok || !blamesProperty(invalid)
 }
 
+// blamesProperty reports whether a validation error is about a property's value rather than the object itself. For a
+// oneOf or an anyOf, that must be true of every branch.
 func blamesProperty(e *jsonschema.ValidationError) bool {
 	if len(e.InstanceLocation) > 0 {
 		return true

@@ -2,6 +2,11 @@
 // their values to JSON and back. All of that takes bounded time and memory, whatever the input is.
 //
 // A frame is the prefix of Confluent's wire format: a zero byte, the schema id and, for Protobuf, the message indexes.
+//
+// A value is the content of a record's key or value. An import is a schema that another schema refers to. In a
+// compatibility check, the writer is the schema with which values were written, and the reader is the schema that must
+// read them. A rule is a compiled JSON Schema or subschema, and admits the values that are valid under it. A step is
+// the unit in which work is counted against a limit.
 package schema
 
 import (
@@ -18,12 +23,12 @@ import (
 const (
 	// MaxText bounds the text of a schema, in bytes.
 	MaxText = 1 << 20
-	// maxValue bounds a value that is decoded. One byte of it can take a hundred in memory.
+	// maxValue bounds a value that is decoded. Each byte of the value can need a hundred bytes of memory.
 	maxValue = 1 << 20
 	// maxParts bounds the records, fields and items of a decoded Avro value, and maxJSON the bytes of any value's JSON.
 	maxParts, maxJSON = 2 * maxValue, 16 << 20
-	// Each element of a .proto file has the names of those around it in its own. So their depth and
-	// their length are bounded.
+	// maxDepth and maxName bound the nesting and the length of names in a .proto file, because each element's full name
+	// repeats the names of all enclosing elements.
 	maxDepth, maxName = 16, 200
 	// maxNesting bounds the levels of a value, as Protobuf does for Java and C++.
 	maxNesting = 100
@@ -62,7 +67,7 @@ type format interface {
 	// normal and looseForm return the canonical forms that Normal and LooseHash hash.
 	normal() []byte
 	looseForm() []byte
-	// takes reports whether a field of the values may have v, which is a text or null.
+	// takes reports whether the named field accepts v, which is a string or null.
 	takes(field string, v *tree) bool
 	describes(record string) bool
 	// compare notes why this schema can't read the values of another one of its Type.
@@ -92,7 +97,7 @@ func Guess(text string) Type {
 	return Avro
 }
 
-// Parse reads a schema that a person gives for values: it is ParseAs with Guess, and For.
+// Parse parses a schema of unknown type that a user has supplied. It calls Guess, ParseAs and then For with message.
 func Parse(text, message string, imports ...Import) (*Schema, error) {
 	s, err := ParseAs(Guess(text), text, imports...)
 	if err != nil {
@@ -109,8 +114,8 @@ func refusePanic(err *error) {
 	}
 }
 
-// Print returns the text that a registry stores. Texts that differ only in spaces, comments or the
-// spelling of types have the same one.
+// Print returns the text that a registry stores. Texts that differ only in spaces, comments or the spelling of types
+// are printed alike.
 func (s *Schema) Print() (_ string, err error) {
 	defer refusePanic(&err)
 	return s.format.print()
@@ -212,8 +217,8 @@ func tooComplex(text string) bool {
 	return false
 }
 
-// Decode returns a value as JSON. The value may stand in a frame of a schema registry, or in Avro's
-// own for single objects.
+// Decode returns a value as JSON. The value may begin with a schema registry's frame, or use Avro's single-object
+// encoding.
 func (s *Schema) Decode(value []byte) (_ []byte, err error) {
 	defer refusePanic(&err)
 	if len(value) > maxValue {
@@ -233,7 +238,7 @@ func (s *Schema) Decode(value []byte) (_ []byte, err error) {
 	if err == nil {
 		out, err = s.format.decode(rest, index)
 	}
-	if err != nil { // it only looks like a frame
+	if err != nil { // the value may only happen to begin like a frame
 		if plain, other := s.format.decode(value, nil); other == nil {
 			return plain, nil
 		}
@@ -241,8 +246,8 @@ func (s *Schema) Decode(value []byte) (_ []byte, err error) {
 	return out, err
 }
 
-// Frame returns the id of the schema that a producer with a schema registry has put before a value:
-// a zero byte, and four with the id.
+// Frame splits a value into its schema id and the rest. A producer that uses a schema registry begins each value with a
+// zero byte and the four bytes of the id. ok is false without that prefix.
 func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 	if len(value) < 5 || value[0] != 0 {
 		return 0, value, false
@@ -250,8 +255,8 @@ func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 	return binary.BigEndian.Uint32(value[1:]), value[5:], true
 }
 
-// messageIndex reads which message of a Protobuf file a value is: the number of steps, and each as the index among the
-// messages there. A single 0 stands for the first message of the file.
+// messageIndex reads the path that identifies a value's message type in a Protobuf file. The path is encoded as its
+// length, followed by the message's index at each nesting level. A single 0 stands for the first message of the file.
 func messageIndex(b []byte) (index []int, rest []byte, err error) {
 	next := func() int {
 		v, n := binary.Varint(b)

@@ -18,8 +18,8 @@ type tree struct {
 	kind  byte   // the first byte of the JSON, and '0' for all numbers
 	text  string // a string's content, or the JSON of a number or a literal
 	keys  []string
-	items []*tree        // of an array, or the values of keys
-	index map[string]int // of keys, if there are many
+	items []*tree        // the items of an array, or an object's values in the order of keys
+	index map[string]int // each key's position plus 1; nil if there are few keys
 }
 
 func (t *tree) is(kind byte) bool { return t != nil && t.kind == kind }
@@ -98,7 +98,7 @@ func (r *treeReader) string() string {
 		return quoted[1:n]
 	}
 	var s string
-	_ = json.Unmarshal([]byte(quoted), &s) // it is valid
+	_ = json.Unmarshal([]byte(quoted), &s) // parseTree has validated the JSON
 	return s
 }
 
@@ -201,7 +201,7 @@ func appendText(b []byte, s string) []byte {
 	return append(b, '"')
 }
 
-// appendFloat writes a number as JavaScript does, and values for which JSON has none as a text.
+// appendFloat appends a number as JavaScript formats it. NaN and the infinities, which JSON lacks, become strings.
 func appendFloat(b []byte, v float64, bits int) []byte {
 	switch size := math.Abs(v); {
 	case math.IsNaN(v) || math.IsInf(v, 0):

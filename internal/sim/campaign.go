@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/faults"
 )
 
-// Every fault and every event of coverage.go must have happened in a campaign of enoughSeeds, or of
-// enoughStorms if Campaign.Power is set.
+// A campaign of at least enoughSeeds runs must include every fault and every event of coverage.go. With Campaign.Power
+// the threshold is enoughStorms.
 const (
 	enoughSeeds  = 100
 	enoughStorms = 20
@@ -20,11 +20,11 @@ const (
 
 // Campaign runs many seeds.
 type Campaign struct {
-	From  uint64        // the first
-	Seeds uint64        // how many
-	For   time.Duration // the longest that it may take; 0: no limit
-	// Power sets Options.Power. The campaign ends when the power of the whole cluster has failed
-	// Cuts times; 0: after all seeds.
+	From  uint64        // the first seed
+	Seeds uint64        // the number of seeds
+	For   time.Duration // the time limit of the campaign; 0 means no limit
+	// Power sets Options.Power. The campaign ends when the power of the whole cluster has failed Cuts times, or after
+	// all seeds if Cuts is 0.
 	Power bool
 	Cuts  int
 	// Brief sets Options.Brief. Such runs need not include every fault.
@@ -60,7 +60,7 @@ type Total struct {
 	Acknowledged int
 	Counts       engine.Counts
 	Violations   int
-	// Late is true if Campaign.For has ended it.
+	// Late is true if the campaign has reached its time limit, Campaign.For.
 	Late bool
 	// Missing are events that should have happened and have not.
 	Missing []string
@@ -74,7 +74,7 @@ func (c Campaign) options(i uint64) Options {
 	return Options{Seed: c.From + i, Power: c.Power, Brief: c.Brief, Recover: c.Recover, Links: c.Links, Sick: c.Sick}
 }
 
-// Run runs the seeds, and takes their results in order.
+// Run runs the seeds, and adds up their results in seed order.
 func (c Campaign) Run() Total {
 	t := Total{From: c.From, Counts: engine.Counts{}}
 	began := time.Now()

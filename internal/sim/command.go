@@ -138,7 +138,7 @@ func simMany(o simOptions, out io.Writer) error {
 		return errors.New("--cuts must not be negative, and --jobs must be at least 1")
 	}
 	if o.cuts > 0 && !o.seedsSaid {
-		o.seeds = math.MaxUint64 - o.from // the cuts say when to stop
+		o.seeds = math.MaxUint64 - o.from // --cuts decides when to stop.
 	}
 	exe, err := os.Executable()
 	if err != nil && o.jobs > 1 {

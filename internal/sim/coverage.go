@@ -37,7 +37,7 @@ var mustHappen = []string{
 	"tasks warmed up", "commits by former owners of tasks",
 }
 
-// mustHappenInStorms are the same for Campaign.Power.
+// mustHappenInStorms replaces mustHappen when Campaign.Power is set.
 var mustHappenInStorms = []string{
 	faults.CutsOfAll, faults.CutsInRecovery, faults.ChecksAfterACut, "power cut within a step", "sectors lost", "names lost", "batches sent again", "elections",
 	"log files recycled", "entries read from files", "groups carried forward", "staged by delta", "snapshot installed", "logs compacted",

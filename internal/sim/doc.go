@@ -28,4 +28,14 @@
 //
 // This package draws the settings of a run, puts the parts together, and runs seeds. In its tests a
 // Script runs commands in place of a seed's clients and faults.
+//
+// The package uses these terms:
+//   - To draw a value is to choose it with random numbers that the seed decides.
+//   - A campaign is a series of runs with consecutive seeds. A violation is a failed check.
+//   - Chaos is the phase of a run with faults. Healing ends all faults.
+//   - A storm is a run in which the power of the whole cluster fails repeatedly.
+//   - A busy run has producers that are faster than the disks, and almost no faults.
+//   - An image is a node's view of the cluster metadata. The bucket is the cluster's object store.
+//   - A cluster link copies the topics of another cluster, its source, into read-only topics called mirrors. Promoting a
+//     mirror ends the copying and makes the topic writable.
 package sim

@@ -12,7 +12,7 @@ func (w *world) finish() {
 	w.Heal()
 	w.Run(w.set.calm, nil)
 	w.LiftQuotas()
-	// The faults may have left no time for this.
+	// The faults may have prevented minAcked batches from being acknowledged so far.
 	w.Run(w.Bound(checks.WritableWithin), func() bool { return w.Model.Acked >= minAcked })
 	w.Ending = true
 	if w.Failed != nil {
@@ -37,7 +37,7 @@ func (w *world) finish() {
 	w.LiftThrottles()
 	if w.Failed == nil && w.Change != nil {
 		w.FinishChange()
-		w.LastWrites() // on the present nodes
+		w.LastWrites() // Write again, now that the membership has changed.
 	}
 	if w.Failed != nil {
 		return
@@ -54,7 +54,7 @@ func (w *world) finish() {
 	w.untilEqual()
 	if w.Failed == nil && w.Change != nil && !w.AnyUnrecoverable() {
 		w.CheckQuorums()
-		w.untilEqual() // that takes time, in which a member may have committed an offset
+		w.untilEqual() // A group member may have committed an offset during CheckQuorums.
 	}
 	if w.Failed == nil && w.set.balanced && !w.AnyUnrecoverable() {
 		if !w.Run(w.Bound(checks.EqualWithin), w.Balanced) && w.Failed == nil {
@@ -63,7 +63,7 @@ func (w *world) finish() {
 		w.untilEqual()
 	}
 	if w.Failed == nil && !w.NoStrayReplicas() {
-		w.Run(time.Second, w.NoStrayReplicas) // CheckMoves names one that stays
+		w.Run(time.Second, w.NoStrayReplicas) // CheckMoves reports any stray replica that remains.
 		w.untilEqual()
 	}
 	if w.Failed == nil {
@@ -85,7 +85,7 @@ func (w *world) finish() {
 	}
 }
 
-// untilEqual waits until all replicas hold the same.
+// untilEqual waits until all replicas hold the same data.
 func (w *world) untilEqual() {
 	if !w.Run(w.Bound(checks.EqualWithin), w.ReplicasEqual) && w.Failed == nil {
 		w.Fail("the replicas are not equal %v after healing: %s", w.Bound(checks.EqualWithin), w.Describe())

@@ -151,7 +151,7 @@ func (s *grayFailureRun) led() (topics []string) {
 
 func (s *grayFailureRun) checkDetection() {
 	if s.grayFailure.Cause == health.Network && s.target.Process.Core.Health().CutOff {
-		s.grayFailure.Expect = faults.CutOff // Its heartbeats wait behind a packet too.
+		s.grayFailure.Expect = faults.CutOff // Lost packets may delay the node's heartbeats too.
 	}
 	if s.grayFailure.Expect == faults.CutOff && !s.target.Process.Core.Health().CutOff {
 		s.fail("it does not know that it is cut off")

@@ -71,7 +71,7 @@ func (c Campaign) share(began time.Time, hear func(Result) (more bool)) {
 	for range c.Jobs {
 		wg.Go(func() {
 			w := &worker{c: c}
-			defer func() { _ = w.close() }() // its last answer has told how it ended
+			defer func() { _ = w.close() }() // run has already reported a worker that died.
 			for {
 				ahead <- struct{}{}
 				i, ok := take()

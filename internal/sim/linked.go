@@ -30,14 +30,15 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// linked is a cluster with a scripted source, as the client that operates both sees it.
+// linked is the client that runs a cluster link scenario. It operates both the simulated cluster and the scripted source
+// cluster.
 type linked struct {
 	*clients.Client
 	w      *engine.Cluster
 	source *source.Source
 }
 
-// linkLimits are a fifth of a server's, or less.
+// linkLimits are the intervals and timeouts of cluster links. They are at most a fifth of their production values.
 var linkLimits = link.Limits{
 	Tick: 200 * ms, OffsetsEvery: 500 * ms, TopicsEvery: time.Second, Timeout: 500 * ms,
 	PromotionTimeout: 5 * time.Second, Patience: 8 * time.Second,
@@ -92,7 +93,7 @@ func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)
 	return res
 }
 
-// require ends the run, and does not return, unless ok holds.
+// require does nothing if ok is true. Otherwise it fails the run and never returns.
 func (l *linked) require(ok bool, format string, args ...any) {
 	if !ok {
 		l.w.Fail(format, args...)
@@ -155,7 +156,7 @@ func (l *linked) create() {
 	l.execute(adminapi.LinkCommand{Verb: "create", Settings: metadata.LinkSettings{Topics: ".*", Groups: ".*", ACLs: true}}, "")
 }
 
-// awaitStatus waits until the link's status has a text.
+// awaitStatus waits until the link's status contains text.
 func (l *linked) awaitStatus(text string) {
 	askAny(l, &kmsg.DescribeClusterRequest{UnknownTags: linksTag(adminapi.LinkQuery{})}, func(resp *kmsg.DescribeClusterResponse) error {
 		if st := fmt.Sprintf("%+v", fromLinksTag[[]adminapi.LinkStatus](&resp.UnknownTags)); !strings.Contains(st, text) {
@@ -165,7 +166,7 @@ func (l *linked) awaitStatus(text string) {
 	})
 }
 
-// topic returns a topic of the newest image, once there is one.
+// topic waits until the latest metadata has the named topic, and returns the topic.
 func (l *linked) topic(name string) (t *metadata.Topic) {
 	l.until(func() error {
 		if t = cmp.Or(l.w.LatestImage(), metadata.Empty()).Topics.At(name); t == nil {
@@ -176,7 +177,7 @@ func (l *linked) topic(name string) (t *metadata.Topic) {
 	return t
 }
 
-// promote promotes a topic, and tries again if that is given up.
+// promote promotes a mirror topic, and retries if the cluster abandons the promotion.
 func (l *linked) promote(name string, force bool, skip int64) (m *metadata.Mirror) {
 	l.until(func() error {
 		if m = l.topic(name).Mirror; m.Stage == metadata.Promoted {
@@ -208,8 +209,8 @@ func (l *linked) replicas(n int, name string, index int32, end int64) (all []*pa
 	return all
 }
 
-// produce sends the first batch of a producer with the id of the source's, until it gets an error
-// code. It returns the batch's offset.
+// produce sends a batch with sequence number 0 and the producer id of the source's idempotent producer. It retries until
+// the response has the error code want, and returns the batch's offset.
 func (l *linked) produce(name string, index int32, want int16) (offset int64) {
 	b := record.NewBuilder()
 	b.ProducerID, b.ProducerEpoch, b.BaseSequence = source.Idempotent, 0, 0
@@ -232,7 +233,7 @@ func (l *linked) produce(name string, index int32, want int16) (offset int64) {
 
 // commit commits an offset of a topic's first partition in the cluster.
 func (l *linked) commit(id, name string, offset int64) {
-	find := &kmsg.FindCoordinatorRequest{CoordinatorKey: id} // This creates the topic of groups.
+	find := &kmsg.FindCoordinatorRequest{CoordinatorKey: id} // This creates __consumer_offsets.
 	askAny(l, find, func(resp *kmsg.FindCoordinatorResponse) error { return kerr.ErrorForCode(resp.ErrorCode) })
 	req := &kmsg.OffsetCommitRequest{
 		Version: 8, Group: id, Generation: -1,
@@ -256,8 +257,8 @@ func (l *linked) committed(id, name string, index int32) (o kmsg.OffsetFetchResp
 	return o
 }
 
-// readMirror returns the records below an offset as a consumer gets them, without their
-// transactions.
+// readMirror returns the records below end as a consumer gets them, with read_committed isolation if committed is true.
+// It leaves Record.In, the record's transaction, unset.
 func (l *linked) readMirror(p *partition.Partition, end int64, committed bool) map[int64]source.Record {
 	got := map[int64]source.Record{}
 	for at := p.LogStart(); at < end; {

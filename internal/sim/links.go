@@ -19,7 +19,7 @@ var mustHappenWithLinks = []string{
 	"results found after a failover", "jobs repeated after a failover", "results in mirrors that were passed over",
 }
 
-// standbyEvery selects the seeds that run the standby script: its multiples.
+// standbyEvery selects the script: seeds that are a multiple of it run the standby script.
 const standbyEvery = 3
 
 // linkScript returns a seed's script for Options.Links.
@@ -30,13 +30,13 @@ func linkScript(seed uint64) func(*linked) {
 	return playMove
 }
 
-// move is a script of Options.Links. While both sides have faults, it copies a plain and a
-// compacted topic, and promotes them.
+// move is the migration script of Options.Links. While both sides have faults, it copies a plain and a compacted topic,
+// and promotes them.
 type move struct {
 	*linked
 	// topics are the source topics of the mirrors. They stay here even after the source has lost them.
 	topics map[string]*source.Topic
-	spoilt string // the topic whose source has contradicted its mirror
+	spoilt string // the topic whose source has diverged from its mirror
 }
 
 var movedTopics = []string{"plain", "compacted"}
@@ -51,7 +51,7 @@ func playMove(l *linked) {
 	l.source.Trouble, l.w.Noise.Drop, l.w.Noise.Dup, l.w.Noise.SnapshotCuts = engine.Pick(l.Rand, 0, 0.01, 0.04), engine.Pick(l.Rand, 0, 0.01), 0.01, 0.2
 	m.disturb()
 	m.work(200, 20*ms)
-	l.commit("early", "plain", 1) // This group moves before the promotion.
+	l.commit("early", "plain", 1) // This group migrates to the new cluster before the promotion.
 	l.produce("compacted", 0, kerr.PolicyViolation.Code)
 	if l.Rand.IntN(3) == 0 {
 		l.source.Grow("plain", 0)
@@ -157,7 +157,7 @@ func (m *move) spoil() (failure string) {
 		if m.topics[name].Partitions[0].Truncate(m.replicas(1, name, 0, 0)[0].HighWatermark()) {
 			m.spoilt, failure = name, "the source has truncated its log"
 			m.w.Counts["source: truncated"]++
-			m.work(m.Rand.IntN(200), 0) // It may be longer than the mirror before the link looks.
+			m.work(m.Rand.IntN(200), 0) // The source's log may outgrow the mirror again before the link notices.
 		}
 	case 1:
 		m.source.Create(name, "compact,delete", 0)

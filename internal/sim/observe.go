@@ -113,7 +113,8 @@ func (w *world) Logged(p *engine.Process, line *engine.LogLine) {
 	}
 }
 
-// snapshotNoted may let the power fail around a snapshot, where a crash interrupts the most steps.
+// snapshotNoted is called when a process logs a step of a snapshot transfer or repair. It may schedule a power cut,
+// because a crash interrupts the most steps there.
 func (w *world) snapshotNoted(p *engine.Process) {
 	w.Storm.Happened(faults.SnapshotEvent)
 	p.AtSnapshot()

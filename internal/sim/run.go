@@ -13,7 +13,7 @@ import (
 // minAcked is the least number of acknowledged batches. A run with fewer shows nothing.
 const minAcked = 50
 
-// memoryOfARun is the memory limit above which garbage is collected as often as necessary.
+// memoryOfARun is the Go runtime's soft memory limit during a run.
 const memoryOfARun = 384 << 20
 
 // Options say how to run a seed.
@@ -23,7 +23,7 @@ type Options struct {
 	// faster. The run and its hash are the same either way.
 	Trace func(line string)
 
-	// Only are the faults of the plan that happen, by number; nil for all.
+	// Only lists the planned faults to inject, by index. If it is nil, all are injected.
 	Only []int
 	// Bench replaces the settings of the seed by those of the benchmark: three nodes with the
 	// timing of a server, eight partitions, a steady load, and a fault every few seconds, for a

@@ -17,16 +17,16 @@ import (
 // tested under many of them.
 type settings struct {
 	nodes  int
-	topics []int // partitions of each topic that stays
+	topics []int // the partition count of each permanent topic
 	// compacted is the cleanup.policy of each permanent topic, "" for delete. The next fields are
 	// about those that are compacted.
 	compacted    []string
-	keys         int           // of each of their partitions
-	keptSegment  int64         // their segment.bytes
+	keys         int           // distinct keys in each compacted partition
+	keptSegment  int64         // segment.bytes of compacted topics
 	minLag       time.Duration // min.compaction.lag.ms
 	maxLag       time.Duration // max.compaction.lag.ms, 0: none
 	replication  int16
-	tick         time.Duration // of Raft
+	tick         time.Duration // Raft's tick interval
 	beat         int           // ticks between a leader's heartbeats
 	walFile      int64
 	walCache     int64
@@ -36,43 +36,45 @@ type settings struct {
 	maxInflight  uint64
 	backlog      int64
 	metaEntries  int           // entries between checkpoints of the metadata
-	scrub        time.Duration // between passes over everything on a disk
-	cleaning     time.Duration // between rounds of the log cleaner
-	cleanerMap   int           // bytes
+	scrub        time.Duration // the interval between scans of a disk for corruption
+	cleaning     time.Duration // the interval between rounds of the log cleaner
+	cleanerMap   int           // the size of the log cleaner's offset map, in bytes
 	dirtyRatio   float64
 	tombstones   time.Duration // delete.retention.ms
 	segment      segment.Config
 	limits       partition.Limits
 	syncTime     time.Duration // the longest a write of the log takes
-	stepTime     time.Duration // the longest another worker rests
+	stepTime     time.Duration // the longest that a step of any other worker takes
 	netDelay     time.Duration
 	producers    int
-	consumers    int     // of each partition
-	idempotent   float64 // of the producers
+	consumers    int     // consumers per partition
+	idempotent   float64 // the fraction of producers that are idempotent
 	valueBytes   int
-	pace         time.Duration // the longest a producer rests
+	pace         time.Duration // a producer's longest pause
 	deletes      bool          // records are deleted
-	admin        bool          // topics come and go, and are configured
-	chaos        time.Duration
-	calm         time.Duration // how long producers continue after healing, since the cluster must bear load in the state that it is in then
-	groups       int           // of consumers
-	members      int           // of each group
+	admin        bool          // topics are created, reconfigured and deleted
+	chaos        time.Duration // how long faults are injected
+	calm         time.Duration // how long producers continue after healing, to test the healed cluster under load
+	groups       int           // the number of consumer groups
+	members      int           // members per group
 	session      time.Duration
-	rebalance    time.Duration // how long members are waited for
+	rebalance    time.Duration // the rebalance timeout
 	joinDelay    time.Duration // group.initial.rebalance.delay.ms
 	offsetParts  int           // partitions of __consumer_offsets
 	patience     time.Duration // how long clients wait for an answer
-	protocols    string        // of the groups: "classic", "consumer", or "mixed" of both, with members that come by either
+	protocols    string        // the group protocol: "classic", "consumer", or "mixed" for members of both
 	retention    time.Duration // offsets.retention.minutes, though not in minutes
-	keepers      int           // groups without members, that come and go
+	keepers      int           // clients that commit offsets for short-lived groups without members
 	static       bool          // some members by the classic protocol are static (KIP-345)
-	produceBytes int           // of batches under way to a partition, before their connections wait
+	produceBytes int           // bytes in flight to a partition above which producers' connections wait
 	walLimits    wal.Limits
-	extent       int64         // bytes in a second that make the write-ahead log write a partition's records only once
-	closed       time.Duration // the oldest metadata by which ACLs are enforced, 0: they are off
-	balanced     bool          // partitions and leaders move by themselves
-	busy         bool          // nothing goes wrong, and producers are faster than the disks
-	racks        bool          // each node is in a rack of its own, from which consumers may read
+	// extent is the throughput of a partition, in bytes per second, from which the write-ahead log writes the
+	// partition's records only once (wal.Options.ExtentBytes).
+	extent   int64
+	closed   time.Duration // the maximum age of the metadata used to enforce ACLs; 0 disables ACLs
+	balanced bool          // the cluster balances replicas and leaders automatically
+	busy     bool          // producers are faster than the disks; see makeBusy
+	racks    bool          // each node is in a rack of its own, from which consumers may read
 	transactional
 }
 
@@ -115,7 +117,7 @@ func drawSettings(r *rand.Rand) settings {
 		chaos:      time.Duration(5+r.IntN(8)) * time.Second,
 		calm:       2 * time.Second,
 	}
-	s.limits.ActiveProducers = []int{1, 2, 4, 0}[s.producers%4] // the others are archived
+	s.limits.ActiveProducers = []int{1, 2, 4, 0}[s.producers%4] // The state of further producers is archived.
 	s.limits.Seals = []seal.Geometry{{BlockBytes: 1, PageEntries: 4}, {BlockBytes: 2 << 10, PageEntries: 2}, seal.Standard}[s.beat%3]
 	s.limits.QuietProducers = max(1, s.limits.ActiveProducers/2)
 	s.cleaning, s.cleanerMap = engine.Pick[time.Duration](r, 100, 500, 2000)*ms, engine.Pick(r, 1<<10, 64<<10)

@@ -24,8 +24,9 @@ func (w *world) startShares(r *rand.Rand) {
 	w.shares = clients.NewShareLoad(w.Load, r)
 }
 
-// firstJobSeed is the lowest seed with ordered and delayed jobs. The later seeds with a bucket have them,
-// unless they are busy ones: all up to the end of the tieredSeeds, and then every other one.
+// firstJobSeed is the lowest seed with jobs, which are share group records with per-key ordering and delayed delivery.
+// From this seed on, all of the tieredSeeds have jobs, and after them every second seed with a bucket. Busy runs never
+// have jobs.
 const firstJobSeed = 1_500_000
 
 func hasJobs(o Options) bool {

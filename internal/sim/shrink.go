@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Limits for the search after a failure.
+// These limit the search for the fewest faults that reproduce a failure.
 const (
 	shrinkRuns = 200
 	shrinkTime = time.Minute

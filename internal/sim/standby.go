@@ -17,9 +17,10 @@ const (
 	queueGroup    = "queue"
 )
 
-// standby is the other script of Options.Links. At the source, two groups turn jobs into results and
-// delete the finished jobs. The source is lost at a random moment. After the forced promotion, each
-// job must have its result or still be ahead of its group, unless the link names an exception.
+// standby is the failover script of Options.Links. At the source, two groups turn jobs into results and delete the
+// finished jobs. The source is lost at a random moment. After the forced promotion, each job must have its result or
+// still be waiting for its group to consume it, unless the link reports that it missed the job or did not wait for the
+// result's topic.
 type standby struct {
 	*move
 	jobs *source.Partition
@@ -54,7 +55,7 @@ func playStandby(l *linked) {
 	s.workOnJobs("results", l.Rand.IntN(100))
 	s.workOnJobs(s.delayResults(), l.Rand.IntN(150))
 	if l.Rand.IntN(4) == 0 {
-		l.Sleep(2 * linkLimits.Patience) // The positions give up on the delayed results.
+		l.Sleep(2 * linkLimits.Patience) // The link stops holding back committed offsets for the delayed results.
 	}
 	l.source.Down = true
 	l.Sleep(engine.Pick(l.Rand, 0, time.Second, linkLimits.Patience+time.Second))
@@ -67,7 +68,8 @@ func playStandby(l *linked) {
 	l.w.Counts["failovers of groups"]++
 }
 
-// delayResults may keep further results from the mirrors for a while. It returns their topic.
+// delayResults may keep further results from reaching the mirrors for a while. It returns the topic to write those
+// results to.
 func (s *standby) delayResults() string {
 	switch p := s.source.Topics["results"].Partitions[0]; s.Rand.IntN(6) {
 	case 0:
@@ -103,7 +105,8 @@ func (s *standby) workOnJobs(results string, steps int) {
 	}
 }
 
-// finish moves a group past all jobs. Their result is the last record of a partition.
+// finish commits a group's offset at the end of the jobs. It records the last record of the given partition as the
+// result of those jobs.
 func (s *standby) finish(id, topic string, index int) {
 	written := s.source.Topics[topic].Partitions[index].History
 	if s.finished(id) < s.jobs.End {
@@ -128,7 +131,7 @@ func (s *standby) position(id string) int64 {
 	return s.committed(id, "jobs", 0).Offset
 }
 
-// awaitPositions waits until the groups and the log start are where they are at the source.
+// awaitPositions waits until the groups' offsets and the log start offset of "jobs" match the source's.
 func (s *standby) awaitPositions() {
 	s.until(func() error {
 		for _, id := range []string{pipelineGroup, queueGroup} {
@@ -149,7 +152,7 @@ func (s *standby) checkJobs(id string) {
 	next := min(s.position(id), end)
 	s.require(next >= 0, "group %s has no position", id)
 	jobs := s.replicas(3, "jobs", 0, end+1)[0]
-	missedTo := jobs.Mirror().Position().MissedTo // The promotion names missed offsets.
+	missedTo := jobs.Mirror().Position().MissedTo // The promotion reports offsets that were never copied.
 	next = max(next, jobs.LogStart())
 	from := int64(0)
 	for _, w := range s.done[id] {

@@ -22,7 +22,7 @@ type world struct {
 	schemas *clients.SchemaLoad
 	// disaster is nil without Options.Recover.
 	disaster *faults.Disaster
-	// lostMajority ends the checks of Observe, because logs may become shorter.
+	// lostMajority disables the checks of Observe, because logs may become shorter when a majority of replicas is lost.
 	lostMajority bool
 	tiers        *tiers // nil without a bucket
 	// mayBeLostFrom is the lowest offset from which a leader has reported cached records as perhaps
@@ -69,11 +69,14 @@ func newWorld(o Options) *world {
 		plan = append(plan, faults.PlanChanges(draw(6), set.chaos)...)
 	}
 	if !o.Bench && !set.busy && set.replication >= 3 && o.Seed%unheardEvery == 0 {
-		// The batches that are under way to a leader fill several extents. An entry that is larger
-		// than a segment would go into none.
+		// With these settings, the batches in flight to a leader fill several extents (files of the write-ahead log that
+		// hold one partition's records). Entries are kept small, because an entry larger than a segment is never written
+		// to an extent.
 		set.extent, set.segment.SegmentBytes, set.valueBytes = 1, 8<<10, 1500
 		set.maxEntry, set.maxUnapplied, set.produceBytes = 2<<10, 64<<10, 32<<10
-		set.tick, set.walLimits = 20*ms, wal.Limits{} // many elections, and a history from which the old leader can continue
+		// A short tick allows many elections. The default limits keep enough entries for the old leader to catch up from
+		// the log.
+		set.tick, set.walLimits = 20*ms, wal.Limits{}
 		plan = faults.PlanUnheard(draw(11), plan, set.chaos, set.tick)
 	}
 	if o.Seed >= firstClockSeed && o.Seed < firstClockSeed+clockSeeds && !set.busy {

@@ -6,11 +6,11 @@
 //	node.crt  the node's own certificate, followed by intermediate ones if there are any
 //	node.key  its private key
 //
-// Only other nodes require that a CA in ca.crt has issued node.crt. Towards clients the two are
-// independent (Use).
+// Only other nodes require that a CA in ca.crt has issued node.crt. For client connections, the two files are
+// independent (see Use).
 //
-// A Store reads them, and again when they change. Every handshake uses the Store's current
-// certificates, so a replaced certificate needs no restart.
+// A Store reads the files, and reloads them when they change. Every handshake uses the Store's current certificates, so
+// a replaced certificate needs no restart.
 //
 // A node's certificate has the node's id as a URI name (nodeURI). mTLS identifies peers by it,
 // regardless of their addresses. A client's certificate has no such name and so can't authenticate as a

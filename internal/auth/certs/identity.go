@@ -30,8 +30,8 @@ func clusterOf(c *x509.Certificate) string {
 	return ""
 }
 
-// Names says which nodes the names of certificates stand for, for CAs that issue no URI names. A name
-// is a DNS name or the common name.
+// Names maps the names in certificates to node ids, for CAs that issue no URI names. A name is a DNS name or the common
+// name.
 type Names map[string]int32
 
 // Node returns the id of the node that a certificate belongs to. The certificate must have been

@@ -33,7 +33,7 @@ type Authority struct {
 	key  crypto.Signer
 }
 
-// NewAuthority makes a CA whose certificate is valid for a time.
+// NewAuthority makes a CA whose certificate is valid for the given duration.
 func NewAuthority(name string, valid time.Duration) (PEM, error) {
 	t, key, err := template(name, valid)
 	if err != nil {
@@ -45,8 +45,8 @@ func NewAuthority(name string, valid time.Duration) (PEM, error) {
 	return sign(t, t, key, key)
 }
 
-// ReadAuthority reads the certificate and key that NewAuthority made. The first certificate counts
-// if there are several.
+// ReadAuthority reads the certificate and key that NewAuthority made. If there are several certificates, it uses the
+// first one that matches the key.
 func ReadAuthority(p PEM) (*Authority, error) {
 	cs, err := parseCertificates(p.Certificate)
 	if err != nil {
@@ -119,8 +119,7 @@ func (a *Authority) Node(id int32, hosts []string, valid time.Duration) (PEM, er
 	return sign(t, a.cert, key, a.key)
 }
 
-// Client issues a certificate for a client. name is the common name, and CN=name the subject that
-// access rules refer to.
+// Client issues a certificate for a client. name is the common name, and CN=name the subject that ACLs refer to.
 func (a *Authority) Client(name string, valid time.Duration) (PEM, error) {
 	t, key, err := a.template(name, valid)
 	if err != nil {
@@ -182,8 +181,8 @@ func Save(dir, base string, p PEM) error {
 	return create(filepath.Join(dir, base+".crt"), p.Certificate, 0o644)
 }
 
-// Replace is Save that replaces the files, each in one step. If authorities is not nil, it is
-// written to ca.crt, before the certificate that needs it.
+// Replace is like Save, but replaces existing files, each atomically. If authorities is not nil, it is written to
+// ca.crt, before the certificate that needs it.
 func Replace(dir, base string, p PEM, authorities []byte) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err

@@ -39,9 +39,9 @@ func parseRevocations(text []byte) (Revocations, error) {
 	return r, nil
 }
 
-// Revoke adds a line to the RevokedFile of a directory: all certificates that Authority has issued
-// so far to a common name are refused. It takes a second, because certificates have their times in
-// seconds, and the next one that is issued must be valid.
+// Revoke adds a line to the RevokedFile of a directory: all certificates that Authority has issued so far to a common
+// name are refused. Revoke waits for up to a second, because certificate times are in whole seconds, and the next
+// certificate that is issued must not count as revoked.
 func Revoke(dir, name string) error {
 	path := filepath.Join(dir, RevokedFile)
 	text, err := os.ReadFile(path)

@@ -25,7 +25,7 @@ type Rules []rule
 
 type rule struct {
 	pattern *regexp.Regexp // nil is the rule DEFAULT
-	name    string         // in Go's form, with ${1}
+	name    string         // the replacement, in Go's syntax with ${1}
 	fold    func(string) string
 }
 

@@ -25,8 +25,8 @@ const (
 	KeyFile  = "node.key"
 )
 
-// checkInterval is how often a Store looks for changed files. It reads them: notifications get lost
-// where files are mounted.
+// checkInterval is how often a Store looks for changed files. The Store polls, because change notifications get lost on
+// mounted files.
 const checkInterval = time.Minute
 
 const (
@@ -39,15 +39,15 @@ const (
 // Pair is one version of a node's TLS files: its own certificate, and the CAs that it accepts.
 type Pair struct {
 	Certificate tls.Certificate
-	// peers and clients have the CAs for each. They are never nil, which would stand for the CAs of the
-	// operating system.
+	// peers and clients have the CAs that verify other nodes and clients. They are never nil, which would stand for the
+	// CAs of the operating system.
 	peers, clients *x509.CertPool
 	// Expires is when the node's certificate becomes invalid.
 	Expires time.Time
 	now     func() time.Time
 	revoked Revocations
-	// server is the configuration for clients. It is shared by all handshakes, so that clients can
-	// resume their sessions.
+	// server is the TLS configuration for client connections, by ClientAuth. It is shared by all handshakes, so that
+	// clients can resume their sessions.
 	server [3]*tls.Config
 }
 
@@ -78,7 +78,7 @@ type Store struct {
 	current atomic.Pointer[Pair]
 
 	mu      sync.Mutex
-	read    contents  // the content that was last read, used or not
+	read    contents  // the file contents from which the current Pair was made
 	warned  time.Time // when the expiry of the certificate in use was last warned about
 	changes []func()
 }
@@ -106,7 +106,7 @@ func Open(dir string, use Use, log *slog.Logger) (*Store, error) {
 // Current returns the Pair in use.
 func (s *Store) Current() *Pair { return s.current.Load() }
 
-// OnChange has fn called after the certificates have changed. It must be called before Watch and
+// OnChange registers fn to be called after the certificates have changed. OnChange must be called before Watch and
 // Reload.
 func (s *Store) OnChange(fn func()) { s.changes = append(s.changes, fn) }
 
@@ -251,7 +251,7 @@ func (s *Store) Reload() error {
 	return nil
 }
 
-// warn logs every day that the certificates in use must be renewed.
+// warn logs once a day that the node's certificate must be renewed, from renewBefore before its expiry.
 func (s *Store) warn(p *Pair) {
 	if p.Expires.Sub(p.now()) >= renewBefore || time.Since(s.warned) < warnAgain {
 		return
@@ -265,7 +265,7 @@ func (s *Store) warn(p *Pair) {
 	s.log.Warn("the node's certificate must be renewed: others will refuse it when it has expired", args...)
 }
 
-// Expired says whether the node's certificate was valid until now and is not any more.
+// Expired reports whether the node's certificate has expired.
 func (p *Pair) Expired() bool { return p.now().After(p.Expires) }
 
 // Check is Reload that logs the error.

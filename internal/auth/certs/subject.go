@@ -20,10 +20,9 @@ type attribute struct {
 	Value asn1.RawValue
 }
 
-// Subject formats a distinguished name (x509.Certificate.RawSubject) in the way of Java's
-// X500Principal.getName, whose result Kafka uses as the name of a client: the last part first, as
-// RFC 2253 says. Access rules that were written for Kafka fit then. pkix.Name.String orders and
-// merges the attributes in another way.
+// Subject formats a distinguished name (x509.Certificate.RawSubject) in the way of Java's X500Principal.getName, whose
+// result Kafka uses as the name of a client: the last part first, as RFC 2253 says. ACLs that were written for Kafka
+// therefore match. pkix.Name.String orders and merges the attributes in another way.
 func Subject(raw []byte) (string, error) {
 	var parts []asn1.RawValue
 	if rest, err := asn1.Unmarshal(raw, &parts); err != nil || len(rest) > 0 {

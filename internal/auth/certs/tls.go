@@ -92,8 +92,8 @@ func (s *Store) Peer(names Names, cs tls.ConnectionState) (int32, error) {
 	if err := now.revoked.check(shown); err != nil {
 		return 0, err
 	}
-	// Two clusters with one CA must not get each other's nodes. A certificate without a cluster fits every
-	// cluster, so that a running cluster can get such certificates node by node.
+	// Two clusters with one CA must not accept each other's nodes. A certificate without a cluster name is valid in
+	// every cluster, so that a running cluster can switch to certificates with the name node by node.
 	if own, other := clusterOf(now.Leaf()), clusterOf(shown); own != "" && other != "" && own != other {
 		return 0, fmt.Errorf("the certificate of %q is for the cluster %s, and this node belongs to the cluster %s", shown.Subject.CommonName, other, own)
 	}
@@ -111,8 +111,8 @@ func verify(roots *x509.CertPool, c *x509.Certificate, chain []*x509.Certificate
 	return err
 }
 
-// badRecord is how Go reads a refusal by OpenSSL, which does not encrypt the alert although TLS 1.3
-// asks for that.
+// badRecord is the error that Go reports when OpenSSL rejects a handshake, because OpenSSL does not encrypt its alert
+// although TLS 1.3 requires that.
 const badRecord = "tls: bad record MAC"
 
 // Explain adds a suggested action to the error of a TLS handshake.

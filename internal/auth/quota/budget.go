@@ -8,26 +8,25 @@ import (
 	"github.com/chronik-go/chronik/internal/base/throttle"
 )
 
-// window is how long a client may save up unused quota, in seconds. Kafka averages rates over as
-// much.
+// window is how long a client may save up unused quota, in seconds. Kafka averages rates over the same period.
 const window = 10
 
 // Budgets count the clients' use of a node. They are safe for concurrent use, and read no clock.
 //
-// Each is a token bucket that may go into debt, so that a request of any size is served. Kafka
-// measures bytes and requests by the sum over eleven seconds, which forgets the traffic that it has
-// let pass before: a client whose batches are larger than the sum allows would get ever more than
-// its quota, or nothing. For steady clients both come to the same.
+// Each budget is a token bucket that may go into debt, so that a request of any size is served. Kafka instead sums
+// bytes and requests over eleven seconds, and forgets older traffic. With that method, a client whose batches exceed
+// the allowed sum would either keep exceeding its quota or get nothing. For steady clients, both methods give the same
+// result.
 type Budgets struct {
 	mu    sync.Mutex
 	by    map[budgetKey]*budget
-	sweep int // the number of budgets at which full ones are removed
+	sweep int // the number of budgets at which evictIdle next removes those of idle clients
 }
 
 type budgetKey struct {
 	kind Kind
 	of   Entity
-	sum  [sha256.Size]byte // stands for a client id above maxKeptID
+	sum  [sha256.Size]byte // the hash that replaces a client id longer than maxKeptID
 }
 
 // maxKeptID bounds the bytes of a client id in a key. Clients choose ids of up to 32 KiB, and their
@@ -55,8 +54,7 @@ func (b *budget) full(now time.Time) bool {
 // minSweep is the number of budgets below which none are evicted.
 const minSweep = 1024
 
-// Spend takes n from the budget of a limit, and returns how long the client must wait until it has
-// more.
+// Spend subtracts n from the budget of a limit, and returns how long the client must wait until any debt is paid off.
 func (b *Budgets) Spend(now time.Time, k Kind, l Limit, n float64) time.Duration {
 	if l.Rate <= 0 {
 		return 0
@@ -68,8 +66,8 @@ func (b *Budgets) Spend(now time.Time, k Kind, l Limit, n float64) time.Duration
 	return x.wait()
 }
 
-// Take takes n from the budget of a limit if it has that much, or is full. Otherwise it returns how
-// long that will take, and takes nothing.
+// Take subtracts n from the budget of a limit if the budget has n tokens or is full. Otherwise it subtracts nothing,
+// and returns how long the client must wait until Take would succeed.
 func (b *Budgets) Take(now time.Time, k Kind, l Limit, n float64) (wait time.Duration) {
 	if l.Rate <= 0 {
 		return 0
@@ -84,11 +82,10 @@ func (b *Budgets) Take(now time.Time, k Kind, l Limit, n float64) (wait time.Dur
 	return 0
 }
 
-// Wait returns how long a client must wait until it may have anything.
+// Wait returns how long a client must wait until its budget is out of debt.
 func (b *Budgets) Wait(now time.Time, k Kind, l Limit) time.Duration { return b.Spend(now, k, l, 0) }
 
-// Left returns how much a client may have now without waiting for the next, at least 0. It is for a
-// limit with a rate.
+// Left returns how much a client may use now without going into debt, at least 0. l.Rate must be above 0.
 func (b *Budgets) Left(now time.Time, k Kind, l Limit) float64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,7 +99,7 @@ func (x *budget) wait() time.Duration {
 	return time.Duration(-x.tokens / x.rate * float64(time.Second))
 }
 
-// get returns the budget as it is now.
+// get returns the budget of a limit, refilled up to now. It creates the budget if needed.
 func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 	key := keyOf(k, l.Of)
 	x := b.by[key]
@@ -116,8 +113,8 @@ func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
 		x.tokens, x.at = x.tokens+throttle.Earned(d, x.rate), now
 	}
 	if x.rate != l.Rate {
-		// A credit or debt is worth as many seconds as before, but a debt never grows. So a higher
-		// quota shortens the wait that a much too low one has caused.
+		// The quota has changed. A credit or debt is scaled to be worth as many seconds as before, but a debt never
+		// grows. So a higher quota shortens the wait that a far too low quota has caused.
 		if x.tokens > 0 || l.Rate < x.rate {
 			x.tokens *= l.Rate / x.rate
 		}

@@ -1,8 +1,7 @@
 // Package quota implements Kafka's client quotas (KIP-13, KIP-124, KIP-546, KIP-599, KIP-612).
 //
-// A Set assigns limits to users, client ids and addresses; it is part of the metadata image.
-// Budgets count the clients' usage on each node. So N nodes together allow N times a quota, as in
-// Kafka.
+// A Set assigns limits to users, client ids and addresses; it is part of the metadata image. Budgets are token buckets
+// that count the clients' usage on each node. So N nodes together allow N times a quota, as in Kafka.
 package quota
 
 import (
@@ -191,7 +190,7 @@ func (s *Set) Unsorted() iter.Seq[Entity] {
 	return s.by.Keys()
 }
 
-// Entities returns all entities with quotas, in an order that depends on nothing else.
+// Entities returns all entities with quotas, in a deterministic order.
 func (s *Set) Entities() []Entity {
 	if s == nil {
 		return nil
@@ -208,16 +207,16 @@ func comparePart(a, b Part) int {
 	return strings.Compare(a.Name, b.Name)
 }
 
-// Limit is the quota that holds for a client.
+// Limit is the quota that applies to a client.
 type Limit struct {
 	Rate float64 // the allowance for a second, in the kind's unit; 0: there is no limit
-	// Of names the budget: clients with the same one share it. A default gives each user, client id
+	// Of identifies the budget: clients with the same Of share one budget. A default quota gives each user, client id
 	// or address a budget of its own.
 	Of Entity
 }
 
-// For returns the limit of a kind for a client. Of the quotas that match, the most specific one
-// holds: those of the user before those of the client id, and names before defaults.
+// For returns the limit of a kind for a client. Of the quotas that match, the most specific one applies: user quotas
+// come before client id quotas, and names before defaults.
 func (s *Set) For(k Kind, user, client string) Limit {
 	if s == nil || s.of[k] == 0 {
 		return Limit{}

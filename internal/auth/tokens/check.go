@@ -2,7 +2,7 @@
 // identity provider has signed. The node loads the provider's public keys (RFC 7517) from a file or
 // over HTTPS.
 //
-// Errors name the causes that an operator can fix. Clients must not be told them.
+// Errors name the causes that an operator can fix. These errors must not be sent to clients.
 package tokens
 
 import (
@@ -27,7 +27,7 @@ import (
 // ed25519Name is the name of jose.EdDSA with an Ed25519 key since RFC 9864.
 const ed25519Name = jose.SignatureAlgorithm("Ed25519")
 
-// algorithms are the signatures that are accepted. None of them works with a key that clients know.
+// algorithms are the signature algorithms that are accepted. None of them signs with a key that clients know.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512, jose.EdDSA, ed25519Name,
 }
@@ -39,9 +39,9 @@ func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrToken, fmt.Errorf(format, args...))
 }
 
-// Check checks a token at a time, and returns its user and its expiry. If none of the known keys
-// has signed it, Check waits until the keys are loaded again, unless that has just been done: the
-// provider may have a new key, also under the id of an old one.
+// Check validates a token as of the time now, and returns its user and its expiry. If none of the known keys has signed
+// it, Check waits until the keys are loaded again, unless that has just been done: the provider may have a new key,
+// also under the id of an old one.
 func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
@@ -113,7 +113,7 @@ func (k ed25519Key) VerifyPayload(payload, signature []byte, _ jose.SignatureAlg
 	return nil
 }
 
-// claims are those that every token must have, and nbf.
+// claims has the JWT claims that every token must have, and the optional nbf.
 type claims struct {
 	Issuer    string           `json:"iss"`
 	Audience  jwt.Audience     `json:"aud"`

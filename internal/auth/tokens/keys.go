@@ -47,8 +47,8 @@ const (
 	maxKeys     = 64
 	// minRSA is the shortest RSA key that is accepted, in bits.
 	minRSA = 2048
-	// unknownPause is the shortest time between two loadings because of unknown keys, which unauthenticated
-	// clients can name too.
+	// unknownPause is the minimum time between two reloads caused by tokens with unknown keys. Unauthenticated clients
+	// can send such tokens too.
 	unknownPause = 10 * time.Second
 	// fileInterval is the longest time between two readings of a file.
 	fileInterval = time.Minute
@@ -62,15 +62,15 @@ type Verifier struct {
 	keys   atomic.Pointer[keySet]
 	pause  time.Duration
 
-	// loading has an element while the keys are being loaded. Its owner uses the fields below.
+	// loading is a lock: it holds an element while the keys are being loaded, and guards the fields below.
 	loading chan struct{}
 	tried   time.Time // when the keys were last loaded, or could not be
-	failure error     // of that time
-	logged  string    // the failure that the log has
+	failure error     // the error of the last attempt, or nil
+	logged  string    // the text of the last failure that was logged
 }
 
-// Open returns a verifier. A file must have keys already. Those of a provider are loaded by Run, so
-// that a node can start without it.
+// Open returns a verifier. A key file is read at once, and must contain keys. Keys at an HTTPS URL are loaded by Run,
+// so that a node can start while the identity provider is down.
 func Open(cfg Config) (*Verifier, error) {
 	at, err := url.Parse(cfg.URL)
 	if err != nil {
@@ -92,7 +92,7 @@ func Open(cfg Config) (*Verifier, error) {
 	return v, nil
 }
 
-// Run loads the keys again and again, until ctx ends.
+// Run reloads the keys periodically, until ctx ends.
 func (v *Verifier) Run(ctx context.Context) {
 	wait, backoff := time.Duration(0), v.cfg.Backoff
 	if v.path != "" {
@@ -172,7 +172,7 @@ func (v *Verifier) open(ctx context.Context) (io.ReadCloser, error) {
 	req.Header.Set("Accept", "application/jwk-set+json, application/json")
 	res, err := v.client.Do(req)
 	if err != nil {
-		var outer *url.Error // repeats the address
+		var outer *url.Error // This wrapper only repeats the URL.
 		if errors.As(err, &outer) {
 			err = outer.Err
 		}
@@ -220,8 +220,8 @@ func parseKey(raw []byte) (*jose.JSONWebKey, error) {
 	return k, k.UnmarshalJSON(raw)
 }
 
-// parseKeys reads a set of keys (RFC 7517, section 5). It ignores those that no accepted signature
-// is made with.
+// parseKeys reads a set of keys (RFC 7517, section 5). It ignores the keys that can't be used with an accepted
+// signature algorithm.
 func parseKeys(text []byte) (*keySet, error) {
 	var document struct {
 		Keys []json.RawMessage `json:"keys"`

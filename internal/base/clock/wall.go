@@ -17,8 +17,8 @@ type Wall interface {
 	// Likely returns the time against which tokens and certificates are checked. They have a start and an
 	// end, so neither bound is safe. It equals Now unless the time is uncertain.
 	Likely() time.Time
-	// Expiry returns the time by which data is deleted for its age. It equals Earliest unless
-	// deletion is postponed.
+	// Expiry returns the time against which retention measures the age of data. It equals Earliest unless deletion is
+	// postponed.
 	Expiry() time.Time
 	// Latest returns the time against which clients' timestamps in the future are checked. It equals
 	// Now unless the machine's clock has jumped ahead, which may yet turn out to be right.

@@ -139,7 +139,7 @@ func (e *Editor[K, V]) Delete(k K) {
 	}
 }
 
-// own returns the part of a key, copied if an earlier version has it too.
+// own returns the part that holds k. It first copies the part if an earlier version shares it.
 func (e *Editor[K, V]) own(k K) map[K]V {
 	if e.owned == nil {
 		shared := e.next.parts

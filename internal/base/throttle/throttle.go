@@ -150,7 +150,7 @@ func ParseReplicas(value string) Replicas {
 	return r
 }
 
-// Has says whether a partition's replica on a node is one of them.
+// Has reports whether the partition's replica on node is throttled.
 func (r Replicas) Has(partition, node int32) bool {
 	return r.all || r.pairs[pair{partition, node}]
 }
@@ -175,7 +175,7 @@ func (r *Replication) Self() int32 {
 	return r.Node
 }
 
-// Sends says whether this node's traffic to a partition's replicas is taken out of Leader.
+// Sends reports whether this node's traffic to a partition's replicas counts against the Leader limit.
 func (r *Replication) Sends(topic string, partition int32) bool {
 	if r == nil {
 		return false
@@ -184,8 +184,8 @@ func (r *Replication) Sends(topic string, partition int32) bool {
 	return leader.Has(partition, r.Node)
 }
 
-// Receives says whether the traffic that a node receives for its replica of a partition is taken
-// out of that node's Follower.
+// Receives says whether the traffic that a node receives for its replica of a partition counts against that node's
+// Follower limit.
 func (r *Replication) Receives(topic string, partition, node int32) bool {
 	if r == nil {
 		return false

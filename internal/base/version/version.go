@@ -43,8 +43,8 @@ func This() Build {
 	return read(info)
 }
 
-// Exact returns the version in a form that tells development builds apart, if their commits are
-// known: 1.3.0-dev+7ddd00f. Nodes report this form, so that an unfinished upgrade shows.
+// Exact returns the version in a form that distinguishes development builds, if their commits are known:
+// 1.3.0-dev+7ddd00f. Nodes report this form, so that an unfinished upgrade shows.
 func (b Build) Exact() string {
 	if b.Version != development || b.Commit == "" {
 		return b.Version

@@ -38,9 +38,9 @@ var directBuffers = sync.OnceValue(func() chan []byte {
 	return idle
 })
 
-// openDirect opens the file again with O_DIRECT, which its readers must not share. It does so only
-// on ext4 and XFS. These take the written pages out of the cache after the write as well as before,
-// so that a concurrent reader leaves no old ones there.
+// openDirect opens the file again with O_DIRECT, which its readers must not share. It does so only on ext4 and XFS.
+// These file systems invalidate the cached pages both before and after the write, so a concurrent reader can't leave
+// stale pages in the page cache.
 func (f *osFile) openDirect() (direct int, err error) {
 	err = f.control("open", func(fd int) (err error) {
 		var st unix.Statfs_t

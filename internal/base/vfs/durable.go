@@ -74,7 +74,7 @@ func MkdirAllSync(fsys FS, dir string) error {
 	if err != nil {
 		return err
 	}
-	if err := fsys.MkdirAll(dir); err != nil { // it refuses a file of this name
+	if err := fsys.MkdirAll(dir); err != nil { // fails if dir exists as a regular file
 		return err
 	}
 	if err := fsys.SyncDir(parent); !existed || !cannotSync(err) {

@@ -36,7 +36,7 @@ type Mem struct {
 	rng      *rand.Rand
 	root     *inode
 	pending  []*nameOp // unsynced changes of names, oldest first
-	gen      uint64    // generation of open files: Crash and Kill end the present one
+	gen      uint64    // incremented by Crash and Kill, which invalidates all open files
 	locks    map[*inode]*memLock
 	used     int64            // allocated pages of all files that have a name or are open
 	capacity int64            // in bytes; 0 is unlimited

@@ -12,9 +12,9 @@ import (
 type PowerCut struct {
 	seed uint64
 	keep float64 // the probability that an unsynced sector, length or name survives
-	vary bool    // use a random keep for the names and for each file
+	vary bool    // draw a random probability instead of keep: one for all names, and one for each file
 
-	chosen bool   // use bits for the names and for each file
+	chosen bool   // bits decides what survives, instead of chance
 	bits   uint64 // see Choose
 }
 
@@ -180,8 +180,8 @@ type imager struct {
 	unsettled map[*fileData]int
 }
 
-// chance returns the probability that an unsynced change survives. Its number is that of its bit in
-// cut (Choose).
+// chance returns the probability that an unsynced change survives. number is the position of the change's bit in
+// PowerCut.bits (see Choose).
 func (c *imager) chance(number int) float64 {
 	if !c.cut.chosen {
 		return c.cut.draw(c.rng)
@@ -189,8 +189,8 @@ func (c *imager) chance(number int) float64 {
 	return float64(c.cut.bits >> number & 1)
 }
 
-// surviveNames decides for each unsynced operation on names whether it survives. One that depends
-// on a lost one is lost as well: see nameOp.
+// surviveNames decides for each unsynced operation on names whether it survives. An operation that depends on a lost
+// operation is lost as well: see nameOp.
 func (c *imager) surviveNames(pending []*nameOp) {
 	keep := 0.0
 	if !c.cut.chosen {

@@ -48,7 +48,7 @@ type fileData struct {
 	// minSize < durSize, a truncation is unsynced, and bytes that were written beyond minSize since
 	// then can only be on the disk if the truncation is.
 	durSize, minSize int64
-	pages            int64 // allocated
+	pages            int64 // number of allocated pages
 	// tainted says that bytes have changed without being written. A machine notices that once it reads
 	// them from its disk, so that from then on nothing of the file counts as cached.
 	tainted bool

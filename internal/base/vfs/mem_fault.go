@@ -34,12 +34,12 @@ const (
 // Fault makes operations fail, stall, or both.
 type Fault struct {
 	Ops Op // which operations; 0 is OpAny
-	// Match is a pattern for path.Match. It is compared with the whole path if it contains a slash,
-	// otherwise with the last name. An empty one matches everything. For an open file the name
-	// counts under which it was opened, for a rename the old name.
+	// Match is a pattern for path.Match. It is compared with the whole path if it contains a slash, otherwise with the
+	// last name. An empty one matches everything. An open file is matched by the name under which it was opened, and a
+	// rename by the old name.
 	Match string
 	Skip  int // how many matching operations succeed first
-	Count int // how many fail then; 0 is one, a negative number all
+	Count int // how many operations fail after that; 0 means one, and a negative number means all
 	// Err is the error that they return, in a *fs.PathError. nil is syscall.EIO, or no error if
 	// there is a Delay. A failing write may write any part of its bytes. A failing sync loses dirty
 	// sectors permanently. Any other failing operation does nothing.
@@ -52,7 +52,7 @@ type Injected struct {
 	m     *Mem
 	fault Fault
 	skip  int
-	left  int // negative: no end
+	left  int // how many more operations the fault affects; negative means unlimited
 	fired uint64
 }
 
@@ -137,10 +137,9 @@ func (m *Mem) SetHook(h Hook) {
 	m.hook = h
 }
 
-// TakeStall returns by how much faults have delayed operations since the last call. Nothing here
-// sleeps. The simulator calls TakeStall after each step of an actor, and does not step that actor
-// again until so much simulated time has passed. A test with goroutines can block in the hook
-// instead.
+// TakeStall returns by how much faults have delayed operations since the last call. Nothing here sleeps. The simulator
+// calls TakeStall after each step of an actor, and does not step that actor again until that much simulated time has
+// passed. A test with goroutines can block in the hook instead.
 func (m *Mem) TakeStall() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()

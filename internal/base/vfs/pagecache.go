@@ -26,14 +26,15 @@ func WriteDirect(f File, bufs [][]byte, off int64) (int, error) {
 	return f.WriteVecAt(bufs, off)
 }
 
-// Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if
-// the system does not tell.
+// Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if the system can't
+// report that.
 func Cached(f File, off, n int64) bool {
 	c, ok := f.(interface{ cached(off, n int64) bool })
 	return ok && n > 0 && c.cached(off, n)
 }
 
-// Resident is Cached for a caller that will not send the bytes. Only Mem tells the two apart.
+// Resident is like Cached, for a caller that will not send the bytes. The two differ only on Mem, where Cached also
+// records that the kernel is sending the bytes.
 func Resident(f File, off, n int64) bool {
 	if r, ok := f.(interface{ resident(off, n int64) bool }); ok {
 		return r.resident(off, n)

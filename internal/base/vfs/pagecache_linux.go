@@ -100,8 +100,7 @@ func (f *osFile) pages(off, n int64) (count int64, err error) {
 	return count, err
 }
 
-// send implements Send with sendfile. That leaves the file's shared position alone, because it is
-// given one.
+// send implements Send with sendfile. It passes an explicit offset, so the file's shared position does not change.
 func (f *osFile) send(socket int, off, n int64) (int64, error) {
 	var sent int
 	var full bool

@@ -28,7 +28,7 @@ const (
 type Shrinker struct {
 	fs    FS
 	dir   string
-	bytes atomic.Int64 // of the files that wait
+	bytes atomic.Int64 // total size of the files that are yet to be freed
 
 	mu      sync.Mutex
 	running bool
@@ -41,7 +41,7 @@ type nameless struct {
 	size int64
 }
 
-// NewShrinker returns a Shrinker for the disk of dir. It takes files while Run runs.
+// NewShrinker returns a Shrinker for the disk of dir. Remove accepts files only while Run is running.
 func NewShrinker(fsys FS, dir string) *Shrinker {
 	return &Shrinker{fs: fsys, dir: dir, queue: make(chan nameless, shrinkFiles)}
 }

@@ -4,6 +4,9 @@
 // Everything that uses a disk takes an FS, so that the same code runs on the operating system (OS)
 // and on a simulated disk (Mem) that loses, tears and reorders unsynced writes at a power cut.
 //
+// In this package a name is a directory entry (a hard link). A write is torn if only some of its sectors reach the
+// disk.
+//
 // The rules of durability, for every implementation:
 //
 //   - Written bytes are durable once Sync or SyncData of that File has returned nil. That

@@ -14,10 +14,11 @@ type BucketQuery struct {
 	Topic string `json:",omitempty"`
 }
 
-// BucketUsage counts the records of partitions, each at its leader. Sizes are in bytes.
+// BucketUsage sums up the object storage use of partitions, as their leaders report it. Sizes are in bytes.
 type BucketUsage struct {
 	InBucket int64 `json:"in_bucket"`
-	// OnlyLocal is not in the bucket. Waiting is the part of it that belongs to tiered topics.
+	// OnlyLocal is the size of the records that are not in the bucket. Waiting is the part of OnlyLocal that belongs
+	// to tiered topics, and so awaits upload.
 	OnlyLocal int64 `json:"only_local"`
 	Waiting   int64 `json:"waiting"`
 	// Overdue is the longest upload delay of any partition, in seconds.
@@ -26,7 +27,7 @@ type BucketUsage struct {
 	Restoring int `json:"restoring"`
 	// Problems lists the first few object storage errors.
 	Problems []string `json:"problems,omitempty"`
-	// MoreProblems counts those that Problems leaves out.
+	// MoreProblems counts the errors that Problems leaves out.
 	MoreProblems int `json:"more_problems,omitempty"`
 	// Losses has the first few problems that report records which neither the bucket nor the leader
 	// has. Other problems do not crowd them out.
@@ -35,13 +36,13 @@ type BucketUsage struct {
 	Gaps map[string][]int32 `json:"gaps,omitempty"`
 	// Topic repeats BucketQuery.Topic.
 	Topic string `json:"topic,omitempty"`
-	// Partitions counts those of Topic, and Serving those of them that have a leader and are not being
-	// restored. Both are 0 without a Topic, and release 0.4.0 counts neither.
+	// Partitions is the partition count of Topic. Serving counts the partitions of Topic that have a leader and are
+	// not being restored. Both are 0 without a Topic, and in responses from release 0.4.0.
 	Partitions int `json:"partitions,omitempty"`
 	Serving    int `json:"serving,omitempty"`
 }
 
-// ObjectsMissing is a part of the text of each loss. The commands of release 0.4.0 look for it.
+// ObjectsMissing is a substring of every entry in BucketUsage.Losses. The CLI of release 0.4.0 searches for it.
 const ObjectsMissing = "objects are missing"
 
 const maxProblems = 5
@@ -88,7 +89,7 @@ func (u BucketUsage) Answering(q BucketQuery) BucketUsage {
 type BucketStatus struct {
 	BucketUsage
 	Backups []objformat.Backup `json:"backups"` // the oldest first
-	// Unlisted says why the node has never got a listing of the backups.
+	// Unlisted is the reason why the node has never been able to list the backups.
 	Unlisted string `json:"unlisted,omitempty"`
 	// Interval is backup.interval.ms.
 	Interval int64 `json:"backup_interval_ms"`
@@ -98,16 +99,17 @@ type BucketStatus struct {
 type BucketCommand struct {
 	// Create and Delete are names of backups.
 	Create, Delete string `json:",omitempty"`
-	// Restore names a topic of the backup From, or a deleted one. As is its new name.
+	// Restore names the topic to restore, which is either in the backup named From or a deleted topic. As is the name
+	// that the restored topic gets.
 	Restore, From, As string `json:",omitempty"`
-	// Configs replace some of its configs.
+	// Configs override some configs of the restored topic.
 	Configs map[string]string `json:",omitempty"`
 }
 
 // BucketResult is the answer to a BucketCommand.
 type BucketResult struct {
 	Error string `json:",omitempty"`
-	// Expiring is the response to a restore that is only validated.
+	// Expiring forecasts what retention would delete. It is set for a dry run of a restore.
 	Expiring []Expiry `json:"Expiring,omitempty"`
 }
 

@@ -1,7 +1,7 @@
 package adminapi
 
-// Claim is a node that has started with a new data directory, and waits because the cluster can't
-// retire its old one. Claims are no part of the image.
+// Claim describes a node that has started with a new data directory, and waits because the cluster can't retire its
+// old one. Claims are not stored in the cluster metadata.
 type Claim struct {
 	Node int32 `json:"node"`
 	// Why says what keeps the cluster from retiring the old directory.

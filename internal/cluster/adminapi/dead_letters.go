@@ -2,7 +2,7 @@ package adminapi
 
 // DeadLetterQuery asks about the dead-letter topics of share groups.
 type DeadLetterQuery struct {
-	// Jobs has the topics of the groups' jobs, by group. It asks for DeadLetterStatus.Refused.
+	// Jobs maps each group to the topics that it consumes. Setting it requests DeadLetterStatus.Refused.
 	Jobs map[string][]string `json:"jobs,omitempty"`
 	// Unchecked asks for DeadLetterStatus.Unchecked.
 	Unchecked bool `json:"unchecked,omitempty"`
@@ -12,7 +12,7 @@ type DeadLetterQuery struct {
 type DeadLetterStatus struct {
 	// Refused says why dead letters can't be written, by group and by the topic of the jobs.
 	Refused map[string]map[string]string `json:"refused,omitempty"`
-	// Unchecked has the dead-letter topic of each group without a metadata.Director. Writes to these topics bypass
-	// ACLs.
+	// Unchecked maps a group to its dead-letter topic if the cluster has no record of who configured that topic
+	// (metadata.Director). Dead-letter writes to these topics bypass ACLs.
 	Unchecked map[string]string `json:"unchecked,omitempty"`
 }

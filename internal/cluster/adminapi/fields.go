@@ -11,8 +11,8 @@ import (
 // ErrAbsent says that a request or an answer lacks a tagged field.
 var ErrAbsent = errors.New("a tagged field is absent")
 
-// Put sets a field to the JSON of a message. It panics if the message has no JSON form, which all
-// messages of this package have.
+// Put sets a field to the JSON of a message. It panics if the message can't be encoded, which never happens with the
+// types of this package.
 func Put(tags *kmsg.Tags, tag uint32, message any) {
 	text, err := json.Marshal(message)
 	if err != nil {

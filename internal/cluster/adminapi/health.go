@@ -11,7 +11,7 @@ const (
 type Health struct {
 	Node     int32         `json:"node"` // the responding node
 	Degraded []Degradation `json:"sick,omitempty"`
-	// UnknownRacks are some of the racks that leader.racks or its default name, and no node has.
+	// UnknownRacks lists some of the racks that appear in leader.racks or its default, but contain no node.
 	UnknownRacks []string `json:"unknown_racks,omitempty"`
 	// Clocks has the responding node and the peers that it reaches.
 	Clocks []Clock `json:"clocks,omitempty"`
@@ -33,9 +33,10 @@ type Clock struct {
 // Degradation says why a node is degraded. Such a node leads only the partitions that no other node can.
 type Degradation struct {
 	Node int32 `json:"node"`
-	// Cause is processor, disk, network or link. Readers show others as they are.
+	// Cause is processor, disk, network or link. Clients display an unknown value unchanged.
 	Cause string `json:"cause"`
-	// DelayMillis is the node's latency for that cause, and OthersMillis that of a majority without it.
+	// DelayMillis is the node's latency for that cause. OthersMillis is the highest latency within a majority that
+	// excludes the node.
 	DelayMillis  int64 `json:"delay_ms"`
 	OthersMillis int64 `json:"others_ms"`
 	// Peer is the other end of a broken link, and nil with any other cause.

@@ -8,9 +8,11 @@ import (
 
 // LinkQuery asks about links.
 type LinkQuery struct {
-	// Name asks for one link with its partitions, in place of all without them.
+	// Name selects one link, with details for each partition. If Name is empty, the response has all links without
+	// those details.
 	Name string
-	// Stored asks only for what the metadata have, and includes the topics of deleted links.
+	// Stored limits the response to the state that is stored in the cluster metadata, and includes the topics of
+	// deleted links.
 	Stored bool
 }
 
@@ -20,7 +22,8 @@ type LinkStatus struct {
 	metadata.LinkSettings
 	Paused  bool           `json:"paused"`
 	Mirrors []MirrorStatus `json:"mirrors"`
-	// Problems need an operator. Notes name what is left out, and what a promotion waits for.
+	// Problems lists the errors that need an operator. Notes say what the link does not copy, and what a promotion is
+	// waiting for.
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
 	// Obstacles has all notes about the promotions of single topics, even if Notes is cut short.
@@ -41,7 +44,8 @@ type MirrorStatus struct {
 	Partitions []MirrorPartition `json:"partitions,omitempty"`
 }
 
-// Progress says how far a partition, or several, are behind their source, or were at the promotion.
+// Progress is the replication lag of one or more mirror partitions. After a promotion it is the lag at the time of
+// the promotion.
 type Progress struct {
 	// Lag is the distance to the source's last known end offset. LagMs is the age of the newest source end offset
 	// that the mirror has reached.
@@ -75,13 +79,14 @@ type LinkCommand struct {
 	Verb, Name string
 	// Execute is false if the command is only checked.
 	Execute  bool
-	Settings metadata.LinkSettings // create
-	// Topics, or All that qualify, are for promote and adopt. verify takes one.
+	Settings metadata.LinkSettings // for the verb create
+	// Topics names the topics for the verbs promote and adopt, and All selects every eligible topic instead. The verb
+	// verify accepts one topic.
 	Topics    []string
 	All       bool
-	Force     bool // promote
+	Force     bool // for the verb promote, as is Skip (see metadata.Mirror.Forced)
 	Skip      int64
-	Partition int32 // verify
+	Partition int32 // for the verb verify, as is the start offset From
 	From      int64
 }
 
@@ -98,8 +103,8 @@ type LinkResult struct {
 type LinkedTopic struct {
 	Name       string `json:"name"`
 	Partitions int    `json:"partitions"`
-	Offsets    int64  `json:"offsets,omitempty"` // that a new link has to copy
-	Version    int64  `json:"version,omitempty"` // of the Mirror whose promotion has begun
+	Offsets    int64  `json:"offsets,omitempty"` // how many offsets a new link has to copy
+	Version    int64  `json:"version,omitempty"` // metadata.Mirror.Version, once the promotion has begun
 }
 
 // Compared is the result of comparing a part of a partition with its source.
@@ -107,10 +112,10 @@ type Compared struct {
 	// Next is the offset at which to continue. End is the end of the records that both sides have outside open
 	// transactions.
 	Next, End int64
-	// Equal counts records. Compacted counts those of a compacted topic that one side lacks.
+	// Equal counts the records that match. Compacted counts the records of a compacted topic that one side lacks.
 	Equal, Compacted int64
 	// Lag counts the offsets that a mirror lacks at its end.
 	Lag int64
-	// Difference describes the first one.
+	// Difference describes the first mismatch.
 	Difference string
 }

@@ -1,9 +1,9 @@
 package adminapi
 
-// PasswordQuery asks whether a user has a password. An empty one only asks for the salts.
+// PasswordQuery asks whether a given password is a user's current password. An empty query only asks for the salts.
 type PasswordQuery struct {
-	// StoredKeys has the password's StoredKey (RFC 5802) by Kafka's number of the mechanism. Such a key is not
-	// enough to authenticate.
+	// StoredKeys maps Kafka's SCRAM mechanism number to the password's StoredKey (RFC 5802). Such a key is not enough
+	// to authenticate.
 	StoredKeys map[int8][]byte `json:"stored_keys,omitempty"`
 }
 

@@ -1,41 +1,49 @@
-// Package adminapi defines Chronik's admin extensions to the Kafka protocol. The messages travel in tagged
-// fields of Kafka's APIs (KIP-482). A receiver skips unknown fields, so every caller must handle a response
-// that lacks its field.
+// Package adminapi defines Chronik's admin extensions to the Kafka protocol. The messages travel in tagged fields of
+// Kafka's APIs (KIP-482). A receiver skips unknown fields, so every caller must handle a response that lacks its
+// field.
 //
 // docs/internals/admin-protocol.md gives the permissions for each tag, and says how to add one.
+//
+// Terms:
+//   - The bucket is the cluster's object storage, which holds tiered segments and backups.
+//   - A link replicates topics from another cluster, its source, into read-only topics called mirrors. Promotion
+//     makes a mirror writable, and adoption turns an existing topic into a mirror.
+//   - A job is a record that a share group consumes.
+//   - A recovery restarts a partition that has lost its majority, from a surviving replica or from the bucket.
+//   - A data directory is retired when the cluster gives it up, and rejects it from then on.
 package adminapi
 
-// The tags of the admin protocol. Each is "ch" and one more letter in ASCII, far above the numbers
-// that Kafka gives. A number never changes its meaning. Messages are JSON unless a comment names
-// another form.
+// The tags of the admin protocol. Each is "ch" and one more letter in ASCII, far above the numbers that Kafka
+// assigns. A number never changes its meaning. Messages are JSON unless a comment names another form.
 const (
 	// AllPartitionsTag is empty. With it, ListPartitionReassignments lists every partition that the
 	// request names, also those that are not moving.
 	AllPartitionsTag uint32 = 0x63_6861
 
-	// BucketTag is empty or has a BucketQuery in DescribeCluster, and a BucketStatus in the answer.
-	// It has a BucketCommand in IncrementalAlterConfigs, and a BucketResult in the answer.
+	// BucketTag is empty or carries a BucketQuery in a DescribeCluster request, whose response carries a
+	// BucketStatus. In an IncrementalAlterConfigs request it carries a BucketCommand, and in the response a
+	// BucketResult.
 	BucketTag uint32 = 0x63_6862
 
-	// UndecidedTag is empty in DescribeQuorum. In an answer with an error it has a list of texts:
-	// the changes that the node does not know to be committed.
+	// UndecidedTag is empty in a DescribeQuorum request. In an error response it carries a list of strings, which
+	// describe the metadata changes in the node's log that the node does not know to be committed.
 	UndecidedTag uint32 = 0x63_6863
 
-	// DamagedTag is empty. If a DescribeLogDirs request has it, it is set on the response and on each partition
-	// whose replica is known to be corrupt.
+	// DamagedTag is always empty. If a DescribeLogDirs request has the tag, the node sets it on the response and on
+	// each partition whose replica is known to be corrupt.
 	DamagedTag uint32 = 0x63_6864
 
-	// HealthTag is empty in DescribeCluster, and has a Health in the answer.
+	// HealthTag is empty in DescribeCluster, and has a Health in the response.
 	HealthTag uint32 = 0x63_6868
 
-	// SchemaFloorTag has metadata.Image.SchemaFloor in the answer to a LinkQuery.
+	// SchemaFloorTag has metadata.Image.SchemaFloor in the response to a LinkQuery.
 	SchemaFloorTag uint32 = 0x63_6866
 
-	// LinksTag has a LinkQuery in DescribeCluster, and a list of LinkStatus in the answer. It has a
-	// LinkCommand in IncrementalAlterConfigs, and a LinkResult in the answer.
+	// LinksTag carries a LinkQuery in a DescribeCluster request, and a list of LinkStatus in the response. In an
+	// IncrementalAlterConfigs request it carries a LinkCommand, and in the response a LinkResult.
 	LinksTag uint32 = 0x63_686b
 
-	// ListenerGapsTag is empty in DescribeCluster, and has a list of metadata.ListenerGap in the answer.
+	// ListenerGapsTag is empty in DescribeCluster, and has a list of metadata.ListenerGap in the response.
 	ListenerGapsTag uint32 = 0x63_686c
 
 	// SuperOnlyTag is empty in a resource of IncrementalAlterConfigs, or in AlterUserSCRAMCredentials.
@@ -43,30 +51,30 @@ const (
 	// no ACL helps.
 	SuperOnlyTag uint32 = 0x63_6870
 
-	// QueueLimitTag is in those partitions of an answer to DescribeShareGroupOffsets in which a limit blocks
-	// delivery to the group. It has the name of the limit (share.Limit) as plain text.
+	// QueueLimitTag is set on a partition of a DescribeShareGroupOffsets response if a limit blocks delivery to the
+	// group there. It carries the name of the limit (share.Limit) as plain text.
 	QueueLimitTag uint32 = 0x63_6871
 
-	// JobsTag is in those partitions of an answer to DescribeShareGroupOffsets that have something to say
-	// in Jobs. In a group of the request it is empty, and asks for Jobs.Finished.
+	// JobsTag carries a Jobs on each partition of a DescribeShareGroupOffsets response that has something to report.
+	// A client sets the empty tag on a group of the request to ask for Jobs.Finished too.
 	JobsTag uint32 = 0x63_686a
 
-	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the answer.
+	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the response.
 	TroublesTag uint32 = 0x63_6874
 
-	// UncleanTag asks ElectLeaders for the recovery of partitions without a leader. It has one byte,
-	// UncleanPlan or UncleanExecute, and an UncleanAnswer in the answer.
+	// UncleanTag asks ElectLeaders for the recovery of partitions without a leader. In the request it carries one
+	// byte, UncleanPlan or UncleanExecute, and in the response an UncleanAnswer.
 	UncleanTag uint32 = 0x63_6875
 
-	// PasswordTag has a PasswordQuery in DescribeUserSCRAMCredentials for one user, and a list of
-	// PasswordStatus in the answer.
+	// PasswordTag has a PasswordQuery in DescribeUserSCRAMCredentials for one user, and a list of PasswordStatus in
+	// the response.
 	PasswordTag uint32 = 0x63_6876
 
-	// ClaimsTag is empty in DescribeQuorum, and has a list of Claim in the answer.
+	// ClaimsTag is empty in DescribeQuorum, and has a list of Claim in the response.
 	ClaimsTag uint32 = 0x63_6877
 
-	// AbandonTag is empty. With it, UnregisterBroker keeps the node, and only gives up its old data
-	// directory for the one that has a Claim.
+	// AbandonTag is empty. With this tag, UnregisterBroker keeps the node registered, and only retires its old data
+	// directory in favor of the new directory with which the node is waiting (see Claim).
 	AbandonTag uint32 = 0x63_6878
 
 	// DeadLetterTag has a DeadLetterQuery in DescribeCluster, and a DeadLetterStatus in the response.

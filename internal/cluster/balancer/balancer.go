@@ -1,8 +1,11 @@
 // Package balancer balances replicas and leaderships across the nodes of a cluster.
 //
-// On the metadata leader it collects the nodes' reports, and has the controller start the reassignments that
-// package placement plans. On every node it transfers leaderships: periodically to the preferred leaders, and
-// all of them when the node stops or becomes ineligible to lead.
+// On the metadata leader it collects the nodes' reports, and has the controller start the reassignments that package
+// placement plans. On every node it transfers leaderships: periodically to the preferred leaders, and all of them
+// when the node stops or becomes ineligible to lead.
+//
+// An image is an immutable snapshot of the cluster metadata. A node's report describes its disk usage and its
+// replicas. A node is degraded while it runs much slower than its peers (package health).
 package balancer
 
 import (
@@ -50,19 +53,20 @@ type Balancer struct {
 	LeaderRacks func(*metadata.Image, *metadata.Topic) []string
 
 	ineligible reasons
-	racks      racksByTopic // only PreferLeaders uses it
+	racks      racksByTopic // a cache that only PreferLeaders uses
 }
 
 const (
 	// balanceInterval is how often the metadata leader checks whether to reassign partitions.
 	balanceInterval = 2 * time.Second
-	// reportInterval is how often it asks the others for their reports.
+	// reportInterval is how often the metadata leader asks the other nodes for their reports.
 	reportInterval = 30 * time.Second
-	// reportTimeout bounds the wait for one.
+	// reportTimeout bounds the wait for one node's report.
 	reportTimeout = 5 * time.Second
 )
 
-// Run has the cluster make use of nodes that join it, and keeps the load of the nodes even.
+// Run spreads metadata voters and replicas to the nodes that join the cluster, and keeps the load of the nodes even.
+// It acts only while this node is the metadata leader.
 func (b *Balancer) Run(ctx context.Context) {
 	var use controller.Usage
 	growing, moving := failureLog{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"},
@@ -91,8 +95,9 @@ type failureLog struct {
 	what string
 }
 
+// by logs err unless its text equals told, the error that was logged last. It returns told for the next call.
 func (t failureLog) by(err error, told string) string {
-	if err == nil || t.ctx.Err() != nil || errors.Is(err, multiraft.ErrNotLeader) { // the next leader goes on
+	if err == nil || t.ctx.Err() != nil || errors.Is(err, multiraft.ErrNotLeader) { // the next leader continues the task
 		return ""
 	}
 	if text := err.Error(); text != told {

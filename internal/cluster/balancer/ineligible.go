@@ -18,7 +18,7 @@ const (
 	avoided
 )
 
-// reasons are those that apply to this node.
+// reasons is the set of reasons that currently make this node ineligible to lead.
 type reasons struct {
 	mu  sync.Mutex
 	all reason

@@ -49,10 +49,10 @@ func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time
 	}
 }
 
-// successor returns the node that is to lead a Raft group after this one. If all members can be reached it is
-// -1, which lets Raft choose the most advanced. Otherwise it is one of those that can: Raft notices a dead
-// replica only after an election timeout, and could choose it until then. The next turn gives the next of them,
-// because a member may be a learner, or ineligible to lead.
+// successor picks the target of a leadership transfer. If all members are reachable it returns -1, which lets Raft
+// choose the most up-to-date replica. Otherwise it returns a reachable member, because Raft notices a dead replica
+// only after an election timeout, and could choose it until then. Consecutive values of turn rotate through the
+// reachable members, because a member may be a learner, or ineligible to lead.
 func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
 	var reachable []int32
 	all := true

@@ -20,9 +20,9 @@ const (
 	promptInterval = 3 * time.Second
 )
 
-// PreferLeaders gives this node's leaderships back to the preferred leaders once in each interval, or never if
-// that is 0. Two kinds go sooner: those that belong in another rack, and those of a node that was recently
-// degraded.
+// PreferLeaders transfers this node's leaderships back to the preferred leaders once per interval. An interval of 0
+// disables these periodic transfers. A leadership is transferred sooner if it belongs in another rack, or if its
+// preferred leader has recently recovered from being degraded.
 func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	pause := promptInterval
 	if interval > 0 {
@@ -45,7 +45,8 @@ type round struct {
 	self int32
 	// rebalances means that automatic leader rebalancing is enabled, and due that its interval has elapsed.
 	rebalances, due bool
-	// able says whether a node's replica can lead, and share is health.Status.Share.
+	// able says whether a node's replica can lead. share returns the percentage of its preferred leaderships that a
+	// node should hold now (health.Status.Share).
 	able  func(raftGroup uint64, node int32) bool
 	share func(node int32) (percent int, returning bool)
 }
@@ -67,9 +68,10 @@ func (r *round) successor(p *metadata.Partition, racks []string) int32 {
 	return -1
 }
 
-// percentileOf spreads Raft groups over 0 to 99, also a few with consecutive ids.
+// percentileOf maps a Raft group to a number from 0 to 99. Even a few consecutive ids spread over that range.
 func percentileOf(raftGroup uint64) int { return int(raftGroup * 61 % 100) }
 
+// prefer runs one round, and starts the leadership transfers that are due.
 func (b *Balancer) prefer(ctx context.Context, r round) {
 	racks := b.leaderRacks(r.img)
 	if !r.due && len(racks) == 0 && !b.Health().AnyReturning() {
@@ -101,7 +103,7 @@ func (b *Balancer) prefer(ctx context.Context, r round) {
 	}
 }
 
-// racksByTopic has the racks in which leaders should be, for the topics of an image that name any.
+// racksByTopic caches the preferred leader racks for one image. It has only the topics that configure such racks.
 type racksByTopic struct {
 	img   *metadata.Image
 	racks map[string][]string

@@ -21,7 +21,7 @@ type NewTopic struct {
 	ReplicationFactor int16
 	// Assignments, if any, names the nodes of each partition by index, the preferred leader first.
 	Assignments [][]int32
-	// Configs by Kafka's names, in Kafka's string forms.
+	// Configs holds the topic configs, with Kafka's names and value formats.
 	Configs map[string]string
 	// Origin is set for a topic that is restored. With KeepID it gets the origin's id.
 	Origin *metadata.Origin
@@ -53,8 +53,8 @@ type TopicResult struct {
 	// Partitions and ReplicationFactor are those of the topic after the change.
 	Partitions        int32
 	ReplicationFactor int16
-	// Index is that of the first image with the change. A node shows the change once its
-	// Image().Index is at least as high.
+	// Index is the log index of the first image with the change. A node shows the change once its Image().Index is at
+	// least as high.
 	Index uint64
 	// Err is nil, an *Error if the topic was refused, or the reason why the request was not
 	// decided. If it matches multiraft.ErrUnknownOutcome, the request may have been carried out.
@@ -100,8 +100,8 @@ type ConfigChange struct {
 	Ops      []config.Op
 	// Replace removes everything that Ops do not name, as the older AlterConfigs request does.
 	Replace bool
-	// KeepOnly, if not empty, removes the configs of a broker that neither it nor Ops name. A
-	// leader of an earlier release ignores it.
+	// KeepOnly, if not empty, removes every config of the broker that is named in neither KeepOnly nor Ops. A leader
+	// of an earlier release ignores this field.
 	KeepOnly []string
 	// Director, unless it is the zero value, becomes the user whose ACLs authorize the group's dead-letter writes.
 	// The controller fills in its Topic. A leader of release 0.4.0 ignores it.
@@ -111,7 +111,7 @@ type ConfigChange struct {
 // ConfigResult is the result of a ConfigChange. Results are in the order of the request.
 type ConfigResult struct {
 	Resource Resource
-	// Index is that of the first image with the change.
+	// Index is the log index of the first image with the change.
 	Index uint64
 	Err   error
 }
@@ -124,7 +124,7 @@ type Registered struct {
 	// Members are all nodes with a replica of the metadata group, in order of id. A node that joins
 	// gets the metadata log from them.
 	Members []metadata.Node
-	// Index is that of the first image with the registration.
+	// Index is the log index of the first image with the registration.
 	Index uint64
 }
 
@@ -206,14 +206,13 @@ func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
 	return err
 }
 
-// Register tells the cluster the addresses of a node. Call it at every start of the node, and when
-// its addresses change; it may be repeated.
+// Register tells the cluster the addresses of a node. Call it at every start of the node, and when its addresses
+// change; it may be repeated.
 //
-// A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a
-// learner there before Register returns. A known id with a new data directory takes the place of
-// the old directory (directories.go); the error matches ErrNodeInUse while it has to wait for that.
-// A retired directory, and the id of a running node, are refused with ErrNodeIdentity. Register
-// ignores MetadataReplica, Voter and Version of n.
+// A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a learner there
+// before Register returns. A known id with a new data directory replaces the old directory (directories.go); the
+// error matches ErrNodeInUse until the old directory can be retired. A retired directory, and the id of a running
+// node, are refused with ErrNodeIdentity. Register ignores MetadataReplica, Voter and Version of n.
 func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
 	n.Version = c.cfg.Version
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)
@@ -238,8 +237,8 @@ func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered,
 	return r, nil
 }
 
-// Read returns an image that contains everything that was decided before the call, on any node
-// (rule 17 of docs/internals/raft.md). It waits until this node has applied it.
+// Read returns an image that contains everything that was decided before the call, on any node (rule 17 of
+// docs/internals/raft.md). It waits until this node has applied those changes.
 func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
 	ctx, cancel := c.bounded(ctx)
 	defer cancel()

@@ -26,8 +26,8 @@ func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (r
 			return nil, &CorruptError{What: "command", Index: index, Reason: fmt.Sprintf("command %d of %d", i+1, len(batch.Commands)), Err: err}
 		}
 		if refused != nil {
-			// The commands before this one stay. Those after it were decided for the state that it
-			// should have produced, and are not applied.
+			// The earlier commands of the batch stay applied. The later commands are skipped, because they were
+			// decided for the state that the refused command should have produced.
 			if i > 0 {
 				b.SetIndex(index)
 			}

@@ -28,9 +28,9 @@ const (
 	statusForgotten
 )
 
-// A request pauses between attempts for firstBackoff and longer, up to maxBackoff. An attempt on
-// another node may take attemptTimeout, so that a node that hangs does not use up the time of the
-// request. It is safe to try again because the request keeps its id.
+// The backoff between the attempts of a request grows from firstBackoff to maxBackoff. An attempt on another node
+// times out after attemptTimeout, so that a hung node does not use up the request's deadline. Retries are safe
+// because the request keeps its id.
 const (
 	firstBackoff   = 5 * time.Millisecond
 	maxBackoff     = 250 * time.Millisecond
@@ -92,7 +92,7 @@ type attempts struct {
 	ask     *controllerpb.Ask
 	body    []byte
 	backoff time.Duration
-	turn    int32  // the peer whose turn it was last, -1 if there is none
+	turn    int32  // the peer that the round robin chose last, or -1
 	silent  int32  // the node that the last attempt did not reach, -1 if there is none
 	term    uint64 // the latest term that is known to have a leader
 	last    error
@@ -171,9 +171,9 @@ func notSent(err error) bool {
 	return false
 }
 
-// target returns the node to ask, or -1 if there is none besides this one. If no leader is known,
-// it takes turns. It does so once after a leader could not be reached, too: that leader may have
-// another address now, which the others know (learnNodes).
+// target returns the node to ask, or -1 if there is none besides this one. If no leader is known, it picks the peers
+// in round-robin order. It also asks another peer once after the leader was unreachable, because that leader may have
+// another address now, which the other nodes know (learnNodes).
 func (t *attempts) target() int32 {
 	c := t.c
 	if c.cfg.Caller == nil {

@@ -22,11 +22,11 @@ const movesAtOnce = 16
 // balancing is the leader's state between two calls of Balance.
 type balancing struct {
 	live    []int32
-	since   time.Time              // since when these nodes can be reached
+	since   time.Time              // when the set of live nodes last changed
 	leaving []int32                // nodes to be drained
 	rested  time.Time              // when the plan was last empty; zero while there is work
-	stuck   string                 // as logged last
-	moved   map[placement.Goal]int // partitions since toldAt, when that was logged last
+	stuck   string                 // the last logged warning about partitions that block a drain
+	moved   map[placement.Goal]int // reassignments by goal that are not logged yet; toldAt is the last log time
 	toldAt  time.Time
 	stalls  stallDetector
 }
@@ -41,9 +41,9 @@ const tellInterval = time.Minute
 // Leads reports whether this node is the active controller.
 func (c *Controller) Leads() bool { return c.status().Ready }
 
-// Balance starts the next moves that package placement plans, if this node leads, and says whether
-// some are under way. It is to be called every few seconds, by the goroutine that calls Grow, and
-// sooner while there are moves.
+// Balance starts the next reassignments that package placement plans, if this node leads, and reports whether any are
+// in progress. The goroutine that calls Grow must call Balance every few seconds, and more often while reassignments
+// are in progress.
 func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err error) {
 	c.pins.expire(c.cfg.Clock.Now())
 	if !c.Leads() || c.cfg.Live == nil {
@@ -154,6 +154,7 @@ func (c *Controller) decideOwn(ctx context.Context, img *metadata.Image, a *cont
 	return c.decide(ctx, d)
 }
 
+// carryOut starts the planned reassignments, and logs a summary at most once per tellInterval.
 func (c *Controller) carryOut(ctx context.Context, img *metadata.Image, moves []placement.Move) error {
 	var asked []Reassignment
 	for _, m := range moves {
@@ -238,7 +239,8 @@ func BalanceState(img *metadata.Image, live []int32, use Usage) placement.State 
 	return s
 }
 
-// abandonedNodes returns the nodes that only an earlier target of a partition's change has named.
+// abandonedNodes returns the nodes that got a replica for an earlier target of the partition's reassignment, and are
+// in neither the current target nor the original replica set.
 func abandonedNodes(p *metadata.Partition) (nodes []int32) {
 	named := p.Nodes()
 	for _, r := range p.Change.Adding {
@@ -249,8 +251,8 @@ func abandonedNodes(p *metadata.Partition) (nodes []int32) {
 	return nodes
 }
 
-// checkDrain refuses to drain a node if its replicas have nowhere to go. The same request drains the nodes in
-// others.
+// checkDrain refuses to drain a node if its replicas have nowhere to go. others lists the other nodes that the same
+// request drains.
 func (r *round) checkDrain(node int32, others []int32) *Error {
 	live := []int32{}
 	for _, s := range r.placer().nodes {
@@ -265,7 +267,7 @@ func (r *round) checkDrain(node int32, others []int32) *Error {
 		n.MostReplicas = r.c.cfg.MostReplicas
 	}
 	for i := range state.Partitions {
-		state.Partitions[i].Changing = false // the drain goes on from the target of a change
+		state.Partitions[i].Changing = false // the drain starts from the target of a running reassignment
 	}
 	if stuck := placement.Stuck(state); len(stuck) > 0 {
 		return refuse(ErrPolicy, "node %d can't be drained: %s%s. %s", node, stuck[0], andMore(len(stuck)-1), placement.StuckAdvice)

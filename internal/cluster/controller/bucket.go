@@ -9,11 +9,12 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// UseBucket records that the cluster has claimed its object storage location. It may be called on any node,
-// after RequireVersion.
+// UseBucket records that the cluster has claimed its object storage location. It may be called on any node, after
+// RequireVersion.
 //
-// With an encoded image it also takes over users, ACLs, quotas, and the configs of groups and of
-// all brokers, and marks the cluster as restored, unless it is marked so.
+// If image holds the encoded metadata of a backup, UseBucket also restores the users, ACLs, quotas, and the configs
+// of groups and of all brokers, and marks the cluster as restored. A cluster that is already marked as restored
+// ignores image.
 func (c *Controller) UseBucket(ctx context.Context, image []byte) error {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_UseBucket{UseBucket: &controllerpb.UseBucket{Image: image}}}, 1)
 	if err != nil {
@@ -42,7 +43,7 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 			applyGroupConfigs(b, group, configs)
 		}
 		b.TakeProducerIDs(old.NextProducerID + producerGap)
-		if b.RaiseSchemaFloor(old.SchemaFloor); b.Topic(metadata.SchemasTopic) == nil { // It may have come later.
+		if b.RaiseSchemaFloor(old.SchemaFloor); b.Topic(metadata.SchemasTopic) == nil { // It may postdate the backup.
 			b.RaiseSchemaFloor(SchemaFloorAbove(old.SchemaFloor))
 		}
 		markRestoring(b)
@@ -53,7 +54,8 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 	return nil
 }
 
-// markRestoring leaves the rest of a restore to package recovery.
+// markRestoring puts every partition that has had no recovery into the stage Restoring, so that package recovery
+// completes the restore.
 func markRestoring(b *metadata.Builder) {
 	var topics []*metadata.Topic
 	b.EachTopic(func(t *metadata.Topic) { topics = append(topics, t) })

@@ -22,8 +22,8 @@ import (
 const (
 	magicBatch = "CMB\x01"
 	magicImage = "CMI\x01"
-	// magicSecuredImage begins an image with users or ACLs. Nodes that do not know these would drop
-	// them, so they must refuse the image.
+	// magicSecuredImage begins an image with users or ACLs. Nodes that do not support users and ACLs would drop them,
+	// so they must refuse the image.
 	magicSecuredImage = "CMI\x02"
 	magicCall         = "CMC\x01"
 	frameHead         = 8
@@ -31,6 +31,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// seal encodes m as a frame that begins with magic.
 func seal(magic string, m proto.Message) ([]byte, error) {
 	o := proto.MarshalOptions{Deterministic: true}
 	b := make([]byte, frameHead, frameHead+o.Size(m))
@@ -43,6 +44,7 @@ func seal(magic string, m proto.Message) ([]byte, error) {
 	return b, nil
 }
 
+// unseal verifies a frame and decodes it into m. what names the kind of frame in errors.
 func unseal(magic, what string, b []byte, m proto.Message) error {
 	switch {
 	case len(b) < frameHead:
@@ -224,7 +226,8 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	return b.Build(), nil
 }
 
-// putTopic adds a topic to b. raftGroups are those of the topics before it, and gets its own.
+// putTopic adds a topic to b. raftGroups is the set of Raft group ids that earlier topics use, and putTopic adds this
+// topic's ids to it.
 func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.Image_Topic, dirs []uuid.UUID) error {
 	id, err := uuid.FromBytes(pt.Id)
 	if err != nil {

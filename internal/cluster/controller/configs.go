@@ -19,7 +19,7 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 	op := &controllerpb.SetConfigs{}
 	groups, most := r.b.ConfiguredGroups(), r.c.cfg.Limits.ConfiguredGroups
 	directors := &controllerpb.ConfigUpdate{Node: -1}
-	var drained []int32 // by this command, which the builder does not have yet
+	var drained []int32 // nodes that this command drains; the builder does not show them as drained yet
 	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
 		ch := asked[i]
 		if already {
@@ -93,7 +93,7 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 			}
 		}
 		have = r.b.BrokerConfigs(u.Node)
-		layers.Broker = nil // A change of a list must not start from the leader's own value.
+		layers.Broker = nil // Appending to or subtracting from a list must not start from the leader's own value.
 	case ResourceGroup:
 		if ch.Resource == "" {
 			return nil, refuse(ErrInvalidRequest, "the group name must not be empty")
@@ -159,13 +159,12 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	return u, checkItemSize(u)
 }
 
-// narrowBounds reports whether the value in force must be stored in place of a number beyond a
-// config's bounds. A node of an earlier release would use the default for such a number, and refuse
-// further changes to its topic.
+// narrowBounds reports whether a number outside a config's supported range must be clamped before it is stored. A
+// node of an earlier release would use the default for such a number, and refuse further changes to its topic.
 func (r *round) narrowBounds() bool { return r.c.cfg.WideBounds != nil && !r.c.cfg.WideBounds() }
 
-// freeBrokerConfigBytes is the size up to which a broker's configs grow in a full image too, so
-// that an operator can still drain a node or name a super user.
+// freeBrokerConfigBytes is the size up to which a broker's configs may grow even after the image has reached
+// Limits.ImageBytes, so that an operator can still drain a node or name a super user.
 const freeBrokerConfigBytes = 16 << 10
 
 // configBytes returns the size of the configs that clients have set.
@@ -178,8 +177,8 @@ func configBytes(configs map[string]string) (n int) {
 	return n
 }
 
-// checkBrokerConfigs refuses configs that must be the same on all nodes if they are set for one,
-// and those that a node of an older release would ignore.
+// checkBrokerConfigs rejects a cluster-wide config that is set for a single node, a drain that is set for all nodes,
+// and a config that a node of an older release would ignore.
 func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_Change) *Error {
 	for _, op := range ch.Ops {
 		d, ok := config.Brokers.Lookup(op.Name)
@@ -208,7 +207,7 @@ func alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.
 	if len(ch.KeepOnly) > 0 {
 		have = maps.Clone(have)
 		maps.DeleteFunc(have, func(name, _ string) bool {
-			_, known := config.Brokers.Lookup(name) // a later release may have set others
+			_, known := config.Brokers.Lookup(name) // keep unknown configs, which a later release may have set
 			return known && !slices.Contains(ch.KeepOnly, name)
 		})
 	}
@@ -229,8 +228,7 @@ func alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.
 	return want, nil
 }
 
-// configLayers returns the broker configs of this node, from which configs that are not set take
-// their values.
+// configLayers returns the broker configs of this node, which supply the defaults for unset configs.
 func (r *round) configLayers() config.Layers {
 	return config.Layers{Broker: r.b.BrokerConfigs(r.c.cfg.NodeID), Cluster: r.b.BrokerConfigs(-1), Static: r.c.cfg.StaticConfigs}
 }

@@ -1,17 +1,32 @@
-// Package controller manages the cluster's topics, partitions, nodes and configs. The leader of the metadata
-// Raft group validates each request and turns it into commands, which every node applies to its metadata image.
+// Package controller manages the cluster's topics, partitions, nodes and configs. The leader of the metadata Raft
+// group validates each request and turns it into commands, which every node applies to its metadata image.
 //
 // A request takes these steps:
 //
 //  1. A method of Controller, called on any node, sends the request to the leader (ask.go).
-//  2. There it waits in a queue until a quorum has confirmed that the leader still leads. Then Step
-//     decides it from the current image (queue.go, decision.go).
-//  3. The decisions go into the metadata log as one batch of commands, which is valid for exactly
-//     that image. There is one such batch at a time.
-//  4. Every replica applies the batch (apply.go), or refuses it if the image has changed in
-//     between; then the leader decides again.
-//  5. With a command, the image also remembers the request (metadata.RequestMark). If the answer is
-//     lost, the request can be sent to the next leader, which does not carry it out a second time.
+//  2. There it waits in a queue until a quorum has confirmed that the leader still leads. Then Step decides it from
+//     the current image (queue.go, decision.go).
+//  3. The decisions go into the metadata log as one batch of commands, which is valid for exactly that image. There
+//     is one such batch at a time.
+//  4. Every replica applies the batch (apply.go), or refuses it if the image has changed in between; then the leader
+//     decides again.
+//  5. With a command, the image also remembers the request (metadata.RequestMark). If the answer is lost, the request
+//     can be sent to the next leader, which does not carry it out a second time.
+//
+// Terms:
+//   - The image is an immutable snapshot of the cluster metadata (metadata.Image).
+//   - An Ask is a request to the leader, and an Answer is the response. An item is one element of a request, such as
+//     a topic. To decide an item is to validate it and turn it into a command or an error.
+//   - A request's mark records which of its items were already carried out.
+//   - The apply functions return a refusal if every replica rejects a command, and damage if this release can't
+//     interpret the command, which stops the replica.
+//   - A partition's change is a reassignment or replica replacement in progress. Its target is the replica set that
+//     the partition will have afterwards.
+//   - A retired data directory was replaced, or its node was removed. The cluster never accepts it again.
+//   - A recovery restarts a partition or a cluster that has lost its majority. Each recovery of a cluster begins a
+//     new incarnation, which a random number identifies.
+//   - The bucket is the cluster's object storage. A segment list says which objects hold a partition's records.
+//   - A link replicates topics from another cluster into read-only topics, its mirrors.
 package controller
 
 import (
@@ -84,31 +99,33 @@ type Config struct {
 	// Peers returns the nodes to ask for the leader when the local replica does not know it. Nil
 	// asks the nodes of the image.
 	Peers func() []int32
-	// Live returns the nodes that can be reached now, this one included. New replicas go to them
-	// first, and preferred leaders to them only. Nil assumes that all nodes can be reached.
+	// Live returns the nodes that can be reached now, this one included. Placement prefers these nodes for new
+	// replicas, and chooses only them as preferred leaders. Nil assumes that all nodes can be reached.
 	Live func() []int32
 	// Degraded reports whether a node should get new replicas only as a last resort. It may be nil.
 	Degraded func(node int32) bool
-	// Current returns which of these nodes are not known to run this release or a later one.
-	// Commands that the release before can't read wait until there are none. Nil means that all do.
+	// Current returns which of these nodes are not known to run this release or a later one. Commands that the
+	// previous release can't read are not issued until the result is empty. Nil means that all nodes are up to date.
 	Current func(nodes []int32) (others []int32)
 	// TakesZero reports whether all nodes are known to support node id 0, which older releases can't connect to.
 	// Nil means that all do.
 	TakesZero func() bool
-	// WideBounds returns whether every node is known to follow config.Def.InForce. Nil means that
-	// all do.
+	// WideBounds reports whether every node is known to clamp a numeric config that is outside its supported range
+	// (config.Def.InForce). Nil means that all nodes do.
 	WideBounds func() bool
 	// Version is the newest version of the protocol between nodes that this node speaks.
 	// PeerVersion returns the one in use with a node, 0 while it is not connected. It may be nil.
 	Version     uint32
 	PeerVersion func(node int32) uint32
-	// Learned is called with all nodes of the cluster, as of a metadata index above this node's.
-	// This node can't follow or elect a leader that it does not know, and would get no newer
-	// metadata. Learned must not block. May be nil.
+	// Learned is called with all nodes of the cluster when a response lists them as of a metadata index above this
+	// node's. Without this callback the node could stay behind forever, because it can't follow or elect a leader
+	// that it does not know. Learned must not block, and may be nil.
 	Learned func(index uint64, nodes []*metadata.Node)
-	// ConfirmWithout asks Raft groups to confirm a majority without the replicas, by Raft group, in
-	// a node's directory. It returns those that have not, ascending. It fails if the directory is
-	// connected, with ErrNodeIdentity if it answers. With nil no directory is ever replaced.
+	// ConfirmWithout asks Raft groups to confirm that they have a majority without their replicas in the data
+	// directory of n. replicas maps each Raft group to the id of that replica. The result lists the Raft groups that
+	// have not confirmed, in ascending order. The call fails if the node is still connected with that directory, and
+	// the error is ErrNodeIdentity if the node also responds. If ConfirmWithout is nil, no directory is ever
+	// replaced.
 	ConfirmWithout func(ctx context.Context, n *metadata.Node, replicas map[uint64]uint64) (needed []uint64, err error)
 	// ReplicaCapacity returns how many replicas of partitions a node has memory for. All nodes are assumed to be
 	// like this one. Nil sets no bound.
@@ -142,19 +159,19 @@ type Controller struct {
 	machine *StateMachine
 	log     *slog.Logger
 	group   atomic.Pointer[groupRef]
-	hint    atomic.Int32 // the node that led when last heard of, or -1
+	hint    atomic.Int32 // the last known leader, or -1
 
 	mu      sync.Mutex
 	queue   []*request
 	pending *pending // nil if no read or proposal is in flight
 	closed  bool
 
-	answers lastAnswers // Step alone uses them
+	answers lastAnswers // used only by Step
 
-	orderedAt atomic.Pointer[time.Time] // when a client has last ordered moves; nil if never
+	orderedAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
 	pins      pins
 
-	// The goroutine that calls Grow and Balance alone uses these.
+	// Only the goroutine that calls Grow and Balance uses these fields.
 	growth    growth
 	balancing balancing
 
@@ -199,8 +216,8 @@ func New(cfg Config) (*Controller, error) {
 	return c, nil
 }
 
-// SetGroup gives the controller the local replica of the metadata group. A node that joins does not
-// have one before it is registered. m may be nil in a cluster that takes no further nodes.
+// SetGroup gives the controller the local replica of the metadata group. A node that joins does not have one before
+// it is registered. m may be nil in a cluster that accepts no new nodes.
 func (c *Controller) SetGroup(g Group, m Membership) {
 	c.group.Store(&groupRef{Group: g, Membership: m})
 	c.signal()
@@ -235,8 +252,8 @@ func (c *Controller) Start() {
 	})
 }
 
-// Close fails all requests and waits for the controller's goroutine: with ErrClosed those that were
-// not given to the log, with an unknown outcome those that were. It may be called twice.
+// Close fails all requests, and waits for the controller's goroutine. A request that was not yet proposed to the log
+// fails with ErrClosed, and a proposed request with an unknown outcome. Close may be called twice.
 func (c *Controller) Close() error {
 	c.mu.Lock()
 	first := !c.closed

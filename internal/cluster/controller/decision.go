@@ -21,17 +21,17 @@ import (
 type decision struct {
 	id  uuid.UUID
 	ask *controllerpb.Ask
-	// again: an earlier attempt of the request may have been carried out.
+	// again says that an earlier attempt of the request may have been carried out.
 	again bool
-	// term is the latest one whose leader the sender of this attempt knew, 0 if it does not say it.
+	// term is the latest Raft term in which the sender of this attempt knew a leader, or 0 if the request names no
+	// term.
 	term uint64
-	// planned is the image from which the leader has planned moves by itself, nil for a client's
-	// request. A partition that has changed since, because a client has ordered a move for example,
-	// is left as it is.
+	// planned is the image from which the leader planned automatic reassignments, or nil for a client's request. A
+	// partition that has changed since that image, for example by a client's reassignment, is skipped.
 	planned *metadata.Image
 	// cleared is set if the request may retire a data directory.
 	cleared *clearance
-	n       int // items
+	n       int // the number of items in the request
 	// next is the first item that is not decided. committed is the first one whose decision is not
 	// applied yet.
 	next, committed int
@@ -149,12 +149,13 @@ type round struct {
 	b          *metadata.Builder
 	batch      *controllerpb.Batch
 	bytes      int
-	partitions int // in the cluster
-	// places is computed when it is first needed, and set to nil when it is outdated.
+	partitions int // the cluster's partition count, including this round's changes
+	// places caches the replica placer. It is computed on first use, and set to nil when it is outdated.
 	places *placer
-	// folded has the new topics of the current request, which are not in b yet, by metadata.Fold.
+	// folded maps the normalized name (metadata.Fold) of each topic that the current request creates to its real
+	// name. These topics are not in b yet.
 	folded map[string]string
-	// members are those of the metadata's Raft group, if a request is to remove a node.
+	// members is the membership of the metadata Raft group. It is set only if a request removes a node.
 	members multiraft.Configuration
 }
 
@@ -165,9 +166,10 @@ func newRound(c *Controller, img *metadata.Image) *round {
 // full reports whether the batch is as large as it should get.
 func (r *round) full() bool { return r.bytes >= r.c.cfg.Limits.CommandBytes }
 
-// checkImageSize refuses an addition to an image that has reached Limits.ImageBytes. A larger image could not
-// be sent, so no node could join or catch up. The batch counts as if it only added, because the rest of a
-// message is needed for partitions: they are larger in the image than in their commands.
+// checkImageSize refuses an addition to an image that has reached Limits.ImageBytes. A larger image could not be
+// sent, so no node could join or catch up. All bytes of the current batch count as growth, even deletions. The
+// headroom between the limit and the maximum message size is needed for partitions, which are larger in the image
+// than in their commands.
 func (r *round) checkImageSize() *Error {
 	most := r.c.cfg.Limits.ImageBytes
 	if !r.c.machine.exceeds(most - r.bytes) {
@@ -277,9 +279,10 @@ func firstError(errs ...error) error {
 	return nil
 }
 
-// each decides the items of d in order until the batch is full. fn decides one item: already says
-// that the log contains its change from an earlier attempt of the request. It returns the answer
-// for the item, and the size in bytes of the change that it has added to the command, 0 for none.
+// each decides the items of d in order until the batch is full. fn decides one item: already says that the log
+// contains its change from an earlier attempt of the request. fn returns the result for the item, and the size in
+// bytes of the change that it has added to the command, 0 for none. For every item with a change, each sets the
+// item's bit in done.
 func (r *round) each(d *decision, mark metadata.RequestMark, done []byte, fn func(i int, already bool) (item *controllerpb.Item, bytes int, err *Error)) {
 	for first := true; d.next < d.n && (first || !r.full()); first = false {
 		i := d.next
@@ -333,7 +336,7 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 		item.Error = e.proto()
 		return nil
 	}
-	if n.Version < r.b.MinVersion() { // It may have connected before the version was raised.
+	if n.Version < r.b.MinVersion() { // The node may have connected before MinVersion was raised.
 		item.Error = refuse(ErrOlderNode, "the cluster uses features that the release of node %d does not know: upgrade it", n.ID).proto()
 		return nil
 	}
@@ -349,7 +352,7 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 			item.Error = e.proto()
 			return nil
 		}
-		n.MetadataReplica, n.Voter = r.b.NextReplica(), old.Voter // it votes once it has caught up
+		n.MetadataReplica, n.Voter = r.b.NextReplica(), old.Voter // the new replica votes once it has caught up
 	case old != nil:
 		n.MetadataReplica, n.Voter = old.MetadataReplica, old.Voter
 	default:
@@ -384,8 +387,8 @@ func (r *round) registerNode(d *decision, pn *controllerpb.Node) *controllerpb.C
 	return cmd
 }
 
-// checkEndpoints refuses several or named listeners while a node may run a release that drops them
-// from the metadata.
+// checkEndpoints rejects a node with multiple or named listeners while another node may run a release that drops such
+// listeners from the metadata.
 func (r *round) checkEndpoints(n *metadata.Node) *Error {
 	if len(n.Endpoints) == 0 || r.c.cfg.Current == nil {
 		return nil

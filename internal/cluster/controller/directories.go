@@ -22,29 +22,30 @@ import (
 
 // A node that has lost its disk registers with its old id and a new data directory:
 //
-//  1. The leader has every Raft group of the old directory confirm a majority without it
-//     (Directories.examine). If one does not, nothing is committed: the disk may only be unmounted,
-//     and may have the only copy of some records. The node asks again.
-//  2. One command retires the old directory, calls its replicas lost, and gives the new directory
-//     replicas with new ids (applyReplaceDirectory).
-//  3. Each Raft group exchanges the two replicas as in any change of members. Until then the old
-//     one counts in its quorum, and nothing answers for it.
+//  1. The leader asks every Raft group with a replica in the old directory to confirm a majority without that replica
+//     (Directories.examine). If any Raft group does not confirm, nothing is committed: the disk may only be
+//     unmounted, and may have the only copy of some records. The node retries, and its pending request is called a
+//     claim.
+//  2. One command retires the old directory, marks its replicas as lost, and gives the new directory replicas with
+//     new ids (applyReplaceDirectory).
+//  3. Each Raft group replaces the old replica with the new one in an ordinary membership change. Until then the old
+//     replica counts toward the quorum size, but never responds.
 
 // claimLife is how long a claim is remembered after its node has last asked.
 const claimLife = 30 * time.Second
 
-// Directories knows the new data directories that wait for the ids of their nodes. It is safe for
-// concurrent use.
+// Directories tracks the nodes that have a new data directory, and wait for the cluster to retire their old one. It
+// is safe for concurrent use.
 type Directories struct {
 	c *Controller
 
 	mu     sync.Mutex
-	claims map[int32]claim // by registered node
+	claims map[int32]claim // by node id
 }
 
 type claim struct {
 	adminapi.Claim
-	node *metadata.Node // as it registers
+	node *metadata.Node // the requested registration, with the new directory
 	old  uuid.UUID
 	at   time.Time
 }
@@ -52,11 +53,11 @@ type claim struct {
 // clearance is the leader's approval to retire a node's old data directory.
 type clearance struct {
 	node *metadata.Node  // with the new directory
-	img  *metadata.Image // whose Raft groups were asked
+	img  *metadata.Image // the image whose Raft groups confirmed their majorities
 }
 
-// Claims lists the nodes that wait, by id. The leader knows them. While there is none, the nodes
-// that were asked do.
+// Claims lists the waiting nodes in order of id. Normally only the leader knows the claims. While there is no leader,
+// each node knows the claims that it has received.
 func (ds *Directories) Claims() (out []adminapi.Claim) {
 	all := ds.current()
 	for _, id := range slices.Sorted(maps.Keys(all)) {
@@ -65,9 +66,9 @@ func (ds *Directories) Claims() (out []adminapi.Claim) {
 	return out
 }
 
-// Abandon gives a node's id to the directory that waits for it, also if partitions have no majority
-// without the old one. These stay without a leader. The error matches ErrNodeInUse if no directory
-// waits, or if it waits for another reason. Abandon may be called on any node.
+// Abandon retires a node's old data directory in favor of its new one, even if some partitions have no majority
+// without the old directory. Those partitions stay leaderless. The error matches ErrNodeInUse if the node has no
+// claim, or is waiting for another reason. Abandon may be called on any node.
 func (ds *Directories) Abandon(ctx context.Context, node int32) error {
 	ask := &controllerpb.AskAbandonDirectory{Node: node}
 	return ds.c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_AbandonDirectory{AbandonDirectory: ask}})
@@ -84,8 +85,8 @@ func (ds *Directories) current() map[int32]claim {
 	return maps.Clone(ds.claims)
 }
 
-// connected reports whether a node's registered directory is connected to this node. A directory
-// that waits accepts no connection.
+// connected reports whether a node is connected with its registered data directory. Any connection proves that,
+// because a node that waits with a new directory accepts none.
 func (ds *Directories) connected(node int32) bool {
 	cfg := &ds.c.cfg
 	return node == cfg.NodeID || cfg.PeerVersion != nil && cfg.PeerVersion(node) != 0
@@ -111,8 +112,9 @@ func (ds *Directories) wait(img *metadata.Image, n *metadata.Node, why string, n
 	return refuse(ErrNodeInUse, "the old data directory of node %d can't be retired: %s", n.ID, why)
 }
 
-// examineAsFollower handles the claims that reach no leader. It remembers one while there is none.
-// It refuses one for the id of the running leader, which takes no calls under its own id.
+// examineAsFollower handles a claim that can't reach the leader. While there is no leader, it records the claim. It
+// rejects a claim for the id of the running leader, because the leader accepts no calls that come from its own node
+// id.
 func (ds *Directories) examineAsFollower(ctx context.Context, a *controllerpb.Ask, leader int32) *Error {
 	cfg, img := &ds.c.cfg, ds.c.machine.Image()
 	switch n := claimant(img, a); {
@@ -164,13 +166,14 @@ func (ds *Directories) examine(ctx context.Context, a *controllerpb.Ask) (*clear
 		return nil, ds.wait(img, n, "the cluster's metadata has confirmed no majority without it", 0)
 	case len(needed) > 0:
 		refusal := ds.wait(img, n, fmt.Sprintf("no majority without it is confirmed for %d of its partitions", len(needed)), len(needed))
-		refusal.Msg += ": " + namePartitions(img, needed) // only for the node: ACLs may hide them from those who read claims
+		refusal.Msg += ": " + namePartitions(img, needed) // not in the claim: ACLs may hide these topics from its readers
 		return nil, refusal
 	}
 	return &clearance{n, img}, nil
 }
 
-// refuseOlder is the check of RequireVersion. Nodes that wait count with the release that they run.
+// refuseOlder returns an error unless all other nodes support replacing a directory, like the check in
+// RequireVersion. For a node with a claim, the version in the claim counts instead of the registered version.
 func (ds *Directories) refuseOlder(b *metadata.Builder, n *metadata.Node) *Error {
 	if b.MinVersion() >= transport.NewDirectoryVersion {
 		return nil
@@ -232,7 +235,7 @@ func replaceDirectory(r *round, old, n *metadata.Node) *controllerpb.Command {
 	return &controllerpb.Command{Op: &controllerpb.Command_ReplaceDirectory{ReplaceDirectory: op}}
 }
 
-// abandonDirectory decides the registration of the directory that waits.
+// abandonDirectory decides a request of Directories.Abandon by registering the node with its new directory.
 func abandonDirectory(r *round, d *decision, node int32, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
 	if mark.Has(0) {

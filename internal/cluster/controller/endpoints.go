@@ -8,9 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// kindsEndpoint is the name of an additional last endpoint, whose host lists the kinds of the
-// others. No listener can have this name. Releases up to ca231d9d would drop a new field from
-// registrations and snapshots, so that the nodes' images would differ. They keep an endpoint.
+// kindsEndpoint is the name of an additional last endpoint, whose host lists the kinds (metadata.Endpoint.Kind) of
+// the real endpoints. No listener can have this name. Releases up to ca231d9d would drop a new field from
+// registrations and snapshots, so that the nodes' images would differ. Those releases do preserve an extra endpoint.
 const kindsEndpoint = "(kinds)"
 
 // endpointsProto encodes the endpoints of a node. A node with MaxEndpoints must name no kinds,

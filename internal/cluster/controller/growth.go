@@ -18,7 +18,7 @@ import (
 // leader makes them metadata voters and gives them replicas of the internal topics. A voter that stays
 // unreachable is replaced by a non-voter.
 
-// voterAbsence is how long a voter may be away until another node gets its vote.
+// voterAbsence is how long a voter may be unreachable before another node gets its vote.
 const voterAbsence = 5 * time.Minute
 
 // Voters returns how many of a cluster's nodes vote on the metadata: enough to survive failures,
@@ -35,13 +35,13 @@ func Voters(nodes int) int {
 
 // growth is the leader's state between two calls of Grow, which alone uses it.
 type growth struct {
-	away map[int32]time.Time // since when nodes can't be reached
+	away map[int32]time.Time // when each node became unreachable
 }
 
-// Grow takes the next step in spreading metadata voters and internal topics over the nodes, if this node leads.
-// It is to be called every few seconds, by one goroutine. factors says how many replicas the partitions of
-// internal topics should have; there is at most one on each node. Grow also gives these topics a cleanup.policy
-// if they have none, and recovered partitions their replicas.
+// Grow takes the next step in spreading metadata voters and internal topics over the nodes, if this node leads. It is
+// to be called every few seconds, by one goroutine. factors says how many replicas the partitions of internal topics
+// should have; there is at most one on each node. Grow also gives these topics a cleanup.policy if they have none,
+// and restores the replication factor of recovered partitions.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
 		c.growth.away = nil // another leader may have seen these nodes since
@@ -72,9 +72,9 @@ func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	return cmp.Or(regrow(ctx, c, len(live)), refused)
 }
 
-// restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier
-// releases allowed. The change is empty, and configUpdate adds the policy. So a policy that an
-// operator sets at the same time stays. A change that fails is tried again with the next call.
+// restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier releases allowed.
+// It sends an empty config change, to which configUpdate adds the policy, so that it never overwrites a policy that
+// an operator sets at the same time. A change that fails is tried again with the next call.
 func restorePolicies(ctx context.Context, c *Controller, topics []string) {
 	for _, name := range topics {
 		t := c.machine.Image().Topics.At(name)
@@ -90,13 +90,13 @@ func restorePolicies(ctx context.Context, c *Controller, topics []string) {
 	}
 }
 
-// voters returns the nodes that should vote on the metadata, or nil if these are the ones that do.
+// voters returns the nodes that should vote on the metadata, or nil if the voters need no change.
 func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int32 {
 	if g.away == nil {
 		g.away = map[int32]time.Time{}
 	}
 	maps.DeleteFunc(g.away, func(id int32, _ time.Time) bool { return img.Nodes[id] == nil })
-	var voters, others []*metadata.Node // the others can be reached
+	var voters, others []*metadata.Node // others are the reachable non-voters
 	for _, n := range img.Nodes {
 		up := slices.Contains(live, n.ID)
 		if up || Drains(img.BrokerConfigs[n.ID]) {
@@ -114,7 +114,8 @@ func (g *growth) voters(img *metadata.Image, live []int32, now time.Time) []int3
 	slices.SortFunc(voters, byID)
 	slices.SortFunc(others, byID)
 	if len(voters) == 2 && len(others) == 0 {
-		// One of two voters can't be removed, because the other is no majority once it has stopped.
+		// If one of two voters is drained, the other becomes the only voter. Otherwise the drained node could never
+		// be removed, because the remaining voter is no majority once the drained node has stopped.
 		for i, n := range voters {
 			if stays := voters[1-i].ID; Drains(img.BrokerConfigs[n.ID]) && slices.Contains(live, stays) {
 				return []int32{stays}
@@ -170,8 +171,8 @@ func inNewRack(chosen, from []*metadata.Node) (best int) {
 	return best
 }
 
-// moreReplicas returns the reassignments that give each partition of a topic want replicas, as far
-// as there are nodes for them. Those that it has stay.
+// moreReplicas returns the reassignments that give each partition of a topic want replicas, as far as there are nodes
+// for them. Existing replicas stay where they are.
 func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (moves []Reassignment) {
 	t := img.Topics.At(topic)
 	if t == nil {
@@ -196,8 +197,9 @@ func (r *round) setVoters(d *decision, op *controllerpb.SetVoters) *controllerpb
 	d.next = 1
 	item := &controllerpb.Item{}
 	d.ans.Items[0] = item
-	// A leader without a vote in the image has lost it by such a change. So the command is in use
-	// already, and a node that is down must not keep the vote because its release is unknown.
+	// If the image lists the leader itself as a non-voter, an earlier SetVoters command removed its vote. The cluster
+	// then uses the command already, so the release check is skipped. Otherwise a node that is down would keep its
+	// vote only because its release is unknown.
 	self := r.b.Node(r.c.cfg.NodeID)
 	if err := r.refuseOlder("changes of the metadata's voters"); err != nil && (self == nil || self.Voter) {
 		item.Error = err.proto()

@@ -10,10 +10,10 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// An attempt of a request may arrive after a later attempt was answered. It must change nothing.
+// An attempt of a request may arrive after a later attempt was answered. The late attempt must change nothing.
 //   - A leader that has given that answer remembers it (lastAnswers).
-//   - Any later leader refuses the attempt, because it names an earlier term (outdated). A sender
-//     that still waits learns the term from the refusal, and tries again.
+//   - Any later leader refuses the attempt, because it names an earlier term (outdated). A sender that still waits
+//     learns the term from the refusal, and tries again.
 //   - Two attempts of a request are never decided in the same round (Controller.fill).
 
 // harmsLate reports whether a late attempt of the request could undo a later change.
@@ -40,9 +40,9 @@ const (
 	maxLastAnswerBytes = 32 << 20
 )
 
-// lastAnswers has this node's answers to requests whose earlier attempts may still arrive, the
-// oldest first. The image marks only the items that have changed something. A late attempt would
-// decide the other items again, and could delete a topic that was created after the answer.
+// lastAnswers has this node's answers to requests whose earlier attempts may still arrive, the oldest first. The
+// image is not enough, because it records only the items that have changed something. A late attempt would decide the
+// other items again, and could delete a topic that was created after the answer.
 type lastAnswers []lastAnswer
 
 type lastAnswer struct {
@@ -52,8 +52,8 @@ type lastAnswer struct {
 	bytes   int
 }
 
-// to returns the answer for an attempt, or nil. An answer does not hold for an attempt that names a
-// later term: another leader may have carried the request out in between.
+// to returns the remembered answer to an attempt, or nil. An answer is not valid for an attempt that names a later
+// term: another leader may have carried the request out in between.
 func (l lastAnswers) to(d *decision) *controllerpb.Answer {
 	for _, a := range l {
 		if a.request == d.id && d.term <= a.term {
@@ -63,7 +63,7 @@ func (l lastAnswers) to(d *decision) *controllerpb.Answer {
 	return nil
 }
 
-// add remembers the answer of a complete decision, if its request was sent before.
+// add remembers the answer of a complete decision, if its request is a retry whose earlier attempts could do harm.
 func (l *lastAnswers) add(d *decision) {
 	if !d.again || !d.harmsLate() {
 		return

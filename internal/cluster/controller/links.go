@@ -17,11 +17,12 @@ import (
 // version after the present one, so a change that is late or repeated is refused.
 type LinkChange struct {
 	Name string
-	// Link, unless it is nil, replaces the link. The cluster's ACLs follow its Copied.
+	// Link, unless it is nil, replaces the link. ACLs that enter or leave Link.Copied are created in or deleted from
+	// the cluster.
 	Link *metadata.Link
 	// Delete removes a link without mirrors. Its ACLs stay.
 	Delete bool
-	// Mirrors are by the ids of their topics.
+	// Mirrors holds the new mirror states by topic id.
 	Mirrors map[uuid.UUID]*metadata.Mirror
 	// SchemaFloor raises metadata.Image.SchemaFloor. Nodes of release 0.4.0 ignore it.
 	SchemaFloor int32 `json:",omitempty"`
@@ -65,6 +66,7 @@ func (c *LinkChange) fits(r *round) *Error {
 	return nil
 }
 
+// check rejects a change with outdated versions, and the deletion of a link that still has mirrors.
 func (c *LinkChange) check(b *metadata.Builder) (refusal *Error) {
 	old := cmp.Or(b.Link(c.Name), &metadata.Link{})
 	stale := c.Link == nil && old.Version == 0 || c.Link != nil && c.Link.Version != old.Version+1
@@ -127,7 +129,8 @@ func applyChangeLink(b *metadata.Builder, text []byte) (refusal, damage error) {
 	return nil, nil
 }
 
-// linkJSON encodes texts and numbers, which can't fail. Nil gives no bytes.
+// linkJSON encodes v as JSON, and returns no bytes for nil. Encoding can't fail, because v holds only strings and
+// numbers.
 func linkJSON[T any](v *T) (text []byte) {
 	if v != nil {
 		text, _ = json.Marshal(v)

@@ -32,7 +32,8 @@ type Checkpointer interface {
 	// Checkpoint stores state, which contains everything up to the entry (index, term). It does not
 	// block. The caller must not change state afterwards.
 	Checkpoint(index, term uint64, state []byte)
-	// CheckpointSynced also calls done, with nil once a restart begins there or later.
+	// CheckpointSynced is like Checkpoint, but calls done with nil once the checkpoint is durable, so that a restart
+	// begins at this checkpoint or a later one.
 	CheckpointSynced(index, term uint64, state []byte, done func(error))
 }
 
@@ -41,9 +42,8 @@ type MachineConfig struct {
 	Logger *slog.Logger
 	// Clock is the clock of Await. Nil selects the system's.
 	Clock clock.Clock
-	// CheckpointEntries and CheckpointBytes say after how many entries, or bytes of entries, a
-	// checkpoint is stored. If twice the size of the image is more than CheckpointBytes, it counts
-	// instead.
+	// CheckpointEntries and CheckpointBytes say after how many entries, or bytes of entries, a checkpoint is stored.
+	// The byte threshold is raised to twice the size of the image if that is larger.
 	CheckpointEntries int
 	CheckpointBytes   int
 }
@@ -63,7 +63,7 @@ type StateMachine struct {
 		img   *metadata.Image
 		bytes []byte // img, encoded
 	}
-	// size estimates the bytes of the encoded image: the last encoding, and the entries since.
+	// size estimates the bytes of the encoded image: the size of the last encoding plus the entries applied since.
 	size atomic.Int64
 	// checkpointed is the index of the last checkpoint, and sinceBytes the bytes applied since.
 	checkpointed atomic.Uint64
@@ -297,8 +297,8 @@ func (s *StateMachine) exceeds(limit int) bool {
 	return len(b) > limit
 }
 
-// Stage implements multiraft.StateMachine. There is nothing to fetch, because the snapshot contains
-// the whole image. Stage checks it, while it can still be refused.
+// Stage implements multiraft.StateMachine. There is nothing to fetch, because the snapshot contains the whole image.
+// Stage only validates the snapshot, while it can still be rejected.
 func (s *StateMachine) Stage(snap *raftpb.Snapshot, _ multiraft.Peer, done func(error)) {
 	_, err := DecodeImage(snap.Data)
 	done(err)
@@ -362,8 +362,8 @@ func (s *StateMachine) CheckpointNow() {
 	(*c).Checkpoint(st.index, st.term, data)
 }
 
-// Save returns once a restart begins with the present image or a later one, and returns the index
-// of that image. Bind must have been called.
+// Save waits until the current image or a later one is durably checkpointed, and returns the index of that image.
+// Bind must have been called.
 func (s *StateMachine) Save(ctx context.Context) (index uint64, err error) {
 	for {
 		st := s.state.Load()

@@ -20,19 +20,19 @@ type Reassignment struct {
 
 // ReassignResult is the result of a Reassignment. Results are in the order of the request.
 type ReassignResult struct {
-	// Index is that of the first image with the change.
+	// Index is the log index of the first image with the change.
 	Index uint64
 	Err   error
 }
 
-// Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided by
-// itself. It does not wait for the moves: in the image, partitions that are moving have a Change.
-// keepFactor refuses changes of the number of replicas. It may be called on any node.
+// Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided independently. It
+// does not wait for the moves: in the image, partitions that are moving have a Change. keepFactor refuses changes of
+// the number of replicas. It may be called on any node.
 func (c *Controller) Reassign(ctx context.Context, all []Reassignment, keepFactor bool) []ReassignResult {
 	return reassign(ctx, all, keepFactor, c.ask)
 }
 
-// reassign is Reassign. It makes the request with ask.
+// reassign implements Reassign, and sends the request through the function ask.
 func reassign(ctx context.Context, all []Reassignment, keepFactor bool,
 	ask func(context.Context, *controllerpb.Ask, int) (*controllerpb.Answer, error)) []ReassignResult {
 	moves := &controllerpb.AskReassign{KeepReplicationFactor: keepFactor}
@@ -51,21 +51,20 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool,
 	return out
 }
 
-// ReplaceReplica replaces a replica whose log is corrupt or gone by a new one on the same node, which starts
-// empty and catches up from the others. It returns once this is decided; the node drops the old replica as soon
-// as it has the image. If the other replicas have no healthy majority, nothing is done, and the error matches
-// ErrNoQuorum. Replacing a replica again is not an error. It may be called on any node. confirmed says that a
-// quorum has confirmed an intact leader of the Raft group since the replica was fenced; leaders of earlier
-// releases can't be asked for that.
+// ReplaceReplica replaces a replica whose log is corrupt or gone by a new one on the same node, which starts empty
+// and catches up from the others. It returns once this is decided; the node drops the old replica as soon as it has
+// the image. If the other replicas have no healthy majority, nothing is done, and the error matches ErrNoQuorum.
+// Replacing a replica again is not an error. It may be called on any node. confirmed says that a quorum has confirmed
+// an intact leader of the Raft group since the replica was fenced; leaders of earlier releases do not support that
+// confirmation.
 func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group,
 		Replica: replica, Confirmed: confirmed}}})
 }
 
-// EndChange reports that the change of a partition's replicas is complete: its Raft group has
-// exactly these voters, and no other members. number is that of the change. If the partition has
-// another change by now, even one with the same target, nothing is done. It may be called on any
-// node.
+// EndChange reports that the change of a partition's replicas is complete: its Raft group has exactly these voters,
+// and no other members. number identifies the change (metadata.Change.Number). If the partition has another change by
+// now, even one with the same target, nothing is done. It may be called on any node.
 func (c *Controller) EndChange(ctx context.Context, group, number uint64, voters []uint64) error {
 	voters = slices.Sorted(slices.Values(voters))
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_EndChange{EndChange: &controllerpb.EndChange{Group: group, Voters: voters, Number: number}}})

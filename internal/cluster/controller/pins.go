@@ -11,7 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 )
 
-// pins has the topics that got partitions with an explicit assignment within Config.ManualMovePause.
+// pins tracks the topics whose replicas a client has assigned explicitly. Such a topic is pinned for
+// Config.ManualMovePause: the balancer moves its replicas only off leaving nodes and full disks.
 type pins struct {
 	mu    sync.Mutex
 	until map[uuid.UUID]time.Time
@@ -39,7 +40,7 @@ func (p *pins) expire(now time.Time) {
 	maps.DeleteFunc(p.until, func(_ uuid.UUID, until time.Time) bool { return !now.Before(until) })
 }
 
-// mark sets Pinned in partitions, which must be those of img.
+// mark sets Pinned on the partitions of pinned topics. All partitions must belong to topics of img.
 func (p *pins) mark(img *metadata.Image, partitions []placement.Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,12 +26,14 @@ type placer struct {
 type spot struct {
 	id   int32
 	rack string
-	live bool // it can be reached
+	live bool // the node is reachable
 	// drains says that the node is being drained, and gets a replica only if there is no other.
 	drains bool
-	// avoided says the same of a node that is degraded, or that some clients can't use (metadata.Avoided).
+	// avoided says that the node is degraded, or lacks a listener that clients need (metadata.Avoided). Such a node
+	// also gets a replica only as a last resort.
 	avoided bool
-	// The node's replicas and leaderships in all, and of the topic that is being placed.
+	// These fields count the node's replicas and preferred leaderships, in total and for the topic that is being
+	// placed.
 	replicas, leaders           int
 	topicReplicas, topicLeaders int
 }
@@ -137,9 +139,9 @@ func (p *placer) count(ps []*controllerpb.Placement, n int) {
 	}
 }
 
-// spread places n partitions of a topic, numbered from first on, with factor replicas each. Nodes
-// that can't be reached get replicas only if there are too few others, never a preferred leader,
-// and never so many of a partition that it could not commit.
+// spread places n partitions of a topic, numbered from first on, with factor replicas each. Unreachable nodes get
+// replicas only if there are too few reachable nodes. The preferred leader and a majority of each partition's
+// replicas are always on reachable nodes.
 func (p *placer) spread(request uuid.UUID, topic string, first, n, factor int) ([]*controllerpb.Placement, *Error) {
 	switch {
 	case factor < 1:
@@ -179,8 +181,8 @@ func (p *placer) spread(request uuid.UUID, topic string, first, n, factor int) (
 	return out, nil
 }
 
-// extend adds nodes that can be reached to those of a partition, until it has factor replicas or
-// there are none left.
+// extend appends reachable nodes to a partition's node list, until the list has factor entries or no node is left.
+// rotate breaks ties between nodes.
 func (p *placer) extend(nodes []int32, factor, rotate int) []int32 {
 	racks := make(map[string]int, factor)
 	for _, id := range nodes {

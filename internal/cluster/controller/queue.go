@@ -67,7 +67,8 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 	}
 	c.mu.Lock()
 	r.abandoned = true
-	// While the log stalls, the queue would keep memory that no limit counts any more.
+	// Remove the abandoned request now. While the log is stalled, it would otherwise hold memory that no limit
+	// accounts for.
 	c.queue = slices.DeleteFunc(c.queue, func(q *request) bool { return q == r })
 	proposed := r.proposed
 	c.mu.Unlock()
@@ -85,7 +86,7 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 // pending holds requests that wait for the log. First they wait for a read index, by which a quorum
 // confirms that this node leads, and then for the commit of their batch.
 type pending struct {
-	requests []*request          // of a large request, the batch may have only the first items
+	requests []*request          // the batch may hold only the first items of a large request
 	batch    *controllerpb.Batch // nil while waiting for the read index
 	answered bool                // err is set
 	err      error
@@ -154,13 +155,13 @@ func (c *Controller) confirm() (more bool) {
 func (r *request) removesNode() bool { return r.decision.ask.GetRemoveNode() != nil }
 
 // beginsBatch reports whether a request must not follow other commands in a batch:
-//   - The removal of a node, because the Raft group still follows the image before them.
+//   - The removal of a node, because the Raft group has not yet adapted its membership to those commands.
 //   - The deletion of ACLs, because it may be as large as the image, and nearly fill a message.
 func (r *request) beginsBatch() bool { return r.removesNode() || r.decision.ask.GetDeleteAcls() != nil }
 
-// readMembers answers p with the members of the metadata's Raft group, once its log is applied to
-// the end. The log may hold a change that gives a node the vote which the image has taken back
-// since. If that node were removed, the Raft group would need it forever.
+// readMembers waits until the metadata log is applied to its end, stores the Raft group's membership in p, and
+// completes p. The wait is needed because the log may hold a membership change that promotes a node which the image
+// no longer lists as a voter. If that node were removed, the Raft group would need its vote forever.
 func (c *Controller) readMembers(group Membership, p *pending) {
 	group.Confirm(func(err error) {
 		if err != nil {
@@ -174,9 +175,9 @@ func (c *Controller) readMembers(group Membership, p *pending) {
 	})
 }
 
-// complete answers the requests of a batch or read that the log has answered. It puts back into the
-// queue the requests that must be decided again, because the image has changed in between, and
-// those that have items left to decide.
+// complete answers the requests in p, once Raft has reported the outcome of their batch or read index. It puts back
+// into the queue the requests that must be decided again, because the image has changed in between, and those that
+// have items left to decide.
 func (c *Controller) complete(p *pending) {
 	img := c.machine.Image()
 	var again []*request
@@ -249,10 +250,9 @@ func (c *Controller) answerTo(p *pending) func(error) {
 	}
 }
 
-// fill decides requests until the round's batch is full, and returns those that it decided and
-// those that are left. Requests that their callers have abandoned are dropped. A second attempt of
-// a request ends the round, because it may need the answer to the first one. So does a request
-// that must begin a batch.
+// fill decides requests until the round's batch is full, and returns those that it decided and those that are left.
+// Requests that their callers have abandoned are dropped. A second attempt of a request ends the round, because it
+// may need the answer to the first one. A request that must begin a batch also ends the round.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
 	status, taken := c.status(), map[uuid.UUID]bool{}
 	for i, req := range queue {
@@ -289,7 +289,7 @@ func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request)
 func (c *Controller) notLeader(s multiraft.Status) error {
 	leader := s.LeaderNode
 	if s.IsLeader {
-		leader = c.cfg.NodeID // about to be ready
+		leader = c.cfg.NodeID // this node was elected, and will soon be ready
 	}
 	return &multiraft.NotLeaderError{Group: metadata.MetadataGroup, Term: s.Term, LeaderNode: leader}
 }

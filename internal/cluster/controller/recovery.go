@@ -16,22 +16,23 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// This file keeps the stages of recoveries in the metadata. Package recovery takes the steps.
+// This file records in the metadata which stage each partition's recovery has reached. Package recovery performs the
+// recovery itself.
 
-// RecoveryStep takes the recovery of a partition to a stage.
+// RecoveryStep advances the recovery of a partition to a stage.
 type RecoveryStep struct {
 	Group uint64
-	// To is the new state. A step to Choosing begins a recovery, and has the next number. Any other
-	// has the present number. So a step that is late or repeated changes nothing.
+	// To is the new recovery state. A step to the stage Choosing begins a recovery, and must have the next
+	// Recovery.Number. Every other step must have the current number. So a late or repeated step changes nothing.
 	To metadata.Recovery
-	// Replicas are the ids of those that stay. If there are none, Node gets an empty replica.
+	// Replicas are the ids of the replicas that the partition keeps. If there are none, Node gets an empty replica.
 	Replicas []uint64
 	Node     int32
 	// SchemaFloor raises metadata.Image.SchemaFloor.
 	SchemaFloor int32
 }
 
-// Recover commits steps, and returns once this node's image has them. The caller has required
+// Recover commits steps, and returns once this node's image has them. The caller must first call RequireVersion with
 // transport.RecoveryVersion. It may be called on any node.
 func (c *Controller) Recover(ctx context.Context, steps []RecoveryStep) error {
 	for some := range slices.Chunk(steps, c.cfg.Limits.Items) {
@@ -59,7 +60,7 @@ func decideRecover(r *round, d *decision, op *controllerpb.Recover) *controllerp
 	return &controllerpb.Command{Op: &controllerpb.Command_Recover{Recover: op}}
 }
 
-// applyRecover takes the steps that fit their partitions, and skips the others.
+// applyRecover applies the steps that match their partition's current recovery state, and skips outdated steps.
 func applyRecover(b *metadata.Builder, op *controllerpb.Recover) {
 	partitions := map[*metadata.Topic][]*metadata.Partition{}
 	for _, s := range op.Steps {
@@ -95,7 +96,8 @@ func applyRecover(b *metadata.Builder, op *controllerpb.Recover) {
 	}
 }
 
-// withBucket completes next, the result of choosing for p, with what a step says about the bucket.
+// withBucket copies the object storage settings of the step's state to into next, and returns next. p is the
+// partition before the step, and next is what choosing returned for p.
 func withBucket(next, p *metadata.Partition, to metadata.Recovery) *metadata.Partition {
 	next.Recovery.WithoutBucket = to.WithoutBucket
 	if to.Import != nil {
@@ -105,8 +107,9 @@ func withBucket(next, p *metadata.Partition, to metadata.Recovery) *metadata.Par
 	return next
 }
 
-// tieredIfImported turns a topic's tiered storage on if one of some partitions imports a tiered list.
-// The surviving configs may be older than the list, and would then delete its records.
+// tieredIfImported enables tiered storage on t if any partition in ps is recovered from a segment list whose records
+// stay in the bucket. The surviving topic configs may be older than that list, and would then cause its records to be
+// deleted.
 func tieredIfImported(t *metadata.Topic, ps []*metadata.Partition) *metadata.Topic {
 	importsTiered := func(p *metadata.Partition) bool { return p.Recovery.Import != nil && p.Recovery.Import.Tiered }
 	if metadata.Tiered(t.Configs) || !slices.ContainsFunc(ps, importsTiered) {
@@ -118,8 +121,9 @@ func tieredIfImported(t *metadata.Topic, ps []*metadata.Partition) *metadata.Top
 	return &next
 }
 
-// choosing returns a partition whose recovery begins with some survivors, or else with an empty
-// replica on a node. An import is given up, and the survivors from before it take its place.
+// choosing returns a copy of p at the first stage of a new recovery. Its replicas are the survivors, or one empty
+// replica on node if there are none. If p was importing records from the bucket, that import is abandoned, and the
+// replicas from before the import become the survivors.
 func choosing(b *metadata.Builder, p *metadata.Partition, survivors []metadata.Replica, node int32) *metadata.Partition {
 	if p.Recovery.Import != nil {
 		survivors = slices.DeleteFunc(slices.Clone(p.Recovery.SetAside()), func(r metadata.Replica) bool {
@@ -136,7 +140,8 @@ func choosing(b *metadata.Builder, p *metadata.Partition, survivors []metadata.R
 	return next
 }
 
-// reduced returns a partition that has only some of its replicas, and is to get the others back.
+// reduced returns a copy of p that has only the surviving replicas, and records in Wanted the replication factor to
+// restore.
 func reduced(p *metadata.Partition, survivors []metadata.Replica) *metadata.Partition {
 	next := *p
 	next.Replicas, next.Change, next.Founders = survivors, nil, p.Founding()
@@ -144,12 +149,13 @@ func reduced(p *metadata.Partition, survivors []metadata.Replica) *metadata.Part
 	return &next
 }
 
-// producerGap is metadata.RecoveryGap for producer ids, which nodes take in blocks.
+// producerGap is how many producer ids a recovery or restore skips, because lost nodes may have used them. It is
+// larger than metadata.RecoveryGap, because nodes reserve producer ids in blocks.
 const producerGap = 1 << 40
 
-// Rebootstrap returns the first image of a cluster's new incarnation, with an index. Its nodes are the
-// survivors, which old must have, and the first of them is the only voter. The recovery of each partition
-// begins, unless it has a majority among them.
+// Rebootstrap returns the first image, at the given log index, of a cluster that is recovered as a new incarnation.
+// The image keeps only the surviving nodes, which must all be in old, and the first survivor is the only metadata
+// voter. A recovery begins for each partition that has no majority among the survivors.
 func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int32) *metadata.Image {
 	img := *old
 	img.Incarnation = incarnation
@@ -158,7 +164,7 @@ func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int
 	}
 	img.NextReplica += metadata.RecoveryGap
 	img.NextProducerID += producerGap
-	if img.Topics.At(metadata.SchemasTopic) == nil { // the lost nodes may have had it
+	if img.Topics.At(metadata.SchemasTopic) == nil { // the lost nodes may have created the topic
 		img.SchemaFloor = SchemaFloorAbove(img.SchemaFloor)
 	}
 	b := metadata.NewBuilder(&img)
@@ -181,7 +187,7 @@ func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int
 				return n == nil || n.Dir != r.Dir || p.Lost(r.ID)
 			})
 			switch {
-			case len(left) == len(p.All()) && len(left) > 0: // A partition that only the bucket knows has none.
+			case len(left) == len(p.All()) && len(left) > 0: // A partition known only from the bucket has no replicas.
 			case p.Change == nil && !p.Recovery.Pending() && 2*len(left) > len(p.Replicas):
 				next := reduced(p, left)
 				next.Change = &metadata.Change{Target: sortedIDs(left), Number: index} // its Raft group removes the others
@@ -195,13 +201,14 @@ func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int
 	return b.Build()
 }
 
-// SchemaFloorAbove returns the floor that follows the highest schema id which has survived.
+// SchemaFloorAbove returns the id above which new schemas are numbered after a recovery. It leaves a gap after the
+// highest surviving id, because lost schemas may have used those ids.
 func SchemaFloorAbove(highest int32) int32 {
 	return highest + min(metadata.RecoveryGap, (math.MaxInt32-highest)/2)
 }
 
-// regrow gives partitions the replicas back that they had before a recovery, as far as there are
-// nodes for them.
+// regrow restores the replication factor that partitions had before a recovery, as far as there are enough live
+// nodes.
 func regrow(ctx context.Context, c *Controller, live int) error {
 	img := c.machine.Image()
 	var short []metadata.PartitionRef

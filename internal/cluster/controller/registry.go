@@ -11,8 +11,9 @@ func refuseForRegistry(change string) *Error {
 	return refuse(ErrPolicy, "%s can't %s while it belongs to the schema registry (%s=true)", metadata.SchemasTopic, change, config.RegistryMark)
 }
 
-// keepRegistry checks the configs that a topic is to have, if it is the registry's. A request that
-// replaces all configs keeps the two that protect the schemas, unless it names them.
+// keepRegistry validates the new configs want if t is the schema registry's topic. A request that replaces all
+// configs keeps config.RegistryMark and cleanup.policy, which protect the schemas, unless the request sets them
+// explicitly.
 func keepRegistry(t *metadata.Topic, want map[string]string, replace bool) *Error {
 	if !t.OfRegistry() {
 		return nil
@@ -36,7 +37,8 @@ func checkGuard(r *round, want map[string]string) *Error {
 	return refuseOlderThan(r, transport.GuardVersion)
 }
 
-// applyGuard keeps such nodes out of the cluster, with the same command that sets the configs.
+// applyGuard raises the cluster's minimum protocol version if configs has schema validation configs. The command that
+// sets them thus also excludes the nodes that would ignore them.
 func applyGuard(b *metadata.Builder, configs map[string]string) {
 	if config.HasGuardConfigs(configs) {
 		b.RequireVersion(transport.GuardVersion)

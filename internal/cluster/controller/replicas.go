@@ -18,14 +18,14 @@ import (
 // often one node's lost replica is replaced within a reassignment.
 const maxAdded = 32
 
-// outgrows reports whether more new replicas are too many for the change under way. A change can
-// always begin, and can always get a target without new replicas. Lost replicas do not count,
-// so that a change can leave a bad disk.
+// outgrows reports whether the running reassignment would exceed maxAdded with the given number of additional
+// replicas. Starting a reassignment is always allowed, and so is a new target that needs no new replicas. Lost
+// replicas do not count, so that a reassignment can still move off a bad disk.
 func outgrows(p *metadata.Partition, more int) bool {
 	return p.Change != nil && more > 0 && added(p, func(x metadata.Replica) bool { return !p.Lost(x.ID) })+more > maxAdded
 }
 
-// added returns how many of the new replicas of a partition's change match.
+// added counts the replicas that the partition's current change has added and for which match returns true.
 func added(p *metadata.Partition, match func(metadata.Replica) bool) (n int) {
 	for _, x := range p.All()[len(p.Replicas):] {
 		if match(x) {
@@ -82,8 +82,8 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 				more++
 			}
 		}
-		// The leader gives a change another target only to take it off a leaving node. The change
-		// may never end otherwise.
+		// Automatic reassignments are exempt from the limit. The leader retargets a reassignment only to move it off
+		// a leaving node, and the reassignment might never finish otherwise.
 		if d.planned == nil && outgrows(p, more) {
 			return item, 0, refuse(ErrPolicy,
 				"%s-%d already has %d replicas in its current reassignment: wait for that to complete first", a.Topic,
@@ -127,8 +127,9 @@ func (r *round) checkMove(a *controllerpb.AskReassign_Partition, p *metadata.Par
 	return nil
 }
 
-// slotsOn returns the replicas on the nodes that the request names. Replicas that are there already
-// stay, even those of a change that is not complete.
+// slotsOn returns the target of a reassignment, with one slot for each node that the request names. A slot reuses the
+// node's existing replica, even one that an unfinished change has added. A slot with replica id 0 asks for a new
+// replica.
 func (r *round) slotsOn(a *controllerpb.AskReassign_Partition, p *metadata.Partition, keepFactor bool) ([]*controllerpb.ChangeReplicas_Slot, *Error) {
 	bad := func(format string, args ...any) ([]*controllerpb.ChangeReplicas_Slot, *Error) {
 		return nil, refuse(ErrInvalidAssignment, "%s-%d: %s", a.Topic, a.Partition, fmt.Sprintf(format, args...))
@@ -220,8 +221,8 @@ func (r *round) replace(d *decision, a *controllerpb.AskReplace) *controllerpb.C
 	return cmd
 }
 
-// replacement returns the change that marks a replica as lost. If the target has it, a new one on the same node
-// takes its place.
+// replacement returns the change that marks a replica as lost. If the partition's target includes that replica, a new
+// replica on the same node replaces it.
 func replacement(p *metadata.Partition, lost uint64) *controllerpb.ChangeReplicas_Partition {
 	m := &controllerpb.ChangeReplicas_Partition{Group: p.Group, Lost: []uint64{lost}}
 	for _, have := range p.Target() {
@@ -237,17 +238,19 @@ func replacement(p *metadata.Partition, lost uint64) *controllerpb.ChangeReplica
 // mayBeNeeded returns why a partition may still need a corrupt replica, nil if it does not.
 func (r *round) mayBeNeeded(topic *metadata.Topic, p *metadata.Partition, gone metadata.Replica, confirmed bool) *Error {
 	if confirmed && slices.Contains(p.Target(), gone) && (reachesOtherNodes(p) || p.Change != nil && len(p.Replicas) < 3) {
-		// The Raft group may have the voters of an earlier target, so the previous replicas do not tell whether it
-		// has a majority. The confirmation does. A shrink that was reverted has added no replica, and two previous
-		// replicas have no majority without one of them.
+		// Rely on the quorum's confirmation instead of counting the original replicas. The Raft group may have the
+		// voters of an earlier target, so that count does not show whether it has a majority. The second condition
+		// covers a reverted shrink: it has added no replica, and two original replicas never have a majority without
+		// one of them.
 		return nil
 	}
 	sets := [][]metadata.Replica{p.Replicas, p.Target()}
 	small := len(p.Target()) < 3 && slices.Contains(p.Target(), gone)
 	spare := confirmed && (small || !slices.Contains(p.Replicas, gone))
 	if spare {
-		// A quorum has confirmed a leader without the corrupt replica. The change would never end, because the
-		// replica is a new one, or a small target has no majority without it.
+		// A quorum has confirmed a leader without the corrupt replica. Check only the original replicas. Requiring a
+		// majority of the target too would block the change forever if the corrupt replica is a new one, or if the
+		// target is too small to have a majority without it.
 		sets = sets[:1]
 	}
 	for _, set := range sets {
@@ -292,7 +295,7 @@ func turnedBack(p *metadata.Partition) (out []metadata.Replica) {
 	return out
 }
 
-// countHealthy returns how many replicas of set, other than one, are not lost and can be reached.
+// countHealthy counts the replicas in set that are reachable and not lost, excluding the replica whose id is without.
 func (r *round) countHealthy(p *metadata.Partition, set []metadata.Replica, without uint64) (n int) {
 	places := r.placer()
 	for _, x := range set {
@@ -307,7 +310,7 @@ func (r *round) endChange(d *decision, a *controllerpb.EndChange) *controllerpb.
 	d.next = 1
 	d.ans.Items[0] = &controllerpb.Item{}
 	if _, p := r.b.Group(a.Group); p == nil || !ends(p, a) {
-		return nil // it has ended, or the partition has another change
+		return nil // the change has already ended, or another change has replaced it
 	}
 	cmd := &controllerpb.Command{Op: &controllerpb.Command_EndChange{EndChange: a}}
 	r.bytes += proto.Size(cmd)
@@ -315,10 +318,9 @@ func (r *round) endChange(d *decision, a *controllerpb.EndChange) *controllerpb.
 	return cmd
 }
 
-// ends reports whether a report of a completed change is about the current change of the partition.
-// The target alone does not tell: two changes that were cancelled have the same target. If a late
-// report about the first one ended the second, replicas would be dropped that the Raft group still
-// needs.
+// ends reports whether a report of a completed change is about the current change of the partition. The target alone
+// does not identify a change: two changes that were cancelled have the same target. If a late report about the first
+// one ended the second, replicas would be dropped that the Raft group still needs.
 func ends(p *metadata.Partition, e *controllerpb.EndChange) bool {
 	return p.Change != nil && p.Change.Number == e.Number && slices.Equal(slices.Sorted(slices.Values(p.Change.Target)), e.Voters)
 }
@@ -355,7 +357,7 @@ func applyChangeReplicas(b *metadata.Builder, op *controllerpb.ChangeReplicas) (
 			}
 		}
 	}
-	// Each topic is replaced once, because that takes time for all of its partitions.
+	// Each topic is replaced once, because the cost of replacing it grows with its partition count.
 	partitions := map[*metadata.Topic][]*metadata.Partition{}
 	for _, m := range op.Partitions {
 		t, p := b.Group(m.Group)
@@ -476,8 +478,8 @@ func (r *round) removeNode(d *decision, id int32, mark metadata.RequestMark, don
 			return nil
 		}
 		if voters == 1 {
-			// The Raft group is about to give it the vote, perhaps by an entry that is in the log
-			// already, and would then need it forever.
+			// The image names this node as the only voter. The Raft group is about to promote it, perhaps by an entry
+			// that is already in the log, and would then need the removed node forever.
 			item.Error = refuse(ErrNodeInUse, "node %d is the only one that votes on the cluster's metadata: drain it first, "+
 				"so that its vote goes to a node that is not drained", id).proto()
 			return nil
@@ -490,9 +492,9 @@ func (r *round) removeNode(d *decision, id int32, mark metadata.RequestMark, don
 	return cmd
 }
 
-// needsVote reports whether n is among these voters of the metadata's Raft group, and the others
-// that can be reached are no majority. The group's voters follow those of the image, and a node may
-// still be needed long after the image has given its vote away.
+// needsVote reports whether n is among these voters of the metadata's Raft group, and the others that can be reached
+// are no majority. The Raft group's actual voters lag behind the voters in the image, so a node may still be needed
+// long after the image has given its vote away.
 func (r *round) needsVote(voters []uint64, n *metadata.Node) bool {
 	reachable := 0
 	r.b.EachNode(func(m *metadata.Node) {
@@ -503,10 +505,10 @@ func (r *round) needsVote(voters []uint64, n *metadata.Node) bool {
 	return slices.Contains(voters, n.MetadataReplica) && reachable <= len(voters)/2
 }
 
-// successor chooses the node that gets the metadata vote of a removed node: one without a vote, or
-// -1 if there is none. Nodes that can be reached come first. If none can, the vote still goes to
-// one of them, because otherwise the number of voters would shrink permanently: the metadata group
-// waits for that node unless the other voters are more than a majority.
+// successor chooses the node that gets the metadata vote of a removed node: one without a vote, or -1 if there is
+// none. Reachable nodes are preferred. If there are none, an unreachable node is chosen, because otherwise the number
+// of voters would shrink permanently: the metadata group waits for that node unless the other voters are more than a
+// majority.
 func (r *round) successor(id int32) int32 {
 	node, live := int32(-1), false
 	r.b.EachNode(func(m *metadata.Node) {

@@ -21,7 +21,7 @@ import (
 // SecurityResult is the result for one item of a request about users or ACLs. Results are in the
 // order of the request.
 type SecurityResult struct {
-	// Index is that of the first image with the change.
+	// Index is the log index of the first image with the change.
 	Index uint64
 	// Deleted are the ACLs that a filter has removed. It is empty if the answer to the first
 	// attempt of the request was lost.
@@ -29,13 +29,14 @@ type SecurityResult struct {
 	Err     error
 }
 
-// ChangeUsers sets and removes credentials of users, each by itself. It may be called on any node.
+// ChangeUsers sets and removes credentials of users, and each change succeeds or fails independently. It may be
+// called on any node.
 func (c *Controller) ChangeUsers(ctx context.Context, changes []auth.UserChange) []SecurityResult {
 	return c.changeUsers(ctx, changes, false)
 }
 
-// CreateFirstUsers creates the cluster's first administrators and makes them super users, unless
-// that was done before: then it changes nothing. It may be called on any node, and on all.
+// CreateFirstUsers creates the cluster's first administrators and makes them super users, unless that was done
+// before: then it changes nothing. It may be called on any node, and on several nodes at once.
 func (c *Controller) CreateFirstUsers(ctx context.Context, users []auth.UserChange) error {
 	var errs []error
 	for _, r := range c.changeUsers(ctx, users, true) {
@@ -62,8 +63,8 @@ func (c *Controller) changeUsers(ctx context.Context, changes []auth.UserChange,
 	return securityResults(ans, err, len(changes))
 }
 
-// CreateACLs creates ACLs, each by itself. To create one that exists is not an error. It may be
-// called on any node.
+// CreateACLs creates ACLs, each independently. Creating an ACL that already exists is not an error. It may be called
+// on any node.
 func (c *Controller) CreateACLs(ctx context.Context, acls []auth.ACL) []SecurityResult {
 	ask := &controllerpb.AskCreateACLs{}
 	for _, a := range acls {
@@ -100,9 +101,9 @@ func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResul
 	return out
 }
 
-// olderNode refuses the first user, ACL or quota of a cluster while a node may run a release that
-// does not know them: such a node would stop, or ignore them. Once there is one, the cluster takes
-// no such node (node.Node.clusterVersion).
+// olderNode refuses the first user, ACL or quota of a cluster while a node may run a release that does not know them:
+// such a node would stop, or ignore them. Once a user, ACL or quota exists, the cluster admits no such node
+// (node.Node.clusterVersion).
 func (r *round) olderNode() *Error {
 	if r.c.cfg.Current == nil || r.b.Users() != nil || r.b.ACLs() != nil || r.b.Quotas() != nil || r.b.HasFirstUsers() ||
 		r.b.BrokerConfigs(-1)[config.AuthorizerMode] != "" {
@@ -183,7 +184,7 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 		return nil, size, nil
 	}
 	r.each(d, mark, done, decide)
-	for ask.First && d.next < d.n { // also in a full batch: a second command would come too late
+	for ask.First && d.next < d.n { // even if the batch is full, because only one command can create first users
 		r.each(d, mark, done, decide)
 	}
 	if len(op.Set)+len(op.Remove)+len(op.EndedLogins) == 0 {
@@ -196,8 +197,8 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark 
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeUsers{ChangeUsers: op}}
 }
 
-// growsImage reports whether a full image must refuse a credential. A password can still be changed, with a
-// salt of a usual length.
+// growsImage reports whether a credential counts as an addition, which is rejected once the image has reached its
+// size limit. A password change with a salt of the usual length does not count.
 func growsImage(users *auth.Users, c auth.UserChange) bool {
 	const usualSalt = 40
 	old := users.Credential(c.User, c.Mechanism)
@@ -214,11 +215,11 @@ func keyOf(c *controllerpb.Credential) credentialKey {
 	return credentialKey{c.GetUser(), c.GetMechanism()}
 }
 
-// outdated returns the credentials of a user that a new password invalidates: those for other mechanisms, if
-// the user has one for this mechanism already. Otherwise the change adds a mechanism, and the user keeps the
-// others. Kafka invalidates none (ScramControlManager), so that the old password remains valid. It takes one
-// mechanism in a request, and a tool that sets both one after the other gets both. A request that a client
-// sends again has the same credential, and invalidates nothing.
+// outdated returns the credentials of a user that a new password invalidates: those for other mechanisms, if the user
+// has one for this mechanism already. Otherwise the change adds a mechanism, and the user keeps the others. Kafka
+// invalidates none (ScramControlManager), so that the old password remains valid. Kafka accepts only one mechanism
+// per user in a request, so tools set the two in consecutive requests, and the user then has both credentials here
+// too. A request that a client sends again has the same credential, and invalidates nothing.
 func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
 	if have := users.Credential(c.User, c.Mechanism); have == nil || have.Same(c.Credential) {
 		return nil

@@ -23,9 +23,9 @@ type stallDetector struct {
 
 // moveProgress is how far a change of a partition's replicas has come.
 type moveProgress struct {
-	number  uint64 // of the change
-	filled  int64  // Usage.filled when it last advanced
-	stalled bool   // it was found stalled, and has not advanced since
+	number  uint64 // metadata.Change.Number
+	filled  int64  // the result of Usage.filled when the change last advanced
+	stalled bool   // the change was found stalled, and has not advanced since
 }
 
 // observe compares the reassignments with those of the last call, and returns the Raft groups whose
@@ -58,7 +58,8 @@ func (s *stallDetector) observe(img *metadata.Image, use *Usage, now time.Time) 
 	return standing
 }
 
-// filled returns how many millionths of a partition its new replicas have, added up.
+// filled measures the progress of a reassignment. It sums the sizes of the new replicas, each in millionths of the
+// partition's size.
 func (u *Usage) filled(p *metadata.Partition) (sum int64) {
 	for _, r := range p.Target() {
 		if size := u.Bytes[p.Group]; size > 0 && !slices.Contains(p.Replicas, r) {
@@ -68,9 +69,10 @@ func (u *Usage) filled(p *metadata.Partition) (sum int64) {
 	return sum
 }
 
-// copies says whether a new replica of a partition has grown since the reports before, and not just
-// by about the partition's new records. The share of one that has caught up rises too while another
-// replica is larger, for example by deleted records in its first file.
+// copies reports whether a new replica is still catching up: it has grown since the previous reports, and not merely
+// by about the size of the newly produced records. Usage.filled alone can't show this. It also rises for a replica
+// that has caught up, as long as another replica is larger, for example because of deleted records in its first
+// segment.
 func (u *Usage) copies(p *metadata.Partition) bool {
 	written := u.Bytes[p.Group] - u.bytesBefore[p.Group]
 	return slices.ContainsFunc(p.Target(), func(r metadata.Replica) bool {

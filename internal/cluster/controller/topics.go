@@ -184,9 +184,9 @@ func (r *round) checkCount(topic string, total, added int) *Error {
 	return nil
 }
 
-// assigned checks an assignment that the client has given. factor is the replication factor that it
-// must have; 0 takes that of its first partition. A majority of each partition's nodes must be
-// reachable, as when the cluster chooses the nodes: the partition would have no leader otherwise.
+// assigned checks an assignment that the client has given. factor is the replication factor that every partition must
+// have, or 0 to use the replica count of the first partition. A majority of each partition's nodes must be reachable,
+// as when the cluster chooses the nodes: the partition would have no leader otherwise.
 func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int) *Error {
 	places := r.placer()
 	for i, p := range ps {
@@ -251,7 +251,7 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 	if len(op.Ids) == 0 {
 		return nil
 	}
-	r.places = nil // it still has the deleted topics
+	r.places = nil // the cached placer still counts the deleted topics
 	return &controllerpb.Command{Op: &controllerpb.Command_DeleteTopics{DeleteTopics: op}}
 }
 

@@ -21,10 +21,10 @@ type EntryLog interface {
 	Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error)
 }
 
-// Undecided describes the changes in this node's log that may not be committed yet, such as "remove
-// node 3". With a leader and a majority they are committed a moment later. Without them the changes
-// stay undecided, although their clients were told of a timeout. The next leader carries out those
-// that are in its log. The others never take place.
+// Undecided describes the changes in this node's log that may not be committed yet, such as "remove node 3". With a
+// leader and a majority they are committed a moment later. Without a leader and a majority the changes stay
+// undecided, although their clients were told of a timeout. The next leader carries out the changes that are in its
+// own log, and the rest are discarded.
 func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 	st := s.state.Load()
 	if log.LastIndex() <= st.index {

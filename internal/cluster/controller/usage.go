@@ -17,12 +17,12 @@ type Usage struct {
 	// it, by Raft group.
 	Bytes, Rate map[uint64]int64
 
-	written   map[uint64]uint64          // by Raft group, from the replica with the highest figure
+	written   map[uint64]uint64          // total bytes written, by Raft group; the maximum over its replicas
 	held      map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 	unhealthy map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
-	hanging   []int32                    // the nodes whose log hangs
+	hanging   []int32                    // the nodes whose write-ahead log is stalled
 
-	// heldBefore and bytesBefore are held and Bytes of the reports before.
+	// heldBefore and bytesBefore are the values of held and Bytes from the previous round of reports.
 	heldBefore  map[int32]map[uint64]int64
 	bytesBefore map[uint64]int64
 
@@ -71,7 +71,7 @@ func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
 			if was, ok := u.written[g]; ok && n >= was { // the highest figure falls when its node restarts
 				rate := int64(float64(n-was) / passed)
 				if old, ok := u.Rate[g]; ok {
-					rate = (rate + 3*old) / 4 // a burst moves the rate little
+					rate = (rate + 3*old) / 4 // a moving average, which smooths out bursts
 				}
 				next.Rate[g] = rate
 			}

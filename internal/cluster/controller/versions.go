@@ -23,7 +23,8 @@ func (c *Controller) RequireVersion(ctx context.Context, version uint32) error {
 	if img.MinVersion >= version {
 		return nil
 	}
-	// The leader checks again. It may be an older node itself, and not understand the request.
+	// The leader repeats this check. It is needed here too, because the leader may itself be too old to understand
+	// the request.
 	if err := c.cfg.refuseBelow(version, slices.Collect(maps.Values(img.Nodes))); err != nil {
 		return err
 	}
@@ -35,13 +36,14 @@ func (c *Controller) RequireVersion(ctx context.Context, version uint32) error {
 	return fromProto(ans.Items[0].Error)
 }
 
-// AllSpeak reports whether all nodes speak a version now. Unlike RequireVersion, it keeps no node out.
+// AllSpeak reports whether all nodes currently support a version of the peer protocol. Unlike RequireVersion, it does
+// not stop older nodes from joining later.
 func (c *Controller) AllSpeak(version uint32) bool {
 	return c.cfg.refuseBelow(version, slices.Collect(maps.Values(c.machine.Image().Nodes))) == nil
 }
 
-// refuseBelow returns an error unless all nodes speak a version. A node that is down counts with
-// the version of its last registration.
+// refuseBelow returns an error unless all nodes support a version of the peer protocol. A node that is down counts
+// with the version of its last registration.
 func (cfg *Config) refuseBelow(version uint32, nodes []*metadata.Node) *Error {
 	var older []int32
 	for _, n := range nodes {
@@ -74,7 +76,8 @@ func (r *round) requireVersion(d *decision, ask *controllerpb.RequireVersion) *c
 	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: ask}}
 }
 
-// refuseOlderThan returns an error while the cluster may have a node that does not speak a version.
+// refuseOlderThan returns an error while the cluster may have a node that does not support a version of the peer
+// protocol.
 func refuseOlderThan(r *round, version uint32) *Error {
 	if r.b.MinVersion() >= version {
 		return nil
@@ -84,7 +87,8 @@ func refuseOlderThan(r *round, version uint32) *Error {
 	return r.c.cfg.refuseBelow(version, nodes)
 }
 
-// applyGroupConfigs stores a group's configs, and keeps out the nodes that would ignore them.
+// applyGroupConfigs stores a group's configs. If they include configs for share group jobs, it raises the cluster's
+// minimum protocol version to exclude the nodes that would ignore those configs.
 func applyGroupConfigs(b *metadata.Builder, group string, configs map[string]string) {
 	if config.HasJobConfigs(configs) {
 		b.RequireVersion(transport.JobsVersion)

@@ -54,8 +54,8 @@ func (s *StateMachine) Watch(fn func(*metadata.Image)) (cancel func()) {
 	w := &s.watches
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	// Use the image that was published last, not the current state: an image that is not published
-	// yet follows in its turn.
+	// Use the image that was published last, not the current state. If the state has a newer image, publish will pass
+	// that image to fn next.
 	img := w.last
 	if img == nil {
 		img = s.Image()

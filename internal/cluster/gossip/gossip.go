@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Wake receives when Step has something to send.
+// Wake returns a channel that is signalled when Step has something to send.
 func (v *View) Wake() <-chan struct{} { return v.wake }
 
 func (v *View) wakeStep() {
@@ -21,8 +21,8 @@ func (v *View) wakeStep() {
 	}
 }
 
-// Refresh makes the next Step tell every peer everything, since gossip may be lost, and forgets
-// Raft groups that were deleted.
+// Refresh makes the next Step send the full state to every peer, since gossip may be lost, and forgets Raft groups
+// that were deleted.
 func (v *View) Refresh() {
 	img := v.images.Image()
 	v.mu.Lock()
@@ -72,11 +72,11 @@ func (v *View) Step() (more bool) {
 	return false
 }
 
-// HandleGossip takes a KindLeaders body from a peer.
+// HandleGossip processes a KindLeaders message from a peer.
 //
-// The first gossip from a peer since it connected has everything sent to it once more. The peer may
-// have been starting when it was told before: then it can be reached, but drops incoming messages.
-// Every node's first Step tells all its peers something, so this is noticed.
+// The first gossip from a peer after it has connected makes this node send its full state to that peer again. The
+// peer may have missed the earlier message, because a starting node is reachable but drops incoming messages. Every
+// node gossips to all peers in its first Step, so the resend always happens.
 func (v *View) HandleGossip(from int32, body []byte) error {
 	index, leads, err := decodeGossip(body)
 	if err != nil {
@@ -104,7 +104,8 @@ func (v *View) HandleGossip(from int32, body []byte) error {
 	return nil
 }
 
-// endAllBut ends a node's leaderships that are not in the complete list of them.
+// endAllBut ends every known leadership of a node that is missing from leads, the complete list that the node has
+// sent.
 func (v *View) endAllBut(node int32, leads []raftGroupTerm) {
 	for id, l := range v.leaders {
 		if l.node != node {
@@ -121,9 +122,9 @@ type raftGroupTerm struct{ raftGroup, term uint64 }
 
 const gossipVersion = 1
 
-// completeMark is sent in place of a Raft group's id, before all others, if the list has everything
-// that the sender leads. No Raft group has this id. Releases that do not know the mark take it for
-// one, and forget it as they forget deleted Raft groups.
+// completeMark is sent in place of a Raft group's id, before all others, if the list has everything that the sender
+// leads. No Raft group has this id. Releases that do not know this marker treat it as a Raft group, and forget it as
+// they forget deleted Raft groups.
 const completeMark = 0
 
 // encodeGossip encodes: the version, the metadata index, the number of leaderships, then the Raft

@@ -32,7 +32,8 @@ func LeaderOf(o Observer, img *metadata.Image, raftGroup uint64) (node, epoch in
 
 // Replicas are the nodes of a partition's replicas, in order of preference.
 type Replicas struct {
-	// All has the nodes of the other lists. A node that is being added may be offline too.
+	// All lists every replica's node, including those in InSync, Offline and Adding. A node that is being added may
+	// be offline too.
 	All, InSync, Offline []int32
 	// Adding are the nodes that get a replica in the partition's current change.
 	Adding []int32
@@ -153,8 +154,8 @@ func Examine(o Observer, self int32, img *metadata.Image, firstNew uint64, most 
 	return h
 }
 
-// note keeps the first partitions in the order of compare, so that the list does not depend on map iteration
-// order.
+// note adds s to Examples, which it limits to most entries. It keeps those that sort first by compare, so that the
+// list does not depend on map iteration order.
 func (h *Health) note(s UnhealthyPartition, most int) {
 	if n := len(h.Examples); n == most && (n == 0 || s.compare(h.Examples[n-1]) > 0) {
 		return
@@ -176,8 +177,8 @@ func (s UnhealthyPartition) compare(t UnhealthyPartition) int {
 	return cmp.Or(cmp.Compare(leads(s), leads(t)), cmp.Compare(s.Topic, t.Topic), cmp.Compare(s.Partition, t.Partition))
 }
 
-// lacksReplica says whether ReplicasOf(…).Missing has any. It allocates nothing for a partition
-// that is not being changed.
+// lacksReplica says whether ReplicasOf(…).Missing would return any node. It allocates nothing for a partition that is
+// not being changed.
 func lacksReplica(o Observer, img *metadata.Image, p *metadata.Partition) bool {
 	if p.Change != nil {
 		return len(ReplicasOf(o, img, p).Missing()) > 0

@@ -18,15 +18,14 @@ import (
 // replicas that lag behind it, because it is empty nearly always.
 
 const (
-	// lagPause is the time between two lists, since thousands of partitions may catch up at the
-	// same time.
+	// lagPause is the minimum time between two broadcasts of the list, since thousands of partitions may catch up at
+	// the same time.
 	lagPause = 250 * time.Millisecond
 	// maxLagging limits the Raft groups in a list. Lagging replicas beyond it appear to be in sync.
 	maxLagging = 50_000
 )
 
-// ObserveLag takes the nodes whose replicas lack records of a Raft group that this node leads. It
-// does not block.
+// ObserveLag records the nodes whose replicas lack records of a Raft group that this node leads. It does not block.
 func (v *View) ObserveLag(r *multiraft.Replica, nodes []int32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -51,7 +50,7 @@ func (v *View) setLag(raftGroup uint64, nodes []int32) {
 	v.tellLag()
 }
 
-// tellLag has the list sent soon.
+// tellLag wakes RunLag, which sends the list of lagging replicas to the peers.
 func (v *View) tellLag() {
 	select {
 	case v.lagWake <- struct{}{}:
@@ -88,7 +87,7 @@ func (v *View) RunLag(ctx context.Context) {
 	}
 }
 
-// HandleLag takes a KindLagging body from a peer.
+// HandleLag processes a KindLagging body from a peer.
 func (v *View) HandleLag(from int32, body []byte) error {
 	lagging, err := decodeLag(body)
 	if err != nil {
@@ -101,8 +100,8 @@ func (v *View) HandleLag(from int32, body []byte) error {
 	return nil
 }
 
-// encodeLag encodes the lagging replicas: the version, and the number of Raft groups, then for
-// each, by ascending id: its id, the number of nodes, and those. All but the version are uvarints.
+// encodeLag encodes the lagging replicas: the version, and the number of Raft groups, then for each, by ascending id:
+// its id, the number of nodes, and their node ids. All but the version are uvarints.
 func encodeLag(lagging map[uint64][]int32) []byte {
 	groups := slices.Sorted(maps.Keys(lagging))
 	groups = groups[:min(len(groups), maxLagging)]

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Releases knows which nodes run an older release, as each said when it last connected. The zero
-// value is ready for use.
+// Releases knows which nodes run an older release, which here means a protocol version below
+// transport.DerivedTimesVersion, as announced when each node last connected. The zero value is ready for use.
 type Releases struct {
 	any atomic.Bool // older is not empty; read without the lock
 	mu  sync.Mutex
@@ -30,8 +30,8 @@ func (r *Releases) Unproven(nodes []int32) (out []int32) {
 	return out
 }
 
-// Observe takes the information that a peer sends when it connects. It returns nil always: no peer
-// is refused for its release.
+// Observe records the information that a peer sends when it connects. It returns nil always: no peer is refused for
+// its release.
 func (r *Releases) Observe(peer transport.PeerInfo) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -5,14 +5,14 @@ import (
 	"errors"
 )
 
-// Report is a node's description of itself to the controller, for the balance of the cluster.
+// Report is a node's description of itself to the controller, which uses it to balance replicas.
 type Report struct {
 	// DiskSize and DiskFree are in bytes; a size of 0 means that they are not known.
 	DiskSize, DiskFree uint64
 	Replicas           []ReplicaReport
 	// Unhealthy has the ids of the node's replicas that are corrupt, fenced, or failed to open.
 	Unhealthy []uint64
-	// Hangs says that the node's log has been stalled for long.
+	// Hangs says that the node's write-ahead log has been stalled for a long time.
 	Hangs bool
 }
 

@@ -1,6 +1,9 @@
-// Package gossip maintains a node's view of the cluster: the leader of each Raft group, and each peer's
-// liveness, metadata index and release. The view comes from local Raft replicas and from gossip, so it may be
-// stale. It is used to route clients. The Raft groups remain authoritative.
+// Package gossip maintains a node's view of the cluster: the leader of each Raft group, and each peer's liveness,
+// metadata index and release. The view comes from local Raft replicas and from gossip, so it may be stale. It is used
+// to route clients. The Raft groups remain authoritative.
+//
+// An image is an immutable snapshot of the cluster metadata, and a node's metadata index is the Raft log index of its
+// image. A partition's change is a reassignment or replica replacement in progress.
 package gossip
 
 import (
@@ -25,28 +28,27 @@ type Sender interface {
 
 // View is one node's picture of the cluster. It is safe for concurrent use.
 //
-// A leadership enters the View when the leader can serve, which is once it has applied the no-op of
-// its term: from this node's own replicas, or from the leader's gossip, sent at that moment. So a
-// client that is sent to a leader finds it serving. A leadership is only replaced by one of a later
-// term, so the epochs that clients see never fall (rule 23 of docs/internals/raft.md).
+// A leadership enters the View when the leader can serve, which is once it has applied the no-op of its term. The
+// View learns this from a local replica, or from the gossip that the leader sends at that moment. So a client that is
+// sent to a leader finds it serving. A leadership is only replaced by one of a later term, so the epochs that clients
+// see never fall (rule 23 of docs/internals/raft.md).
 //
-// While a Raft group has no leader, its last one is named for up to successorWait, because an
-// election is shorter than that. After it, no leader is named, since a Raft group that has lost its
-// majority gets none. A local replica notices that a leadership has ended, and so does a node that
-// receives the complete list of the Raft groups that another node leads (see Refresh). The epoch
-// stays.
+// While a Raft group has no leader, the View reports its last leader for up to successorWait, because an election is
+// shorter than that. After that time it reports no leader, since a Raft group that has lost its majority gets none. A
+// local replica notices that a leadership has ended, and so does a node that receives the complete list of the Raft
+// groups that another node leads (see Refresh). The View keeps the last leader epoch.
 type View struct {
 	self   int32
 	images metadata.Source
 	sender Sender
 	clk    clock.Clock
 	wake   chan struct{} // capacity 1: Step has something to send
-	// lagWake is the same for RunLag.
+	// lagWake wakes RunLag when it has something to send.
 	lagWake chan struct{}
-	// latest is the highest of indexes. It is written with mu held.
+	// latest is the highest value in indexes. It is written with mu held.
 	latest atomic.Uint64
-	// currentAt is a time at which latest was no higher than the image's index is now. Nil: none is
-	// known. It is written with mu held.
+	// currentAt is a past time such that the local image now has all metadata that peers were known to have at that
+	// time. It is nil if no such time is known, and is written with mu held.
 	currentAt atomic.Pointer[time.Time]
 
 	mu      sync.Mutex
@@ -55,19 +57,20 @@ type View struct {
 	live    map[int32]bool        // peers that are connected
 	hanging map[int32]bool        // connected peers whose processes are stalled
 	changed chan struct{}         // closed at the next change of the View
-	// succeeded says for each node when another has last taken a leadership from it.
+	// succeeded records when each node last lost a leadership to another node.
 	succeeded map[int32]time.Time
-	// lagging has, by leader, the nodes whose replicas lack records, by Raft group.
+	// lagging lists the nodes with out-of-sync replicas, by leader node and then by Raft group.
 	lagging map[int32]map[uint64][]int32
-	// awaited is the value that latest had at awaitedAt, which is the next currentAt.
+	// awaited is the value that latest had at awaitedAt. Once the local image has reached that index, raiseLatest
+	// makes awaitedAt the new currentAt.
 	awaited   uint64
 	awaitedAt *time.Time
 
-	// The state that this node tells its peers.
+	// The following fields track what this node gossips to its peers.
 	leading   map[uint64]uint64 // the Raft groups that this node leads and serves, with their terms
 	unsent    map[uint64]uint64 // the part of leading that peers have not been told yet
 	sentIndex uint64            // this node's metadata index as peers were last told
-	sendAll   map[int32]bool    // peers that are told everything with the next Step
+	sendAll   map[int32]bool    // peers to which the next Step sends the full state
 	heardFrom map[int32]bool    // peers that have sent gossip since they connected
 }
 
@@ -77,8 +80,8 @@ type leadership struct {
 	ended time.Time // when this node learned that the leadership has ended; zero: it has not
 }
 
-// successorWait is how long a Raft group's last leader is named while there is no new one. An
-// election takes a fraction of it.
+// successorWait is how long a Raft group's last leader is still reported while there is no new one. An election takes
+// a fraction of this time.
 const successorWait = time.Second
 
 // NewView makes an empty view of node self.
@@ -162,14 +165,14 @@ func (v *View) LeadsAny(node int32) bool {
 	return false
 }
 
-// Succeeded returns when another node has last taken a leadership from a node, or the zero time.
+// Succeeded returns when a node last lost a leadership to another node, or the zero time.
 func (v *View) Succeeded(node int32) time.Time {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.succeeded[node]
 }
 
-// Live says whether a node can be reached from here and answers. This node always does.
+// Live says whether a node can be reached from here and answers. It is always true for this node.
 func (v *View) Live(node int32) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -204,14 +207,14 @@ func (v *View) Await(ctx context.Context, cond func() bool) error {
 	}
 }
 
-// Observe takes the state of a local replica whenever its leader changes
-// (multiraft.Config.OnLeader). It does not block.
+// Observe records the state of a local replica whenever its leader changes (multiraft.Config.OnLeader). It does not
+// block.
 func (v *View) Observe(r *multiraft.Replica, st multiraft.Status) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	raftGroup := r.GroupID()
 	if !st.Ready {
-		v.setLag(raftGroup, nil) // a new leader finds out by itself
+		v.setLag(raftGroup, nil) // the new leader tracks follower lag itself
 	}
 	if st.Ready {
 		v.setLeader(raftGroup, st.Term, v.self)
@@ -251,7 +254,7 @@ func (v *View) ImageChanged() {
 	v.notify()
 }
 
-// PeerUp says that a peer has connected. The next Step tells it everything.
+// PeerUp records that a peer has connected. The next Step sends that peer the full state.
 func (v *View) PeerUp(node int32) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

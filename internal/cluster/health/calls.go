@@ -40,7 +40,7 @@ type request struct {
 	node    int32
 	sent    time.Time
 	abandon func()
-	element *list.Element // nil once it has ended
+	element *list.Element // nil once the request has ended
 }
 
 // Call implements Forwarder.
@@ -90,6 +90,7 @@ func (c *Calls) Run(ctx context.Context) {
 	}
 }
 
+// sweep abandons the overdue requests that were sent to a failing node before it lost a leadership.
 func (c *Calls) sweep() {
 	for _, r := range c.sentBefore(c.Clock.Now().Add(-answerWait)) {
 		if c.Failing(r.node) && !r.sent.After(c.Succeeded(r.node)) && c.end(r) {

@@ -118,10 +118,10 @@ func (s *survey) detect(suspected func(node int32) bool) (found []Finding) {
 	return s.addBrokenLinks(found, suspected)
 }
 
-// slow reports whether a node is an outlier. A majority of the cluster must be much faster at its bottleneck
-// stage, and faster overall. One of them must also have a similar throughput at that stage, or the node itself
-// must have sustained it before. A node that is slow because of higher load is merely busy, and transferring
-// its leaderships would only move the load.
+// slow reports whether a node is an outlier. A majority of the cluster must be much faster at its bottleneck stage,
+// and faster overall. One of those faster nodes must also have a similar throughput at that stage, or the node itself
+// must have sustained it before. A node that is slow because of higher load is merely busy, and transferring its
+// leaderships would only move the load.
 func (s *survey) slow(node int32, p profile, baselines []profile) (Finding, bool) {
 	stage := p.bottleneck(s.threshold)
 	if p[stage].delay < s.threshold {

@@ -71,7 +71,7 @@ func (p *peer) setUp(now time.Time, up bool) {
 	p.seconds = 0
 	p.trips = trips{}
 	if !up {
-		// It has been gone since its last report.
+		// The peer has been down since its last report.
 		p.seconds = int(min(now.Sub(p.reportedAt), silentAfter) / time.Second)
 	}
 }

@@ -35,8 +35,8 @@ type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
 	Peers  Peers
-	// Nodes returns the nodes of the cluster by ascending id, and Live whether one answers, whatever
-	// its release.
+	// Nodes returns the nodes of the cluster by ascending id. Live reports whether a node is responsive, even if its
+	// release sends no health reports.
 	Nodes func() []int32
 	Live  func(node int32) bool
 	// Threshold returns the lowest latency that counts as slow, or 0 to turn the Monitor off.
@@ -126,6 +126,7 @@ func (m *Monitor) turnOff(now time.Time) {
 	m.publish(now, &Status{})
 }
 
+// takesPart reports whether a node is a connected peer whose release supports health reports.
 func (m *Monitor) takesPart(node int32) bool {
 	return node != m.cfg.Node && m.cfg.Peers.PeerVersion(node) >= transport.HealthVersion
 }
@@ -207,6 +208,7 @@ func (m *Monitor) collect(s *survey, own *report) {
 	}
 }
 
+// cutOff reports whether a majority of the cluster is unreachable from this node.
 func (m *Monitor) cutOff(s *survey) bool {
 	unreached := 0
 	for _, id := range s.nodes {
@@ -242,7 +244,7 @@ func (m *Monitor) publish(now time.Time, status *Status) {
 	}
 }
 
-// Handle takes a KindProbe, KindEcho or KindHealth from a peer. It does not block.
+// Handle processes a KindProbe, KindEcho or KindHealth from a peer. It does not block.
 func (m *Monitor) Handle(from int32, kind transport.Kind, body []byte) error {
 	if kind == transport.KindHealth {
 		r, err := decodeReport(body)

@@ -19,7 +19,7 @@ const (
 // record is a node's history of faults.
 type record struct {
 	finding   Finding
-	faultAt   time.Time // when it was last found at fault
+	faultAt   time.Time // when the node was last found faulty
 	probation time.Duration
 	suspected bool
 }

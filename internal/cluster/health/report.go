@@ -15,7 +15,7 @@ const (
 	Processor Cause = iota
 	Disk
 	Network
-	BrokenLink // it and one other node do not reach each other, and both reach the rest
+	BrokenLink // the node and one peer can't reach each other, but both reach the rest
 
 	stages = BrokenLink
 )
@@ -44,7 +44,7 @@ type load struct {
 // link is a node's view of its connection with a peer. The work is what it receives from the peer.
 type link struct {
 	peer int32
-	up   bool // it is connected, and the peer's reports arrive
+	up   bool // the peer is connected, and its reports arrive
 	// steady means that up has been unchanged for long enough to measure the latency.
 	steady bool
 	load
@@ -53,7 +53,7 @@ type link struct {
 // report is what a node tells its peers about itself.
 type report struct {
 	processor, disk load
-	clientBytes     uint64 // received from clients and sent to them, in a second
+	clientBytes     uint64 // bytes per second received from and sent to clients
 	links           []link
 	suspected       []Finding
 	// degraded lists the nodes for which the sender has itself counted a majority of suspicions. A node at one end
@@ -61,7 +61,8 @@ type report struct {
 	degraded []Finding
 }
 
-// link returns the view of a peer, which is neither up nor steady if there is none. r may be nil.
+// link returns the sender's view of its link to a peer. If the report has no such link, or r is nil, the result is
+// neither up nor steady.
 func (r *report) link(peer int32) link {
 	if r != nil {
 		for _, l := range r.links {

@@ -13,9 +13,10 @@ type Bucket struct {
 	// Claimed means that the cluster has written its ownership marker to object storage. A node that finds no
 	// marker has a wrong URL.
 	Claimed bool
-	// Restored says that the cluster has got all metadata of a backup.
+	// Restored says that the cluster was restored from a backup, and has applied all of the backup's metadata.
 	Restored bool
-	// EarlierGroups says that the backup's groups are spread by coord.EarlierPartitionOf.
+	// EarlierGroups says that the restored backup maps consumer groups to partitions of __consumer_offsets by the
+	// rule of earlier releases (coord.EarlierPartitionOf).
 	EarlierGroups bool
 }
 
@@ -28,18 +29,19 @@ func (b *Builder) PutBucket(to Bucket) { b.bucket, b.changed = to, true }
 // Origin names the segment lists in object storage from which a topic's partitions are restored. It never
 // changes. Each partition tracks its own restore progress.
 type Origin struct {
-	// Topic is the id under which the bucket has them. Foreign says that the bucket is that of
-	// --restore-from.
+	// Topic is the topic id under which the segment lists are stored. Foreign says that they are in the bucket of
+	// --restore-from instead of the cluster's own.
 	Topic   uuid.UUID
 	Foreign bool
-	// Term is the first one of the Raft groups. It is far above the records' leader epochs.
+	// Term is the initial Raft term of the restored partitions. It is far above the leader epochs of the restored
+	// records.
 	Term uint64
-	// Lists has a name for each partition. The name is
-	// empty for a partition of which the bucket has nothing.
+	// Lists holds the name of each partition's segment list, by partition index. The name is empty for a partition of
+	// which the bucket has nothing.
 	Lists []string
 }
 
-// Has reports whether a partition has a list. o may be nil.
+// Has reports whether a partition has a segment list to restore from. o may be nil.
 func (o *Origin) Has(partition int32) bool {
 	return o != nil && int(partition) < len(o.Lists) && o.Lists[partition] != ""
 }

@@ -42,7 +42,7 @@ type Builder struct {
 	groups       *cow.Editor[uint64, PartitionRef]
 	groupConfigs *cow.Editor[string, map[string]string]
 	dotted       *cow.Editor[string, string]
-	loads        map[int32]Load // nil: those of the base
+	loads        map[int32]Load // nil while the loads of base are unchanged
 	changed      bool
 }
 
@@ -174,8 +174,8 @@ func (b *Builder) Load(node int32) Load {
 	return b.loads[node]
 }
 
-// addLoad adds n to the load of a node for each replica of a topic, and to the count of pending
-// recoveries for each of those. n is 1 or -1.
+// addLoad adds n to the load of a node for each replica of a topic, and to the count of pending recoveries for each
+// partition whose recovery is unsettled. n is 1 or -1.
 func (b *Builder) addLoad(t *Topic, n int) {
 	if b.loads == nil {
 		b.loads = cloned(b.base.loads)

@@ -6,18 +6,18 @@ import (
 	"github.com/google/uuid"
 )
 
-// Change is a change of a partition's replicas that is not complete: a reassignment, the
-// replacement of a lost replica, or the return from either. It has the target. The leader of the
-// partition's Raft group changes the members of the group accordingly and reports when it is done.
-// Then Target becomes the partition's Replicas.
+// Change is a change of a partition's replicas that is not complete: a reassignment, the replacement of a lost
+// replica, or the rollback of either. It names the target replica set. The leader of the partition's Raft group
+// changes the members of the group accordingly and reports when it is done. Then Target becomes the partition's
+// Replicas.
 type Change struct {
 	// Adding are the new replicas of this change, which are not in Replicas. They start empty.
 	Adding []Replica
 	// Target has the ids of the replicas that the partition will have, in order of preference. Each
 	// is in Replicas or in Adding.
 	Target []uint64
-	// Lost has the ids of those in Replicas or Adding that are corrupt, or whose directory is retired. They never
-	// run again, and no change returns to them.
+	// Lost has the ids of the replicas in Replicas or Adding that are corrupt, or whose directory is retired. They
+	// never run again, and a rollback does not bring them back.
 	Lost []uint64
 	// Number distinguishes changes with the same target. It is the index of the metadata when the
 	// change was decided. A change that gets another target also gets another number.
@@ -55,9 +55,8 @@ func (p *Partition) Lost(id uint64) bool {
 	return p.Change != nil && slices.Contains(p.Change.Lost, id)
 }
 
-// Held returns the replica that a node's directory should hold. It never holds two: the node drops
-// a lost replica before it creates the new one. Of a partition that does not exist, nil, it holds
-// none.
+// Held returns the replica that a node's directory should hold. It never holds two: the node drops a lost replica
+// before it creates the new one. If p is nil, Held returns false.
 func (p *Partition) Held(node int32, dir uuid.UUID) (Replica, bool) {
 	if p == nil {
 		return Replica{}, false

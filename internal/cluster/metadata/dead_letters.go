@@ -12,35 +12,35 @@ type Director struct {
 	Principal auth.Principal `json:"principal"`
 	// Host is the IP address that the user came from, for ACLs that name one.
 	Host string `json:"host"`
-	// Topic is the dead-letter topic. The Director does not count for another one, which a leader of release 0.4.0
-	// may have stored since.
+	// Topic is the dead-letter topic. The Director is valid only for this topic, because a controller of release
+	// 0.4.0 may change the group's topic without updating the Director.
 	Topic string `json:"topic"`
 	// Copier is the zero value unless dead-letter records include a copy of the original. It stays when another
 	// user sets the topic.
 	Copier Copier `json:"copier,omitzero"`
 }
 
-// Copier is the user who enabled copying the original records into a group's dead-letter records. That user
-// also needs Read on the source topics, or a later Director could expose the records to them unknowingly.
+// Copier is the user who enabled copying the original records into a group's dead-letter records. That user also
+// needs Read on the source topics, or a later Director could expose the records to that user unknowingly.
 type Copier struct {
 	Principal auth.Principal `json:"principal"`
 	Host      string         `json:"host"`
 }
 
-// DirectorPrefix and a group's id are the name under which its Director is stored, as JSON, among
-// the configs for all brokers. Nodes of release 0.4.0 keep a name there that they do not know, also
-// in backups, while among a group's own configs it would make them refuse every further change. No
-// release shows such a name to clients, or lets them set or remove it.
+// DirectorPrefix followed by a group id is the key under which the group's Director is stored, as JSON, in the
+// cluster-wide broker configs. Nodes of release 0.4.0 preserve unknown keys there, also in backups, whereas an
+// unknown key in a group's own configs would make them reject every further change. No release shows these keys to
+// clients, or lets clients set or remove them.
 const DirectorPrefix = "dead.letter.director/"
 
 // Encode returns the stored form.
 func (d Director) Encode() string {
-	text, _ := json.Marshal(d) // texts can't fail
+	text, _ := json.Marshal(d) // encoding strings can't fail
 	return string(text)
 }
 
-// StoredDirector returns what the configs for all brokers hold for a group, or the zero value. Only
-// its Copier is set while the group has no topic for dead letters.
+// StoredDirector returns a group's Director from forAll, the cluster-wide broker configs, or the zero value. Only its
+// Copier is set while the group has no dead-letter topic.
 func StoredDirector(forAll map[string]string, group string) Director {
 	var d Director
 	if json.Unmarshal([]byte(forAll[DirectorPrefix+group]), &d) != nil {

@@ -1,8 +1,18 @@
-// Package metadata defines the cluster image: the nodes, topics and configurations that every node
-// knows.
+// Package metadata defines the cluster image: the nodes, topics and configurations that every node knows.
 //
-// An Image never changes. The controller's state machine builds the next one with a Builder, and
-// publishes it. Readers load the current image once per request and use it to the end.
+// An Image never changes. The controller's state machine builds the next one with a Builder, and publishes it.
+// Readers load the current image once per request and use it to the end.
+//
+// Terms:
+//   - A partition's change is a reassignment or replica replacement in progress. Its target is the replica set that
+//     the partition will have afterwards.
+//   - Founders are the nodes that bootstrapped the cluster, or the replicas that bootstrapped a Raft group.
+//   - A recovery restarts a partition or a cluster that has lost its majority, from the surviving replicas or nodes.
+//     Each recovery of a cluster begins a new incarnation, which a random number identifies.
+//   - The bucket is the cluster's object storage. A segment list says which objects hold a partition's records.
+//   - A link replicates topics from another cluster, its source, into read-only topics called mirrors. Promotion
+//     makes a mirror writable, and adoption turns an existing topic into a mirror.
+//   - A share group's director is the user who configured its dead-letter topic.
 package metadata
 
 import (
@@ -21,8 +31,8 @@ import (
 // MetadataTopic is the name of the metadata log. It is never listed to clients.
 const MetadataTopic = "__cluster_metadata"
 
-// TransactionTopic is the name of the topic that has the state of transactional ids. Once it
-// exists, the cluster has transactions, and takes no node of a release that does not know them.
+// TransactionTopic is the name of the topic that has the state of transactional ids. Once it exists, the cluster has
+// transactions, and admits no node of a release that does not know them.
 const TransactionTopic = "__transaction_state"
 
 // OffsetsTopic is the name of the topic that has the state of consumer groups.
@@ -65,8 +75,8 @@ type Node struct {
 	// there.
 	MetadataReplica uint64
 	Voter           bool
-	// Version is that of the protocol between nodes when the node registered last. It is 0 if it is
-	// unknown, because a node of an earlier release has handled the registration.
+	// Version is the peer protocol version with which the node last registered. It is 0 if it is unknown, because a
+	// node of an earlier release has handled the registration.
 	Version uint32
 }
 
@@ -122,8 +132,8 @@ type Partition struct {
 	// Replicas are in order of preference: the first one is the preferred leader, and campaigns
 	// when the partition is created. During a change they are the replicas from before the change.
 	Replicas []Replica
-	// Founders are the ids of the replicas that initialise the Raft group, all with the same first
-	// state. Every other replica starts empty. Nil means Replicas, which have never changed then.
+	// Founders are the ids of the replicas that initialise the Raft group, all with the same first state. Every other
+	// replica starts empty. Nil means that the replicas have never changed, so Replicas are the founders.
 	Founders []uint64
 	// Change is the current change of the replicas, or nil. See change.go.
 	Change *Change
@@ -169,9 +179,9 @@ type Image struct {
 	// TopicsByID and Groups are indexes of the same topics, by id and by Raft group.
 	TopicsByID cow.Map[uuid.UUID, *Topic]
 	Groups     cow.Map[uint64, PartitionRef]
-	// dotted has the names of the topics with a '.', by their folded names.
+	// dotted maps Fold(name) to name for each topic whose name contains a '.'. It detects name collisions.
 	dotted cow.Map[string, string]
-	// loads has the nodes with replicas. It is nil if there are none.
+	// loads holds the Load of each node that has replicas. It is nil if there are none.
 	loads map[int32]Load
 	// BrokerConfigs holds the configs that are set at run time, by node and name. Node -1 stands
 	// for all nodes, and also holds the Director of each group with dead letters.
@@ -192,9 +202,9 @@ type Image struct {
 	// Users and ACLs are nil if there never were any.
 	Users *auth.Users
 	ACLs  *auth.ACLs
-	// Bucket is zero for a cluster without one.
+	// Bucket is the zero value for a cluster without object storage.
 	Bucket Bucket
-	// Links are by name.
+	// Links holds the cluster links by name.
 	Links map[string]*Link
 	// Quotas is nil if there never were any.
 	Quotas *quota.Set
@@ -208,9 +218,11 @@ type Image struct {
 	Incarnation uint64
 	// Ancestors are the earlier incarnations other than 0, the oldest first. Release 0.5.0 drops them.
 	Ancestors []uint64
-	// SchemaFloor is below the id of each new schema. Lower ids may have been given out and lost.
+	// SchemaFloor is the id above which the schema registry numbers new schemas. Lower ids may belong to schemas that
+	// were lost.
 	SchemaFloor int32
-	// PendingRecoveries counts the partitions whose Recovery is pending.
+	// PendingRecoveries counts the partitions whose Recovery is Unsettled, which includes those that are being
+	// restored.
 	PendingRecoveries int
 }
 

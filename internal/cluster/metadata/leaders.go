@@ -11,8 +11,9 @@ func (img *Image) RackRank(racks []string, node int32) int {
 	return len(racks)
 }
 
-// PreferredLeader returns the node that should lead a partition: of its able replicas, the first in
-// the earliest of the racks. If those racks have none, it is the partition's first replica, able or not.
+// PreferredLeader returns the node that should lead a partition. racks lists the preferred racks, best first. Among
+// the replicas for which able returns true, it picks the first replica in the best rack. If none of them is in a
+// preferred rack, it returns the partition's first replica, regardless of able.
 func (img *Image) PreferredLeader(p *Partition, racks []string, able func(node int32) bool) int32 {
 	replicas := p.Target()
 	preferred, best := replicas[0].Node, len(racks)

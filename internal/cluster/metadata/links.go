@@ -20,7 +20,7 @@ type LinkSettings struct {
 	Exclude string `json:"exclude"`
 	Groups  string `json:"groups"`
 	ACLs    bool   `json:"acls"`
-	// Rate limits each node, in bytes a second. 0 sets no limit.
+	// Rate limits each node's replication throughput, in bytes per second. 0 means no limit.
 	Rate int64 `json:"max_bytes_per_second"`
 }
 
@@ -30,20 +30,20 @@ type Link struct {
 	Version int64  // grows by one with each change
 	Cluster string // the source's id
 	Paused  bool
-	// Promoted are the topics that the link does not create again, sorted.
+	// Promoted lists the topics that were promoted, in sorted order. The link does not create mirrors of them again.
 	Promoted []string
 	// Copied are the ACLs that the link has created, sorted.
 	Copied []auth.ACL
 	// GroupConfigs are the source's configs as they were last copied, by group.
 	GroupConfigs map[string]map[string]string `json:",omitempty"`
-	// PassedOver has the topics that may lack the output for input records which the groups' copied offsets have
-	// already passed, each with the reason.
+	// PassedOver maps a topic to the reason why it may be missing an application's output records. The copied offsets
+	// of the consumer groups are already past the input records that produced this output.
 	PassedOver map[string]string `json:",omitempty"`
-	// Unplaced has the groups that have a committed offset at the source in a partition where they have none here,
-	// each with one such topic.
+	// Unplaced lists the consumer groups that have a committed offset for some partition at the source, but none for
+	// that partition in this cluster. The value is the name of one affected topic.
 	Unplaced map[string]string `json:",omitempty"`
-	// Tried lists for display, by topic, the groups that have read its mirror and keep their own committed
-	// offsets.
+	// Tried maps a topic to the consumer groups that have read its mirror in this cluster, and so keep their own
+	// committed offsets. It is only for display.
 	Tried map[string][]string `json:",omitempty"`
 }
 
@@ -66,19 +66,20 @@ func (s LinkSettings) Check() error {
 	return nil
 }
 
-// Matcher returns a test of whole names against a checked expression. The empty one matches none.
+// Matcher returns a predicate that matches whole names against a pattern that Check has validated. An empty pattern
+// matches nothing.
 func Matcher(pattern string) func(name string) bool {
 	re, err := regexp.Compile("^(?:" + pattern + ")$")
 	return func(name string) bool { return err == nil && pattern != "" && re.MatchString(name) }
 }
 
-// Selects returns a test for the topics that the settings name.
+// Selects returns a predicate for the topics that match Topics and do not match Exclude.
 func (s LinkSettings) Selects() func(topic string) bool {
 	in, out := Matcher(s.Topics), Matcher(s.Exclude)
 	return func(topic string) bool { return in(topic) && !out(topic) }
 }
 
-// Reserved returns a test for the names under which a link may yet create a mirror.
+// Reserved returns a predicate for the topic names under which a link may yet create a mirror.
 func (img *Image) Reserved() func(topic string) bool {
 	selects := map[*Link]func(string) bool{}
 	return func(topic string) bool {
@@ -123,7 +124,7 @@ func CheckLinkName(name string) error {
 	return nil
 }
 
-// MirrorStage says how far a mirror has come. Only Draining can go back.
+// MirrorStage is a stage in a mirror's lifecycle. Only from Draining can a mirror return to an earlier stage.
 type MirrorStage string
 
 // The stages, in their order.
@@ -134,7 +135,7 @@ const (
 	Promoted  MirrorStage = "promoted"
 )
 
-// Mirror says of which topic a topic is or was a copy.
+// Mirror identifies the source topic that a topic replicates, or replicated until its promotion.
 type Mirror struct {
 	Link    string      `json:"link"`
 	Cluster string      `json:"source_cluster"`
@@ -143,19 +144,20 @@ type Mirror struct {
 	// Version grows by one with each change, and Round each time that the topic becomes a mirror.
 	Version int64 `json:"version"`
 	Round   int32 `json:"round"`
-	// Ends are the offsets below which the partitions had the source's records at the promotion or,
-	// until then, at the adoption.
+	// Ends holds, for each partition, the offset below which its records matched the source's at the promotion. For
+	// an adopted topic that is not promoted yet, the offsets are from the time of the adoption.
 	Ends []int64 `json:"ends,omitempty"`
-	// Forced says that the promotion does not ask the source. It leaves out Skip offsets.
-	// Until its promotion, an adopted topic has its source's Skip.
+	// Forced says that the promotion proceeds without contacting the source. Such a promotion leaves a gap of Skip
+	// offsets. Until it is promoted, an adopted topic has the Skip of its source topic.
 	Forced bool  `json:"forced,omitempty"`
 	Skip   int64 `json:"skip,omitempty"`
-	// Failed says that the source had contradicted a partition before the promotion, or that a recovery
-	// has kept records that the source may lack.
+	// Failed says that a partition had diverged from the source before the promotion, or that a recovery has kept
+	// records that the source may lack.
 	Failed bool `json:"failed,omitempty"`
-	// PromotedAt is in ms since 1970. Until its promotion, an adopted topic has its source's.
+	// PromotedAt is the time of the promotion in Unix milliseconds. Until it is promoted, an adopted topic has the
+	// PromotedAt of its source topic.
 	PromotedAt int64 `json:"promoted_at_ms,omitempty"`
-	// Note says why the last promotion was given up, or what to know about it.
+	// Note says why the last promotion was abandoned, or holds a remark about that promotion.
 	Note string `json:"note,omitempty"`
 }
 
@@ -165,7 +167,7 @@ func (m *Mirror) ReadOnly() bool { return m != nil && m.Stage != Promoted }
 // Follows reports whether records are to be copied. m may be nil.
 func (m *Mirror) Follows() bool { return m != nil && (m.Stage == Copying || m.Stage == Draining) }
 
-// Next returns the next version, in a stage.
+// Next returns a copy of m with the next Version and the given stage and note.
 func (m Mirror) Next(stage MirrorStage, note string) *Mirror {
 	m.Version, m.Stage, m.Note = m.Version+1, stage, note
 	return &m

@@ -12,7 +12,7 @@ const OneAddress = "one-address"
 // ListenerGap is a listener whose clients can't use all nodes.
 type ListenerGap struct {
 	Listener string `json:"listener"`
-	// Protocol is the one that the listener has on most nodes. It is empty if no node tells it.
+	// Protocol is the security protocol that the listener has on most nodes. It is empty if no node reports one.
 	Protocol string `json:"protocol"`
 	// Serving are the nodes that have the listener, Lacking those that do not, and Differing those
 	// that have it with another protocol. Each list is ascending.
@@ -81,8 +81,8 @@ func commonProtocol(kinds []string) (most string) {
 	return most
 }
 
-// Avoided returns the nodes that are to get no partitions and to lead none, because the clients of
-// a common listener can't use them. If that holds for every node, none is avoided.
+// Avoided returns the nodes that should get no new replicas and no leaderships, because the clients of a common
+// listener (ListenerGap.Common) can't use them. If that holds for every node, none is avoided.
 func Avoided(gaps []ListenerGap) (nodes []int32) {
 	all := 0
 	for _, g := range gaps {

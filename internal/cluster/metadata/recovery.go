@@ -11,14 +11,14 @@ const (
 	// Choosing means that the replicas exchange no messages, so that their logs can be compared
 	// with each other and with the bucket. None of them begins to serve.
 	Choosing Stage = iota + 1
-	// Settling means that the replica with the best log is the only one. It takes no records until
-	// its transactions have ended, and no group's offset is beyond its end.
+	// Settling means that the replica with the best log is now the partition's only replica. It accepts no writes
+	// until its open transactions have ended and no consumer group has a committed offset beyond the log end.
 	Settling
 	// Recovered means that the partition works again.
 	Recovered
-	// Restoring takes the place of the first two stages in a restored cluster. The partition has
-	// all its replicas. It takes no records until it has those of its origin, and no group's offset
-	// is beyond them.
+	// Restoring replaces Choosing and Settling in a cluster that is restored from a backup. The partition has all its
+	// replicas. It accepts no writes until it has the backup's records (see Origin) and no consumer group has a
+	// committed offset beyond them.
 	Restoring
 )
 
@@ -27,25 +27,27 @@ type Recovery struct {
 	// Number counts the partition's recoveries. It is 0 if there was none.
 	Number uint64
 	Stage  Stage
-	// Term is above all terms before the recovery, and below all later ones. While Choosing it is
-	// that of the recovery before, or with an Import the highest that is known.
+	// Term is a Raft term above all terms from before the recovery, and below all later terms. In the stage Choosing
+	// it still has the value from the previous recovery or, if Import is set, the highest known term.
 	Term uint64
 	// End is the offset at which the surviving log ended, once the partition has Recovered.
 	End int64
-	// At is when it has Recovered, in ms since 1970. Release 0.4.0 leaves it 0.
+	// At is when the partition reached the stage Recovered, in Unix milliseconds. Release 0.4.0 leaves it 0.
 	At int64
-	// Torn counts the open transactions that were aborted for lack of a decision.
+	// Torn counts the open transactions that the recovery aborted because it found no decision to commit or abort
+	// them.
 	Torn int32
 
-	// Import is set while Choosing, once the bucket has been found to have more than any survivor.
+	// Import is set while Choosing, once the bucket has been found to have more records than any surviving replica.
 	Import *Import
 	// WithoutBucket is set while Choosing if an operator has given up the records in the bucket.
 	WithoutBucket bool
 }
 
-// Import says that a partition's only replica is new, and begins with the records of a list.
+// Import describes a recovery from object storage. The partition gets a single new replica, which starts with the
+// records of a segment list.
 type Import struct {
-	// List is the list's name in the partition's folder of the bucket.
+	// List is the segment list's name in the partition's folder of the bucket.
 	List string
 	// Tiered says that the listed records stay in the bucket.
 	Tiered bool

@@ -14,8 +14,9 @@ const (
 	maxRequestMarkBytes = 256 << 10
 )
 
-// RequestMark says which items of a request were carried out. A mark without items stands for all
-// requests that are forgotten: it has the id of the one that began last.
+// RequestMark records which items (topics, for example) of a controller request were carried out, so that a retry
+// does not repeat them. A mark with an empty Done is a placeholder for all requests that were evicted from
+// Image.Requests. It has the id of the evicted request that began last.
 type RequestMark struct {
 	ID uuid.UUID
 	// Done is a bit set of the request's items. Item i is bit i%8 of byte i/8, counted from the
@@ -23,7 +24,7 @@ type RequestMark struct {
 	Done []byte
 }
 
-// Has reports whether item is marked.
+// Has reports whether item was carried out.
 func (m RequestMark) Has(item int) bool {
 	return item >= 0 && item/8 < len(m.Done) && m.Done[item/8]&(1<<(item%8)) != 0
 }
@@ -45,7 +46,7 @@ func NewRequestID(index uint64, rand io.Reader) (id uuid.UUID, err error) {
 	return id, nil
 }
 
-// began returns the index at which a request began, false if its id does not say it.
+// began returns the metadata index at which a request began. ok is false if the id does not encode an index.
 func began(id uuid.UUID) (index uint64, ok bool) {
 	return binary.BigEndian.Uint64(id[:]) >> 16, id.Version() == requestVersion
 }
@@ -60,8 +61,8 @@ func (b *Builder) Request(id uuid.UUID) (RequestMark, bool) {
 	return RequestMark{}, false
 }
 
-// MayHaveForgotten reports whether a request without a mark can have been carried out: one that
-// began later is forgotten already.
+// MayHaveForgotten reports whether a request without a mark may still have been carried out, because a request that
+// began at the same index or later was already evicted.
 func (b *Builder) MayHaveForgotten(id uuid.UUID) bool {
 	if _, known := b.Request(id); known || len(b.requests) == 0 || len(b.requests[0].Done) > 0 {
 		return false
@@ -106,8 +107,8 @@ func (b *Builder) MarkRequest(id uuid.UUID, done []byte) {
 	}
 }
 
-// forget replaces the first n marks by one that stands for all forgotten requests. Requests of
-// earlier releases leave none.
+// forget replaces the first n marks with a placeholder that stands for all forgotten requests. Requests of earlier
+// releases leave no placeholder, because their ids do not say when they began.
 func forget(marks []RequestMark, n int) []RequestMark {
 	var last RequestMark
 	latest, some := uint64(0), false

@@ -1,15 +1,18 @@
-// Package placement plans replica assignments and preferred leaders. It is stateless, reads no clock and has no
-// side effects. The controller executes its plans a few reassignments at a time, and the CLI displays them.
+// Package placement plans replica assignments and preferred leaders. It is stateless, reads no clock and has no side
+// effects. The controller executes its plans a few reassignments at a time, and the CLI displays them.
 //
-// These are the goals in order of priority. A later goal never undoes an earlier one, and every reassignment
-// makes progress toward its goal, so repeated planning converges:
+// These are the goals in order of priority. A later goal never undoes an earlier one, and every reassignment makes
+// progress toward its goal, so repeated planning converges:
 //
 //  1. Nodes that leave hold nothing.
 //  2. No disk is nearly full while others have space.
 //  3. The replicas of a partition are in as many racks as possible.
 //  4. Nodes hold equally many replicas, of each topic if possible.
-//  5. Nodes are the preferred leaders of equally many partitions, and of equal traffic. This copies
-//     nothing.
+//  5. Nodes are the preferred leaders of equally many partitions, and of equal traffic. This copies nothing.
+//
+// A node is leaving if an operator has drained it, or if it has been unreachable for too long. A move is a planned
+// reassignment, and a change is a reassignment in progress. A change's target is the replica set that the partition
+// will have afterwards.
 package placement
 
 import "fmt"
@@ -18,7 +21,7 @@ import "fmt"
 const (
 	// FullMark is the usage at which partitions start moving off a disk.
 	FullMark = 80
-	// relievedMark is the usage below which they stop moving off.
+	// relievedMark is the usage below which partitions stop moving off a disk.
 	relievedMark = 75
 	// targetMark is the usage up to which a disk receives partitions. evacuationMark replaces it for the
 	// partitions of a leaving node if no other disk has space.
@@ -29,21 +32,21 @@ const (
 type Node struct {
 	ID   int32
 	Rack string
-	// Up says that the node can be reached, and that its log does not hang.
+	// Up says that the node can be reached, and that its write-ahead log is not stalled.
 	Up bool
 	// Leaving means that all replicas must move off the node.
 	Leaving bool
-	// Absent says that it leaves only because it has been away for long. It may return.
+	// Absent says that the node is leaving only because it has been unreachable for a long time. It may return.
 	Absent bool
-	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further
-	// leadership. It gets a further replica only in place of a lost one that has no other node.
+	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further leadership. It
+	// gets a new replica only to replace an unreachable replica that no other node can accept.
 	Avoided bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
-	// Incoming is how many bytes of its replicas DiskFree does not show: they were not copied yet.
+	// Incoming is how many bytes are still to be copied to the node's replicas. DiskFree does not reflect them yet.
 	Incoming int64
-	// Outgoing is how many bytes on the disk belong to replicas that leave. They relieve the disk,
-	// and other replicas can't have their space yet.
+	// Outgoing is how many bytes on the disk belong to replicas that are moving away. The planner counts them as
+	// freed when it relieves a full disk, but not when it looks for space for other replicas.
 	Outgoing int64
 	// MostReplicas is how many replicas the node has memory for. 0 sets no bound.
 	MostReplicas int
@@ -55,12 +58,12 @@ type Partition struct {
 	Index int32
 	// Nodes has the preferred leader first.
 	Nodes []int32
-	// Changing says that the replicas are being changed. Then they stay as they are, unless one is
-	// to be on a node that is gone, or the change is held up and keeps one on a leaving node.
+	// Changing says that a reassignment is in progress. The planner leaves such a partition alone, unless the target
+	// includes a node that is down and leaving, or the reassignment is blocked and keeps a replica on a leaving node.
 	Changing bool
-	// Gaining are the nodes that fill a new replica in that change.
+	// Gaining are the nodes whose new replicas are catching up in that change.
 	Gaining []int32
-	// Losing are the nodes that lose their replica in that change. It is still there.
+	// Losing are the nodes that lose their replica in that change. They keep it until the change ends.
 	Losing []int32
 	// Abandoned are the other nodes that have a replica until that change ends: they were in an
 	// earlier target.
@@ -105,14 +108,14 @@ type Move struct {
 	Goal  Goal
 	// Why is the reason in words.
 	Why string
-	// Copies says that a new replica has to be filled.
+	// Copies says that a new replica has to copy the partition's data.
 	Copies bool
 }
 
 // Plan lists the next moves.
 type Plan struct {
 	Moves []Move
-	// Stuck are partitions of leaving nodes for which there is no other node, in words.
+	// Stuck describes each partition that can't move off a leaving node, because no other node can accept it.
 	Stuck []string
 }
 

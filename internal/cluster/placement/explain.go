@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Explain says in lines why a partition is where it is: the reasons for the nodes that hold it, and
-// against the others.
+// Explain describes a partition's placement for an operator, with one line per node: why the node holds a replica, or
+// why it does not.
 func Explain(s State, topic string, index int32) []string {
 	p := newPlanner(s, 0)
 	k := slices.IndexFunc(p.parts, func(x Partition) bool { return x.Topic == topic && x.Index == index })

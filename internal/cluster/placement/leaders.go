@@ -19,6 +19,8 @@ func (p *planner) spreadLeaders() {
 	}
 }
 
+// evenLeaders plans one preferred leader change between two nodes whose leader counts differ by more than slack. It
+// reports whether it found one.
 func (p *planner) evenLeaders(slack int) bool {
 	byLoad := slices.Clone(p.nodes)
 	slices.SortStableFunc(byLoad, func(a, b *load) int { return cmp.Compare(b.leaders, a.leaders) })
@@ -42,9 +44,9 @@ func (p *planner) evenLeaders(slack int) bool {
 	return false
 }
 
-// evenRates exchanges the leaderships of two partitions, from the node whose partitions are written
-// to most to another, if that halves the difference or does better. So nodes still lead equally
-// many partitions.
+// evenRates swaps the preferred leaders of two partitions between the node with the highest write throughput and
+// another node, if the swap at least halves the difference between the two nodes. A swap keeps the leader counts
+// even. The result says whether a swap was planned.
 func (p *planner) evenRates() bool {
 	byRate := slices.DeleteFunc(slices.Clone(p.nodes), func(n *load) bool { return n.Avoided })
 	if len(byRate) < 2 {
@@ -63,7 +65,7 @@ func (p *planner) evenRates() bool {
 		var give, take *Partition
 		for k := range p.parts {
 			part := &p.parts[k]
-			// A partition with more traffic than the difference would only turn it round.
+			// A partition with more traffic than the difference would only reverse the imbalance.
 			if leads(part, from, to) && part.Rate <= gap*3/4 && (give == nil || part.Rate > give.Rate) {
 				give = part
 			}
@@ -82,12 +84,12 @@ func (p *planner) evenRates() bool {
 	return false
 }
 
-// leads says whether one node is the preferred leader of a partition, and another could be.
+// leads reports whether from is the partition's preferred leader, and the planner may give that role to the node to.
 func leads(part *Partition, from, to *load) bool {
 	return !part.Changing && !part.Pinned && part.Nodes[0] == from.ID && slices.Contains(part.Nodes[1:], to.ID)
 }
 
-// prefer returns nodes with one of them first.
+// prefer returns a copy of nodes with id swapped to the front.
 func prefer(nodes []int32, id int32) []int32 {
 	out := slices.Clone(nodes)
 	i := slices.Index(out, id)

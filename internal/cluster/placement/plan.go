@@ -17,7 +17,7 @@ type planner struct {
 	racks  int // the number of racks whose nodes may hold replicas
 }
 
-// load is a node's share after the moves that are planned.
+// load is a node with the replicas, leaderships and write throughput that it has after the moves planned so far.
 type load struct {
 	Node
 	replicas, leaders int
@@ -111,13 +111,13 @@ func (s *State) hangs(part *Partition) bool {
 	})
 }
 
-// Waits says whether a partition's reassignment is blocked by a node. The previous replicas and the
-// target need a majority each. A new replica needs a node that can be reached and has space. An unhealthy
-// replica counts as one that can't be reached.
+// Waits says whether a partition's reassignment is blocked by a node. The previous replicas and the target need a
+// majority each. A new replica needs a node that can be reached and has space. An unhealthy replica counts as
+// unreachable.
 //
-// An earlier target may have removed a previous replica from the Raft group, which must then catch
-// up like a new one. The metadata do not show the removal. Waits assumes it in two cases: no node
-// loses its replica, as after a cancellation, or a spare node can replace a node that is gone.
+// An earlier target may have removed a previous replica from the Raft group, which must then catch up like a new one.
+// The metadata do not show the removal. Waits assumes such a removal in two cases: no node loses its replica, as
+// after a cancellation, or a spare node can replace a node that is gone.
 func (s *State) Waits(part *Partition) bool {
 	if part.Stalled {
 		return true
@@ -177,8 +177,8 @@ func (p *Partition) toCopy(node int32) int64 {
 	return p.Bytes
 }
 
-// change adds a reassignment to the plan, and updates the nodes' loads. The caller has checked that nothing
-// else changes it.
+// change adds a reassignment to the plan, and updates the nodes' loads. The caller has checked that no other
+// reassignment of the partition conflicts with it.
 func (p *planner) change(part *Partition, nodes []int32, goal Goal, format string, args ...any) {
 	copies := false
 	for _, id := range part.Nodes {
@@ -222,15 +222,15 @@ func (p *planner) crowding(nodes []int32) (sum int) {
 	return sum
 }
 
-// with returns nodes with one replaced by another.
+// with returns a copy of nodes in which id replaces the element at index i.
 func with(nodes []int32, i int, id int32) []int32 {
 	out := slices.Clone(nodes)
 	out[i] = id
 	return out
 }
 
-// place returns the best node for a replica that takes the place of the i-th, or nil if no node has
-// space. It skips avoided nodes, which are those that some clients can't use.
+// place returns the best node to move the partition's i-th replica to, or nil if no disk would stay within mark
+// percent usage. It skips avoided nodes, which are those that some clients can't use.
 func (p *planner) place(part *Partition, i int, mark int64) *load {
 	return p.placeAmong(part, i, mark, false)
 }
@@ -299,12 +299,12 @@ func (p *planner) toDrop(part *Partition, i int) int {
 	return slices.IndexFunc(part.Nodes, mayDrop)
 }
 
-// mayDrop says whether a partition can do without its replica on a leaving node.
+// mayDrop reports whether a partition may lose its replica on the leaving node n without a replacement.
 //
-// A replica that has never caught up is no loss, unless it was to take the place of another. Any other
-// may be needed for a majority, even if its node is down now. It goes only if the cluster has too
-// few nodes: all that are not drained hold the partition already. They must also run, unless the
-// replica's own node is drained and down, so that dead nodes can be drained in any order.
+// A new replica that has never caught up may be dropped, unless it was meant to replace another replica. Any other
+// replica may be needed for a majority, even if its node is down now. Such a replica is dropped only if the cluster
+// has too few nodes, which means that every undrained node already holds the partition. Those nodes must also be up,
+// unless n is drained and down. This exception lets an operator drain dead nodes in any order.
 func (p *planner) mayDrop(part *Partition, n *load) bool {
 	replaces := len(part.Losing) > 0
 	if !replaces && slices.Contains(part.Gaining, n.ID) {
@@ -332,9 +332,10 @@ func (p *planner) evacuationTarget(part *Partition, i int) *load {
 	return p.placeAmong(part, i, evacuationMark, true)
 }
 
-// avoidFullDisk replaces a node without space in the target of a reassignment that is stalled and keeps a
-// replica on a leaving node. New replicas come first. A previous one may have to catch up too (see Waits),
-// but it stays while a new one's node is away, which is the likelier cause.
+// avoidFullDisk retargets a stalled reassignment that keeps a replica on a leaving node, by replacing a target node
+// whose disk is too full. It checks the nodes of new replicas first. An original replica may have to catch up too
+// (see Waits), but it is not replaced while the node of a new replica is unreachable, which is the likelier cause of
+// the stall.
 func (p *planner) avoidFullDisk(part *Partition) {
 	leaving := func(id int32) bool { n := p.node(id); return n != nil && n.Leaving }
 	if !part.Stalled || p.full() || !slices.ContainsFunc(slices.Concat(part.Losing, part.Abandoned), leaving) {
@@ -397,6 +398,7 @@ func (p *planner) leadByRest(part *Partition, nodes []int32, i int) []int32 {
 	return nodes
 }
 
+// leads returns the node's preferred leader count, or a huge number if the node should get no leadership.
 func (n *load) leads() int {
 	if n == nil || n.Leaving || n.Avoided {
 		return 1 << 30
@@ -506,8 +508,8 @@ func (p *planner) evenOnce(slack int) bool {
 	return false
 }
 
-// toEven returns the partition to move from one node to another: one of a topic that the first has more of,
-// preferring followers and then small replicas.
+// toEven returns the partition to move from one node to another: it prefers the topic in which the source node has
+// the largest surplus of replicas, then followers, and then small replicas.
 func (p *planner) toEven(from, to *load) (best *Partition) {
 	var bestKey [3]int
 	for k := range p.parts {

@@ -21,12 +21,13 @@ const (
 	postponedSaveInterval = time.Minute
 )
 
-// file is the stored form of an expiry.
+// file is the content of clock.json. It persists the clock by which the node deletes old data (see expiry).
 type file struct {
 	Time time.Time `json:"time"`
 	// ExpiryTime is earlier than Time while deletion is postponed.
 	ExpiryTime time.Time `json:"expiry_time"`
-	// PostponedMillis is for how much of the node's running time that has been so.
+	// PostponedMillis is how long deletion has been postponed so far, counting only the time that the node was
+	// running.
 	PostponedMillis int64 `json:"postponed_ms"`
 }
 

@@ -19,11 +19,12 @@ const (
 	interval      = 5 * time.Second
 	retryInterval = time.Second
 	startInterval = 50 * time.Millisecond
-	// tieWait is how long a starting node waits for a further clock that it can do without.
+	// tieWait is how long a starting node waits for another peer's clock to decide the vote, before it proceeds
+	// without one.
 	tieWait = 2 * time.Second
-	// aloneWait is how long a sole voter waits for its peers before it deletes by its own clock.
+	// aloneWait is how long the only metadata voter waits for its peers before it deletes old data by its own clock.
 	aloneWait = 30 * time.Second
-	// votingNodes is the size from which a cluster can outvote a clock.
+	// votingNodes is the smallest cluster size in which a majority can outvote one wrong clock.
 	votingNodes = 3
 )
 
@@ -54,7 +55,7 @@ type Monitor struct {
 	cfg        Config
 	source     source
 	trusted    clock.Clock
-	floor      time.Duration // see ballot
+	floor      time.Duration // the time saved before the restart; see ballot.floor
 	registered atomic.Bool
 	ready      chan struct{}
 	setReady   func()
@@ -89,7 +90,8 @@ func (m *Monitor) Clock() clock.Clock { return m.trusted }
 // peer, or else the knowledge that the cluster is too small for a vote.
 func (m *Monitor) Ready() <-chan struct{} { return m.ready }
 
-// Registered says that the node's metadata are no longer from before its start.
+// Registered notifies the Monitor that the node has registered and its metadata have caught up, so that Config.Nodes
+// is current.
 func (m *Monitor) Registered() {
 	m.registered.Store(true)
 	m.Wake()
@@ -98,8 +100,8 @@ func (m *Monitor) Registered() {
 // Wake asks for a comparison, for example because a peer has connected. It does not block.
 func (m *Monitor) Wake() { signal(m.source.wake) }
 
-// Settled reports whether the time is known to within MaxSkew, and deletion is not postponed. Work that both stamps
-// and deletes waits for that.
+// Settled reports whether the time is known to within MaxSkew, and deletion is not postponed. Work that both writes
+// timestamps and deletes by age waits until Settled is true.
 func (m *Monitor) Settled() bool {
 	return clock.ExpiryLag(m.trusted) <= MaxSkew
 }
@@ -159,8 +161,9 @@ func (m *Monitor) compare(ctx context.Context) {
 	m.source.state.Store(&st)
 }
 
-// count applies a vote. Before all responses are in, it only lets a node get its first time, or follow
-// its own clock.
+// count votes on the samples and publishes the result. While responses are outstanding (complete is false), it
+// accepts only an undisputed result that either gives the node its first confirmed time or matches the machine's
+// clock.
 func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	now := m.cfg.Machine.Now()
 	machine := m.source.offset(now)
@@ -187,7 +190,7 @@ func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	}
 }
 
-// continueAlone lets a sole voter do without its peers, once they have had time to connect.
+// continueAlone lets the only metadata voter proceed without its peers, once they have had time to connect.
 func (m *Monitor) continueAlone() {
 	switch waited := m.cfg.Machine.Now().Sub(m.source.started); {
 	case waited >= aloneWait:
@@ -197,7 +200,7 @@ func (m *Monitor) continueAlone() {
 	}
 }
 
-// followMachine takes the machine's clock as it is.
+// followMachine adopts the machine's clock as the trusted time, without a vote.
 func (m *Monitor) followMachine() {
 	now := m.cfg.Machine.Now()
 	machine := m.source.offset(now)
@@ -210,7 +213,7 @@ func (m *Monitor) followMachine() {
 	m.setReady()
 }
 
-// publish puts a state into force, and has it saved if it differs much from the one before.
+// publish makes st the current state, and requests a save if st differs significantly from the previous state.
 func (m *Monitor) publish(st *state) {
 	old := m.source.state.Swap(st)
 	moved := (st.expiry.seen - old.expiry.seen).Abs() > MaxSkew

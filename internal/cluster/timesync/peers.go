@@ -28,7 +28,7 @@ type Peers interface {
 type report struct {
 	time      time.Time     // the trusted time if that is confirmed, and otherwise the machine's
 	confirmed bool          // see estimate
-	skew      time.Duration // how far the machine's clock is ahead of time
+	skew      time.Duration // how far the machine's clock is ahead of the field time
 	postponed time.Duration // how much longer the node postpones deletion
 }
 

@@ -7,7 +7,8 @@ const largeJump = 24 * time.Hour
 
 // expiry is the clock by which a node deletes data for its age.
 type expiry struct {
-	// offset is that clock. While deletion is postponed, it continues from the time before the jump.
+	// offset is this clock's offset from the steady time. While deletion is postponed, it continues from the time
+	// before the jump.
 	offset time.Duration
 	// seen is the node's time at the last check.
 	seen time.Duration

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// jitter is the change of the wall clock's offset that is not taken for a jump. The machine reads
-// its wall clock and its monotonic clock one after the other.
+// jitter is the largest change of the wall clock's offset that does not count as a jump. Small changes occur because
+// the wall clock and the monotonic clock are not read at the same instant.
 const jitter = 50 * time.Millisecond
 
 // mode says where a node's time comes from.
@@ -110,7 +110,7 @@ func (s *source) Expiry() time.Time {
 	reading, machine, st := s.read()
 	switch st.mode {
 	case starting:
-		return shift(reading, -time.Duration(reading.UnixNano())) // 1970
+		return shift(reading, -time.Duration(reading.UnixNano())) // the Unix epoch, so that nothing expires
 	case following:
 		return shift(reading, min(st.expiry.offset-machine, 0))
 	}

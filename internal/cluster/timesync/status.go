@@ -20,14 +20,15 @@ type Status struct {
 // NodeStatus describes one node's clock.
 type NodeStatus struct {
 	Node int32
-	// Skew is how far the machine's clock is ahead of the confirmed time, or else of this node's machine.
+	// Skew is how far the machine's clock is ahead of the confirmed time. Without a confirmed time, the reference is
+	// this node's machine clock.
 	Skew time.Duration
 	// Postponed is how much longer the node postpones deletion by age.
 	Postponed time.Duration
 }
 
-// Skew returns how far this node's machine is ahead of the confirmed time, or else of the peer whose
-// clock differs most.
+// Skew returns how far this node's machine is ahead of the confirmed time. Without a confirmed time, the reference is
+// the peer whose clock differs most.
 func (s Status) Skew() time.Duration {
 	if s.Confirmed {
 		return s.Nodes[0].Skew

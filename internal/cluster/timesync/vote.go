@@ -11,7 +11,7 @@ const (
 	// MaxSkew is the difference beyond which a clock counts as wrong. Object stores reject requests
 	// that are signed with a clock that is off by 15 minutes.
 	MaxSkew = 10 * time.Minute
-	// longOutage is a downtime that is less likely than a wrong clock.
+	// longOutage is the apparent downtime beyond which a wrong clock is the likelier explanation.
 	longOutage = 30 * 24 * time.Hour
 )
 
@@ -19,7 +19,7 @@ const (
 type estimate struct {
 	// likely is the node's own view, which lies between the bounds.
 	earliest, likely, latest time.Duration
-	// confirmed says that likely continues a time for which other nodes have vouched.
+	// confirmed says that likely derives from a time that other nodes have agreed with.
 	confirmed bool
 }
 
@@ -35,7 +35,7 @@ func (e estimate) certain() bool { return e.confirmed && !e.disputed() }
 
 // ballot is the input of one comparison.
 type ballot struct {
-	nodes   int // in the cluster
+	nodes   int // the cluster size
 	current estimate
 	machine time.Duration // this node's wall clock
 	// floor is a time that has certainly passed, because the node has saved it before its restart.
@@ -95,12 +95,12 @@ func (b ballot) candidates() []time.Duration {
 	case ok:
 		return []time.Duration{t}
 	}
-	// A confirmed time does not overrule a starting node's clock, because it may have drifted since.
+	// A confirmed time does not overrule a starting node's clock, because the confirmed time may have drifted since.
 	return b.plausible(all, confirmed)
 }
 
-// plausible returns all times, which begin with this node's, without the unconfirmed ones that are
-// before the saved time, or far from every confirmed time.
+// plausible filters the candidate times in all, whose first element is this node's time. It drops that element if it
+// is unconfirmed and earlier than the saved time. It also drops the times that are far from every confirmed time.
 func (b ballot) plausible(all, confirmed []time.Duration) []time.Duration {
 	if !b.current.confirmed && b.beforeFloor(b.machine) {
 		all = all[1:]
@@ -138,7 +138,7 @@ func corrected(trusted time.Duration, clocks []time.Duration, majority int) time
 	return moved
 }
 
-// supporters counts the clocks that are not wrong if t is right.
+// supporters counts the clocks that are within MaxSkew of t.
 func supporters(t time.Duration, clocks []time.Duration) (n int) {
 	for _, c := range clocks {
 		if (c - t).Abs() <= MaxSkew {

@@ -142,7 +142,7 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
 		}
 		records = append(records, g.kind().tombstones()...)
-		// The group's own record goes last, because a repeated deletion finds the others by it.
+		// The group's own record is deleted last, because a retried deletion needs it to find the other records.
 		s.AppendInOrder(records, func(partly bool, err error) {
 			g.deleting = false
 			if err != nil {

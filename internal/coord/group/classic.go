@@ -54,7 +54,7 @@ type classicGroup struct {
 	supported map[string]int     // number of members that support a protocol
 	bytes     int                // size of the members' protocols
 	joining   int                // number of members that wait for the next generation
-	// otherBytes is the size of the members' names and assignments, of pendingIDs and subscribed.
+	// otherBytes is the total size of the members' names and assignments, of pendingIDs, and of subscribed.
 	otherBytes int
 
 	// pendingIDs has the member ids that the coordinator has assigned and that no member has used
@@ -64,9 +64,8 @@ type classicGroup struct {
 
 	joinTimer coord.Timer // ends the wait for members to join
 	syncTimer coord.Timer // ends the wait for members to request their assignments
-	// initial: this rebalance is the first since the group was Empty. When joinTimer is due and
-	// members have joined since it was set (newcomers), the wait is extended, at most until
-	// initialEnd.
+	// initial is set during the first rebalance since the group was Empty. newcomers says that members have joined
+	// since joinTimer was set. If both are set when joinTimer is due, the wait is extended, at most until initialEnd.
 	initial, newcomers bool
 	initialEnd         time.Duration
 	// assigned: the leader has sent the assignments of this generation. While they are being
@@ -76,13 +75,13 @@ type classicGroup struct {
 	// emptyUnwritten: the group has become empty, and the log does not say so yet. Until it does,
 	// the group's offsets do not expire.
 	emptyUnwritten bool
-	// consumersLeft is when the last member left the consumer group that this group was before its
-	// first generation, in ms since 1970; 0: not known. The record of generation 0 has this time.
+	// consumersLeft is set if this group was converted from an empty consumer group. It is when that group's last
+	// member left, in ms since 1970, or 0 if that is not known. The record of generation 0 stores this time.
 	consumersLeft  int64
 	unwrittenJoins int           // generations that are being written, and whose joins are not answered yet
 	onJoinsWritten []func(error) // called when unwrittenJoins is 0 again
-	// subscribed has the topics that the members subscribe to, for protocol type "consumer" from
-	// the choice of a protocol on, sorted. nil: they are not known.
+	// subscribed has the sorted topics that the members subscribe to, or nil if they are not known. It is set only for
+	// protocol type "consumer", once a protocol has been chosen.
 	subscribed []string
 }
 
@@ -104,7 +103,8 @@ type member struct {
 	onSync func(SyncResult, error) // answers the member's sync, nil if none waits
 	isNew  bool                    // joins for the first time, and has no session yet
 	synced bool                    // has requested its assignment in this generation
-	// awaited: it has only an id so far, and a rebalance waits until it joins with it.
+	// awaited says that the client has only been given this member id so far, and that a rebalance waits for the client
+	// to join with the id.
 	awaited bool
 	removed bool // see classicGroup.updateOrder
 	// consumerEpoch is the member's last epoch before a downgrade to the classic protocol, or 0. It
@@ -112,7 +112,7 @@ type member struct {
 	consumerEpoch int32
 	last          []byte // the assignment of the previous generation, until the leader sends a new one
 
-	deadline time.Duration // when the session ends, or the id expires that no member has used
+	deadline time.Duration // when the session expires, or the member id if no client has joined with it
 	timer    coord.Timer
 
 	countedBytes int // its part of classicGroup.otherBytes
@@ -174,7 +174,7 @@ func (c *classicGroup) remove(m *member) {
 	c.otherBytes -= m.countedBytes
 }
 
-// updateOrder takes the removed members from order, and replaces the leader if it is among them.
+// updateOrder deletes the removed members from order, and replaces the leader if it is among them.
 func (c *classicGroup) updateOrder() {
 	leaderRemoved := slices.ContainsFunc(c.order, func(m *member) bool { return m.removed && m.id == c.leader })
 	c.order = slices.DeleteFunc(c.order, func(m *member) bool { return m.removed })
@@ -254,8 +254,7 @@ func (c *classicGroup) rebalanceTimeout() time.Duration {
 	return time.Duration(most) * time.Millisecond
 }
 
-// allJoined reports whether all members have joined, and no member is expected that has just got
-// its id.
+// allJoined reports whether all members have joined, and no client with a newly assigned member id is still expected.
 func (c *classicGroup) allJoined() bool { return c.joining == len(c.members) && c.awaitedIDs == 0 }
 
 // metadata returns the member's metadata for a protocol.
@@ -300,8 +299,8 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 	return nil, ErrUnknownMember
 }
 
-// readSubscriptions reads the topics that consumers subscribe to from their metadata. They stay
-// unknown if they are many and take more than budget bytes, which only keeps offsets for longer.
+// readSubscriptions reads the topics that consumers subscribe to from their metadata. The topics stay unknown if they
+// are many and need more than budget bytes. The only consequence is that offsets are kept longer.
 func (c *classicGroup) readSubscriptions(budget int) {
 	budget = max(budget+subscribedSize(c.subscribed), memberBytes*len(c.members))
 	c.setSubscribed(nil)

@@ -42,9 +42,8 @@ type JoinedMember struct {
 	Metadata []byte
 }
 
-// newMemberTimeout is how long a member that joins for the first time stays in the group without a
-// sign of life. It sends no heartbeats while its join waits, so nothing else shows that its process
-// has ended.
+// newMemberTimeout is how long a member that joins for the first time stays in the group without sending a request. It
+// sends no heartbeats while its join waits, so nothing else shows that its process has ended.
 const newMemberTimeout = 5 * time.Minute
 
 // Join adds a member to a group, or to its next generation. done is called when the generation
@@ -341,8 +340,8 @@ func (s *shard) update(g *group, m *member, req *JoinRequest) {
 	c.recount(m)
 }
 
-// waitForGeneration keeps done until the next generation begins. If an earlier join of the member
-// still waits, the client has given that up, and it is answered with an error.
+// waitForGeneration keeps done until the next generation begins. If an earlier join of the member still waits, the
+// client has abandoned that request, which now gets an error.
 func (s *shard) waitForGeneration(c *classicGroup, m *member, done func(JoinResult, error)) {
 	s.failJoin(c, m, ErrRebalanceInProgress)
 	m.onJoin = done

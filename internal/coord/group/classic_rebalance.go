@@ -6,7 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// rebalance begins a rebalance. If one is in progress and all members have joined, it ends that.
+// rebalance begins a rebalance. If one is in progress and all members have joined, it completes that rebalance.
 func (s *shard) rebalance(g *group) {
 	c := g.classic
 	if g.consumer != nil {
@@ -61,8 +61,8 @@ func (s *shard) joinTimeout(g *group) {
 	s.completeJoin(g)
 }
 
-// rebalancePause is the shortest wait of a rebalance that no member has joined. A member's
-// rebalance timeout may be 0, and the timer would never pause.
+// rebalancePause is the shortest wait of a rebalance that no member has joined. A member's rebalance timeout may be 0,
+// and the timer would then fire continuously.
 const rebalancePause = time.Second
 
 // completeJoin begins the next generation with the members that have joined. It removes the others,
@@ -98,9 +98,8 @@ func (s *shard) completeJoin(g *group) {
 	s.beginGeneration(g)
 }
 
-// writeEmptyGroup writes that the group has no members any more. If that fails, expire tries it
-// again before it deletes any offsets: as long as the log has the members, the next coordinator
-// would take them for live ones.
+// writeEmptyGroup writes that the group has no members any more. If that fails, expire retries the write before it
+// deletes any offsets: as long as the log has the members, the next coordinator would treat them as alive.
 func (s *shard) writeEmptyGroup(g *group) {
 	c, generation := g.classic, g.classic.generation
 	c.emptyUnwritten = true
@@ -167,7 +166,7 @@ func (s *shard) beginGeneration(g *group) {
 	s.writeGroup(g, func(err error) {
 		c.unwrittenJoins--
 		s.Reply(func() { answer(err) })
-		if c.unwrittenJoins == 0 { // Otherwise some of those that wait may belong to the next generation.
+		if c.unwrittenJoins == 0 { // Otherwise some of the waiting joins may belong to the next generation.
 			waiting := c.onJoinsWritten
 			c.onJoinsWritten = nil
 			for _, f := range waiting {
@@ -232,9 +231,9 @@ func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 	s.evict(g, m, ErrUnknownMember)
 }
 
-// idWait is how long a rebalance waits for a member that has got its id. Clients join with it at
-// once. If the answer was lost, the client asks for another id. Apache Kafka's rebalances wait for
-// the session timeout then.
+// idWait is how long a rebalance waits for a client that has just been given a member id. Clients join with the id at
+// once, or ask for another id if the response was lost. In that case, Apache Kafka's rebalances wait for the session
+// timeout.
 const idWait = 3 * time.Second
 
 // pendingIDDue is called after idWait, and again when the id has expired, if no member has used it.

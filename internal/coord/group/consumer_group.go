@@ -55,7 +55,7 @@ func (c *consumerGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
 		if ch.Size() > coord.BatchBytes {
 			ch.EpochFirst()
 		}
-		// A group can't work without assignments. So a small group is never refused.
+		// A group can't work without assignments. So a small group's change is never rejected for lack of memory.
 		if before.Exceeded(c.state, s.coordinator.reserveMemory()) && c.state.Bytes() > memberBytes*c.state.Size() {
 			return nil, errNoMemory
 		}
@@ -81,7 +81,7 @@ func (c *consumerGroup) ended(err error, proceed func()) {
 		c.queue = nil
 	}
 	proceed()
-	if staysClassic && !errors.Is(err, errNoMemory) { // That is known before endClassicWaits.
+	if staysClassic && !errors.Is(err, errNoMemory) { // errNoMemory occurs before endClassicWaits has run.
 		s.revertToClassic(g)
 	}
 	s.restartOps(waiting)
@@ -90,16 +90,16 @@ func (c *consumerGroup) ended(err error, proceed func()) {
 func (c *consumerGroup) idle() {
 	switch {
 	case !c.inUse() && !c.state.Written():
-		c.g.consumer = nil // All that wanted to join were refused.
+		c.g.consumer = nil // Every attempt to join was rejected.
 	case c.s.mayDowngrade(c.g):
 		c.s.downgrade(c.g)
 	}
 }
 
-// changeRecords returns the records to write for a change. The first change of a group that was a
-// classic one also removes the classic group's record. If that has members, the tombstone comes
-// last and completes the upgrade (dropConsumerGroup). In a downgrade of several batches the classic
-// group's record comes first, and only tombstones follow. So the log has all members at any time.
+// changeRecords returns the records to write for a change. The first change of a group that was a classic one also
+// removes the classic group's record. If the classic group has members, the tombstone comes last and completes the
+// upgrade (dropConsumerGroup). In a downgrade of several batches the classic group's record comes first, and only
+// tombstones follow. So the log has all members at any time.
 func changeRecords(g *group, ch *consumer.Change) []coord.Record {
 	records := logRecords(ch.Records)
 	if g.consumer.downgrading {

@@ -141,7 +141,7 @@ func (s *shard) renewConsumerSession(g *group, id string) {
 	}
 }
 
-// startRebalanceTimer gives a member its rebalance timeout to do something.
+// startRebalanceTimer gives a member its rebalance timeout to complete the step w.
 func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
 	st := g.consumer.state
 	se.wait, se.since = w, st.Current(se.id)

@@ -69,9 +69,8 @@ type Limits struct {
 	// has used yet. It also limits the requests that wait for a write of a consumer group. Default
 	// 10,000.
 	MemberIDs int
-	// PendingOffsets is about the largest number of offsets that one transaction has until it ends,
-	// and that transactions which have not ended have in one group. Commits that would exceed it
-	// get ErrNotAvailable. Default 100,000.
+	// PendingOffsets is the approximate limit on the pending offsets of one open transaction, and also on those of all
+	// open transactions in one group. Commits that would exceed it get ErrNotAvailable. Default 100,000.
 	PendingOffsets int
 	// LoadBytes is about how many bytes one step of loading reads; default 1 MiB.
 	LoadBytes int
@@ -145,7 +144,7 @@ type Coordinator struct {
 
 	topicsMu      sync.Mutex
 	image         *metadata.Image
-	clusterTopics *consumer.Topics // of image
+	clusterTopics *consumer.Topics // the topics of image
 }
 
 // New returns a Coordinator. It works while Run runs, or a simulator calls Observe and Step.
@@ -263,8 +262,8 @@ func (c *Coordinator) topics() *consumer.Topics {
 	return c.clusterTopics
 }
 
-// haveSameTopics reports whether two images have the same topics with as many partitions. Their
-// configs and replicas do not matter to consumer groups.
+// haveSameTopics reports whether two images have the same topics with the same partition counts. Their configs and
+// replicas do not matter to consumer groups.
 func haveSameTopics(a, b cow.Map[string, *metadata.Topic]) bool {
 	for name := range cow.Changed(a, b) {
 		x, y := a.At(name), b.At(name)

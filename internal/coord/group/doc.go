@@ -21,7 +21,15 @@
 //   - Share groups (KIP-932) are in share_*.go and package share.
 //   - Streams groups (KIP-1071) are in streams_group.go and package streams.
 //
-// A group can change between the first two while it has members (migrate.go). The other files
-// are for all types, and use the type group: loading, offsets and their expiry, lists and
-// deletion.
+// A group can migrate between the classic and the consumer protocol while it has members (migrate.go). The other files
+// apply to all types, through the struct group: loading, offsets and their expiry, listing and deletion.
+//
+// An incarnation is one process lifetime of a static member: a restart keeps the group.instance.id and changes the
+// member id. A change (consumer.Change) is an update of a group in memory, with the records that persist it. A target
+// is a target assignment (KIP-848). An offset is pending while the transaction that commits it is open. A transaction's
+// number is its start time, made unique for its transactional id. The reserve is memory beyond Limits.Bytes that only
+// existing members and offsets may use.
+//
+// A mirror is a read-only topic that a cluster link copies from a source cluster, until a promotion makes it writable.
+// A recovery restarts a partition that has lost the majority of its replicas, and may lose its latest records.
 package group

@@ -21,20 +21,20 @@ type group struct {
 	streams *streamsGroup
 	offsets map[record.TopicPartition]*offset
 	pending pendingOffsets
-	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of
-	// Coordinator.usedBytes. See memory. peakBytes is the most that was counted since shrink.
+	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of Coordinator.usedBytes
+	// (see group.memory). peakBytes is the highest countedBytes since the last call of shrink.
 	offsetBytes, countedBytes, peakBytes int
 	// writingBytes is how much memory the commits that are being written will add.
 	writingBytes int
 
-	writes    []*write // on their way into the log, in the order in which they began
+	writes    []*write // the writes in flight, in the order in which they began
 	onWritten []func() // functions given to afterWrites that writeEnded must call
 	// deleting: the group's tombstones are being written. Nothing may be added to the group.
 	deleting bool
 
 	// leftovers are the tombstones that the log still lacks after dropConsumerGroup.
 	leftovers         []coord.Record
-	deletingLeftovers bool // a batch of them is being written
+	deletingLeftovers bool // a batch of leftovers is being written
 }
 
 // Types of groups.

@@ -35,7 +35,7 @@ type kind interface {
 	// checkCommit returns nil if the sender may commit offsets. It renews a classic member's
 	// session.
 	checkCommit(s *shard, req *CommitRequest) error
-	// checkTransactional is the same for a member's commit in a transaction.
+	// checkTransactional is like checkCommit, for a member's commit in a transaction.
 	checkTransactional(s *shard, req *TxnCommitRequest) error
 	checkFetch(req *FetchRequest) error
 	// checkDeleteOffsets returns an error if the group allows no deletion of offsets at all.
@@ -43,8 +43,8 @@ type kind interface {
 	// subscriptions returns a function that reports whether a member subscribes to a topic, or may
 	// do so.
 	subscriptions() func(topic string) bool
-	// retention returns a function that says since when no member has needed an offset, in ms since
-	// 1970; ok is false while one needs it. Nil postpones the group's check, because of a write.
+	// retention returns a function that says since when no member has needed an offset, in ms since 1970; ok is false
+	// while a member needs it. retention returns nil if the group's expiry check must be postponed because of a write.
 	retention(s *shard) func(topic string, o *offset) (since int64, ok bool)
 }
 
@@ -126,7 +126,7 @@ func (k consumerKind) checkDeleteOffsets() error { return nil }
 
 func (k consumerKind) subscriptions() func(string) bool { return k.g.consumer.state.Subscriptions() }
 
-// tombstones includes that of the classic group which this one may once have been.
+// tombstones also deletes the classic group's record, if this group was a classic group before.
 func (k consumerKind) tombstones() []coord.Record {
 	records, ch := classicKind(k).tombstones(), &consumer.Change{}
 	k.g.consumer.state.Tombstones(ch)
@@ -178,7 +178,7 @@ func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
 		return nil
 	}
 	emptySince, known := c.state.EmptySince()
-	if !known && len(k.g.offsets) > 0 { // A new target makes the time count from now.
+	if !known && len(k.g.offsets) > 0 { // Computing a new target makes the retention time count from now.
 		nothing := func(*consumer.Change) error { return nil }
 		k.g.consumer.enqueue(operation{run: nothing, assigned: nothing, done: func(error) {}})
 		return nil

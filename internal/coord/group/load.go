@@ -104,7 +104,7 @@ func (s *shard) Loaded(end int64) {
 		if g.consumer != nil {
 			g.deleteOrphans(s, g.consumer.state.Loaded())
 			if !g.consumer.state.Written() {
-				g.consumer = nil // The log has neither an epoch nor members of it.
+				g.consumer = nil // The log has neither an epoch nor members of the consumer group.
 			}
 		}
 		if g.consumer != nil && len(g.classic.members) > 0 {
@@ -116,8 +116,8 @@ func (s *shard) Loaded(end int64) {
 			c.replacesClassic = g.classic.hasRecord()
 		}
 		if g.consumer == nil && g.classic.consumersLeft > 0 && !g.hasOffsets() {
-			// A record of generation 0 serves only the offsets, and release e197422 keeps it
-			// when it deletes the group. If the tombstone fails, the next load writes it again.
+			// A record of generation 0 is needed only for the expiry of offsets, and release e197422 keeps it when it
+			// deletes the group. If the tombstone fails, the next load writes it again.
 			g.classic = s.newClassicGroup(g, -1)
 			s.Append([]coord.Record{{Key: groupKey(g.id)}}, func(int64, error) {}, func(error) {})
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// membership runs a group whose assignments the coordinator computes. It has the operations that
-// wait to change the group, and the sessions of its members (sessions.go). What differs between the
-// types of groups is behind protocol.
+// membership runs a group whose assignments the coordinator computes. It has the operations that wait to change the
+// group, and the sessions of its members (sessions.go). What differs between the types of groups is behind the
+// interface protocol.
 //
 // The group is changed in these steps:
 //
@@ -33,7 +33,8 @@ type membership struct {
 type protocol interface {
 	// active reports whether the group still is of this type, with this state.
 	active() bool
-	// size counts the members, has finds one, and remove removes one whose time is over.
+	// size returns the number of members, has reports whether a member exists, and remove removes a member that has
+	// timed out.
 	size() int
 	has(member string) bool
 	remove(ch *consumer.Change, member string)
@@ -42,10 +43,11 @@ type protocol interface {
 	// late reports whether a member whose rebalance timer was due must be removed.
 	late(se *session) bool
 
-	// begin is called before the operations of a change run. The function that it returns is called
-	// if the change has records. It returns those to write, or refuses the change.
+	// begin is called before the operations of a change run. The function that it returns is called if the change has
+	// records. That function returns the records to write, or an error that rejects the change.
 	begin() func(ch *consumer.Change) ([]coord.Record, error)
-	// settle gives the group an epoch that includes the change, and with assigns a target too.
+	// settle gives the group an epoch that includes the change. If assigns is set, it also computes the target
+	// assignment.
 	settle(ch *consumer.Change, assigns bool)
 	// ended is called when a change is committed, or with an error when it is undone. It must call
 	// proceed, which answers the operations and runs the next ones.
@@ -177,8 +179,8 @@ func (m *membership) write(w *changeWrite) {
 	under := g.beginWrite(nil)
 	ended := func(partly bool, err error) {
 		if partly {
-			// The log has a group that a coordinator can load. It is not the group in memory,
-			// neither with the change nor without it.
+			// The log has only part of the change. A coordinator can load that state, but it does not match the group
+			// in memory, either with or without the change.
 			s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
 			s.Reload()
 			w.dropped(s, ErrNotCoordinator)

@@ -8,10 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// About how many bytes of memory groups take in addition to the data that clients send: for each
-// group, each member with its session, each offset, each offset of a transaction that has not
-// ended, its entry in the transaction, each member id that was assigned and is not used yet, and
-// each topic to which a classic group subscribes.
+// These constants estimate the memory in bytes that groups use in addition to the data that clients send. In order,
+// they are for each group, each member with its session, each offset, each offset of a transaction that has not ended,
+// its entry in the transaction, each member id that was assigned and is not used yet, and each topic to which a classic
+// group subscribes.
 const (
 	groupBytes         = 1 << 10
 	memberBytes        = 512
@@ -62,9 +62,9 @@ func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
 	return size <= memberBytes*len(c.order) || size-before <= s.coordinator.reserveMemory()
 }
 
-// fits reports whether the node has memory for a commit. A commit that only replaces offsets may
-// use the reserve. In a transaction it needs memory until the transaction ends, and its application
-// can't go on without it.
+// fits reports whether the node has memory for a commit. A commit that only replaces offsets may use the reserve. In a
+// transaction, even such a commit needs extra memory until the transaction ends, and the application can't continue
+// without the commit.
 func (w *commitWrite) fits(c *Coordinator, g *group) bool {
 	isNew := func(tp record.TopicPartition) bool { return g.offsets[tp] == nil }
 	return w.bytes <= c.freeMemory() || w.bytes <= c.reserveMemory() && !slices.ContainsFunc(w.partitions, isNew)

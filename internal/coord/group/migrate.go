@@ -96,13 +96,13 @@ func (s *shard) revertToClassic(g *group) {
 		m.isNew = false
 		s.renewSession(m)
 	}
-	g.classic.state = Stable // From any state a new rebalance must begin.
+	g.classic.state = Stable // This makes a new rebalance begin, whatever the state was.
 	s.rebalance(g)
 }
 
-// dropConsumerGroup deletes the consumer group of a group that was loaded with the members of its
-// classic group. The last batch of an upgrade or of a downgrade is missing. No client knows of such
-// an upgrade, and such a downgrade lacks only tombstones.
+// dropConsumerGroup deletes the consumer group state of a group that was loaded with classic group members too. That
+// happens if the log lacks the last batch of an upgrade or of a downgrade. Deleting is safe: no client knows of such an
+// upgrade, and such a downgrade lacks only tombstones.
 func (g *group) dropConsumerGroup(s *shard) {
 	ch := &consumer.Change{}
 	g.consumer.state.Tombstones(ch)
@@ -113,11 +113,10 @@ func (g *group) dropConsumerGroup(s *shard) {
 	g.deleteLeftovers(s)
 }
 
-// deleteLeftovers writes the tombstones of a dropped consumer group, one batch after the other. It
-// reports whether all are in the log already. Until then the log must keep the classic group's
-// members, because a load would otherwise take the leftovers for a live group. So the group is not
-// upgraded, deleted or written as empty. Each of these attempts calls deleteLeftovers, and so does
-// expire.
+// deleteLeftovers writes the tombstones of a dropped consumer group, one batch after the other. It reports whether all
+// are in the log already. Until then the log must keep the classic group's members, because a load would otherwise
+// mistake the remaining records for a live group. So the group is not upgraded, deleted or written as empty. Each of
+// these attempts calls deleteLeftovers, and so does expire.
 func (g *group) deleteLeftovers(s *shard) (deleted bool) {
 	if len(g.leftovers) == 0 {
 		return true
@@ -236,15 +235,16 @@ func (s *shard) makeEmptyClassic(g *group, done func(error)) {
 			left = s.coordinator.WallTime()
 		}
 		if left > 0 && g.hasOffsets() {
-			// The client may never become a member. Retention counts from the last consumer then.
+			// The joining client may never become a member. Offset retention then counts from when the last consumer
+			// left.
 			classic.since, classic.consumersLeft = left, left
 			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
 		}
 		return nil
 	}, then: func() {
 		if g.consumer == c && c.state.Size() == 0 {
-			// Others may wait already. If the group stayed as it is for them, two classic members
-			// that join at the same time would have it emptied for each other again and again.
+			// Other operations may be queued already. If the group stayed a consumer group for their sake, two classic
+			// members that join at the same time would trigger this conversion for each other endlessly.
 			waiting := c.queue
 			c.queue, g.consumer, g.classic = nil, nil, classic
 			s.restartOps(waiting)

@@ -29,17 +29,16 @@ func (c *Config) mirror(topic string) *metadata.Mirror {
 	return nil
 }
 
-// Copied is an offset that a link has read at its source.
+// Copied is a committed offset that a cluster link has read from its source cluster.
 type Copied struct {
 	CommitPartition
-	// Version is that of the metadata.Mirror before the offset was read. It keeps a late copy from
-	// replacing the one that a promotion has made.
+	// Version is the topic's metadata.Mirror.Version from before the offset was read. It keeps a delayed copy from
+	// overwriting the offset that a promotion has copied.
 	Version int64
 }
 
-// Copy commits the source offsets that have changed, except where the group uses its own in this
-// cluster. done receives the topic of each skipped offset that differs from the source's. The caller
-// retries after an error.
+// Copy commits the source offsets that have changed, except where the group uses its own offsets in this cluster. done
+// receives the topic of each skipped offset that differs from the source's. The caller retries after an error.
 func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, err error)) {
 	var kept []string
 	askError(c, id, 0, func(err error) {
@@ -95,15 +94,15 @@ func (g *group) commitForLink(s *shard, offsets []CommitPartition, done func(err
 	}
 }
 
-// Gap is a range of offsets [From, To) that a forced promotion has left out.
+// Gap is a range of offsets [From, To) that a forced promotion of a mirror has skipped.
 type Gap struct {
 	Topic     uuid.UUID
 	Partition int32
 	From, To  int64
 }
 
-// Advance moves the offsets that lie in gaps to their ends, for the groups in a partition of Topic.
-// After an error the caller tries again.
+// Advance moves each committed offset that lies in a gap to the end of that gap, for the groups in partition index of
+// __consumer_offsets. The caller retries after an error.
 func Advance(c *Coordinator, index int32, gaps []Gap, done func(error)) {
 	byPartition := make(map[Gap]Gap, len(gaps))
 	for _, gap := range gaps {

@@ -24,9 +24,9 @@ type offset struct {
 	at          int64 // the offset of its record in __consumer_offsets
 	metadata    string
 	leaderEpoch int32     // -1: none
-	round       int32     // of the mirror for which a client has committed it, or 0
+	round       int32     // the mirror's round in which a client committed the offset (mirrors.go), or 0
 	topic       uuid.UUID // zero: no topic had the name at the commit, or identifyTopics has not ended
-	nameOnly    bool      // its record has only the topic's name
+	nameOnly    bool      // the offset's record has the topic's name but no topic id
 }
 
 // put sets a committed offset, unless a later commit is already known.
@@ -45,8 +45,8 @@ func (g *group) put(tp record.TopicPartition, o *offset) {
 	g.offsets[tp] = o
 }
 
-// remove removes an offset for a tombstone, whose record has the offset at. An offset that a
-// transaction has committed before that is not committed at its end either.
+// remove applies a tombstone, whose log offset is at, to a committed offset. It also drops the pending offsets that
+// were written before the tombstone, so that they do not take effect when their transactions commit.
 func (g *group) remove(tp record.TopicPartition, at int64) {
 	g.pending.remove(tp, func(o pendingOffset) bool { return o.at <= at })
 	if old := g.offsets[tp]; old != nil && old.at <= at {
@@ -63,7 +63,7 @@ type CommitPartition struct {
 	Offset      int64
 	LeaderEpoch int32 // -1: none
 	Metadata    string
-	copied      bool // a link commits it
+	copied      bool // the commit comes from a cluster link, not from a client
 }
 
 // CommitRequest is the request to commit offsets.
@@ -143,15 +143,15 @@ type commitWrite struct {
 	put    func(record.TopicPartition, *offset) // adds a committed offset to the group
 }
 
-// newCommitWrite returns a commit without those offsets whose metadata is too large. Of a repeated
-// partition it has the last offset. retentionMs is as in CommitRequest.
+// newCommitWrite returns a commit without those offsets whose metadata is too large. If a partition is repeated, its
+// last offset is used. retentionMs is as in CommitRequest.
 func (s *shard) newCommitWrite(partitions []CommitPartition, retentionMs int64, done func([]error, error)) *commitWrite {
 	w := &commitWrite{each: make([]error, len(partitions)), done: done}
 	now, topics, expires := s.coordinator.WallTime(), s.coordinator.topics(), int64(-1)
 	if retentionMs >= 0 {
 		expires = now + min(retentionMs, math.MaxInt64-now)
 	}
-	places := make(map[record.TopicPartition]int, len(partitions)) // in w.partitions
+	places := make(map[record.TopicPartition]int, len(partitions)) // indexes into w.partitions
 	for i := range partitions {
 		p := &partitions[i]
 		if len(p.Metadata) > s.coordinator.cfg.Settings.MaxOffsetMetadata {
@@ -237,7 +237,7 @@ func (w *commitWrite) answer(err error) {
 // commitError returns the error that a client gets when its offsets could not be written.
 func commitError(err error) error {
 	if errors.Is(err, partition.ErrTransaction) || errors.Is(err, partition.ErrInvalidProducerEpoch) {
-		return err // The producer has to know.
+		return err // The producer must get these errors unchanged.
 	}
 	return coord.ClientError(err, ErrCommitTooLarge)
 }
@@ -273,9 +273,8 @@ type FetchRequest struct {
 	// All set, all partitions with an offset are returned instead, in order of topic and partition.
 	Partitions []record.TopicPartition
 	All        bool
-	// RequireStable: instead of the offset of a partition for which a transaction has committed one
-	// and has not ended yet, the answer has ErrUnstable. The offset may change without another
-	// commit (KIP-447).
+	// RequireStable makes Fetch return ErrUnstable instead of the offset for a partition that has a pending offset in
+	// an open transaction. The offset of such a partition may change without another commit (KIP-447).
 	RequireStable bool
 }
 
@@ -498,9 +497,9 @@ func (s *shard) unknownTopics() map[uuid.UUID]string {
 	return unknown
 }
 
-// dropUnknownTopics deletes the offsets of deleted topics that dropTopics could not delete, because
-// another node coordinated the group then. A topic that this node does not know may also be a new
-// one. So the metadata is read first.
+// dropUnknownTopics deletes the offsets of deleted topics that dropTopics could not delete, because another node
+// coordinated the group then. A topic that this node does not know may also be a new one. So the metadata is brought up
+// to date first.
 func (s *shard) dropUnknownTopics() {
 	if len(s.unknownTopics()) == 0 {
 		return
@@ -544,7 +543,7 @@ func (s *shard) identifyTopics() {
 	}
 	s.afterRead(func() {
 		if s.identified {
-			return // by another attempt
+			return // Another attempt has done the work.
 		}
 		s.identified = true
 		topics, groups := s.coordinator.topics(), s.sorted()
@@ -587,9 +586,9 @@ func (g *group) eachOffset(f func(record.TopicPartition, *offset)) {
 	}
 }
 
-// writeTopicIDs writes the offsets again whose records have only the topic's name. An offset that a
-// write under way or an open transaction may replace stays as it is: written again, it would be the
-// later one of the two. It is tried again at the end of the transaction, and by expire.
+// writeTopicIDs rewrites, with topic ids, the offsets whose records have only the topic's name. It skips an offset that
+// an in-flight write or an open transaction may replace, because the rewritten record would supersede the newer commit.
+// Skipped offsets are retried at the end of the transaction, and by expire.
 func (s *shard) writeTopicIDs(g *group) {
 	s.afterWrites(g, func() {
 		if s.unloaded || s.groups[g.id] != g || g.deleting {
@@ -648,14 +647,14 @@ func (s *shard) expire() {
 			}
 			o := g.offsets[tp]
 			since, unused := unusedSince(tp.Topic, o)
-			if m := s.coordinator.cfg.mirror(tp.Topic); m != nil { // Its members may be at the source.
+			if m := s.coordinator.cfg.mirror(tp.Topic); m != nil { // The group's members may be at the source cluster.
 				since, unused = max(since, m.PromotedAt), unused && !m.ReadOnly()
 			}
 			until := since + retention
 			if o.expires >= 0 {
 				until = o.expires
 			}
-			if cameBack > o.committed { // Its later commits may be lost.
+			if cameBack > o.committed { // The recovery or restore may have lost later commits of this offset.
 				until = max(until, cameBack+retention)
 			}
 			if unused && now >= until {

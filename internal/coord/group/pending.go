@@ -74,27 +74,30 @@ func pendingSize(tp record.TopicPartition, o *offset) int {
 // transaction holds the offsets that a producer commits in its open transaction in the groups of a
 // shard.
 type transaction struct {
-	// number is the transaction's, 0 if it was written before the shard was loaded.
+	// number is the transaction's number, or 0 if its records were written before the shard was loaded.
 	number     int64
 	unanswered int // commits that wait for the transaction's coordinator or for the log
-	// The producer's commits are numbered in order of arrival. lastReceived is the latest sequence
-	// number, written is that of the last commit passed to the log, and marked is the last one before
-	// the producer's latest marker.
+	// The producer's commits are numbered in order of arrival. lastReceived is the latest sequence number, written is
+	// that of the last commit passed to the log, and marked is that of the last commit received before the producer's
+	// latest transaction marker.
 	lastReceived, written, marked int64
-	// epoch is that of the producer's last marker, 0 if no commit has waited across one.
+	// epoch is the producer epoch of the last transaction marker, or 0 if no commit was waiting when a marker was
+	// written.
 	epoch int16
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt
-	bytes   int // their part of Coordinator.usedBytes
+	bytes   int // the part of Coordinator.usedBytes that offsets accounts for
 }
 
+// pendingAt identifies a pending offset by its group and partition.
 type pendingAt struct {
-	group string // It may have been deleted since.
+	group string // the group's id; the group may have been deleted since
 	tp    record.TopicPartition
 }
 
-// transaction returns the open transaction of a producer. The caller adds something to it.
+// transaction returns the open transaction of a producer, and creates its entry if needed. The caller must add
+// something to the entry.
 func (s *shard) transaction(producer int64) *transaction {
 	t := s.transactions[producer]
 	if t == nil {
@@ -117,7 +120,7 @@ func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
 	}
 }
 
-// forgetUnused forgets a transaction that has nothing here.
+// forgetUnused removes a producer's transaction if it has neither pending offsets nor unanswered commits.
 func (s *shard) forgetUnused(producer int64) {
 	if t := s.transactions[producer]; t != nil && t.unanswered == 0 && len(t.offsets) == 0 {
 		delete(s.transactions, producer)
@@ -130,7 +133,7 @@ func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o
 		t := s.transaction(producer)
 		id, n := g.id, pendingAtBytes+len(tp.Topic)
 		if last := len(t.offsets) - 1; last >= 0 && t.offsets[last].group == id {
-			id = t.offsets[last].group // A group that was created again has another copy of it.
+			id = t.offsets[last].group // Share the string: a recreated group has another copy of its id.
 		} else {
 			n += len(id)
 		}
@@ -139,8 +142,8 @@ func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o
 	}
 }
 
-// endTransaction makes the offsets of a producer's transaction those of their groups, or drops them
-// if it was aborted.
+// endTransaction turns the pending offsets of a producer's transaction into committed offsets, or drops them if the
+// transaction was aborted.
 func (s *shard) endTransaction(producer int64, commit bool) {
 	t := s.transactions[producer]
 	if t == nil {

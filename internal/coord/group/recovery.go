@@ -10,18 +10,18 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// End is the offset after the last record of a partition that has lost its later records.
+// End is the log end offset of a partition that has lost its latest records in a recovery.
 type End struct {
 	Topic     string
 	Partition int32
 	Offset    int64
 }
 
-// Lower clamps the committed offsets in one partition of Topic to ends. done receives nil once no
-// offset exceeds its end. Otherwise the error says what is still pending, and the caller retries.
+// Lower clamps the committed offsets in one partition of __consumer_offsets to ends. done receives nil once no offset
+// exceeds its end. Otherwise the error says what is still pending, and the caller retries.
 //
-// A share group's offsets are in the log of the shortened partition, and so are never beyond its
-// end. But its whole state there may be lost, and Lower creates that again.
+// A share group's offsets are in the log of the shortened partition, and so are never beyond its end. But the group's
+// whole state in that partition may be lost, and Lower then recreates the state.
 func Lower(c *Coordinator, index int32, ends []End, done func(error)) {
 	answer := func(_ struct{}, err error) { done(err) }
 	coord.AskPartition(c.Runtime, index, answer, func(st coord.State, done func(struct{}, error)) {
@@ -109,8 +109,8 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 	}, done)
 }
 
-// recreate creates the group's state in those of some partitions that should have it and do not.
-// done is called without the lock.
+// recreate creates the group's state in each of the given partitions that should have the state but lacks it. done is
+// called without the lock.
 func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(error)) {
 	var changes []ShareChange
 	for _, t := range sg.state.Topics() {
@@ -130,8 +130,9 @@ func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(err
 	}, done)
 }
 
-// recovering reports whether the recovery of a partition is pending. Until its end, offsets may be
-// too high: none is given to a consumer, which would be told to reset, and none is committed.
+// recovering reports whether the recovery of a partition is pending. Until the recovery ends, committed offsets may be
+// beyond the end of the log, which would make a consumer reset its offset. So the coordinator neither returns nor
+// commits offsets of the partition.
 func (c *Config) recovering(topic string, index int32) bool {
 	return c.Image != nil && c.Image().Recovering(topic, index)
 }

@@ -10,7 +10,7 @@ import (
 // session has the timeouts of a member: of its session, and of its next step in a rebalance.
 type session struct {
 	id        string
-	timeout   time.Duration     // of the last renewal
+	timeout   time.Duration     // the session timeout at the last renewal
 	deadline  time.Duration     // when the session ends
 	timer     coord.Timer       // due at deadline or before
 	rebalance coord.Timer       // due when the member's rebalance timeout has passed

@@ -35,7 +35,7 @@ type shard struct {
 type loading struct {
 	records int
 	unknown int                  // records of kinds that this version does not know
-	dropped map[uuid.UUID]string // topics deleted since then, with their names
+	dropped map[uuid.UUID]string // topics deleted since the load began, with their names
 }
 
 func newShard(c *Coordinator, sh *coord.Shard) *shard {

@@ -19,11 +19,12 @@ type shareGroup struct {
 	membership
 	state *share.Group
 
-	calls []*leaderCall // under way
-	// altered counts the changes of administrators. The result of a call from before one is void.
+	calls []*leaderCall // the calls to partition leaders that are in flight
+	// altered counts the administrative changes of the group. The result of a call that began before such a change is
+	// ignored.
 	altered int
-	retry   coord.Timer   // no call begins by itself while it is set
-	pause   time.Duration // of retry, 0 after a success
+	retry   coord.Timer   // while this timer is set, idle starts no call
+	pause   time.Duration // the current backoff of retry, 0 after a success
 }
 
 var (
@@ -38,7 +39,8 @@ func newShareGroup(s *shard, g *group) *shareGroup {
 	return sg
 }
 
-// findShareGroup returns a share group that takes another request.
+// findShareGroup returns a share group whose queue has room for another request. If create is set, it creates a missing
+// group.
 func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
 	g, err := s.find(id)
 	if create && errors.Is(err, ErrGroupNotFound) {
@@ -175,7 +177,7 @@ func (sg *shareGroup) idle() {
 	switch {
 	case sg.writing || len(sg.calls) > 0:
 	case !sg.state.Written():
-		sg.g.share = nil // All that wanted to join were refused.
+		sg.g.share = nil // Every attempt to join was rejected.
 	case !sg.retry.IsSet():
 		if pending := sg.state.Pending(sg.env()); len(pending) > 0 {
 			sg.prepare(pending, func(error) {})
@@ -219,8 +221,8 @@ func (sg *shareGroup) unloaded(s *shard) {
 	sg.calls = nil
 }
 
-// retention forgets deleted topics, and finds new partitions whose records the group keeps. A share
-// group expires only when it has no topics left.
+// retention forgets deleted topics, and finds new partitions of the topics in share.keep.unfinished. A share group
+// expires only when it has no topics left.
 func (sg *shareGroup) retention(s *shard) func(string, *offset) (int64, bool) {
 	gone := func(t share.Topic) bool { return s.coordinator.topics().WithID(t.ID) == nil }
 	if listed := sg.state.Topics(); slices.ContainsFunc(listed, gone) {

@@ -36,8 +36,8 @@ func (c *Config) mirrorRound(topic string) int32 {
 	return 0
 }
 
-// CopyStarts is Copy for a share group, which it creates if needed. If the id belongs to another
-// kind of group here, all topics count as kept.
+// CopyStarts is Copy for a share group, which it creates if needed. If the id belongs to another kind of group here,
+// nothing is copied, and done gets all topics in kept.
 func CopyStarts(c *Coordinator, id string, topics []CopiedStarts, done func(kept []string, err error)) {
 	if len(id) > delivery.MaxID {
 		done(nil, ErrInvalidGroupID)
@@ -69,7 +69,8 @@ func CopyStarts(c *Coordinator, id string, topics []CopiedStarts, done func(kept
 	})
 }
 
-// follow lists those of some mirrors that the group does not use here, and returns their changes.
+// follow tracks the given mirror topics that the group does not use in this cluster, and returns the changes that set
+// their start offsets. kept has the topics that the group does use, which keep their offsets.
 func (sg *shareGroup) follow(ch *consumer.Change, topics []CopiedStarts) (changes []ShareChange, kept []string, err error) {
 	env := sg.env()
 	for _, copied := range topics {

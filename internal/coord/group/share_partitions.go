@@ -15,7 +15,7 @@ import (
 // ShareCall asks the leaders of partitions to change their state of a share group.
 type ShareCall struct {
 	Group string
-	// Term and Sequence rise from call to call, so that partitions can refuse one that comes late.
+	// Term and Sequence rise from call to call, so that partitions can reject a delayed call.
 	Term, Sequence uint64
 	Changes        []ShareChange
 }
@@ -24,9 +24,9 @@ type ShareCall struct {
 type ShareChange struct {
 	consumer.Partition
 	Kind delivery.Kind
-	// Start is an offset, or negative for the one that share.auto.offset.reset says.
+	// Start is the start offset. If it is negative, share.auto.offset.reset decides.
 	Start int64
-	// Finished has the records after Start that are done after a Reset.
+	// Finished has the records after Start that a Reset marks as already finished.
 	Finished delivery.Finished `json:",omitempty"`
 }
 
@@ -38,7 +38,8 @@ type leaderCall struct {
 // leastPause and mostPause bound the backoff after a failed call, which doubles each time.
 const leastPause, mostPause = 100 * time.Millisecond, 5 * time.Second
 
-// call asks the leaders. then gets the outcome of each change, with the lock.
+// call sends changes to the leaders of their partitions. The callback then gets the outcome of each change, with the
+// shard's lock held. If the shard is unloaded first, dropped is called instead.
 func (sg *shareGroup) call(changes []ShareChange, then func([]error), dropped func(error)) {
 	s, c := sg.s, &leaderCall{dropped}
 	sg.calls = append(sg.calls, c)
@@ -120,8 +121,8 @@ func (sg *shareGroup) administer(change func(*consumer.Change) error, then func(
 	}, then, failed)
 }
 
-// changeAlone makes a change that no later operation joins. Once it is committed, then is called
-// with the lock, and answers. Otherwise failed is called without it.
+// changeAlone runs change without batching later operations with it. Once the change is committed, the callback then is
+// called with the shard's lock held, and must answer the request. Otherwise failed is called without the lock.
 func (sg *shareGroup) changeAlone(change func(*consumer.Change) error, then func(), failed func(error)) {
 	called := false
 	sg.enqueue(operation{alone: true, run: change, then: func() {
@@ -159,8 +160,8 @@ func (sg *shareGroup) delete(done func(error)) {
 	})
 }
 
-// DeleteShareOffsets removes the state of a share group without members in the named topics. done
-// gets those of them in which it had any.
+// DeleteShareOffsets removes the state of a share group without members in the named topics. done gets the topics in
+// which the group had state.
 func (c *Coordinator) DeleteShareOffsets(id string, names map[string]bool, done func([]share.Topic, error)) {
 	askShare(c, id, false, 0, done, func(sg *shareGroup, done func([]share.Topic, error)) {
 		sg.dropTopics(func(t share.Topic) bool { return names[t.Name] }, done)

@@ -18,7 +18,7 @@ import (
 type streamsGroup struct {
 	membership
 	state *streams.Group
-	env   *streams.Env // of the change that is being made
+	env   *streams.Env // the inputs of the change that is being made
 }
 
 var (
@@ -32,8 +32,8 @@ func newStreamsGroup(s *shard, g *group) *streamsGroup {
 	return sg
 }
 
-// findStreamsGroup returns a streams group that takes another request. For a member that joins, it
-// makes one of a new or empty classic group.
+// findStreamsGroup returns a streams group whose queue has room for another request. If joins is set, it converts a new
+// or empty classic group into a streams group.
 func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
 	find := s.find
 	if joins {
@@ -120,7 +120,8 @@ func (c *Coordinator) StreamsMeasured(id, member string, ends []kmsg.TaskOffset)
 	})
 }
 
-// watch renews a member's session, and starts or stops the time that it has to give up tasks.
+// watch renews a member's session, and starts or stops the timer within which the member must revoke tasks. anew
+// restarts a timer that is already running.
 func (sg *streamsGroup) watch(id string, session time.Duration, anew bool) {
 	se := sg.renew(id, session)
 	if timeout, must := sg.state.Revoking(id); !must {
@@ -265,7 +266,8 @@ func (sg *streamsGroup) loaded(s *shard) {
 	}
 }
 
-// resume settles an empty group. The log may lack the end of its last change, with EmptySince.
+// resume runs Settle on an empty group, because the log may lack the end of the group's last change, which has the time
+// for EmptySince.
 func (sg *streamsGroup) resume(*shard) {
 	if sg.size() == 0 {
 		sg.enqueue(operation{run: func(*consumer.Change) error { return nil }, done: func(error) {}})

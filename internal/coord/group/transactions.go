@@ -140,19 +140,19 @@ func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 	return err
 }
 
-// writePending writes the offsets of a commit that is allowed. It returns an error, or answers with
-// done. number is that of the transaction to which the coordinator has assigned the commit. turn
-// is the result of beginCommit.
+// writePending writes the offsets of a commit that is allowed. It returns an error, or answers with done. number
+// identifies the transaction to which the transaction coordinator has assigned the commit. turn is the commit's
+// sequence number from beginCommit.
 func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done func([]error, error)) error {
 	// The transaction coordinator's response may have been delayed. The partition rejects a commit
 	// whose transaction has ended, unless the next one has begun there with the same epoch.
 	t := s.transaction(req.ProducerID)
 	if req.Epoch < t.epoch {
-		return partition.ErrInvalidProducerEpoch // Unlike the next error, clients recover from it.
+		return partition.ErrInvalidProducerEpoch // Clients recover from this error, unlike from the one below.
 	}
-	// An older client adds the group to a transaction only after the markers of the one before.
-	// So its commit from before a marker belongs to an ended transaction, whatever its number is.
-	// The error is final, because a second attempt would join the next transaction.
+	// An older client adds the group to a transaction only after the markers of the previous transaction. So its commit
+	// from before a marker belongs to an ended transaction, whatever its number is. The error is final, because a
+	// second attempt would join the next transaction.
 	if number < t.number || turn <= t.marked && req.Version < txnCommitJoins {
 		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
 	}
@@ -184,10 +184,9 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 	return s.writeCommit(g, w)
 }
 
-// EndTransaction ends a producer's transaction in a partition of __consumer_offsets. The offsets
-// that it has committed become those of their groups, or are dropped. done gets nil once requests
-// for offsets see that, ErrLoading or ErrNotCoordinator, or an error of partition.EndTransaction.
-// After an error the caller asks again.
+// EndTransaction ends a producer's transaction in a partition of __consumer_offsets. Its pending offsets become the
+// groups' committed offsets, or are dropped. done gets nil once offset fetches see the result. Otherwise it gets
+// ErrLoading, ErrNotCoordinator, or an error of partition.EndTransaction. After an error the caller asks again.
 func (c *Coordinator) EndTransaction(index int32, e partition.Ending, done func(error)) {
 	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
 		s := st.(*shard)

@@ -10,7 +10,7 @@ import (
 // write is a write of a group whose outcome is not known yet: a commit, a deletion of offsets, or a
 // change of a consumer group.
 type write struct {
-	partitions []record.TopicPartition // whose offsets it sets or deletes
+	partitions []record.TopicPartition // the partitions whose offsets the write sets or deletes
 	waiting    []func()                // given to afterWrites while this was the last write
 }
 
@@ -56,8 +56,7 @@ func (s *shard) writeEnded(g *group) {
 	}
 }
 
-// beingWritten returns the partitions whose offsets are on their way into the log, or their
-// deletions.
+// beingWritten returns the partitions for which an offset commit or deletion is in flight.
 func (g *group) beingWritten() map[record.TopicPartition]bool {
 	all := map[record.TopicPartition]bool{}
 	for _, w := range g.writes {

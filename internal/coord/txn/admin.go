@@ -14,7 +14,7 @@ type Description struct {
 	ProducerID int64
 	Epoch      int16
 	TimeoutMs  int32
-	Started    int64 // of the last transaction, in ms since 1970; -1 if there was none since the last InitProducerId
+	Started    int64 // when the last transaction began, in ms since 1970; -1 if none since the last InitProducerId
 	Partitions []Partition
 }
 

@@ -9,7 +9,7 @@ import (
 // markers. It maps record keys to their producers.
 type Commits map[string]int64
 
-// Replay takes the next record of the log. Like a coordinator, it skips one that it can't read.
+// Replay applies the next record of the log. Like a coordinator, it skips a record that it can't read.
 func (c Commits) Replay(key, value []byte) {
 	f, err := parseFacts(value)
 	switch {
@@ -21,5 +21,5 @@ func (c Commits) Replay(key, value []byte) {
 	}
 }
 
-// Producers returns the producers of those transactions, in ascending order.
+// Producers returns the producers of the committed transactions that may lack markers, in ascending order.
 func (c Commits) Producers() []int64 { return slices.Sorted(maps.Values(c)) }

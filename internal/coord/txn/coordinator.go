@@ -15,7 +15,7 @@ import (
 // Topic is the internal topic that has the state of all transactional ids.
 const Topic = metadata.TransactionTopic
 
-// holdTime is how long a request waits for the end of the transaction before it.
+// holdTime is how long a request waits for the producer's previous transaction to complete.
 const holdTime = time.Second
 
 // Settings are Kafka's broker configs for transactions.
@@ -33,16 +33,16 @@ type Config struct {
 	Partitions func() int32
 	// Log returns this node's replica of a partition, false if it has none.
 	Log func(partition int32) (coord.Log, bool)
-	// End has a partition end a transaction. done is called once, on any goroutine, with nil once
-	// the partition has the marker, or has been deleted. After another error End is called again.
+	// End writes a transaction's marker to a partition. done is called once, on any goroutine, with nil once the
+	// partition has the marker, or has been deleted. After an error, End is called again.
 	End      func(p Partition, e partition.Ending, done func(error))
 	Settings Settings // its fields have no defaults
 	// IDsPerShard is the largest number of transactional ids in one partition of
 	// __transaction_state; default 100,000. Requests that would create more get ErrNotAvailable.
 	IDsPerShard int
-	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. An ongoing
-	// transaction stays within it, because a coordinator of an earlier release can't end a larger
-	// one.
+	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. The record of an ongoing
+	// transaction stays within this limit, because a coordinator of an earlier release can't end a transaction with a
+	// larger record.
 	MaxMessageBytes func() int
 	// Recovering is metadata.Image.Recovering. It may be nil unless Settle is called.
 	Recovering func(topic string, index int32) bool

@@ -22,6 +22,11 @@
 // with its old epoch. With transaction version 2 (KIP-890), the epoch is bumped at the end of every
 // transaction.
 //
-// While a transaction is completing, its producer's next request is held for up to holdTime. Kafka
-// rejects such a request, which makes clients back off or fail permanently.
+// While a transaction is completing, its producer's next request is held for up to holdTime. Kafka rejects such a
+// request, which makes clients back off or fail permanently.
+//
+// A marker is the control record that commits or aborts a transaction in a partition. A transaction's number is its
+// start time in ms, made unique for its transactional id. A recovery restarts a partition that has lost the majority of
+// its replicas, and may lose its latest records. A transaction is torn if a recovery aborts it in one partition
+// although it may be committed in others.
 package txn

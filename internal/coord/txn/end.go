@@ -33,7 +33,7 @@ func (c *Coordinator) End(req EndRequest, done func(producer int64, epoch int16,
 
 func (s *shard) end(t *transaction, req *EndRequest, done func(identity, error)) {
 	next, repeated, err := t.endedBy(req, s.coordinator.WallTime())
-	if errors.Is(err, ErrConcurrent) { // It has to wait for the end of the transaction before.
+	if errors.Is(err, ErrConcurrent) { // The request must wait for the previous transaction to complete.
 		t.queue = append([]*request{{
 			run: func() { s.end(t, req, done) }, fail: func(err error) { done(identity{}, err) }, until: s.coordinator.Now() + holdTime,
 		}}, t.queue...)
@@ -99,8 +99,8 @@ func (f *txnMetadata) endedBy(req *EndRequest, now int64) (next txnMetadata, rep
 	return next, false, nil
 }
 
-// follows reports whether the end of a transaction with this producer and epoch has led to the
-// present ones.
+// follows reports whether the current producer id and epoch resulted from ending a transaction that had the given
+// producer id and epoch.
 func (f *txnMetadata) follows(producer int64, epoch int16) bool {
 	return epoch == f.before && (producer == f.producer && epoch == f.epoch-1 || producer == f.previous && f.epoch == 0)
 }

@@ -15,8 +15,7 @@ var (
 	// ErrNotAvailable: there is no quorum, or a limit is reached. The client should retry
 	// (COORDINATOR_NOT_AVAILABLE).
 	ErrNotAvailable = coord.ErrNotAvailable
-	// ErrConcurrent: the transaction before has not ended within holdTime
-	// (CONCURRENT_TRANSACTIONS).
+	// ErrConcurrent: the previous transaction has not ended within holdTime (CONCURRENT_TRANSACTIONS).
 	ErrConcurrent = errors.New("the producer's last transaction is still being completed")
 	// ErrUnknownProducer: the transactional id has expired, or belongs to another producer id
 	// (INVALID_PRODUCER_ID_MAPPING).

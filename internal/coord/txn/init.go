@@ -6,8 +6,8 @@ import "math"
 type InitRequest struct {
 	ID        string
 	TimeoutMs int32
-	// ProducerID and Epoch are the producer's current ones, which it wants to go on with (KIP-360);
-	// -1 for a new instance.
+	// ProducerID and Epoch are the producer's current ones, if it wants to resume (KIP-360). They are -1 for a new
+	// instance.
 	ProducerID int64
 	Epoch      int16
 	// NewProducerID is an unused producer id. It is needed for a new transactional id, and when the
@@ -34,14 +34,14 @@ func (c *Coordinator) Init(req InitRequest, done func(producer int64, epoch int1
 	})
 }
 
-// init carries out a request. fenced says that it has aborted the transaction of the producer
-// before.
+// init handles an InitRequest. fenced is set on the second pass, after the request has tried to abort the previous
+// producer's transaction.
 func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(identity, error)) {
 	now := s.coordinator.WallTime()
 	next, retry, err := t.initiated(req, now)
 	answer := func(err error) { done(identity{next.producer, next.epoch}, err) }
 	if fenced && t.state == Ongoing {
-		err = ErrNotAvailable // that could not be written
+		err = ErrNotAvailable // The abort could not be written.
 	}
 	switch {
 	case err != nil || retry:

@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// Pauses between attempts to send markers to partitions that could not take theirs.
+// firstPause and lastPause bound the backoff between attempts to send markers that partitions have failed to write.
 const (
 	firstPause = 20 * time.Millisecond
 	lastPause  = time.Second
@@ -56,9 +56,9 @@ func (s *shard) marked(t *transaction, number int64, p Partition, err error) {
 	}
 }
 
-// complete ends a transaction of which every partition has its marker. The next one need not wait
-// until that is written: its record comes later in the log. Without this record a new coordinator
-// only sends the markers again.
+// complete ends a transaction once every partition has its marker. The next transaction need not wait until the
+// completion record is written, because its own record comes later in the log. If the completion record is missing, a
+// new coordinator only sends the markers again.
 func (s *shard) complete(t *transaction) {
 	if t.writing {
 		return // Settle is fencing the producer. The markers are sent again after that.

@@ -7,20 +7,21 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// A partition's log does not have the number of an open transaction. It has the producer's epoch,
-// and the number of the transaction that ended last. If a recovery has lost markers or decisions,
-// these two must prove that the coordinator's last decision is about the open transaction.
+// A partition's log does not have the number of an open transaction. It has the producer's epoch, and the number of the
+// transaction that ended last. If a recovery has lost markers or decisions, these two values must prove that the
+// coordinator's last decision is about the open transaction.
 
-// origin says how a transaction began. It is zero in the records of earlier releases.
+// origin records how a transaction began, so that a recovery can match it with a partition's open transaction. It is
+// zero in the records of earlier releases.
 type origin struct {
-	epoch int16 // of its batches
-	// after is the number of the producer's transaction before it, or one of the constants below.
+	epoch int16 // the producer epoch of the transaction's batches
+	// after is the number of the producer's previous transaction, or one of the constants below.
 	after int64
 }
 
 const (
-	firstOfEpoch = -1
-	onlyOfEpoch  = -2 // its end has raised the epoch (KIP-890)
+	firstOfEpoch = -1 // the transaction is the first of its epoch
+	onlyOfEpoch  = -2 // the transaction is also the last of its epoch, because its end bumped the epoch (KIP-890)
 )
 
 // Open is a transaction that is open in a partition.
@@ -29,18 +30,19 @@ type Open struct {
 	Producer  int64
 	Epoch     int16
 	First     int64 // the offset of its first record
-	LastEnded int64 // partition.LastEnded
+	LastEnded int64 // the number of the producer's last transaction that has ended in the partition, or 0
 }
 
 // RecoveryAction says what a recovery does with an open transaction.
 type RecoveryAction int8
 
 const (
-	// Torn aborts it, because no decision has its number. It may be committed in other partitions.
+	// Torn aborts the transaction, because no decision of the coordinator has its number. The transaction may be
+	// committed in other partitions.
 	Torn RecoveryAction = iota
 	Abort
 	Commit
-	// Leave leaves it to its coordinator.
+	// Leave leaves the transaction open for its coordinator to end.
 	Leave
 )
 
@@ -79,7 +81,8 @@ func (c *Coordinator) Settle(index int32, open []Open, done func([]RecoveryActio
 	})
 }
 
-// abandon aborts the transaction if it is ongoing, and with fence uses up the producer's epochs.
+// abandon aborts the transaction if it is ongoing. If fence is set, it also exhausts the producer's epochs, which
+// fences the producer.
 func (s *shard) abandon(t *transaction, fence bool) {
 	if t.writing || s.unloaded {
 		return
@@ -88,7 +91,7 @@ func (s *shard) abandon(t *transaction, fence bool) {
 	if t.state == Ongoing {
 		next = t.aborted(true, s.coordinator.WallTime())
 		if fence {
-			next.origin = origin{} // a lost decision may have committed it, so this one proves nothing
+			next.origin = origin{} // A lost decision may have committed the transaction, so this abort proves nothing.
 			s.log.Warn("a transaction without a surviving decision is aborted, and is possibly torn", "id", t.id, "producer", t.producer)
 		}
 	}
@@ -118,7 +121,8 @@ func (f *txnMetadata) recoveryAction(o Open, shortened, outdated bool) RecoveryA
 	return Abort
 }
 
-// recovering reports whether the partition of an id is being recovered. It serves no client then.
+// recovering reports whether the partition of an id is being recovered. The coordinator serves no client of that
+// partition meanwhile.
 func (c *Coordinator) recovering(id string) bool {
 	n := c.cfg.Partitions()
 	return n > 0 && c.cfg.Recovering != nil && c.cfg.Recovering(Topic, c.PartitionOf(id, n))

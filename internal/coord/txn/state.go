@@ -53,31 +53,32 @@ func comparePartitions(a, b Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), slices.Compare(a.ID[:], b.ID[:]), cmp.Compare(a.Index, b.Index))
 }
 
-// lastEpoch is the highest epoch with which a producer may begin a transaction. The one above it
-// fences.
+// lastEpoch is the highest epoch with which a producer may begin a transaction. The epoch above it is reserved for
+// fencing.
 const lastEpoch = math.MaxInt16 - 1
 
 // txnMetadata is the persistent state of a transactional id. An update replaces it as a whole.
 type txnMetadata struct {
 	producer int64
 	epoch    int16 // -1: the id is new
-	// before is the producer's epoch before it was last raised. With this epoch the producer may
-	// repeat its request, or go on after a timeout. -1: another producer has taken over.
+	// before is the producer's epoch before it was last raised. With this epoch the producer may repeat its request, or
+	// resume after a timeout. -1: another producer has taken over.
 	before int16
 	// previous is the producer id whose epochs were used up, -1 if there is none.
 	previous int64
-	// next is the producer id that follows when this transaction has ended, -1 if it stays.
+	// next is the producer id that follows when this transaction has ended, or -1 if the id does not change.
 	next       int64
 	timeout    int32 // in ms
 	state      State
 	partitions []Partition // sorted
-	// started is when the transaction began, in ms since 1970, but at least 1 more than for the one
-	// before. It is the transaction's number.
+	// started is when the transaction began, in ms since 1970, but at least 1 more than for the previous transaction.
+	// It is the transaction's number.
 	started int64
 	updated int64 // in ms since 1970
 	origin  origin
 }
 
+// newFacts returns the metadata of a new transactional id.
 func newFacts(producer int64) txnMetadata {
 	return txnMetadata{producer: producer, epoch: -1, before: -1, previous: -1, next: -1}
 }
@@ -125,6 +126,7 @@ func (f *txnMetadata) record(id string) coord.Record {
 	return coord.Record{Key: keyOf(id), Value: v.AppendTo(nil)}
 }
 
+// parseFacts decodes the value of a record in __transaction_state.
 func parseFacts(value []byte) (txnMetadata, error) {
 	v := kmsg.NewTxnMetadataValue()
 	if err := v.ReadFrom(value); err != nil {
@@ -179,8 +181,8 @@ func (f *txnMetadata) names(all []Partition) bool {
 	return f.state == Ongoing && !slices.ContainsFunc(all, func(p Partition) bool { return !hasNamed(f.partitions, p.Topic, p.Index) })
 }
 
-// hasNamed reports whether sorted has a partition of any topic with a name. It searches once for
-// each id that the name has there.
+// hasNamed reports whether sorted has a partition with this topic name and index, whatever its topic id is. It searches
+// once for each topic id that occurs with the name.
 func hasNamed(sorted []Partition, topic string, index int32) bool {
 	at, _ := slices.BinarySearchFunc(sorted, Partition{Topic: topic, Index: math.MinInt32}, comparePartitions)
 	for at < len(sorted) && sorted[at].Topic == topic {
@@ -238,8 +240,7 @@ func (f *txnMetadata) rotated(producer int64, now int64) txnMetadata {
 	return next
 }
 
-// identity returns the producer id and the epoch with which the producer goes on after this
-// transaction.
+// identity returns the producer id and the epoch with which the producer continues after this transaction.
 func (f *txnMetadata) identity() identity {
 	if f.next >= 0 {
 		return identity{f.next, 0}

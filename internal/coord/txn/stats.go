@@ -10,7 +10,7 @@ import (
 // counters count the coordinator's transactions since start.
 type counters struct {
 	committed, aborted, timedOut atomic.Int64
-	lasted                       atomic.Int64 // ms, of all that have ended
+	lasted                       atomic.Int64 // the total duration of all ended transactions, in ms
 }
 
 // Stats describes the transactions of the ids that this node coordinates.
@@ -19,8 +19,8 @@ type Stats struct {
 	Oldest time.Duration // how long the oldest of these has been open
 
 	Committed, Aborted int64         // since start
-	TimedOut           int64         // of the aborted ones
-	Lasted             time.Duration // of all that have ended
+	TimedOut           int64         // how many of the aborted transactions timed out
+	Lasted             time.Duration // the total duration of all ended transactions
 }
 
 // Stats returns the current statistics.

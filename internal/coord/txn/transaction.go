@@ -20,8 +20,8 @@ type transaction struct {
 	timeoutTimer coord.Timer // aborts the transaction
 	holdTimer    coord.Timer // answers requests that have waited for holdTime
 
-	// While the transaction ends: the partitions that have no marker yet. The value says whether a
-	// marker is on its way.
+	// unmarked has the partitions that have no marker yet, while the transaction is completing. The value says whether
+	// a marker is in flight.
 	unmarked    map[Partition]bool
 	markerTimer coord.Timer // sends markers again
 	markerPause time.Duration
@@ -29,17 +29,17 @@ type transaction struct {
 
 // request is a queued client request for a transactional id.
 type request struct {
-	// run does it, or answers why it can't be done.
+	// run executes the request, or answers it with an error.
 	run func()
 	// fail answers a request that was not run.
 	fail func(error)
-	// join is set for requests that need partitions in the transaction. All that wait are dealt
-	// with by one write.
+	// join is set for requests that need partitions in the transaction. Consecutive requests of this kind in the queue
+	// share one write.
 	join *joinRequest
 	// anytime: run does not need to wait for the end of the transaction.
 	anytime bool
 
-	until time.Duration // when it has waited long enough
+	until time.Duration // when the request fails with ErrConcurrent if it is still queued
 }
 
 // maxQueue bounds the requests that wait for one transactional id.
@@ -133,8 +133,8 @@ func (s *shard) mayGrowTo(r coord.Record) bool {
 func (s *shard) entered(t *transaction) {
 	switch {
 	case t.state == Ongoing:
-		// The start is by the clock of the node that coordinated then, which may have been ahead of
-		// this one's.
+		// The start time comes from the clock of the node that was the coordinator then, which may have been ahead of
+		// this node's clock.
 		left := min(max(t.started+int64(t.timeout)-s.coordinator.EarliestTime(), 0), int64(t.timeout))
 		s.SetTimerNoLater(&t.timeoutTimer, s.coordinator.Now()+time.Duration(left)*time.Millisecond)
 	case t.state.ends():
@@ -149,13 +149,12 @@ func (s *shard) entered(t *transaction) {
 	}
 }
 
-// timedOut aborts a transaction that was ongoing for too long. Its producer can only go on with a
-// new epoch.
+// timedOut aborts a transaction that was ongoing for too long. Its producer can only continue with a new epoch.
 func (s *shard) timedOut(t *transaction) {
 	if t.state != Ongoing {
 		return
 	}
-	s.SetTimer(&t.timeoutTimer, s.coordinator.Now()+timeoutPause) // until the abort is written
+	s.SetTimer(&t.timeoutTimer, s.coordinator.Now()+timeoutPause) // Retry until the abort is written.
 	if t.writing || s.coordinator.recovering(t.id) {
 		return
 	}
@@ -169,13 +168,13 @@ func (s *shard) timedOut(t *transaction) {
 	})
 }
 
-// timeoutPause is how long the timeout of a transaction waits for another write, or after one that
-// has failed.
+// timeoutPause is the delay before timedOut retries an abort, because another write was in flight or the abort's write
+// failed.
 const timeoutPause = 100 * time.Millisecond
 
-// aborted returns the metadata with the transaction aborted, and with a new epoch, so that late
-// requests of the transaction are refused. goesOn says whether the producer that began the
-// transaction may ask for the new epoch and go on. Otherwise the producer is fenced.
+// aborted returns the metadata with the transaction aborted, and with a new epoch, so that late requests of the
+// transaction are refused. goesOn says whether the producer that began the transaction may ask for the new epoch and
+// continue. Otherwise the producer is fenced.
 func (t *transaction) aborted(goesOn bool, now int64) txnMetadata {
 	before := int16(-1)
 	if goesOn {

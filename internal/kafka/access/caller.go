@@ -15,13 +15,14 @@ type Caller struct {
 
 	// user is the cluster user that the client authenticated as with a password, or empty.
 	user string
-	// account is the account of that user. It is nil if the console names a user that this node did
-	// not know yet: such a caller makes one request.
+	// account is the account of that user. It is nil if the web console makes a request for a user that was not in this
+	// node's metadata yet. Such a Caller is used for only one request.
 	account *auth.Account
 
 	mu     sync.Mutex
 	policy *auth.Policy // the policy that the cache below is valid for
-	kept   map[resource]auth.Operations
+	// kept caches the operations that the caller may perform on each resource.
+	kept map[resource]auth.Operations
 }
 
 // NewCaller returns the caller with a principal, whose requests come from an IP address.

@@ -22,14 +22,14 @@ func (g *Guard) Mechanisms(p config.Protocol) []string {
 	})
 }
 
-// CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user
-// does not exist or has another one.
+// CheckPassword checks the password of a user. The error matches auth.ErrCredentials if the user does not exist or has
+// a different password.
 func (g *Guard) CheckPassword(ctx context.Context, user, password string) error {
 	return g.withPasswordSlot(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
 }
 
-// CheckToken returns the user and the expiry of a token, if clients can authenticate with it on a
-// listener with TLS.
+// CheckToken validates an OAuth token, and returns its user and expiry. It fails if OAUTHBEARER is not enabled for
+// SASL_SSL listeners.
 func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends time.Time, err error) {
 	if !slices.Contains(g.Mechanisms(config.SASLSSL), auth.OAuthBearer) {
 		return "", time.Time{}, errors.New("this node does not accept OAuth tokens")

@@ -22,8 +22,9 @@ import (
 type recency struct {
 	ctx    context.Context // ends when the broker closes
 	cancel context.CancelFunc
-	asks   clock.Group
-	since  atomic.Pointer[time.Time] // the metadata has all changes committed before this time; nil if unknown
+	// asks runs the goroutine that checks with the metadata leader.
+	asks  clock.Group
+	since atomic.Pointer[time.Time] // the metadata has all changes committed before this time; nil if unknown
 
 	mu       sync.Mutex
 	asking   chan struct{} // closed when the running check ends; nil if none is running
@@ -63,8 +64,8 @@ func (outdatedError) Error() string {
 // Overloaded tells internal/kafka/server that the request itself was valid.
 func (outdatedError) Overloaded() bool { return true }
 
-// CurrentPolicy returns the policy for a request that does not come by Kafka's protocol, nil while
-// ACLs are off. It fails if the node's metadata matters for the client, and may be too old.
+// CurrentPolicy returns the policy for a request that does not use the Kafka protocol, or nil while ACLs are off. If
+// the client has authenticated or ACLs are enforced, it fails when this node's metadata may be too stale.
 func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy, error) {
 	if loggedIn || Enforced(g.Policy()) {
 		if err := g.AwaitCurrent(ctx); err != nil {
@@ -74,8 +75,8 @@ func (g *Guard) CurrentPolicy(ctx context.Context, loggedIn bool) (*auth.Policy,
 	return g.Policy(), nil
 }
 
-// DegradedWait is how long a client waits for the controller at a node that is degraded or
-// network-partitioned. Another node serves it sooner.
+// DegradedWait is how long a client waits for the controller at a node that is degraded or network-partitioned. The
+// wait is short because another node would serve the client sooner.
 const DegradedWait = 500 * time.Millisecond
 
 // AwaitCurrent returns nil once this node's metadata is recent enough to authorize a request, which it
@@ -114,8 +115,8 @@ func (g *Guard) metadataAge() time.Duration {
 	return g.cfg.Clock.Now().Sub(*since)
 }
 
-// confirm finds out how recent the metadata is, unless that is under way. answered is closed after
-// it.
+// confirm starts a background check with the metadata leader (Config.Confirm), unless a check is already running.
+// answered is closed when the check ends.
 func (g *Guard) confirm() (answered <-chan struct{}) {
 	c := g.current
 	c.mu.Lock()

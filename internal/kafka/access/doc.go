@@ -1,8 +1,14 @@
-// Package access authenticates clients, authorizes their requests and enforces their quotas. A node has
-// one Guard. The package reads no requests besides those of SASL, and leaves it to its callers to send
-// error responses.
+// Package access authenticates clients, authorizes their requests and enforces their quotas. A node has one Guard. The
+// package reads no requests besides those of SASL, and leaves it to its callers to send error responses.
 //
-// A request passes it in these steps:
+// The package uses these terms:
+//   - An image is an immutable snapshot of the cluster's metadata (metadata.Image).
+//   - The policy is the ACLs together with the super users and the other authorization configs (auth.Policy).
+//   - In trial mode, a request that the ACLs deny is logged, but still served.
+//   - A login is one SASL authentication exchange.
+//   - In proxy mode, clients reach all nodes through a single endpoint, and nodes forward requests to each other.
+//
+// A request passes through the package in these steps:
 //
 //  1. Guard.Connect gives each connection a Session. On a SASL listener the client authenticates
 //     (login.go), which makes a user the session's Caller.

@@ -19,8 +19,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Audit logs authentications and authorization decisions.
 	Audit *auth.Audit
-	// Image returns this node's current metadata, and ConfigLayers the broker configs that apply on
-	// this node by an image.
+	// Image returns this node's current metadata, and ConfigLayers the broker configs that apply on this node according
+	// to the given metadata.
 	Image        func() *metadata.Image
 	ConfigLayers func(*metadata.Image) config.Layers
 	// Tokens validates an OAUTHBEARER token at the time now, and returns its user and expiry. Nil disables
@@ -29,7 +29,8 @@ type Config struct {
 	// Confirm returns nil once this node's metadata includes every change committed before the call. If
 	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error
-	// Degraded says whether clients should leave this node. nil says that they never should.
+	// Degraded reports whether this node is degraded or network-partitioned, so that clients should move to another
+	// node. If it is nil, the node always counts as healthy.
 	Degraded func() bool
 	// PermissionAge is the maximum age of the metadata used for authorization.
 	PermissionAge time.Duration
@@ -42,7 +43,7 @@ type Guard struct {
 	cfg     Config
 	inForce atomic.Pointer[inForce]
 	current *recency
-	budgets quota.Budgets // of clients with quotas
+	budgets quota.Budgets // the quota usage of each client that has a quota
 	// passwordChecks is a semaphore for concurrent password checks.
 	passwordChecks chan struct{}
 }

@@ -20,8 +20,8 @@ const (
 	loginDelay = 100 * time.Millisecond
 	// minBetweenLogins is the shortest time between two authentications on one connection.
 	minBetweenLogins = time.Second
-	// minSession is the shortest time for which a client may use a connection with a token that is about to
-	// expire. Some clients re-authenticate ten seconds before the end.
+	// minSession is the shortest time for which a client may use a connection with a token that is about to expire.
+	// Some clients re-authenticate ten seconds before their session expires.
 	minSession = 30 * time.Second
 )
 
@@ -32,15 +32,15 @@ type Login struct {
 	mechanism string // empty before SaslHandshake
 	claimed   string // the name that the client claims; empty if it has sent none
 	scram     *auth.SCRAM
-	users     *auth.Users // against which the password was last checked
+	users     *auth.Users // the users that the password was last checked against
 	badToken  bool        // the client has been told that its token is refused
 }
 
 // NewLogin begins the client's first authentication.
 func (s *Session) NewLogin() *Login { return &Login{session: s} }
 
-// HandshakeAgain begins re-authentication on a connection (KIP-368). It returns false if the client may
-// not authenticate now. After a refusal, Check ends the session.
+// HandshakeAgain begins re-authentication on a connection (KIP-368). It returns false if the client may not
+// authenticate now. If the handshake is rejected, Check ends the session at the next request.
 func (s *Session) HandshakeAgain(ctx context.Context, req *kmsg.SASLHandshakeRequest) (resp *kmsg.SASLHandshakeResponse, ok bool) {
 	if s.user == "" || s.expires.IsZero() || req.Version == 0 || s.guard.cfg.Clock.Now().Sub(s.since) < minBetweenLogins {
 		return nil, false
@@ -52,8 +52,8 @@ func (s *Session) HandshakeAgain(ctx context.Context, req *kmsg.SASLHandshakeReq
 	return resp, true
 }
 
-// AuthenticateAgain takes a token of the authentication that HandshakeAgain has begun. It returns false
-// if there is none.
+// AuthenticateAgain handles a SaslAuthenticate request of the re-authentication that HandshakeAgain began. It returns
+// false if no re-authentication is in progress.
 func (s *Session) AuthenticateAgain(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, ok bool) {
 	if s.again == nil {
 		return nil, false
@@ -79,11 +79,11 @@ type loginError struct{}
 
 func (loginError) Error() string { return "login refused" }
 
-// LoggedOut tells internal/kafka/server that a request was not a bad one: the client's session has ended.
+// LoggedOut lets internal/kafka/server count the error as the end of the client's session, not as a bad request.
 func (loginError) LoggedOut() bool { return true }
 
-// Handshake takes the name of a mechanism. Once an unknown one is answered, the connection is
-// closed, as in Kafka.
+// Handshake handles a SaslHandshake request, which selects the mechanism. For an unsupported mechanism it returns both
+// a response and an error: the caller sends the response and then closes the connection, as Kafka does.
 func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeResponse, error) {
 	resp := req.ResponseKind().(*kmsg.SASLHandshakeResponse)
 	resp.SupportedMechanisms = l.session.guard.Mechanisms(l.session.conn.Protocol)
@@ -101,7 +101,7 @@ func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRe
 	return resp, nil
 }
 
-// Authenticate handles a SaslAuthenticate request.
+// Authenticate handles a SaslAuthenticate request. in is true once the client is authenticated.
 func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASLAuthenticateResponse, in bool, err error) {
 	resp = req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
 	answer, in, err := l.Step(ctx, req.SASLAuthBytes)
@@ -157,9 +157,9 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 // for every fault of the token.
 const invalidToken = `{"status":"invalid_token"}`
 
-// bearer takes a message of OAUTHBEARER, and returns when the token expires. A bad token is
-// answered in two steps: the client reads invalidToken, asks for the end with a byte 0x01, and is
-// refused.
+// bearer handles an OAUTHBEARER message, and returns the token's user and expiry. An invalid token is rejected in two
+// steps: the server first responds with invalidToken, and fails the authentication when the client acknowledges that
+// response with the byte 0x01.
 func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user string, expires time.Time, err error) {
 	if l.badToken {
 		return nil, "", time.Time{}, errBadToken
@@ -184,7 +184,7 @@ func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user
 // errBadToken ends an authentication whose token was refused, which is in the log already.
 var errBadToken = errors.New("the token was refused")
 
-// checkPlain checks a token of PLAIN.
+// checkPlain checks the user name and password in a SASL/PLAIN message.
 func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
 	err = l.session.guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
 		l.users = users

@@ -4,7 +4,7 @@ import "github.com/chronik-go/chronik/internal/auth"
 
 // Subject is the client to authorize, together with the policy to apply.
 type Subject struct {
-	// Who is nil if another node asks and does not name its client.
+	// Who is nil for a request that another node forwarded without the client's principal.
 	Who *Caller
 	// Policy is nil while ACLs are off, and if another node has already authorized the request.
 	Policy *auth.Policy
@@ -18,8 +18,8 @@ type Permit struct{ given bool }
 var (
 	// OwnPermit is for requests that a node makes for itself, not for a client.
 	OwnPermit = Permit{true}
-	// ListPermit is for requests for lists. The handler removes the entries that the client may not
-	// see.
+	// ListPermit is for requests that list groups or transactions. The handler removes the entries that the client may
+	// not see.
 	ListPermit = Permit{true}
 )
 
@@ -63,8 +63,9 @@ func (g *Guard) Sees(s Subject, op auth.Operation, kind auth.ResourceType, name 
 	return p == nil || p.Trial || s.Who.operations(p, kind, name).Has(op)
 }
 
-// TopicsSeenBy returns which topics a member of a consumer group may know of, nil for all. The group's
-// coordinator calls it, which in proxy mode is on another node than the client's connection.
+// TopicsSeenBy returns a filter for the topics that a consumer group member may describe, or nil if all topics are
+// allowed. It is called on the group coordinator's node, which in proxy mode may differ from the node that the client
+// is connected to.
 func (g *Guard) TopicsSeenBy(s Subject) func(topic string) bool {
 	p := g.Policy()
 	if s.Who == nil || p == nil || p.Trial {
@@ -83,7 +84,7 @@ func (g *Guard) MayProduceIdempotently(s Subject) bool {
 		g.May(s, auth.IdempotentWrite, auth.Cluster, auth.ClusterName)
 }
 
-// OperationBits returns the subset of all that the client may perform on a resource, for
+// OperationBits returns the operations in the set all that the client may perform on a resource, as the bit field
 // authorized_operations (KIP-430).
 func (g *Guard) OperationBits(s Subject, all auth.Operations, kind auth.ResourceType, name string) int32 {
 	if p := s.Policy; p != nil && !p.Trial {
@@ -113,6 +114,6 @@ func Withhold[Q any](g *Guard, s Subject, op auth.Operation, topics *[]Q, name f
 	if len(kept) == len(all) {
 		return Permit{true}, nil
 	}
-	*topics = kept // not null, which stands for all topics
+	*topics = kept // never nil, because a null list means all topics
 	return Permit{true}, refused
 }

@@ -16,7 +16,9 @@ type inForce struct {
 // Settings are the configs that a policy depends on.
 type Settings struct {
 	// Mode is the value of config.AuthorizerMode that applies.
-	Mode                     string
+	Mode string
+	// super and static are super.users from the cluster-wide configs and from this node's startup configs. uncovered is
+	// allow.everyone.if.no.acl.found.
 	super, static, uncovered string
 }
 
@@ -53,7 +55,7 @@ func (g *Guard) Super(p auth.Principal) bool {
 	return g.Settings(g.cfg.Image()).SuperUsers()[p]
 }
 
-// Settings returns the settings that an image and this node's configs make.
+// Settings returns the authorization configs that apply on this node, from img and the node's own configs.
 func (g *Guard) Settings(img *metadata.Image) Settings {
 	l := g.cfg.ConfigLayers(img)
 	s := Settings{
@@ -75,5 +77,5 @@ func (g *Guard) HidesTopics() bool {
 	return p != nil && !p.Trial
 }
 
-// Enforced says whether requests are refused by a policy.
+// Enforced reports whether p denies unauthorized requests, which means that ACLs are neither off nor in trial mode.
 func Enforced(p *auth.Policy) bool { return p != nil && !p.Trial }

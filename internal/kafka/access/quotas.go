@@ -14,10 +14,10 @@ import (
 // wait (KIP-219). Until then its connection is not read, whether it obeys or not. Only requests to
 // create and delete topics are rejected, and only if the client knows that error (KIP-599).
 //
-// Quotas hold for each node, and a request counts on the one that the client is connected to.
+// Quotas apply per node. A request counts only on the node that the client is connected to.
 
-// pause is the time until which a connection is not read. It has the reading of the monotonic
-// clock: an operator may set the wall clock back by an hour.
+// pause is the time until which a connection is not read. The time keeps its monotonic clock reading, because an
+// operator may set the wall clock back by an hour.
 type pause struct{ until atomic.Pointer[time.Time] }
 
 func (p *pause) extend(to time.Time) {
@@ -75,7 +75,7 @@ type Budget struct {
 	limit quota.Limit
 }
 
-// Budget returns the quota that holds for a client. who and clientID may be nil.
+// Budget returns the quota that applies to a client. who and clientID may be nil.
 func (g *Guard) Budget(who *Caller, clientID *string, k quota.Kind) Budget {
 	quotas := g.cfg.Image().Quotas
 	if quotas == nil || who == nil {
@@ -92,7 +92,7 @@ func (g *Guard) Budget(who *Caller, clientID *string, k quota.Kind) Budget {
 // Limited says whether the client has such a quota.
 func (u Budget) Limited() bool { return u.limit.Rate > 0 }
 
-// Wait returns for how long the quota is used up, 0 if it is not.
+// Wait returns how long the client must wait until it is within the quota again, or 0 if it is within the quota now.
 func (u Budget) Wait() time.Duration {
 	if !u.Limited() {
 		return 0
@@ -107,8 +107,8 @@ func (u Budget) Spend(n float64) {
 	}
 }
 
-// Meter counts one request against the quotas of its client. The zero Meter counts nothing. It is
-// for the requests of other nodes, whose clients have been counted there.
+// Meter counts one request against the quotas of its client. The zero Meter counts nothing. It is used for forwarded
+// requests, which the forwarding node has already counted.
 type Meter struct {
 	session  *Session
 	who      *Caller
@@ -125,7 +125,7 @@ func (s *Session) Meter(clientID *string) Meter {
 	return m
 }
 
-// Budget returns the quota that holds for the request.
+// Budget returns the quota that applies to the request.
 func (m *Meter) Budget(k quota.Kind) Budget {
 	if m.session == nil {
 		return Budget{}
@@ -138,7 +138,7 @@ func (m *Meter) Throttle() time.Duration { return m.wait }
 
 func (m *Meter) now() time.Time { return m.session.guard.cfg.Clock.Now() }
 
-// Spend counts n against a quota of the client. If that uses it up, the client has to wait.
+// Spend counts n against a quota of the client. If the quota is then exhausted, the client has to wait.
 func (m *Meter) Spend(k quota.Kind, n float64) {
 	if u := m.Budget(k); u.Limited() {
 		now := m.now()
@@ -150,9 +150,9 @@ func (m *Meter) Spend(k quota.Kind, n float64) {
 // as in Kafka.
 const mostRequestDelay = time.Second
 
-// Begin returns when work for a request begins, and Work counts it, if the client has a quota for
-// that. Waiting does not count, and neither does the work of other nodes and other goroutines for
-// the request.
+// Begin returns the start time of an interval, to be passed to Work or Rest. It returns the zero time if the client has
+// no request time quota. That quota counts neither waiting nor the work that other nodes and goroutines do for the
+// request.
 func (m *Meter) Begin() (t time.Time) {
 	if m.timed {
 		t = m.now()
@@ -198,8 +198,8 @@ func (m *Meter) Exhausted(k quota.Kind) bool {
 	return wait > 0
 }
 
-// FetchAllowance bounds the bytes of a fetch by the client's remaining quota. If that is spent, the
-// client gets an answer without records.
+// FetchAllowance bounds the bytes of a fetch by the client's remaining quota. spent is true if the quota is exhausted.
+// The client then gets a response without records.
 func (m *Meter) FetchAllowance(wanted int) (bytes int, spent bool) {
 	u := m.Budget(quota.FetchRate)
 	if !u.Limited() {

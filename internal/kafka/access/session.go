@@ -24,8 +24,8 @@ type Session struct {
 	conn  auth.Connection
 	who   *Caller
 
-	// These are set if the client has authenticated: as whom, by which mechanism, since when, and when it
-	// has to do so again, zero for never.
+	// These fields are set once the client has authenticated. since is the time of the authentication. expires is when
+	// the client must re-authenticate, or zero if it never has to.
 	user, mechanism string
 	since, expires  time.Time
 	again           *Login // nil unless the client is re-authenticating
@@ -82,11 +82,11 @@ func (s *Session) attempt() auth.Attempt {
 	return auth.Attempt{Principal: s.who.Principal, Host: s.who.Host, Resource: auth.OfListener, Name: s.conn.Listener}
 }
 
-// logRefusal logs why a client could not authenticate, or may not go on without re-authenticating. The
-// error may have details that an unauthenticated client must not know; the client is not told it.
+// logRefusal logs why a client could not authenticate, or may not go on without re-authenticating. The error may have
+// details that an unauthenticated client must not know, so it is not sent to the client.
 func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 	if ctx.Err() != nil || errors.Is(why, errBadToken) {
-		return // the node stops, or the log has the reason
+		return // The node is stopping, or the reason is already logged.
 	}
 	what := s.attempt()
 	if what.Principal = ""; claimed != "" {
@@ -148,7 +148,7 @@ func (g *Guard) LoggedOut(who *Caller) bool {
 	return who != nil && who.deleted(g.cfg.Image().Users)
 }
 
-// CheckAccount is LoggedOut with the error that closes the caller's connection.
+// CheckAccount returns an error that closes the caller's connection if the caller's user was deleted (see LoggedOut).
 func (g *Guard) CheckAccount(who *Caller) error {
 	if g.LoggedOut(who) {
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, who.user)

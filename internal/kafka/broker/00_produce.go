@@ -24,8 +24,8 @@ import (
 // acks=1 waits as acks=all does: an acknowledged record is on the disks of a majority. A request
 // with acks=0 gets no answer; its connection is closed if it fails. Unknown topics are not created.
 //
-// Package produce does the work. When the request's timeout is over, the outcome of a batch is
-// unknown (error 7).
+// Package produce does the work. When the request's timeout is over, the outcome of a batch is unknown
+// (REQUEST_TIMED_OUT).
 
 func init() {
 	serve(api{

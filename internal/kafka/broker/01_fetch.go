@@ -20,10 +20,10 @@ import (
 // v13  topic ids (KIP-516)
 // v15  replica state; v16 new leaders in errors (KIP-951); v17, v18 fields for followers
 //
-// A fetch takes no Raft step: a replica answers with records that it knows to be committed. A follower
-// answers too, if the client has not had the time to learn of a leader change, if the client is in the
-// follower's rack, and in proxy mode if its replica can serve the offset. Otherwise, in that mode, this
-// node forwards the fetch to the leader.
+// A fetch needs no Raft round trip: a replica answers with records that it knows to be committed. A follower also
+// serves a fetch in three cases: the client has not had time to learn of a leader change, the client is in the
+// follower's rack, or the client is in proxy mode and the follower has the offset. In proxy mode this node forwards any
+// other fetch to the leader.
 //
 // Package fetch does the work, and explains when a fetch is answered at once and when it waits.
 

@@ -144,7 +144,8 @@ func (b *Broker) listOffset(
 		return b.listOffsetAt(ctx, may, &at, rp, isolation, op)
 	}
 	offset, ts, epoch, err := at.local.ListOffset(ctx, rp.Timestamp, rp.CurrentLeaderEpoch, isolation == request.ReadCommitted)
-	// The offset of a deleted topic would skip records. The latest offset is confirmed already.
+	// Confirm the leadership, because an offset from a deleted topic of the same name would make the consumer skip
+	// records. For the latest offset, ListOffset has already confirmed it.
 	if err == nil && offset > 0 && rp.Timestamp != partition.TimestampLatest && rc.MayReachDeleted() {
 		err = at.local.Confirm(ctx)
 	}

@@ -28,14 +28,13 @@ import (
 // (KIP-430), up to v10 those of the cluster too v9 flexible v10 topic ids (KIP-516); requests can
 // name topics by id from v12 v13 an error for the whole request (KIP-1102)
 //
-// Every leader that the answer names is in its list of brokers. A partition without a leader has leader
-// -1 and error 5. In proxy mode every node names the same single broker, as the leader of every
-// partition (one_address.go).
+// Every leader that the answer names is in its list of brokers. A partition without a leader has leader -1 and
+// LEADER_NOT_AVAILABLE. In proxy mode every node names the same single broker, as the leader of every partition
+// (one_address.go).
 //
-// The request waits a little until topics that it creates have leaders. It also waits for the
-// leaders of topics that are new, or whose leaders have just died (missing_leaders.go). Kafka
-// answers such requests at once, with error 3 or 5 or with the dead leader, and its clients have to
-// ask again.
+// The request waits a little until topics that it creates have leaders. It also waits for the leaders of topics that
+// are new, or whose leaders have just died (missing_leaders.go). Kafka answers such requests at once, with
+// UNKNOWN_TOPIC_OR_PARTITION, LEADER_NOT_AVAILABLE or the dead leader, and its clients have to ask again.
 
 func init() {
 	serve(api{
@@ -115,7 +114,8 @@ func (b *Broker) refuseMetadata(rc *request.Context, img *metadata.Image, req *k
 		out.Partitions = []kmsg.MetadataResponseTopicPartition{}
 		name := ""
 		if byID := img.TopicsByID.At(rt.TopicID); byID != nil {
-			// A client that knows the id learnt it while it had permission. The name may be new.
+			// The error has the id but not the name. A client that knows the id learned it while it had permission, but
+			// the name may be new to the client.
 			name, out.Topic, out.TopicID = byID.Name, nil, rt.TopicID
 		} else if rt.Topic == nil || rt.TopicID != ([16]byte{}) {
 			return false
@@ -246,10 +246,10 @@ func (b *Broker) askedTopic(img *metadata.Image, rt *kmsg.MetadataRequestTopic, 
 	return nil, missing
 }
 
-// autoCreate creates the topics that are named and do not exist, all in one decision, and waits a
-// little for their leaders. It returns an error or nil for each. An internal topic gets its
-// coordinator's settings, as in Kafka. img must be the image of refuseMetadata, which checks the
-// permission to create a topic only if that image lacks the topic.
+// autoCreate creates the topics that are named and do not exist, all in one call to the controller, and waits a little
+// for their leaders. It returns an error or nil for each. An internal topic gets its coordinator's settings, as in
+// Kafka. img must be the image that was passed to refuseMetadata, which checks the permission to create a topic only if
+// that image lacks the topic.
 func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metadata.Image, req *kmsg.MetadataRequest) map[string]error {
 	tried := map[string]error{}
 	var topics []controller.NewTopic
@@ -303,7 +303,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 		}
 	}
 	b.changedTopics(rc, "topics were created because a client has asked for them", made)
-	// If the time runs out, the answer has error 5 for the partitions without a leader.
+	// If the time runs out, the answer has LEADER_NOT_AVAILABLE for the partitions without a leader.
 	_ = b.env.Cluster.Await(ctx, func() bool { return b.haveLeaders(await) })
 	return tried
 }

@@ -24,8 +24,8 @@ import (
 // v9  error 69 for an unknown group (KIP-848)
 // v10 topic ids (KIP-848)
 //
-// Partitions that do not exist are refused before the coordinator is asked (error 3, or 100 for a
-// topic id).
+// Partitions that do not exist are refused before the coordinator is asked (UNKNOWN_TOPIC_OR_PARTITION, or
+// UNKNOWN_TOPIC_ID for a topic id).
 
 func init() {
 	serve(api{

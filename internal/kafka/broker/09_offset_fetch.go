@@ -95,9 +95,8 @@ func (b *Broker) allOffsetBytes(rc *request.Context, req *kmsg.OffsetFetchReques
 // fetchedOffsetBytes is the memory of an offset in an answer, without its metadata.
 const fetchedOffsetBytes = 64
 
-// offsetBytes returns the size of a group's answer. If the request names partitions, only their
-// metadata counts. The rest of such an answer is about as large as the request, which counts
-// already.
+// offsetBytes returns the size of a group's answer. If the request names partitions, only their metadata counts. The
+// rest of such an answer is about as large as the request, whose memory is already reserved.
 func offsetBytes(rg *kmsg.OffsetFetchRequestGroup, out *kmsg.OffsetFetchResponseGroup) (n int64) {
 	for i := range out.Topics {
 		if t := &out.Topics[i]; rg.Topics == nil {
@@ -227,9 +226,9 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 	}
 }
 
-// imageNaming returns a metadata image that resolves topic ids to names, which authorization needs. The
-// coordinator waits for its metadata as it does without ACLs. In proxy mode the coordinator may know an
-// id that this node does not, so a topic counts as deleted only if the latest metadata lacks it. Unlike
+// imageNaming returns a metadata image that resolves topic ids to names, which authorization needs. Outside proxy mode
+// it waits for fresh metadata in the same way as a coordinator does without ACLs. In proxy mode the coordinator may
+// know an id that this node does not, so a topic counts as deleted only if the latest metadata lacks it. Unlike
 // ImageWith it does not change rc, because the groups of a request are handled in parallel.
 func imageNaming[T any](b *Broker, ctx context.Context, rc *request.Context, topics []T, id func(T) [16]byte) (*metadata.Image, error) {
 	img := b.env.Cluster.Image()

@@ -75,7 +75,7 @@ func handleJoinGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg
 	return resp, b.env.Reserve(ctx, rc, int64(joinedBytes(resp))) // Until it is encoded, it shares the group's memory.
 }
 
-// joinedBytes estimates the memory of the members in the answer to a leader.
+// joinedBytes estimates the memory of the members in the answer to the group's leader.
 func joinedBytes(resp *kmsg.JoinGroupResponse) (n int) {
 	for i := range resp.Members {
 		m := &resp.Members[i]

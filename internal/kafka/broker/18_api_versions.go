@@ -18,9 +18,9 @@ import (
 // v4  features whose minimum is 0 (KIP-1022)
 // v5  the cluster and the node that the client expects (KIP-1242)
 //
-// If an address now belongs to another node, or to another cluster, than the client expects, the answer
-// is error 129, and the client begins again at its bootstrap servers. In proxy mode any node may be
-// behind the address, so only the cluster is checked.
+// If the client expects a different node or cluster at this address, the response is REBOOTSTRAP_REQUIRED, and the
+// client begins again at its bootstrap servers. In proxy mode any node may be behind the address, so only the cluster
+// is checked.
 //
 // The answer to an unknown version has version 0, error 35 and exactly one key: that of this API.
 // Clients choose a version from it. franz-go would take a longer list as the final answer.
@@ -93,9 +93,9 @@ func (b *Broker) checkClient(rc *request.Context, req *kmsg.ApiVersionsRequest) 
 		return nil
 	}
 	if req.ClusterID == nil || req.NodeID == -1 {
-		return kerr.InvalidRequest // one is not allowed without the other
+		return kerr.InvalidRequest // the cluster id and the node id must be given together
 	}
-	cluster := b.env.Cluster.Image().ClusterID // empty until this node has joined one
+	cluster := b.env.Cluster.Image().ClusterID // empty until this node has joined a cluster
 	if cluster != "" && *req.ClusterID != cluster || !rc.Mode.OneAddress && req.NodeID != b.env.Cluster.NodeID() {
 		return kerr.RebootstrapRequired
 	}

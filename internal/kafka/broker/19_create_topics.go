@@ -23,10 +23,9 @@ import (
 // v5  flexible; the answer has the counts and the configs of the topic (KIP-525)
 // v7  topic ids (KIP-516)
 //
-// Every node takes the request. Its controller forwards it to the leader of the metadata group. The
-// answer comes when every partition has a leader and every live node knows the topics, so that the
-// client finds them on any node. If that takes most of the client's timeout, the answer comes
-// without waiting longer; the topics exist in that case too.
+// Every node accepts the request, and forwards it to the leader of the metadata group. The answer comes when every
+// partition has a leader and every live node knows the topics, so that the client finds them on any node. If that takes
+// most of the client's timeout, the answer comes without waiting longer; the topics exist in that case too.
 
 func init() {
 	serve(api{
@@ -55,7 +54,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		t := &req.Topics[i]
 		n := seen[t.Topic]
 		if n == 0 {
-			continue // named twice, and answered
+			continue // a duplicate name, which already has its entry in the response
 		}
 		seen[t.Topic] = 0
 		out := kmsg.NewCreateTopicsResponseTopic()

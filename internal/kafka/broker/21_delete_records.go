@@ -25,12 +25,11 @@ import (
 // v1  as v0
 // v2  flexible
 //
-// The request moves the log start of partitions up to an offset, or to the high watermark if the
-// offset is -1. As for retention, the leader of a partition proposes the change. Every node takes
-// the request, and asks the leaders of partitions that it does not lead. If a leader changes during
-// that time the answer is NOT_LEADER_OR_FOLLOWER. Clients then look for the leader and try again,
-// which does no harm. If a request names a partition twice, the last offset counts and there is one
-// answer, as in Kafka.
+// The request moves the log start of partitions up to an offset, or to the high watermark if the offset is -1. As for
+// retention, the leader of a partition proposes the change. Every node accepts the request, and asks the leaders of
+// partitions that it does not lead. If a leader changes during that time the answer is NOT_LEADER_OR_FOLLOWER. Clients
+// then look for the leader and try again, which does no harm. If a request names a partition twice, the last offset
+// counts and there is one answer, as in Kafka.
 
 func init() {
 	serve(api{
@@ -134,7 +133,8 @@ type deleteOp struct {
 	asking  clock.Group
 }
 
-// deleted is the result of a partition, whose place in the response is given by indexes.
+// deleted is the result for one partition. topic and partition are indexes into the response, and low is the new low
+// watermark.
 type deleted struct {
 	topic, partition int
 	low              int64

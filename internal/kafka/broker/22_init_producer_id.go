@@ -90,7 +90,7 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *request.Context, r
 		return resp, nil
 	}
 	if (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
-		b.env.CountRefusal(rc.Key, kerr.InvalidRequest) // one is not allowed without the other
+		b.env.CountRefusal(rc.Key, kerr.InvalidRequest) // the id and the epoch must be given together
 		resp.ErrorCode = kerr.InvalidRequest.Code
 		return resp, nil
 	}

@@ -19,9 +19,9 @@ import (
 // v3  flexible
 // v4  many transactions, for brokers; v5 adds partitions for clients of Produce v12 (KIP-890)
 //
-// Partitions join a transaction together or not at all: if one of them does not exist or may not be
-// written, the others are not tried (error 55). Clients may not add the partitions of internal
-// topics themselves (error 29).
+// Partitions join a transaction together or not at all: if one of them does not exist or may not be written, the others
+// are not tried (OPERATION_NOT_ATTEMPTED). Clients may not add the partitions of internal topics themselves
+// (TOPIC_AUTHORIZATION_FAILED).
 
 func init() {
 	serve(api{

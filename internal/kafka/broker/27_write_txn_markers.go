@@ -19,9 +19,9 @@ import (
 // v1  flexible
 // v2  transaction version (KIP-1228)
 //
-// Kafka's coordinators send it to brokers. Here nodes have a call of their own for that, and this
-// API is for administrators to end a transaction that hangs (KIP-664). It ends the producer's open
-// transaction in each partition, if there is one.
+// Kafka's transaction coordinators send this request to brokers. Chronik's coordinators use an internal call instead
+// (proxy.AskEnd), so this API is for administrators to end a transaction that hangs (KIP-664). It ends the producer's
+// open transaction in each partition, if there is one.
 
 func init() {
 	serve(api{

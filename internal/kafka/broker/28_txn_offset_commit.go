@@ -22,8 +22,8 @@ import (
 // v5  the group joins the transaction without AddOffsetsToTxn (KIP-890)
 // v6  topic ids (KIP-1319)
 //
-// The offsets become the group's once the transaction is committed. It is the group's coordinator
-// that answers.
+// The offsets become the group's committed offsets when the transaction commits. The group's coordinator handles the
+// request.
 
 func init() {
 	serve(api{

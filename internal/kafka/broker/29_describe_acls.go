@@ -47,7 +47,7 @@ func handleDescribeACLs(b *Broker, ctx context.Context, rc *request.Context, r k
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
-	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 	acls, filter := b.env.Cluster.Image().ACLs, auth.Filter{
 		Type: auth.ResourceType(req.ResourceType), Name: req.ResourceName, Pattern: auth.Pattern(req.ResourcePatternType),
 		Principal: req.Principal, Host: req.Host, Operation: auth.Operation(req.Operation), Permission: auth.Permission(req.PermissionType),

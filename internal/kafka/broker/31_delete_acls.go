@@ -17,9 +17,8 @@ import (
 // v2  flexible
 // v3  user resources
 //
-// While ACLs are off every filter is refused with SECURITY_DISABLED, as in Kafka without an
-// authorizer. The answer comes when all live nodes have forgotten the ACLs. An ACL that two filters
-// select is in the answer to the first.
+// While ACLs are off every filter is refused with SECURITY_DISABLED, as in Kafka without an authorizer. The answer
+// comes when all live nodes have applied the deletion. An ACL that two filters select is in the answer to the first.
 
 func init() {
 	serve(api{

@@ -76,7 +76,7 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 		case err != nil:
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 		default:
-			out.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+			out.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 		}
 		for _, e := range entries {
 			out.Configs = append(out.Configs, describedConfig(e, in.ResourceType, req))
@@ -197,9 +197,9 @@ func describedConfig(e config.Entry, t kmsg.ConfigResourceType, req *kmsg.Descri
 	return out
 }
 
-// shownDefault says whether Kafka lists a built-in default as a synonym. It lists none for a topic
-// config without broker configs behind it. If several broker configs are behind it, the default of
-// the first is always listed, and those of the others only if the first is set.
+// shownDefault says whether Kafka lists a built-in default as a synonym. Kafka lists no default for a topic config that
+// has no broker config as a synonym. If there are several such synonyms, Kafka always lists the default of the first,
+// and lists the other defaults only if the first synonym is set.
 func shownDefault(e config.Entry, t kmsg.ConfigResourceType, name string) bool {
 	if len(e.Def.Synonyms) == 0 {
 		return t != kmsg.ConfigResourceTypeTopic

@@ -18,10 +18,9 @@ import (
 // v1  as v0
 // v2  flexible
 //
-// The request replaces everything that is set on a resource: configs that it does not name return
-// to their defaults. An internal topic's cleanup.policy returns to compact. The authorization
-// configs for all brokers stay if the request names none of them, and an omitted authorizer.mode
-// always stays. A null value is error 42.
+// The request replaces everything that is set on a resource: configs that it does not name return to their defaults. An
+// internal topic's cleanup.policy returns to compact. The authorization configs for all brokers stay if the request
+// names none of them, and an omitted authorizer.mode always stays. A null value is rejected with INVALID_REQUEST.
 
 func init() {
 	serve(api{
@@ -42,7 +41,7 @@ func handleAlterConfigs(b *Broker, ctx context.Context, rc *request.Context, r k
 		for _, c := range in.Configs {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: c.Name, Value: c.Value})
 		}
-		// The controller adds the policy too, unless its leader runs an earlier release.
+		// The controller also keeps internal topics compacted, but not if the metadata leader runs an earlier release.
 		internal := a.kind == kmsg.ConfigResourceTypeTopic && metadata.IsInternal(a.name)
 		if internal && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == "cleanup.policy" }) {
 			compact := "compact" // Retention would delete state that a coordinator needs.

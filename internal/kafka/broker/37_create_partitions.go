@@ -112,9 +112,9 @@ func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller
 		}
 		np.Assignments = append(np.Assignments, a.Replicas)
 	}
-	// With a null assignment the cluster places the partitions. An empty one is an error, because
-	// the new partitions would have no replicas. The controller can't tell the two apart, so this
-	// is checked here, if the topic is known and would grow.
+	// With a null assignment the cluster places the partitions. An empty assignment is an error, because the new
+	// partitions would have no replicas. The controller can't tell the two apart, so this is checked here, if the topic
+	// is known and would grow.
 	if known := b.env.Cluster.Image().Topics.At(t.Topic); known != nil && t.Assignment != nil {
 		if added := int(t.Count) - len(known.Partitions); added > 0 && added != len(t.Assignment) {
 			return np, request.Coded(kerr.InvalidReplicaAssignment,

@@ -18,11 +18,10 @@ import (
 // v2  flexible
 // v3  an owner other than the client
 //
-// Delegation tokens are not supported. The server answers like a Kafka cluster without
-// delegation.token.secret.key: DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not
-// authenticated. The APIs exist because some consoles guess the cluster's version from its list of
-// APIs. Without these four they would take it for older than 1.1. They require no ACL (free), and never
-// block (quick).
+// Delegation tokens are not supported. The server answers like a Kafka cluster without delegation.token.secret.key:
+// DISABLED (61), or REQUEST_NOT_ALLOWED (64) to clients that have not authenticated. The APIs exist because some
+// consoles guess the cluster's version from its list of APIs. Without these four they would assume that the cluster is
+// older than Kafka 1.1. The APIs require no ACL (free), and never block (quick).
 
 func init() {
 	tokens := func(key, max int16, shape string, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {

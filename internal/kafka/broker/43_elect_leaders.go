@@ -42,7 +42,8 @@ type Elections struct {
 	// TransferLeadership starts a leadership transfer of a Raft group that this node leads. nil disables
 	// ElectLeaders.
 	TransferLeadership func(raftGroup uint64, node int32)
-	// ElectUnclean is recovery.Service.Elect. If it is nil, adminapi.UncleanTag is ignored.
+	// ElectUnclean plans or runs unclean leader elections (recovery.Service.Elect). If it is nil, adminapi.UncleanTag
+	// is ignored.
 	ElectUnclean func(ctx context.Context, named map[string][]int32, order adminapi.UncleanOrder) ([]adminapi.UncleanElection, error)
 }
 

@@ -15,9 +15,9 @@ import (
 //
 // v1  flexible
 //
-// Either all changes to a resource are made or none. SET with a null value is error 42. APPEND and
-// SUBTRACT are error 40 for a config that is not a list. The answer comes when every live node knows
-// the change, or after configsVisible. Chronik's own tools also send backup and link commands with it
+// Either all changes to a resource are made or none. SET with a null value is rejected with INVALID_REQUEST. APPEND and
+// SUBTRACT are rejected with INVALID_CONFIG for a config that is not a list. The answer comes when every live node
+// knows the change, or after configsVisible. Chronik's own tools also send backup and link commands in this request
 // (adminapi.BucketTag, adminapi.LinksTag).
 
 func init() {

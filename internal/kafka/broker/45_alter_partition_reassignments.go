@@ -67,7 +67,7 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 		}
 	}
 	if len(req.Topics) == 0 {
-		resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+		resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 	}
 	if len(ask) == 0 {
 		return resp, nil

@@ -19,9 +19,9 @@ import (
 // Every node answers, from its image of the metadata. A replica that is replaced by another on the
 // same node is not listed. A partition that the request names twice is listed twice, as in Kafka.
 //
-// In proxy mode no other answer has the real replicas of a partition. So chronik reassign plan asks for
-// those that are not being reassigned too (adminapi.AllPartitionsTag). They are listed only if the
-// client may describe their topic.
+// In proxy mode no other answer has the real replicas of a partition. So the command "chronik reassign plan" also asks
+// for the partitions that are not being reassigned (adminapi.AllPartitionsTag). They are listed only if the client may
+// describe their topic.
 
 func init() {
 	serve(api{

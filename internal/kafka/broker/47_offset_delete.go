@@ -15,7 +15,7 @@ import (
 
 // OffsetDelete (key 47), 0; never flexible. KIP-496.
 //
-// Partitions that do not exist are refused before the coordinator is asked (error 3). If the group
+// Partitions that do not exist are refused before the coordinator is asked (UNKNOWN_TOPIC_OR_PARTITION). If the group
 // has an error, the answer has that error and no topics.
 
 func init() {

@@ -18,8 +18,8 @@ import (
 //
 // v1  flexible
 //
-// A filter names types of entities, and at most one name for each. A strict one leaves out entities
-// that have further types.
+// A filter names types of entities, and at most one name for each. A strict filter leaves out entities that have
+// further types.
 
 func init() {
 	serve(api{
@@ -50,7 +50,7 @@ func handleDescribeClientQuotas(b *Broker, ctx context.Context, rc *request.Cont
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
-	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 	resp.Entries = []kmsg.DescribeClientQuotasResponseEntry{}
 	quotas := b.env.Cluster.Image().Quotas
 	size := int64(0)

@@ -144,7 +144,7 @@ func quotaEntity(in []kmsg.AlterClientQuotasRequestEntryEntity) (e quota.Entity,
 		}
 		*to = quota.Named(*in[i].Name)
 		if addr, err := netip.ParseAddr(to.Name); err == nil && to == &e.IP {
-			to.Name = addr.Unmap().WithZone("").String() // however it is written, it is one address
+			to.Name = addr.Unmap().WithZone("").String() // normalizes the different spellings of an address
 		}
 	}
 	if err := e.Check(); err != nil {

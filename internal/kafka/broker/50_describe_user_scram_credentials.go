@@ -17,8 +17,9 @@ import (
 
 // DescribeUserScramCredentials (key 50), 0. KIP-554.
 //
-// The answer says by which mechanisms users can authenticate, and nothing of their passwords. Without
-// names it has all users. Chronik's own tools also compare a password with it (adminapi.PasswordTag).
+// The answer says by which mechanisms users can authenticate, and nothing of their passwords. A request without names
+// lists all users. Chronik's own tools also use this API to check whether a password matches the stored credential
+// (adminapi.PasswordTag).
 
 func init() {
 	serve(api{
@@ -35,7 +36,7 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
-	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 	users, times := b.env.Cluster.Image().Users, map[string]int{}
 	for i := range req.Users {
 		times[req.Users[i].Name]++
@@ -73,8 +74,8 @@ func handleDescribeUserSCRAMCredentials(b *Broker, ctx context.Context, rc *requ
 	return resp, nil
 }
 
-// comparePassword answers a PasswordQuery. Such queries could serve to guess a password, so they are
-// answered only for clients that may replace it, and the audit log has the wrong ones.
+// comparePassword answers a PasswordQuery. Such queries could serve to guess a password, so they are answered only for
+// clients that may change that password, and mismatches are written to the audit log.
 func (b *Broker) comparePassword(ctx context.Context, rc *request.Context, req *kmsg.DescribeUserSCRAMCredentialsRequest, answer *kmsg.Tags) {
 	query, err := adminapi.Get[adminapi.PasswordQuery](&req.UnknownTags, adminapi.PasswordTag)
 	if err != nil || len(req.Users) != 1 || rc.Who == nil {

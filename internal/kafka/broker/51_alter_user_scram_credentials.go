@@ -15,10 +15,9 @@ import (
 
 // AlterUserScramCredentials (key 51), 0. KIP-554.
 //
-// The request carries salted passwords. Each is as good as the password, so this node derives a
-// credential from it, and passes on nothing else. The answer comes when all live nodes know the
-// change. A user whose last credential is deleted is gone: its connections are closed at their next
-// request.
+// The request carries salted passwords. A salted password is as sensitive as the password, so this node derives a
+// credential from it, and passes on nothing else. The answer comes when all live nodes know the change. A user whose
+// last credential is deleted is gone: its connections are closed at their next request.
 //
 // Unlike in Kafka, a credential that replaces another deletes the user's credential for the other
 // mechanism, which has the old password.

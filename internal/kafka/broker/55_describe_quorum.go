@@ -25,11 +25,10 @@ import (
 // v1  when the leader last heard from each replica, and when the replica last had everything
 // v2  directory ids, nodes and error messages
 //
-// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets are
-// exclusive, as in Kafka. Every node takes the request and asks the leader, because only the leader
-// knows the progress of the replicas. Chronik's own tools also ask for the nodes that wait with a new
-// data directory (adminapi.ClaimsTag), and for metadata changes that are not known to be committed
-// (adminapi.UndecidedTag).
+// Only the quorum of the metadata log is described. Its offsets are Raft indexes, and end offsets are exclusive, as in
+// Kafka. Every node accepts the request and asks the leader, because only the leader knows the progress of the
+// replicas. Chronik's own tools also ask for the nodes that are waiting to rejoin with a new data directory
+// (adminapi.ClaimsTag), and for metadata changes that are not known to be committed (adminapi.UndecidedTag).
 
 func init() {
 	serve(api{
@@ -48,7 +47,7 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *request.Context, r
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 		return resp, nil
 	}
-	resp.ErrorMessage = kmsg.StringPtr("") // not null, as Kafka's
+	resp.ErrorMessage = kmsg.StringPtr("") // empty instead of null, as in Kafka
 	if !forMetadataLog(req) {
 		for _, t := range req.Topics {
 			out := kmsg.NewDescribeQuorumResponseTopic()
@@ -90,8 +89,8 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *request.Context, r
 	return resp, nil
 }
 
-// withUndecided adds the undecided metadata changes (Config.Undecided) to an error, for people who
-// use Kafka's tools. The commands of release 0.4.0 read them there too.
+// withUndecided appends to an error message the metadata changes that are not known to be committed (Config.Undecided),
+// for people who use Kafka's tools. The command line of release 0.4.0 also reads the changes from the message.
 func withUndecided(err error, changes []string) error {
 	if len(changes) == 0 {
 		return err

@@ -17,8 +17,8 @@ import (
 // v1  validation only, and the type of upgrade (KIP-778)
 // v2  no results for each feature
 //
-// Every cluster has the highest version of each feature that its nodes know, and is never downgraded.
-// So a request succeeds only if it asks for just that. One error stands for all.
+// Every cluster has the highest version of each feature that its nodes know, and is never downgraded. So a request
+// succeeds only if it asks for that highest version. The first invalid update fails the whole request.
 
 func init() {
 	serve(api{

@@ -20,7 +20,8 @@ import (
 // while the node runs or has replicas, because a replica counts for its partition's majority until
 // it has been moved to another node.
 //
-// With adminapi.AbandonTag it gives up only the node's old data directory.
+// With adminapi.AbandonTag the node stays registered. The cluster only gives up the node's old data directory, so that
+// the node can rejoin with a new directory.
 
 func init() {
 	serve(api{

@@ -89,8 +89,9 @@ func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req 
 	})
 }
 
-// maxMatches bounds the requests that match a pattern at a time. Matching may be slow, and no limit
-// counts the compiled pattern or the list meanwhile. Requests without a pattern do not wait for it.
+// maxMatches bounds the requests that match transactional ids against a pattern concurrently. Matching may be slow, and
+// meanwhile no memory limit accounts for the compiled pattern or the list of ids. Requests without a pattern are not
+// limited.
 const maxMatches = 4
 
 // transactionsHere is listTransactions for the ids that this node coordinates.

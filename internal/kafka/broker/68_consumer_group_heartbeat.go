@@ -88,8 +88,8 @@ func assignedBytes(resp *kmsg.ConsumerGroupHeartbeatResponse) (n int) {
 	return n
 }
 
-// quickConsumerGroupHeartbeat says that a heartbeat without changes is answered at once. Most of
-// the time it causes no write.
+// quickConsumerGroupHeartbeat implements api.quick. A heartbeat without changes is answered at once, because it usually
+// causes no write.
 func quickConsumerGroupHeartbeat(rc *request.Context, r kmsg.Request) bool {
 	req := r.(*kmsg.ConsumerGroupHeartbeatRequest)
 	return answeredHere(rc, r) && req.MemberEpoch > 0 && req.Topics == nil && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil

@@ -16,10 +16,10 @@ import (
 
 // DescribeTopicPartitions (key 75), 0. KIP-966.
 //
-// Topics are sorted by name, and partitions by index. The number of partitions in an answer is
-// limited, and the cursor says where the next request continues. Without topics the request is for
-// all. The cursor's topic may have been deleted then: the answer continues with the next name. If
-// the request has topics, the cursor's must be one of them.
+// Topics are sorted by name, and partitions by index. The number of partitions in an answer is limited, and the cursor
+// says where the next request continues. A request without topics is for all topics. If the cursor's topic has been
+// deleted in that case, the response continues with the next name. If the request lists topics, the cursor's topic must
+// be among them.
 //
 // Unlike in Metadata, a partition without a leader has no error. The lists of eligible leader
 // replicas are empty, because which replicas can lead depends on their Raft logs and not on the
@@ -95,9 +95,9 @@ func handleDescribeTopicPartitions(b *Broker, ctx context.Context, rc *request.C
 	return resp, nil
 }
 
-// page returns the first of the names, and their topics: enough for an answer with a number of
-// partitions, and at least one name more, if there is one, for the answer's cursor. Names for which
-// shown is false are left out.
+// page returns the leading names, and their topics, that fill a response with the given number of partitions. If more
+// names remain, it includes at least one of them, for the response's cursor. Names for which shown is false are left
+// out.
 func page(img *metadata.Image, names []string, shown func(string) bool, partitions int) (in []string, topics []*metadata.Topic) {
 	for _, name := range names {
 		if partitions < 0 {

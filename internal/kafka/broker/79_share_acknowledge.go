@@ -14,8 +14,8 @@ import (
 //
 // v2  renewal of locks (KIP-1222)
 //
-// It is a ShareFetch that takes no records and opens no session. The acks of a partition count
-// together or not at all, and are answered once they are committed.
+// The request is like a ShareFetch that acquires no records and opens no session. The acknowledgements for one
+// partition are applied atomically, and are answered once they are committed.
 func init() {
 	serve(api{
 		key: 79, min: 1, max: 2, start: startShareAcknowledge, handle: handleShareAcknowledge,

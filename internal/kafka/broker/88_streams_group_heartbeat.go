@@ -27,8 +27,8 @@ import (
 // v0 a thread of Kafka Streams joins with its topology, leaves, and learns its tasks
 // v1 it learns the acceptable lag, and so can warm tasks up
 //
-// The coordinator's node creates missing internal topics in the member's name. While a node of an
-// older release belongs to the cluster, a join gets COORDINATOR_NOT_AVAILABLE.
+// The coordinator's node creates missing internal topics with the member's permissions. While a node of an older
+// release belongs to the cluster, a join gets COORDINATOR_NOT_AVAILABLE.
 func init() {
 	serve(api{
 		key: 88, min: 0, max: 1, handle: handleStreamsGroupHeartbeat,
@@ -39,7 +39,7 @@ func init() {
 	})
 }
 
-// Parts of the shapes of both APIs of streams groups.
+// These fragments are shared by the wire layouts of StreamsGroupHeartbeat and StreamsGroupDescribe.
 const (
 	topicInfos = " [ s 4 2 [ s s ] ] "
 	taskLists  = " [ s ( 4 ) ] [ s ( 4 ) ] [ s ( 4 ) ] "
@@ -75,7 +75,7 @@ func (b *Broker) streamsHeartbeat(
 	}
 	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: rc.Client(), ClientHost: rc.Host()}
 	send := func(done func(streams.Answer, error)) { b.cfg.Groups.StreamsHeartbeat(hb, done) }
-	if rc.Abandoned() { // Its client may have sent later ones on another connection.
+	if rc.Abandoned() { // The client may have sent later heartbeats on another connection.
 		return nil, group.ErrNotAvailable
 	}
 	a, err := request.Wait(b.env, ctx, b.env.RequestTimeout, send)

@@ -22,9 +22,10 @@ import (
 //
 // v1  the lag (KIP-1226)
 //
-// The coordinator asks the leaders of the partitions. Null topics stand for all in which the group
-// has state. Without state, also in an unknown group or topic, start and lag are -1. A partition
-// in which the group is at a limit has adminapi.QueueLimitTag. See also adminapi.JobsTag.
+// The coordinator asks the partition leaders. A null topic list means all topics in which the group has state. The
+// start offset and the lag are -1 where the group has no state, which includes unknown groups and topics. If a limit
+// blocks delivery from a partition, adminapi.QueueLimitTag names the limit. adminapi.JobsTag reports on scheduled,
+// blocked and finished records.
 func init() {
 	serve(api{
 		key: 90, min: 0, max: 1, handle: handleDescribeShareGroupOffsets,
@@ -34,6 +35,7 @@ func init() {
 	})
 }
 
+// These are short names for the parts of the request and the response. Starts are a share group's start offsets.
 type (
 	askedStarts     = kmsg.DescribeShareGroupOffsetsRequestGroupTopic
 	groupStarts     = kmsg.DescribeShareGroupOffsetsResponseGroup

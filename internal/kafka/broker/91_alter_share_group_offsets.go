@@ -67,7 +67,7 @@ func (b *Broker) alterStarts(
 ) (topics []kmsg.AlterShareGroupOffsetsResponseTopic, _ error) {
 	img := b.env.Cluster.Image()
 	var changes []group.ShareChange
-	places := map[consumer.Partition]int{} // in changes; the last mention of a partition counts
+	places := map[consumer.Partition]int{} // indexes into changes; a partition's last mention wins
 	into := map[*kmsg.AlterShareGroupOffsetsResponseTopicPartition]int{}
 	for _, asked := range req.Topics {
 		out := notAltered(&asked, kerr.UnknownTopicOrPartition)

@@ -14,8 +14,8 @@ import (
 
 // DeleteShareGroupOffsets (key 92), 0. KIP-932.
 //
-// It deletes an empty share group's offsets for some topics. The group's next subscription to one
-// begins where share.auto.offset.reset says.
+// It deletes an empty share group's offsets for some topics. The group's next subscription to such a topic begins where
+// share.auto.offset.reset says.
 func init() {
 	serve(api{
 		key: 92, min: 0, max: 0, handle: handleDeleteShareGroupOffsets,

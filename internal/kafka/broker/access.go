@@ -65,8 +65,8 @@ func (b *Broker) clusterOperationBits(rc *request.Context) int32 {
 // errTopicAccess has the message of Kafka's controller.
 var errTopicAccess = request.Coded(kerr.TopicAuthorizationFailed, "Authorization failed.")
 
-// mayConfigs returns the error for a client that may not do something to the configs of a resource,
-// or nil. Those of brokers belong to the cluster.
+// mayConfigs returns the error for a client that may not do something to the configs of a resource, or nil. Broker
+// configs are authorized against the cluster resource.
 func (b *Broker) mayConfigs(rc *request.Context, op auth.Operation, kind kmsg.ConfigResourceType, name string) error {
 	switch {
 	case kind == kmsg.ConfigResourceTypeTopic && !b.guard.May(rc.Subject, op, auth.Topic, name):
@@ -121,8 +121,9 @@ func (b *Broker) Guard() *access.Guard { return b.guard }
 // errMutations rejects a topic change that exceeds the controller mutation quota (KIP-599).
 var errMutations = request.Coded(kerr.ThrottlingQuotaExceeded, "The throttling quota has been exceeded.")
 
-// mayMutate returns errMutations if the client has used up its quota for the creation and deletion
-// of partitions. Versions below strict do not know that error: their clients wait after the change.
+// mayMutate returns errMutations if the client has used up its quota for the creation and deletion of partitions.
+// strict is the first API version that has this error. For older versions the change is made, and the client is
+// throttled afterwards.
 func mayMutate(rc *request.Context, strict int16) error {
 	if rc.Version >= strict && rc.Quota.Exhausted(quota.MutationRate) {
 		return errMutations

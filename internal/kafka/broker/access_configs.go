@@ -18,7 +18,7 @@ import (
 
 // This file validates changes to the authorization configs.
 
-// accessAfter returns the settings that a change of the configs for all brokers leads to.
+// accessAfter returns the authorization settings that would apply after a change of the cluster-wide broker configs.
 func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings, error) {
 	set, err := b.altered(img, a)
 	if err != nil {
@@ -32,17 +32,18 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings
 // accessConfigs are the authorization configs.
 var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
 
-// keepingAccessConfigs turns a replacement of the configs for all brokers into edits that keep the
-// accessConfigs that it omits. Kafka's clients do not know them, and would turn ACLs off. A client that
-// names one of them revokes access by omitting the others, so only the mode stays.
+// keepingAccessConfigs converts a full replacement (AlterConfigs) of the cluster-wide broker configs into incremental
+// edits that preserve the accessConfigs. Kafka's clients do not know these configs, and would turn ACLs off by omitting
+// them. If the request does set one of the accessConfigs, omitting the others is taken to revoke access, and only the
+// authorizer mode is preserved.
 //
-// keepOnly also removes configs that are set while the request is on its way. The edits name the
-// present ones, because a leader of an earlier release ignores keepOnly.
+// The result's keepOnly field makes the controller also remove configs that are set while the request is in flight. The
+// edits still delete the existing configs by name, because a metadata leader of an earlier release ignores keepOnly.
 func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (alteration, error) {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
 		return a, nil
 	}
-	img, err := b.env.Controller.Read(ctx) // This node's own image may lack a config that must go.
+	img, err := b.env.Controller.Read(ctx) // This node's own image may lack a config that must be deleted.
 	if err != nil {
 		return a, err
 	}
@@ -51,7 +52,7 @@ func (b *Broker) keepingAccessConfigs(ctx context.Context, a alteration) (altera
 	}
 	replaced := slices.DeleteFunc(slices.Sorted(maps.Keys(img.BrokerConfigs[-1])), func(name string) bool { return slices.Contains(accessConfigs, name) })
 	if slices.ContainsFunc(accessConfigs, named) {
-		replaced = append(replaced, config.SuperUsers, config.AllowWithoutACL) // img may lack them yet
+		replaced = append(replaced, config.SuperUsers, config.AllowWithoutACL) // img may not have them yet
 	}
 	edits := slices.Clone(a.edits)
 	for _, name := range replaced {

@@ -47,9 +47,9 @@ func (b *Broker) denyByRule(rc *request.Context, op auth.Operation, rule string)
 	return request.Coded(kerr.ClusterAuthorizationFailed, rule)
 }
 
-// mayChangeUsers returns a function with the error for a change of a user's credentials, or nil. A
-// client that sets the password of a super user can authenticate as that user, so only super users may
-// do it. The configs that a node was started with can make a user a super user on that node only.
+// mayChangeUsers returns a function that checks whether the client may change a given user's credentials. A client that
+// sets the password of a super user can authenticate as that user, so only super users may do it. All live nodes are
+// asked for their super users, because a node's startup configs can make a user a super user on that node only.
 func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(user string) error {
 	if err := b.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }
@@ -73,9 +73,8 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(u
 	}
 }
 
-// changeSecurity makes a change of users or ACLs, and waits until all live nodes know it, for
-// configsVisible at most. From then on every request is decided by it, wherever the client is
-// connected.
+// changeSecurity makes a change of users or ACLs, and waits until all live nodes know it, for configsVisible at most.
+// From then on the change applies to every request, wherever the client is connected.
 func (b *Broker) changeSecurity(ctx context.Context, change func(context.Context) []controller.SecurityResult) []controller.SecurityResult {
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()

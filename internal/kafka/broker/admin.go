@@ -15,10 +15,9 @@ import (
 // maxAdminWait bounds an admin request, even if the client allows more time.
 const maxAdminWait = 5 * time.Minute
 
-// adminContext bounds a request by four fifths of the client's timeout. The client gives up when
-// its timeout ends, and the answer must arrive before that. With a timeout of zero or less the
-// client does not want to wait for the result to show on all nodes, but the decision itself takes
-// time.
+// adminContext bounds a request by four fifths of the client's timeout. The client gives up when its timeout ends, and
+// the answer must arrive before that. With a timeout of zero or less the client does not want to wait for the result to
+// show on all nodes, but committing the change still takes time, so RequestTimeout applies.
 func (b *Broker) adminContext(ctx context.Context, millis int32) (context.Context, context.CancelFunc) {
 	d := time.Duration(millis) * time.Millisecond * 4 / 5
 	if millis <= 0 {
@@ -35,9 +34,9 @@ func (b *Broker) awaitTopics(ctx context.Context, index uint64, topics []string)
 	}
 }
 
-// AwaitTopics waits until the images of all healthy nodes have reached index and every partition of the
-// topics has a live leader. It does not wait for a topic that has been deleted. If ctx ends first, the
-// error says how far it was.
+// AwaitTopics waits until the images of all healthy nodes have reached index and every partition of the topics has a
+// live leader. It does not wait for a topic that has been deleted. If ctx ends first, the error says how many topics
+// were ready.
 func (b *Broker) AwaitTopics(ctx context.Context, index uint64, topics []string) error {
 	if ready, err := b.topicsReady(ctx, index, topics); err != nil {
 		return fmt.Errorf("%d of %d topics were ready on all nodes (metadata at %d): %w", ready, len(topics), index, err)
@@ -45,13 +44,13 @@ func (b *Broker) AwaitTopics(ctx context.Context, index uint64, topics []string)
 	return nil
 }
 
-// topicsReady is AwaitTopics. It returns how many of the topics were ready when ctx ended.
+// topicsReady does the waiting for AwaitTopics. It returns how many of the topics were ready when ctx ended.
 func (b *Broker) topicsReady(ctx context.Context, index uint64, topics []string) (ready int, err error) {
 	if len(topics) == 0 {
 		return 0, nil
 	}
-	// A partition that had a leader is not checked again. With thousands of topics every change
-	// would cost a check of all partitions.
+	// A partition that had a leader is not checked again. Otherwise, with thousands of topics, every change would cost
+	// a check of all partitions.
 	topic, part := 0, 0
 	err = b.env.Cluster.Await(ctx, func() bool {
 		img := b.env.Cluster.Image()

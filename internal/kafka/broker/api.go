@@ -20,8 +20,8 @@ type Handler func(b *Broker, ctx context.Context, rc *request.Context, req kmsg.
 // connection's reader goroutine, and may wait only for capacity. It returns the second stage.
 type Starter func(c *conn, ctx context.Context, rc *request.Context, req kmsg.Request) (finish func(ctx context.Context) (kmsg.Response, error), err error)
 
-// api is one of Kafka's APIs as this broker serves it. The file named by its key has all that is
-// particular to it, and calls serve.
+// api is one of Kafka's APIs as this broker serves it. The file named by its key has the code that is specific to the
+// API, and calls serve.
 type api struct {
 	key int16
 	// min and max are the versions that are accepted; another version closes the connection, as in
@@ -32,12 +32,12 @@ type api struct {
 	// advertiseFromZero says that ApiVersions names 0 as the minimum instead of min.
 	advertiseFromZero bool
 
-	// access has the permissions that the API asks for, free if it asks for none. An API without
-	// access is refused while ACLs are enforced. Further permissions are in the comment of the
-	// API's file.
+	// access lists the permissions that the API requires. It is the value free if the API requires none. An API whose
+	// access is nil is rejected while ACLs are enabled. Further permissions are described in the comment of the API's
+	// file.
 	access []need
 
-	// Either handle or start is set. An API with start that other nodes ask for has both.
+	// Either handle or start is set. An API with start also needs handle if other nodes forward its requests.
 	handle Handler
 	start  Starter
 	// quick says that the answer waits for nothing, so that internal/kafka/server needs no other
@@ -49,8 +49,8 @@ type api struct {
 	// answer is the shape of the answers. It is set if nodes ask each other for this API on behalf
 	// of clients.
 	answer *wire.Shape
-	// inFrame says that a decoded request refers to its frame instead of copying it. The frame's
-	// memory counts already.
+	// inFrame says that a decoded request refers to its frame instead of copying it. The frame's memory is already
+	// counted by internal/kafka/server.
 	inFrame bool
 }
 
@@ -91,7 +91,7 @@ func lookupAPI(key, version int16) *api {
 	return a
 }
 
-// answerShape returns the shape of the answers of an API that nodes ask each other for.
+// answerShape returns the wire layout of the responses of an API that nodes forward to each other.
 func answerShape(key int16) *wire.Shape { return apis[key].answer }
 
 // answeredHere implements api.quick for an API that this node handles locally, except in proxy mode.

@@ -34,7 +34,7 @@ type Storage struct {
 	// remote.fetch.max.wait.ms.
 	Backups      Backups
 	DownloadWait func() time.Duration
-	// Links may be nil.
+	// Links handles queries and commands about cluster links. It may be nil.
 	Links Links
 }
 
@@ -71,11 +71,11 @@ type Config struct {
 	// Undecided lists the metadata changes in this node's log that it does not know to be
 	// committed. May be nil.
 	Undecided func() []string
-	// Directories has the nodes that wait with a new data directory. It may be nil.
+	// Directories tracks the nodes that are waiting to rejoin with a new data directory. It may be nil.
 	Directories *controller.Directories
 	Elections
-	// Listeners has the listeners by the name that the server gives Connect. One that is missing
-	// has the zero request.ListenerConfig.
+	// Listeners has the config of each listener, by the name that the server passes to Connect. A listener without an
+	// entry gets the zero request.ListenerConfig.
 	Listeners map[string]request.ListenerConfig
 
 	// RackAware lets a consumer that names its rack read from a replica in that rack.
@@ -116,7 +116,8 @@ type Config struct {
 	Confirm func(ctx context.Context) error
 	// Schemas is needed for topics with schema validation.
 	Schemas produce.Schemas
-	// RequireVersion is that of the controller. nil says that all nodes run this release.
+	// RequireVersion is controller.Controller.RequireVersion, which fails while a node may be too old for the given
+	// version of the protocol between nodes. If it is nil, all nodes are assumed to run this release.
 	RequireVersion func(ctx context.Context, version uint32) error
 	// PermissionAge is the maximum age of the metadata used for authorization; default 30 s.
 	PermissionAge time.Duration
@@ -142,7 +143,7 @@ type Broker struct {
 	guard *access.Guard
 	env   *request.Env
 
-	// The engines.
+	// The engines do the work of Produce, of Fetch, and of ShareFetch and ShareAcknowledge.
 	produce *produce.Engine
 	fetches *fetch.Engine
 	shares  *sharefetch.Engine
@@ -157,13 +158,13 @@ type Broker struct {
 	topicNames request.PerImage[[]string] // see sortedTopics
 
 	// Limits of the bytes that requests hold.
-	fetchHeld *capacity.Limit // records under the responses of Fetch and ShareFetch
+	fetchHeld *capacity.Limit // the records in unsent Fetch and ShareFetch responses
 	decoded   *capacity.Limit // large requests
 
 	// Limits of the number of requests.
-	lists     *capacity.Limit // lists that wait for a quorum (listHere)
-	matches   *capacity.Limit // lists that are matched with a pattern
-	elections *capacity.Limit // elections of all partitions
+	lists     *capacity.Limit // ListGroups and ListTransactions requests that wait for a quorum (listHere)
+	matches   *capacity.Limit // ListTransactions requests that are matching a pattern
+	elections *capacity.Limit // ElectLeaders requests for all partitions
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -245,7 +246,7 @@ func (b *Broker) startEngines() (err error) {
 	return nil
 }
 
-// Shares returns the broker's part of share groups.
+// Shares returns the engine that serves share fetches and acknowledgements.
 func (b *Broker) Shares() *sharefetch.Engine { return b.shares }
 
 // image returns this node's current metadata.

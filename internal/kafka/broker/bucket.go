@@ -57,8 +57,8 @@ func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, 
 	adminapi.Put(to, adminapi.BucketTag, result)
 }
 
-// previewRestore responds to the restore in the tags of a request with ValidateOnly. It needs ALTER
-// on the cluster, like the restore itself.
+// previewRestore handles a restore command in the tagged fields of a ValidateOnly request: it reports what retention
+// would delete from the restored topic. It needs ALTER on the cluster, like the restore itself.
 func (b *Broker) previewRestore(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
 	cmd, err := adminapi.Get[adminapi.BucketCommand](from, adminapi.BucketTag)
 	if err != nil || cmd.Restore == "" || b.cfg.Backups == nil {

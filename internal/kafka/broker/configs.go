@@ -40,8 +40,8 @@ func (b *Broker) configLayers(img *metadata.Image) config.Layers {
 	return l
 }
 
-// configError gives an error of package config its code in Kafka: 42 if the request is not valid,
-// 40 if a name or value is not.
+// configError gives an error of package config its code in Kafka: INVALID_REQUEST if the request is not valid,
+// INVALID_CONFIG if a name or value is not.
 func configError(err error) error {
 	switch {
 	case err == nil:
@@ -76,7 +76,8 @@ type alteration struct {
 	name    string
 	edits   []config.Op
 	replace bool
-	// keepOnly is controller.ConfigChange.KeepOnly.
+	// keepOnly, if not empty, removes the broker configs that neither it nor edits name
+	// (controller.ConfigChange.KeepOnly).
 	keepOnly []string
 }
 
@@ -94,7 +95,8 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 	count := make(map[resource]int, len(changes))
 	for i := range changes {
 		a := &changes[i]
-		// A drain names a real node, whose id may have been removed, and not the virtual broker of proxy mode.
+		// The id in a request to drain a node always means a real node, even a removed node. It is never translated as
+		// the id of proxy mode's virtual broker.
 		drains := !a.replace && slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == config.Drain })
 		if a.kind == kmsg.ConfigResourceTypeBroker && !drains {
 			a.name = b.nodeNamed(rc, img, a.name)
@@ -171,7 +173,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()
 		if slices.ContainsFunc(changes, func(a alteration) bool { return a.kind == kmsg.ConfigResourceTypeBroker }) {
-			b.awaitPermissions(ctx, index) // The access configs are among those of brokers.
+			b.awaitPermissions(ctx, index) // Broker configs include the authorization configs.
 		} else {
 			b.awaitImages(ctx, index)
 		}
@@ -179,7 +181,8 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 	return errs
 }
 
-// mayKeepJobs denies setting config.ShareKeep for a topic whose retention the client may not change.
+// mayKeepJobs denies setting config.ShareKeep, which retains a share group's unfinished records, for a topic whose
+// retention the client may not change.
 func (b *Broker) mayKeepJobs(rc *request.Context, a alteration) error {
 	for _, e := range a.edits {
 		if e.Name != config.ShareKeep || e.Kind == config.OpDelete || e.Value == nil {
@@ -253,7 +256,7 @@ func (b *Broker) altered(img *metadata.Image, a alteration) (set map[string]stri
 				return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("There is no broker %d in the cluster", id))
 			}
 		}
-		layers.Broker = nil // A change of a list must not start from this node's own value.
+		layers.Broker = nil // APPEND and SUBTRACT must not start from this node's own value.
 		set, err = config.AlterBroker(a.base(currentConfigs(img, a)), a.edits, layers)
 		if errors.Is(err, config.ErrInvalidValue) {
 			return nil, request.Coded(kerr.InvalidRequest, err.Error()) // Kafka's code for a broker; a topic's is INVALID_CONFIG

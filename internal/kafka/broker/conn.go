@@ -45,8 +45,8 @@ type (
 // Connect starts a connection; it implements server.Handler. begin is called on one goroutine. The
 // functions that it returns are called in the same order, on that goroutine or on another.
 //
-// login is not nil on a SASL listener: it takes the client's frames until the client has authenticated.
-// hold is called before each frame is read, and waits while the client has used up a quota.
+// login is not nil on a SASL listener: it handles the client's frames until the client has authenticated. hold is
+// called before each frame is read, and waits while the client has used up a quota.
 func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFunc, hold func(context.Context), closed func()) {
 	c := &conn{b: b, mode: b.listenerMode(client.Listener), remote: client.Remote, socket: client.Socket, produce: b.produce.Connect()}
 	if a, ok := client.Local.(*net.TCPAddr); ok && c.mode.OneAddress && c.mode.Port == 0 {
@@ -64,7 +64,8 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	return login, c.begin, c.session.Hold, func() { b.shares.Disconnected(c.session, c.mode) }
 }
 
-// begin is stage one of a request.
+// begin is the first stage of a request (server.Begin). It checks the client's session, validates the request, reserves
+// its memory and decodes it.
 func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (finish finishFunc, quick bool, err error) {
 	a := lookupAPI(key, version)
 	if a == nil {
@@ -169,7 +170,7 @@ func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
 	return err
 }
 
-// finish is stage two.
+// finish is the second stage of a request (server.Finish). It runs the handler, and encodes the response.
 func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	b, rc := c.conn.b, &c.rc
 	if c.size > 0 {
@@ -216,7 +217,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	if rc.Reserved() == 0 {
 		return parts, release, nil
 	}
-	// An estimate of the answer was reserved, decoded and encoded. Only the encoded one is left.
+	// The reservation was an estimate for both the response struct and its encoding. Only the encoding is still needed.
 	b.env.ReleaseAbove(rc, int64(bytesOf(parts)))
 	return parts, func() { release(); b.env.ReleaseAbove(rc, 0) }, nil
 }
@@ -254,7 +255,7 @@ func bytesOf(parts []payload.Part) (n int) {
 	return n
 }
 
-// walked is a request that has been checked and not been decoded.
+// walked is a request whose layout has been validated (wire.Shape.Walk), but which has not been decoded yet.
 type walked struct {
 	req      kmsg.Request
 	clientID *string

@@ -17,9 +17,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// The console makes ordinary requests of Kafka's protocol for the person using it. They have no
-// socket: the node that serves the page answers them itself, or sends them to the node that they
-// are for. Either node checks the person's permissions.
+// The web console makes ordinary requests of Kafka's protocol for the person using it. These requests use no client
+// connection: the node that serves the page answers them itself, or sends them to the node that they are for. Either
+// node checks the person's permissions.
 
 // localAPIs are the APIs that this node answers from its own state on behalf of a node of an older
 // release. All others are about partitions, groups and transactions.

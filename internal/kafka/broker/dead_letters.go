@@ -36,9 +36,9 @@ func configuresDLQ(edits []config.Op, after config.Values) bool {
 	})
 }
 
-// checkDirector returns the director that a change of configs stores, or the zero value if it stores
-// none. It refuses a client that may not configure the DLQ. The director is stored also while ACLs are
-// off, so that they apply to the DLQ once they are enforced.
+// checkDirector returns the director that a change of configs stores, or the zero value if it stores none. It refuses a
+// client that may not configure the DLQ. The director is stored also while ACLs are off, so that ACLs apply to the DLQ
+// once they are enforced.
 func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *metadata.Image, a alteration) (metadata.Director, error) {
 	if a.kind != kmsg.ConfigResourceTypeGroupConfig || rc.Who == nil {
 		return metadata.Director{}, nil
@@ -83,8 +83,8 @@ func (b *Broker) mayConfigureDLQ(ctx context.Context, rc *request.Context, group
 	return nil
 }
 
-// topicsOfJobs returns the topics in which a share group has state. It returns none if the
-// coordinator does not answer, which leaves the decision to the check of each batch.
+// topicsOfJobs returns the topics in which a share group has state. It returns none if the coordinator does not answer,
+// in which case only package sharefetch checks the permission, for each batch of dead-letter records.
 func (b *Broker) topicsOfJobs(ctx context.Context, group string) (topics []string) {
 	if b.cfg.Groups == nil {
 		return nil
@@ -135,7 +135,8 @@ func (b *Broker) describeDeadLetters(rc *request.Context, from, to *kmsg.Tags) {
 	adminapi.Put(to, adminapi.DeadLetterTag, status)
 }
 
-// uncheckedDeadLetters returns adminapi.DeadLetterStatus.Unchecked.
+// uncheckedDeadLetters returns the dead-letter topic of each group that has no director. Writes to these topics bypass
+// ACLs (adminapi.DeadLetterStatus.Unchecked).
 func uncheckedDeadLetters(img *metadata.Image) map[string]string {
 	unchecked := map[string]string{}
 	for group, set := range img.GroupConfigs.All() {

@@ -65,13 +65,14 @@ func (b *Broker) redirectsClient(rc *request.Context) bool {
 	return b.env.Cluster.Health().Unhealthy() && !ownTool(rc) && !rc.Mode.OneAddress
 }
 
+// ownTool reports whether the request's client id is that of Chronik's command line or web console.
 func ownTool(rc *request.Context) bool {
 	return rc.Client() == adminapi.CommandLineClient || rc.Client() == adminapi.ConsoleClient
 }
 
-// substituteController returns the node that a redirected client should send admin requests to: a
-// healthy node or, if this node is network-partitioned, one that it can't reach. Some of those may be
-// down, so the choice rotates.
+// substituteController returns the node that a redirected client should send admin requests to: a healthy node or, if
+// this node is network-partitioned, a node that it can't reach. Some of the unreachable nodes may be down, so the
+// choice rotates.
 func (b *Broker) substituteController(img *metadata.Image, rc *request.Context) (node int32, ok bool) {
 	if !b.redirectsClient(rc) {
 		return -1, false
@@ -90,7 +91,7 @@ func (b *Broker) substituteController(img *metadata.Image, rc *request.Context) 
 	return nodes[rc.Received.Second()%len(nodes)].ID, true
 }
 
-// mustKeepOpen says whether closing the connection would lose records that this node can still forward.
+// mustKeepOpen says whether closing the connection would lose acks=0 records that this node can still forward.
 func (c *conn) mustKeepOpen() bool {
 	return !c.b.env.Cluster.Health().CutOff && c.produce.Unacknowledged()
 }
@@ -179,7 +180,8 @@ func lacksLeader(resp kmsg.Response) bool {
 	return false
 }
 
-// describeHealth answers adminapi.HealthTag.
+// describeHealth adds the degraded nodes, the nodes' clocks and the unknown leader racks to the response, if the
+// request has adminapi.HealthTag.
 func (b *Broker) describeHealth(rc *request.Context, asked, answer *kmsg.Tags) {
 	if !adminapi.Has(asked, adminapi.HealthTag) || !b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		return

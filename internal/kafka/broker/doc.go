@@ -1,5 +1,18 @@
-// Package broker implements the Kafka protocol APIs. Each API has a file, whose name begins with the
-// API's key.
+// Package broker implements the Kafka protocol APIs. Each API has a file, whose name begins with the API's key.
+//
+// The package uses these terms:
+//   - An image is an immutable snapshot of the cluster's metadata. Its index is its position in the metadata log, which
+//     is replicated by a Raft group called the metadata group.
+//   - In proxy mode (OneAddress in the code), clients reach all nodes through a single endpoint, and see one virtual
+//     broker, the front. A node forwards their requests to other nodes, its peers.
+//   - A permit (access.Permit, usually named may) is the proof that a request has been authorized, which forwarding
+//     requires.
+//   - An answer is a response, and a refusal is an error that a response reports.
+//   - A node is live if this node can reach it. A live node is either healthy or degraded (a gray failure).
+//   - A tag of package adminapi is a tagged field by which Chronik's own tools extend a Kafka request.
+//   - A link copies topics from another cluster, and a mirror is such a copy.
+//   - The bucket is the object storage for backups and tiered topics.
+//   - A job is a record that a share group consumes.
 //
 // internal/kafka/server passes on a request in two stages:
 //

@@ -15,9 +15,8 @@ import (
 type PartitionEnd struct {
 	Topic     string
 	Partition int32
-	// Start and End are the offsets of the first record and after the last one. If another node
-	// leads, End may include records that are not committed yet. End is -1 if it is unknown. Start
-	// is 0 if this node has no replica.
+	// Start is the log start offset, and End the offset after the last record. If another node leads, End may include
+	// records that are not committed yet. End is -1 if it is unknown. Start is 0 if this node has no replica.
 	Start, End int64
 }
 
@@ -36,7 +35,7 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 		}
 		leader, _ := b.liveLeader(img, t.Partitions[e.Partition].Group)
 		if p, ok := b.env.Partitions.Replica(t.Partitions[e.Partition].Group); ok && p.Opened() {
-			e.Start, e.End = p.LogStart(), p.HighWatermark() // of a follower: good enough while there is no leader to ask
+			e.Start, e.End = p.LogStart(), p.HighWatermark() // a follower's offsets suffice if no leader can be asked
 		}
 		if leader < 0 || leader == b.env.Cluster.NodeID() {
 			continue

@@ -191,14 +191,14 @@ func nullSince(rc *request.Context, since int16, s string) *string {
 	return &s
 }
 
-// joinBound bounds the wait for a generation. A coordinator ends every rebalance by itself long
-// before.
+// joinBound returns the timeout of a JoinGroup or SyncGroup request, given the rebalance timeout in milliseconds. It is
+// only a safety limit: a coordinator ends every rebalance much earlier.
 func joinBound(rebalance int32) time.Duration {
 	return 2*time.Duration(max(rebalance, 0))*time.Millisecond + 15*time.Minute
 }
 
-// requireVersion comes before a request that may be the first use of a feature. While the cluster
-// has older nodes, it returns an error that clients retry.
+// requireVersion must be called before a request that may be the first use of a feature. While the cluster has older
+// nodes, it returns an error that clients retry.
 func (b *Broker) requireVersion(ctx context.Context, version uint32, feature string) error {
 	if b.cfg.RequireVersion == nil {
 		return nil
@@ -212,8 +212,8 @@ func (b *Broker) requireVersion(ctx context.Context, version uint32, feature str
 	return nil
 }
 
-// neverRequired reports that requireVersion has never succeeded. Then the cluster has no groups of
-// the types that need the version, and a coordinator may be too old to say so.
+// neverRequired reports whether requireVersion has never succeeded for this version. If so, the cluster has no groups
+// of the types that need the version, although a coordinator may run a release too old to report that.
 func (b *Broker) neverRequired(ctx context.Context, version uint32) bool {
 	if b.env.Cluster.Image().MinVersion >= version {
 		return false

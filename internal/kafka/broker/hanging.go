@@ -11,13 +11,13 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// A transaction hangs if it is open in a partition and no coordinator would ever end it. Readers of
-// committed records wait for it. That can't happen unless the state of its transactional id is
-// lost, for example with the disks of a partition of __transaction_state.
+// A transaction hangs if it is open in a partition and no coordinator would ever end it. It blocks read_committed
+// consumers. A transaction can't hang unless the state of its transactional id is lost, for example with the disks of a
+// partition of __transaction_state.
 
-// EndHanging aborts the open transaction of a producer in a partition that this node leads, if no
-// coordinator knows of a transaction of that producer. It returns false if one does, or if the
-// transaction has ended meanwhile. It returns an error if not all coordinators could be asked.
+// EndHanging aborts the open transaction of a producer in a partition that this node leads, if no coordinator knows of
+// a transaction of that producer. It returns false if a coordinator knows of such a transaction, or if the transaction
+// has ended meanwhile. It returns an error if not all coordinators could be asked.
 func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer partition.ProducerState) (ended bool, err error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.SetVersion(1)

@@ -63,7 +63,8 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 	adminapi.Put(to, adminapi.LinksTag, result)
 }
 
-// keepMirrored refuses configs for a mirror that differ from its source's. t may be nil.
+// keepMirrored rejects a config change that would make a read-only mirror differ from its source topic in a config that
+// the link copies. want has the configs after the change. t may be nil.
 func keepMirrored(t *metadata.Topic, want map[string]string) error {
 	if t == nil || !t.Mirror.ReadOnly() {
 		return nil

@@ -17,12 +17,13 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// listAll returns this node's list of groups or transactional ids. In proxy mode it joins the lists of
-// all leaders of the coordinators' topic, and the result is complete or an error.
+// listAll returns the groups or transactional ids that this node coordinates. In proxy mode it combines the results of
+// all nodes that lead a partition of topic, the coordinators' internal topic. It then returns either a complete list or
+// an error.
 //
-// A node lists nothing for a partition that it does not lead, and reports no error. This node's
-// knowledge of the leaders may be old. So quorums confirm the metadata first. They confirm the same
-// leaders in the same epochs before and after these leaders are asked.
+// A node silently omits the partitions that it does not lead, and this node's view of the leaders may be stale. So
+// listAll first reads the latest metadata. Then, both before and after it asks the leaders, it has each partition's
+// quorum confirm the same leader and epoch.
 func listAll[T any](
 	b *Broker, ctx context.Context, rc *request.Context, topic string, text func(*T) int,
 	list func(ctx context.Context, node int32) ([]T, error),
@@ -83,11 +84,11 @@ func listOf[T any](
 	return slices.Concat(lists...), nil
 }
 
-// maxLists bounds the lists that this node's coordinators keep until a quorum confirms them. Their
-// memory is counted only afterwards.
+// maxLists bounds the results of ListGroups and ListTransactions that this node's coordinators hold while a quorum
+// confirms their leadership. No memory limit accounts for a result until then.
 const maxLists = 8
 
-// listHere waits for a list of one of this node's coordinators.
+// listHere calls list, which asks a local coordinator for its groups or transactional ids, and waits for the result.
 func listHere[T any](b *Broker, ctx context.Context, list func(done func([]T, error))) ([]T, error) {
 	if !b.lists.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {
 		return nil, coord.ErrNotAvailable

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// loggedNames bounds the number of the names from clients in a line.
+	// loggedNames bounds the client-supplied names in one log line, and the changes of one request that changeLog
+	// writes to the node's log.
 	loggedNames = 10
 	// maxLoggedValue bounds the bytes of a config's value.
 	maxLoggedValue = 1000
@@ -58,14 +59,14 @@ func (l *changeLog) Info(message string, args ...any) {
 	l.Also(message, args...)
 }
 
-// Also logs another line about the last change, if that change has a line.
+// Also logs another line about the last change, if that change was logged.
 func (l *changeLog) Also(message string, args ...any) {
 	if l.changes <= loggedNames || l.b.cfg.Audit.Own() {
 		l.b.cfg.Audit.Changed(message, append(args, l.by()...)...)
 	}
 }
 
-// end logs how many changes have no line.
+// end logs how many changes were not logged individually.
 func (l *changeLog) end() {
 	if others := l.changes - loggedNames; others > 0 && !l.b.cfg.Audit.Own() {
 		l.b.cfg.Audit.Changed("the same request has made more changes of this kind", append([]any{"others", others}, l.by()...)...)
@@ -75,7 +76,7 @@ func (l *changeLog) end() {
 // by returns the log fields for the principal and the address of the client that makes the changes.
 func (l *changeLog) by() []any {
 	if l.rc.Who == nil {
-		return nil // another node has asked, or a test
+		return nil // the request was forwarded by another node, or comes from a test
 	}
 	return []any{"by", l.rc.Who.Principal, "host", l.rc.Who.Host}
 }

@@ -16,12 +16,12 @@ import (
 // partition unknown permanently. Kafka names the dead leader during that time, and clients that
 // believe it wait for connections that are never accepted.
 //
-// So a request for metadata waits a little for missing leaders. It does so once for each leader
-// that is missing. A partition that has none after that, such as one that has lost its majority, is
-// answered as leaderless at once, until it has had a leader again.
+// So a request for metadata waits a little for missing leaders. It waits only once for each loss of a leader. If a
+// partition is still leaderless after that wait, for example because it has lost its majority, later requests report it
+// as leaderless at once, until it has had a leader again.
 
-// successorTimeout is how long requests wait for the successor of a lost leader. The answers behind
-// them on their connections wait too.
+// successorTimeout is how long requests wait for the successor of a lost leader. Later responses on the same
+// connections are delayed too.
 const successorTimeout = time.Second
 
 // missingLeaders remembers the partitions without a leader that requests wait for, or have waited
@@ -46,7 +46,7 @@ func (b *Broker) awaitLeaders(ctx context.Context, rc *request.Context, topics [
 		return // clients see this node as the leader
 	}
 	if b.redirectsClient(rc) {
-		return // this node may never hear of them
+		return // this node is unhealthy, and may never learn of the new leaders
 	}
 	img := b.env.Cluster.Image()
 	var missing, led []uint64

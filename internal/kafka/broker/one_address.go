@@ -20,9 +20,9 @@ import (
 // Package request describes proxy mode. This file has the virtual broker that clients see in that mode
 // (the "front"), and the forwarding of requests about that broker or about one partition.
 
-// frontID returns the id of the virtual broker that clients in proxy mode see: 1, or the id of the only
-// node. It stays the same while the cluster has several nodes, or node 1. Clients open another
-// connection for another id, and new batches on it could overtake those on the first.
+// frontID returns the id of the virtual broker that clients in proxy mode see: 1, or the id of the only node. The id
+// does not change as long as the cluster has several nodes or consists of node 1. It must be stable because a client
+// opens a new connection for a new id, and batches on that connection could overtake batches on the old connection.
 func frontID(img *metadata.Image) int32 {
 	if len(img.Nodes) == 1 {
 		for id := range img.Nodes {

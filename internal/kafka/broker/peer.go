@@ -105,8 +105,8 @@ func holdUntilSent(ctx context.Context, memory *capacity.Limit, answer []byte) [
 	return answer
 }
 
-// HandleForward takes a request of the ordered stream from another node. It does not block; reply
-// is called exactly once.
+// HandleForward handles a produced batch that another node has forwarded. It does not block; reply is called exactly
+// once.
 func (b *Broker) HandleForward(from int32, method uint16, body []byte, reply func(body []byte, err error)) {
 	b.produce.Receive(from, method, body, reply)
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// changelogEnds returns the sum of the end offsets of each task's changelogs. It leaves out tasks
-// whose leaders do not answer in time. A changelog without records counts as 0, because a new copy
-// never gets further than that.
+// changelogEnds returns the sum of the end offsets of each task's changelogs. It leaves out tasks whose leaders do not
+// answer in time. A changelog without records counts as 0, because a new copy of the task's state never reaches a
+// higher offset.
 func (b *Broker) changelogEnds(ctx context.Context, tasks []streams.Changelogs) (sums []kmsg.TaskOffset) {
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, request.PresentWait)
 	defer cancel()
 	rc := &request.Context{Key: kmsg.ListOffsets.Int16(), Version: 4}
-	rc.Mode.OneAddress = true // This node asks the leaders.
+	rc.Mode.OneAddress = true // so that listOffset forwards to the leaders
 	list := func(topic string, index int32, timestamp int64) (int64, bool) {
 		var out kmsg.ListOffsetsResponseTopicPartition
 		ask := &kmsg.ListOffsetsRequestTopicPartition{Partition: index, CurrentLeaderEpoch: -1, Timestamp: timestamp}

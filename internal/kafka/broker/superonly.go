@@ -8,13 +8,14 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// superOnly marks the refusal of a change that only a super user may make. The console of release
-// 0.4.0 knows it by the words "Only a super user" in its message.
+// superOnly marks the refusal of a change that only a super user may make. The console of release 0.4.0 recognizes such
+// an error by the words "Only a super user" in its message.
 type superOnly struct{ error }
 
 func (s superOnly) Unwrap() error { return s.error }
 
-// tagSuperOnly answers adminapi.SuperOnlyTag for the error of a result, if the request has asked.
+// tagSuperOnly adds adminapi.SuperOnlyTag to a failed result if the request has that tag. The tag's value says whether
+// the change failed because only a super user may make it.
 func tagSuperOnly(asked, result *kmsg.Tags, err error) {
 	if err != nil && adminapi.Has(asked, adminapi.SuperOnlyTag) {
 		adminapi.Put(result, adminapi.SuperOnlyTag, errors.As(err, new(superOnly)))

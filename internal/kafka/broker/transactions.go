@@ -31,7 +31,7 @@ import (
 //     transaction (JoinTransaction).
 //   - The coordinator has the leaders of a transaction's partitions end it there (EndTransaction).
 
-// transactionCalls are the calls of this node to others about transactions.
+// transactionCalls runs this node's transaction calls to other nodes in the background, and queues their markers.
 type transactionCalls struct {
 	*request.Background
 
@@ -75,9 +75,10 @@ const (
 	joinPause   = 50 * time.Millisecond
 )
 
-// JoinTransaction implements partition.ManagerConfig.Join. An error without a cause in the
-// transaction itself matches multiraft.ErrOverloaded or ErrNotLeader: the batch is certainly not in the
-// log, and its client sends it again.
+// JoinTransaction implements partition.ManagerConfig.Join. It asks the coordinator to add a partition to a producer's
+// transaction, or to verify that the transaction has it. done gets the number by which the coordinator identifies the
+// transaction. An error that is not caused by the transaction itself matches multiraft.ErrOverloaded or ErrNotLeader:
+// the batch is certainly not in the log, and its client sends it again.
 func (b *Broker) JoinTransaction(req partition.JoinRequest, done func(number int64, err error)) {
 	if !b.txnCalls.Start(func() { done(b.joinTransaction(req)) }) {
 		done(0, multiraft.ErrStopped)
@@ -174,7 +175,8 @@ func partitionOfTransaction(img *metadata.Image, p txn.Partition) *metadata.Part
 	return t.Partitions[p.Index]
 }
 
-// EndTransaction implements txn.Config.End.
+// EndTransaction implements txn.Config.End. It has the partition's leader write a commit or abort marker. It succeeds
+// without a marker if the partition has been deleted.
 func (b *Broker) EndTransaction(p txn.Partition, e partition.Ending, done func(error)) {
 	at := partitionOfTransaction(b.env.Cluster.Image(), p)
 	if at == nil {
@@ -210,10 +212,10 @@ func (b *Broker) confirmDeleted(p txn.Partition) error {
 	return nil
 }
 
-// endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups'
-// coordinator ends it, because it must also apply or drop the transaction's offsets. If an
-// administrator ends a transaction that has already ended, endHere succeeds once a quorum has
-// confirmed that no transaction is open. With e.Before it reports partition.ErrTransaction instead.
+// endHere ends a transaction in a partition that this node leads. In __consumer_offsets the groups' coordinator ends
+// it, because it must also apply or drop the transaction's offsets. If an administrator ends a transaction that has
+// already ended, endHere succeeds once a quorum has confirmed that no transaction is open. If e.Before is set, as it is
+// by EndHanging, endHere reports partition.ErrTransaction instead.
 func (b *Broker) endHere(raftGroup uint64, e partition.Ending, done func(error)) {
 	ref, ok := b.env.Cluster.Image().Groups.Get(raftGroup)
 	if !ok || ref.Topic == nil {
@@ -250,7 +252,8 @@ func (b *Broker) sendEnding(node int32, e ending) {
 	}
 }
 
-// queueEnding returns false if the broker is closed.
+// queueEnding queues a marker for a node, and starts a sender goroutine unless maxEndCalls are running. It returns
+// false if the broker is closed.
 func (b *Broker) queueEnding(node int32, e ending) bool {
 	t := b.txnCalls
 	t.mu.Lock()
@@ -339,8 +342,8 @@ func (b *Broker) fromTransactionCoordinator(
 // errStopping closes a connection without a response or a log message.
 var errStopping = fmt.Errorf("this node stops, and the client finds another one at the same address: %w", net.ErrClosed)
 
-// fencedSince returns the error for a fenced producer: PRODUCER_FENCED from a version on, which
-// older clients do not know.
+// fencedSince replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH if the request is older than the given version,
+// because such clients do not know the newer code. It returns other errors unchanged.
 func fencedSince(rc *request.Context, version int16, err error) error {
 	if errors.Is(err, txn.ErrFenced) && rc.Version < version {
 		return kerr.InvalidProducerEpoch

@@ -8,7 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// uncleanRequest returns whether ElectLeaders has adminapi.UncleanTag, and what that asks for.
+// uncleanRequest returns the options in the adminapi.UncleanTag of a request for an unclean election. ok is false if
+// the request lacks the tag, or is for another type of election.
 func uncleanRequest(req *kmsg.ElectLeadersRequest) (order adminapi.UncleanOrder, ok bool) {
 	content, _ := adminapi.Bytes(&req.UnknownTags, adminapi.UncleanTag)
 	if len(content) != 1 || req.ElectionType != electUnclean {

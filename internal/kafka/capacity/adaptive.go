@@ -8,15 +8,15 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition,
-// or a node that batches are forwarded to. While a batch waits for capacity its connection is not read,
-// so that TCP applies backpressure. Refusing the batch would be worse: a client with several requests
-// in flight would send it again behind those that were taken.
+// Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition, or a node that
+// batches are forwarded to. While a batch waits for capacity its connection is not read, so that TCP applies
+// backpressure. Refusing the batch would be worse: a client with several requests in flight would retry the batch after
+// later batches had been accepted, which reorders them.
 //
-// A limit follows the time that batches take, because an accepted batch must be answered long
-// before its client gives up, on a slow disk as on a fast one. It is halved when a batch takes
-// longer than slowBatch, and grows while batches are written in less than quickBatch and others
-// wait. A batch that fails soon does not make it grow: many fail because the node is overloaded.
+// Each limit adapts to the latency of its batches, because an accepted batch must be answered long before its client
+// gives up, on a slow disk as on a fast one. The limit is halved when a batch takes longer than slowBatch, and grows
+// while batches are written in less than quickBatch and others wait. A batch that fails quickly does not raise the
+// limit, because many such failures are caused by overload.
 type Adaptive struct {
 	clk                clock.Clock
 	start, least, most int64
@@ -31,8 +31,8 @@ type shard struct {
 // keyLimit is the limit of one key. It exists while a batch holds bytes of it or waits for them.
 type keyLimit struct {
 	Limit
-	halved time.Time // guarded by Limit.mu
-	refs   int       // guarded by its shard's mu
+	halved time.Time // when the limit was last halved; guarded by Limit.mu
+	refs   int       // batches that hold or wait for bytes; guarded by the shard's mu
 }
 
 const (

@@ -1,5 +1,5 @@
-// Package capacity limits the memory that requests hold. Requests that exceed a limit wait in FIFO
-// order.
+// Package capacity limits the memory that requests hold. Requests that exceed a limit wait in FIFO order. A claim is
+// one request for bytes of a limit, which is queued until it is granted.
 package capacity
 
 import (
@@ -91,7 +91,7 @@ func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, sto
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	select {
-	case <-c.granted: // possibly after the wait ended
+	case <-c.granted: // The claim may have been granted after the wait ended.
 		return true
 	default:
 	}
@@ -113,7 +113,8 @@ func (l *Limit) AcquireUpTo(n int64) int64 {
 	return n
 }
 
-// AcquireFree is AcquireUpTo for a claim that has waited before: it passes those that wait.
+// AcquireFree is like AcquireUpTo, but takes free bytes even while other claims wait. It is for a caller that has
+// already waited its turn.
 func (l *Limit) AcquireFree(n int64) int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,6 +137,6 @@ func (l *Limit) InUse() int64 {
 	return l.used
 }
 
-// MaxKeptName is above the length of any topic's name. Connections and fetch sessions keep no longer
-// name of a client's choice.
+// MaxKeptName is above the length of any topic's name. Connections and fetch sessions do not cache a client-supplied
+// name that is longer than this.
 const MaxKeptName = 255

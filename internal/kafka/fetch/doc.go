@@ -1,5 +1,12 @@
-// Package fetch handles Fetch requests. An Engine owns a node's fetch sessions, and what the node has
-// learned about its peers' replicas and network links.
+// Package fetch handles Fetch requests. An Engine owns a node's fetch sessions, and what the node has learned about its
+// peers' replicas and network links.
+//
+// The package uses these terms:
+//   - In proxy mode (OneAddress in the code), clients reach all nodes through a single endpoint, so a node fetches from
+//     other nodes, its peers, on their behalf.
+//   - A read (fetchRead) is the state and result of one partition within a fetch.
+//   - A span is a range of a segment file whose batches are sent directly from the file.
+//   - The bucket is the object storage that holds the records of tiered topics.
 //
 // A fetch needs no Raft round trip. It travels through the package in these steps:
 //

@@ -14,16 +14,16 @@ import (
 
 // Config configures an Engine.
 type Config struct {
-	// Memory bounds the bytes of records that have been read and not been sent, to MemoryBytes.
-	// Fetched counts those that are sent. Both are shared with ShareFetch.
+	// Memory limits the bytes of records that have been read but not yet sent, and MemoryBytes is the size of that
+	// limit. Fetched counts the bytes of records that are sent. Memory and Fetched are shared with ShareFetch.
 	Memory      *capacity.Limit
 	MemoryBytes int
 	Fetched     prometheus.Counter
 	// MaxWait bounds a long poll, and MaxBytes one response, even if the client asks for more.
 	MaxWait  time.Duration
 	MaxBytes int
-	// Sessions bounds the number of fetch sessions, and SessionPartitions that of the partitions in
-	// all of them together.
+	// Sessions bounds the number of fetch sessions, and SessionPartitions the total number of partitions in all
+	// sessions.
 	Sessions, SessionPartitions int
 	// RackAware lets a consumer that names its rack read from a replica in that rack.
 	RackAware bool

@@ -23,10 +23,10 @@ import (
 //  3. The consumer fetches from that follower until its node fails or refuses. Then it asks the
 //     leader again.
 //
-// Before step 2 the leader asks the follower whether it can serve consumers: its replica must be
-// intact, know the leader, and have everything committed that the leader has. So no consumer is sent to
-// a replica that is corrupt or behind. It is not sent to a node of an earlier release either: such a
-// node does not support the call, and refuses consumers of partitions that it does not lead.
+// Before step 2 the leader asks the follower whether it can serve consumers: its replica must be intact, know the
+// leader, and have everything committed that the leader has. So no consumer is sent to a replica that is corrupt or
+// behind. A consumer is not sent to a node of an earlier release either: such a node does not support the call, and
+// refuses consumers of partitions that it does not lead.
 //
 // A follower agrees only if it would serve the consumer. Otherwise the consumer would go back and
 // forth between the two nodes without records.
@@ -138,10 +138,11 @@ func (e *Engine) nearReplica(img *metadata.Image, r *fetchRead, mode request.Lis
 	if len(near) == 0 {
 		return -1
 	}
-	return near[r.raftGroup%uint64(len(near))] // several nodes share the partitions
+	return near[r.raftGroup%uint64(len(near))] // spreads the partitions over the rack's nodes
 }
 
-// askReadable asks a node whether it can serve these partitions.
+// askReadable asks a node whether it can serve these partitions. It makes the node the preferred read replica of each
+// partition that the node can serve, and remembers a refusal for the others.
 func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 	e := op.e
 	replicas := make([]proxy.Readable, len(reads))
@@ -163,9 +164,10 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 	}
 }
 
-// redirectToLeader returns the leader as the replica to read from if this node refuses a consumer of
-// its rack, else -1. franz-go before 1.22.4 leaves a follower only when it learns of a later leader
-// epoch. In Kafka the removal of a replica begins a new epoch, but here an epoch is a Raft term.
+// redirectToLeader returns the leader's node id, for use as the preferred read replica, if this node rejects the fetch
+// of a consumer in its own rack. Otherwise it returns -1. The redirect is needed because franz-go before 1.22.4
+// otherwise leaves a follower only when it learns of a later leader epoch. In Kafka the removal of a replica begins a
+// new epoch, but here an epoch is a Raft term.
 //
 // franz-go and librdkafka ignore the error of an answer that names a replica, and do not ask for
 // metadata. So redirectToLeader never returns this node, and requires the client to name the leader's
@@ -185,7 +187,8 @@ func (op *fetchOp) redirectToLeader(r *fetchRead) int32 {
 	return leader.Node
 }
 
-// AnswerReadable answers proxy.AskReadable.
+// AnswerReadable handles a leader's proxy.AskReadable call, which asks whether this node's followers can serve
+// consumers. The response has the log start offset of each replica, or -1 if the replica can't serve them.
 func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error) {
 	replicas, err := proxy.DecodeReadable(body)
 	if err != nil {
@@ -240,8 +243,9 @@ func (e *Engine) serves(p *metadata.Partition, local request.Partition, offset i
 	return offset >= local.LogStart() && offset <= local.HighWatermark() && !slices.Contains(adding, self) && keepsUp(e.env.Cluster, p.Group)
 }
 
-// keepsUp says whether this node's replica, a follower, gets new records without delay. A replica
-// that moves away may have left its Raft group. Then it gets none, and is not reported as lagging.
+// keepsUp says whether this node's replica, a follower, gets new records without delay. A replica that is being
+// reassigned to another node may already have left its Raft group. Such a replica gets no new records, but is not
+// reported as lagging.
 func keepsUp(cluster request.Cluster, raftGroup uint64) bool {
 	self := cluster.NodeID()
 	p := cluster.Image().Groups.At(raftGroup).Partition
@@ -249,7 +253,8 @@ func keepsUp(cluster request.Cluster, raftGroup uint64) bool {
 	return p != nil && slices.ContainsFunc(p.Target(), here) && !fallsBehind(cluster, raftGroup)
 }
 
-// fallsBehind says whether this node's replica, a follower, lacks records or will soon.
+// fallsBehind says whether this node's replica, a follower, lags behind the leader, or soon will because the node is
+// unhealthy.
 func fallsBehind(cluster request.Cluster, raftGroup uint64) bool {
 	return cluster.Lags(raftGroup, cluster.NodeID()) || cluster.Health().Unhealthy()
 }

@@ -20,8 +20,8 @@ import (
 //     client's, or a replica in the client's rack.
 //   - There is nothing to wait for.
 //
-// Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A
-// client that reads committed records only waits for a last stable offset instead.
+// Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A read_committed client
+// waits for the last stable offset to change instead of the high watermark.
 //
 // An answer has all errors that the fetch has met. But a client fetches again right after an answer, so
 // these errors do not end the wait:
@@ -104,6 +104,7 @@ func (op *fetchOp) run(ctx context.Context) {
 	}
 }
 
+// enough reports whether to respond now instead of waiting, by the rules at the top of this file.
 func (op *fetchOp) enough() bool {
 	return op.starved || op.urgent || op.bytes >= op.minBytes && !op.awaitsBucket() || op.more && op.bytes > 0
 }
@@ -141,8 +142,8 @@ func (op *fetchOp) refuseLate() {
 	}
 }
 
-// awaited returns the offset beyond which the partition must be readable to have something new for
-// the client.
+// awaited returns the offset that the partition's high watermark, or its last stable offset with read_committed, must
+// exceed before there is anything new for the client.
 func (op *fetchOp) awaited(r *fetchRead) int64 {
 	switch {
 	case r.err == nil && op.committed:

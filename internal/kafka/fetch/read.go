@@ -24,13 +24,13 @@ import (
 type fetchRead struct {
 	part      *fetchPart
 	local     request.Partition // nil if this node does not answer for the partition
-	may       access.Permit     // the client may read it
+	may       access.Permit     // the client's permission to read the partition
 	topic     *metadata.Topic
 	raftGroup uint64
 	gone      bool // the topic or the partition does not exist, or the client may not read it
-	refused   bool // the client may not read it
+	refused   bool // the partition is excluded from the fetch (see exclude)
 	err       *kerr.Error
-	leader    proxy.Leader // to name with err
+	leader    proxy.Leader // the current leader, which the response reports with err
 	prefer    int32        // the node that the client should read from, -1 for this one
 	res       partition.FetchResult
 	buf       *[]byte // the pooled buffer that has res.Records
@@ -49,15 +49,14 @@ type fetchOp struct {
 	maxBytes int          // the same, or less if memory is short
 	minBytes int
 	nearby   bool // the client names this node's rack
-	// committed: the client reads committed records only (isolation.level). It gets them up to the
-	// last stable offset, with the list of aborted transactions, whose records it leaves out
-	// itself.
+	// committed is true if the client's isolation.level is read_committed. Such a client gets the records up to the
+	// last stable offset and the list of aborted transactions, and filters out the aborted records itself.
 	committed bool
 	spent     bool // the client has used up its quota
 
 	// Results of the last read.
 	bytes   int
-	buffers int  // taken from the pool
+	buffers int  // the number of buffers taken from fetchBuffers
 	starved bool // there was no memory for records
 	more    bool // there are records that were left out
 	urgent  bool // the client must be told something at once
@@ -68,7 +67,7 @@ type fetchOp struct {
 	downloaded chan struct{}
 }
 
-// fetchShare is the part of all memory that one fetch may hold: a quarter.
+// fetchShare is a divisor: one fetch may hold a quarter of Config.MemoryBytes.
 const fetchShare = 4
 
 // resolve finds the replicas of the partitions.
@@ -140,9 +139,9 @@ func (op *fetchOp) exclude(r *fetchRead, why *kerr.Error) {
 	r.err, r.res = why, partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
 }
 
-// checkAgain refuses the partitions that the client may not read any more, because its user was
-// deleted or the ACLs have changed during the wait. If this node can't know that, it answers
-// without records, and the client looks for the leaders again.
+// checkAgain refuses the partitions that the client may not read any more, because its user was deleted or the ACLs
+// have changed during the wait. If this node's metadata is too stale to decide, the node responds without records, and
+// the client looks for the leaders again.
 func (op *fetchOp) checkAgain(ctx context.Context) {
 	if op.rc.FromPeer {
 		return
@@ -172,8 +171,8 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 	}
 }
 
-// read reads every local partition, again if it has read them before, and takes the answers of
-// other nodes.
+// read reads every local partition, replacing any earlier result, and trims the records that other nodes have sent to
+// the response's size limit.
 func (op *fetchOp) read(ctx context.Context) {
 	op.readExcept(ctx, func(*fetchRead) bool { return false })
 }
@@ -184,7 +183,8 @@ func (op *fetchOp) idle(r *fetchRead) bool {
 	return r.local != nil && r.err == nil && r.part.offset == op.awaited(r) && r.part.offset == r.local.Readable(op.committed)
 }
 
-// readExcept is read, but keeps the last result of the partitions that it skips. They have no records.
+// readExcept is like read, but keeps the previous result of each partition for which skip returns true. Skipped
+// partitions must have no records.
 func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
 	op.free(false)
 	op.checkAgain(ctx)
@@ -284,10 +284,10 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	r.res = res
 }
 
-// confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an
-// offset beyond the end of the log, because consumers reset their position then. An isolated
-// replica may still believe that it leads, and lack the new leader's records. An offset before
-// the log start is confirmed if the log may be a deleted topic's. The first wait sets deadline.
+// confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an offset beyond the end
+// of the log, because consumers reset their position then. An isolated replica may still believe that it leads, and
+// lack the new leader's records. For an offset below the log start, leadership is confirmed only if the log may belong
+// to a deleted topic. The partitions share one deadline, which the first confirmation sets.
 func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *time.Time) {
 	if r.err != kerr.OffsetOutOfRange || r.part.offset < r.local.LogStart() && !op.rc.MayReachDeleted() {
 		return
@@ -333,8 +333,8 @@ func (op *fetchOp) mayFollow(raftGroup uint64) bool {
 	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.e.env.LeaderChanges.Old(raftGroup, epoch)
 }
 
-// currentLeader is request.Env.OtherLeader, but also names this node: a client that gets FENCED_LEADER_EPOCH
-// from it need not ask for metadata then.
+// currentLeader is like request.Env.OtherLeader, but also returns this node if it is the leader. A client that gets
+// FENCED_LEADER_EPOCH from this node then learns the new epoch without a metadata request.
 func (e *Engine) currentLeader(mode request.ListenerConfig, raftGroup uint64) proxy.Leader {
 	img := e.env.Cluster.Image()
 	if node, epoch := gossip.LeaderOf(e.env.Cluster, img, raftGroup); !mode.OneAddress && node == e.env.Cluster.NodeID() && epoch >= 0 {

@@ -23,8 +23,9 @@ import (
 // remoteFetch fetches the partitions for which this node does not answer, in proxy mode. It asks their
 // leaders, each node with one request.
 //
-// Scarce memory goes to the first partition with records, and not to the fastest node. Clients and
-// sessions put the partitions first that got no records, so every partition gets its turn.
+// When memory is short, it is given to the first partition in the request that has records, not to the node that
+// responds first. Clients and fetch sessions move the partitions that got no records to the front, so no partition
+// starves.
 type remoteFetch struct {
 	op    *fetchOp
 	nodes []int32
@@ -33,13 +34,14 @@ type remoteFetch struct {
 	answers chan peerAnswer
 }
 
-// peerFetchVersion is the first version with everything that is needed here. It has topic ids,
-// which tell a topic from one of the same name before it.
+// peerFetchVersion is the version of the Fetch requests sent to other nodes: the first that has all fields needed here.
+// Its topic ids distinguish a topic from an earlier topic with the same name.
 const peerFetchVersion = 16
 
-// longGrace replaces request.RemoteGrace if a node's calls still come too late after longGraceAfter,
-// because a node sends its first batch whatever the limit. It is enough for the largest batch at
-// 1 MB/s, which replication needs too. The delay lets the transport notice a dead link first.
+// longGrace replaces request.RemoteGrace as the extra time allowed for a fetch from a node whose fetches are still
+// timing out after longGraceAfter. A lower size limit may not help, because a node always sends its first batch whole.
+// longGrace is enough for the largest batch at 1 MB/s, a throughput that replication needs too. Waiting for
+// longGraceAfter lets the transport detect a dead link first.
 const longGrace, longGraceAfter = 20 * time.Second, 10 * time.Second
 
 // latePeer is how long a fetch keeps the records of one node while it waits for another node, if
@@ -61,10 +63,12 @@ type fetchSizes struct {
 	m  map[int32]fetchSize // by node
 }
 
+// fetchSize has the limits of fetches from one peer. bytes bounds the response, and grace is how much longer than its
+// long poll a call may take. Both return to their defaults at the time until.
 type fetchSize struct {
 	bytes int
 	grace time.Duration
-	since time.Time // of the first late call, or of the last one with longGrace
+	since time.Time // when the first call timed out, or the latest call with longGrace
 	until time.Time
 }
 
@@ -100,7 +104,7 @@ func (s *fetchSizes) late(node int32, asked int, grace time.Duration, now time.T
 	s.m[node] = size
 }
 
-// quick raises a node's limit after an answer with the given number of bytes took little of its time.
+// quick raises a node's limit after a response with got bytes of records arrived well within its timeout.
 func (s *fetchSizes) quick(node int32, got int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,10 +134,12 @@ func (rf *remoteFetch) askAll(ctx context.Context) {
 	}
 }
 
-// collect asks nodes for their records, and waits for the answers. It holds no scarce memory for a
-// late node, which may wait for this node's memory itself. It gives up either the late nodes or the
-// records, whichever come later in the request. first is the first read whose records it has given
-// up, or len(op.reads). node has sent these records.
+// collect fetches from the given nodes, and waits for their responses. While memory is short, it does not hold records
+// and wait for a slow node at the same time, because that node may itself be waiting for this node's memory. It either
+// cancels the slow calls or drops the records that it holds, whichever belong to later partitions in the request.
+//
+// first is the index of the first read whose records were dropped, or len(op.reads) if none were. node is the node that
+// sent those records.
 func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) (node int32, first int) {
 	arrived, end := rf.longPoll(ctx, nodes, 0, 0)
 	defer end()
@@ -177,7 +183,8 @@ func (rf *remoteFetch) firstHeld() int {
 	return len(rf.op.reads)
 }
 
-// giveUp drops the records of other nodes. The caller must use or release their bytes.
+// giveUp drops the records of other nodes. It returns the bytes of Config.Memory that they held, which the caller must
+// reuse or release.
 func (rf *remoteFetch) giveUp() (bytes int) {
 	for i := range rf.op.reads {
 		if r := &rf.op.reads[i]; r.local == nil && r.held > 0 {
@@ -195,8 +202,8 @@ type peerAnswer struct {
 	err  error
 }
 
-// longPoll sends a long poll to each node. arrived receives once for each answer, which
-// takeArrived then takes. end cancels the polls that are left, and waits until they have ended.
+// longPoll sends a long poll to each node. arrived receives once for each answer, and the caller must then call
+// takeArrived. end cancels the polls that are left, and waits until they have ended.
 func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Duration, minBytes int) (arrived <-chan struct{}, end func()) {
 	clk := rf.op.e.env.Clock
 	rf.answers = make(chan peerAnswer, len(nodes))
@@ -222,7 +229,7 @@ func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Du
 	}
 }
 
-// takeArrived takes an answer that has arrived, and returns its node.
+// takeArrived stores the next response that has arrived in op.reads, and returns the node that sent it.
 func (rf *remoteFetch) takeArrived() int32 {
 	a := <-rf.answers
 	rf.take(a.node, a.resp, a.err)
@@ -270,8 +277,9 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 	return req, may
 }
 
-// fitsInOrder says whether a request can name a node's partitions in their order. Only a session
-// can have too many, because it collects them from several requests and mixes their topics.
+// fitsInOrder reports whether a request that lists a node's partitions in their original order stays within
+// wire.MaxElements. Only a fetch session can exceed that limit, because it collects partitions from several requests
+// and interleaves their topics.
 func (rf *remoteFetch) fitsInOrder(node int32) bool {
 	elements := len(rf.parts[node])
 	var last *metadata.Topic
@@ -307,7 +315,8 @@ func (rf *remoteFetch) ask(ctx context.Context, may access.Permit, node int32, r
 	return resp, nil
 }
 
-// take puts the answer of a node into the reads, or an error if there is none.
+// take stores a node's response in the reads of its partitions. A partition without a result gets
+// NOT_LEADER_OR_FOLLOWER.
 func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 	fetched := fetchedParts(resp)
 	for _, i := range rf.parts[node] {
@@ -348,8 +357,8 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 	rf.hold(node)
 }
 
-// hold counts the records of a node, instead of those that it sent before. Other fetches may have
-// taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
+// hold charges a node's new records to Config.Memory, and releases the memory of the node's previous records. Other
+// fetches may have taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
 // fetch's first batch is kept regardless of its size (KIP-74).
 func (rf *remoteFetch) hold(node int32) {
 	op, size, at := rf.op, 0, 0 // at is the node's first read with records
@@ -372,7 +381,7 @@ func (rf *remoteFetch) hold(node int32) {
 			if h, err := record.ParseHeader(r.res.Records); first && err == nil {
 				n, first = max(n, min(h.Size(), len(r.res.Records))), false
 			}
-			// A copy, because a part would keep the node's whole answer in memory.
+			// The records are copied, because a subslice would keep the node's whole response in memory.
 			r.res.Records, r.res.More = append([]byte(nil), r.res.Records[:n]...), r.res.More || n < len(r.res.Records)
 		}
 		r.held = len(r.res.Records)
@@ -381,8 +390,8 @@ func (rf *remoteFetch) hold(node int32) {
 	op.e.cfg.Memory.Release(int64(free)) // negative for a first batch that did not fit
 }
 
-// fitRemote cuts the records of another node to the rest of the response's limit. Each node was
-// told the full limit.
+// fitRemote truncates the records from another node to the space left in the response. They may not fit, because each
+// node was asked for the full limit.
 func (op *fetchOp) fitRemote(r *fetchRead) {
 	left := max(op.wanted-op.bytes, 0)
 	if op.bytes == 0 || len(r.res.Records) <= left {

@@ -141,8 +141,8 @@ var spliceMark = func() []byte {
 	return m
 }()
 
-// takeLarge replaces large records by the mark, and returns them in the order of the response. The
-// mark is there already for those in files.
+// takeLarge replaces large records in the response with the placeholder spliceMark, and returns them in response order.
+// It also returns the records that are in files, for which fill has already inserted the placeholder.
 func (f *fetchResponse) takeLarge() []payload.Part {
 	var out []payload.Part
 	slices.SortFunc(f.spans, func(a, b spanAt) int { return cmp.Or(a.topic-b.topic, a.part-b.part) })
@@ -165,8 +165,7 @@ func (f *fetchResponse) takeLarge() []payload.Part {
 	return out
 }
 
-// splice replaces each mark in an encoded response, and the length before it, by the next of the
-// large records.
+// splice replaces each spliceMark in an encoded response, and the length before it, by the next of the large records.
 func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
 	out := make([]payload.Part, 0, 3*len(large)+1)
 	lengths := make([]byte, 0, binary.MaxVarintLen32*len(large))
@@ -188,8 +187,8 @@ func splice(buf []byte, large []payload.Part, flexible bool) []payload.Part {
 	return append(out, payload.Part{Bytes: buf})
 }
 
-// encodedBound returns an upper bound for the size of the response without the large records that
-// were taken. Unknown tagged fields are not counted.
+// encodedBound returns an upper bound for the size of the response without the large records that takeLarge has
+// removed. Unknown tagged fields are not counted.
 func (f *fetchResponse) encodedBound() int {
 	return f.bytes + 128*f.parts + 300*len(f.Topics) + 600*len(f.Brokers) + 64
 }
@@ -226,7 +225,7 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 		}
 		if n := r.size(); n > 0 {
 			fetched += n
-			if r.local != nil { // else the node that has read it counts it
+			if r.local != nil { // Otherwise the node that read the records counts them.
 				r.local.NoteFetched(n)
 			}
 		}

@@ -25,7 +25,7 @@ import (
 // Special session epochs. Both make a full request.
 const (
 	epochNewSession = 0  // begin a session
-	epochNoSession  = -1 // begin none, and end the one that is named
+	epochNoSession  = -1 // use no session, and end the session that the request names
 )
 
 // sessionIdle is how long a session must have been idle before a new one may replace it, as in
@@ -61,7 +61,7 @@ type session struct {
 	mu    sync.Mutex
 	epoch int32 // of the next request
 	parts map[request.PartKey]*fetchPart
-	order []*fetchPart // those that had records in the last answer are at the end, so that every partition gets its turn
+	order []*fetchPart // partitions that last returned records come last, so that none starves
 	peak  int          // the most partitions that parts has had
 
 	// Guarded by sessionCache.mu.
@@ -70,8 +70,8 @@ type session struct {
 	counted int // partitions of this session in sessionCache.parts
 }
 
-// sessionCache bounds the number of sessions and of their partitions. A client that exceeds it is
-// served without a session, and so is one that names a topic longer than capacity.MaxKeptName.
+// sessionCache bounds the number of sessions and of their partitions. A client is served without a session if the cache
+// is full, or if its request has a topic name longer than capacity.MaxKeptName.
 type sessionCache struct {
 	clk                       clock.Clock
 	maxSessions, maxParts     int
@@ -96,7 +96,7 @@ func newSessionCache(clk clock.Clock, sessions, parts int) *sessionCache {
 
 // plan lists the partitions that one fetch should read.
 type plan struct {
-	parts       []fetchPart // copies
+	parts       []fetchPart // copies, not shared with the session
 	session     *session    // nil if there is none
 	incremental bool
 }
@@ -226,7 +226,8 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 	return out, nil
 }
 
-// shrinkLocked gives back the memory of forgotten partitions, which a map and a slice keep.
+// shrinkLocked reallocates parts and order once more than half of the partitions have been removed, because maps and
+// slices do not shrink by themselves.
 func (s *session) shrinkLocked() {
 	if len(s.order) >= s.peak/2 {
 		return

@@ -30,13 +30,14 @@ type produceCall struct {
 	img   *metadata.Image
 	done  chan struct{} // closed when left is 0
 	slots []produceSlot
-	// unsealed points to this call until seal. A batch that is still under way then must not keep
-	// the request in memory, which no limit counts any more. So its callback has only this pointer.
+	// unsealed points to this call until seal freezes the outcomes for the response, and is nil afterwards. The
+	// callbacks of batches reach the call only through this pointer. So a batch that is still in flight after the
+	// response does not keep the request in memory, which no memory limit accounts for any more.
 	unsealed *atomic.Pointer[produceCall]
 
 	mu     sync.Mutex
 	left   int32 // batches without an outcome
-	broke  bool  // a batch did not get through
+	broke  bool  // a batch has broken its route, and may have to be resent
 	sealed bool  // the answer is being made: outcomes that come now are too late
 }
 
@@ -45,7 +46,7 @@ type produceSlot struct {
 	topic       *metadata.Topic
 	part        *metadata.Partition         // nil if the batch was refused before it got to a partition
 	records     []byte                      // nil once it need not be sent again
-	header      [headerBytes]byte           // as the client sent it: a partition that takes a batch changes its header
+	header      [headerBytes]byte           // the original, for a resend: a partition changes the header in place
 	validation  *partition.ValidationResult // nil unless the topic has schema validation enabled
 	sequence    proxy.Sequence
 	to          proxy.Leader // where it was sent last
@@ -54,8 +55,8 @@ type produceSlot struct {
 	outcome     proxy.Outcome
 }
 
-// transaction returns to which transaction the batches with records belong, nil for plain ones.
-// Kafka allows plain batches beside a transactional id.
+// transaction returns the transaction that a batch belongs to, or nil if the batch is not transactional. Kafka allows
+// non-transactional batches in a request that has a transactional id.
 func (c *produceCall) transaction(records []byte) *partition.Transaction {
 	if c.req.TransactionID == nil || !transactional(records) {
 		return nil
@@ -68,9 +69,9 @@ func transactional(records []byte) bool {
 	return err == nil && h.Magic == record.MagicV2 && h.IsTransactional()
 }
 
-// Start is the first stage of a request, and owns its records from the call on. It may wait for
-// capacity. It returns the second stage, which must be called in the order of the requests. That
-// returns no response for acks=0, and an error to close the connection.
+// Start is the first stage of a request, and owns its records from the call on. It may wait for capacity. It returns
+// the second stage, which must be called in the order of the requests. The second stage returns no response for acks=0,
+// and an error to close the connection.
 func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.ProduceRequest) func(context.Context) (kmsg.Response, error) {
 	e := c.engine
 	n, size := 0, 0
@@ -91,7 +92,7 @@ func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.Produce
 	}
 	var outdated bool
 	if call.img, outdated = e.env.ImageWith(ctx, rc, call.hasTopics); call.mayOvertake(outdated) {
-		// An error of the first stage would drop the answers to earlier requests.
+		// The second stage returns the error, because failing here would drop the responses to earlier requests.
 		return func(context.Context) (kmsg.Response, error) { return nil, errMayReorder }
 	}
 	if call.evicted() {
@@ -130,8 +131,8 @@ func (c *produceCall) hasTopics(img *metadata.Image) bool {
 	return true
 }
 
-// enqueue sends batch i for the first time. It waits for capacity, and for batches before it that
-// did not get through. The connection is not read during that time.
+// enqueue sends batch i for the first time. It waits for capacity, and for earlier failed batches to the same partition
+// to be settled. The connection is not read during that time.
 func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceRequestTopic, rp *kmsg.ProduceRequestTopicPartition) {
 	records := rp.Records
 	rp.Records = nil // they belong to the partition from here on
@@ -180,7 +181,7 @@ func (c *produceCall) may(t *metadata.Topic, name string) bool {
 	return c.rc.Policy == nil || t == nil && c.rc.Version >= 13 || c.e.env.Guard.May(c.rc.Subject, auth.Write, auth.Topic, name)
 }
 
-// check refuses batches for reasons that can be told without the partition.
+// check runs the validations of a batch that do not need the partition's state.
 func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 	e := c.e
 	switch {
@@ -195,10 +196,10 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 		return kerr.InvalidRecord
 	case len(records) > magicAt && binary.BigEndian.Uint64(records) != 0: // the leader assigns the base offset
 		return kerr.InvalidRecord
-	case len(records) > config.MaxBatchBytes: // no topic takes it, and it may not fit into a message between nodes
+	case len(records) > config.MaxBatchBytes: // above any topic's limit, and perhaps too large to forward
 		return kerr.MessageTooLarge
 	case c.rc.Version < 7 && len(records) > attributesAt && record.Codec(records[attributesAt]&7) == record.Zstd:
-		return kerr.UnsupportedCompressionType // consumers of the same age could not read it
+		return kerr.UnsupportedCompressionType // consumers that are as old as this producer can't read zstd
 	}
 	return nil
 }
@@ -206,7 +207,7 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 // Offsets in a record batch of version 2. The magic byte is at the same place in every format.
 const (
 	magicAt      = 16
-	attributesAt = 22 // of their low byte
+	attributesAt = 22 // the low byte of the attributes
 	headerBytes  = record.BatchOverhead
 )
 
@@ -227,8 +228,8 @@ func (e *Engine) written(raftGroup uint64, s proxy.Sequence) bool {
 func (c *produceCall) remaining() time.Duration {
 	timeout := c.e.cfg.Timeout
 	if ms := c.req.TimeoutMillis; ms > 0 {
-		// The client may close the connection after its full timeout. It would then send batches
-		// again that are already written.
+		// The node responds a little early, because the client may close the connection at its full timeout, and would
+		// then resend batches that are already written.
 		timeout = min(timeout, time.Duration(ms)*time.Millisecond*9/10)
 	}
 	return timeout - c.e.env.Clock.Now().Sub(c.rc.Received)

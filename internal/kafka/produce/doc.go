@@ -1,10 +1,18 @@
-// Package produce routes the batches of Produce requests to their partitions, on this node or on
-// another, and keeps those of a connection in order. An Engine owns the limits of a node's batches in
-// flight, and a Conn the routes of one connection. A route tracks the connection's in-flight batches to
-// one partition.
+// Package produce routes the batches of Produce requests to their partitions, on this node or on another, and keeps
+// those of a connection in order. An Engine owns the limits of a node's batches in flight, and a Conn the routes of one
+// connection.
 //
-// A request travels through it in two stages. The first (Conn.Start) runs in the order of the
-// connection's requests, and blocks further reads:
+// The package uses these terms:
+//   - A route tracks one connection's in-flight batches to one partition (proxy.Routes). It is broken once a batch on
+//     it has failed with a retriable error, so that later batches must not overtake that batch.
+//   - An incarnation is a number that distinguishes a route from earlier and later routes to the same partition.
+//   - An outcome is the result of one batch: its offset or its error (proxy.Outcome).
+//   - A batch is settled once it has succeeded, or has failed and will not be resent by this node.
+//   - The ordered stream carries forwarded batches from one node to another, in the order in which they were sent.
+//   - In proxy mode (OneAddress in the code), clients reach all nodes through a single endpoint.
+//
+// A request travels through the package in two stages. The first (Conn.Start) runs in the order of the connection's
+// requests, and blocks further reads:
 //
 //  1. The first request of a connection waits if others have used up its quota (quota.go).
 //  2. Each batch is checked, and enters the connection's route to its partition (proxy.Routes). If a

@@ -22,9 +22,9 @@ type Config struct {
 	// PartitionBytes bounds the bytes of batches in flight from this node's clients to one partition,
 	// and ForwardBytes those in flight to another node.
 	PartitionBytes, ForwardBytes int
-	// WaitingBytes bounds the memory of the first requests of connections that wait for a quota.
+	// WaitingBytes bounds the total memory of the requests that wait in awaitQuota.
 	WaitingBytes int
-	// Transactions says whether the node takes the batches of transactions.
+	// Transactions says whether the node accepts transactional batches.
 	Transactions bool
 	// Schemas is needed for topics with schema validation.
 	Schemas Schemas
@@ -33,19 +33,19 @@ type Config struct {
 // Limits say how many batches may be under way, and for how long.
 type Limits struct {
 	InFlight   *capacity.Adaptive  // the bytes of batches, by Raft group
-	Streams    *capacity.Adaptive  // the bytes of those that are forwarded, by node
+	Streams    *capacity.Adaptive  // the bytes of forwarded batches, by destination node
 	Waiting    atomic.Int64        // the bytes of the requests that wait for a quota
 	Leaderless proxy.LeaderChanges // while a change is recent, batches wait for the next leader
 }
 
 // The limit of a partition's bytes in flight begins at startBytes, and never falls below leastBytes
-// (capacity.Adaptive). A batch counts batchOverhead more than its records.
+// (capacity.Adaptive). Each batch counts as the size of its records plus batchOverhead.
 const (
 	startBytes, leastBytes = 4 << 20, 1 << 20
 	batchOverhead          = 512
 )
 
-// Engine takes the produced batches of a node. It is safe for concurrent use.
+// Engine handles the produced batches of a node. It is safe for concurrent use.
 type Engine struct {
 	// Limits may be changed only while no request is under way. Tests do that.
 	Limits Limits
@@ -98,11 +98,11 @@ type Conn struct {
 	engine         *Engine
 	id             uint64
 	routes         proxy.Routes
-	unknownParts   unknownPartitions // the batches without a route
-	produced       bool              // a request was begun, so further ones wait for a quota before they are read
+	unknownParts   unknownPartitions // partitions whose batches were rejected because of stale metadata
+	produced       bool              // awaitQuota has run; later requests are throttled before they are read
 	unacknowledged atomic.Bool       // a request had acks=0
 	opened         time.Time
-	evicted        bool // no further batch is taken (evict.go)
+	evicted        bool // the connection is closing, and accepts no more batches (evict.go)
 }
 
 // Connect returns the state of a new connection.

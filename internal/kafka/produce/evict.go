@@ -8,11 +8,11 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// Two kinds of producers can't be redirected (redirects): those in proxy mode, and those that pipeline
-// batches without sequences. Their batches would go on passing through a node that is degraded or
-// network-partitioned. So that node closes their connections, after the answers to all earlier
-// requests, as it does when it stops. A producer with acks=0 stays, because it would lose the records
-// that are on their way.
+// Two kinds of producers can't be redirected to the leader (see produceCall.redirects): producers in proxy mode, and
+// non-idempotent producers that pipeline their batches. Their batches would keep passing through a node that is
+// degraded or network-partitioned. So that node evicts them: it responds to all earlier requests and closes the
+// connection, as it does at shutdown. A producer with acks=0 is not evicted, because it would lose the records that are
+// in flight.
 
 // errEvicted ends a connection without a line in the log.
 var errEvicted = fmt.Errorf("another node can serve the producer better: %w", net.ErrClosed)
@@ -28,7 +28,8 @@ func (c *produceCall) evicted() bool {
 	return c.conn.evicted
 }
 
-// wouldForward says whether the request has a batch for another leader that can't be redirected.
+// wouldForward reports whether the request has a batch that this node would have to forward, because the node does not
+// lead the partition and the producer can't be redirected.
 func (c *produceCall) wouldForward() bool {
 	cluster := c.e.env.Cluster
 	for i := range c.req.Topics {

@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// Receive takes a request of the ordered stream from another node. It does not block; reply is called
+// Receive handles a batch that another node has forwarded over the ordered stream. It does not block; reply is called
 // exactly once.
 func (e *Engine) Receive(from int32, method uint16, body []byte, reply func(body []byte, err error)) {
 	e.forwarded.Receive(from, method, body, reply, e.produceForwarded)
@@ -50,8 +50,8 @@ func (e *Engine) produceForwarded(f *proxy.Batch, followsFailure bool, done func
 	})
 }
 
-// ProduceOwn sends a batch of this node's own to the leader of a Raft group, once. Unless it returns
-// an error, it calls done once.
+// ProduceOwn sends a batch that this node has created, such as dead-letter records, to the leader of a Raft group. It
+// does not retry. Unless it returns an error, it calls done once.
 func (e *Engine) ProduceOwn(raftGroup uint64, records []byte, done func(proxy.Outcome)) error {
 	node, epoch := e.env.Cluster.Leader(raftGroup)
 	batch := &proxy.Batch{RaftGroup: raftGroup, Epoch: epoch, Conn: e.connIDs.Add(1), Records: records}

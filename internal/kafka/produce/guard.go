@@ -12,7 +12,8 @@ import (
 
 // Schemas is the part of the schema registry that schema validation needs.
 type Schemas interface {
-	// Deny returns the schema references that are invalid. It may wait, and fails after the timeout.
+	// Deny checks a batch's references to schemas (claims), and returns the invalid references. It may wait, and fails
+	// after the timeout.
 	Deny(ctx context.Context, claims []guard.Claim, timeout time.Duration) ([]guard.Claim, error)
 }
 

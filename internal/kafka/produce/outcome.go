@@ -63,8 +63,8 @@ func breaksRoute(err error) bool {
 func (c *produceCall) complete(i int, o proxy.Outcome) {
 	s := &c.slots[i]
 	if o.Err == kerr.OutOfOrderSequenceNumber && c.routes().Broken(s.part.Group, s.incarnation) {
-		// The missing batch may be sent again from here and succeed. The client would then see
-		// no reason for this error, and give up.
+		// This node may still resend the earlier, missing batch successfully. The client would then see no cause for
+		// OUT_OF_ORDER_SEQUENCE_NUMBER and give up, so the batch gets a retriable error instead.
 		o = c.notLeader(s.part, "an earlier batch on this connection failed")
 	}
 	if o.BreaksRoute && s.part != nil {
@@ -84,7 +84,8 @@ func (c *produceCall) complete(i int, o proxy.Outcome) {
 	}
 }
 
-// finish is the second stage.
+// finish is the second stage of a request. It waits for the outcomes, resends batches where it may, and builds the
+// response.
 func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.await(ctx)
 	for round := 0; c.resend(ctx, round); round++ {
@@ -126,8 +127,9 @@ func (c *produceCall) leaveRoutes() {
 		if s.part == nil {
 			continue
 		}
-		// Later batches that the producer has already sent must not pass this one. That holds for
-		// an early batch too: the partition may have forgotten it when they arrive.
+		// Later batches that the producer has already sent must not overtake this batch. The same applies after
+		// partition.ErrEarlyBatch (NOT_ENOUGH_REPLICAS), because the partition may have forgotten the rejected batch
+		// when the later batches arrive.
 		if s.outcome.BreaksRoute || s.outcome.Err == kerr.NotEnoughReplicas {
 			c.routes().RecordGap(s.part.Group, s.sequence)
 		}

@@ -53,8 +53,8 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 	}
 	c.awaitLeaders(ctx, todo, min(resendPause<<min(round, 10), resendPauseMax, left))
 	if ctx.Err() != nil || c.remaining() <= 0 {
-		// If the batches were sent now, their outcomes might stay unknown. As it is, they are
-		// certainly not in the log.
+		// A batch that was resent now might end with an unknown outcome. Without a resend, the client learns that the
+		// batch is certainly not in the log.
 		return false
 	}
 	c.mu.Lock()
@@ -70,7 +70,7 @@ func (c *produceCall) resend(ctx context.Context, round int) bool {
 		s := &c.slots[i]
 		s.to.Node, s.to.Epoch = c.e.env.Cluster.Leader(s.part.Group)
 		s.incarnation = c.e.incarnations.Next() // the leader's node refuses later batches on the broken route
-		s.records = bytes.Clone(s.records)      // the old ones may still be on their way to a follower, in an entry that was not committed
+		s.records = bytes.Clone(s.records)      // an uncommitted Raft entry in flight to a follower may still use the old slice
 		copy(s.records, s.header[:])
 		c.send(ctx, i, true)
 	}

@@ -33,8 +33,8 @@ func (c *produceCall) redirects(s *produceSlot) bool {
 	return c.routes().Redirect(s.part.Group, s.to, old)
 }
 
-// enterRoute puts a batch on its route, to the current leader. It returns false if the batch must fail,
-// because one before it failed permanently, or is not settled and can't be waited for.
+// enterRoute puts a batch on its route, to the current leader. It returns false if the batch must fail, because an
+// earlier batch has failed permanently, or is not settled and can't be waited for.
 func (c *produceCall) enterRoute(ctx context.Context, i int) bool {
 	s, clk := &c.slots[i], c.e.env.Clock
 	raftGroup := s.part.Group
@@ -58,9 +58,8 @@ func (c *produceCall) enterRoute(ctx context.Context, i int) bool {
 	}
 }
 
-// settledLater says whether the same request has an earlier batch for the partition of batch i.
-// That batch is settled in the second stage, which begins after this one, so that waiting for it
-// would never end.
+// settledLater says whether the same request has an earlier batch for the partition of batch i. That batch is settled
+// in the second stage, which begins only after the first stage has ended, so waiting for the batch would deadlock.
 func (c *produceCall) settledLater(i int) bool {
 	for j := range c.slots[:i] {
 		if p := c.slots[j].part; p != nil && p.Group == c.slots[i].part.Group {
@@ -77,7 +76,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	raftGroup, n, self := s.part.Group, int64(len(s.records))+batchOverhead, e.env.Cluster.NodeID()
 	transaction := c.transaction(s.header[:])
 	if transaction != nil {
-		n += int64(len(transaction.ID)) // the batch keeps it
+		n += int64(len(transaction.ID)) // the batch keeps the id in memory
 	}
 	var local request.Partition
 	if s.to.Node == self {
@@ -101,7 +100,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	if local != nil {
 		produceLocal(local, s.to.Epoch, transaction, s.validation, s.records, func(r partition.ProduceResult) {
 			o := e.outcomeOf(r, img, mode, raftGroup)
-			if o.BreaksRoute { // before the next batch gets the capacity
+			if o.BreaksRoute { // Break the route before Release lets the next batch proceed.
 				routes.Break(raftGroup, incarnation, !o.Resendable())
 			}
 			held.Release(e.env.Clock.Now().Sub(began), r.Err == nil)
@@ -127,7 +126,7 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 		took := e.env.Clock.Now().Sub(began)
 		stream.Release(took, o.Err == nil)
 		held.Release(took, o.Err == nil)
-		// The other node names a leader without knowing that the client has only one address.
+		// The other node names a leader without knowing that the client is in proxy mode.
 		if o.Err != nil && (o.Leader == proxy.NoLeader || mode.OneAddress) {
 			o.Leader = e.env.OtherLeader(img, mode, raftGroup)
 		}
@@ -137,8 +136,8 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 	})
 }
 
-// produceLocal gives a batch to a partition of this node, only in one term of its Raft group, because
-// another replica may have led between two terms of this node.
+// produceLocal passes a batch to a local partition, which accepts it only in the Raft term given by epoch. The term is
+// fixed because another replica may have been the leader between two terms of this node.
 func produceLocal(p request.Partition, epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte, done func(partition.ProduceResult)) {
 	if v != nil {
 		p.ProduceValidated(uint64(uint32(epoch)), t, *v, records, done)

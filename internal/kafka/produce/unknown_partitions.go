@@ -7,23 +7,24 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
-// In proxy mode this node may lack a partition that the client knows, and fail to get the latest
-// metadata (Env.ImageWith). It then refuses the batch with an error that clients retry. Such a batch
-// has no route, and a later batch would overtake it once the partition is known here. This node can't
-// tell a later batch from the retry. So it closes the connection instead of taking either, after the
-// answers to all earlier requests. The client then sends its batches in order.
+// In proxy mode this node may lack a partition that the client knows, and fail to get the latest metadata
+// (Env.ImageWith). It then refuses the batch with an error that clients retry. Such a batch has no route, and a later
+// batch would overtake it once the partition is known here. This node can't tell a later batch from the retry. So it
+// closes the connection instead of accepting either, after the answers to all earlier requests. The client then sends
+// its batches in order.
 
 var errMayReorder = errors.New("a batch was refused before this node knew its partition, " +
 	"and the client must send its batches again in order")
 
-// maxUnknownPartitions bounds the partitions that a connection remembers. One more closes it.
+// maxUnknownPartitions bounds the partitions that a connection remembers. A connection that exceeds the bound is
+// closed.
 const maxUnknownPartitions = 1024
 
 // unknownPartitions has the partitions for which a connection's batches were refused by metadata that
 // may have been out of date.
 type unknownPartitions struct {
 	parts   map[request.PartKey]bool
-	closing bool // no further batch is taken
+	closing bool // the connection accepts no more batches
 }
 
 // mayOvertake says whether a batch of the request might overtake one that was refused for an

@@ -16,11 +16,12 @@ import (
 // Batch is one produced batch on its way to the node that leads its partition.
 type Batch struct {
 	RaftGroup uint64
-	Epoch     int32 // of the leader that it is for
-	// Conn and Incarnation name its route on the node that forwards it.
+	Epoch     int32 // the leader epoch (Raft term) in which the batch may be written
+	// Conn and Incarnation identify the batch's route on the forwarding node: the client's connection, and the number
+	// of the route.
 	Conn        uint64
 	Incarnation uint32
-	// Transaction is nil for a plain batch.
+	// Transaction is nil for a non-transactional batch.
 	Transaction *partition.Transaction
 	// Validation is the schema validation result, and may be nil. Only its record errors are sent.
 	Validation *partition.ValidationResult
@@ -29,20 +30,20 @@ type Batch struct {
 
 const batchHeader = 1 + 8 + 4 + 8 + 4
 
-// transactional is the format of a batch that belongs to a transaction. It is sent only once there
-// are transactions, and then all nodes know it.
+// transactional is the format byte of a batch that belongs to a transaction. All nodes understand it by the time it is
+// sent, because transactions can't be used earlier.
 const transactional = 2
 
-// faulty marks a list of schema validation errors, which precedes a batch of either format that has
-// some. It is sent only for topics with schema validation, and then all nodes know it
+// faulty is the first byte of a list of schema validation errors. The list precedes a batch, of either format, that has
+// such errors. It is sent only for topics with schema validation, which requires all nodes to understand it
 // (transport.GuardVersion).
 const faulty = 3
 
-// encode writes, big endian: format, Raft group, leader epoch, connection, incarnation of the
-// route; for a transaction 1 if the partition joins it, and the transactional id; records.
+// encode writes these fields in big-endian order: the format byte, RaftGroup, Epoch, Conn and Incarnation. A
+// transactional batch continues with one byte for Transaction.Joins, and the transactional id. The records come last.
 //
-// The records are copied. The stream may keep them after the client was answered, and they would
-// keep the whole request in memory, which no limit counts any more.
+// The records are copied because the stream may hold them after the client has had its response. The original slice
+// would keep the whole request in memory, which no memory limit accounts for any more.
 func (f *Batch) encode() []byte {
 	size, kind := batchHeader, byte(format)
 	if f.Transaction != nil {
@@ -112,14 +113,14 @@ func Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	})
 }
 
-// notForwarded is the outcome of a batch if the stream to the leader's node failed, and not the
+// notForwarded returns the outcome of a batch whose error comes from the stream to the leader's node, not from the
 // leader.
 func notForwarded(node int32, err error) Outcome {
 	var remote *transport.RemoteError
 	k := kerr.RequestTimedOut // the batch may have been written
 	switch {
 	case errors.Is(err, transport.ErrUnknownOutcome), errors.As(err, &remote):
-	case errors.Is(err, transport.ErrOverloaded): // these two come together with ErrNotSent
+	case errors.Is(err, transport.ErrOverloaded): // ErrOverloaded and ErrTooLarge also match ErrNotSent, so they come first
 		k = kerr.NotEnoughReplicas
 	case errors.Is(err, transport.ErrTooLarge):
 		k = kerr.MessageTooLarge

@@ -8,8 +8,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// A route fails the batches after a failed batch until the failure is answered. Batches that the
-// client sent before it read that answer may arrive later still:
+// After a batch fails, its route rejects later batches only until the client has been sent the error. But batches that
+// the client sent before it read the error may arrive after that:
 //
 //  1. An idempotent producer sends the batches 1 and 2. Batch 1 fails, and its error is answered.
 //  2. The route has ended, so that batch 2, which was in the socket, begins a new one and reaches
@@ -17,25 +17,26 @@ import (
 //  3. A partition that knows the producer refuses batch 2 as out of order. One that does not
 //     refuses it only once. If all this happens again, it writes batch 2 and never takes batch 1.
 //
-// So a connection records the gap that a failed batch leaves in its producer's sequence. Until that
-// batch comes again, or the producer's epoch changes, no later one passes.
+// So a connection records the gap that a failed batch leaves in its producer's sequence. The producer's later batches
+// are rejected until the client retries the failed batch, or the producer's epoch changes.
 //
 // The client may send the batch again on another connection, to another node. A gap that is left
 // here must not block the producer if this node leads later. So the gap is closed once the
 // partition has the batch.
 //
-// Time alone closes no gap: a quota or a slow partition can keep a batch in the socket for any
-// time. But a gap that is older than gapAge moves to the next batch that it blocks, so that this
-// batch passes when it comes again.
+// A gap is never closed by a timeout alone, because a quota or a slow partition can keep a batch in the socket
+// indefinitely. But when a gap older than gapAge blocks a batch, the gap moves to that batch's sequence, so the retry
+// of that batch is accepted.
 
-// gapAge is below the time that clients allow for a delivery.
+// gapAge is the age at which a gap expires, as described above. It is shorter than the clients' delivery timeouts.
 const gapAge = 5 * time.Second
 
-// maxGaps bounds the gaps of one connection. Beyond it the partition's own checks remain.
+// maxGaps bounds the gaps of one connection. Further gaps are not recorded, which leaves only the partition's own
+// sequence checks.
 const maxGaps = 4096
 
-// Sequence is the place of a batch among those of its producer. Producer is -1 if the producer is
-// not idempotent.
+// Sequence has the producer id, producer epoch and base sequence of a batch. Producer is -1 if the producer is not
+// idempotent.
 type Sequence struct {
 	Producer int64
 	Epoch    int16
@@ -70,8 +71,8 @@ type gap struct {
 
 func (g gap) expired(now time.Time) bool { return now.Sub(g.since) >= gapAge }
 
-// RecordGap records that a batch failed through no fault of its own. Of several batches of a
-// producer the first counts.
+// RecordGap records that a batch failed with a retriable error. If several batches of a producer fail, the gap is at
+// the earliest sequence.
 func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
 	if s.Producer < 0 {
 		return
@@ -90,9 +91,9 @@ func (rs *Routes) RecordGap(raftGroup uint64, s Sequence) {
 	rs.gaps[k] = gap{s, now}
 }
 
-// Blocked returns why a batch must not pass: one before it failed and has not come again. It
-// returns "" if the batch may pass. written says whether the partition is known to have a batch.
-// RecordGap must follow for a batch that is blocked.
+// Blocked returns a reason if a batch must be rejected because an earlier batch failed and has not been retried.
+// Otherwise it returns "". written reports whether the partition is known to have a batch. The caller must call
+// RecordGap for a blocked batch.
 func (rs *Routes) Blocked(raftGroup uint64, s Sequence, written func(Sequence) bool) (reason string) {
 	if s.Producer < 0 {
 		return ""

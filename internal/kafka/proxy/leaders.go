@@ -12,7 +12,7 @@ type Leader struct {
 	Node, Epoch int32
 }
 
-// NoLeader names none.
+// NoLeader is the Leader of a response that names no leader.
 var NoLeader = Leader{-1, -1}
 
 // LeaderChanges remembers when this node first got a request for a partition after its leader had
@@ -20,7 +20,7 @@ var NoLeader = Leader{-1, -1}
 // After that it tells the clients the new leader.
 type LeaderChanges struct {
 	Clock clock.Clock
-	Age   time.Duration // from which a change is old
+	Age   time.Duration // the age at which a change counts as old
 	// Lapse is the time without a call of Old after which a change counts as new again. Zero means
 	// never.
 	Lapse time.Duration

@@ -20,8 +20,8 @@ type Outcome struct {
 	// BreaksRoute says that the batch failed through no fault of its own, and that the batches
 	// after it on its route must fail too.
 	BreaksRoute bool
-	// Final says that the client must learn of the failure, so that the batch is not sent again
-	// from here. It is not sent to other nodes.
+	// Final says that the client must learn of the failure, so that the batch is not sent again from here. This field
+	// is not sent to other nodes.
 	Final bool
 }
 
@@ -30,8 +30,8 @@ func Refused(k *kerr.Error) Outcome {
 	return Outcome{Err: k, Message: k.Description, BaseOffset: -1, AppendTime: -1, LogStart: -1, Leader: NoLeader}
 }
 
-// Resendable says, of an outcome that breaks its route, that the batch is certainly not in the log
-// and may be sent again from here.
+// Resendable reports whether the batch is certainly not in the log, so that this node may send it again. It is
+// meaningful only if BreaksRoute is set.
 func (o *Outcome) Resendable() bool {
 	return !o.Final && (o.Err == kerr.NotLeaderForPartition || o.Err == kerr.NotEnoughReplicas)
 }
@@ -127,7 +127,7 @@ func takeRecordErrors(b []byte) (records []partition.RecordError, rest []byte, e
 	return records, b, nil
 }
 
-// appendText appends a length of two bytes and the text, which is cut at maxText.
+// appendText appends a length of two bytes and the text, which is truncated to maxText bytes.
 func appendText(b []byte, s string) []byte {
 	s = s[:min(len(s), maxText)]
 	b = binary.BigEndian.AppendUint16(b, uint16(len(s)))

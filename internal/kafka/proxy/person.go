@@ -3,7 +3,7 @@ package proxy
 // Person identifies a user of another node's console. At most one of User and Certificate is not
 // empty.
 type Person struct {
-	// User has authenticated with a password, and Certificate is the name in a certificate.
+	// User is the name of a user who authenticated with a password. Certificate is the name in a client certificate.
 	User, Certificate string
 	// Host is the IP address of the browser.
 	Host string

@@ -11,7 +11,8 @@ import (
 // MaxReadable bounds the replicas of one call of AskReadable.
 const MaxReadable = 10_000
 
-// Readable names a replica that consumers may be sent to, if it has reached the high watermark.
+// Readable identifies a follower that a leader wants to redirect consumers to (KIP-392), and the high watermark that
+// the follower must have reached.
 type Readable struct {
 	RaftGroup     uint64
 	HighWatermark int64

@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Receiver takes the batches that other nodes forward to partitions which this node leads. It keeps
-// the batches of each route in order.
+// Receiver handles the batches that other nodes forward to partitions which this node leads. It keeps the batches of
+// each route in order.
 type Receiver struct {
 	queues   queues
 	failures failures
@@ -31,9 +31,9 @@ func NewReceiver(clk clock.Clock) *Receiver {
 	return &Receiver{queues: queues{tasks: clock.Group{Clock: clk}}}
 }
 
-// Receive takes one request of the ordered stream of another node. It does not block, and reply is
-// called exactly once. produce is called for the batch, with followsFailure set if a batch before
-// it on its route failed, and calls done exactly once.
+// Receive handles one batch from another node's ordered stream. It does not block, and reply is called exactly once.
+// produce is called for the batch, with followsFailure set if a batch before it on its route failed, and calls done
+// exactly once.
 //
 // The stream carries the batches of many connections. Checking a compressed batch takes time, so
 // each route has a queue of its own, and no route waits for another.
@@ -77,8 +77,9 @@ type failures struct {
 	recent, older map[routeKey]failure // recent replaces older when it is full
 }
 
-// failure is the failed batch of a route that arrived last. A batch can outlast its incarnation and
-// fail later than one of the next. The numbers of incarnations give no order across a restart.
+// failure identifies, among the failed batches of a route, the batch that arrived last. The order of the failures can't
+// be used, because a batch of an old incarnation may fail after a batch of the next incarnation. Incarnation numbers
+// can't be compared either, because they begin again when the forwarding node restarts.
 type failure struct {
 	incarnation uint32
 	arrival     uint64
@@ -112,8 +113,8 @@ func (f *failures) getLocked(k routeKey) (known failure, ok bool) {
 	return known, ok
 }
 
-// queues runs functions: those of one key one after the other, and those of different keys at the
-// same time. The waiting functions are bounded by the bytes that a peer may have in flight.
+// queues runs functions. Functions with the same key run in order, and functions with different keys run concurrently.
+// The length of the queues is bounded by the bytes that a peer may have in flight.
 type queues struct {
 	mu     sync.Mutex
 	busy   map[routeKey][]func() // the functions waiting behind the function that runs

@@ -1,5 +1,14 @@
-// Package proxy forwards client requests to the nodes that can serve them, and keeps produced batches
-// in order on the way.
+// Package proxy forwards client requests to the nodes that can serve them, and keeps produced batches in order on the
+// way.
+//
+// The package uses these terms:
+//   - A route tracks the in-flight batches from one client connection to one partition. It ends when its last batch has
+//     been answered.
+//   - An incarnation is a number that distinguishes a route from earlier and later routes to the same partition.
+//   - A route is broken once a batch on it has failed for a reason outside the batch, such as a leader change. The
+//     route has failed if this node will not resend that batch.
+//   - A gap is the sequence of an idempotent producer's failed batch, which later batches must not overtake.
+//   - The ordered stream carries forwarded batches from one node to another, in the order in which they were sent.
 //
 // There are two paths:
 //   - A produced batch goes to the node that leads its partition, over the ordered stream between nodes
@@ -27,10 +36,9 @@ type Forwarder interface {
 	PeerVersion(node int32) uint32
 	// Call asks a node and waits for its answer.
 	Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error)
-	// Forward sends one request of the ordered stream to a node: the node handles them in the order
-	// of the calls. It does not block; done is called exactly once, from anywhere, and must not
-	// block. No request is sent between one that was not and the call of its done. body must not be
-	// changed afterwards.
+	// Forward sends one request of the ordered stream to a node: the node handles them in the order of the calls. It
+	// does not block; done is called exactly once, from anywhere, and must not block. If a request could not be sent,
+	// no later request is sent until the failed request's done has been called. body must not be changed afterwards.
 	Forward(node int32, method uint16, body []byte, done func(body []byte, err error))
 }
 
@@ -40,8 +48,8 @@ type Client struct {
 	Principal string // empty if it does not matter
 }
 
-// Ask sends req to a node and returns its answer, whose shape the caller knows. client is nil where
-// the client's identity does not matter.
+// Ask sends req to a node and returns the response, which it validates against shape, the response's wire layout.
+// client is nil if the client's identity does not matter.
 func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg.Request, shape *wire.Shape) (kmsg.Response, error) {
 	method, body := rpc.MethodRequest, []byte(nil)
 	if client != nil {
@@ -64,8 +72,8 @@ func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg
 	return resp, nil
 }
 
-// DecodeAnswer decodes the answer of another node. It is walked first, like a request, so that no
-// node can make this one run out of memory.
+// DecodeAnswer decodes the answer of another node. It first validates the lengths in the response, as is done for
+// requests, so that no node can make this one run out of memory.
 func DecodeAnswer(resp kmsg.Response, shape *wire.Shape, b []byte) error {
 	if _, _, err := shape.WalkAnswer(resp.GetVersion(), resp.IsFlexible(), b); err != nil {
 		return err
@@ -75,7 +83,7 @@ func DecodeAnswer(resp kmsg.Response, shape *wire.Shape, b []byte) error {
 
 // Asked is a request that another node sent with Ask.
 type Asked struct {
-	Client       *Client // nil if the node did not say
+	Client       *Client // nil if the forwarding node did not identify the client
 	Key, Version int16
 	Body         []byte
 }

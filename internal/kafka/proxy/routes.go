@@ -10,10 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// Routes keeps the produced batches of one connection in order, for each partition
-// (docs/internals/raft.md, rule 21): batches go one way, to one leader of one term, and none
-// overtakes another. It is used by both of the connection's goroutines, and by the goroutine that
-// completes a batch.
+// Routes keeps the produced batches of one connection in order, for each partition (docs/internals/raft.md, rule 21):
+// all in-flight batches are sent to the same leader in the same term, and none overtakes another. It is used by both of
+// the connection's goroutines, and by the goroutine that completes a batch.
 //
 // A batch fails in one of two ways:
 //   - It did not get through, because its leader is gone or has no capacity, and is certainly not
@@ -33,9 +32,9 @@ type Routes struct {
 	forwarding sync.Mutex
 
 	mu     sync.Mutex
-	routes map[uint64]*route // by Raft group, whose ids are never used again; nil before the first
+	routes map[uint64]*route // by Raft group id, which is never reused; allocated on first use
 	gaps   map[gapKey]gap
-	// pipelined: a batch came while another was in flight to its partition.
+	// pipelined is set once the client has sent a batch while another batch to the same partition was in flight.
 	pipelined bool
 	// redirected has the leader that the client was last sent to, by Raft group.
 	redirected map[uint64]Leader
@@ -44,9 +43,9 @@ type Routes struct {
 // route is the state of a connection's batches to one partition, while any is in flight.
 type route struct {
 	outstanding int
-	broken      bool      // a batch did not get through
+	broken      bool      // a batch failed, and this node may resend it
 	failed      bool      // a batch failed permanently
-	told        time.Time // when the client was first told of that; zero before
+	told        time.Time // when the client was first sent that failure; zero until then
 	leader      Leader
 	// incarnation lets the leader's node distinguish this route from the next one to the same partition.
 	incarnation uint32
@@ -113,7 +112,7 @@ func (rs *Routes) routeLocked(raftGroup uint64, leader Leader) *route {
 	return r
 }
 
-// EnterLate adds a batch that could not wait any longer. It must fail.
+// EnterLate adds a batch that can't wait any longer for Enter to succeed. The caller must fail the batch.
 func (rs *Routes) EnterLate(raftGroup uint64) (incarnation uint32) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -122,11 +121,12 @@ func (rs *Routes) EnterLate(raftGroup uint64) (incarnation uint32) {
 	return r.incarnation
 }
 
-// Forward is the function Forward for a batch on a route. A batch before it may have failed since
+// Forward sends a batch that is on a route, using the package-level Forward. An earlier batch may have failed since
 // Enter, for example during the wait for capacity. Then this batch fails too, and is not sent.
 //
-// A Forwarder sends nothing until it has reported a request that was not sent. So the report of a
-// failure waits for a later batch that has passed the check, and the Forwarder refuses that batch.
+// A later batch may already have passed that check when an earlier batch fails. So the callback of the failed batch
+// waits for the forwarding lock. A Forwarder sends nothing until it has reported an unsent request, and therefore
+// rejects the later batch.
 func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outcome)) {
 	rs.forwarding.Lock()
 	defer rs.forwarding.Unlock()
@@ -151,7 +151,7 @@ func (rs *Routes) Forward(to Forwarder, node int32, batch *Batch, done func(Outc
 	})
 }
 
-// Broken says whether a batch of this incarnation of the route did not get through.
+// Broken says whether a batch of this incarnation of the route has failed (see Break).
 func (rs *Routes) Broken(raftGroup uint64, incarnation uint32) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -159,8 +159,9 @@ func (rs *Routes) Broken(raftGroup uint64, incarnation uint32) bool {
 	return r != nil && r.incarnation == incarnation && r.broken
 }
 
-// Break marks the route of a batch that did not get through. forGood says that the batch will not
-// be sent again from here. A later incarnation of the route is left as it is.
+// Break marks a route as broken, because one of its batches has failed. If forGood is set, this node will not resend
+// the batch, and the route is marked as failed too. Break does nothing if the partition's route now has another
+// incarnation.
 func (rs *Routes) Break(raftGroup uint64, incarnation uint32, forGood bool) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -172,8 +173,8 @@ func (rs *Routes) Break(raftGroup uint64, incarnation uint32, forGood bool) {
 	}
 }
 
-// Fail marks the route of a batch whose client is told of a failure that was not the batch's own
-// fault.
+// Fail marks a route as failed, and starts the failureAge period. It is called when the client is sent an error that
+// was not the batch's own fault.
 func (rs *Routes) Fail(raftGroup uint64) {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
@@ -196,10 +197,9 @@ func (rs *Routes) Failed(raftGroup uint64) bool {
 // maxRedirected bounds the redirects that a connection remembers. Beyond it batches are forwarded.
 const maxRedirected = 4096
 
-// Redirect says whether a batch without a sequence is refused, so that the client sends it to the
-// leader. It is not refused if the client has sent a batch before the last one to the same
-// partition was answered. But after one refusal all batches for that leader are refused, because a
-// forwarded batch would overtake the retry. old is the result of LeaderChanges.Old.
+// Redirect reports whether to reject a non-idempotent batch so that the client resends it to the leader. The batch is
+// not rejected if the client has pipelined batches to any partition. But after one refusal all batches for that leader
+// are refused, because a forwarded batch would overtake the retry. old is the result of LeaderChanges.Old.
 func (rs *Routes) Redirect(raftGroup uint64, leader Leader, old bool) bool {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()

@@ -14,21 +14,23 @@ import (
 // MaxShareItems bounds the partitions of one call of AskShares.
 const MaxShareItems = 256
 
-// ShareCall asks the leaders of partitions about their state of a share group.
+// ShareCall asks partition leaders to report or change a share group's state in their partitions. Stamp is the fencing
+// token of the group's coordinator.
 type ShareCall struct {
 	Group string
 	Stamp share.Stamp
-	// Timestamp and Committed say, as in ListOffsets, where items with a negative Start begin.
+	// Timestamp and Committed select the start offset of items whose Start is negative. They mean the same as the
+	// timestamp and read_committed in ListOffsets.
 	Timestamp int64
 	Committed bool
 	Items     []ShareItem
-	// WithFinished asks for adminapi.Jobs.Finished.
+	// WithFinished asks for the ranges of finished records above the group's start offset (adminapi.Jobs.Finished).
 	WithFinished bool
-	// Finished has, by Raft group, the records that are done after a Reset.
+	// Finished has, by Raft group, the offset ranges to mark as done after the start offset is reset.
 	Finished map[uint64]share.Finished
 }
 
-// HasRanges reports whether the call or its answer may have many ranges for each item. Such a call is
+// HasRanges reports whether the call or its answer may have many finished offset ranges for each item. Such a call is
 // sent as JSON, which release 0.4.0 can't read.
 func (c *ShareCall) HasRanges() bool { return c.WithFinished || len(c.Finished) > 0 }
 
@@ -46,12 +48,12 @@ type ShareResult struct {
 	Jobs  *adminapi.Jobs // may be nil
 }
 
-// ShareProgress is the part of a ShareResult that all releases send. An answer has it for each
-// item, then a byte for each Limit, and then any Jobs in JSON, by index. Release 0.4.0 neither
-// sends nor reads those bytes.
+// ShareProgress is the part of a ShareResult that all releases send. An encoded response has a ShareProgress for each
+// item, then one byte for each item's Limit, and then any Jobs as JSON, keyed by item index. Release 0.4.0 neither
+// sends nor reads the limits and the jobs.
 type ShareProgress struct {
-	Code       int16 // Kafka's
-	Epoch      int32 // the leader's
+	Code       int16 // the Kafka error code
+	Epoch      int32 // the leader epoch
 	Start, Lag int64
 }
 

@@ -11,19 +11,20 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// Two calls connect the partitions of a transaction with its coordinator. Both name a Kafka error
-// in the answer, 0 for none.
+// Two calls connect the partitions of a transaction with its coordinator. A partition's leader calls AskJoin, and the
+// coordinator calls AskEnd. Both responses carry Kafka error codes, with 0 for success.
 
-// MaxEndings bounds the markers of one call.
+// MaxEndings bounds the transaction markers in one call of AskEnd.
 const MaxEndings = 1000
 
-// Ending asks for a marker in the partition of a Raft group.
+// Ending asks for a transaction marker (commit or abort) in the partition of a Raft group.
 type Ending struct {
 	RaftGroup uint64
 	partition.Ending
 }
 
-// AskJoin asks the coordinator of a transactional id on another node for the number of a producer's
+// AskJoin asks the transaction coordinator on another node to verify that a partition belongs to a producer's ongoing
+// transaction or, with req.Add, to add the partition. It returns the number by which the coordinator identifies that
 // transaction.
 func AskJoin(ctx context.Context, to Forwarder, node int32, req *partition.JoinRequest) (number int64, code int16, err error) {
 	version := to.PeerVersion(node)

@@ -19,8 +19,8 @@ import (
 // its client is about to give up: request.timeout.ms is 30 s by default.
 const MemoryTimeout = 25 * time.Second
 
-// DecodedMin is the size in bytes from which requests and answers count. Smaller ones are bounded by
-// the number of requests in flight.
+// DecodedMin is the size in bytes from which requests and responses count against the memory limits. Smaller ones are
+// bounded by the number of requests in flight.
 const DecodedMin = 64 << 10
 
 // ErrBusy refuses a large request that has waited for memory too long.
@@ -38,10 +38,11 @@ func (busyError) Overloaded() bool { return true }
 // HeldResponse is a response whose records hold memory or files until it has been sent.
 type HeldResponse interface {
 	kmsg.Response
-	// AppendParts is AppendTo, once, for a client's connection. If it leaves large records where they
-	// are, parts has them between the pieces of encoded. Otherwise parts is nil.
+	// AppendParts encodes the response for a client's connection, like AppendTo, and may be called only once. It may
+	// avoid copying large records. In that case parts is the complete response: slices of encoded, with the records
+	// between them. Otherwise parts is nil.
 	AppendParts(dst []byte) (encoded []byte, parts []payload.Part)
-	// Release gives back what the records hold. It must be called exactly once.
+	// Release releases the memory and the files that the records hold. It must be called exactly once.
 	Release()
 }
 
@@ -67,15 +68,15 @@ func (e *Env) Reserve(ctx context.Context, rc *Context, n int64) error {
 	return nil
 }
 
-// noMemory refuses a request whose answer of n bytes finds no memory.
+// noMemory counts and returns the error for a request that could not reserve n bytes for its response.
 func (e *Env) noMemory(rc *Context, n int64) error {
 	e.CountStarved(rc.Key)
 	return fmt.Errorf("%s: a response of about %d KiB: %w", Name(rc.Key, rc.Version, rc.ClientID), n>>10, ErrBusy)
 }
 
-// ReserveAnswer is Reserve for an answer whose size a small request does not limit. It refuses an
-// answer of more than MaxAnswerBytes. For example, a request can name the same offset a thousand
-// times, and each time get its metadata.
+// ReserveAnswer is like Reserve, for a response that may be arbitrarily large even if the request is small. It refuses
+// an answer of more than MaxAnswerBytes. For example, a request can name the same offset a thousand times, and each
+// time get its metadata.
 func (e *Env) ReserveAnswer(ctx context.Context, rc *Context, n int64) error {
 	if err := e.CheckAnswerSize(rc, n); err != nil {
 		return err
@@ -83,8 +84,9 @@ func (e *Env) ReserveAnswer(ctx context.Context, rc *Context, n int64) error {
 	return e.Reserve(ctx, rc, n)
 }
 
-// ReserveBuilt is Reserve for an answer that takes its n bytes already, and that can't be asked for
-// again: its request has changed a group. Only few such answers may wait. It returns the answer.
+// ReserveBuilt is like Reserve, for a response that already occupies n bytes and can't be rebuilt later, because its
+// request has changed a group. Env.Built limits the bytes of such responses that wait for memory. ReserveBuilt returns
+// resp for the caller's convenience.
 func (e *Env) ReserveBuilt(ctx context.Context, rc *Context, resp kmsg.Response, n int) (kmsg.Response, error) {
 	if e.growTo(rc, int64(n), false) {
 		return resp, nil
@@ -96,9 +98,9 @@ func (e *Env) ReserveBuilt(ctx context.Context, rc *Context, resp kmsg.Response,
 	return resp, e.Reserve(ctx, rc, int64(n))
 }
 
-// Collect builds an answer whose size is known only afterwards, for example because other nodes
-// send its parts. fill sets one part, and returns the memory that it takes. It runs for several
-// parts at a time, and may run twice for each, so it must change nothing.
+// Collect builds an answer whose size is known only afterwards, for example because other nodes send its parts. fill
+// sets one part, and returns the memory that it takes. fill runs concurrently for several parts, and may run twice for
+// each part, so it must have no side effects.
 //
 // A request keeps no parts while it waits for memory, because any number of requests may wait. If
 // memory is short, Collect drops the parts and only adds up their sizes. Then it waits for the sum,
@@ -138,8 +140,8 @@ func Collect[T any](e *Env, ctx context.Context, rc *Context, parts []T, fill fu
 	}
 }
 
-// growTo has a request hold at least n bytes, if that needs no waiting. With force it takes them
-// even beyond the limit.
+// growTo raises a request's reservation to at least n bytes without waiting, and reports whether it succeeded. With
+// force it reserves the bytes even beyond the limit.
 func (e *Env) growTo(rc *Context, n int64, force bool) bool {
 	switch {
 	case n < DecodedMin || n <= rc.held:
@@ -161,7 +163,7 @@ func (e *Env) CheckAnswerSize(rc *Context, n int64) error {
 	return nil
 }
 
-// AnswerTooLarge returns the error for an answer of n bytes, of which most are allowed.
+// AnswerTooLarge returns the error for an answer of n bytes that exceeds the limit most.
 func AnswerTooLarge(rc *Context, n, most int64) error {
 	return fmt.Errorf("%s: the response would have about %d KiB, and the limit is %d: ask for less at a time",
 		Name(rc.Key, rc.Version, rc.ClientID), n>>10, most>>10)

@@ -23,15 +23,15 @@ type Context struct {
 	// Memory is the bytes that the request holds, with its frame.
 	Memory int64
 
-	// FromPeer says that the node Peer asks on behalf of a client. This node must answer without
-	// asking a third one. ForwardedHost is the client's address, if that node has given it.
+	// FromPeer says that the node Peer has forwarded the request for a client. This node must answer without asking a
+	// third one. ForwardedHost is the client's address, if that node has given it.
 	FromPeer      bool
 	Peer          int32
 	ForwardedHost string
 
 	// Subject has the requesting client and its permissions.
 	access.Subject
-	// Session is that of the client's connection to this node. It is nil if another node asks.
+	// Session is the session of the client's connection to this node. It is nil for a forwarded request.
 	Session *access.Session
 	// Quota counts the request against the client's quotas.
 	Quota access.Meter
@@ -66,9 +66,9 @@ func (rc *Context) Reserved() int64 { return rc.held }
 // Unanswered says that the connection must end without an answer, because this node stops.
 func (rc *Context) Unanswered() bool { return rc.unanswered }
 
-// Abandoned says whether the client has closed the connection. The client may have continued through
-// another node while this one was stalled. Its old request would then undo newer ones. A request's
-// context does not end before the connection's reader finds the end of the stream.
+// Abandoned says whether the client has closed the connection. The client may have continued through another node while
+// this one was stalled. Its old request would then undo newer ones. Checking the request's context is not enough,
+// because the context ends only when the connection's reader finds the end of the stream.
 func (rc *Context) Abandoned() bool {
 	return rc.Session != nil && rc.Session.ClosedByClient()
 }

@@ -78,12 +78,12 @@ type Partition interface {
 	// LastSequence returns the last sequence of an idempotent producer that was applied, and its
 	// epoch; false if there is none.
 	LastSequence(producer int64) (epoch int16, sequence int32, ok bool)
-	// Opened reports whether the replica has its state. Without it, its offsets and producers are
-	// not those of the partition.
+	// Opened reports whether the replica has loaded its state. Until then, the offsets and producers that it reports
+	// are not valid.
 	Opened() bool
 	// ProducerCount returns the number of idempotent producers that are remembered.
 	ProducerCount() int
-	// Producers lists them by ascending id.
+	// Producers lists the remembered idempotent producers by ascending id.
 	Producers() []partition.ProducerState
 	// Size returns the bytes of record batches on disk.
 	Size() int64
@@ -118,9 +118,9 @@ type Cluster interface {
 	Await(ctx context.Context, cond func() bool) error
 }
 
-// Controller decides about topics, configs and producer ids; *controller.Controller is one. The
-// controller of any node takes every call: it forwards it to the leader of the metadata group, and
-// tries again until ctx ends. There is one result for each item, in the order of the items.
+// Controller decides about topics, configs and producer ids; *controller.Controller is one. The controller of any node
+// accepts every call, forwards the call to the leader of the metadata group, and tries again until ctx ends. There is
+// one result for each item, in the order of the items.
 type Controller interface {
 	CreateTopics(ctx context.Context, topics []controller.NewTopic, validateOnly bool) []controller.TopicResult
 	DeleteTopics(ctx context.Context, topics []controller.TopicKey) []controller.TopicResult

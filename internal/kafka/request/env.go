@@ -25,13 +25,13 @@ type Config struct {
 	Registerer prometheus.Registerer
 	// Draining is closed when the server stops. Long polls then answer at once.
 	Draining <-chan struct{}
-	// AnswerShape returns the shape of the answers of an API that nodes ask each other for.
+	// AnswerShape returns the wire layout of the responses of an API that nodes forward to each other.
 	AnswerShape func(key int16) *wire.Shape
 
 	// RequestTimeout bounds requests that have no timeout of their own.
 	RequestTimeout time.Duration
-	// AnswerBytes bounds the memory of all large answers without records, and MaxAnswerBytes that of
-	// one.
+	// AnswerBytes bounds the memory of all large answers without records, and MaxAnswerBytes the memory of a single
+	// answer.
 	AnswerBytes, MaxAnswerBytes int
 	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests.
 	LeaderChangeAge time.Duration
@@ -45,11 +45,13 @@ type Env struct {
 	// the new leader.
 	LeaderChanges proxy.LeaderChanges
 
-	// These limit the bytes of large answers without records (answers.go): of those to clients, of
-	// those to other nodes, and of those that are built already and wait for memory.
+	// These fields limit the bytes of large responses without records (answers.go). Answers is for responses to
+	// clients, and PeerAnswers for responses to other nodes. Built is for responses that are already built and still
+	// wait for one of the other two limits.
 	Answers, PeerAnswers, Built *capacity.Limit
-	// These limit the forwarded requests that may wait long at other nodes (peer.go): the requests of
-	// consumer groups, mostly joins, and fetches, with one long poll at each node.
+	// These fields limit the forwarded requests that may wait at other nodes for a long time (peer.go). GroupCalls
+	// counts consumer group requests, which are mostly joins. Polls counts fetches, each of which has one long poll at
+	// each node.
 	GroupCalls, Polls CallLimit
 
 	errors   *prometheus.CounterVec

@@ -42,9 +42,9 @@ var codes = []struct {
 	err  error
 	code *kerr.Error
 }{
-	// The request may have been carried out. An idempotent producer answers this code by sending
-	// the same sequence again. It comes first because such an error also wraps its cause, whose own
-	// code would promise that nothing was done.
+	// The request may have been carried out. An idempotent producer answers this code by sending the same sequence
+	// again. This entry comes first because such an error also wraps its cause, whose own code would promise that
+	// nothing was done.
 	{multiraft.ErrUnknownOutcome, kerr.RequestTimedOut},
 	{partition.ErrCorrupt, kerr.CorruptMessage},
 	{partition.ErrRecordTooLarge, kerr.MessageTooLarge},
@@ -135,8 +135,7 @@ var codes = []struct {
 	{consumer.ErrUnsupportedVersion, kerr.UnsupportedVersion},
 
 	{multiraft.ErrNotLeader, kerr.NotLeaderForPartition},
-	// Certainly not in the log. Clients retry NOT_ENOUGH_REPLICAS without asking for metadata each
-	// time.
+	// The batch is certainly not in the log. Clients retry NOT_ENOUGH_REPLICAS without asking for metadata each time.
 	{multiraft.ErrOverloaded, kerr.NotEnoughReplicas},
 	{multiraft.ErrStopped, kerr.NotLeaderForPartition},
 	{multiraft.ErrFenced, kerr.KafkaStorageError},

@@ -15,15 +15,16 @@ type Health interface {
 	LeadsAny(node int32) bool
 }
 
-// Healthy reports whether a node is reachable and not degraded. A request waits only for healthy nodes,
-// unless another node leads the partition that it needs.
+// Healthy reports whether a node is reachable and not degraded. A request waits only for healthy nodes, unless it needs
+// a partition that an unhealthy node leads.
 func Healthy(c Cluster, node int32) bool { return c.Live(node) && !c.Health().IsDegraded(node) }
 
-// evictionGrace is how long a node that can't forward keeps a new connection in proxy mode.
+// evictionGrace is how long a node with a network failure, which keeps it from forwarding, leaves a new proxy mode
+// connection open.
 const evictionGrace = 3 * time.Second
 
 // ShouldEvict reports whether to close a client's connection, because this node has become degraded or
-// network-partitioned since it was opened. If a load balancer sends the client back here, the new
+// network-partitioned since the connection was opened. If a load balancer sends the client back here, the new
 // connection is served, unless this node can't reach all leaders.
 func (e *Env) ShouldEvict(opened time.Time, mode ListenerConfig) bool {
 	h := e.Cluster.Health()

@@ -23,10 +23,9 @@ type ListenerConfig struct {
 // Kafka's clients see all nodes at one address.
 const ConsoleListener = "(console)"
 
-// OlderListener replaces ConsoleListener for a node of an earlier release, which does not answer
-// another node's console. This node answers in its place, and asks it by the requests of proxy mode,
-// which every release knows. Facts that only the older node knows, about its disk and its configs, are
-// missing.
+// OlderListener replaces ConsoleListener when a console request is for a node of an earlier release, which can't serve
+// another node's console. This node then handles the request as in proxy mode, whose forwarded requests every release
+// supports. The response lacks what only the older node knows about its disk and its configs.
 const OlderListener = "(console for an older node)"
 
 // HTTPListener is the listener of the requests that the HTTP gateway makes for its clients. It is in

@@ -13,12 +13,12 @@ const warningInterval = 10 * time.Second
 // their users.
 type warningLimiter struct {
 	mu    sync.Mutex
-	kinds map[string]*warningState // by message, of which there are a few
+	kinds map[string]*warningState // by log message; there are only a few messages
 }
 
 type warningState struct {
 	last time.Time
-	left int // not logged since
+	left int // the number of warnings suppressed since last
 }
 
 // WarnRateLimited logs a refusal at WARN, unless one of its kind was logged a moment ago.

@@ -38,8 +38,8 @@ type PartKey struct {
 	Index int32
 }
 
-// OtherLeader names the leader of a Raft group if it is another node that clients can be sent to. In
-// proxy mode they are sent to none.
+// OtherLeader names the leader of a Raft group if it is another node that clients can be sent to. In proxy mode it
+// always returns proxy.NoLeader.
 func (e *Env) OtherLeader(img *metadata.Image, mode ListenerConfig, raftGroup uint64) proxy.Leader {
 	node, epoch := e.Cluster.Leader(raftGroup)
 	if mode.OneAddress || node < 0 || epoch < 0 || node == e.Cluster.NodeID() || img.Nodes[node] == nil || !e.Cluster.Live(node) {

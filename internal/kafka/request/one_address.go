@@ -20,9 +20,10 @@ import (
 //     addresses would have asked (Elsewhere). The other node answers, and does not forward the
 //     request again.
 
-// Elsewhere returns the node to which a request about a Raft group must be forwarded: in proxy mode,
-// its leader. It returns -1 if this node leads the group or, in other modes, tells the client which
-// node does. known is false if the request must be forwarded, and no leader is known.
+// Elsewhere returns the node to which a request about a Raft group must be forwarded. In proxy mode that is the Raft
+// group's leader. It returns -1 if this node must respond itself: because it is the leader, because the request was
+// already forwarded, or because the client is not in proxy mode and can be redirected. known is false if the request
+// must be forwarded but no leader is known.
 func (e *Env) Elsewhere(rc *Context, raftGroup uint64) (node int32, known bool) {
 	if !rc.Mode.OneAddress || rc.FromPeer {
 		return -1, true
@@ -40,9 +41,9 @@ func (e *Env) Elsewhere(rc *Context, raftGroup uint64) (node int32, known bool) 
 // consumer's position. The confirmation fails once the other replicas are deleted.
 func (rc *Context) MayReachDeleted() bool { return rc.Mode.OneAddress || rc.FromPeer }
 
-// ImageWith returns this node's metadata. In proxy mode the client may have learnt of a new topic from
-// another node earlier than this node. So if has says that the metadata lacks something that the
-// request names, ImageWith waits for the latest metadata. outdated says that the wait has failed.
+// ImageWith returns this node's metadata. In proxy mode the client may have learnt of a new topic from another node
+// earlier than this node. So if the callback has reports that the metadata lacks something that the request names,
+// ImageWith waits for the latest metadata. outdated says that the wait has failed.
 func (e *Env) ImageWith(ctx context.Context, rc *Context, has func(*metadata.Image) bool) (img *metadata.Image, outdated bool) {
 	img = e.Cluster.Image()
 	if !rc.Mode.OneAddress || has(img) {
@@ -52,7 +53,7 @@ func (e *Env) ImageWith(ctx context.Context, rc *Context, has func(*metadata.Ima
 	return e.LatestImage(ctx)
 }
 
-// LatestImage waits for the latest metadata. If that fails it returns this node's, as outdated.
+// LatestImage waits for the latest metadata. If that fails it returns this node's own metadata, and sets outdated.
 func (e *Env) LatestImage(ctx context.Context) (img *metadata.Image, outdated bool) {
 	ctx, cancel := clock.WithTimeout(ctx, e.Clock, PresentWait)
 	defer cancel()

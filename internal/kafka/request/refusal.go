@@ -13,8 +13,8 @@ func (e *Env) Refusal(rc *Context, err error) (code int16, message *string) {
 	return CodeOf(err), MessageOf(err)
 }
 
-// versionsOfJava26 has the highest versions that Java's producer 2.6 sends, by API key: of
-// FindCoordinator, and of the requests of transactions.
+// versionsOfJava26 has the highest versions that Java's producer 2.6 sends, by API key, for FindCoordinator and the
+// transaction APIs.
 var versionsOfJava26 = map[int16]int16{10: 3, 22: 3, 24: 1, 25: 1, 26: 1, 28: 3}
 
 // leaveUnanswered closes a producer's connection without an answer, in proxy mode, if this node is
@@ -57,7 +57,7 @@ func KnownError(k *kerr.Error, rc *Context) *kerr.Error {
 	produce := rc.Key == 0
 	switch {
 	case k == kerr.KafkaStorageError && (produce && rc.Version < 4 || !produce && rc.Version < 6),
-		k == kerr.OffsetNotAvailable && rc.Version < 11: // which came with reads from followers (KIP-392)
+		k == kerr.OffsetNotAvailable && rc.Version < 11: // this error came with follower fetching (KIP-392)
 		return kerr.NotLeaderForPartition
 	}
 	return k

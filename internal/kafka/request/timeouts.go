@@ -12,19 +12,19 @@ const (
 	ReachPause = 50 * time.Millisecond
 )
 
-// CallTimeout bounds one call between a coordinator and the leader of a partition. The node that was
-// called may hang, and another one have taken over. The calls are idempotent.
+// CallTimeout bounds one call between a coordinator and the leader of a partition. The node that was called may hang,
+// while another node has taken over its role. The calls are idempotent.
 const CallTimeout = 3 * time.Second
 
-// RemoteGrace is how much longer a call may take than the wait that it asks for.
+// RemoteGrace is the time allowed for a call to another node in addition to the long poll that the call requests.
 const RemoteGrace = 5 * time.Second
 
 // ConfirmTimeout bounds how long one read of all partitions waits for quorums. It is below
 // RemoteGrace, so that a forwarded fetch with very many such partitions is answered in time.
 const ConfirmTimeout = 3 * time.Second
 
-// ErrorPause bounds the rest of the wait of a fetch that repeats an error, because this node may
-// not notice when the cause of the error ends.
+// ErrorPause bounds the remaining wait of a fetch that would report the same error as the previous fetch. The wait is
+// short because this node may not notice when the cause of the error ends.
 const ErrorPause = 250 * time.Millisecond
 
 // FetchMemoryTimeout is how long a fetch waits for memory. It is then answered without records.

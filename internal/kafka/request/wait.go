@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 )
 
-// Wait calls start, and waits until done is called, for as long as bound allows. When this node
-// stops, clients are told to look for another coordinator.
+// Wait calls start, and waits until start's callback done is called, for bound at most. If this node stops first, Wait
+// returns group.ErrNotCoordinator, so that the client looks for another coordinator.
 func Wait[T any](e *Env, ctx context.Context, bound time.Duration, start func(done func(T, error))) (T, error) {
 	o := &Future[T]{}
 	start(o.Set)

@@ -9,9 +9,9 @@ import (
 
 var errClosed = errors.New("server: closed")
 
-// budget bounds the bytes of all frames in flight on this node. A connection that needs more than
-// is left waits, and is not read during that time. Claims are granted in the order of their
-// arrival. Thousands of connections may wait, so a grant wakes up only the one that it is for.
+// budget bounds the bytes of all frames in flight on this node. A connection that needs more than is left waits, and is
+// not read during that time. Claims are granted in the order of their arrival. Thousands of connections may wait, so a
+// grant wakes up only the connection that gets the bytes.
 //
 // Large frames take their bytes in several steps, so that two of them could wait for each other
 // forever. To prevent that, one frame at a time may exceed the limit: it holds the overdraft. The
@@ -47,8 +47,8 @@ func newBudget(limit int64) *budget { return &budget{limit: limit} }
 // smaller: heartbeats, commits, fetches.
 const smallFrame = 8 << 10
 
-// grow takes n more bytes for a frame. A small frame asks once, for all its bytes. If it would have
-// to wait for the main budget, which can take long with a slow disk, it uses the reserve.
+// grow takes n more bytes for a frame. A small frame asks once, for all its bytes. If it would have to wait for the
+// main budget, which can take long with a slow disk, the frame uses Server.reserve, a separate budget for small frames.
 func (s *Server) grow(ctx context.Context, a *account, n int64) error {
 	if a.bytes == 0 {
 		a.b = s.budget
@@ -83,8 +83,7 @@ func (a *account) grow(ctx context.Context, n int64) error {
 		b.mu.Unlock()
 		return errClosed
 	}
-	// No frame overtakes those that wait, except the holder of the overdraft, because the others
-	// wait for its end.
+	// No frame overtakes the waiting frames, except the holder of the overdraft, because they wait for it to complete.
 	if b.overdraft == a || b.queue.Len() == 0 && b.fits(n) {
 		b.takeLocked(a, n)
 		b.mu.Unlock()
@@ -149,8 +148,8 @@ func (a *account) release() {
 	a.b.give(a.detach())
 }
 
-// detach resets a, and returns the number of bytes that it held. The caller must give them back. a must
-// be settled.
+// detach resets a, and returns the number of bytes that it held. The caller must have called settle, and must return
+// the bytes with budget.give.
 func (a *account) detach() (n int64) {
 	n, a.bytes, a.grown = a.bytes, 0, 0
 	return n

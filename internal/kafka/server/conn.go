@@ -31,7 +31,8 @@ type conn struct {
 	served    atomic.Bool // see noteServed
 	held      atomic.Bool // the client waits for its quota
 	evictable atomic.Bool // Server.evictThrottled may close the connection
-	shown     atomic.Pointer[x509.Certificate]
+	// shown is the certificate that the client presented, or nil.
+	shown atomic.Pointer[x509.Certificate]
 
 	// Used by the reader only.
 	acct     account   // of the frame that is being read
@@ -46,7 +47,7 @@ type conn struct {
 	dead bool // an answer could not be sent; later ones are dropped
 
 	inFlight   inFlight
-	unanswered context.CancelFunc // ends answers
+	unanswered context.CancelFunc // cancels the context answers
 	watched    watched            // used by Server.watch only
 }
 
@@ -82,8 +83,8 @@ func (c *conn) serve() {
 	}
 	if err != nil {
 		c.ended(err)
-		// The client will not read the answers of requests that wait. If it has ended the
-		// connection itself, requests that need no answer go on.
+		// The client will not read the answers of requests that wait. If the client closed the connection itself,
+		// requests that need no response (acks=0) still complete.
 		c.unanswered()
 		if _, cut := errors.AsType[*cutError](err); cut {
 			c.cancel()
@@ -96,8 +97,8 @@ func (c *conn) serve() {
 	closed()
 }
 
-// connect makes the TLS connection on a listener that has it, and tells the handler about the
-// client. closed is never nil.
+// connect performs the TLS handshake if the listener uses TLS, registers the client with the handler, and runs the SASL
+// authentication if the handler requires it. closed is never nil.
 func (c *conn) connect() (closed func(), err error) {
 	closed = func() {}
 	if c.tls != nil {
@@ -123,8 +124,8 @@ func (c *conn) connect() (closed func(), err error) {
 // inThePast is a deadline that ends every read at once.
 var inThePast = time.Unix(1, 0)
 
-// drain makes the reader stop after the current frame, or within it if the rest has not arrived.
-// Requests that were begun are answered. A connection that lingers is read for longer (linger.go).
+// drain makes the reader stop after the current frame, or in the middle of the frame if its remaining bytes have not
+// arrived. Requests that were begun are answered. A connection that lingers is read for longer (linger.go).
 func (c *conn) drain() {
 	c.draining.Store(true)
 	c.nc.SetReadDeadline(inThePast)
@@ -167,7 +168,7 @@ func (c *conn) read() error {
 	}
 }
 
-// wait lets the handler make the client wait.
+// wait blocks while the handler throttles the client for a quota.
 func (c *conn) wait() {
 	if c.hold != nil {
 		c.held.Store(true)
@@ -217,10 +218,9 @@ func (c *conn) readRequest(size int) error {
 	return nil
 }
 
-// grow implements grower. It takes n bytes of the node's budget for the frame. The time in which
-// the client must send these bytes begins after the wait for the budget, because that wait is not
-// the client's fault. The time is for these bytes only, so that the claim of a large frame does not
-// give a client the time for one.
+// grow implements grower. It takes n bytes of the node's budget for the frame. The time in which the client must send
+// these bytes begins after the wait for the budget, because that wait is not the client's fault. The deadline covers
+// only these n bytes, so a client gains no time by announcing a large frame.
 func (c *conn) grow(n int64) error {
 	err := c.s.grow(c.ctx, &c.acct, n)
 	if int64(c.in.buffered()) < n {
@@ -244,9 +244,8 @@ func (c *conn) finishInOrder(p pending, quick bool) {
 // readPrefix waits for the first bytes of a frame, which give its size. The connection is not idle
 // while a request waits for its answer. A client that has never sent anything has less time.
 //
-// The deadline is not moved with every request, because that has a cost. If it ends the wait too
-// early, because there was a request after it had been set, readPrefix sets a later one and waits
-// again.
+// The deadline is not reset for every request, because that has a cost. So it may expire too early, if a request
+// arrived after it was set. readPrefix then sets a later deadline and waits again.
 func (c *conn) readPrefix(prefix []byte) error {
 	timeout, late := c.s.cfg.IdleTimeout, cutIdle
 	if !c.received {
@@ -320,9 +319,9 @@ func (c *conn) finish(p pending) {
 	}
 }
 
-// growStack gives a new goroutine the stack that a fetch needs, while there are no frames to move.
-// Otherwise the stack doubles several times deep inside each request. The argument and the result
-// only keep the compiler from removing the frame.
+// growStack gives a new goroutine the stack that a fetch needs, while there are no stack frames to copy. Otherwise the
+// stack doubles several times deep inside each request. The argument and the result only keep the compiler from
+// removing the frame.
 //
 //go:noinline
 func growStack(i int) byte {

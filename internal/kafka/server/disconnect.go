@@ -38,15 +38,14 @@ func (s *Server) watch() {
 
 // watched is the state that Server.watch keeps for a connection.
 type watched struct {
-	reads uint32    // input.reads at the last check
+	reads uint32    // the value of input.reads at the last check
 	gone  time.Time // when a check found that the client has closed the connection, zero if none has
 	held  int       // how many checks in a row found the client waiting for its quota
 }
 
-// watch checks whether the client has closed the connection, if it was not read since the last
-// check. If so, requests stop waiting, because the client reads no answers. The reader has
-// IOTimeout to read the data that the client had sent before: it may be records that need no
-// acknowledgement.
+// watch checks whether the client has closed the connection, if the socket was not read since the last check. If so,
+// requests stop waiting, because the client reads no answers. The reader has IOTimeout to read the data that the client
+// had sent before: it may be records that need no acknowledgement.
 func (c *conn) watch(now time.Time) {
 	w := &c.watched
 	reads := c.in.reads.Load()
@@ -59,7 +58,7 @@ func (c *conn) watch(now time.Time) {
 	switch {
 	case reading:
 	case time.Duration(w.held)*watchInterval > c.s.cfg.IdleTimeout:
-		w.held = 0 // it is counted once
+		w.held = 0 // so that the metric counts the connection only once
 		c.s.metrics.cut.WithLabelValues(cutIdle).Inc()
 		c.cancel()
 		c.socket.Close()

@@ -2,8 +2,8 @@ package server
 
 import "golang.org/x/sys/unix"
 
-// From here on, the states of a TCP connection say that the peer has closed its side, except for
-// tcpsFinWait1 and tcpsFinWait2 (netinet/tcp_fsm.h).
+// These are TCP states from netinet/tcp_fsm.h. tcpsCloseWait and all higher states mean that the peer has closed its
+// side, except for tcpsFinWait1 and tcpsFinWait2.
 const (
 	tcpsCloseWait = 5
 	tcpsFinWait1  = 6

@@ -25,8 +25,8 @@ const (
 	loggedID   = 200
 )
 
-// The first steps of a large frame use pooled buffers, so that a frame of common size is allocated
-// once and in its own size.
+// The first steps of a large frame use pooled buffers, so that a frame of common size is allocated once and with its
+// exact size.
 var (
 	firstBuffers  = sync.Pool{New: func() any { b := make([]byte, firstBytes); return &b }}
 	secondBuffers = sync.Pool{New: func() any { b := make([]byte, secondBytes); return &b }}
@@ -51,7 +51,7 @@ func frameSize(prefix [4]byte, limit int) (int, error) {
 // that the log sees the same error when a client tries again with other records.
 type oversizedError struct {
 	size, limit int
-	sender      string // the result of sender
+	sender      string // names the client and the API (see the function sender)
 }
 
 func (e *oversizedError) Error() string {
@@ -78,9 +78,8 @@ func sender(r io.Reader) string {
 // error.
 type grower interface{ grow(n int64) error }
 
-// readFrame reads a frame of size bytes. It takes memory as the bytes arrive, so that a client that
-// only claims a large frame gets no more than firstBytes. It asks g before each step. The result
-// belongs to the caller.
+// readFrame reads a frame of size bytes. It takes memory as the bytes arrive, so that a client that only announces a
+// large frame gets no more than firstBytes. It asks g before each step. The result belongs to the caller.
 func readFrame(r io.Reader, size int, g grower) ([]byte, error) {
 	if size <= firstBytes {
 		return readRest(r, nil, size, g)

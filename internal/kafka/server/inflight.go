@@ -15,9 +15,8 @@ type pending struct {
 	of     *budget // the budget that size was taken from
 }
 
-// inFlight has the requests of a connection that were begun and are not finished. The reader adds
-// them. The writer, which runs only while there are any in the queue, takes them from there in
-// order.
+// inFlight has the requests of a connection that were begun and are not finished. The reader goroutine adds requests.
+// The writer goroutine removes them from the queue in order, and runs only while the queue is not empty.
 type inFlight struct {
 	mu       sync.Mutex
 	writing  bool       // the writer runs
@@ -25,7 +24,7 @@ type inFlight struct {
 	first    [4]pending // the first backing array of queue
 	requests int        // those in the queue, and the one that is being finished
 	bytes    int64      // of their frames
-	lastDone time.Time  // when the last request was finished, at first when the connection began
+	lastDone time.Time  // when the last request finished; initially when the connection opened
 	full     bool       // the reader waits for freed
 	freed    chan struct{}
 }
@@ -41,7 +40,7 @@ const (
 	finishNow
 )
 
-// add adds a request.
+// add adds a request, and returns the reader's next step, which is one of the constants above.
 func (f *inFlight) add(p pending, quick bool) (todo int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -10,9 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ioBuffer is the size of a buffer for small requests and answers, each of which needs one system
-// call. Larger requests are read into their own memory, and larger answers are written from the
-// handler's.
+// ioBuffer is the size of a buffer for small requests and answers, each of which needs one system call. Larger requests
+// are read into their own memory, and larger answers are written from the handler's buffers.
 const ioBuffer = 4 << 10
 
 var ioBuffers = sync.Pool{New: func() any { return new([ioBuffer]byte) }}
@@ -28,7 +27,7 @@ type input struct {
 	at, end int
 	err     error // of the last take
 
-	reads atomic.Uint32 // how often a read of the socket began and ended: it is odd during a read
+	reads atomic.Uint32 // incremented before and after each socket read, so it is odd during a read
 }
 
 func (in *input) init(nc net.Conn, raw syscall.RawConn) {

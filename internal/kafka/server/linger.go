@@ -31,10 +31,10 @@ type linger struct {
 	halfClosed bool
 }
 
-// Linger implements auth.Socket.
+// Linger implements auth.Socket. It requests a lingering close for when the server stops.
 func (c *conn) Linger() { c.linger.wanted = true }
 
-// Closing implements auth.Socket.
+// Closing implements auth.Socket. It reports whether the lingering close has begun.
 func (c *conn) Closing() bool { return !c.linger.began.IsZero() }
 
 // Read reads the bytes of requests. If the connection lingers, it continues after drain has interrupted
@@ -58,11 +58,11 @@ func (c *conn) Read(p []byte) (int, error) {
 	return c.readLingering(p, c.s.cfg.lingerIdle, c.s.cfg.lingerLimit)
 }
 
-// readLingering waits for bytes for idle at most, and not beyond limit after linger.began.
+// readLingering reads with a timeout of idle. The read also ends when limit has passed since linger.began.
 func (c *conn) readLingering(p []byte, idle, limit time.Duration) (int, error) {
 	due := minTime(c.linger.began.Add(limit), time.Now().Add(idle))
-	defer c.nc.SetReadDeadline(inThePast) // The next read comes here for its own deadline.
-	// This repeats if drain sets its deadline after this one.
+	defer c.nc.SetReadDeadline(inThePast) // The next Read then times out at once, and calls readLingering again.
+	// The loop repeats the read if drain has overwritten the deadline concurrently.
 	for {
 		c.nc.SetReadDeadline(due)
 		n, err := c.in.Read(p)

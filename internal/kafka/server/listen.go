@@ -90,7 +90,7 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 		s.mu.Unlock()
 		s.metrics.refused.WithLabelValues(reason).Inc()
 		s.log.Warn("connection refused", "remote", addr, "reason", reason)
-		resetOnClose(nc, reason == refusedStopping) // a limit ends it in the orderly way, as in Kafka
+		resetOnClose(nc, reason == refusedStopping) // at a connection limit, close gracefully, as Kafka does
 		nc.Close()
 		return
 	}

@@ -12,18 +12,18 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
-// Login takes a frame of a client that has not authenticated, without its size, and returns the frame
-// to answer with, nil for none. in says that the client has authenticated, so that requests follow. An
-// error closes the connection, once the answer has been sent; the handler logs it. Frames may be
-// shorter than a request's header, and their answers too.
+// Login handles one frame from a client that has not authenticated yet, and returns the response frame, or nil if there
+// is none. Neither frame includes its size prefix, and either may be shorter than a Kafka header. in is true once the
+// client has authenticated, so that ordinary requests follow. An error closes the connection after the response has
+// been sent. The handler logs the error.
 type Login = func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 
 // maxLoginFrame bounds a frame of a client that has not authenticated: Kafka's
 // sasl.server.max.receive.size.
 const maxLoginFrame = 512 << 10
 
-// logIn gives the client's frames to the handler, one after another, until it has authenticated. All of
-// it must be done within FirstTimeout. It returns false and no error if the server stops.
+// logIn gives the client's frames to the handler, one after another, until the client has authenticated. The whole
+// exchange must complete within FirstTimeout. It returns false and no error if the server stops.
 func (c *conn) logIn(login Login) (in bool, err error) {
 	end := time.Now().Add(c.s.cfg.FirstTimeout)
 	for !in {
@@ -79,9 +79,9 @@ func (c *conn) loginFrame() ([]byte, error) {
 	return frame, err
 }
 
-// loginMemory bounds the frames of all clients that have not authenticated. They take nothing from
-// Config.MaxBytes, which is for those that have. Ordinary authentication frames are smaller than
-// smallFrame, and so do not wait for larger ones either.
+// loginMemory bounds the memory of the frames of all unauthenticated clients. These frames do not count against
+// Config.MaxBytes, which is for authenticated clients. Ordinary authentication frames are smaller than smallFrame and
+// have their own budget, so they do not wait behind large frames either.
 type loginMemory struct{ small, large *budget }
 
 func newLoginMemory() loginMemory {
@@ -93,7 +93,7 @@ func (m loginMemory) close() {
 	m.large.close()
 }
 
-// loginBudget implements grower. Unlike conn.grow it gives the client no further time.
+// loginBudget implements grower. Unlike conn.grow it does not extend the read deadline.
 type loginBudget struct{ *conn }
 
 func (b loginBudget) grow(n int64) error {
@@ -106,7 +106,7 @@ func (b loginBudget) grow(n int64) error {
 	return b.acct.grow(b.ctx, n)
 }
 
-// frame sends a frame that is no answer to a request: its size and b.
+// frame sends b with a size prefix. Unlike answer, it adds no correlation id.
 func (o *output) frame(b []byte) error {
 	all := append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(b)), uint32(len(b))), b...)
 	o.parts = []payload.Part{{Bytes: all}}

@@ -31,9 +31,9 @@ type output struct {
 	err  error
 
 	head  [8]byte
-	parts []payload.Part // the rest of an answer, in the memory of all
-	all   []payload.Part // kept so that an answer allocates nothing
-	vec   net.Buffers    // the same for bufs
+	parts []payload.Part // the unsent parts of the response; a subslice of all
+	all   []payload.Part // reused, so that sending a response allocates nothing
+	vec   net.Buffers    // the reused backing array of bufs
 	bufs  net.Buffers    // parts in memory that are being written
 }
 
@@ -46,7 +46,7 @@ func (o *output) init(s *Server, nc net.Conn, raw syscall.RawConn) {
 // the client reads fast enough and no part is in a file. A client that reads slower than MinRate is
 // disconnected when its time is over, or earlier if others need the memory of its answer.
 func (o *output) answer(corr int32, parts []payload.Part) error {
-	size, held := 4, int64(4) // held: in memory
+	size, held := 4, int64(4) // held counts only the bytes that are in memory
 	for i := range parts {
 		size += parts[i].Len()
 		held += int64(len(parts[i].Bytes))
@@ -86,8 +86,8 @@ func (o *output) answer(corr int32, parts []payload.Part) error {
 	return o.write(size)
 }
 
-// forget drops the references that an answer has left in all and vec. It keeps their memory if that
-// is little.
+// forget drops the references that a response has left in o.all and o.vec. It keeps the slices for reuse if they are
+// small.
 func (o *output) forget() {
 	clear(o.all)
 	o.parts, o.bufs = nil, nil // empty slices would hold the memory of all and vec
@@ -96,8 +96,7 @@ func (o *output) forget() {
 	}
 }
 
-// keptParts is for how many parts an idle connection keeps memory: enough for a fetch of five
-// partitions.
+// keptParts is the number of parts for which an idle connection keeps memory: enough for a fetch of five partitions.
 const keptParts = 16
 
 // write writes parts, the rest of an answer of size bytes, as fast as the client reads.
@@ -119,9 +118,9 @@ func (o *output) write(size int) error {
 	}
 }
 
-// stalled decides how to go on when a step of a write has ended with err, after n bytes. It returns
-// nil if the client may have another step, because the answer's time is not over and no other
-// connection needs its memory.
+// stalled decides whether to continue after a write attempt, which lasts Config.writeStep at most, has written n bytes
+// and failed with err. It returns nil to allow another attempt. It returns an error if err is not a timeout, if the
+// deadline end has passed, or if the client reads slowly while other connections need memory.
 func (o *output) stalled(n int64, end time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
@@ -135,8 +134,7 @@ func (o *output) stalled(n int64, end time.Time, err error) error {
 	return nil
 }
 
-// send writes the rest of bufs and parts until the write deadline. It may be called again after an
-// error of the deadline.
+// send writes the rest of bufs and parts until the write deadline. It may be called again after a timeout.
 func (o *output) send() (total int64, err error) {
 	for {
 		if len(o.bufs) > 0 {
@@ -167,8 +165,8 @@ func (o *output) send() (total int64, err error) {
 	}
 }
 
-// sendFile sends a part that is in a file, and moves the part's beginning past the bytes sent. The
-// kernel does it if it can.
+// sendFile sends a part that is in a file, and moves the part's beginning past the bytes sent. Where possible, the
+// kernel sends the bytes directly from the file.
 func (o *output) sendFile(p *payload.Part) (total int64, err error) {
 	for p.Size > 0 && err == nil {
 		var n int64

@@ -21,7 +21,7 @@ type rateLog struct {
 
 type rateState struct {
 	at         time.Time
-	told       []recentError // about a client, within sameEvery: at most one for each interval
+	told       []recentError // the client's errors logged within sameEvery; at most one per interval
 	suppressed int
 }
 

@@ -37,7 +37,7 @@ func (c *conn) close(why error) {
 	case !c.draining.Load() && causedByClient(why):
 		resetOnClose(c.socket, false)
 	default:
-		c.socket.Close() // first, because TLS would announce an orderly end
+		c.socket.Close() // before TLS is closed, which would send close_notify
 	}
 	c.nc.Close()
 }

@@ -1,5 +1,11 @@
-// Package server is the network layer for Kafka clients: listeners, framing, limits and response
-// ordering.
+// Package server is the network layer for Kafka clients: listeners, framing, limits and response ordering.
+//
+// The package uses these terms:
+//   - A frame is one size-prefixed message of the Kafka protocol.
+//   - A budget is a limit on the memory of frames, and an account is the part of a budget that one frame holds.
+//   - A cut is a disconnect that the server initiates (cutError).
+//   - Draining is the graceful shutdown, in which the server still answers the requests that it has begun.
+//   - A login is the SASL authentication at the start of a connection.
 //
 // A connection has at most two goroutines:
 //   - The reader reads one frame after another and begins its request. This first stage enqueues
@@ -47,25 +53,26 @@ import (
 // connection.
 type Finish = func(ctx context.Context) (parts []payload.Part, release func(), err error)
 
-// Begin is the first stage of a request. It is called on the reader goroutine, in the order of the
-// frames. It may wait for capacity, as long as the request's own timeout allows. During that time
-// the connection is not read, and its earlier requests are finished. rest is the data after the
-// correlation id in the frame, and belongs to the handler. quick says that Finish will not wait.
-// Then it may be called on the reader goroutine, which can't notice a disconnect during the call.
-// ctx outlasts the client's end of the connection, so that records with acks=0 are still written.
+// Begin is the first stage of a request. It is called on the reader goroutine, in the order of the frames. It may wait
+// for capacity, as long as the request's own timeout allows. During that time the connection is not read, and its
+// earlier requests are finished. rest is the data after the correlation id in the frame, and belongs to the handler.
+// quick says that Finish will not wait. Then it may be called on the reader goroutine, which can't notice a disconnect
+// during the call. ctx is not canceled when the client closes the connection, so that records with acks=0 are still
+// written.
 //
-// An error closes the connection. It counts as a bad request, unless it wraps an error with a method
-// that returns true: Overloaded() bool says that the request was valid, and there was no memory for it,
-// and LoggedOut() bool that the client would have to re-authenticate.
+// An error closes the connection. It counts as a bad request, unless it wraps an error for which one of these methods
+// returns true:
+//   - Overloaded() bool: the request was valid, but there was no memory for it.
+//   - LoggedOut() bool: the client would have to re-authenticate.
 type Begin = func(ctx context.Context, key, version int16, rest []byte) (finish Finish, quick bool, err error)
 
 // Handler answers requests. It is safe for concurrent use. Begin and Finish are aliases of unnamed
 // types, so that internal/kafka/broker implements Handler and neither package imports the other.
 type Handler interface {
-	// Connect starts a connection. login, if it is not nil, takes the client's frames before the
-	// client may make requests. begin is the first stage of its requests, and closed is called once
-	// after the last Finish. hold, if it is not nil, is called when a frame begins to arrive. It
-	// may wait until ctx ends, and the rest of the frame is read after it.
+	// Connect starts a connection. login, if it is not nil, handles the client's frames until the client has
+	// authenticated. begin is the first stage of its requests, and closed is called once after the last Finish. hold,
+	// if it is not nil, is called when a frame begins to arrive. hold throttles the client: it may wait until ctx ends,
+	// and the rest of the frame is read after it returns.
 	Connect(client auth.Connection) (login Login, begin Begin, hold func(ctx context.Context), closed func())
 	// Drain says that the server stops. Long polls must be answered at once.
 	Drain()
@@ -95,15 +102,15 @@ type Config struct {
 
 	// ExplainTLS adds a suggested action to the error of a handshake. It may be nil.
 	ExplainTLS func(error) error
-	// Refused logs that a client of a listener has shown no certificate, or one that was refused.
-	// If it is nil, Logger takes that.
+	// Refused logs that a client presented no certificate, or a certificate that was rejected. If Refused is nil, the
+	// event is logged to Logger.
 	Refused func(client net.Addr, listener string, why error)
 
 	// MaxFrameBytes bounds the size of a request; default 100 MiB, as Kafka's
 	// socket.request.max.bytes.
 	MaxFrameBytes int
-	// MaxConnections bounds the number of open connections, MaxConnectionsPerAddr that of one
-	// client address. Defaults 10,000 and 2,000.
+	// MaxConnections bounds the number of open connections, MaxConnectionsPerAddr the number from one client address.
+	// Defaults 10,000 and 2,000.
 	MaxConnections, MaxConnectionsPerAddr int
 	// MaxInFlight bounds the requests of one connection that have been read and not answered;
 	// default 128.
@@ -119,8 +126,8 @@ type Config struct {
 	// within one or two seconds. Above the limit, a client is disconnected instead of being sent
 	// another response.
 	MaxResponseBytes int64
-	// MemoryPressure says whether requests of the handler wait for memory that responses hold. Slow
-	// clients are then disconnected as above half of MaxResponseBytes. nil means never.
+	// MemoryPressure says whether requests of the handler wait for memory that responses hold. Slow clients are then
+	// disconnected as if unread responses exceeded half of MaxResponseBytes. nil means never.
 	MemoryPressure func() bool
 	// FirstTimeout is how long a new connection may send nothing; default 1 min.
 	FirstTimeout time.Duration
@@ -186,7 +193,7 @@ type Server struct {
 	listeners []*boundListener
 	conns     map[*conn]struct{}
 	perAddr   map[string]int // open connections by client address
-	addrPeak  int            // the most that one address has had
+	addrPeak  int            // the highest number of connections that one address has had
 	draining  bool
 }
 

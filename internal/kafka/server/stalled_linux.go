@@ -7,10 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// breakStalled makes the kernel close a connection if there is data to send, and for d the client has
-// acknowledged none of it or had no receive window for it. Otherwise the kernel would hold parts of
-// files in its send buffer for as long as the client answers its probes, and these files may be
-// overwritten (extent.SentFor). The client asks again over a new connection.
+// breakStalled makes the kernel close a connection if there is data to send, and for d the client has acknowledged none
+// of it or had no receive window for it. Otherwise the kernel would hold parts of files in its send buffer for as long
+// as the client answers TCP window probes, and these files may be overwritten (extent.SentFor). The client asks again
+// over a new connection.
 func breakStalled(nc net.Conn, d time.Duration) error {
 	raw := rawConn(nc)
 	if raw == nil {

@@ -103,8 +103,7 @@ func (c *conn) describe() (auth.Connection, error) {
 	return out, nil
 }
 
-// CheckCertificates closes the connections of clients whose certificates ListenerConfig.ClientName
-// refuses by now.
+// CheckCertificates closes the connections of clients whose certificates ListenerConfig.ClientName no longer accepts.
 func (s *Server) CheckCertificates() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,23 +126,23 @@ const (
 	recordVersion   = 0x03
 )
 
-// errTLS says that a client speaks TLS on a listener without it. As the size of a frame, its first
-// bytes are 369,295,616.
+// errTLS says that a client speaks TLS on a listener without it. Read as a frame's size prefix, the first bytes of a
+// TLS handshake are 369,295,616.
 var errTLS = fmt.Errorf("%w: the client speaks TLS, and this listener does not: "+
 	"set the client's security.protocol to PLAINTEXT or SASL_PLAINTEXT, or connect it to another listener", ErrFrame)
 
-// ciphertext is the socket under a tls.Conn, which fails permanently after a write that timed out. So
-// the time limits of writes are kept here: a write ends when everything is written, or when the
-// connection must end.
+// ciphertext wraps the socket under a tls.Conn. A tls.Conn fails permanently once a write has timed out, so ciphertext
+// handles the write deadlines itself: its Write returns only when everything is written, or when the connection must be
+// closed.
 type ciphertext struct {
 	net.Conn
 	o     *output
 	first []byte // read before the handshake
 
-	mu     sync.Mutex    // a tls.Conn may write while it reads: alerts, and answers to changes of the key
-	end    time.Time     // of the answer that is being written, or of the handshake
-	failed error         // of the last write; there is none after it
-	gather *bufio.Writer // takes the records of a large answer, which are 16 KiB each; nil otherwise
+	mu     sync.Mutex    // a tls.Conn may write during a read: alerts, and replies to key updates
+	end    time.Time     // the deadline of the current response, or of the handshake
+	failed error         // the error of a failed write; nothing is written after it
+	gather *bufio.Writer // buffers the 16 KiB TLS records of a large response; nil otherwise
 }
 
 // Read implements net.Conn.
@@ -168,8 +167,8 @@ func (t *ciphertext) Write(p []byte) (int, error) {
 	return t.write(p)
 }
 
-// begin sets the deadline of the next write. If that is large, its records are written several at a
-// time, until finish.
+// begin sets the deadline of the next write. If large is set, TLS records are buffered and written several at a time
+// until finish is called.
 func (t *ciphertext) begin(end time.Time, large bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -179,7 +178,7 @@ func (t *ciphertext) begin(end time.Time, large bool) {
 	}
 }
 
-// finish writes the records that are left.
+// finish flushes the buffered TLS records.
 func (t *ciphertext) finish() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -239,13 +238,12 @@ func release(g *bufio.Writer) {
 	gatherers.Put(g)
 }
 
-// socketWriter is ciphertext without the gathering.
+// socketWriter writes to the socket of a ciphertext directly, bypassing its gather buffer.
 type socketWriter struct{ t *ciphertext }
 
 func (w socketWriter) Write(p []byte) (int, error) { return w.t.write(p) }
 
-// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a
-// record.
+// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a TLS record.
 func (o *output) writeSecured(parts []payload.Part, size int) error {
 	t := o.tls.below
 	t.begin(time.Now().Add(o.s.ioTime(size)), size > gathered/4)
@@ -270,7 +268,7 @@ func encrypt(w io.Writer, parts []payload.Part) error {
 	return plain.Flush()
 }
 
-// copyPart writes a part to w, through the memory of w if it is in a file.
+// copyPart writes a part to w. A part that is in a file is read directly into w's buffer.
 func copyPart(w *bufio.Writer, p *payload.Part) error {
 	if p.File == nil {
 		_, err := w.Write(p.Bytes)

@@ -22,10 +22,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// deadLetters writes the dead-letter records (KIP-1191) of the partitions that this node leads. A
-// record is dead once it is rejected or reaches the delivery limit, and keeps that state until its
-// dead-letter record is committed. So dead-letter records are written at least once. Groups without a
-// dead-letter queue (DLQ) use that state too, because a leader may not know yet that one was enabled.
+// deadLetters writes the dead-letter records (KIP-1191) of the partitions that this node leads. A record is dead once
+// it is rejected or reaches the delivery limit, and keeps that state until its dead-letter record is committed. So
+// dead-letter records are written at least once. Groups without a dead-letter queue (DLQ) use that state too, because a
+// leader may not know yet that a DLQ was enabled.
 type deadLetters struct {
 	*Engine
 	written, dropped atomic.Int64
@@ -33,7 +33,7 @@ type deadLetters struct {
 	jobsMu  sync.Mutex
 	ready   []deadLetterJob
 	listed  map[deadLetterJob]bool           // ready, running or backing off; true if new dead records appeared meanwhile
-	refused map[deadLetterJob]dlqConfigError // at the last attempt
+	refused map[deadLetterJob]dlqConfigError // the jobs whose last attempt failed on configs or ACLs
 	logged  loggedFailures
 	writers int
 }
@@ -44,8 +44,8 @@ type dlqConfigError struct{ error }
 // maxDeadLetterReasons bounds the reasons that RefusedDeadLetters returns for a partition.
 const maxDeadLetterReasons = 10
 
-// RefusedDeadLetters returns for each Raft group the reasons, in order, for which its dead-letter
-// records wait for a change of configs or ACLs.
+// RefusedDeadLetters returns, by Raft group, the sorted reasons why a partition's dead-letter records are blocked until
+// configs or ACLs change.
 func (e *Engine) RefusedDeadLetters() map[uint64][]string {
 	l := &e.dlq
 	l.jobsMu.Lock()
@@ -61,7 +61,7 @@ func (e *Engine) RefusedDeadLetters() map[uint64][]string {
 	return all
 }
 
-// deadLetterJob stands for the dead records of a group in a partition.
+// deadLetterJob is the task of writing the dead-letter records of one group in one partition.
 type deadLetterJob struct {
 	from  *partition.Partition
 	group string
@@ -81,7 +81,8 @@ func (e *Engine) DeadLettersWritten() int64 { return e.dlq.written.Load() }
 // Dropped returns how many dead records this node has dropped because their group has no DLQ.
 func (e *Engine) Dropped() int64 { return e.dlq.dropped.Load() }
 
-// DeadRecords implements partition.ManagerConfig.DeadRecords.
+// DeadRecords implements partition.ManagerConfig.DeadRecords. It schedules the writing of a group's dead-letter records
+// for partition p.
 func (e *Engine) DeadRecords(p *partition.Partition, group string) {
 	l, job := &e.dlq, deadLetterJob{p, group}
 	l.jobsMu.Lock()
@@ -101,7 +102,8 @@ func (l *deadLetters) schedule(job deadLetterJob) {
 	}
 }
 
-// scheduleAfter lets a job wait for a download without a writer, which other jobs may need.
+// scheduleAfter schedules a job again once a download from object storage has ended. It polls with a timer, so that the
+// wait does not occupy a writer goroutine that other jobs may need.
 func (l *deadLetters) scheduleAfter(download *objformat.Pending, job deadLetterJob) {
 	l.env.Clock.AfterFunc(downloadPause, func() {
 		if download.Ended() {
@@ -229,14 +231,15 @@ type deadLetterBatch struct {
 	*record.Builder
 	now         int64 // ms since 1970
 	size, limit int   // in bytes
-	// left has a mark for each record without a dead-letter record yet, and added one for each with a
-	// dead-letter record.
+	// left has the dead records that are not in the batch yet, and added the dead records that are. Each mark covers
+	// one offset.
 	left, added []share.Mark
 	full        bool
-	mayPack     bool // the topic stores batches as they are compressed
+	mayPack     bool // the batch may be compressed, because the topic has compression.type=producer
 }
 
-// fill adds dead-letter records for the first of the dead records, and returns these.
+// fill adds dead-letter records for as many of the dead records as fit, in order, and returns the marks of the records
+// that it covered. With copies, each dead-letter record includes the original's content.
 func (b *deadLetterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, error) {
 	for _, m := range dead {
 		for at := m.First; at < m.End; at++ {
@@ -248,7 +251,7 @@ func (b *deadLetterBatch) fill(dead []share.Mark, copies bool) ([]share.Mark, er
 		if copies {
 			res, err := b.from.Fetch(partition.FetchRequest{Offset: at, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1})
 			if _, coming := errors.AsType[*objformat.Pending](err); coming && len(b.added) > 0 {
-				break // The next batch goes on here.
+				break // The next batch continues at this offset.
 			}
 			if err != nil && !errors.Is(err, partition.ErrOffsetOutOfRange) {
 				return nil, err
@@ -286,7 +289,7 @@ func (b *deadLetterBatch) copyFrom(batch []byte) {
 	})
 }
 
-// add adds the next dead-letter record with a copy of r, or finds the batch full.
+// add adds the next dead-letter record with a copy of r. If the record does not fit, add sets b.full instead.
 func (b *deadLetterBatch) add(r record.Record) {
 	m, why := b.left[0], "Offset rejected by client."
 	if m.Status == share.Exhausted {
@@ -312,8 +315,8 @@ func (b *deadLetterBatch) add(r record.Record) {
 	}
 }
 
-// fitsPacked reports whether the topic takes a dead-letter record alone with gzip, which every client
-// reads.
+// fitsPacked reports whether a batch with only r fits the topic's size limit when it is compressed with gzip, which
+// every client can read.
 func (b *deadLetterBatch) fitsPacked(r *record.Record) bool {
 	if !b.mayPack || deadLetterBytes(r) > 16*deadLetterBatchBytes {
 		return false

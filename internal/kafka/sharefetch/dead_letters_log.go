@@ -21,8 +21,8 @@ type loggedFailures struct {
 	all   map[deadLetterFailure]bool
 }
 
-// add notes a failure. It reports whether that was noted before, or else whether there was capacity for
-// it.
+// add records a failure. known is true if the failure was already recorded in this interval. added is true if the
+// failure is new and maxLoggedFailures had not been reached.
 func (l *loggedFailures) add(f deadLetterFailure, now time.Time) (known, added bool) {
 	if l.all == nil || now.Sub(l.began) >= failureInterval {
 		*l = loggedFailures{now, map[deadLetterFailure]bool{}}

@@ -1,8 +1,18 @@
-// Package sharefetch delivers records to the members of share groups (KIP-932), and handles their
-// acknowledgements. An Engine owns a node's share sessions and writes its dead-letter records. The
-// locks on records belong to the partitions, and the members to the groups' coordinators.
+// Package sharefetch delivers records to the members of share groups (KIP-932), and handles their acknowledgements. An
+// Engine owns a node's share sessions and writes its dead-letter records. The locks on records belong to the
+// partitions, and the members to the groups' coordinators.
 //
-// A ShareFetch or a ShareAcknowledge travels through it in these steps:
+// The package uses these terms:
+//   - A job is a record that a share group consumes.
+//   - To take or lock a record is to acquire it for a member, and an ack is an acknowledgement.
+//   - An ordered group (share.order=key) gets the records of each key in order.
+//   - A mark (share.Mark) assigns a delivery state to a range of offsets.
+//   - A route is the path of a group's dead-letter records, from a source topic to the dead-letter queue (DLQ).
+//   - An image is an immutable snapshot of the cluster's metadata (metadata.Image).
+//   - In proxy mode (OneAddress in the code), clients reach all nodes through a single endpoint, and the client's node
+//     forwards their requests to the partition leaders.
+//
+// A ShareFetch or a ShareAcknowledge travels through the package in these steps:
 //
 //  1. The first stage (stages.go) runs in the order of the connection's requests. It checks the
 //     request, enters the member's session (session.go), finds the leaders, and passes the acks to

@@ -27,7 +27,7 @@ type Config struct {
 	// SessionPartitions bounds the number of partitions in all sessions together.
 	SessionPartitions int
 
-	// ConfigLayers returns the broker configs that apply on this node by an image.
+	// ConfigLayers returns the broker configs that apply on this node according to the given metadata.
 	ConfigLayers func(*metadata.Image) config.Layers
 	// OffsetsPartition returns the partition of __consumer_offsets that has a group, nil if there is
 	// no such topic.
@@ -37,7 +37,7 @@ type Config struct {
 	Produce func(raftGroup uint64, records []byte, done func(proxy.Outcome)) error
 }
 
-// Engine is a node's part of share groups. It is safe for concurrent use.
+// Engine serves the share fetches and acknowledgements of a node. It is safe for concurrent use.
 type Engine struct {
 	env      *request.Env
 	cfg      Config
@@ -103,7 +103,7 @@ func (e *Engine) settings(id string) share.Settings {
 	return e.config(e.env.Cluster.Image(), id).Settings
 }
 
-// Timeouts implements group.Config.Share.
+// Timeouts implements group.Config.Share. It returns the session timeout and the heartbeat interval of a share group.
 func (e *Engine) Timeouts(id string) (session, heartbeat time.Duration) {
 	c := e.config(e.env.Cluster.Image(), id)
 	return c.Duration(config.ShareSessionTimeout), c.Duration(config.ShareHeartbeatInterval)

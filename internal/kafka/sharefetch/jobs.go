@@ -30,7 +30,7 @@ func rulesOf(group config.Values) share.Rules {
 	return rules
 }
 
-// Needs returns what a group with some configs needs of a topic's retention.
+// Needs returns the requirements that a share group with the configs in set places on a topic's retention.
 func Needs(set map[string]string, topic string) partition.ShareNeeds {
 	if !config.HasJobConfigs(set) {
 		return partition.ShareNeeds{}
@@ -82,9 +82,9 @@ func (op *shareRequest) followLeaders(ctx context.Context) {
 	}
 }
 
-// salvageAcks passes an ordered group's acks to their leaders, although the client is told that its
-// session or its leader is gone. It will not send them again, and may not come to the new leader for a
-// while, so their keys would wait. refusal is the error of the whole request.
+// salvageAcks passes an ordered group's acks to the partition leaders even though the client gets
+// SHARE_SESSION_NOT_FOUND or NOT_LEADER_OR_FOLLOWER. The client will not resend the acks, and may not contact the new
+// leader for a while, so later records with the same keys would be blocked. refusal is the error of the whole request.
 func (op *shareRequest) salvageAcks(ctx context.Context, refusal error) {
 	if !op.config.Ordered || !op.acked || op.rc.FromPeer || op.epoch == NoSession {
 		return
@@ -124,7 +124,8 @@ func (op *shareRequest) endUncertainSession() {
 	}
 }
 
-// sessionTag has the member's share.Via, in eight bytes, in a request that a node forwards.
+// sessionTag is a tagged field of forwarded requests. Its eight bytes identify the member's node and share session
+// (share.Via).
 const sessionTag = 0x63_686e
 
 func (op *shareRequest) putSessionTag(tags *kmsg.Tags) {

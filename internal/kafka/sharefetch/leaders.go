@@ -16,7 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// Change implements group.Config.ChangeShares.
+// Change implements group.Config.ChangeShares. It applies a coordinator's changes to a share group's state through the
+// partition leaders, in the background. done gets an error or nil for each change.
 func (e *Engine) Change(c group.ShareCall, done func([]error)) {
 	each := slices.Repeat([]error{group.ErrNotAvailable}, len(c.Changes))
 	if !e.tasks.Start(func() { e.change(&c, each); done(each) }) {
@@ -53,7 +54,8 @@ func (e *Engine) change(c *group.ShareCall, each []error) {
 	}
 }
 
-// AskLeaders passes each item of a call to its partition's leader. It waits out an election.
+// AskLeaders passes each item of a call to its partition's leader. It retries for up to request.ReachWait, so that a
+// leader election does not fail the call.
 func (e *Engine) AskLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.ShareResult {
 	clk := e.env.Clock
 	unreached := proxy.ShareResult{ShareProgress: proxy.ShareProgress{Code: kerr.NotLeaderForPartition.Code, Start: -1, Lag: -1}}
@@ -76,10 +78,12 @@ func (e *Engine) AskLeaders(ctx context.Context, call *proxy.ShareCall) []proxy.
 	}
 }
 
-// maxItemsWithRanges keeps a call within a message if each item has as many ranges as it can.
+// maxItemsWithRanges bounds the items of a call that carries finished offset ranges, so that the call fits into one
+// message between nodes even if every item has the maximum number of ranges.
 const maxItemsWithRanges = 16
 
-// askNode sets the results of the items with these indexes, as far as the node answers.
+// askNode sends the items with the given indexes to a node, in chunks, and stores their results. If a call fails, the
+// remaining results are left unchanged.
 func (e *Engine) askNode(ctx context.Context, node int32, call *proxy.ShareCall, indexes []int, results []proxy.ShareResult) {
 	most := proxy.MaxShareItems
 	if call.HasRanges() {
@@ -126,7 +130,8 @@ func (e *Engine) AnswerCall(ctx context.Context, call *proxy.ShareCall) []proxy.
 	return results
 }
 
-// maxMarksAtOnce bounds how long one command locks a partition.
+// maxMarksAtOnce bounds the marks in one replicated operation, and so the time for which the operation locks a
+// partition.
 const maxMarksAtOnce = 20_000
 
 func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy.ShareItem, r *proxy.ShareResult) (err error) {
@@ -150,7 +155,7 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 		if it.Start, _, _, err = p.ListOffset(ctx, call.Timestamp, -1, call.Committed); err != nil {
 			return err
 		}
-		if it.Start < 0 { // All records are older.
+		if it.Start < 0 { // All records are older than the timestamp.
 			it.Start = end
 		}
 	}

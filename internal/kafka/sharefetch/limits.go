@@ -10,14 +10,15 @@ import (
 )
 
 const (
-	// refusalAge is how long a refused session counts. Its client tries again much sooner.
+	// refusalAge is how long Engine.Limit reports the session limit after a session was rejected. The rejected client
+	// retries much sooner.
 	refusalAge = 30 * time.Second
 	// maxRefusedGroups bounds the groups whose refused sessions are remembered.
 	maxRefusedGroups = 1000
 )
 
-// sessionRefusals remembers when this node has last refused a session of a share group, because it
-// had too many.
+// sessionRefusals remembers when this node has last refused a session of a share group, because a session limit was
+// reached.
 type sessionRefusals struct {
 	mu   sync.Mutex
 	last map[string]time.Time // by group
@@ -44,8 +45,8 @@ func (r *sessionRefusals) recent(group string, now time.Time) bool {
 	return known && now.Sub(at) < refusalAge
 }
 
-// Limit returns the bound that keeps a group's members from the records of a partition that this
-// node leads, if any does.
+// Limit returns the limit that currently blocks delivery to a group from a partition that this node leads, or
+// share.NoLimit.
 func (e *Engine) Limit(p *partition.Partition, group string) share.Limit {
 	limit := p.Shares().Limit(group)
 	if limit == share.NoLimit && e.refusals.recent(group, e.env.Clock.Now()) {

@@ -22,9 +22,10 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// NoSession is the session epoch of the requests on request.HTTPListener. Such a request takes records
-// from the partitions that it names, in their order, and the end of its connection releases nothing.
-// Its acks are strict (partition.ShareMember).
+// NoSession is the session epoch of requests from the HTTP gateway (request.HTTPListener), which have no share session.
+// Such a request acquires records from the partitions that it names, in their order, and closing its connection
+// releases no records. Its acks are rejected for any record that the member has not locked
+// (partition.ShareMember.Strict).
 const NoSession = adminapi.NoShareSession
 
 // shareRequest is a ShareFetch or a ShareAcknowledge in progress.
@@ -39,30 +40,30 @@ type shareRequest struct {
 	config   *shareConfig
 	epoch    int32
 	renews   bool
-	passesOn bool                    // it goes to the leaders as in proxy mode, whatever its listener
+	passesOn bool                    // forward to the leaders as in proxy mode, on any listener
 	fetch    *kmsg.ShareFetchRequest // nil for a ShareAcknowledge
 
-	session   *shareSession   // nil if the request ends it, has NoSession, or comes from another node
-	interrupt <-chan struct{} // see shareSession.next
+	session   *shareSession   // nil if the request ends its session, has NoSession, or was forwarded
+	interrupt <-chan struct{} // closed to end the long poll (shareSession.next)
 
 	parts  []*sharePart
 	byKey  map[consumer.Partition]*sharePart
-	wanted []*sharePart // to take records from, in this order
+	wanted []*sharePart // the partitions to acquire records from, in order
 	acked  bool         // some partition has acks
 }
 
 // sharePart is a partition that a request or its session names.
 type sharePart struct {
 	consumer.Partition
-	named bool // by the request
+	named bool // the request itself lists the partition
 	sent  []share.Ack
-	acks  []share.Ack // sent, unless they are refused here
+	acks  []share.Ack // the acks in sent, or nil if this node rejects them
 
 	raftGroup uint64
-	node      int32             // that is asked, -1 for this one
-	local     *partition.Shares // set with node -1, unless there is an error
+	node      int32             // the node to forward to, or -1 for this node
+	local     *partition.Shares // set if node is -1, unless there is an error
 	ticket    partition.ShareTicket
-	ackResult *pendingResult // of the acks, while they are under way here
+	ackResult *pendingResult // the result of the acks that were passed to local
 
 	err, ackErr error
 	records     []byte
@@ -109,7 +110,8 @@ func nameSharePart[B ackBatch | kmsg.ShareFetchRequestTopicPartitionAcknowledgem
 	}
 }
 
-// begin is the first stage. Its error is that of the whole request.
+// begin is the first stage: it validates and authorizes the request, enters its session, and starts the local acks. An
+// error fails the whole request.
 func (op *shareRequest) begin() error {
 	m, f := &op.member, op.fetch
 	if m.Group == "" || len(m.Group) > math.MaxInt16 {
@@ -286,7 +288,7 @@ func (op *shareRequest) forwardAcks(ctx context.Context, parts []*sharePart) {
 	}
 }
 
-// answer returns the answer in the form of a ShareFetch. err is that of begin.
+// answer returns the answer in the form of a ShareFetch. err is the error that begin returned.
 func (op *shareRequest) answer(err error) *kmsg.ShareFetchResponse {
 	e, resp := op.e, kmsg.NewPtrShareFetchResponse()
 	if resp.ErrorCode, resp.ErrorMessage = e.env.Refusal(op.rc, err); err != nil {

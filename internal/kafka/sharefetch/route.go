@@ -31,8 +31,8 @@ func (e *Engine) deadLetterRouteOf(img *metadata.Image, group, jobs string) dead
 // decider is access.Guard.May, which logs its refusals, or access.Guard.Sees.
 type decider func(s access.Subject, op auth.Operation, kind auth.ResourceType, name string) bool
 
-// refusal says why dead-letter records can't take the route. It returns nil if they can, also if their
-// topic must be created first. policy is nil while ACLs are off.
+// refusal returns the reason why dead-letter records may not be written on this route. It returns nil if they may, even
+// if the dead-letter topic still has to be created. policy is nil while ACLs are off.
 func (r deadLetterRoute) refusal(img *metadata.Image, layers config.Layers, policy *auth.Policy, may decider) error {
 	if prefix := layers.BrokerValue(config.DeadLetterPrefix); !strings.HasPrefix(r.dlqTopic, prefix) {
 		return fmt.Errorf("the group's %s must begin with %q", config.DeadLetterTopic, prefix)
@@ -106,8 +106,9 @@ func (r deadLetterRoute) missingACL(policy *auth.Policy) error {
 // maxRefusedRoutes bounds the entries of adminapi.DeadLetterStatus.Refused.
 const maxRefusedRoutes = 10_000
 
-// RefusedRoutes returns adminapi.DeadLetterStatus.Refused for the groups and topics that the client
-// may describe.
+// RefusedRoutes returns why dead-letter records can't be written, by group and source topic
+// (adminapi.DeadLetterStatus.Refused). jobs has the source topics to check for each group. Groups and topics that the
+// client may not describe are left out.
 func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
 	refused, count := map[string]map[string]string{}, 0
 	for group, topics := range jobs {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// A client needs only one session per connection. These limits keep one connection from exhausting the
-	// node's.
+	// A client needs only one session per connection. These limits keep one connection from exhausting the node-wide
+	// limits.
 	maxConnSessions   = 64
 	maxConnPartitions = 50_000
 )
@@ -30,17 +30,18 @@ type shareSession struct {
 	sessionKey
 	conn    *access.Session
 	epoch   int32  // of the next request
-	number  uint32 // see share.Via
+	number  uint32 // distinguishes the member's successive sessions on this node (share.Via)
 	fetches int
-	// parts has the partitions in which the member may hold records. fetched says which of them it
-	// has not forgotten.
+	// parts has the partitions in which the member may hold records. fetched is true for the partitions that the member
+	// still fetches, and false for the partitions that it has listed as forgotten.
 	parts   []consumer.Partition
 	fetched map[consumer.Partition]bool
-	// next is closed by the session's next request, and at its end. That ends a long poll.
+	// next is closed when the session's next request arrives or the session ends. Closing it ends the current long
+	// poll.
 	next   chan struct{}
 	ended  atomic.Bool
-	closed bool // by its member
-	// failing: the last fetch had errors and no records.
+	closed bool // the member has closed the session explicitly
+	// failing is true if the last fetch had errors and no records.
 	failing atomic.Bool
 }
 
@@ -50,7 +51,8 @@ type shareSessions struct {
 	all    map[sessionKey]*shareSession
 	byConn map[*access.Session][]*shareSession
 	parts  int // of all sessions
-	// opened gives sessions their numbers. It begins at the time, so they differ after a restart.
+	// opened is the counter that numbers the sessions. It is initialized from the clock, so that the numbers differ
+	// after a restart.
 	opened uint32
 }
 
@@ -61,8 +63,8 @@ func (e *Engine) Sessions() int {
 	return len(e.sessions.all)
 }
 
-// enter finds the session of a request, opens it with epoch 0, or ends it with -1. A request that
-// ends it gets all of its partitions.
+// enter finds and updates the session of a request. Epoch 0 opens the session, and epoch -1 ends it. In the latter case
+// all of the session's partitions are added to the request, so that their locks are released.
 func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestForgottenTopicsData) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,9 +127,9 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	return nil
 }
 
-// addWanted gives a fetch the partitions of its session, and returns those that it did not have.
-// That belongs to the second stage, because many small requests may wait for it. A fetch that a
-// later request has overtaken gets none.
+// addWanted sets op.wanted to the partitions that the session fetches, and returns the partitions that the request
+// itself did not name. It runs in the second stage, because many small requests may be queued for that stage. It adds
+// nothing if a later request of the session has already arrived.
 func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -204,7 +206,7 @@ func (e *Engine) release(mode request.ListenerConfig, se *shareSession) {
 	e.sessions.mu.Lock()
 	_, back := e.sessions.all[se.sessionKey]
 	e.sessions.mu.Unlock()
-	if back { // The locks of its next session here can't be told from these.
+	if back { // The member has a new session here, whose locks can't be distinguished from the old locks.
 		return
 	}
 	op := newShareRequest(e, &request.Context{Mode: mode}, &se.group, &se.member, -1)

@@ -30,7 +30,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 		case nil:
 			op.finishAcks(ctx)
 			t.run(ctx)
-		case kerr.ShareSessionLimitReached: // The client would ask again at once.
+		case kerr.ShareSessionLimitReached: // Delay the error, or the client would retry at once.
 			over, stop := clock.After(e.env.Clock, op.maxWait())
 			defer stop()
 			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())

@@ -20,15 +20,16 @@ import (
 
 // shareTake is the part of a ShareFetch that locks records, and waits for them.
 //
-// Another node is never asked to do both in one call, because records that it locks for a call
-// which was given up would wait until their locks expire. A call with MaxRecords 0 only waits.
+// Another node is never asked to wait and to lock in the same call. If that call were canceled, any records that it had
+// locked would be unavailable until their locks expire. So a call with MaxRecords 0 only waits, and a second call
+// locks.
 type shareTake struct {
 	*shareRequest
 	waiter   *partition.Waiter
 	maxBytes int
-	minBytes int   // fewer are not taken from a node, unless they reach a limit of the request
+	minBytes int   // the minimum to acquire from a node, unless a limit of the request is reached
 	bytes    int   // of the records that were taken
-	held     int64 // of Config.Memory
+	held     int64 // the bytes reserved in Config.Memory
 	waited   bool  // another node has ended its wait, perhaps to get the member's acks
 }
 
@@ -105,8 +106,8 @@ func (t *shareTake) failed() bool {
 	return slices.ContainsFunc(t.wanted, func(p *sharePart) bool { return p.err != nil })
 }
 
-// allowed says whether the permissions and configs with which the request began still hold. If not,
-// it gets no records, and the client's next request is decided anew.
+// allowed says whether the permissions and configs with which the request began still hold. If they have changed, the
+// request gets no records, and the client's next request is checked against the new values.
 func (t *shareTake) allowed(ctx context.Context) bool {
 	e, rc := t.e, t.rc
 	switch {
@@ -157,6 +158,8 @@ type localDelivery struct {
 	confirmed *pendingResult
 }
 
+// lockHere locks records in the partitions that this node leads, and starts to confirm the leadership. It undoes the
+// locks and returns nil if the records are too few for minBytes.
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
 	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
@@ -185,7 +188,8 @@ func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDeliv
 	return got
 }
 
-// confirm adds the records of confirmed leaders to the answer.
+// confirm waits until this node's leadership of each partition is confirmed, and adds the locked records to the
+// response. If a confirmation fails, it undoes that partition's locks.
 func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 	if len(got) == 0 {
 		return
@@ -207,7 +211,7 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 	}
 }
 
-// forPeer returns a request for partitions of one other node, without limits.
+// forPeer returns a request for partitions of one other node. The caller sets the limits on bytes, records and time.
 func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 	req := &kmsg.ShareFetchRequest{Version: 2, GroupID: &t.member.Group, MemberID: &t.member.ID, ShareAcquireMode: t.fetch.ShareAcquireMode}
 	t.putSessionTag(&req.UnknownTags)
@@ -218,7 +222,7 @@ func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 }
 
 func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes int) {
-	t.unwatch() // Others must not wait for their turn meanwhile.
+	t.unwatch() // Other members must not queue behind this request during the call.
 	req := t.forPeer(parts)
 	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
 	ctx, cancel := clock.WithTimeout(ctx, t.e.env.Clock, request.RemoteGrace)
@@ -270,7 +274,7 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 				defer e.env.Polls.Release()
 				req := t.forPeer(parts)
 				req.MaxWaitMillis = int32(left.Milliseconds()) + 1
-				_, _ = e.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote meets an error again
+				_, _ = e.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote will get the same error
 				answered()
 			})
 		}

@@ -1,5 +1,6 @@
-// Package wire validates the structure of Kafka requests and responses before they are decoded, so that
-// a forged length can't cause a large allocation.
+// Package wire validates the structure of Kafka requests and responses before they are decoded, so that a forged length
+// can't cause a large allocation. A shape is the wire layout of a message. To walk a message is to check its lengths
+// against its shape without decoding it.
 package wire
 
 import (
@@ -18,7 +19,7 @@ type Shape struct {
 }
 
 type field struct {
-	kind     byte // as in the notation
+	kind     byte // the field's symbol in the notation of Parse
 	min, max int16
 	sub      *Shape
 }
@@ -50,7 +51,7 @@ func Parse(text string) *Shape {
 	return parse(&words, "")
 }
 
-// parse takes words up to end.
+// parse consumes words up to and including the closing word end, and returns their shape.
 func parse(words *[]string, end string) *Shape {
 	sh := &Shape{}
 	lo, hi := int16(0), int16(1<<15-1)

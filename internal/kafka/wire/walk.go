@@ -13,9 +13,9 @@ import (
 //
 // So every request is walked before it is decoded. The walk allocates nothing.
 
-// MaxString is the largest number of bytes in a string. Kafka has the same limit however the length
-// is written: some versions, and the records of consumer groups, have two bytes for it. A longer
-// name would be read as a different one there, and its end as the next fields.
+// MaxString is the largest number of bytes in a string. Kafka has the same limit in every encoding, because some API
+// versions and the records of consumer groups store the length in two bytes. In those encodings a longer name would be
+// read back as a different name, and its tail as the following fields.
 const MaxString = 1<<15 - 1
 
 // MaxElements bounds the array elements and tagged fields of one request, of all levels together.
@@ -23,8 +23,8 @@ const MaxString = 1<<15 - 1
 // 100,000 partitions.
 const MaxElements = 250_000
 
-// maxAnswerElements is the same for the answer of another node, which may list all its groups,
-// transactional ids or producers. That is one element for each 16 bytes of the largest message.
+// maxAnswerElements is like MaxElements, for the answer of another node, which may list all its groups, transactional
+// ids or producers. That is one element for each 16 bytes of the largest message.
 const maxAnswerElements = 4 << 20
 
 var (
@@ -197,8 +197,8 @@ func (s *scanner) array(f *field) {
 	}
 }
 
-// tags walks a section of tagged fields. kmsg decodes those that it knows, so they are walked by
-// their shape.
+// tags walks a section of tagged fields. kmsg decodes the tagged fields that it knows, so their contents are checked
+// against their shapes too.
 func (s *scanner) tags(sh *Shape) {
 	n := int64(s.uvarint())
 	if n > int64(len(s.src)) {

@@ -16,7 +16,8 @@ type batch struct {
 	data    []byte
 }
 
-// assign gives each record a partition: by its key as Java's producer does, or else keyless.
+// assign chooses a partition for each record that has none. It hashes the key as Kafka's Java producer does. Records
+// without a key get the partition in the argument keyless.
 func assign(records []*notation.Message, partitions int, keyless int32) {
 	for _, r := range records {
 		switch {
@@ -46,8 +47,8 @@ func murmur2(key []byte) uint32 {
 	return hash ^ hash>>15
 }
 
-// split puts records into batches of up to limit bytes. Only a batch of one record can be larger. Round n
-// has the nth batch of each partition.
+// split puts records into batches of up to limit bytes. Only a batch of one record can be larger. Round n has the nth
+// batch of each partition. The caller sends one Produce request per round.
 func split(records []*notation.Message, limit int) (rounds [][]*batch) {
 	open, count := map[int32]*batch{}, map[int32]int{}
 	for i, r := range records {

@@ -18,7 +18,8 @@ const (
 	maxBody = 16 << 20
 	// bodyTimeout is how long a client may take to send a body.
 	bodyTimeout = time.Minute
-	// firstBuffer is the memory for which a body of unknown size waits. It grows from there.
+	// firstBuffer is how much memory a large body of unknown size reserves first, waiting if necessary. The
+	// reservation grows if the body is larger.
 	firstBuffer = 4 << 20
 )
 
@@ -83,8 +84,8 @@ func bodyError(err error) error {
 	return malformed("the body is incomplete or corrupt: %v", err)
 }
 
-// discardBody reads the rest of a refused body, until the connection's deadline at most. Many clients read
-// no answer before they have sent all of it.
+// discardBody reads the rest of a refused body, until the connection's deadline at most. Many clients read no
+// response before they have sent the whole body.
 func (x *exchange) discardBody() {
 	if x.r.Header.Get("Expect") == "" {
 		_, _ = io.CopyN(io.Discard, x.r.Body, 4*maxBody)
@@ -102,7 +103,7 @@ func jsonDecoder(body []byte) *json.Decoder {
 	return in
 }
 
-// expectEnd returns an error if the decoder's input goes on.
+// expectEnd returns an error if the decoder's input has trailing data.
 func expectEnd(in *json.Decoder) error {
 	if _, err := in.Token(); err != io.EOF {
 		return malformed("unexpected data after the JSON body, at byte %d", in.InputOffset())

@@ -14,8 +14,8 @@ const (
 	// address, so that a stalled client can't starve the others.
 	budgetBytes = 64 << 20
 	clientBytes = budgetBytes * 3 / 4
-	// freeBytes is the size up to which a body or an answer does not count. The number of connections
-	// bounds these.
+	// freeBytes is the size up to which a request or response body is not charged to the budget. The connection limit
+	// bounds the memory of such small bodies.
 	freeBytes = 16 << 10
 )
 
@@ -26,7 +26,7 @@ type budget struct {
 	all *capacity.Limit
 
 	mu      sync.Mutex
-	clients map[string]*clientBudget // those with requests under way
+	clients map[string]*clientBudget // the clients with requests in flight
 }
 
 type clientBudget struct {
@@ -59,8 +59,8 @@ func (r *budget) enter(name string) reservation {
 	return reservation{budget: r, own: own}
 }
 
-// need grows the reservation to size bytes. Only an empty reservation waits, because requests that hold memory
-// could deadlock.
+// need grows the reservation to size bytes. Only an empty reservation waits, because requests that wait while they
+// hold memory could deadlock.
 func (p *reservation) need(ctx context.Context, size int) error {
 	more := int64(min(size, clientBytes)) - p.held
 	if more <= 0 || size <= freeBytes {

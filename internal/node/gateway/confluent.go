@@ -17,10 +17,11 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
-// This file has the writes of Confluent's REST API v2, with Strimzi's headers, timestamps and text format.
+// This file implements the produce endpoints of Confluent's REST API v2, with Strimzi's headers, timestamps and text
+// format.
 
-// serveProduce also waits for the records with Strimzi's async=true, because status 200 guarantees that they
-// were written.
+// serveProduce handles a produce request of Confluent's API. It waits for the records to be committed even with
+// Strimzi's async=true, because status 200 guarantees that they were written.
 func serveProduce(x *exchange) error {
 	decode, err := formatOf(x.r.Header.Get("Content-Type"))
 	if err != nil {
@@ -146,8 +147,8 @@ func jsonValue(raw json.RawMessage) []byte {
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
-// jsonKey is jsonValue with strings spelt as Jackson does, which writes the keys in Confluent's proxy.
-// So Python's "\u00e9" and JavaScript's "é" are one key, and stay in the partition that they had there.
+// jsonKey is jsonValue with strings spelt as Jackson does, which writes the keys in Confluent's proxy. So Python's
+// "\u00e9" and JavaScript's "é" are one key, and stay in the partition that they had with that proxy.
 func jsonKey(raw json.RawMessage) []byte {
 	key := jsonValue(raw)
 	if !slices.ContainsFunc(key, func(c byte) bool { return c == '\\' || c >= utf8.RuneSelf }) || !utf8.Valid(key) {
@@ -173,7 +174,8 @@ func jsonKey(raw json.RawMessage) []byte {
 
 var errEnvelope = malformed(`the body must be JSON of the form {"records":[{"value":...}]}`)
 
-// readConfluent reads a body. Unless index is anyPartition, all records go there.
+// readConfluent parses the body of a produce request. Unless index is anyPartition, all records are assigned to that
+// partition.
 func (in *input) readConfluent(body []byte, decode format, index int32) error {
 	from := jsonDecoder(body)
 	if !nextIs(from, '{') {
@@ -185,7 +187,7 @@ func (in *input) readConfluent(body []byte, decode format, index int32) error {
 			if err := in.readList(from, decode, index); err != nil {
 				return err
 			}
-		case "key_schema", "key_schema_id", "value_schema", "value_schema_id": // These formats have no use for them.
+		case "key_schema", "key_schema_id", "value_schema", "value_schema_id": // The supported formats ignore schemas.
 			if from.Decode(new(json.RawMessage)) != nil {
 				return errEnvelope
 			}

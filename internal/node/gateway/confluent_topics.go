@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// This file has the descriptions of topics in Confluent's REST API v2.
+// This file implements the topic metadata endpoints of Confluent's REST API v2.
 
 type partitionJSON struct {
 	Partition int32         `json:"partition"`

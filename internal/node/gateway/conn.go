@@ -20,12 +20,13 @@ const clientID = "http"
 // Conn is the broker connection behind one HTTP connection. It enforces the client's quotas, and holds no state
 // that the client needs after reconnecting. Its zero value is ready for use, by one request at a time.
 type Conn struct {
-	who    auth.Connection
+	who auth.Connection
+	// begin starts a Kafka request, hold waits while the client is throttled, and closed ends the connection.
 	begin  server.Begin
 	hold   func(context.Context)
 	closed func() // nil before the first request
-	broken bool   // the broker takes no further request on it
-	topic  topic  // the last one that the client has named
+	broken bool   // the broker accepts no more requests on this connection
+	topic  topic  // caches the topic that the client named last
 }
 
 // Close ends the connection to the broker.
@@ -107,7 +108,7 @@ func frameBytes(req kmsg.Request) int {
 	return size
 }
 
-// decode copies an answer out of the broker's buffers and files. If it has records, the request first gets
+// decode copies a Kafka response out of the broker's buffers and files. If it has records, the request first reserves
 // memory for them and for their JSON.
 func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) {
 	size := 0
@@ -128,7 +129,7 @@ func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) 
 	return resp.ReadFrom(frame[1:]) // The header has no tagged fields.
 }
 
-// millisUntil returns the time that a long poll of the broker may take.
+// millisUntil returns the milliseconds from now until t, rounded up, or 0 if t has passed.
 func millisUntil(t time.Time) int32 {
 	return int32(max(time.Until(t)+time.Millisecond-1, 0) / time.Millisecond)
 }

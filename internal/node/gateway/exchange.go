@@ -17,11 +17,12 @@ import (
 
 // exchange is one HTTP request with its answer.
 type exchange struct {
-	g     *Gateway
-	w     http.ResponseWriter
-	r     *http.Request
-	ctx   context.Context // ends when the client leaves
-	conn  *Conn
+	g    *Gateway
+	w    http.ResponseWriter
+	r    *http.Request
+	ctx  context.Context // ends when the client leaves
+	conn *Conn
+	// admit authenticates the client.
 	admit func() (Client, error)
 
 	route     *route
@@ -110,7 +111,7 @@ func marshal(v any) []byte {
 	return b.Bytes()
 }
 
-// answer sends the whole answer.
+// answer sends a complete, non-streaming response.
 func (x *exchange) answer(status int, body []byte) {
 	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	x.begin(status, x.route.answers)
@@ -126,13 +127,14 @@ func (x *exchange) begin(status int, contentType string) {
 	x.w.WriteHeader(status)
 }
 
-// A client must take pieceBytes of an answer within pieceTimeout, or it loses its connection.
+// A client must read each pieceBytes of a response within pieceTimeout, or it loses its connection.
 const (
 	pieceBytes   = 256 << 10
 	pieceTimeout = 20 * time.Second
 )
 
-// send writes bytes to the client. The request holds memory only for them meanwhile, and none afterwards.
+// send writes bytes to the client. During the write the request's memory reservation covers only b, and afterwards
+// the reservation is released.
 func (x *exchange) send(b []byte) error {
 	x.memory.set(len(b))
 	defer x.memory.set(0)
@@ -146,7 +148,7 @@ func (x *exchange) send(b []byte) error {
 	return control.Flush()
 }
 
-// refuse tells the client of an error.
+// refuse sends an error response. A client that asked for a stream gets a retriable error as an event instead.
 func (x *exchange) refuse(why *refusal) {
 	if x.wantsStream() && retriable(why.status) {
 		_ = x.sendRefusal(why, x.r.Header.Get(lastEventID))

@@ -24,7 +24,7 @@ const (
 	maxWaiting = 1024
 	// retryTimeout is how long a request waits for a leader, a coordinator or memory.
 	retryTimeout = 5 * time.Second
-	// The pause between its attempts doubles from leastPause to mostPause.
+	// The pause between a request's attempts doubles from leastPause to mostPause.
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
 
@@ -95,6 +95,8 @@ func New(cfg Config) *Gateway {
 	return g
 }
 
+// renewStay replaces stay, the context that bounds streams and long polls, and returns the function that cancels the
+// new context.
 func (g *Gateway) renewStay() context.CancelFunc {
 	stay, end := context.WithCancel(g.running)
 	g.stay.Store(&stay)
@@ -117,15 +119,15 @@ func (g *Gateway) watchHealth(sendAway context.CancelFunc) {
 // Drain ends streams and long polls, and refuses new requests, because the node stops.
 func (g *Gateway) Drain() { g.drain() }
 
-// Wait waits for the requests under way. It follows Drain.
+// Wait waits for the requests under way. Call it after Drain.
 func (g *Gateway) Wait() {
 	g.serving.Lock()
 	defer g.serving.Unlock()
 	g.watcher.Wait()
 }
 
-// Serve answers a request that has come over conn. admit authenticates its sender, or returns an error of
-// Refuse. A read calls it again before each answer.
+// Serve answers a request that has come over conn. admit authenticates its sender, or returns an error made by
+// Refuse. A read request calls admit again before each response or event.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admit func() (Client, error)) {
 	g.serving.RLock()
 	defer g.serving.RUnlock()

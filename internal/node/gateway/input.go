@@ -29,7 +29,7 @@ const (
 // input has the records of a write.
 type input struct {
 	records []*notation.Message
-	size    int // of their memory, in bytes
+	size    int // the records' approximate memory use, in bytes
 }
 
 func (in *input) add(r *notation.Message) error {
@@ -45,7 +45,7 @@ func (in *input) add(r *notation.Message) error {
 	return nil
 }
 
-// unreadable returns the error for the next record.
+// unreadable turns a parse error into an error response that names the record which was being read.
 func (in *input) unreadable(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		err = fmt.Errorf("%s can't be a JSON %s in this format", strings.ToLower(cmp.Or(wrong.Field, "it")), wrong.Value)
@@ -124,7 +124,7 @@ func commonFields(query url.Values, header http.Header, now time.Time) (r notati
 	return r, nil
 }
 
-// inputs has the readers of bodies, by the parameter input.
+// inputs maps each value of the query parameter "input" to the parser for that body format.
 var inputs = map[string]func(in *input, body []byte, common notation.Message) error{
 	"value": (*input).readValue, "lines": (*input).readLines, "json": (*input).readJSON,
 }
@@ -134,7 +134,7 @@ func (in *input) readValue(body []byte, common notation.Message) error {
 	return in.add(&common)
 }
 
-// readLines makes a value of each line that is not empty.
+// readLines adds one record for each non-empty line, with the line as its value.
 func (in *input) readLines(body []byte, common notation.Message) error {
 	for line := range bytes.Lines(withoutBOM(body)) {
 		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
@@ -148,8 +148,8 @@ func (in *input) readLines(body []byte, common notation.Message) error {
 	return nil
 }
 
-// readJSON reads records as chronik consume -o json prints them. As in chronik produce, the partitions
-// that they came from do not count.
+// readJSON reads records as chronik consume -o json prints them. As in chronik produce, the partition field of each
+// record is ignored.
 func (in *input) readJSON(body []byte, common notation.Message) error {
 	if !utf8.Valid(body) { // Package json would replace the bytes.
 		return malformed("the body is not UTF-8: give other bytes as key_base64 and value_base64")

@@ -11,19 +11,19 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// pageBytes bounds the JSON of the records in an answer, unless it has only one.
+// pageBytes limits the JSON size of the records in one response. A single record may exceed it.
 const pageBytes = 1 << 20
 
-// errFull ends a walk through records, because the answer takes no more.
+// errFull stops an iteration over records, because the response is full.
 var errFull = errors.New("the answer is full")
 
 // page collects the records or the jobs of an answer.
 type page struct {
 	x     *exchange
-	most  int // items
-	limit int // bytes
+	most  int // the maximum number of items
+	limit int // the maximum size of items, in bytes
 	count int
-	items []byte // their JSON, with commas between them
+	items []byte // the JSON of the items, separated by commas
 }
 
 // add adds an item, or returns errFull. The first item is taken whatever its size, unless the memory budget is
@@ -57,7 +57,7 @@ func (p *page) finish(name string, rest any) []byte {
 	return slices.Concat([]byte(`{"`+name+`":[`), items, []byte("],"), marshal(rest)[1:])
 }
 
-// eachBatch calls visit with the whole batches of a fetch, until it fails.
+// eachBatch calls visit with each complete batch of a fetch response, until visit returns an error.
 func eachBatch(batches []byte, visit func(h record.Header, batch []byte) error) error {
 	for {
 		h, err := record.ParseHeader(batches)
@@ -71,7 +71,7 @@ func eachBatch(batches []byte, visit func(h record.Header, batch []byte) error) 
 	}
 }
 
-// eachRecord calls visit with the records of a batch from an offset on, until it fails. It holds about
+// eachRecord calls visit with the records of a batch from an offset on, until visit returns an error. It holds about
 // pageBytes of decompressed records at a time.
 func eachRecord(ctx context.Context, h record.Header, batch []byte, from int64, visit func(offset int64, r record.Record) error) error {
 	for from <= h.LastOffset() {

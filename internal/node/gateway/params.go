@@ -51,7 +51,7 @@ func withPlus(text string) string {
 	return text
 }
 
-// parseFrom reads a position of the command line, in UTC.
+// parseFrom parses the parameter "from", which has the syntax of a start position in the CLI. Times default to UTC.
 func parseFrom(text string, now time.Time) (notation.Position, error) {
 	for _, text := range []string{text, withPlus(text)} {
 		if p, err := notation.ParsePosition(text, now.UTC()); err == nil {
@@ -74,7 +74,7 @@ func parseTime(text string, now time.Time) (time.Time, error) {
 			}
 		}
 	}
-	if number, ok := strings.CutPrefix(text, "@"); ok && len(number) == len("1769860800000") { // Fewer would be seconds.
+	if number, ok := strings.CutPrefix(text, "@"); ok && len(number) == len("1769860800000") { // Fewer digits would be seconds.
 		if milli, err := strconv.ParseUint(number, 10, 63); err == nil {
 			return time.UnixMilli(int64(milli)), nil
 		}

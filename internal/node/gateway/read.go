@@ -18,9 +18,9 @@ import (
 type reader struct {
 	x      *exchange
 	name   string // of the topic
-	most   int    // records in an answer
+	most   int    // the maximum number of records in a response
 	cursor *cursor
-	ends   map[int32]int64 // of the partitions that have answered the last fetch
+	ends   map[int32]int64 // the last stable offset of each partition that the last fetch could read
 }
 
 func serveRead(x *exchange) (err error) {
@@ -43,8 +43,8 @@ func serveRead(x *exchange) (err error) {
 	})
 }
 
-// next returns the next answer. If there are no records, it waits for some until a time. After an error the
-// cursor has passed no record.
+// next returns the body of the next response. If there are no records, it waits for some, at most until the given
+// time. After an error the cursor has not advanced past any undelivered record.
 func (r *reader) next(until time.Time) ([]byte, error) {
 	x := r.x
 	out := &page{x: x, most: r.most, limit: pageBytes}
@@ -55,12 +55,13 @@ func (r *reader) next(until time.Time) ([]byte, error) {
 			if err := r.fetch(out, until); out.count == 0 {
 				return err
 			}
-			return nil // The next read meets the error again.
+			return nil // Deliver the records. Any error will recur on the next read.
 		})
 		if err != nil {
 			return nil, err
 		}
-		// An empty answer must not look like the end while only aborted records or a quota are in the way.
+		// Clients treat an empty response as the end of the topic. So keep fetching if the page is empty only because
+		// of aborted records or throttling.
 		now := time.Now()
 		if out.count > 0 || !now.Before(until) && (r.caughtUp() || now.After(late)) {
 			break
@@ -122,7 +123,7 @@ func (r *reader) fetch(out *page, until time.Time) error {
 		switch err := c.positions[i].check(&fetched[i]); {
 		case err == nil:
 			r.ends[c.positions[i].index] = fetched[i].LastStableOffset
-		case retriable(statusOf(err)): // It must not hold up the other partitions.
+		case retriable(statusOf(err)): // One unavailable partition must not block the others.
 			unread = err
 		default:
 			return err
@@ -167,7 +168,7 @@ func (p *partitionCursor) check(got *kmsg.FetchResponseTopicPartition) error {
 		return gone("partition %d no longer has offset %d", p.index, p.offset)
 	case got.ErrorCode != 0:
 		return fromPartition(p.index, got.ErrorCode)
-	case diverged.EndOffset >= p.offset: // The cursor's leader has written nothing, or compaction has removed it.
+	case diverged.EndOffset >= p.offset: // The cursor's epoch has no records, or compaction removed them.
 		p.epoch = diverged.Epoch
 	case diverged.EndOffset >= 0:
 		return gone("the records of partition %d were replaced from offset %d on", p.index, diverged.EndOffset)
@@ -175,6 +176,7 @@ func (p *partitionCursor) check(got *kmsg.FetchResponseTopicPartition) error {
 	return nil
 }
 
+// gone returns status 410, for a cursor that can no longer be used.
 func gone(format string, args ...any) error {
 	return Refuse(http.StatusGone, format+": begin again without the cursor, and choose a position with from", args...)
 }

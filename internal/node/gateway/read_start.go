@@ -9,7 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
-// firstCursor returns the cursor that the request gives, or makes one for its position.
+// firstCursor returns the cursor that the client has sent, or else creates one at the position in the parameter
+// "from".
 func (r *reader) firstCursor() (*cursor, error) {
 	query := r.x.query
 	if token := cmp.Or(r.x.r.Header.Get(lastEventID), query.Get("cursor")); token != "" {
@@ -68,7 +69,7 @@ func (c *cursor) cover(t topic) error {
 	return nil
 }
 
-// seek moves a cursor to a position. A partition that ends before it is read from its end.
+// seek moves a cursor to a position. A partition that ends before that position is read from its end.
 func (r *reader) seek(c *cursor, to notation.Position) error {
 	partitions := make([]int32, len(c.positions))
 	for i, p := range c.positions {

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
-// The types of answers.
+// The content types of responses.
 const (
 	plainJSON     = "application/json"
 	confluentJSON = "application/vnd.kafka.v2+json"
@@ -22,7 +22,7 @@ const (
 type route struct {
 	name         string // its operationId, and its label in metrics
 	method, path string
-	params       []string // of the query; those that end with * may be repeated
+	params       []string // the query parameters; a trailing * marks one that may be repeated
 	answers      string
 	serve        func(*exchange) error
 }

@@ -18,11 +18,11 @@ import (
 var errLockEnded = Refuse(http.StatusConflict, "the lock is no longer held: it has expired, the partition has lost its "+
 	"leader, or an earlier request has acknowledged the job")
 
-// settlement ends or renews the locks on jobs.
+// settlement is the state of a request that acknowledges jobs, which ends or renews their locks.
 type settlement struct {
 	x          *exchange
 	group      string
-	kind       int8 // of acknowledgement
+	kind       int8 // the acknowledgement type, such as share.Accept
 	lockMillis int32
 	failures   map[receipt]error
 	deadline   time.Time
@@ -34,7 +34,7 @@ type settled struct {
 	*refusal
 }
 
-// settling returns the route that acknowledges jobs in one way.
+// settling returns the handler that acknowledges jobs with the given acknowledgement type.
 func settling(kind int8) func(*exchange) error {
 	return func(x *exchange) error {
 		body, err := x.body()
@@ -104,7 +104,7 @@ func (s *settlement) settle(by holder, offsets []int64) {
 	}
 }
 
-// acknowledge asks the broker once.
+// acknowledge sends one ShareAcknowledge request for the offsets, without retries.
 func (s *settlement) acknowledge(by holder, offsets []int64) error {
 	part := kmsg.ShareAcknowledgeRequestTopicPartition{Partition: by.Partition}
 	for _, offset := range offsets {
@@ -112,7 +112,7 @@ func (s *settlement) acknowledge(by holder, offsets []int64) error {
 			FirstOffset: offset, LastOffset: offset, AcknowledgeTypes: []int8{s.kind},
 		})
 	}
-	// The job may have come through a node that knows a newer topic than this one does.
+	// The job may have been acquired through a node with newer metadata, so this node may not know its partition yet.
 	if t := s.x.g.cfg.Cluster.Image().TopicsByID.At(by.Topic); t == nil || int(by.Partition) >= len(t.Partitions) {
 		if err := s.x.catchUp(); err != nil {
 			return err
@@ -141,8 +141,8 @@ func (s *settlement) acknowledge(by holder, offsets []int64) error {
 	return fromChange(got.ErrorCode, got.ErrorMessage)
 }
 
-// settleError returns the error of a whole request: that with the highest status, so that the client tries
-// again if that can help any receipt.
+// settleError returns the error of a whole request: the receipt error with the highest HTTP status, so that the
+// client tries again if that can help any receipt.
 func settleError(results []settled) error {
 	var worst *refusal
 	failed := 0

@@ -13,8 +13,8 @@ import (
 
 const (
 	lastEventID = "Last-Event-ID"
-	// idleEvents is the time between the events of a stream without records. They keep proxies from closing it.
-	// With streamRetryTimeout, after which a stream reports an error, it stays below 15 seconds.
+	// idleEvents is the interval of the empty events that keep proxies from closing an idle stream.
+	// streamRetryTimeout is how long a stream retries before it reports an error. Their sum stays below 15 seconds.
 	idleEvents         = 12 * time.Second
 	streamRetryTimeout = 2 * time.Second
 )
@@ -23,7 +23,8 @@ func (x *exchange) wantsStream() bool {
 	return x.route.name == "read" && strings.Contains(strings.Join(x.r.Header.Values("Accept"), ","), eventStream)
 }
 
-// stream sends events until the client leaves, must go to another node, or can't go on.
+// stream sends events until the client disconnects, this node stops or becomes unhealthy, or an error occurs that
+// can't be retried.
 func (r *reader) stream() error {
 	x := r.x
 	for until := time.Now(); ; until = time.Now().Add(idleEvents) {
@@ -52,7 +53,7 @@ func (x *exchange) sendRefusal(why *refusal, id string) error {
 	return x.sendEvent("failure", id, marshal(why))
 }
 
-// sendEvent sends an event with a line of data, and first the head of the stream if that is due.
+// sendEvent sends an event with a line of data. Before the first event it sends the response headers.
 func (x *exchange) sendEvent(name, id string, line []byte) error {
 	var head string
 	if !x.streaming {

@@ -31,8 +31,8 @@ type taking struct {
 	x           *exchange
 	group, name string // name is the topic's
 	worker      worker
-	// jobs may exceed pageBytes, because a locked job that is left out loses an attempt. The broker locks
-	// pageBytes of batches, which may be compressed.
+	// jobs collects the response. It may exceed pageBytes, because an acquired job that is left out loses a delivery
+	// attempt, and the broker acquires up to pageBytes of batches that may be compressed.
 	jobs       page
 	lockMillis int32
 	again      bool // the last fetch has no jobs, but does not prove that none are ready
@@ -114,7 +114,8 @@ func (t *taking) fetch(until time.Time) error {
 	return err
 }
 
-// request begins with a random partition, so that a busy one starves no other.
+// request builds the ShareFetch request. Its partition list starts at a random partition, so that a busy partition
+// can't starve the others.
 func (t *taking) request(from topic, until time.Time) *kmsg.ShareFetchRequest {
 	count := len(from.Partitions)
 	first := rand.IntN(count)
@@ -130,8 +131,9 @@ func (t *taking) request(from topic, until time.Time) *kmsg.ShareFetchRequest {
 	}
 }
 
-// collect adds the locked records of a partition to the answer. Its batches may have other records too, and
-// may lack locked offsets after a compaction.
+// collect adds the locked records of a partition to the answer. The fetched batches may have other records too, and
+// may lack locked offsets after a compaction. collect acknowledges those missing offsets as gaps. After an error it
+// releases the remaining offsets instead.
 func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) error {
 	if len(got.AcquiredRecords) == 0 {
 		return nil
@@ -169,12 +171,15 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 	return cmp.Or(err, rest.acknowledge(by, slices.Sorted(maps.Keys(attempts))))
 }
 
-// prepareGroup joins the group and leaves it, so that its coordinator creates its state in the partitions.
+// prepareGroup joins the group and leaves it, so that the coordinator initializes the group's state in the
+// partitions.
 func (t *taking) prepareGroup() error {
-	// A member that stays behind would keep partitions from the others until its session ends.
+	// The heartbeats continue even if the client disconnects. A member that never leaves would keep partitions from
+	// the other members until its session expires.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.x.ctx), 2*retryTimeout)
 	defer cancel()
-	// This creates the coordinators' topic in a new cluster. The heartbeat meets the errors in its answer again.
+	// FindCoordinator creates __consumer_offsets in a new cluster. Error codes in its response are ignored, because
+	// the heartbeat would report the same errors.
 	find := &kmsg.FindCoordinatorRequest{Version: 4, CoordinatorKeys: []string{t.group}}
 	if _, err := ask[*kmsg.FindCoordinatorResponse](t.x.ctx, t.x, find); err != nil {
 		return err

@@ -23,7 +23,7 @@ func sealToken(kind byte, fields []byte) string {
 	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(b)))
 }
 
-// openToken returns the fields of a token, nil if it is none of that kind.
+// openToken returns the fields of a token, or nil if the token is invalid or of another kind.
 func openToken(kind byte, token string) []byte {
 	b, err := base64.RawURLEncoding.DecodeString(token)
 	end := len(b) - crc32.Size
@@ -36,11 +36,11 @@ func openToken(kind byte, token string) []byte {
 // maxPartitions bounds the partitions of a cursor, so that it fits into a URL.
 const maxPartitions = 256
 
-// cursor is a reader's position in a topic. It is encoded as the topic id, a byte for whole, and three varints
-// for each partition.
+// cursor is a reader's position in a topic. It is encoded as the topic id, one byte for the field whole, and three
+// varints for each partition.
 type cursor struct {
 	topic     [16]byte
-	whole     bool              // it covers the whole topic, also partitions that are added
+	whole     bool              // the cursor covers all partitions, including those added later
 	positions []partitionCursor // in the order in which they are read next
 }
 
@@ -48,7 +48,7 @@ type cursor struct {
 type partitionCursor struct {
 	index  int32
 	offset int64 // of the next record
-	epoch  int32 // of a leader that had all records before it, or -1
+	epoch  int32 // the epoch of a leader that had all records before offset, or -1
 }
 
 func (c *cursor) String() string {
@@ -98,7 +98,7 @@ func (c *cursor) highest() (index int32) {
 	return index
 }
 
-// worker is the random id under which one take locks its jobs.
+// worker is the random id under which one take request locks its jobs.
 type worker [12]byte
 
 func newWorker() (w worker) {
@@ -109,14 +109,14 @@ func newWorker() (w worker) {
 // member returns the worker's member id in Kafka's protocol.
 func (w worker) member() string { return clientID + "-" + hex.EncodeToString(w[:]) }
 
-// holder is a worker in one partition.
+// holder identifies the owner of some locks: a worker, and the partition in which it holds them.
 type holder struct {
 	Worker    worker
 	Topic     [16]byte
 	Partition int32
 }
 
-// receipt names the lock on a job. Its fields have fixed sizes, and are big endian.
+// receipt names the lock on a job. In a token its fields are encoded with fixed sizes, in big-endian order.
 type receipt struct {
 	Holder holder
 	Offset int64

@@ -17,7 +17,7 @@ import (
 type topic struct {
 	*metadata.Topic
 	writable bool   // the client may write to it
-	index    uint64 // of the image that all this holds for
+	index    uint64 // the metadata index for which these fields are valid
 }
 
 // topic finds a topic for the client. With create, a missing one is created as for other producers.
@@ -45,8 +45,8 @@ func (x *exchange) topic(name string, create bool) (topic, error) {
 	return *known, err
 }
 
-// topicWith is topic for a request that expects something of the topic, such as a partition. The client may
-// know that from another node, so check's error is returned only after the metadata has been refreshed.
+// topicWith looks up a topic and validates it with check, for example that a partition exists. The client may have
+// newer information from another node, so check's error is returned only after the metadata has been refreshed.
 func (x *exchange) topicWith(name string, create bool, check func(topic) error) (topic, error) {
 	t, err := x.topic(name, create)
 	if err != nil || check(t) == nil {
@@ -73,7 +73,8 @@ func noTopic(name string) error {
 	return Refuse(codeNoTopic, "the topic %s does not exist: chronik topic create makes it", name)
 }
 
-// describe asks the broker for a topic. Only the latest metadata can say that there is none.
+// describe asks the broker for a topic's metadata. It reports that the topic does not exist only after this node has
+// caught up with the latest metadata.
 func (x *exchange) describe(name string, create bool) (*kmsg.MetadataResponseTopic, error) {
 	req := &kmsg.MetadataRequest{
 		Version: 12, Topics: []kmsg.MetadataRequestTopic{{Topic: &name}},
@@ -108,8 +109,8 @@ func (x *exchange) catchUp() error {
 
 type listedOffset = kmsg.ListOffsetsResponseTopicPartition
 
-// listOffsets looks up a time, or one of the special timestamps, in distinct partitions. The result has
-// their order. The end of a partition is that of its committed records.
+// listOffsets looks up a time, or one of the special timestamps, in distinct partitions. The result is in the order
+// of partitions. The lookup is read_committed, so a partition ends at its last stable offset.
 func (x *exchange) listOffsets(name string, partitions []int32, timestamp int64) (listed []listedOffset, err error) {
 	asked := kmsg.ListOffsetsRequestTopic{Topic: name}
 	for _, p := range partitions {

@@ -21,7 +21,7 @@ type outcome struct {
 	*refusal
 }
 
-// notSent is the outcome of a record that has no fault of its own.
+// notSent is the outcome of a valid record that was not written, because another record of the request failed.
 var notSent = refusalOf(Refuse(http.StatusFailedDependency, "not written, because another record has failed"))
 
 // writing is a write in progress.
@@ -32,8 +32,8 @@ type writing struct {
 	failed   bool
 }
 
-// write writes records to the topic in the path. The error is that of the whole request. The outcomes are
-// nil if it has failed before its records were looked at.
+// write writes records to the topic in the path. The error is that of the whole request. The outcomes are nil if the
+// request failed before any record had a result of its own.
 func (x *exchange) write(in *input) ([]outcome, error) {
 	if len(in.records) == 0 {
 		return nil, Refuse(http.StatusUnprocessableEntity, "the body has no records")
@@ -67,7 +67,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 	return w.outcomes, writeError(w.outcomes)
 }
 
-// ledPartition draws the partition for the records without keys, if possible one that has a leader.
+// ledPartition picks a random partition for the records without keys, if possible one that has a leader.
 func (w *writing) ledPartition() int32 {
 	all := w.topic.Partitions
 	first := rand.IntN(len(all))
@@ -80,8 +80,8 @@ func (w *writing) ledPartition() int32 {
 	return int32(first)
 }
 
-// prepare builds the batches, and fails the records that the topic would refuse. Otherwise a client that
-// repeats a request with one bad record would write those for the other partitions again and again.
+// prepare builds the batches, and fails the records that the topic would refuse. Otherwise a client that repeats a
+// request with one bad record would write its records for the other partitions again and again.
 func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 	rules := w.x.g.cfg.Topics
 	limit := rules.MaxBatchBytes(w.topic.Topic)
@@ -115,7 +115,8 @@ func (w *writing) fail(records []int, err error) {
 	}
 }
 
-// send writes batches of different partitions. The broker waits out elections.
+// send produces one round, which has at most one batch per partition, and records the outcomes. It does not retry,
+// because the broker itself waits for leader elections.
 func (w *writing) send(round []*batch, deadline time.Time) {
 	resp, err := w.produce(round, deadline)
 	for i, b := range round {

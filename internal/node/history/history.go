@@ -23,7 +23,7 @@ const (
 // Measure is what a series counts.
 type Measure int
 
-// Lag is in records. The others are rates a second.
+// The measures. Lag is in records, and the others are rates per second.
 const (
 	RecordsIn Measure = iota
 	BytesIn
@@ -32,10 +32,10 @@ const (
 	measures
 )
 
-// Counters count the traffic of a topic, by Measure. They may begin again at 0.
+// Counters holds a topic's cumulative traffic, indexed by Measure. A counter may be reset to 0.
 type Counters [Lag]int64
 
-// Reader is a group in one topic.
+// Reader identifies a group and one topic that it consumes.
 type Reader struct{ Group, Topic string }
 
 // Sample is the state of a node at one moment.
@@ -46,24 +46,25 @@ type Sample struct {
 	MoreTopics, MoreLags bool
 }
 
-// key names a series. Without a topic it is the sum of all.
+// key names a series. A key without a topic names the sum over all topics.
 type key struct {
 	Reader
 	measure Measure
 }
 
 type series struct {
-	values [Points]float32 // a ring, by slot
+	values [Points]float32 // a ring buffer, indexed by position(slot)
 	idle   int             // samples since the last value
 }
 
-// column describes one position of all rings.
+// column describes the sample at one position of all ring buffers. slot is its time (see slotOf), and rates says
+// whether an earlier sample was available to compute rates from. The other flags say that series were omitted.
 type column struct {
 	slot                        int64
 	rates, moreTopics, moreLags bool
 }
 
-// slotOf numbers the steps since 1970.
+// slotOf returns the slot of a time, which is the number of Steps since the Unix epoch.
 func slotOf(t time.Time) int64 { return t.Unix() / int64(Step/time.Second) }
 
 func position(slot int64) int { return int(uint64(slot) % uint64(Points)) }
@@ -77,7 +78,7 @@ type Recorder struct {
 	at      time.Time           // of the last sample
 }
 
-// Record adds a sample, and keeps its maps.
+// Record adds a sample. The caller must not change the sample's maps afterwards.
 func (r *Recorder) Record(at time.Time, s Sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -111,7 +112,8 @@ func (r *Recorder) Record(at time.Time, s Sample) {
 	r.before, r.at = s.Traffic, at
 }
 
-// add adds to a point. It returns false if a new series would exceed maxSeries.
+// add adds value to position i of a series, which it creates if necessary. It returns false if a new series would
+// exceed maxSeries.
 func (r *Recorder) add(k key, i int, value float32) bool {
 	of := r.series[k]
 	if of == nil {

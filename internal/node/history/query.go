@@ -29,7 +29,7 @@ type Query struct {
 // Latest returns the time of the last point that all nodes should have.
 func Latest(now time.Time) time.Time { return now.Add(-settle).Truncate(Step) }
 
-// Answer has a line for each Measure, with the oldest point first.
+// Answer is the result of a Query. It has one time series for each Measure, with the oldest point first.
 type Answer struct {
 	Lines [measures][Points]float32
 	// Samples counts the points at which the node ran.
@@ -76,7 +76,7 @@ func (r *Recorder) Answer(q Query) Answer {
 			if known < len(q.Topics) && (m == Lag && c.moreLags || m != Lag && c.moreTopics) {
 				a.Crowded = true
 			} else if m != Lag {
-				*point = max(*point, 0) // a topic gets counters with its first record
+				*point = max(*point, 0) // a topic without counters has had no traffic yet
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Conte
 		}
 	}
 	for i, a := range answers {
-		if a == nil || a.Samples < all.Samples-1 { // nodes that start together may differ by one
+		if a == nil || a.Samples < all.Samples-1 { // nodes that start together may differ by one sample
 			lacking = append(lacking, nodes[i])
 		}
 	}

@@ -39,10 +39,10 @@ func (a Access) admins() bool { return a == Admins || a == AdminsOrLocal }
 
 // Identities authenticates clients. Its methods are safe for concurrent use.
 type Identities interface {
-	// ByCertificate returns whose certificate this is. TLS has verified it.
+	// ByCertificate returns the principal of a client certificate that the TLS handshake has verified.
 	ByCertificate(*x509.Certificate) (auth.Principal, error)
-	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does
-	// not exist or has another one, and is ErrNotReady while the users are not known.
+	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does not exist or has
+	// another password, and is ErrNotReady while the users are not known.
 	ByPassword(ctx context.Context, user, password string) error
 	// ByToken returns the principal of an identity provider's token, and the token's expiry.
 	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
@@ -227,7 +227,7 @@ func remoteOf(r *http.Request) net.Addr {
 
 // handshakeFailed logs a client whose certificate was refused.
 func (g *guard) handshakeFailed(client net.Addr, why error) {
-	var theirs *net.OpError // the client refuses this node, or a time limit was exceeded
+	var theirs *net.OpError // the client rejected this node's certificate, or the handshake timed out
 	if g.audit == nil || errors.As(why, &theirs) || errors.Is(why, io.EOF) {
 		return
 	}

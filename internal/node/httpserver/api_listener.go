@@ -52,7 +52,7 @@ type apiListener struct {
 
 	salt   string
 	mu     sync.Mutex
-	logins map[[sha256.Size]byte][]byte // the ClientKey for a salted user and password
+	logins map[[sha256.Size]byte][]byte // caches SCRAM ClientKeys by the salted hash of user and password
 }
 
 // listenAPI opens an apiListener with a connection limit.
@@ -80,7 +80,7 @@ func (v *Visitor) principal() auth.Principal {
 	return auth.Anonymous
 }
 
-// admit returns the sender of a request, and the ACLs in force.
+// admit authenticates a request. It returns the sender, and the ACLs in force.
 func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 	if d.origins.Check(r) != nil {
 		return nil, nil, &refusal{http.StatusForbidden, "cross-origin requests may not change anything through " + d.title}
@@ -130,9 +130,9 @@ func (d *apiListener) identify(v *Visitor, r *http.Request) error {
 	return nil
 }
 
-// fromPage says whether a web page may have made a request. Browsers name the page's origin in every
-// request but a GET or a HEAD. Programs such as PowerShell call themselves Mozilla too, and Node names a
-// language as browsers do.
+// fromPage says whether a web page may have made a request. Browsers name the page's origin in every request but a
+// GET or a HEAD. Other headers are weaker evidence: programs such as PowerShell also send a Mozilla user agent, and
+// Node.js sends Accept-Language as browsers do.
 func fromPage(r *http.Request) bool {
 	reads := r.Method == http.MethodGet || r.Method == http.MethodHead
 	return r.Header.Get("Origin") != "" || reads && strings.HasPrefix(r.UserAgent(), "Mozilla/")

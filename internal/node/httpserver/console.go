@@ -24,14 +24,14 @@ type Visitor struct {
 	auth.Connection
 	// Valid says whether that certificate or token is still accepted. It is nil if there is none.
 	Valid func() bool
-	// Entered logs that the visitor has begun to use the console with it.
+	// Entered writes the visitor's authentication with that certificate or token to the audit log.
 	Entered func()
 	// Open says that the visitor may use the console without authenticating.
 	Open bool
 	// Secure reports that no other program can read the connection, so that a password may be sent
 	// over it.
 	Secure bool
-	// NoPasswords says that Config.ConsoleRefuses names passwords.
+	// NoPasswords says that the console rejects password authentication (Config.ConsoleRefuses).
 	NoPasswords bool
 	// Encrypted says that the browser speaks TLS.
 	Encrypted bool

@@ -27,6 +27,7 @@ func StartGateway(cfg APIConfig, g *gateway.Gateway) (*Server, error) {
 	return serve(d.server, d.ln, d.guard, h), nil
 }
 
+// follow creates a gateway.Conn when an HTTP connection opens, and closes it when the connection ends.
 func (h *gatewayHandler) follow(c net.Conn, state http.ConnState) {
 	switch state {
 	case http.StateNew:

@@ -32,19 +32,20 @@ type Config struct {
 	Ready func() error
 	// Healthy returns nil unless the process should be replaced.
 	Healthy func() error
-	// Notes returns lines about the cluster that follow the answers to both, with the names of
-	// topics or without. They are empty if there is nothing to say, and do not change the status.
+	// Notes returns lines about the cluster that are appended to the responses of /healthz and /readyz. names says
+	// whether topic names may appear. The lines are empty if there is nothing to say, and do not change the status.
 	// Notes may be nil.
 	Notes    func(names bool) string
 	Gatherer prometheus.Gatherer
 	Logger   *slog.Logger
-	// TLS is the configuration for clients that speak TLS, and must ask for their certificates.
-	// Others are served too. It may be nil.
+	// TLS is the configuration for clients that speak TLS, and must ask for their certificates. Plain HTTP clients
+	// are served on the same port. TLS may be nil.
 	TLS *tls.Config
-	// Metrics and Profiles say which clients may read them. Health and readiness are open to all.
+	// Metrics and Profiles say which clients may read /metrics and /debug/pprof/. Health and readiness are open to
+	// all.
 	Metrics, Profiles Access
-	// MetricsTokenFile names a file with a bearer token that reads the metrics, whatever Metrics
-	// says. It may be empty.
+	// MetricsTokenFile names a file with a bearer token that grants access to the metrics, whatever Metrics says. It
+	// may be empty.
 	MetricsTokenFile string
 	// Console serves all other paths, nil for none. ConsoleAccess has the clients that may use it:
 	// Everyone, Users, or AdminsOrLocal for users and programs on the node's machine.
@@ -53,7 +54,7 @@ type Config struct {
 	// ConsoleRefuses returns the authentication methods that are valid for metrics and profiles only. It may be
 	// nil.
 	ConsoleRefuses func() AuthMethods
-	// Identities and Audit are needed unless both are for everyone.
+	// Identities and Audit are required unless Metrics and Profiles are both Everyone.
 	Identities Identities
 	Audit      *auth.Audit
 	// Hosts are names at which clients reach the node, besides localhost and IP addresses.
@@ -108,7 +109,7 @@ func Start(cfg Config) (*Server, error) {
 	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
 	mux.Handle("GET /metrics", g.byToken(cfg.MetricsTokenFile, metrics, g.only(cfg.Metrics, metrics)))
 	if cfg.Console != nil {
-		// Browsers keep connections open. Probes of health must find one free.
+		// Browsers keep idle connections open, and must not use up the connections that health probes need.
 		crowded := func() bool { return ln.Open() > most/2 }
 		mux.Handle("/", g.console(cfg.ConsoleAccess, crowded, cfg.Console))
 	}

@@ -14,9 +14,9 @@ import (
 var errHost = &refusal{http.StatusMisdirectedRequest, "the host name in the request is not one of this node's: use " +
 	"localhost, an IP address, or the name that the node advertises"}
 
-// isLocal reports whether a program on the node's own machine makes a request. Such a program needs no
-// authentication for some pages. A request that is seen to come through a proxy is not local. But a proxy's
-// requests can look like any program's, so --trust-local=false gives local ones no access.
+// isLocal reports whether a program on the node's own machine makes a request. Such a program needs no authentication
+// for some pages. A request that is seen to come through a proxy is not local. But a proxy's requests can look like
+// any program's, so --trust-local=false gives local requests no special access.
 func isLocal(r *http.Request) bool {
 	return overLoopback(r) && !forwarded(r) && namesLoopback(r.Host)
 }
@@ -42,9 +42,9 @@ func forwarded(r *http.Request) bool {
 	return false
 }
 
-// namesLoopback reports whether a program on this machine, or at the other end of a tunnel, has
-// asked for localhost or a loopback address. A proxy that adds no header, as HAProxy by default,
-// passes on its public name or address.
+// namesLoopback reports whether a Host header names localhost or a loopback address, as it does for a program on this
+// machine or at the other end of a tunnel. A proxy that adds no header, as HAProxy by default, passes on its public
+// name or address.
 func namesLoopback(host string) bool {
 	host = hostName(host)
 	addr, err := netip.ParseAddr(host)

@@ -20,7 +20,8 @@ type RegistryConfig struct {
 	Registry *registry.Registry
 }
 
-// registryHandler bounds the requests of the registry's clients.
+// registryHandler authenticates schema registry requests, limits their memory and concurrency, and passes them to the
+// registry.
 type registryHandler struct {
 	*apiListener
 	registry *registry.Registry
@@ -70,7 +71,7 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case err != nil:
 		refuseRequest(w, &refusal{http.StatusBadRequest, "the body of the request is incomplete"})
 	case len(req.Body) > registry.MaxBody:
-		_, _ = io.Copy(io.Discard, r.Body) // until the deadline; a client that still sends gets no answer
+		_, _ = io.Copy(io.Discard, r.Body) // until the deadline; a client that is still sending misses the response
 		status, body := registry.ErrTooLarge.Answer()
 		answerRequest(w, status, body)
 	default:

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// smallBody is the size up to which any number of requests are served at a time, in bytes.
-	// largeAtOnce bounds the others, and the lists of all schemas, subjects or contexts.
+	// smallBody is the body size in bytes up to which requests have no concurrency limit. largeAtOnce is the
+	// concurrency limit for larger requests, and for requests that list all schemas, subjects or contexts.
 	smallBody, largeAtOnce = 32 << 10, 4
 	// budgetBytes is how many request and response bytes may be in flight without a turn, which is a concurrency
 	// slot of registry.Turns.
@@ -37,13 +37,13 @@ type reservation struct {
 	turn   func() // ends the request's turn; nil while it has none
 }
 
-// add counts bytes, and reports whether the request may have them without a turn.
+// add charges n bytes to the budget, and reports whether the request may hold them without a turn.
 func (p *reservation) add(n int) bool {
 	p.bytes += int64(n)
 	return p.budget.bytes.Add(int64(n)) <= budgetBytes || p.bytes <= smallBody
 }
 
-// Read reads the body.
+// Read reads the request body and charges it to the budget. If that exceeds the budget, Read waits for a turn.
 func (p *reservation) Read(b []byte) (int, error) {
 	n, err := p.r.Body.Read(b)
 	if !p.add(n) && p.turn == nil && err == nil {
@@ -53,7 +53,8 @@ func (p *reservation) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// renewDeadline gives the client its whole time after the request has waited.
+// renewDeadline restarts the read timeout, so that the time which the request spent waiting in the server does not
+// count against the client.
 func (p *reservation) renewDeadline() {
 	_ = http.NewResponseController(p.w).SetReadDeadline(time.Now().Add(readTimeout))
 }

@@ -14,7 +14,7 @@ type either struct {
 	net.Conn
 	*secureConfig
 	secure atomic.Pointer[tls.Conn] // nil unless the client speaks TLS
-	first  []byte                   // read and not passed on yet
+	first  []byte                   // the byte that was read to detect TLS, until a Read returns it
 	begun  bool
 }
 
@@ -52,7 +52,7 @@ func (e *either) Read(p []byte) (int, error) {
 	return (&raw{e.Conn, e}).Read(p)
 }
 
-// raw is the socket with the bytes that were read first.
+// raw is the underlying socket. Its Read first returns the byte that was consumed to detect TLS.
 type raw struct {
 	net.Conn
 	e *either
@@ -84,7 +84,7 @@ func (e *either) Close() error {
 	return e.Conn.Close()
 }
 
-// eitherListener accepts connections of both kinds.
+// eitherListener accepts TLS and plain HTTP connections on the same port.
 type eitherListener struct {
 	net.Listener
 	cfg *secureConfig

@@ -19,7 +19,7 @@ func bearer(r *http.Request) (token string, ok bool) {
 	return strings.TrimLeft(token, " "), ok && strings.EqualFold(scheme, "Bearer")
 }
 
-// byToken passes requests with the token in a file to next, and all others to otherwise. It reads
+// byToken passes requests whose bearer token matches the file at path to next, and all others to otherwise. It reads
 // the file each time, so a new token needs no restart.
 func (g *guard) byToken(path string, next, otherwise http.Handler) http.Handler {
 	if path == "" {

@@ -15,7 +15,7 @@ import (
 // GroupTypes has all types of groups, as Kafka's protocol names them.
 var GroupTypes = []string{"classic", "consumer", "share", "streams"}
 
-// member has the requests of one member of a group, which reads nothing and commits nothing.
+// member sends the membership requests of one group member, which reads nothing and commits nothing.
 type member struct {
 	client       *kgo.Client
 	group, topic string
@@ -41,7 +41,7 @@ func JoinGroup(t testing.TB, addr, kind, group, topic string, opts ...kgo.Opt) (
 		t.Helper()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		if _, err := kadm.NewClient(client).FetchOffsets(ctx, "any"); err != nil { // It waits for the coordinators.
+		if _, err := kadm.NewClient(client).FetchOffsets(ctx, "any"); err != nil { // This waits for the coordinators.
 			t.Fatal(err)
 		}
 		for {
@@ -128,7 +128,7 @@ func (m *member) streams(ctx context.Context, leaves bool) (assigned bool, err e
 			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0", SourceTopics: []string{m.topic}}},
 		}
 	}
-	resp, err := req.RequestWith(ctx, m.client.SeedBrokers()[0]) // The client finds no coordinator for it.
+	resp, err := req.RequestWith(ctx, m.client.SeedBrokers()[0]) // franz-go does not route this request.
 	if err != nil {
 		return false, err
 	}

@@ -9,8 +9,8 @@ import (
 // number of default-sized chunks that the transport queues.
 const maxAhead = 128
 
-// arrivals counts the chunks with data that have come from each node, for all partitions and
-// sessions. They share one link, so an answer may wait behind those of others.
+// arrivals counts the chunks with data that have come from each node, for all partitions and sessions. All chunks from
+// a node share one network link, so a response may be queued behind the chunks of other partitions.
 type arrivals struct {
 	mu     sync.Mutex
 	byNode map[int32]arrived

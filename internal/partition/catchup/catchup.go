@@ -6,6 +6,17 @@
 // follower's log ends inside the leader's, it fetches only the missing records, the delta, into its
 // own segments. Those records are committed, so they may be stored ahead of its Raft log. Otherwise
 // it fetches a full copy into a new generation (package store), which Raft then installs.
+//
+// The package uses these terms:
+//   - A generation is a directory with one complete set of a replica's segments.
+//   - To stage a snapshot is to fetch its records and make them durable, before Raft installs it.
+//   - The source is the replica that sends the records. A chunk is one of its response messages.
+//   - A session is a number that pairs chunks with their requests, so that late chunks can be dropped.
+//   - The state is the partition's encoded state without records, such as its producers. A state that is too large for
+//     a snapshot message is fetched in chunks too.
+//   - A slot is a permit to catch up. A node has few slots, which limits its concurrent catch-ups.
+//   - Holes is the offset below which compaction may have left gaps between batches. The horizon is the offset below
+//     which tombstones may have been removed too early.
 package catchup
 
 import (

@@ -16,7 +16,8 @@ var probeLed = probe.New("a follower went on by a delta after it had led")
 // that are buffered in memory.
 const flushBytes = 1 << 30
 
-// openGeneration begins an empty generation, in the place of any that the attempt has filled.
+// openGeneration creates an empty generation for a full copy. It discards any generation that the attempt has begun to
+// fill.
 func (s *Stager) openGeneration(a *attempt) error {
 	s.mu.Lock()
 	if a.gen != nil && !a.finished {
@@ -94,8 +95,8 @@ func (s *Stager) takeState(a *attempt, c *Chunk) (progress bool, err error) {
 	return true, err
 }
 
-// takeChunk checks a chunk and appends its batches. A chunk that is not the next one is dropped: it
-// comes again.
+// takeChunk checks a chunk and appends its batches. A chunk that arrives out of order is dropped, and requested again
+// later.
 func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress bool, err error) {
 	switch {
 	case a.target.StateBytes > 0:
@@ -184,7 +185,7 @@ func (s *Stager) append(g *store.Generation, a *attempt, batches []byte, end int
 	if err := g.AppendFetched(batches, end); err != nil {
 		return err
 	}
-	g.Writeback(false) // else Flush would find all of it, and hold up the log's writes
+	g.Writeback(false) // otherwise Flush would write all data at once, and delay the write-ahead log
 	a.next = g.State().End
 	if a.unflushed += int64(len(batches)); a.unflushed >= flushBytes {
 		a.unflushed = 0
@@ -202,7 +203,7 @@ func sameLast(g *store.Generation, c *Chunk) bool {
 	}
 	own, ok, err := g.BatchAt(h.LastOffset())
 	switch compacted := h.LastOffset() < max(c.Holes, g.State().Holes); {
-	case err != nil: // it is corrupt or trimmed here; one leader gives an offset to one batch
+	case err != nil: // the local batch is corrupt or trimmed; within a leader epoch, an offset identifies a batch
 		return compacted || g.EpochAt(h.LastOffset()) == h.LeaderEpoch
 	case compacted:
 		return !ok || own.LeaderEpoch == h.LeaderEpoch && own.BaseOffset == h.BaseOffset && own.LastOffsetDelta == h.LastOffsetDelta
@@ -218,7 +219,7 @@ func (s *Stager) appendFull(g *store.Generation, a *attempt, c *Chunk) error {
 	if horizon > a.start {
 		horizon = max(horizon, own.Horizon+1)
 	} else if own.Horizon > a.start {
-		horizon = own.Horizon // a lower one could rise unnoticed by a replica that is fetching from here
+		horizon = own.Horizon // after a decrease, a replica that fetches from here could miss a later increase
 	}
 	a.gen.AllowHoles(min(c.Holes, a.target.End), horizon)
 	return s.failure("filling", s.append(a.gen, a, c.Batches, c.End))

@@ -74,9 +74,9 @@ const (
 	RetryInterval = 500 * time.Millisecond
 )
 
-// inquiry is the State and From of a request that only asks whether the Raft group still commits
-// without the follower. The answer is Deferred, with that flag. Release 0.3.0 takes it for a state
-// that it lacks: it answers Unavailable, and neither its cursors nor its throttle notice.
+// inquiry is the State and From of a request that only asks whether the Raft group still commits without the follower.
+// The answer is Deferred, and its Throttleable flag has the result. Release 0.3.0 treats an inquiry as a request for a
+// state that it lacks: it responds with Unavailable, and its cursors and its throttle are not affected.
 const inquiry = math.MaxInt64 - 1
 
 // Request asks another replica for records.

@@ -18,13 +18,13 @@ const (
 	// maxFollowers bounds the followers that a partition serves at a time. It never keeps more than
 	// one request of each.
 	maxFollowers = 16
-	// cursorLife is how long a follower counts as catching up after its last request, and while
-	// it gets no new records.
+	// cursorLife is how long a follower counts as catching up after its last request. It also stops counting once it
+	// has received no new records for this long.
 	cursorLife = 30 * time.Second
 )
 
-// Server sends records to replicas that ask for them. Any replica may: it answers with records that
-// it knows to be committed.
+// Server sends records to replicas that ask for them. It runs on followers as well as leaders, and sends only records
+// that it knows to be committed.
 type Server struct {
 	cfg *Config
 
@@ -35,8 +35,8 @@ type Server struct {
 	// cursors hold how far each follower has fetched. Retention keeps the records that these
 	// followers still need, within bounds.
 	cursors []cursor
-	offered offered            // the latest
-	fetched map[uint64]offered // by replica: the one that it has begun to fetch
+	offered offered            // the state of the latest Offer
+	fetched map[uint64]offered // by replica id, the state that the replica has begun to fetch
 }
 
 // offered is a state that followers fetch in parts.
@@ -46,6 +46,7 @@ type offered struct {
 	last  time.Time // when it was offered, or a part of it was sent
 }
 
+// cursor tracks how far one follower has fetched.
 type cursor struct {
 	replica  uint64
 	next     int64
@@ -74,8 +75,8 @@ func (s *Server) Close() {
 	s.queue, s.closed = nil, true
 }
 
-// Offer stores the state at a raft index for followers to fetch. The one offered before stays only
-// for followers that have begun to fetch it. The caller must not change state afterwards.
+// Offer stores the state at a raft index for followers to fetch. The previously offered state is kept only for
+// followers that have begun to fetch it. The caller must not change state afterwards.
 func (s *Server) Offer(index uint64, state []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -137,8 +138,8 @@ func (s *Server) Receive(body []byte, from multiraft.Peer) {
 		s.answerInquiry(&r)
 		return
 	}
-	// Every snapshot brings the whole state. With a throttle each might take longer than the log
-	// keeps the entries behind it, and the follower would never catch up.
+	// Requests for a state are never throttled. Every snapshot transfers the whole state, and a throttled transfer
+	// might take longer than the Raft log keeps the entries after the snapshot. The follower would then never catch up.
 	r.peer.Throttleable = from.Throttleable && r.State == 0
 	if s.enqueue(r) {
 		s.cfg.Partition.Schedule(Serve, 0)
@@ -213,7 +214,7 @@ func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 	}
 	for i, q := range s.queue {
 		if q.peer.Replica != r.peer.Replica || q.Session != r.Session || q.From != r.From || q.Chunks != r.Chunks {
-			continue // another's, or a newer one of the same replica
+			continue // another replica's request, or a newer request of the same replica
 		}
 		s.queue = slices.Delete(s.queue, i, i+1)
 		if !last {
@@ -263,7 +264,7 @@ func (s *Server) next(now time.Time) (next *Request, wait time.Duration) {
 	return next, wait
 }
 
-// resumeIn has the requests that wait for a budget looked at again.
+// resumeIn schedules another Step after wait, for the requests that a rate limit delays.
 func (s *Server) resumeIn(wait time.Duration) {
 	s.mu.Lock()
 	armed := s.armed
@@ -338,8 +339,8 @@ func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
 	return c, next
 }
 
-// batchAcross returns the batch that holds the offsets from and to, if there is one. It shows a
-// replica whose file ends at to that the two have different records.
+// batchAcross returns the batch that holds the offsets from and to, if there is one. A requester whose segment ends at
+// the offset to learns from this batch that its records differ from this replica's.
 func (s *Server) batchAcross(from, to int64) []byte {
 	b, _ := s.cfg.Partition.ReadVerified(from, s.cfg.Partition.HighWatermark(), 1)
 	if h, err := record.ParseHeader(b); err != nil || h.BaseOffset > from || h.LastOffset() < to {
@@ -372,8 +373,8 @@ func (s *Server) dropOldCursors(now time.Time) {
 	s.cursors = slices.DeleteFunc(s.cursors, func(c cursor) bool { return now.Sub(c.last) >= cursorLife })
 }
 
-// Pinned returns the lowest offset that a follower still has to fetch, or limit. A follower does
-// not count if it keeps asking for the same records, as one with a full disk does.
+// Pinned returns the lowest offset that a follower still has to fetch, but at most limit. Retention keeps the records
+// from this offset on. A follower does not count if it keeps asking for the same records, as one with a full disk does.
 func (s *Server) Pinned(now time.Time, limit int64) int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -36,7 +36,7 @@ type Target struct {
 	// Listed, if set, returns the offset below which object storage has the records (KIP-1023). It
 	// is called once the state is known.
 	Listed func() int64
-	HasLed bool // the replica has led in this process; only a probe uses it
+	HasLed bool // the replica has led in this process; only the coverage probe probeLed uses this
 }
 
 // Stager fetches the records that a snapshot describes before raft installs it. There is one
@@ -72,7 +72,7 @@ type attempt struct {
 	lastProgress time.Time // also set while a throttle of this node, and not the source, delays the attempt
 
 	retryAfter time.Duration // the silence after which a request is repeated; see noteDuplicate
-	arrived    int64         // chunks from the source's node, as of the session's begin or last chunk
+	arrived    int64         // how many chunks the source's node had sent when this session began or got its last chunk
 
 	askedAt  time.Time // when the last request was sent
 	answered int       // chunks since then that were new, and not throttled
@@ -85,12 +85,12 @@ type attempt struct {
 	copying   bool  // with full: the first chunk has come
 	horizon   int64 // with copying: Chunk.Horizon of the first chunk
 
-	// The Raft group commits without this replica, which therefore may be throttled, and then needs
-	// no slot.
+	// throttleable says that the Raft group commits without this replica, which may therefore be throttled.
+	// leaderThrottles says that the source does throttle it. A throttled attempt needs no slot.
 	throttleable    bool
 	leaderThrottles bool
 	throttledUntil  time.Time // when this node's own throttle is asked again
-	inquireAt       time.Time // from when on throttleable is too old to be trusted
+	inquireAt       time.Time // when throttleable becomes stale, so that inquire asks the source again
 }
 
 // NewStager returns a stager without an attempt.
@@ -255,7 +255,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 		}
 	}
 	c, left, received := s.inbox.Take()
-	if received && c.From == inquiry { // it may be late, so it can only lift the throttle
+	if received && c.From == inquiry { // an inquiry's response may be stale, so it can only lift the throttle
 		needed := c.Status == Deferred && !c.Throttleable
 		a.throttleable, received = a.throttleable && !needed, false
 	}
@@ -292,7 +292,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	case !a.waiting && s.heldBack(a, now): // a request that the throttle has allowed may be repeated
 		a.lastProgress = now // a delay by this node's throttle is not the source's fault
 		a.inquire(now)
-	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval && // a repetition gets its time
+	case now.Sub(a.lastProgress) >= s.cfg.Node.Timeout+a.retryAfter-RetryInterval && // leaves time for a retry
 		!s.behindOthers(a, now):
 		return false, fmt.Errorf("%w: stuck at offset %d of %d", ErrNoProgress, a.next, a.target.End)
 	case mayAsk:
@@ -317,8 +317,8 @@ func (s *Stager) behindOthers(a *attempt, now time.Time) bool {
 	return !a.unavailable && others > 0 && others < maxAhead && now.Sub(link.last) < s.cfg.Node.Timeout
 }
 
-// retryLater schedules a step that asks again if no chunk comes until then. Behind other chunks the
-// wait grows, because the answer to each repetition takes a place on the link.
+// retryLater schedules a step that asks again if no chunk comes until then. The wait grows while the response may be
+// queued behind other chunks, because each retry adds another response to the link.
 func (s *Stager) retryLater(a *attempt, now time.Time) {
 	wait := a.retryAfter
 	if s.behindOthers(a, now) {

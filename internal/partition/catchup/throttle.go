@@ -53,8 +53,8 @@ func (s *Stager) heldBack(a *attempt, now time.Time) bool {
 	return wait > 0
 }
 
-// inquire asks the source from time to time whether the Raft group still commits without this
-// replica. One that is held back gets no other chunk that could tell it.
+// inquire asks the source from time to time whether the Raft group still commits without this replica. While its own
+// throttle stops its requests, a replica receives no other chunk with this information.
 func (a *attempt) inquire(now time.Time) {
 	if now.Before(a.inquireAt) {
 		return

@@ -73,8 +73,8 @@ type Config struct {
 	Logger     *slog.Logger
 	// Busy says that the disk is needed for something more urgent. May be nil.
 	Busy func() bool
-	// Full says that the disk has no space. A pass under way is given up then, because its
-	// unfinished file takes some. May be nil.
+	// Full says that the disk has no space. A pass under way is given up then, because its unfinished file occupies
+	// disk space. May be nil.
 	Full func() bool
 	// Memory is called with the bytes that keys take, whenever they change. It must not block. May
 	// be nil.
@@ -93,9 +93,9 @@ type Cleaner struct {
 	tokensAt time.Time
 
 	// The round.
-	due         []candidate // without a pass yet
+	due         []candidate // partitions that still need a pass in this round
 	useful      bool        // the round has changed something
-	pausedSince time.Time   // when a round changed nothing; zero: the last one did
+	pausedSince time.Time   // when the last round ended, if it changed nothing; otherwise zero
 
 	// The pass under way. Nil: there is none.
 	pass     Pass
@@ -218,9 +218,8 @@ func (c *Cleaner) beginRound(now time.Time) {
 	c.stats.dirtiest.Store(int64(dirtiest * 1e6))
 }
 
-// endRoundIfDone ends the round if no partition is left. After a useful round the next one begins
-// at once, because more may be due by now. After another the cleaner pauses, without the memory for
-// keys.
+// endRoundIfDone ends the round if no partition is left. If the round has changed a log, the next round begins at once,
+// because more partitions may be due by now. Otherwise the cleaner frees the key map and pauses.
 func (c *Cleaner) endRoundIfDone(now time.Time) {
 	if len(c.due) > 0 {
 		return
@@ -291,7 +290,7 @@ func (c *Cleaner) continuePass(set Settings, now time.Time) {
 	}
 }
 
-// count takes the pass's work since the last call into the statistics and out of the rate.
+// count adds the pass's work since the last call to the statistics, and charges it to the rate limit.
 func (c *Cleaner) count(p compact.Progress) {
 	last, s := c.progress, &c.stats
 	read, written := p.Read-last.Read, p.Written-last.Written

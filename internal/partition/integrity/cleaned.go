@@ -28,10 +28,10 @@ type Cleaned struct {
 	question *request // of the leader; this replica has yet to answer it
 	answered answered
 
-	// The leader's.
+	// Only the leader uses the remaining fields.
 	term, round uint64
-	more        int               // rounds to begin
-	lowest      int64             // answer of this round
+	more        int               // how many more rounds to begin
+	lowest      int64             // the lowest offset that a replica has reported in this round
 	waiting     map[uint64]bool   // replicas that have not answered
 	since       map[uint64]uint64 // by replica: answered.since of its last answer
 }
@@ -43,9 +43,9 @@ type answered struct {
 	clean       int64 // up to where the replica had compacted
 	log         *segment.Log
 	replaced    int
-	// since is when, in ns since 1970, the replica began to answer consecutive rounds. After a
-	// restart it may have answered a late copy of the last round's question, so the leader believes
-	// an answer only if the one before had the same time.
+	// since is when, in ns since 1970, the replica began to answer consecutive rounds. After a restart it may have
+	// answered a late copy of the last round's question, so the leader trusts an answer only if the replica's previous
+	// answer had the same since.
 	since uint64
 }
 
@@ -66,7 +66,8 @@ func (c *Cleaned) Ask() {
 	c.wanted()
 }
 
-// wanted begins two rounds. mu is held.
+// wanted schedules two rounds, because a replica reports an offset only if it has also answered the round before. mu is
+// held.
 func (c *Cleaned) wanted() {
 	c.more = 2
 	c.cfg.Partition.Schedule(Prove, 0)
@@ -96,7 +97,7 @@ func (c *Cleaned) peers() (all []multiraft.Peer, ok bool) {
 	return all, true
 }
 
-// receive takes a message from another replica: the leader, unless this one leads.
+// receive handles a follower's message on the leader, or the leader's message on a follower.
 func (c *Cleaned) receive(m Message, from multiraft.Peer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,9 +198,9 @@ func (c *Cleaned) membersSaved(index uint64) bool {
 	return false
 }
 
-// dropRoundOfRemoved gives up a round that waits for a replica which is no member any more. The
-// other answers do not count, because a replica may have fetched from that one after its answer.
-// The next round's number leaves a gap, so that it follows no answer. mu is held.
+// dropRoundOfRemoved gives up a round that waits for a replica which is no member any more. The other answers do not
+// count, because a replica may have fetched from the removed replica after it answered. One round number is skipped, so
+// that no replica treats the next round as consecutive. mu is held.
 func (c *Cleaned) dropRoundOfRemoved(peers []multiraft.Peer) {
 	members := 0
 	for _, peer := range peers {
@@ -220,7 +221,7 @@ func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 	if last.term == term && last.round >= round {
 		return last.to, last.round == round
 	}
-	// This is asked before the files: the applier may install a copy at any time.
+	// Copying is checked before the log's state is read, because the applier may install a full copy at any time.
 	busy := c.cfg.Partition.Copying()
 	now := answered{term: term, round: round}
 	err := c.cfg.Store.With(func(l *segment.Log) error {
@@ -232,10 +233,10 @@ func (c *Cleaned) answer(term, round uint64, saved bool) (to int64, ok bool) {
 	if now.since = last.since; !follows {
 		now.since = uint64(c.cfg.Node.Clock.Now().UnixNano())
 	}
-	// During a pause a reader may hold records that the last pass has removed since. A repair must
-	// find their tombstones on the other replicas.
+	// While compaction is paused, a reader may hold records that the last pass has removed since. A repair must find
+	// their tombstones on the other replicas.
 	busy = busy || c.health.Ineligible() || c.cfg.Partition.CompactionPaused()
-	if !saved { // also if asked again later: a repair from a removed replica may lie in between
+	if !saved { // the answer stays 0 if the question is repeated: a repair from a removed replica may lie in between
 		busy = true
 	}
 	if err == nil && follows && !busy {

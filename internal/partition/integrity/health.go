@@ -51,7 +51,8 @@ func (h *Health) current() (list []Damage, changes int) {
 	return h.damage, h.changes
 }
 
-// Follow names the log in use: at the start, and when a full copy replaces it.
+// Follow sets the log whose corruption Health tracks. It is called when the replica opens, and when a full copy
+// replaces the log.
 func (h *Health) Follow(l *segment.Log) {
 	h.mu.Lock()
 	h.log = l
@@ -78,7 +79,8 @@ func (h *Health) Registered() {
 	}
 }
 
-// announce passes a change on. mu is held, so that Raft gets the changes in their order.
+// announce reports the replica's eligibility to Raft, and schedules a repair step. mu is held, so that Raft gets the
+// changes in their order.
 func (h *Health) announce() {
 	if r := h.cfg.Partition.Raft(); r != nil {
 		r.SetIneligible(h.Ineligible())
@@ -146,7 +148,7 @@ func (h *Health) MarkDiverged() {
 	}
 	h.mu.Unlock()
 	h.Update()
-	h.cfg.Partition.Schedule(Flush, 0) // no read would find it again after a restart
+	h.cfg.Partition.Schedule(Flush, 0) // persists the flag, because no read would detect divergence after a restart
 }
 
 // Refusal returns an error if nothing at all may be read here, because some records differ from

@@ -9,6 +9,18 @@
 // there fences the replica. A replica with corrupt records continues to vote, append and apply. It
 // serves nothing from a corrupt block, and does not lead as long as another replica can, even after
 // a restart.
+//
+// The package uses these terms:
+//   - A replica with corrupt records is ineligible: it should not lead. A fenced replica takes no part in its Raft
+//     group at all.
+//   - A replica has diverged if its records are intact, but differ from those of the other replicas.
+//   - A point is a replica's running checksum of the applied batches at one raft index. Its origin is the offset from
+//     which the checksum was counted.
+//   - A generation is a directory with one complete set of a replica's segments. A full copy from the leader replaces
+//     the generation in use.
+//   - A chunk is one message with records from another replica, and a session is the number that pairs chunks with
+//     their requests (package catchup).
+//   - The horizon is the offset below which tombstones may have been removed too early.
 package integrity
 
 import (

@@ -33,8 +33,8 @@ const (
 	// to which all replicas have, To the number of the round, and Sum the leader's term. The
 	// index of its one point is the leader's multiraft.Status.ConfIndex.
 	AskCleaned
-	// CleanedTo answers AskCleaned: From is the offset; see Cleaned. The checksum of its one point
-	// is answered.since.
+	// CleanedTo answers AskCleaned: From is the offset; see Cleaned. The message has one point, whose Sum field carries
+	// answered.since.
 	CleanedTo
 	// WantCleaned: a follower wants the leader to send AskCleaned.
 	WantCleaned

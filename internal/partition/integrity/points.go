@@ -5,13 +5,13 @@ package integrity
 type Point struct {
 	Index  uint64
 	End    int64  // offset after the last record
-	Sum    uint64 // of record.Sum of every batch applied from Origin on
+	Sum    uint64 // the total of record.Sum over all batches applied from the offset Origin on
 	Origin int64
 }
 
-// recentPoints remembers a replica's points at raft indexes that are multiples of each of
-// pointSteps, the last pointsKept of each. A replica that is a little or far ahead of another then
-// still has one that the other names.
+// recentPoints remembers a replica's points at raft indexes that are multiples of each of pointSteps, the last
+// pointsKept of each. So a replica still has a point to compare with another replica's, whether it is slightly or far
+// ahead.
 type recentPoints struct{ rings [len(pointSteps)][]Point }
 
 var pointSteps = [...]uint64{16, 1024, 65536}

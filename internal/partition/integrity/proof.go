@@ -35,8 +35,8 @@ type ConsistencyChecker struct {
 	health  *Health
 	Cleaned Cleaned
 
-	applied  atomic.Bool // something was applied since the followers were told last
-	tellDue  atomic.Bool // the next step tells them
+	applied  atomic.Bool // an entry was applied since the last call of TellFollowers
+	tellDue  atomic.Bool // the next step sends the checksums to the followers
 	expected atomic.Bool // expecting is not empty
 
 	// mu is taken after the lock of the applied state.
@@ -64,9 +64,9 @@ func NewConsistencyChecker(cfg *Config, health *Health) *ConsistencyChecker {
 	return &ConsistencyChecker{cfg: cfg, health: health, Cleaned: Cleaned{cfg: cfg, health: health}}
 }
 
-// TellFollowers has the next step tell the followers the applied checksums, and says whether any
-// entry was applied since the last time. It takes no lock: the manager calls it with its own held,
-// which others take while they hold the checker's.
+// TellFollowers reports whether any entry was applied since its last call. If so, the next step sends the applied
+// checksums to the followers. It takes no lock, because that could deadlock: the manager calls it with the manager's
+// lock held, and other goroutines take that lock while they hold the checker's.
 func (x *ConsistencyChecker) TellFollowers() bool {
 	if !x.applied.Swap(false) {
 		return false
@@ -75,7 +75,7 @@ func (x *ConsistencyChecker) TellFollowers() bool {
 	return true
 }
 
-// NoteApplied is told of the applied state after each entry, with the state locked.
+// NoteApplied is called with the applied state after each entry, with the state locked.
 func (x *ConsistencyChecker) NoteApplied(at Point) {
 	x.applied.Store(true)
 	keep := at.Index%pointSteps[0] == 0
@@ -90,7 +90,8 @@ func (x *ConsistencyChecker) NoteApplied(at Point) {
 	x.compareExpected(at)
 }
 
-// compareExpected compares the leader's point for at's index, if it has told one. mu is held.
+// compareExpected compares at with the leader's point for the same index, if the leader has sent such a point. mu is
+// held.
 func (x *ConsistencyChecker) compareExpected(at Point) {
 	i := slices.IndexFunc(x.expecting, func(p Point) bool { return p.Index == at.Index })
 	if i < 0 {
@@ -148,8 +149,7 @@ func (x *ConsistencyChecker) tellAll(m Message) (told []uint64) {
 	return told
 }
 
-// Receive takes a message from another replica. It runs on the raft shard, so that it reads no
-// disk.
+// Receive takes a message from another replica. It runs on the raft shard, so it must not read the disk.
 func (x *ConsistencyChecker) Receive(body []byte, from multiraft.Peer) {
 	m, err := DecodeMessage(body)
 	if err != nil {
@@ -217,8 +217,8 @@ func (x *ConsistencyChecker) takePoints(points []Point) {
 		x.expecting = append(x.expecting, leaders)
 	}
 	x.expected.Store(len(x.expecting) > 0)
-	// One of them may be the current state, which no entry to come will match: the step compares
-	// that.
+	// One of the points may be at the index that is applied now, for which NoteApplied is not called again. Step
+	// compares that point.
 	x.cfg.Partition.Schedule(Prove, 0)
 }
 
@@ -361,8 +361,8 @@ func (x *ConsistencyChecker) adoptChecksum() {
 	x.cfg.Partition.MarkDirty()
 }
 
-// Scrubbed takes the range that a scrubber has read of this partition: a leader has the followers
-// compare it. The caller must not have acquired the store's generation.
+// Scrubbed is called with each range that the scrubber has read. A leader then asks the followers for their checksums
+// of that range. The caller must not have acquired the store's generation.
 func (x *ConsistencyChecker) Scrubbed(out *segment.Scrubbed) {
 	p := x.cfg.Partition
 	if p.Leading() == 0 || x.health.Ineligible() || out.To > p.HighWatermark() {

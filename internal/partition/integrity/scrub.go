@@ -20,7 +20,7 @@ type Scrub struct {
 	health  *Health
 	checker *ConsistencyChecker
 
-	gen      *store.Generation // that segments reads
+	gen      *store.Generation // the generation that the field segments reads
 	segments *segment.Scrubber
 	failed   error // why the first segment was skipped
 }
@@ -30,9 +30,9 @@ func NewScrub(health *Health, checker *ConsistencyChecker) *Scrub {
 	return &Scrub{cfg: health.cfg, health: health, checker: checker}
 }
 
-// Step reads about most bytes. If the partition is closed, the pass is done. So it is after a full
-// copy, whose batches were checked as they came: one may follow another faster than they are read.
-// After an error the pass goes on with the next segment, so that one bad file hides no corruption
+// Step reads about most bytes. If the partition is closed, the pass is done. The pass is also done if a full copy has
+// replaced the log: the copy's batches were checked on arrival, and copies could follow each other faster than the
+// scrubber reads them. After an error the pass goes on with the next segment, so that one bad file hides no corruption
 // in later ones. The pass's last step returns its first error.
 func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 	if s.checker.backlogged() {
@@ -58,7 +58,7 @@ func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 	}
 	if s.gen == nil {
 		s.segments, s.gen = g.Scrub(0, maxOffset), g
-		if lost := s.cfg.Store.DirLost(g); lost != nil && !s.cfg.Partition.Fenced() { // open files do not show it
+		if lost := s.cfg.Store.DirLost(g); lost != nil && !s.cfg.Partition.Fenced() { // reads of open files would still succeed
 			_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // fences the replica
 		}
 	}

@@ -11,14 +11,14 @@ import (
 const (
 	// maxRangeChecks is how many ranges a leader compares concurrently.
 	maxRangeChecks = 8
-	// rangeCheckTimeout is how long it waits for the responses about one range.
+	// rangeCheckTimeout is how long a leader waits for the responses about one range.
 	rangeCheckTimeout = 10 * time.Second
 	// rangeCheckBytes is how much a search reads of its own segments for one comparison.
 	rangeCheckBytes = 256 << 10
 	// maxWaiting is how many scrubbed ranges may wait for their comparison.
 	maxWaiting = 256
-	// scrubWaitTimeout is how long the scrubber then waits for an answer. After that it reads on,
-	// and the ranges that do not fit into the queue are left to the next pass.
+	// scrubWaitTimeout is how long the scrubber waits for a follower's response once maxWaiting ranges are queued.
+	// After that it reads on, and the ranges that do not fit into the queue are left to the next pass.
 	scrubWaitTimeout = 2 * time.Second
 	// maxSearchPause is the longest time between two searches for the same difference.
 	maxSearchPause = time.Hour
@@ -50,7 +50,7 @@ type search struct {
 	origin  int64  // of the leader's checksum
 	lacks   uint64 // the leader's checksum minus the follower's
 	unequal int    // ranges that differed
-	unsure  bool   // some could not be compared
+	unsure  bool   // some ranges could not be compared
 }
 
 // unexplained is a difference of checksums for which searches have found no cause, but could not

@@ -9,6 +9,10 @@
 // A Producer is a value. The leader copies it from the table, checks each new batch against the
 // copy (CheckTransaction, CheckSequence), and notes the accepted batch there (Write). So it can
 // decide about further batches before the first one is committed.
+//
+// An active producer is one that is in the map. A marker is the control batch that commits or aborts a transaction. A
+// transaction number is assigned by the transaction coordinator and grows with each transaction of a producer, so that
+// late batches and markers can be recognized.
 package producers
 
 import "errors"

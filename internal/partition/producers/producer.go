@@ -114,7 +114,7 @@ func sequenced(h *record.Header) Batch {
 	return b
 }
 
-// raise sets the producer's epoch. Its batches are forgotten with the epoch before.
+// raise sets the producer's epoch. If the epoch changes, the remembered batches are dropped.
 func (p *Producer) raise(epoch int16) {
 	if epoch != p.epoch {
 		p.epoch = epoch

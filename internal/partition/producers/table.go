@@ -27,7 +27,7 @@ type Table struct {
 
 	byID        map[int64]*node // the active producers
 	mapCapacity int             // for how many of them byID has memory
-	root        node            // their ring, in the order of their last batches: root.next is the least recent
+	root        node            // heads a circular list of them, by last batch: root.next is the least recent
 	// quiet is the archive. It holds the other producers, whose last batches are older than those
 	// of all active ones. It may also hold outdated states of active producers
 	// (node.archived). outdated is their number.
@@ -175,9 +175,8 @@ func (t *Table) ShouldArchive(index uint64, keep int) bool {
 	return len(t.byID) > keep && t.root.next.lastIndex <= index
 }
 
-// Archive moves some of the least recent active producers to the archive, of those whose last batch
-// is at or below a raft index. Those with an open transaction stay. It returns how many it has
-// moved.
+// Archive moves a limited number of active producers to the archive, the least recent first, and returns how many. It
+// moves only producers whose last batch is at or below a raft index and that have no open transaction.
 func (t *Table) Archive(index uint64) int {
 	most := min(archivedAtOnce, len(t.byID)/2+1)
 	qs := make([]Producer, 0, most)

@@ -10,8 +10,8 @@ import (
 // transactions is a partition's state of the transactions of one producer.
 type transactions struct {
 	open        bool
-	first       int64 // offset of the open one's first record
-	ended       int64 // number of the last one that ended here, 0 if there is none
+	first       int64 // offset of the open transaction's first record
+	ended       int64 // number of the last transaction that ended here, 0 if there is none
 	endedAt     int64 // offset of its marker
 	coordinator int32 // term of the coordinator that ended it
 }
@@ -53,7 +53,7 @@ type openTransaction struct {
 	first    int64
 }
 
-// openTransactions are those of a partition, with a summary of the aborted ones.
+// openTransactions lists a partition's open transactions, and remembers where the last aborted transaction ended.
 type openTransactions struct {
 	open      []openTransaction // by first offset
 	used      bool              // there has been a transaction

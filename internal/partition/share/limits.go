@@ -84,7 +84,7 @@ const (
 	NoRisk    Risk = ""
 	SizeRisk  Risk = "size"  // retention.bytes
 	AgeRisk   Risk = "age"   // retention.ms, or the longer time for which the group keeps records
-	DelayRisk Risk = "delay" // the group's delivery delay is longer than that
+	DelayRisk Risk = "delay" // the group's delivery delay is longer than the retention time
 )
 
 // recordBudget returns how many records the group may have in flight, and how many ranges it may

@@ -35,7 +35,7 @@ type hold struct {
 type reason uint8
 
 const (
-	reading  reason = iota + 1 // a fetch is about to lock it, so others read elsewhere
+	reading  reason = iota + 1 // a fetch is about to lock the record, so other fetches read elsewhere
 	locked                     // a member has acquired it
 	settling                   // its new state is being committed (KAFKA-19476)
 	skipping                   // like settling, for offsets without records, which need no memory per offset

@@ -15,6 +15,15 @@
 //	dead       dead letter written               done
 //
 // In a group without a dead-letter topic, records are done instead of dead.
+//
+// The package also uses these terms:
+//   - A mark gives a range of offsets a status and a delivery count. To settle records is to commit their marks.
+//   - A stamp is the fencing token of a group coordinator's operation.
+//   - A hold is the leader's unreplicated reason not to deliver an available record, such as a member's lock.
+//   - A run, or range, is a sequence of adjacent offsets with the same state.
+//   - A via identifies a member's share session and the node that the member is connected to.
+//   - A handover is the message in which a former leader passes its locks and delays to the next leader. Without it,
+//     the next leader withholds records that may still be locked or delayed, for a time called the failover wait.
 package share
 
 import (

@@ -18,9 +18,8 @@ import (
 type Generation struct {
 	*segment.Log
 	Number uint64
-	// Appending is held from a look at the log's end to the append that continues there: by the
-	// applier, and by a catch-up that fetches records ahead of it. It is taken after the store's
-	// lock.
+	// Appending is held from reading the log's end offset until the append at that offset has finished. Both the
+	// applier and a catch-up that fetches records ahead of it take this lock, after the store's lock.
 	Appending sync.Mutex
 
 	flushed []byte // the manifest of the last flush; Store.unusedMu guards it
@@ -70,13 +69,13 @@ func (s *Store) OpenLog(m *manifest.Manifest, cfg segment.Config) (*Generation, 
 		return nil, err
 	}
 	if len(m.Rows) > 0 && len(l.Damage()) == 0 {
-		s.namesDurable = true // by the flush that has returned m
+		s.namesDurable = true // the flush that produced m has synced the directories
 	}
 	return &Generation{Log: l, Number: m.Generation}, nil
 }
 
-// Flush makes a generation durable, and the names of the directories that hold it. Those wait until
-// it has a segment, so that creating thousands of partitions costs nothing. Only the manager's step
+// Flush makes a generation durable, including the entries of its parent directories. The directories are synced only
+// once the generation has a segment, so that creating thousands of partitions costs nothing. Only the manager's step
 // calls Flush, with the generation in use acquired. Errors are those of segment.Log.Flush.
 func (s *Store) Flush(g *Generation) (*Flushed, error) {
 	point, err := g.Log.Flush()
@@ -84,7 +83,7 @@ func (s *Store) Flush(g *Generation) (*Flushed, error) {
 		return nil, err
 	}
 	if topic := filepath.Dir(s.cfg.Dir); len(point.Rows) > 0 && !s.namesDurable {
-		for _, dir := range []string{topic, filepath.Dir(topic)} { // the log has synced the partition's
+		for _, dir := range []string{topic, filepath.Dir(topic)} { // Log.Flush has synced the partition's directory
 			if err := s.cfg.FS.SyncDir(dir); err != nil {
 				return nil, files.WrapSync(dir, err)
 			}

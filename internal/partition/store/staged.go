@@ -24,8 +24,8 @@ func (s *Store) Staged() (number uint64, since time.Time, ok bool) {
 	return s.staged.Number, s.stagedAt, true
 }
 
-// RaiseStagedHorizon raises the horizon of the generation that waits for Install, if there is one.
-// Only the manager's step calls it, with the generation in use acquired.
+// RaiseStagedHorizon raises the horizon (the offset below which tombstones may be missing) of the generation that waits
+// for Install, if there is one. Only the manager's step calls it, with the generation in use acquired.
 func (s *Store) RaiseStagedHorizon(horizon int64) {
 	s.unusedMu.Lock()
 	g := s.staged
@@ -107,8 +107,8 @@ func (s *Store) RemoveRetired() error {
 // called before Close has returned.
 func (s *Store) Free() []segment.OldFile { return s.free }
 
-// Close waits until the files are not in use, calls before, and closes all generations. It syncs
-// nothing: a start drops what its checkpoint does not list.
+// Close waits until the files are not in use, calls before, and closes all generations. It syncs nothing: the next
+// start discards all data that the checkpoint does not list.
 func (s *Store) Close(before func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

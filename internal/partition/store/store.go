@@ -4,6 +4,10 @@
 // A generation is a directory with a complete segment log. Usually there is one. While a replica
 // fetches a full copy of the partition from the leader, it writes a second one. That replaces the
 // first when Raft installs its snapshot, and the first one is then closed and removed.
+//
+// A generation is staged while it is complete and waits for that installation, and retired while it waits for its
+// removal. A manifest lists a generation's files, and is stored in the replica's checkpoint in the write-ahead log. The
+// manager's step is the partition's background work, which partition.Manager runs on one goroutine at a time.
 package store
 
 import (
@@ -28,7 +32,8 @@ type Config struct {
 	Dir string // the partition's directory, which holds the generations
 	// Seals has the segment index geometry for new generations; zero is seal.Standard.
 	Seals seal.Geometry
-	// Doubtful returns manifest.Manifest.Doubtful.
+	// Doubtful reports whether entries may still follow from a leader that did not check batch timestamps against the
+	// records. Each flush stores the result in the manifest.
 	Doubtful func() bool
 }
 

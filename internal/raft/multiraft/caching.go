@@ -46,7 +46,7 @@ type caching struct {
 	waitingSince    uint64      // the tick, plus 1, of the first doubtful vote since the last leader; 0: none
 	waiting         atomic.Bool // waitingSince is set
 	warned          bool
-	lossyTerm       uint64 // the term of the last election that Cacher.MayHaveLost is about
+	lossyTerm       uint64 // the last term that this replica won although it may lack acknowledged entries
 }
 
 // ballots are the votes granted in one election.
@@ -54,7 +54,7 @@ type ballots struct {
 	term     uint64
 	granted  []uint64
 	doubtful []raftpb.Message
-	counted  bool // raft was given the doubtful ones
+	counted  bool // the doubtful votes were passed to raft
 }
 
 // within returns wal.Write.SyncWithin for entries, 0 if they must be synced.
@@ -67,7 +67,7 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
 			return 0
 		}
-		// The entries come from one topic, so they have the same time or none.
+		// The entries belong to one topic, so SyncWithin returns either the same duration or 0 for each.
 		if d = c.sm.SyncWithin(e.Data); d == 0 {
 			return 0
 		}
@@ -119,9 +119,8 @@ func (sh *shard) mayCacheWith(node int32) bool {
 	return sh.peers[node] == leadership.Alive && version != nil && version(node) >= transport.CachingVersion
 }
 
-// tell adds the term that this replica may have forgotten to its responses, as their RejectHint. A
-// vote that is granted travels as a refusal, so that a node of an earlier release does not count
-// it.
+// tell sets the RejectHint of this replica's responses to the term of which it may have lost cached entries. If there
+// is such a term, a granted vote is sent as a rejection, so that a node of an earlier release does not count it.
 func (c *caching) tell(r *Replica, responses []raftpb.Message) {
 	for i := range responses {
 		switch m := &responses[i]; {
@@ -151,8 +150,8 @@ func (c *caching) vote(r *Replica, m raftpb.Message) {
 	if m.Type == raftpb.MsgPreVoteResp {
 		t = &c.preVotes
 	}
-	// A grant beyond the next term was asked for before a power cut took a term from this replica.
-	// It must not displace the ballots of the present election.
+	// A vote for a term beyond the next one responds to a request from before a power failure, in which this replica
+	// lost its latest term. That vote must not displace the ballots of the present election.
 	if m.Term < t.term || m.Term > r.rn.BasicStatus().Term+1 {
 		return
 	}
@@ -236,7 +235,8 @@ func (c *caching) answered(r *Replica, m raftpb.Message) {
 	st := r.view.Load()
 	r.step(m)
 	if st.isLeader && m.Term > st.term && !m.Reject && m.RejectHint != 0 {
-		// As in a transfer, the others vote although they have just heard of a leader.
+		// The follower may have lost cached entries, and its higher term has deposed this leader, which campaigns again
+		// at once. As in a leadership transfer, the others vote although they have just heard from a leader.
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: m.From, To: r.id, Term: m.Term})
 	}
 }

@@ -63,9 +63,9 @@ type Config struct {
 	// OnLeader is called when a replica has a new term or leader, or has become ready to serve. It
 	// runs on the shard and must not block. May be nil.
 	OnLeader func(r *Replica, st Status)
-	// OnLag is called when other voters than before lack records, with their nodes. Only the leader
-	// of a Raft group reports that, and none lags when its term begins. It runs on the shard, must
-	// not block, and must not change nodes. May be nil.
+	// OnLag is called when the set of lagging voters changes, with the nodes of these voters. Only the leader of a Raft
+	// group calls it, and the set is empty when its term begins. It runs on the shard, must not block, and must not
+	// change nodes. May be nil.
 	OnLag func(r *Replica, nodes []int32)
 	// OnHang is called with hangs set when a connected node stops sending pulses (node heartbeats),
 	// and with hangs unset when it sends them again. It must not block. May be nil.

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// Probe returns how long the last probes have waited, or still wait, in the inboxes of the slowest
-// shard and the slowest applier, and sends the next ones. It does not block.
+// Probe measures queueing latency with probes, which are empty tasks. It returns how long the last probe has waited, or
+// is still waiting, in the inbox of the slowest shard and in that of the slowest applier. It then posts the next
+// probes, and does not block.
 func (s *Service) Probe() (shards, appliers time.Duration) {
 	now := s.cfg.Clock.Now()
 	for _, sh := range s.shards {

@@ -9,10 +9,20 @@
 //	                      ▲                                  ├─► wal      (durable → responses)
 //	                      └──── responses ◄──────────────────┴─► applier  (StateMachine.Apply → waiters)
 //
-// Two terms are used throughout:
+// These terms are used throughout:
 //   - A fenced replica takes no further part in its Raft group, because of corruption or a broken
 //     invariant (fence.go).
 //   - An ineligible replica takes part in everything, but should not lead (package leadership).
+//   - The log is the node's write-ahead log (package wal), or one replica's part of it.
+//   - A checkpoint is a state machine's state at an index, stored in the log. A restart begins there. Its local part
+//     describes this replica's own files, and is not replicated.
+//   - The no-op is the empty entry that a new leader commits first. The leader is ready once it has applied it.
+//   - A waiter holds the callbacks that wait for the outcome of a proposed entry.
+//   - A cached entry was acknowledged before its fsync, so a power failure can lose it (caching.go).
+//   - An idle Raft group sleeps: it gets no ticks and sends no heartbeats (sleep.go). Pulses, which are heartbeats
+//     between nodes, detect failures meanwhile.
+//   - To stage a snapshot is to fetch the data that it describes, before the snapshot is installed (snapshot.go).
+//   - A hold is a pause of proposals on a node, which point-in-time backups use (hold.go).
 //
 // The raft library leaves these rules to its user. The numbers, here and in other comments, are
 // those of docs/internals/raft.md.

@@ -46,8 +46,8 @@ func (r *Replica) handle(ev *event) {
 	}
 }
 
-// receive handles a message from another replica. Messages from a node that the sender is not on
-// are dropped.
+// receive handles a message from another replica. It drops the message unless the member list places the sending
+// replica on the node that the message came from.
 func (r *Replica) receive(ev *event) {
 	node, known := r.nodeOf(ev.env.From)
 	if !known || node != ev.node {
@@ -122,7 +122,7 @@ func (r *Replica) step(m raftpb.Message) {
 func (r *Replica) stepAll(ms []raftpb.Message) {
 	for _, m := range ms {
 		if isVote(&m) {
-			r.caching.vote(r, m) // the replica's own
+			r.caching.vote(r, m) // the replica's vote for itself
 		} else {
 			r.step(m)
 		}

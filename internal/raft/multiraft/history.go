@@ -10,11 +10,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// Raft relies on two things: a leader has all committed entries, and index and term identify an
-// entry. The first fails if the voters of an election have lost cached entries. Both fail if they
-// were restored from earlier copies than another replica, because a term is then led twice. Raft
-// would not notice, and the replicas would differ. So the replica that contradicts its leader is
-// fenced.
+// Raft relies on two things: a leader has all committed entries, and index and term identify an entry. The first
+// assumption fails if the voters of an election have lost cached entries. Both fail if the voters were restored from
+// older disk copies than another replica, because a term can then have two leaders. Raft would not notice, and the
+// replicas would differ. So the replica that contradicts its leader is fenced.
 
 // history is the state with which a replica detects such divergence. Only the shard uses it.
 type history struct {
@@ -98,9 +97,9 @@ func (h *history) answersInPart(r *Replica, m *raftpb.Message) bool {
 	return true
 }
 
-// followerIsAhead returns true if a follower's answer names an entry beyond this replica's log. The
-// answer must not count. The follower can't see where its leader's log ends. So the leader sends an
-// empty append that gives the entry a term which it can't have there, and the follower diverges.
+// followerIsAhead returns true if a follower's answer names an entry beyond this replica's log. The answer must not
+// count. The follower can't see where its leader's log ends. So the leader sends an empty append that claims an
+// impossible term for that entry. The follower detects the contradiction and fences itself (diverges).
 func (h *history) followerIsAhead(r *Replica, m *raftpb.Message) bool {
 	index := max(m.Index, m.Commit)
 	if m.Type != raftpb.MsgAppResp || m.Reject || index <= r.log.LastIndex() {

@@ -25,7 +25,7 @@ func (s *Service) Hold(hold int64, done func()) {
 	}
 }
 
-// Release ends the holds whose calls of Hold have returned.
+// Release resumes proposals. It ends every pause whose call of Hold has returned.
 func (s *Service) Release() {
 	for _, sh := range s.shards {
 		sh.post(event{kind: evShard, fn: sh.release})
@@ -40,7 +40,8 @@ func (sh *shard) hold(hold int64) {
 		if !holdable || !v.ready || r.fenced.Load() {
 			continue
 		}
-		// The waiters come first, because an entry counts as applied before its waiter leaves.
+		// The waiters are read before the applied index. The applier raises that index before it removes an entry's
+		// waiter, so this order misses no entry.
 		unapplied := r.waiters.lastIndex(v.term)
 		sm.Held(hold, v.term, max(unapplied, r.applied.Load()))
 	}

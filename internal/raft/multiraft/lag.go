@@ -6,20 +6,20 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// A leader knows which voters lack records. Kafka's in-sync replicas serve that purpose: tools list
-// them, and an operator about to stop a node checks whether the others have everything. A voter
-// lags if it lacks an entry that was committed an election timeout ago. One that is down lags as
-// soon as it lacks anything, and still does when it is back, until it has caught up.
+// A leader knows which voters lack records. Kafka's in-sync replicas serve that purpose: tools list them, and an
+// operator about to stop a node checks whether the others have everything. A voter lags if it lacks an entry that was
+// committed an election timeout ago. A voter that is down lags as soon as it lacks any entry, and keeps lagging after
+// its return until it has caught up.
 
 // lag is a leader's state for finding lagging voters. Only the shard uses it.
 type lag struct {
 	term   uint64  // the leader's term for which the rest holds
-	commit uint64  // the commit index at the last look
-	at     uint64  // tick of the next look
-	nodes  []int32 // as reported last, ascending
+	commit uint64  // the commit index at the last check
+	at     uint64  // the tick of the next check
+	nodes  []int32 // the nodes of the lagging voters as last reported, ascending
 }
 
-// lagTick looks once every election timeout which voters lag, and whether the applier does.
+// lagTick checks once every election timeout which voters lag, and whether this leader's own applier lags.
 func (r *Replica) lagTick() {
 	v := r.view.Load()
 	if !v.isLeader {
@@ -37,7 +37,7 @@ func (r *Replica) lagTick() {
 	}
 }
 
-// dueIndex returns the index that a replica must have in order not to lag at the next look.
+// dueIndex returns the index that a replica must have in order not to lag at the next check.
 func (l *lag) dueIndex(r *Replica) uint64 {
 	if l.term != r.view.Load().term {
 		return r.commit.Load() // this leader has had no tick yet
@@ -45,8 +45,8 @@ func (l *lag) dueIndex(r *Replica) uint64 {
 	return l.commit
 }
 
-// lookForLag reports the nodes of the voters that lack entries up to index, if there are others
-// than at the last look.
+// lookForLag reports the nodes of the voters that lack entries up to index, if these nodes have changed since the last
+// check.
 func (r *Replica) lookForLag(index uint64) {
 	var nodes []int32
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {

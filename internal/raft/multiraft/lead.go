@@ -28,12 +28,13 @@ func (r *Replica) TransferTo(replica uint64) {
 	}
 }
 
-// StepDown ends the leadership of a corrupt replica that can't be repaired while it leads. It is
-// for successors that no transfer reaches: voters on ineligible nodes, and outgoing ones. They
-// campaign before a corrupt replica does. Without an intact voter that keeps up, it does nothing.
+// StepDown ends the leadership of a corrupt replica that can't be repaired while it leads. It is needed if the only
+// possible successors are voters that a leadership transfer never chooses: voters on ineligible nodes, and voters that
+// are leaving the group. These voters campaign before a corrupt replica does. Without an intact voter that keeps up, it
+// does nothing.
 //
-// A successor may need this replica's vote, and gets it only with the whole log. So the leader
-// first holds proposals back until the successor has it, for two election timeouts at most.
+// A successor may need this replica's vote, and gets that vote only if it has the whole log. So the leader first pauses
+// proposals until the successor has caught up, for two election timeouts at most.
 func (r *Replica) StepDown() {
 	r.shard.post(event{r: r, kind: evFunc, fn: r.resign})
 }
@@ -53,9 +54,8 @@ func (r *Replica) resign() {
 	}
 }
 
-// resignIfLogHangs has a leader step down whose log hangs, once the others have committed an entry
-// without it. It can't apply that entry, and no transfer reaches voters on ineligible nodes (rule
-// 11).
+// resignIfLogHangs makes a leader whose log hangs step down, once the other replicas have committed an entry without
+// it. The leader can't apply that entry, and a leadership transfer never chooses voters on ineligible nodes (rule 11).
 func (r *Replica) resignIfLogHangs() {
 	if !r.shard.logHangs || !r.view.Load().isLeader {
 		return
@@ -65,8 +65,9 @@ func (r *Replica) resignIfLogHangs() {
 		r.resign()
 		return
 	}
-	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the
-	// others can commit. There is only one: it stays uncommitted, or the log lacks it.
+	// An applier that hangs too may hold all proposals back. An empty entry then shows whether the others can commit.
+	// At most one such entry is proposed: either it stays uncommitted, or it is committed without this replica, which
+	// then resigns above.
 	if last, settled := r.settled(); !settled && last == r.commit.Load() {
 		r.step(raftpb.Message{Type: raftpb.MsgProp, From: r.id, Entries: []raftpb.Entry{{}}})
 	}
@@ -83,10 +84,11 @@ func (r *Replica) probeLog(due uint64) {
 // resignation is a StepDown under way.
 type resignation struct {
 	term, successor uint64
-	at              uint64 // the tick from which the successor is not waited for
+	at              uint64 // the tick at which the leader stops waiting for the successor
 }
 
-// advance ends the leadership if that is due, or forgets g if it is not needed. g may be nil.
+// advance makes the leader step down once the successor has the whole log, or the wait has expired. It cancels the
+// resignation if that is no longer needed. g may be nil.
 func (g *resignation) advance(r *Replica) {
 	if g == nil {
 		return
@@ -182,7 +184,7 @@ func (r *Replica) replaceLeader(node int32) {
 	}
 }
 
-// leadershipTick gives raft a tick, or does something else in its place.
+// leadershipTick asks package leadership what to do at this tick, and does it. Usually that is to tick raft.
 func (r *Replica) leadershipTick(logStalled bool) {
 	o := r.observe()
 	last, settled := r.settled()

@@ -53,9 +53,9 @@ func configAfter(cs raftpb.ConfState, cc raftpb.ConfChangeV2) (after tracker.Con
 	return after, err
 }
 
-// ConfirmWithout is Confirm for a leader that is told that another replica is fenced. Raft counts
-// that replica as active for a while yet. So for some election timeouts the leader refuses to
-// propose a configuration that has no majority without it. Earlier proposals precede the entry.
+// ConfirmWithout is like Confirm, and also informs the leader that another replica is fenced. Raft counts that replica
+// as active for a while yet. So for some election timeouts the leader refuses to propose a configuration that has no
+// majority without it. Changes that were proposed earlier precede Confirm's empty entry in the log.
 func (r *Replica) ConfirmWithout(fenced uint64, done func(error)) {
 	r.shard.post(event{r: r, kind: evFunc, refuse: done, fn: func() {
 		r.fencedPeers = slices.DeleteFunc(r.fencedPeers, func(f fencedPeer) bool { return f.until <= r.tickCount })
@@ -69,8 +69,8 @@ type fencedPeer struct{ replica, until uint64 }
 
 var errNeedsFenced = errors.New("the membership change needs the vote of a fenced replica")
 
-// needsFenced says whether a change leads to voters among which is one of fencedPeers, while the
-// active others are no majority.
+// needsFenced reports whether the voters after a change would include one of fencedPeers, and would have no active
+// majority without the fenced replicas.
 func (r *Replica) needsFenced(cc raftpb.ConfChangeV2) bool {
 	after, _ := configAfter(r.confs.last(), cc)
 	fenced, active := false, 0
@@ -117,10 +117,10 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 	}
 }
 
-// The replica with the longest log can also be the only one that does not know of a committed
-// change. It refuses its vote, and can't be elected itself: it takes itself for a learner, or asks
-// for the votes of a joint configuration that has ended. So a request for a pre-vote names the
-// candidate's commit index (offerCommit), and such a replica takes it (acceptCommit).
+// The replica with the longest log can also be the only one that does not know of a committed change. It refuses its
+// vote, and can't be elected itself: it believes that it is a learner, or asks for the votes of a joint configuration
+// that has ended. So a request for a pre-vote names the candidate's commit index (offerCommit), and such a replica
+// adopts that index (acceptCommit).
 
 // offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
 // RejectHint. Replicas of earlier releases ignore both. A corrupt log refuses writes before the
@@ -134,12 +134,12 @@ func (r *Replica) offerCommit(m *raftpb.Message) {
 	}
 }
 
-// acceptCommit takes the commit index from a request for a pre-vote. Other voters do not, because
-// it would end their own campaigns. A learner does not wait until it has no leader: it has no
-// election timeout at which to forget a silent one.
+// acceptCommit adopts the commit index of a pre-vote request, if this replica is no voter, or is in a joint
+// configuration and has no leader. Other voters do not, because it would end their own campaigns. A learner does not
+// wait until it has no leader: it has no election timeout at which to forget a silent leader.
 func (r *Replica) acceptCommit(m raftpb.Message) {
 	if joint := len(r.confs.last().VotersOutgoing) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
-		r.commitWithoutLeader(m.From, m.Term-1, m.Commit, m.RejectHint) // m.Term is the candidate's next
+		r.commitWithoutLeader(m.From, m.Term-1, m.Commit, m.RejectHint) // a pre-vote carries the candidate's next term
 	}
 }
 

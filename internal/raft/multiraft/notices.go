@@ -7,10 +7,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Raft sends each follower the new commit index in an append without entries, which the follower
-// answers. In a group of three these are four messages for each entry. The next append with entries
-// has the commit index too. So a leader holds such a notice back for a moment, and sends it only if
-// no append with entries has been sent by then.
+// Raft sends each follower the new commit index in a notice, an append without entries, which the follower answers. In
+// a group of three these are four messages for each entry. The next append with entries has the commit index too. So a
+// leader holds such a notice back for a moment, and sends it only if no append with entries has been sent by then.
 //
 // Followers apply entries up to twice noticeInterval later, and so do consumers that read from
 // followers. No acknowledgement waits for a notice.
@@ -24,7 +23,8 @@ type ReaderAware interface {
 	Unread() bool
 }
 
-// unreadContext is the context of such a follower's MsgAppResp. Raft ignores it, and so do earlier releases.
+// unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it, and so do
+// earlier releases.
 var unreadContext = []byte{1}
 
 // noticeInterval is how often a shard looks for notices to send.
@@ -37,7 +37,7 @@ type notices struct {
 	listed bool             // the replica is in noticeRounds.holding
 
 	unread     []uint64 // the followers whose notices may wait for a tick
-	hurryUntil uint64   // before this tick none may
+	hurryUntil uint64   // before this tick, the notices of unread followers do not wait for a tick either
 
 	tellAtOnce bool // RegisterOptions.TellAtOnce
 }
@@ -49,7 +49,7 @@ type noticeRounds struct {
 	holding []*Replica // replicas with held notices
 }
 
-// tellUnread marks a follower's acknowledgements if nobody reads it.
+// tellUnread adds unreadContext to this follower's acknowledgements if no consumer reads from it.
 func (r *Replica) tellUnread(responses []raftpb.Message) {
 	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
 		return
@@ -78,7 +78,7 @@ func (r *Replica) heardReaders(m *raftpb.Message) {
 // hurryNotices lets all followers learn soon that a membership change is committed. A new voter
 // can't take the leadership before it knows.
 func (r *Replica) hurryNotices() {
-	r.notices.unread = nil // Some of them may have left.
+	r.notices.unread = nil // Some of these followers may have left the group.
 	r.notices.hurryUntil = r.tickCount + uint64(r.svc.cfg.ElectionTicks)
 	if len(r.notices.held) > 0 {
 		r.listNotices()

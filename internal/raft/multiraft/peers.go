@@ -27,7 +27,7 @@ type pulses struct {
 
 type pulse struct {
 	alive bool
-	heard uint64 // tick of the last one
+	heard uint64 // the tick at which the node's last pulse arrived
 }
 
 // HandlePeerUp says that a node is connected. It may be called again.
@@ -58,8 +58,7 @@ func (s *Service) postAll(ev event) {
 	}
 }
 
-// pulseReceived records a pulse. One from a node to which this one is not connected yet does not
-// count.
+// pulseReceived records a pulse. It ignores the pulse if this node has not connected to the sender yet.
 func (s *Service) pulseReceived(from int32) {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()
@@ -89,7 +88,7 @@ func (s *Service) pulseTick() {
 	}
 }
 
-// nextPulses notices the nodes whose pulses have stopped, and returns those that are due one.
+// nextPulses notices the nodes whose pulses have stopped, and returns the nodes to which a pulse must be sent now.
 func (s *Service) nextPulses() []int32 {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()

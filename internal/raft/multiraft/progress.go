@@ -24,8 +24,8 @@ type Progress struct {
 	Ineligible bool
 	// Damaged says that the replica's records or its log are known to be corrupt.
 	Damaged bool
-	// CopyFails says that the replica could not take a snapshot, for example for lack of space, and
-	// has taken none since.
+	// CopyFails says that the replica failed to receive a snapshot, for example for lack of disk space, and has not
+	// received one since.
 	CopyFails bool
 	// Heard is when the leader last heard from the replica. CaughtUp is the last time at which the
 	// replica is known to have had everything that the leader had (KIP-836). Both are zero if that

@@ -93,11 +93,10 @@ func (r *Replica) Propose(ctx context.Context, data []byte) error {
 // Confirm puts an empty entry into the log, and calls done with nil once it is committed and
 // applied here. done must not block. Errors are those of Propose.
 //
-// Its purpose is that a majority remembers the current configuration after a power cut of all
-// nodes. Otherwise the nodes could start with an earlier one, and need the votes of replicas that
-// have been deleted since. A commit index is not written to disk by itself, only together with
-// entries. So the entry brings to the disks of a majority that everything before it is committed,
-// including the configuration.
+// Its purpose is that a majority remembers the current configuration after a power cut of all nodes. Otherwise the
+// nodes could start with an earlier one, and need the votes of replicas that have been deleted since. A commit index is
+// not written to disk by itself, only together with entries. So writing the entry makes a majority store a commit index
+// that covers the current configuration.
 func (r *Replica) Confirm(done func(error)) {
 	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.confirms = append(r.confirms, done) }, refuse: done})
 }

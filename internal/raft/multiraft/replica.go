@@ -96,7 +96,7 @@ type onShard struct {
 	proposing
 	reads      readQueue
 	lead       leadership.State
-	ineligible bool // the replica should not lead, because of its own health
+	ineligible bool // the replica should not lead, because its records or its log are corrupt
 	// quarantine is the corruption for which the replica will be fenced, at tick quarantineAt at
 	// the latest. Nil: there is none.
 	quarantine   *DamagedError

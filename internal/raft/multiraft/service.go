@@ -24,7 +24,7 @@ type Service struct {
 	ineligible atomic.Bool   // see SetIneligible
 	taken      atomic.Uint64 // leaderships; see LeadershipsTaken
 	asleep     atomic.Int64  // replicas; see Asleep
-	// overloaded says that this node has ticked late not long ago.
+	// overloaded says that a recent tick of this node was late.
 	overloaded atomic.Bool
 	pulses     pulses
 	nodeHealth atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth

@@ -19,9 +19,9 @@ type shard struct {
 	inbox mailbox[event]
 
 	replicas   []*Replica // in order of registration
-	awake      []*Replica // those that get ticks, and some that have just ceased to
+	awake      []*Replica // the replicas that get ticks, and some that tickAll has yet to remove
 	peers      map[int32]leadership.NodeState
-	active     []*Replica // with work
+	active     []*Replica // the replicas that have work for the next step
 	free       []*Replica // an empty slice, whose array the next active reuses
 	notices    noticeRounds
 	nodeHealth leadership.NodeHealth
@@ -263,7 +263,7 @@ func (sh *shard) tickAll() {
 // stallLimit returns the age from which an unfinished write of the log counts as stalled.
 func (s *Service) stallLimit() time.Duration {
 	if s.overloaded.Load() {
-		return leadership.Leniency * s.cfg.StallLimit // the log's writer may have to wait, and not the disk
+		return leadership.Leniency * s.cfg.StallLimit // the log's writer may be waiting for CPU time, not for the disk
 	}
 	return s.cfg.StallLimit
 }

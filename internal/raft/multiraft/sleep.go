@@ -36,8 +36,9 @@ type sleepState struct {
 	until  uint64 // tick of the shard at which a sleeping follower wakes by itself
 }
 
-// wakeInterval is after how many ticks a sleeping follower wakes by itself, plus up to as many
-// again. It is long, because each time the whole group stays awake for an election timeout.
+// wakeInterval is the least number of ticks after which a sleeping follower wakes by itself. Each Raft group adds a
+// fixed jitter of up to the same number. The interval is long, because each time the whole group stays awake for an
+// election timeout.
 const wakeInterval = 1200
 
 // wakeCheck is how often, in ticks, a shard looks for sleepers whose time is up.

@@ -89,9 +89,8 @@ func (r *Replica) translateSnapshot(m *raftpb.Message, version uint32) error {
 // staged ends the staging of a snapshot on the follower.
 func (r *Replica) staged(s *staging, err error) {
 	if r.staging != s {
-		// A newer offer has replaced it. A report about this one would end the leader's attempt
-		// with the newer one, and the leader would offer yet another, for as long as there are
-		// writes.
+		// A newer snapshot offer has replaced s. The leader would apply a report about s to the newer snapshot and end
+		// that attempt. It would then offer yet another snapshot, and so on for as long as there are writes.
 		return
 	}
 	r.staging = nil

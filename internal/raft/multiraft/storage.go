@@ -48,9 +48,9 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 	}
 	ents, err := s.log.Entries(lo, hi, maxSize)
 	if err == nil && len(ents) > 0 && len(s.wanted) == 0 {
-		// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch
-		// for each heartbeat. Not during a prefetch: throttled followers could evict each other's
-		// entries and have them read again without end.
+		// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch for each heartbeat.
+		// There is no read-ahead while a prefetch runs, because throttled followers could evict each other's entries
+		// and have them read again without end.
 		if next := ents[len(ents)-1].Index + 1; next <= s.r.raftApplied && !s.log.Cached(next) {
 			s.prefetch(next)
 		}
@@ -75,8 +75,8 @@ func (s *storage) fromUncached(lo, hi, maxSize uint64) []raftpb.Entry {
 	return slices.Clone(ents[:n])
 }
 
-// prefetch has the entries from lo on read, after those that were asked for earlier. So a follower
-// that makes no progress, such as a throttled learner, can't keep the others waiting.
+// prefetch queues a background read of the entries from lo on. The reads run in the order of their requests. So a
+// follower that makes no progress, such as a throttled learner, can't keep the others waiting.
 func (s *storage) prefetch(lo uint64) {
 	if slices.Contains(s.wanted, lo) {
 		return
@@ -123,8 +123,8 @@ func (s *storage) fetched(lo uint64, uncached []raftpb.Entry) {
 	s.uncached = nil
 }
 
-// Term hides the beginning of a log with entries, so that an empty replica always gets a snapshot.
-// Only a Survivor's log may begin at index 1, and its state does not follow from the entries alone.
+// Term reports index 0 as compacted if the log has entries, so that an empty replica always gets a snapshot. Only a
+// Survivor's log may begin at index 1, and its state does not follow from the entries alone.
 func (s *storage) Term(i uint64) (uint64, error) {
 	if i == 0 && s.log.LastIndex() > 0 {
 		return 0, raft.ErrCompacted

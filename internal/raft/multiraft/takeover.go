@@ -19,10 +19,11 @@ const takeOverContext = "take over"
 // nobody is the replica id of the leader that does not exist.
 const nobody = math.MaxInt64
 
-// Survivor is a replica whose members name no other replica, so that it gets no messages.
+// Survivor is a replica that may continue its Raft group alone. Its member list names no other replica, so it receives
+// no messages.
 type Survivor struct{ Replica *Replica }
 
-// Position says how far a replica's log goes.
+// Position describes the end of a replica's log.
 type Position struct {
 	Term                uint64 // the highest that the replica has seen
 	LastTerm, LastIndex uint64 // of its last entry
@@ -82,9 +83,9 @@ func (s Survivor) LastUnapplied(match func(raftpb.Entry) bool) (raftpb.Entry, er
 	return raftpb.Entry{}, nil
 }
 
-// TakeOver commits the entries below an index, and drops the others. Entries of term follow them:
-// one with data, and the change that makes this replica the only member. term must be above all
-// earlier terms. The caller repeats the call until the replica leads a later one.
+// TakeOver commits the entries below an index, and drops the others. It then appends two entries of term: an entry with
+// data, and the change that makes this replica the only member. term must be above all earlier terms. The caller
+// repeats the call until the replica leads in a later term.
 func (s Survivor) TakeOver(term, below uint64, data []byte) {
 	r := s.Replica
 	r.shard.post(event{r: r, kind: evFunc, fn: func() {
@@ -117,7 +118,8 @@ func (s Survivor) TakeOver(term, below uint64, data []byte) {
 	}})
 }
 
-// discardMembers applies all steps of the change of TakeOver but the last, which it returns.
+// discardMembers carries out the membership change of TakeOver, which raft needs as several steps. It applies all steps
+// except the last, and returns the last step for the caller to apply.
 func (r *Replica) discardMembers(add raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
 	cs := r.confs.last()
 	if len(cs.Voters) == 0 { // a new replica, which has not got its first snapshot

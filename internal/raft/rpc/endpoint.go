@@ -45,7 +45,7 @@ func (e Endpoint[Q, R]) Call(ctx context.Context, node int32, req Q) (R, error) 
 	return resp, err
 }
 
-// Register has Serve answer the calls of other nodes. With an error, they get no response.
+// Register makes Serve handle the calls of other nodes. If Serve fails, the caller gets only the error.
 func (e Endpoint[Q, R]) Register(m *Mux) { m.Handle(e.Method, e.handle) }
 
 func (e Endpoint[Q, R]) handle(ctx context.Context, _ int32, body []byte) ([]byte, error) {

@@ -11,10 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
 )
 
-// AfterAnswer has release called once, when the answer to a call has been sent or dropped. gRPC
-// queues answers without a limit, so a handler must count large ones until then. ctx is the context
-// of Handler.HandleCall, which may call AfterAnswer once. With another context release is called at
-// once.
+// AfterAnswer arranges for release to be called once, when the answer to a call has been sent or dropped. gRPC queues
+// answers without a limit, so a handler must count a large answer against its memory limit until then. ctx is the
+// context of Handler.HandleCall, which may call AfterAnswer once. With another context release is called at once.
 func AfterAnswer(ctx context.Context, release func()) {
 	if a, ok := ctx.Value(answerKey{}).(*heldAnswer); ok {
 		a.release = release
@@ -25,7 +24,7 @@ func AfterAnswer(ctx context.Context, release func()) {
 
 type answerKey struct{}
 
-// heldAnswer is the mem.BufferPool of one answer. gRPC puts the body back when it is sent.
+// heldAnswer is the mem.BufferPool of one answer. gRPC calls Put once it has sent the body, which triggers release.
 type heldAnswer struct {
 	release func()
 	late    *time.Timer
@@ -57,7 +56,7 @@ func (s *Server) watchAnswer(ctx context.Context, req any, _ *grpc.UnaryServerIn
 		a.release()
 		return resp, err
 	}
-	// gRPC does not put back the buffers of a connection that breaks.
+	// gRPC never calls Put if the connection breaks, so a timer calls release in that case.
 	a.late = time.AfterFunc(s.cfg.KeepaliveTimeout, a.release)
 	head := protowire.AppendVarint(protowire.AppendTag(nil, bodyField, protowire.BytesType), uint64(len(body)))
 	return &outFrame{mem.BufferSlice{mem.SliceBuffer(head), mem.NewBuffer(&body, a)}}, nil

@@ -38,21 +38,20 @@ const (
 	SleepVersion = 2
 	// HealthVersion is the first version whose nodes detect degraded nodes (package health).
 	HealthVersion = 5
-	// TimeVersion is the first version whose nodes tell the time of their clocks.
+	// TimeVersion is the first version whose nodes report the time of their clocks.
 	TimeVersion = 2
-	// CleanedVersion is the first version whose nodes tell how far they have compacted a partition.
+	// CleanedVersion is the first version whose nodes report how far they have compacted a partition.
 	CleanedVersion = 3
 	// StatePartsVersion is the first version whose nodes fetch a partition's state in parts if it
 	// is too large for a message.
 	StatePartsVersion = 3
-	// MembersVersion is the first version whose nodes tell the members of the Raft groups that they
-	// lead.
+	// MembersVersion is the first version whose nodes report the members of the Raft groups that they lead.
 	MembersVersion = 3
 	// NodeZeroVersion is the first version whose nodes can talk to a node with id 0. Clusters that
 	// have one need it.
 	NodeZeroVersion = 3
-	// TopicIDsVersion is the first version whose nodes take a topic's id with a partition that
-	// joins a transaction.
+	// TopicIDsVersion is the first version whose nodes accept a topic id in the request that adds a partition to a
+	// transaction.
 	TopicIDsVersion = 3
 	// ConsoleVersion is the first version whose nodes answer the requests of another node's
 	// console.
@@ -73,11 +72,12 @@ const (
 	BucketVersion = 4
 	// MomentVersion is the first version whose nodes make point-in-time backups.
 	MomentVersion = 5
-	// LinkVersion is the first one with links and mirrors.
+	// LinkVersion is the first version whose nodes support cluster links and mirror topics.
 	LinkVersion = 4
-	// StandbyVersion is the first one whose links copy share groups, and hold log starts back.
+	// StandbyVersion is the first version whose cluster links copy share groups, and can hold back a mirror's log start
+	// offset.
 	StandbyVersion = 5
-	// StreamsVersion is the first one with streams groups.
+	// StreamsVersion is the first version whose nodes support streams groups.
 	StreamsVersion = 4
 	// RecoveryVersion is the first whose nodes know recoveries (package recovery).
 	RecoveryVersion = 4
@@ -109,8 +109,8 @@ type Config struct {
 	// answers only Hello, and the client opens no stream. It is called often and from many
 	// goroutines. nil means that it is always "".
 	ClusterID func() string
-	// Incarnation returns the number that the cluster has got by its last recovery, 0 if it has had
-	// none. Nodes of different incarnations refuse each other. It is called like ClusterID.
+	// Incarnation returns the random number that the cluster's last disaster recovery assigned, 0 if there has been no
+	// recovery. Nodes of different incarnations refuse each other. It is called like ClusterID.
 	Incarnation func() uint64
 	// Dir is the UUID of this node's data directory.
 	Dir uuid.UUID
@@ -127,12 +127,13 @@ type Config struct {
 	// PeerInfo.Addr. It may be empty.
 	Advertise string
 
-	// Hello returns the ClusterID, Founding and Payload that this node sends in a first contact,
-	// all of one moment; the transport fills in the other fields. from is the node that asks, or
-	// zero when this node asks another. It must not block. May be nil.
+	// Hello returns the ClusterID, Founding and Payload that this node sends in a first contact, as one consistent
+	// snapshot; the transport fills in the other fields. from is the node that asks, or zero when this node asks
+	// another. It must not block. May be nil.
 	Hello func(from PeerInfo) PeerInfo
-	// Marks returns this node's latest mark, and the latest mark that this node knows of the peer.
-	// The peer gets them as PeerInfo.Mark and PeerInfo.Known. Marks must not block. May be nil.
+	// Marks returns this node's latest mark, and the latest mark that this node knows of the peer. Marks reveal a node
+	// that runs on an old copy of its disk. The peer gets them as PeerInfo.Mark and PeerInfo.Known. Marks must not
+	// block. May be nil.
 	Marks func(peer int32) (own, known string)
 	// Verify may refuse a peer whose cluster and node ids are correct, for example because the
 	// cluster knows another data directory for it. Both nodes log the error's text. It must not
@@ -150,8 +151,8 @@ type Config struct {
 	// Client.Wake, which then connects to a peer that has just started without waiting. It must not
 	// block. May be nil.
 	OnInbound func(node int32)
-	// OtherAddr returns another address at which a peer may be, or "". It takes turns with the
-	// peer's own while the client can't connect. It must not block. May be nil.
+	// OtherAddr returns another address at which a peer may be, or "". While the client can't connect, it alternates
+	// between this address and the one given to AddPeer. It must not block. May be nil.
 	OtherAddr func(node int32) string
 
 	// Checksum returns the CRC-32C of the data of a Raft entry that is sent. It need not read all

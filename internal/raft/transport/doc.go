@@ -27,6 +27,11 @@
 //
 // A peer that can't be reached is normal. The client logs it once and tries again after pauses that
 // grow and vary at random. It tries at once when the peer itself connects to this node.
+//
+// A session is one connection to a peer together with its three streams. An outbox is the send queue of the control or
+// the bulk stream. A burst is a series of dropped messages to one replica. A mark is a token that a node regularly adds
+// to its data directory and sends to its peers: a node that lacks a mark which a peer remembers is running on an old
+// copy of its disk.
 package transport
 
 //go:generate ./generate.sh

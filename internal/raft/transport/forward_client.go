@@ -27,7 +27,7 @@ type forwardClient struct {
 	cond   sync.Cond
 	tried  bool // the first attempt to connect has ended
 	stream grpc.ClientStream
-	gen    uint64 // changes with stream
+	gen    uint64 // incremented whenever stream changes, so that errors of an old stream are ignored
 	nextID uint64
 
 	bytes     int                        // of the requests in queue and written
@@ -87,8 +87,8 @@ func (f *forwardClient) push(method uint16, body []byte, done func([]byte, error
 	case len(body) > MaxBodyBytes:
 		err = f.errorf(ErrNotSent, ErrTooLarge)
 	case len(f.failed) > 0 || f.reporting || !f.previousEnded():
-		// The caller does not know yet that an earlier request has failed. If this one were sent,
-		// it would overtake the retry of that.
+		// The caller does not know yet that an earlier request has failed. If the new request were sent, it would
+		// overtake the retry of the failed request.
 		err = f.errorf(ErrNotSent, errBehind)
 	case f.stream == nil && f.tried:
 		err = f.errorf(ErrNotSent, ErrPeerDown)
@@ -249,7 +249,7 @@ func (f *forwardClient) waitFailed() bool {
 	return true
 }
 
-// report tells the callers of failed requests. Until it returns, push refuses new ones.
+// report calls the done functions of the failed requests. Until it returns, push rejects new requests.
 func (f *forwardClient) report() {
 	f.mu.Lock()
 	failed := f.failed
@@ -295,7 +295,7 @@ func (f *forwardClient) step() {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.gen == gen { // The link gets the cause from receive.
+	if f.gen == gen { // The session learns the cause from receive.
 		f.stream = nil
 		f.gen++
 		f.failAllLocked(errors.New("the stream broke"))

@@ -17,7 +17,7 @@ type forwardServer struct {
 
 	mu      sync.Mutex
 	cond    sync.Cond
-	bytes   int    // of the requests in handled and of answers that are not sent yet
+	bytes   int    // bytes of the requests counted in handled, plus those of the answers that are not sent yet
 	handled int    // bytes of this round's requests that are not answered yet
 	round   uint64 // changes when admit stops counting the requests that are being handled
 	out     []forwardItem
@@ -49,10 +49,9 @@ func (fs *forwardServer) blocksLocked(n int) bool {
 	return !fs.closed && fs.bytes > 0 && fs.bytes+n > fs.limit
 }
 
-// waitLocked waits until n more bytes fit within the limit. After the timeout the peer has
-// abandoned all requests that are being handled, and they stop counting. A partition without a
-// majority keeps its batches indefinitely, within its own limits, and would block those of all
-// other partitions.
+// waitLocked waits until n more bytes fit within the limit. After the timeout the peer has abandoned all requests that
+// are being handled, and they stop counting. Otherwise a partition without a majority, which keeps its batches
+// indefinitely within its own limits, would block the batches of all other partitions.
 func (fs *forwardServer) waitLocked(n int) {
 	late := false
 	timer := time.AfterFunc(fs.timeout, func() {

@@ -14,8 +14,8 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 )
 
-// frameCredentials takes connections for frames away from gRPC, after the same handshake as for
-// gRPC's connections.
+// frameCredentials runs the usual handshake on each incoming connection, and then diverts the dedicated frame
+// connections (frame_conn.go) so that gRPC never serves them.
 type frameCredentials struct {
 	credentials.TransportCredentials
 	server *Server

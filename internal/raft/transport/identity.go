@@ -37,7 +37,7 @@ const (
 // maxAddrBytes bounds the address that a peer announces.
 const maxAddrBytes = 300
 
-// Status codes of refusals, as the caller's link understands them.
+// These are the gRPC status codes with which a server rejects or ends a peer's stream.
 const (
 	codeRefused    = codes.PermissionDenied   // the configuration is wrong and must be changed
 	codeNotFormed  = codes.FailedPrecondition // the server belongs to no cluster yet, which is normal while a cluster starts
@@ -145,8 +145,8 @@ func mismatch(self, peer PeerInfo) string {
 	return ""
 }
 
-// Seeker returns the node id and the cluster of the last peer that has asked for this node before
-// it had a cluster, nil if there was none.
+// Seeker returns the node id and the cluster of the last peer that tried to reach this node before this node belonged
+// to a cluster, nil if there was none.
 func (s *Server) Seeker() *PeerInfo { return s.seeker.Load() }
 
 // admit checks the identity of the node that opens a stream or sends a call. A refusal is logged,
@@ -173,7 +173,7 @@ func (s *Server) admit(ctx context.Context, what, remote string) (PeerInfo, erro
 		} else if conn, _ := grpcpeer.FromContext(ctx); impostor(conn, peer.NodeID) != "" {
 			reason = impostor(conn, peer.NodeID)
 		} else if s.cfg.Verify != nil {
-			peer.Checked = what == "call" // the caller has a session, for which it has checked the answer to a stream
+			peer.Checked = what == "call" // a caller has already checked this node's identity when it opened its streams
 			if err := s.cfg.Verify(peer); err != nil {
 				reason = err.Error()
 			}

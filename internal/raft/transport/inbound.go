@@ -64,7 +64,7 @@ var (
 	errStopping   = status.Error(codes.Unavailable, "the node is stopping")
 )
 
-// take makes a new stream the owner of a slot, and ends the directory's stream before it.
+// take makes a new stream the owner of a slot, and ends the previous stream from the same data directory.
 func (s *Server) take(key slotKey, dir uuid.UUID) (sl *slot, owner uint64, replaced <-chan struct{}) {
 	s.mu.Lock()
 	sl = s.slots[key]
@@ -232,7 +232,8 @@ func (s *Server) deliver(in *inbound, dec *envelopeDecoder, frame mem.BufferSlic
 		return nil
 	}
 	if s.cfg.removed(in.info) != nil {
-		// After a recovery the stream must end, or the peer takes this node for one of its own incarnation.
+		// After a disaster recovery the stream must end. Otherwise the peer would keep assuming that this node has the
+		// same incarnation as itself.
 		if reason := mismatch(s.cfg.self(), in.info); reason != "" {
 			return status.Error(codeRefused, reason)
 		}

@@ -44,7 +44,7 @@ type outbox struct {
 	stop  bool   // set by Close
 	probe bool   // set by Probe
 
-	burst   map[dropKey]struct{} // reported in the current burst, or in reports
+	burst   map[dropKey]struct{} // the replicas whose current burst is already reported, or queued in reports
 	reports []dropReport
 	pending map[dropKey]int // index into reports
 

@@ -25,7 +25,7 @@ type outboxStream struct {
 
 	mu      sync.Mutex
 	asked   time.Time // when the unanswered probe was sent, zero if there is none
-	largest int       // bytes of the largest frame since its last answer
+	largest int       // bytes of the largest frame sent since the peer's last answer
 }
 
 func (b *outboxStream) attach(stream grpc.ClientStream) {
@@ -70,8 +70,8 @@ func (b *outboxStream) answered() {
 	b.asked, b.largest = time.Time{}, 0
 }
 
-// probe asks the peer for an answer. It returns false if the peer has not given the last one in
-// time. A large frame may take a second longer for each MB.
+// probe sends an empty frame, which the peer must answer, unless such a frame is still unanswered. It returns false if
+// that answer is overdue. The timeout grows by a second for each MB of the largest frame sent since the last answer.
 func (b *outboxStream) probe() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()

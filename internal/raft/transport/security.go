@@ -28,7 +28,7 @@ type Security struct {
 	// certificate that Node refuses, are served too: they are not authenticated, as without TLS.
 	// The client tries TLS first.
 	Optional bool
-	// Refused is told of peers that were refused, or that Optional has let in. It may be nil.
+	// Refused is called for each peer that was rejected, or accepted only because Optional is set. It may be nil.
 	Refused func(remote net.Addr, accepted bool, why error)
 
 	mu   sync.Mutex
@@ -226,7 +226,7 @@ func (c peerCredentials) accept(t *tls.Conn, own []byte) (net.Conn, credentials.
 		id = unknownNode
 	}
 	conn := c.track(&securedConn{Conn: t, state: &state, node: id, own: own})
-	// A Renew since the first check has missed the connection.
+	// The certificate is checked again, because a Renew that ran since the first check did not see this connection.
 	if _, err := c.Node(state); err != nil && id != unknownNode {
 		c.report(t.RemoteAddr(), false, err)
 		_ = conn.Close()

@@ -1,6 +1,10 @@
 // Package catalog is the in-memory state of the _schemas topic: a schema registry's subjects with their versions,
 // configs and modes. It reads the records that Confluent Schema Registry, Karapace and Redpanda write, and builds the
 // records for changes.
+//
+// A context is a namespace of subjects with its own schema ids, written as the prefix ":.name:". A live version is a
+// version that is not soft-deleted. A slot is a parsed record key. An id is retired once all its versions are
+// permanently deleted, and is never given to another schema.
 package catalog
 
 import (
@@ -22,12 +26,12 @@ const (
 	MaxLoaded = 2 * MaxBytes
 	// MaxReferences bounds the references of a schema, and the versions that it needs through them.
 	MaxReferences = 1000
-	// maxDepth bounds a chain of references, and maxFollowed those of a schema and of all that it
-	// needs, with the repeated ones.
+	// maxDepth bounds the length of a chain of references. maxFollowed bounds the total references of a schema and of
+	// all its imports, counting repetitions.
 	maxDepth, maxFollowed = 100, 20 * MaxReferences
 )
 
-// id is the id of a schema. Each context counts its own.
+// id is the id of a schema. Each context numbers its schemas separately.
 type id struct {
 	context string
 	number  int32
@@ -41,15 +45,15 @@ func idOf(v *Version) id { return id{ContextOf(v.Subject), v.ID} }
 type Catalog struct {
 	subjects   map[string][]*Version // by rising version
 	byID       map[id][]slot
-	byNumber   map[int32][]slot       // the same for all contexts together
+	byNumber   map[int32][]slot       // like byID, but across all contexts
 	byChecksum map[string][]slot      // by GUID, and by Checksum if that differs
-	users      map[slot]map[slot]bool // the versions that name one as a reference
+	users      map[slot]map[slot]bool // for each version, the versions that reference it
 	settings   map[slot]Settings
-	highest    map[string]int32 // id, by context
+	highest    map[string]int32 // the highest id ever used, by context
 	retired    map[id]string    // the typedChecksum of ids that no version has any more
 	stored     map[slot]stored
 	bytes      int
-	usage      map[string]int // the same bytes by subject
+	usage      map[string]int // each subject's part of bytes
 	sorted     []string       // the keys of subjects; nil until WithPrefix needs them, so that loading sorts nothing
 	// Misplaced says that a record of Redpanda is not at the offset that it names. Redpanda would
 	// ignore it, but in a copy of the topic nothing tells whether it did.
@@ -81,7 +85,7 @@ func (c *Catalog) WithPrefix(prefix string) []string {
 	return rest[:sort.Search(len(rest), func(i int) bool { return !strings.HasPrefix(rest[i], prefix) })]
 }
 
-// keepSorted is called when a subject has got or lost a version.
+// keepSorted updates c.sorted after a subject has gained or lost a version.
 func (c *Catalog) keepSorted(subject string) {
 	position, listed := slices.BinarySearch(c.sorted, subject)
 	switch exists := len(c.subjects[subject]) > 0; {
@@ -140,8 +144,8 @@ func (c *Catalog) ByID(context string, number int32) []*Version {
 	return c.in(c.byID[id{context, number}])
 }
 
-// InAnyContext returns the version with an id of the first context that has it under a subject with
-// this name, or nil.
+// InAnyContext returns the version that has the id number under a subject with the given name, or nil. If several
+// contexts have such a version, the context that sorts first wins.
 func (c *Catalog) InAnyContext(name string, number int32) (first *Version) {
 	for _, s := range c.byNumber[number] {
 		context, plain := Split(s.subject)
@@ -168,7 +172,7 @@ func (c *Catalog) Users(v *Version) []*Version {
 // Highest returns the highest id that a context has ever had.
 func (c *Catalog) Highest(context string) int32 { return c.highest[context] }
 
-// Taken reports whether the id of v means another schema, or has ever meant one.
+// Taken reports whether the id of v belongs, or has ever belonged, to a different schema.
 func (c *Catalog) Taken(v *Version) bool {
 	if have := c.in(c.byID[idOf(v)]); len(have) > 0 {
 		return !slices.ContainsFunc(have, v.Same)
@@ -273,6 +277,7 @@ func (c *Catalog) add(v *Version) {
 	c.used(idOf(v))
 }
 
+// used records that an id has been assigned, so that Highest includes it.
 func (c *Catalog) used(i id) { c.highest[i.context] = max(c.highest[i.context], i.number) }
 
 func (c *Catalog) remove(s slot) {
@@ -308,6 +313,7 @@ func (c *Catalog) index(v *Version, sum string, add bool) {
 	}
 }
 
+// list adds v to the slice m[key], or removes v if add is false.
 func list[K, V comparable](m map[K][]V, key K, v V, add bool) {
 	if add {
 		m[key] = append(m[key], v)

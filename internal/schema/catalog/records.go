@@ -10,30 +10,31 @@ import (
 	"strings"
 )
 
-// The kinds of records. Those of other kinds stay in the topic, and mean nothing here.
+// These are the kinds of records. Records of other kinds stay in the topic and are ignored.
 const (
 	Config = "CONFIG"
 	Mode   = "MODE"
 
 	schemaKind = "SCHEMA"
-	// deleteKind soft-deletes the versions up to its own that stand before it in the topic.
+	// deleteKind soft-deletes a subject's versions up to the number in the record. It affects only versions that were
+	// written earlier in the topic.
 	deleteKind = "DELETE_SUBJECT"
-	// clearKind removes the soft-deleted versions that stand before it.
+	// clearKind removes the soft-deleted versions that were written earlier in the topic.
 	clearKind = "CLEAR_SUBJECT"
-	// noopKind is ignored by other registries. Here it keeps an id that has no version any more.
+	// noopKind is ignored by other registries. This registry uses it to reserve an id that has no version any more.
 	noopKind = "NOOP"
 )
 
-// retiredPrefix and an id are the subject of a record of noopKind.
+// retiredPrefix, followed by a schema id, forms the subject of a noopKind record.
 const retiredPrefix = "chronik-retired-id-"
 
-// ErrTooLarge says that the records have more than MaxLoaded bytes. The catalog takes no more.
+// ErrTooLarge says that the records have more than MaxLoaded bytes. The catalog then applies no further records.
 var ErrTooLarge = fmt.Errorf("the schemas have more than %d MiB", MaxLoaded>>20)
 
 // Record is a record of the topic. A nil value is a tombstone.
 type Record struct{ Key, Value []byte }
 
-// Settings are the fields of a Config or a Mode. Those of a Catalog never change.
+// Settings are the fields of a Config or a Mode. Settings that belong to a Catalog are immutable.
 type Settings map[string]any
 
 // slot is the parsed form of a record key. Different registries serialize the same key differently.
@@ -48,7 +49,7 @@ func slotOf(v *Version) slot { return slot{schemaKind, v.Subject, v.Version} }
 // its own tombstone.
 type stored struct {
 	keys  []string
-	bytes int    // of the last record, 0 if the slot is empty
+	bytes int    // the size of the last record, or 0 if the slot is empty
 	owner string // the subject that the bytes count for
 }
 
@@ -132,11 +133,12 @@ func (c *Catalog) empty(s slot, key string) {
 	}
 }
 
+// fill applies the value of a record that is not a tombstone. known is false if the catalog ignores such records.
 func (c *Catalog) fill(s slot, value []byte) (known bool, err error) {
 	switch {
 	case s.kind == schemaKind:
 		v := new(Version)
-		err := json.Unmarshal(value, v) // goes on after a field of another type
+		err := json.Unmarshal(value, v) // still decodes the id if another field has the wrong type
 		if v.ID > 0 {
 			c.used(id{ContextOf(s.subject), v.ID})
 		}
@@ -194,7 +196,7 @@ func (c *Catalog) clear(scope string) {
 	}
 }
 
-// Within returns the subjects of a context, or else the subject itself.
+// Within returns all subjects of scope if scope is a context. Otherwise scope is a subject, and is the only result.
 func (c *Catalog) Within(scope string) []string {
 	if ContextOf(scope) != scope {
 		return []string{scope}
@@ -230,14 +232,15 @@ func (c *Catalog) tombstones(s slot) (out []Record) {
 func Put(v *Version) Record {
 	return put(slotOf(v), struct {
 		*Version
-		Deleted bool `json:"deleted"` // also if it is false
+		Deleted bool `json:"deleted"` // written even if false
 	}{v, v.Deleted})
 }
 
 // SoftDelete returns the record that soft-deletes a version.
 func SoftDelete(v *Version) Record { return Put(v.deleted()) }
 
-// SoftDeleteAll returns the record that soft-deletes all versions of a subject, which has some.
+// SoftDeleteAll returns the record that soft-deletes all versions of a subject. The subject must have at least one
+// version.
 func (c *Catalog) SoftDeleteAll(subject string) Record {
 	all := c.subjects[subject]
 	return put(slot{kind: deleteKind, subject: subject}, Settings{"subject": subject, "version": all[len(all)-1].Version})

@@ -4,6 +4,9 @@
 // The node that a producer is connected to reads each batch once, and collects the schemas that its records refer to.
 // The registry says which of them the subject lacks, mostly from its cache. The result then goes to the partition with
 // the batch, because only the partition's leader knows whether the batch is a retry of a stored one.
+//
+// A frame is the wire-format prefix that carries a schema's id or GUID. A claim is a record's assertion that its schema
+// is a version of a subject. A fault is the reason why one record is rejected.
 package guard
 
 import (
@@ -26,7 +29,7 @@ const (
 // headers has the keys of the headers in which serializers may put the frames of key and value.
 var headers = [2]string{"__key_schema_id", "__value_schema_id"}
 
-// Lookup returns those of some claims that are false. With an error, it could not find out.
+// Lookup returns the claims that are false. An error means that the claims could not be checked.
 type Lookup func([]Claim) (denied []Claim, err error)
 
 // Applies reports whether a topic has schema validation enabled.
@@ -63,10 +66,10 @@ type check struct {
 
 // part is the key or the value of the records.
 type part struct {
-	index   int // in config.Guards and in headers
+	index   int // 0 for the key and 1 for the value, as in config.Guards and headers
 	subject Subject
 	uses    map[Ref]*use
-	last    *use // is mostly that of the next record too
+	last    *use // the previous record's entry in uses, which the next record usually shares
 }
 
 // use has the indexes of the first records whose key or value refers to one schema.
@@ -97,7 +100,7 @@ func (c *check) collect(i int32, heads *record.Heads) {
 			continue
 		}
 		if inHeader := heads.Headers[p.index]; inHeader != nil {
-			frame = inHeader // Deserializers prefer it too.
+			frame = inHeader // Deserializers prefer the header too.
 		}
 		var ref Ref
 		if !ref.read(frame) {

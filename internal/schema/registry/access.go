@@ -88,8 +88,8 @@ func (p Permissions) altersCluster() bool {
 	return p.Policy.Allowed(p.Principal, p.Host, auth.Cluster, auth.ClusterName).Has(auth.Alter)
 }
 
-// checkImports refuses a client that may not read all the subjects that a schema needs. Only the
-// leader knows the indirect ones.
+// checkImports refuses a client that may not read all the subjects that a schema needs. Only the leader knows the
+// indirect imports.
 func (p Permissions) checkImports(subjects []string) error {
 	for _, subject := range subjects {
 		if p.readsAny([]string{subject}) {
@@ -172,7 +172,7 @@ func (p Permissions) readsAny(subjects []string) bool {
 	return slices.ContainsFunc(subjects, func(subject string) bool { return p.allows(auth.Read, subject) })
 }
 
-// checkAny refuses a client that may read none of the subjects of a schema. It names none of them.
+// checkAny refuses a client that may read none of the subjects of a schema. The error does not reveal the subjects.
 func (p Permissions) checkAny(subjects []string) error {
 	if len(subjects) == 0 || p.readsAny(subjects) {
 		return nil

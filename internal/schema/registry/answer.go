@@ -18,12 +18,12 @@ type answer struct {
 	Busy bool `json:"Busy,omitempty"`
 	// Uncertain says that the failed attempt may have written its records all the same.
 	Uncertain bool `json:"Uncertain,omitempty"`
-	// Subjects, if any, are those of which the client must be allowed to read at least one.
+	// Subjects, if not empty, restricts the response to clients that may read at least one of these subjects.
 	Subjects []string `json:"Subjects,omitempty"`
 	// Body is empty for a list, which has Items instead.
 	Body  []byte `json:"Body,omitempty"`
 	Items []item `json:"Items,omitempty"`
-	// Paged says that Items are only the requested page. It needs a request with a Client.
+	// Paged says that Items are only the requested page. The leader pages only if the request has a Client.
 	Paged bool `json:"Paged,omitempty"`
 }
 

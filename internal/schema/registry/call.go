@@ -31,7 +31,7 @@ type call struct {
 	Request
 	route   *route
 	query   url.Values
-	context string // that the path begins with, empty for the default one
+	context string // the context at the start of the path, or empty for the default context
 	subject string // with its context; only the context if the request names no subject
 	version int32  // 0 if the path has none
 	id      int32
@@ -46,7 +46,7 @@ func (c *call) flag(name string) bool { return strings.EqualFold(c.query.Get(nam
 // parseCall finds the route of a request, and checks everything that does not depend on the state.
 func parseCall(req Request) (*call, error) { return admit(req, Permissions{}) }
 
-// admit is parseCall for a client. It decodes the body only if the client may use the subject.
+// admit is parseCall with authorization. It decodes the body only if the client may use the subject.
 func admit(req Request, may Permissions) (*call, error) {
 	c, err := parseTarget(req)
 	if err != nil {
@@ -164,7 +164,7 @@ func isValidSubject(subject string, needsName bool) bool {
 	if _, name := catalog.Split(subject); needsName && name == "" {
 		return false
 	}
-	// The catalog qualifies the subjects of its records, which must leave this one as it is.
+	// The catalog calls Qualify on the subject of each record, and that call must not change this subject.
 	return catalog.Qualify("", subject) == subject
 }
 
@@ -181,7 +181,7 @@ func (c *call) parsePosted() error {
 	if len(v.Text)+len(v.Metadata)+len(v.RuleSet) > schema.MaxText {
 		return ErrTooLarge
 	}
-	if schema.Memory(schema.Avro, string(v.Metadata)+string(v.RuleSet)) > maxExtrasMemory { // They are JSON too.
+	if schema.Memory(schema.Avro, string(v.Metadata)+string(v.RuleSet)) > maxExtrasMemory { // Like Avro, both are JSON.
 		return refuse(tooLarge, "the metadata and the rules of a schema have too many values")
 	}
 	v.Subject = c.subject

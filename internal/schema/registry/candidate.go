@@ -82,7 +82,7 @@ func (c *call) evaluate(prepare func(*candidate) (change, error)) (any, error) {
 
 	// A refusal of prepare also depends on the basis, so it is confirmed like any other answer.
 	decide, prepareErr := prepare(n)
-	n.parsed = nil // Its memory counts only while the request has a parser.
+	n.parsed = nil // A parsed schema's memory is budgeted only while the request holds a parser.
 	if prepareErr != nil && !isRefusal(prepareErr) {
 		return nil, prepareErr
 	}

@@ -27,7 +27,7 @@ const maxCachedClaims = 32 << 10
 // leader. Instead they are verified again in the background.
 type claimCache struct {
 	mu       sync.RWMutex
-	topic    uuid.UUID              // the id of the topic _schemas that they come from
+	topic    uuid.UUID              // the id of the _schemas topic against which the claims were checked
 	subjects map[guard.Claim]string // the subject that makes a claim true, without its context
 }
 
@@ -62,7 +62,7 @@ func (p *claimCache) update(topic uuid.UUID, claims []guard.Claim, subjects []st
 		}
 		p.subjects[claim] = subjects[i]
 	}
-	for claim := range p.subjects { // The order is random.
+	for claim := range p.subjects { // Map iteration evicts random claims.
 		if len(p.subjects) <= maxCachedClaims {
 			break
 		}
@@ -71,9 +71,9 @@ func (p *claimCache) update(topic uuid.UUID, claims []guard.Claim, subjects []st
 	return denied
 }
 
-// Deny returns those of at most guard.MaxClaims claims that are false, which a quorum has confirmed
-// after the call began. It returns at once if this node knows all of them to be true. Otherwise it
-// waits for the leader, and fails after the timeout.
+// Deny checks at most guard.MaxClaims claims, and returns the false claims. A claim is denied only by a leader that a
+// quorum has confirmed after the call began. Deny returns at once if this node has cached all the claims as true.
+// Otherwise it waits for the leader, and fails after the timeout.
 func (r *Registry) Deny(ctx context.Context, claims []guard.Claim, timeout time.Duration) ([]guard.Claim, error) {
 	topic := r.topic()
 	claims = r.confirmedClaims.lacking(topic, claims)
@@ -100,7 +100,8 @@ func (r *Registry) Deny(ctx context.Context, claims []guard.Claim, timeout time.
 	return r.confirmedClaims.update(topic.ID, claims, subjects), nil
 }
 
-// askToVerify returns the answer of verifyClaims.
+// askToVerify sends claims to the leader (verifyClaims). For each claim it returns the subject that makes the claim
+// true, or "".
 func (r *Registry) askToVerify(ctx context.Context, claims []guard.Claim) (subjects []string, err error) {
 	c, err := parseCall(Request{Method: verifyMethod, Path: "/claims", Body: catalog.Marshal(claims)})
 	if err != nil {
@@ -116,7 +117,7 @@ func (r *Registry) askToVerify(ctx context.Context, claims []guard.Claim) (subje
 	return subjects, nil
 }
 
-// keepRevalidating runs until the registry is closed.
+// keepRevalidating calls revalidate at intervals until the registry is closed.
 func (r *Registry) keepRevalidating() {
 	for clock.Sleep(r.ctx, r.cfg.Clock, cacheAge/2) == nil {
 		r.revalidate()

@@ -11,16 +11,16 @@ import (
 )
 
 const (
-	// transitive ends the compatibility levels that compare with all versions, not only the last.
+	// transitive is the suffix of the compatibility levels that compare with all versions, not only the last.
 	transitive = "_TRANSITIVE"
-	// maxReasons is after how many reasons no further version is compared.
+	// maxReasons is the number of incompatibilities after which no further version is compared.
 	maxReasons = 100
-	// detailsHidden replaces reasons that could name the fields of a hidden import.
+	// detailsHidden replaces reasons that could name the fields of an import that the client may not read.
 	detailsHidden = "the details need the permission Read on all that it imports"
 )
 
-// checkCompatibility compares the posted schema with the version that the path names. Without one,
-// it says whether the schema is compatible enough to be registered.
+// checkCompatibility compares the posted schema with the version that the path names. If the path names no version, it
+// says whether the schema is compatible enough to be registered.
 func checkCompatibility(c *call) (any, error) {
 	return c.evaluate(func(n *candidate) (change, error) {
 		reasons, err := n.compareAsRequested()
@@ -64,8 +64,9 @@ func (n *candidate) compareAsRequested() (reasons []string, err error) {
 	return reasons, err
 }
 
-// compareWithPredecessors returns the reasons why the parsed candidate can't be the subject's next
-// version. The candidate first inherits what it lacks, because its metadata choose its predecessors.
+// compareWithPredecessors returns the reasons why the parsed candidate can't be the subject's next version. The
+// candidate first inherits any missing metadata and rules from the last version, because its metadata choose its
+// predecessors.
 func (n *candidate) compareWithPredecessors() ([]string, error) {
 	live := catalog.Live(n.versions)
 	if len(live) > 0 {

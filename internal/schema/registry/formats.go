@@ -26,6 +26,7 @@ func (c *call) reformat(v *catalog.Version) error {
 	return nil
 }
 
+// serialize replaces the text of a Protobuf version by its descriptor in base64.
 func (l *leader) serialize(v *catalog.Version) error {
 	parsed, err := l.parseStored(v)
 	if errors.Is(err, errUnreadable) || isRefusal(err) {
@@ -44,6 +45,7 @@ func (l *leader) serialize(v *catalog.Version) error {
 	return err
 }
 
+// resolve writes the referenced types out in the text of an Avro version, if the client may read all the imports.
 func (l *leader) resolve(v *catalog.Version) error {
 	var imported []string
 	if err := l.peek(func(s *state) { imported = s.catalog.ImportedSubjects(v) }); err != nil {

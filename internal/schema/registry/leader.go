@@ -18,7 +18,7 @@ import (
 func (r *Registry) serveAsLeader(ctx context.Context, c call) *answer {
 	r.startLoader()
 	if r.cfg.Image().Recovering(metadata.SchemasTopic, 0) {
-		return failed(coord.ErrLoading, false) // The recovery has not raised the floor of ids yet.
+		return failed(coord.ErrLoading, false) // The recovery has not raised Image.SchemaFloor yet.
 	}
 	if err := r.ctx.Err(); err != nil {
 		return failed(err, false)
@@ -52,20 +52,20 @@ func (r *Registry) permissionsOf(client *Client) Permissions {
 	return may
 }
 
-// leader gives one request access to the state. The functions that its methods take run under the
-// shard's lock.
+// leader gives one request access to the state. The callbacks of peek, read and write run under the shard's lock.
 type leader struct {
 	registry *Registry
 	ctx      context.Context
 	wrote    atomic.Bool // the request's last decision had records
 	may      Permissions
 
-	parser     schema.Parser // only inside withParser
+	parser     schema.Parser // may be used only inside withParser
 	parseUntil time.Time
 	large      bool // the request needs the large parser
 }
 
-// peek looks at the state without asking a quorum. No answer may depend on that alone.
+// peek calls f with the state, without confirming the leadership with a quorum. The state may be stale, so no response
+// may depend on peek alone.
 func (l *leader) peek(f func(*state)) error {
 	err := coord.ErrLoading
 	l.registry.runtime.EachServing(func(served coord.State) {
@@ -102,7 +102,8 @@ func (l *leader) write(decide change) (any, error) {
 	})
 }
 
-// withQuorum calls handle, and returns what that passes to done once a quorum has confirmed it.
+// withQuorum calls handle, and returns the result that handle passes to done, once a quorum has confirmed that this
+// node leads.
 func (l *leader) withQuorum(handle func(s *state, done func(any, error))) (any, error) {
 	type outcome struct {
 		result any

@@ -97,8 +97,8 @@ func (n *candidate) findEquivalent(among []*catalog.Version) (found *catalog.Ver
 	return found, nil
 }
 
-// mayBeWrittenOut reports whether a posted schema may be a stored one with the types of its references
-// written out, as the classes have it that Avro's compiler generates.
+// mayBeWrittenOut reports whether a posted schema may be a stored one with the types of its references written out. The
+// classes that Avro's compiler generates carry their schemas in that form.
 func mayBeWrittenOut(stored *catalog.Version, posted catalog.Version) bool {
 	if posted.Type() != schema.Avro || len(posted.References) > 0 || len(stored.References) == 0 {
 		return false
@@ -161,13 +161,13 @@ func sortedByName(references []catalog.Reference) []catalog.Reference {
 	return slices.SortedFunc(slices.Values(references), byName)
 }
 
-// fingerprint tells whether a stored version has the same schema as a posted one. That of a version which can't be
-// parsed has only the hash of its tokens.
+// fingerprint holds the hashes by which a stored version is matched with a posted schema. A version that can't be
+// parsed has only tokenHash.
 type fingerprint struct {
 	normal, looseHash, tokenHash [sha256.Size]byte // see schema.Schema.Normal, LooseHash and schema.TokenHash
 	// foreign says that another registry has printed the text, which may have changed its order.
 	foreign bool
-	// sorted says that the text is normalized, here or by another registry, so its first order is lost.
+	// sorted says that the text is normalized, here or by another registry, so its original order is lost.
 	sorted bool
 }
 
@@ -184,8 +184,8 @@ type fingerprintKey struct {
 	resolved   bool
 }
 
-// maxFingerprints is after how many additions the cache is emptied. That also removes the
-// fingerprints of deleted versions.
+// maxFingerprints is the number of additions after which the cache is emptied. That also removes the fingerprints of
+// deleted versions.
 const maxFingerprints = 100_000
 
 // of returns the fingerprint of a stored version. With resolved it has only the loose hash, with the references written

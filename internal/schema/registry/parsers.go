@@ -17,11 +17,12 @@ const (
 	smallParsers = 2
 	// smallMemory is the most that schema.Memory may estimate for a small parser, in bytes.
 	smallMemory = 4 << 20
-	// newShare says how much of the node's memory a new schema may take: a fifth. A request holds two
+	// newShare limits the parsing of a new schema to a fifth of the node's memory. A request holds two parsed schemas
 	// at a time.
 	newShare = 5
-	// storedShare gives half to a stored schema, because clients depend on it. Only an earlier release,
-	// a larger node or an administrator can have stored the first one beyond newShare in its subject.
+	// storedShare lets a stored schema use half of the node's memory, because clients depend on that schema. A
+	// subject's first version beyond the limit of newShare can only have been stored by an earlier release, a larger
+	// node or an administrator.
 	storedShare = 2
 	// parseTimeout bounds the wait for a parser and the work with it. It ends before the attempt does,
 	// so that the client's node learns the reason.
@@ -68,8 +69,8 @@ func (l *leader) mayParse(v *catalog.Version, imports []schema.Import, share int
 	return checkMemory(schema.Memory(v.Type(), v.Text, imports...), cfg.MemoryLimit, share, l.large)
 }
 
-// mayParse is leader.mayParse for a text of the candidate. It gets the share of a stored schema if the
-// subject has a version that needs it, so that the producers of that version find it and can go on.
+// mayParse is leader.mayParse for a text of the candidate. If a version of the subject already exceeds the limit of
+// newShare, the text gets the higher limit of storedShare, so that producers can still look that version up.
 func (n *candidate) mayParse(text string) error {
 	l := n.call.leader
 	posted := &catalog.Version{SchemaType: n.version.SchemaType, Text: text}
@@ -92,7 +93,8 @@ func (n *candidate) mayParse(text string) error {
 	return refusal
 }
 
-// checkMemory decides whether a parser may take a number of bytes. A limit of 0 is none.
+// checkMemory returns nil if a parser may use need bytes. limit is the node's memory, or 0 for no limit, and a schema
+// may use limit/share. It returns errLarge if the request must start again with the large parser.
 func checkMemory(need, limit, share int64, large bool) error {
 	switch {
 	case limit > 0 && need > limit/share:

@@ -20,7 +20,7 @@ func (c *call) filterDeleted(versions []*catalog.Version) []*catalog.Version {
 	return catalog.Live(versions)
 }
 
-// pickVersion returns the one of a subject's versions that has a number, or the last one for latest.
+// pickVersion returns the version with the given number, or the last version if number is latest.
 func pickVersion(among []*catalog.Version, subject string, number int32) (*catalog.Version, error) {
 	if len(among) == 0 {
 		return nil, errNoSubject(subject)
@@ -84,8 +84,8 @@ func (c *call) versionsWithID() ([]*catalog.Version, error) {
 	return nil, refuse(noSchema, "Schema %d not found", c.id)
 }
 
-// contextOfID returns the context of the id in the path. A consumer may name the subject without one.
-// Then it is the first context that has the id under this subject, or else the default one.
+// contextOfID returns the context of the id in the path. A consumer may name the subject without a context. The result
+// is then the first context that has the id under this subject, or else the default context.
 func (c *call) contextOfID(all *catalog.Catalog) string {
 	if !c.searchesContexts() {
 		return catalog.ContextOf(c.subject)
@@ -102,8 +102,8 @@ func (c *call) searchesContexts() bool {
 	return !named && c.subject != ""
 }
 
-// isFinal reports whether no later registration can give a request for an id another schema. A search
-// is final only if it has found the subject in the default context, which comes first.
+// isFinal reports whether the response to a lookup by id may be cached, because no later registration can change it. A
+// search across contexts is final only if it has found the subject in the default context, which is searched first.
 func (c *call) isFinal(a *answer) bool {
 	return !c.searchesContexts() || slices.Contains(a.Subjects, c.subject)
 }
@@ -118,13 +118,12 @@ func schemaByID(c *call) (any, error) {
 	for _, v := range found {
 		subjects = append(subjects, v.Subject)
 	}
-	if c.query.Has("format") { // A format takes a parser, and its errors name imports.
+	if c.query.Has("format") { // Authorize first: reformatting occupies a parser, and its errors name imports.
 		if err := c.leader.may.checkAny(subjects); err != nil {
 			return nil, err
 		}
 	}
-	// Another registry may have stored one id with several texts. That of the request's subject is
-	// preferred.
+	// Another registry may have stored one id with several texts. The text of the request's subject is preferred.
 	context := catalog.ContextOf(found[0].Subject)
 	subject := catalog.Qualify(context, c.subject)
 	preferred := slices.IndexFunc(found, func(v *catalog.Version) bool { return v.Subject == subject })
@@ -171,8 +170,8 @@ func itemsOf(versions []*catalog.Version, value func(*catalog.Version) any) []it
 	return items
 }
 
-// listContexts has an item for each subject, so that a client sees the contexts in which it may
-// read one. Everyone sees the default context.
+// listContexts lists the contexts. It returns one item per subject, so that a client sees only the contexts in which it
+// may read a subject. Everyone sees the default context.
 func listContexts(c *call) (any, error) {
 	return c.leader.read(func(all *catalog.Catalog) (any, error) {
 		items := []item{{value: "."}}

@@ -29,7 +29,7 @@ func register(c *call) (any, error) {
 // prepareAddition looks for the candidate in its subject. If it is new, it must be allowed as the
 // next version.
 func (n *candidate) prepareAddition() (change, error) {
-	var plain catalog.Version // before it is normalized
+	var plain catalog.Version // the candidate before normalization
 	found, err := n.find(possibleDuplicates(n.versions, &n.version), func() error {
 		err := n.checkNewVersion()
 		plain = n.version
@@ -54,8 +54,8 @@ func (n *candidate) prepareAddition() (change, error) {
 	}, nil
 }
 
-// normalizedReferences returns the candidate's references by name. They keep their order if it may
-// have a meaning: an import of Avro can replace a type of an earlier one.
+// normalizedReferences returns the candidate's references sorted by name. They keep their order if it may have a
+// meaning: an import of Avro can replace a type of an earlier one.
 func (n *candidate) normalizedReferences() []catalog.Reference {
 	sorted := n.version
 	sorted.References = sortedByName(n.references)
@@ -153,8 +153,9 @@ func sameSchemaInContext(all *catalog.Catalog, v *catalog.Version) *catalog.Vers
 	return nil
 }
 
-// prepareImport keeps the exact text that the candidate had in the other registry. It need not be
-// compatible, nor valid here, because there are records with its id. A descriptor becomes a text.
+// prepareImport prepares a registration in the mode IMPORT, which keeps the exact text that the schema had in the other
+// registry. The schema need not be compatible or even valid here, because records with its id already exist. A Protobuf
+// descriptor is converted to text.
 func (n *candidate) prepareImport() (change, error) {
 	if err := n.checkImports(); err != nil {
 		return nil, err
@@ -201,7 +202,7 @@ func decideStorage(all *catalog.Catalog, v *catalog.Version) (decision, error) {
 	if v.Version == 0 {
 		v.Version = nextVersion(all.Versions(v.Subject))
 	}
-	if v.ID < 0 || v.Version < 0 { // One of them has overflowed.
+	if v.ID < 0 || v.Version < 0 { // The id or the version number has overflowed.
 		return decision{}, refuse(notPermitted, "ids and versions end at %d: use another context", math.MaxInt32)
 	}
 	// Different schemas can have the same checksum, because it leaves out the type, and MD5 has collisions.

@@ -17,6 +17,12 @@
 // register.go and settings.go.
 //
 // The package opens no port, and waits through package clock, so the simulator runs it.
+//
+// The catalog is the topic's content in memory, and the shard (coord.Shard) is the loaded partition whose lock guards
+// it. A context is a namespace of subjects with its own ids. A live version is a version that is not soft-deleted. A
+// schema's imports are the schemas that it references, directly or indirectly. A candidate is a posted schema that the
+// leader is evaluating, and its basis is the state on which the outcome depends. A refusal is a final API error, which
+// is not retried. A claim (guard.Claim) is a produced record's assertion that its schema is a version of a subject.
 package registry
 
 import (
@@ -61,7 +67,7 @@ type Config struct {
 	// Claim keeps older nodes out of the cluster, and creates the topic. It refuses a topic that is
 	// not marked as the registry's.
 	Claim func(ctx context.Context) error
-	// Log is that of coord.Config.
+	// Log returns this node's log of a partition of the topic, as coord.Config.Log does.
 	Log func(partition int32) (coord.Log, bool)
 	// Leader returns the node that leads a Raft group, -1 if none is known.
 	Leader func(raftGroup uint64) (node, epoch int32)
@@ -74,8 +80,8 @@ type Config struct {
 	MemoryLimit int64
 }
 
-// Request is a request of the REST API. Path and Query have their escapes. Nodes of different
-// releases exchange it, so its JSON may only get optional fields.
+// Request is a request of the REST API. Path and Query are still URL-encoded. Nodes of different releases exchange it,
+// so its JSON may only get optional fields.
 type Request struct {
 	Method string `json:"Method"`
 	Path   string `json:"Path"`
@@ -272,7 +278,8 @@ func (r *Registry) leaderNode() int32 {
 	return node
 }
 
-// endpoint does not escape HTML, because the items of a list go to the client as they arrive.
+// endpoint returns the RPC that forwards requests to the leader. Its JSON does not escape HTML, because the items of a
+// list are passed to the client unchanged.
 func (r *Registry) endpoint() rpc.Endpoint[Request, answer] {
 	return rpc.Endpoint[Request, answer]{
 		Method: rpc.MethodRegistry, Node: r.cfg.Node, Peers: r.cfg.Peers, Serve: r.serveForwarded, KeepHTML: true,

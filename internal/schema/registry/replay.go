@@ -7,9 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// heldRecords are the records from the first one of an open transaction on. A tool may have copied
-// the topic in transactions. Records count in the order of their offsets, as they do for compaction,
-// so those behind an open transaction must wait for its end.
+// heldRecords buffers all records from the start of an open transaction on. A tool may have copied the topic in
+// transactions. Records must be applied in offset order, which compaction also uses, so the records after an open
+// transaction wait for its end.
 type heldRecords struct {
 	records []heldRecord
 	bytes   int
@@ -21,7 +21,7 @@ type transaction struct{ open, aborted bool }
 type heldRecord struct {
 	catalog.Record
 	offset int64
-	txn    *transaction // a committed one for a record outside of transactions
+	txn    *transaction // for a non-transactional record, a placeholder that counts as committed
 }
 
 // size estimates the record's memory, in bytes.

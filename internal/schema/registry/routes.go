@@ -14,8 +14,8 @@ type route struct {
 	// pattern is the method and the path. SUBJECT, VERSION, ID and GUID are variables that stand for
 	// a segment of the path. SCOPE is a subject or a context, and may be missing.
 	pattern string
-	// needs is the operation on the subject that a client must be allowed, or auth.Alter on the
-	// cluster. Without one, the answer says which clients may see it.
+	// needs is the operation on the subject that a client must be allowed, or auth.Alter on the cluster. If needs is 0,
+	// the answer says which clients may see it.
 	needs auth.Operation
 	// handle runs on the leader. Its result is an *answer, a []item, or a value to be sent as JSON.
 	handle func(*call) (any, error)
@@ -52,7 +52,7 @@ var routes = []route{
 	{pattern: "PUT /config/SCOPE", needs: auth.AlterConfigs, handle: putConfig},
 	{pattern: "DELETE /config/SCOPE", needs: auth.AlterConfigs, handle: configs.remove},
 	{pattern: "GET /mode/SCOPE", needs: auth.Read, handle: modes.get},
-	{pattern: "PUT /mode/SCOPE", needs: auth.Alter, handle: putMode}, // An import takes ids from all subjects.
+	{pattern: "PUT /mode/SCOPE", needs: auth.Alter, handle: putMode}, // Imported ids affect all subjects.
 	{pattern: "DELETE /mode/SCOPE", needs: auth.Alter, handle: modes.remove},
 	{pattern: verifyMethod + " /claims", handle: verifyClaims},
 }

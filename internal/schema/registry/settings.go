@@ -22,10 +22,10 @@ const maxGroupName = 64
 // globally.
 type setting struct {
 	kind        string   // catalog.Config or catalog.Mode
-	noun        string   // for its main field in errors
-	values      []string // that its main field may have
-	missingCode int      // the error code if a subject has none
-	invalidCode int      // the error code for another value
+	noun        string   // what error messages call the setting's main field
+	values      []string // the valid values of the main field
+	missingCode int      // the error code for a subject without this setting
+	invalidCode int      // the error code for an invalid value
 }
 
 var (
@@ -86,8 +86,8 @@ func (s setting) remove(c *call) (any, error) {
 	})
 }
 
-// decideRemoval removes the setting of a subject. The result is what was in force until now. A
-// read-only mode protects the config, but not itself.
+// decideRemoval removes the setting of a subject. The result is what was in force until now. In a read-only mode the
+// config can't be removed, but the mode can.
 func (s setting) decideRemoval(all *catalog.Catalog, subject, context string) (decision, error) {
 	if s.missing(all, subject, context) {
 		return decision{}, errNoSubject(subject)

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxWaiting bounds the writes that wait for their turn. Further ones are tried again.
+	// maxWaiting bounds the writes that wait for their turn. Further writes fail with a retriable error.
 	maxWaiting = 1024
 	// maxUnfinished is how many records of Catalog.Unfinished one batch has.
 	maxUnfinished = 5000

@@ -16,15 +16,15 @@ type Turns struct {
 	Total, PerUser int
 
 	mu sync.Mutex
-	// queues has the requests of each user in order, and under everyone those that have passed their
+	// queues holds each user's requests in arrival order. The key everyone holds the requests that have passed their
 	// user's queue. Closing a channel ends its request's wait. Callers bound the number of requests.
 	queues map[string][]chan struct{}
 }
 
 const everyone = ""
 
-// Take waits for a turn until ctx ends. user is that of Permissions.User. Without an error, the caller
-// must call end once.
+// Take waits for a turn until ctx ends. user is the result of Permissions.User. Without an error, the caller must call
+// end once.
 func (t *Turns) Take(ctx context.Context, user string) (end func(), err error) {
 	leaveOwn, err := t.pass(ctx, user, t.PerUser)
 	if err != nil {
@@ -63,6 +63,7 @@ func (t *Turns) pass(ctx context.Context, name string, width int) (leave func(),
 	return leave, nil
 }
 
+// leave removes a request from a queue. If the request held a turn, the first waiting request gets that turn.
 func (t *Turns) leave(name string, width int, own chan struct{}) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,8 +14,8 @@ import (
 // verifyMethod is the method of the one call that only nodes make, since transport.GuardVersion.
 const verifyMethod = "VERIFY"
 
-// verifyClaims answers a list of claims with a list of the subjects that make them true, without
-// their contexts. A false claim gets an empty one.
+// verifyClaims answers a list of claims with a list of the subjects that make them true, without their contexts. A
+// false claim gets an empty string.
 func verifyClaims(c *call) (any, error) {
 	var claims []guard.Claim
 	if err := c.decodeBody(&claims); err != nil {
@@ -71,8 +71,8 @@ func (l *leader) subjectAmong(versions []*catalog.Version, wanted guard.Subject)
 	return "", nil
 }
 
-// describes reports whether a version is the schema of records with a full name. For a version that
-// can't be parsed, the name need only end in a word of its text, so that its producers can go on.
+// describes reports whether a version defines the record type with the given full name. If the version can't be parsed,
+// its text need only contain the last part of the name, so that its producers are not blocked.
 func (l *leader) describes(v *catalog.Version, record string) (ok bool, err error) {
 	if !strings.Contains(v.Text, record[strings.LastIndexByte(record, '.')+1:]) {
 		return false, nil

@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// progressTimeoutTicks is after how many ticks without progress a backup fails. That is longer than the default of
-// transaction.max.timeout.ms, so pinInOrder can wait for an open transaction to end.
+// progressTimeoutTicks is the number of ticks without progress after which a backup fails. That is longer than the
+// default of transaction.max.timeout.ms, so pinInOrder can wait for an open transaction to end.
 const progressTimeoutTicks = 1200
 
 var (
@@ -25,7 +25,7 @@ var (
 type attempt struct {
 	*Service
 	backup objformat.Backup
-	number int64 // tier.Request.Attempt
+	number int64 // sent to the leaders as tier.Request.Attempt
 }
 
 // complete pins the partitions' object lists for a backup that has begun, and marks it as done or failed. After an
@@ -82,7 +82,8 @@ func groupsOf(img *metadata.Image, topics []objformat.Topic) []uint64 {
 	return groups
 }
 
-// withPins gives the topics in the manifest of an image their pins. It leaves out those that lack one.
+// withPins fills in the pins of the topics in m, which is the manifest of img. A topic with an unpinned partition is
+// left out and reported as deleted.
 func withPins(m objformat.Manifest, img *metadata.Image, pins answers) result {
 	r := result{Manifest: objformat.Manifest{Image: m.Image}}
 	for _, t := range m.Topics {
@@ -100,7 +101,8 @@ func withPins(m objformat.Manifest, img *metadata.Image, pins answers) result {
 	return r
 }
 
-// pause reports what the backup waits for, and waits for a time unless the attempt is abandoned.
+// pause publishes note, which says what the backup waits for, and sleeps for d. It returns errAbandoned instead if this
+// node is no longer the controller, or if the bucket no longer lists the backup as it was.
 func (a *attempt) pause(ctx context.Context, d time.Duration, note string) error {
 	running := a.backup
 	running.Note = note

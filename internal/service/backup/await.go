@@ -13,17 +13,18 @@ import (
 	"github.com/chronik-go/chronik/internal/service/tier"
 )
 
-// blockedCutTicks is for how many ticks a blocked partition may stall a round while the partitions keep their cuts
-// (tier.Cut). Then the round is abandoned, so that their retention and compaction can resume.
+// blockedCutTicks is the number of ticks that a round waits for a blocked partition while the other partitions keep
+// their cuts (tier.Cut). The round is then abandoned, because a cut suspends its partition's retention and compaction.
 const blockedCutTicks = 60
 
-// answers are the last statuses of partitions, by Raft group.
+// answers holds the latest status that each partition's leader has reported, by Raft group.
 type answers map[uint64]tier.PinStatus
 
 // filler completes a request for a node. It may be nil.
 type filler func(node int32, req *tier.Request)
 
-// await repeats a step until each of the Raft groups has taken it, or is deleted. It changes groups.
+// await asks the leaders to run a step of the backup protocol until each Raft group has completed the step or has been
+// deleted. It modifies the slice groups.
 func (a *attempt) await(ctx context.Context, step tier.Step, groups []uint64, fill filler) (answers, error) {
 	got := answers{}
 	progressAt := a.clock.Now()
@@ -53,8 +54,7 @@ func (a *attempt) await(ctx context.Context, step tier.Step, groups []uint64, fi
 	}
 }
 
-// update takes the statuses that the asked Raft groups have sent, and reports whether any of them
-// has made progress.
+// update stores the statuses that the asked Raft groups have sent, and reports whether any of them has made progress.
 func (all answers) update(asked []uint64, statuses []tier.PinStatus) (progress bool) {
 	for _, g := range asked {
 		all[g] = tier.PinStatus{Obstacle: "no leader with a bucket answers", Steps: all[g].Steps}
@@ -73,9 +73,9 @@ type waiting struct {
 	step      tier.Step
 	left      int
 	idleTicks int    // since the last progress
-	mixed     bool   // the cluster has an older node
-	lost      string // the reason for the first lost cut, or empty
-	obstacle  string // the first one, or empty
+	mixed     bool   // the cluster has a node of release 0.4.0
+	lost      string // why the first invalid cut became invalid, or empty
+	obstacle  string // what the first blocked partition waits for, or empty
 }
 
 // check returns an error if waiting is of no further use.
@@ -129,7 +129,7 @@ func (a *attempt) poll(ctx context.Context, step tier.Step, groups []uint64, fil
 	return all
 }
 
-// byLeader sorts Raft groups by the nodes that lead them. It leaves out those without a live leader.
+// byLeader returns the given Raft groups by leader node. It leaves out the groups without a live leader.
 func (a *attempt) byLeader(groups []uint64) map[int32][]uint64 {
 	byLeader := map[int32][]uint64{}
 	for _, g := range groups {

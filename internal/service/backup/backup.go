@@ -2,8 +2,16 @@
 // backups, deletes the objects of deleted topics, and restores clusters and topics. The controller's node runs them.
 // All state is in the bucket, so a backup survives the loss of any nodes.
 //
-// A backup consists of a manifest and one pin per partition. A pin is a copy of the partition's object list, which
-// protects those objects from garbage collection.
+// An image is a snapshot of the cluster's metadata. A list (objformat.List) is a partition's index of its objects,
+// which are stored under a key prefix called its folder. A pin is a copy of a list that protects the listed objects
+// from garbage collection (sweeps). A backup consists of one pin per partition, and a manifest that holds an image and
+// names the pins. The newest state is the latest image and the latest lists in the bucket; it can be restored like a
+// backup.
+//
+// A round is one try at pinning all partitions at one point in time. During a round the nodes briefly pause their
+// writes (a hold), and each leader records the state of its log (a cut). A claim is an object that names the cluster
+// which owns the bucket. An incarnation is the random number that a cluster gets from a disaster recovery. Tick, Check,
+// Grace and DeleteDelay are durations in tier.Limits.
 //
 // The decisions are functions that do no I/O: decideClaim says who owns the bucket, decideSchedule which backups begin
 // and expire, waiting.check and decideRetry when a backup retries or fails, and decideCleanup and clearable which
@@ -51,8 +59,8 @@ type Service struct {
 	clock clock.Clock
 	log   *slog.Logger
 
-	saved     savedImage // only saveImage uses it
-	keepUntil time.Time  // no backup expires before it; only followSchedule uses it
+	saved     savedImage // used only by saveImage
+	keepUntil time.Time  // no backup expires before this time; used only by followSchedule
 
 	mu       sync.Mutex
 	failures map[string]error // by the name of a task
@@ -118,7 +126,7 @@ func (s *Service) repeat(ctx context.Context, d periodicTask) {
 	}
 }
 
-// recordOutcome keeps the outcome of a task for reports. Of consecutive failures it logs the first.
+// recordOutcome stores the outcome of a task for status reports. It logs only the first of consecutive failures.
 func (s *Service) recordOutcome(ctx context.Context, d periodicTask, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,9 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// decideClaim returns the claim that makes a cluster the owner of a bucket whose present owner is
-// given. That is the present claim if the bucket is the cluster's already. Another cluster's
-// bucket is claimed only with takeOver.
+// decideClaim returns the claim that makes cluster the owner of a bucket. present is the bucket's current claim, which
+// is returned unchanged if cluster is already the owner. Another cluster's bucket is claimed only with takeOver.
 func decideClaim(present objformat.Owner, cluster string, takeOver bool) (objformat.Owner, error) {
 	switch {
 	case present.Cluster == cluster:
@@ -25,8 +24,8 @@ func decideClaim(present objformat.Owner, cluster string, takeOver bool) (objfor
 	return objformat.Owner{Epoch: present.Epoch + 1, Cluster: cluster}, nil
 }
 
-// claimIfWanted claims a bucket that has no owner, if this cluster has never had one, or if
-// --take-over without --restore says that its bucket is lost.
+// claimIfWanted claims a bucket that has no owner in two cases: this cluster has never claimed a bucket, or the
+// operator has declared its earlier bucket lost by passing --take-over without --restore.
 func (s *Service) claimIfWanted(ctx context.Context) error {
 	first := !s.Tier.Image().Bucket.Claimed && errors.Is(s.Tier.BucketState().Err, tier.ErrUnclaimed)
 	replacesLost := s.Settings.TakeOver && s.Settings.Restore == ""

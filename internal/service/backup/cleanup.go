@@ -32,12 +32,12 @@ func clearable(note objformat.Deleted, now time.Time, deleteDelay time.Duration)
 // cleanupPlan says what cleanUp does.
 type cleanupPlan struct {
 	unnoted  []uuid.UUID // deleted topics that have objects and no deletion marker
-	noted    []uuid.UUID // deleted topics whose objects go once they are clearable
-	obsolete []string    // the keys of the objects that go at once
+	noted    []uuid.UUID // deleted topics with a marker; their objects are deleted after DeleteDelay
+	obsolete []string    // the keys of the objects to delete immediately
 }
 
-// decideCleanup compares the sorted names in objformat.Topics and in objformat.DeletedTopics with the topics
-// that exist. It leaves foreign names alone.
+// decideCleanup compares the sorted names in objformat.Topics and in objformat.DeletedTopics with the topics that
+// exist. It ignores names that are not topic ids.
 func decideCleanup(folders, notes []string, exists func(topic uuid.UUID) bool) cleanupPlan {
 	var plan cleanupPlan
 	for _, folder := range folders {
@@ -86,8 +86,8 @@ func (s *Service) cleanUp(ctx context.Context) error {
 	return cmp.Or(errs...)
 }
 
-// planCleanup lists the bucket for decideCleanup. It reads the metadata afterwards, so that they know
-// every listed topic, and checks last that this cluster still owns the bucket.
+// planCleanup lists the bucket for decideCleanup. It reads the metadata afterwards, so that the metadata are new enough
+// to know every listed topic, and checks last that this cluster still owns the bucket.
 func (s *Service) planCleanup(ctx context.Context) (cleanupPlan, error) {
 	leftovers, err := s.oldLeftovers(ctx)
 	if err != nil {
@@ -113,16 +113,16 @@ func (s *Service) planCleanup(ctx context.Context) (cleanupPlan, error) {
 	return plan, nil
 }
 
-// oldLeftovers returns the keys that deleted backups have left. It omits those of backups that began
-// within Grace, because keepNewest may be about to list them.
+// oldLeftovers returns the keys of the objects that deleted backups have left behind. It skips backups that began less
+// than Grace ago, because keepNewest may still be about to write the object that makes such a backup visible.
 func (s *Service) oldLeftovers(ctx context.Context) ([]string, error) {
 	firstYoung := objformat.Backups + objformat.Backup{Began: clock.Expiry(s.clock).Add(-s.Tier.Grace)}.ID()
 	_, leftovers, err := objformat.ListBackups(ctx, s.store)
 	return slices.DeleteFunc(leftovers, func(key string) bool { return key >= firstYoung }), err
 }
 
-// noteUnknown writes a deletion marker without a name for a deleted topic. It leaves the topic to saveImage if the
-// newest image has it, because that deletion marker has the name and the configs.
+// noteUnknown writes a deletion marker that has only the id of a deleted topic. If the newest saved image still has the
+// topic, it writes nothing, because saveImage will write a marker that also has the topic's name and configs.
 func (s *Service) noteUnknown(ctx context.Context, id uuid.UUID) error {
 	newest, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
 	if err != nil {
@@ -157,7 +157,7 @@ func (s *Service) clearTopic(ctx context.Context, id uuid.UUID) error {
 	if len(partitions) == 0 {
 		return s.store.Delete(ctx, noteKey(id))
 	}
-	empty := &objformat.List{Version: math.MaxInt64} // It names no object, and no object is newer.
+	empty := &objformat.List{Version: math.MaxInt64} // Against this list, every unpinned object is garbage.
 	for _, name := range partitions {
 		if _, err := s.Tier.Sweep(ctx, objformat.Folder(folder+name), empty); err != nil {
 			return err

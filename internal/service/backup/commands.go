@@ -18,7 +18,8 @@ const (
 	// maxBackups is the number of backups at which users can create no more.
 	// A sweep reads one list for each backup.
 	maxBackups = 2000
-	// storeTimeout bounds a command's first wait for the store, so that its client learns the reason.
+	// storeTimeout bounds a command's first wait for the object store, so that the client gets the store's error in
+	// time.
 	storeTimeout = 8 * time.Second
 )
 
@@ -56,13 +57,13 @@ func (s *Service) awaitBackups(ctx context.Context) ([]objformat.Backup, error) 
 	return state.Backups, state.Err
 }
 
-// withName returns the backups that have a name.
+// withName returns the backups that have the given name.
 func withName(all []objformat.Backup, name string) []objformat.Backup {
 	return slices.DeleteFunc(slices.Clone(all), func(b objformat.Backup) bool { return b.Name != name })
 }
 
-// decideCreate returns an error if a user may not create a backup with a name. Otherwise it returns
-// the failed backups that the new one replaces.
+// decideCreate returns an error if a user may not create a backup with the given name. Otherwise it returns the failed
+// backups that the new one replaces.
 func decideCreate(name string, all []objformat.Backup) (replaced []objformat.Backup, err error) {
 	named := withName(all, name)
 	switch {
@@ -117,13 +118,15 @@ func (s *Service) deleteBackup(ctx context.Context, cmd adminapi.BucketCommand, 
 	return s.remove(ctx, named)
 }
 
-// mark gives a backup a state, and tells the nodes.
+// mark writes the object that puts a backup into the given state, with document as its content. It then asks all nodes
+// to list the backups again.
 func (s *Service) mark(ctx context.Context, b objformat.Backup, state objformat.State, document any) error {
 	defer s.refreshAll(ctx) // Even a write that has failed may have taken effect.
 	return objformat.Put(ctx, s.store, b.Key(state), document)
 }
 
-// remove deletes backups, and tells the nodes. Sweeps and cleanUp delete the objects that they leave.
+// remove deletes backups, and asks all nodes to list the backups again. Sweeps and cleanUp later delete the objects
+// that the backups leave behind.
 func (s *Service) remove(ctx context.Context, backups []objformat.Backup) error {
 	if len(backups) == 0 {
 		return nil

@@ -23,7 +23,7 @@ const ExpiryAdvice = "a named backup keeps them: in the cluster that owns its bu
 
 // Forecast predicts what retention deletes right after a restore. It only reads.
 type Forecast struct {
-	// Source has the backup.
+	// Source reads the bucket that holds the backup.
 	Source *objformat.Cache
 	Clock  clock.Clock
 	// Defaults are the broker configs of the restoring node.
@@ -47,7 +47,8 @@ func (f Forecast) Cluster(ctx context.Context, name string) ([]adminapi.Expiry, 
 	return f.topics(ctx, m.Topics, name == objformat.Newest)
 }
 
-// topics returns those that lose records. With newest, a partition without a pin has its newest list.
+// topics returns the topics that lose records to retention. If newest is set, it uses the newest object list of each
+// partition that has no pin.
 func (f Forecast) topics(ctx context.Context, topics []objformat.Topic, newest bool) ([]adminapi.Expiry, error) {
 	type lookup struct {
 		folder    objformat.Folder
@@ -84,7 +85,8 @@ func (f Forecast) topics(ctx context.Context, topics []objformat.Topic, newest b
 	return totals, cmp.Or(stopped, cmp.Or(errs...))
 }
 
-// partition applies a retention to a folder's list. The empty name stands for the newest list.
+// partition counts the offsets of one partition that are restored, and how many of them retention deletes. list names
+// an object list in folder; the empty name stands for the newest list.
 func (f Forecast) partition(ctx context.Context, folder objformat.Folder, list string, r partition.Retention) (adminapi.Expiry, error) {
 	var saved objformat.Saved
 	var err error

@@ -15,12 +15,12 @@ import (
 // savedImage describes the metadata that this node has saved last.
 type savedImage struct {
 	index  uint64    // metadata.Image.Index
-	number int64     // its number in the bucket
-	seenAt time.Time // when the bucket was last known to have it
+	number int64     // the number in the name of the image's object
+	seenAt time.Time // when the bucket was last known to have that object
 }
 
-// manifest describes an image. It leaves out the topic with the state of transactions, because
-// all transactions whose records are in a bucket have ended.
+// manifest builds a manifest without pins from an image. It leaves out the transaction state topic, because all
+// transactions whose records are in a bucket have ended.
 func (s *Service) manifest(img *metadata.Image) (objformat.Manifest, error) {
 	var topics []objformat.Topic
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
@@ -72,8 +72,8 @@ func (s *Service) saveImage(ctx context.Context) error {
 	return s.replaceImage(ctx, last, now)
 }
 
-// replaceImage saves the present metadata after the image with the number last. It first notes the
-// tiered topics that were deleted between the two.
+// replaceImage saves the current metadata as the successor of the saved image numbered last. It first writes deletion
+// markers for the tiered topics that were deleted since that image.
 func (s *Service) replaceImage(ctx context.Context, last int64, now time.Time) error {
 	oldTopics, err := s.savedTopics(ctx, last)
 	if err != nil {
@@ -105,7 +105,7 @@ func (s *Service) replaceImage(ctx context.Context, last int64, now time.Time) e
 		return err
 	}
 	s.saved = savedImage{index: img.Index, number: number, seenAt: now}
-	return objformat.Prune(ctx, s.store, objformat.Images, last) // The last one stays, because a restore may be reading it.
+	return objformat.Prune(ctx, s.store, objformat.Images, last) // A restore may still be reading image last.
 }
 
 // savedTopics returns the topics of a saved image. It returns none for the number 0, and for a corrupt image, which

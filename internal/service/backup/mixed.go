@@ -12,7 +12,7 @@ import (
 
 // This file takes the backups of clusters with nodes of release 0.4.0, which don't support point-in-time backups.
 
-// mixed reports whether the cluster has such a node.
+// mixed reports whether the cluster has a node of release 0.4.0.
 func (s *Service) mixed() bool { return !s.Controller.AllSpeak(transport.MomentVersion) }
 
 // stage orders the topics of a backup. Groups' offsets come first, so that none is ahead of its

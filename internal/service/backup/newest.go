@@ -34,8 +34,8 @@ func (r *clusterRestore) keepBeforeTakeOver(ctx context.Context) error {
 	return r.keepNewest(ctx, objformat.BeforeTakeOver(owner.Epoch-1), newest)
 }
 
-// withTopicsOf completes the topics of the newest image with those of a backup, because images are
-// saved at intervals, and the backup may be younger.
+// withTopicsOf adds the topics that only a backup has to the topics of the newest image. Images are saved at intervals,
+// so the backup may be more recent.
 func withTopicsOf(newest, backup []objformat.Topic) []objformat.Topic {
 	names := map[string]bool{}
 	for _, t := range newest {
@@ -50,9 +50,9 @@ func withTopicsOf(newest, backup []objformat.Topic) []objformat.Topic {
 	return newest
 }
 
-// keepBeforeRecovery keeps the newest state if it is from before the recovery of the cluster, and has
-// partitions that the metadata lack, as when the bucket failed at the start of the recovery. It runs
-// before img is saved.
+// keepBeforeRecovery preserves the bucket's newest state as a backup if that state predates the cluster's disaster
+// recovery and has partitions that img lacks. This happens, for example, if the bucket was unavailable when the
+// recovery began. It runs before img is saved.
 func (s *Service) keepBeforeRecovery(ctx context.Context, img *metadata.Image) error {
 	if img.Incarnation == 0 {
 		return nil
@@ -75,7 +75,7 @@ func (s *Service) keepBeforeRecovery(ctx context.Context, img *metadata.Image) e
 	return s.keepNewest(ctx, name, newest)
 }
 
-// forgottenTopics returns the names of the saved topics of which the metadata lack partitions.
+// forgottenTopics returns the names of the saved topics that are missing from img, or have fewer partitions there.
 func forgottenTopics(saved []objformat.Topic, img *metadata.Image) []string {
 	var names []string
 	for _, t := range saved {
@@ -96,11 +96,12 @@ func (s *Service) newestOrNone(ctx context.Context) (objformat.Manifest, error) 
 	return m, err
 }
 
-// keepNewest makes a backup of an image and its topics' newest lists, unless one with the name exists.
+// keepNewest creates a backup from the manifest m and the newest object lists of its topics, unless a backup with that
+// name exists.
 //
-// The object that lists the backup is written last, so that no controller finds it begun and completes it with present
-// records. Sweeps would delete the pins until then, but a new leader sweeps nothing for tier.Limits.Grace. For that
-// time cleanUp leaves the manifest alone too.
+// The Begun object, which makes the backup visible, is written last. Otherwise a controller could find an unfinished
+// backup and complete it with current records. Until that write a sweep would delete the pins, but a new leader does
+// not sweep for tier.Limits.Grace. cleanUp leaves the manifest alone for the same time.
 func (s *Service) keepNewest(ctx context.Context, name string, m objformat.Manifest) error {
 	all, _, err := objformat.ListBackups(ctx, s.store)
 	if err != nil || slices.ContainsFunc(all, func(b objformat.Backup) bool { return b.Name == name }) {
@@ -131,7 +132,7 @@ func (s *Service) keepNewest(ctx context.Context, name string, m objformat.Manif
 // pinNewestList copies the newest list of a folder for a backup, if there is one, and sets pin.
 func (s *Service) pinNewestList(ctx context.Context, b objformat.Backup, f objformat.Folder, pin *objformat.Pin) error {
 	saved, name, err := objformat.NewestList(ctx, s.store, f)
-	if errors.Is(err, objformat.ErrDamaged) { // It must not keep an intact backup from being restored.
+	if errors.Is(err, objformat.ErrDamaged) { // A corrupt list must not block the restore of an intact backup.
 		s.log.Warn("a partition's newest object list is corrupt, and is left out of a backup", "backup", b.Name, "error", err)
 		return nil
 	}

@@ -36,7 +36,7 @@ func restoredTopic(t objformat.Topic, foreign bool, nodes int) controller.NewTop
 	}
 }
 
-// useNewestLists gives each partition of the topics that has no pin its newest list, if it has one.
+// useNewestLists sets each missing pin in topics to the partition's newest object list, if the store has such a list.
 func (s *Service) useNewestLists(ctx context.Context, from objstore.Store, topics []objformat.Topic) error {
 	return s.eachUnpinned(topics, func(f objformat.Folder, pin *objformat.Pin) error {
 		saved, name, err := objformat.NewestList(ctx, from, f)
@@ -47,7 +47,7 @@ func (s *Service) useNewestLists(ctx context.Context, from objstore.Store, topic
 	})
 }
 
-// eachUnpinned calls fill for each partition of the topics that has no pin, for many at a time.
+// eachUnpinned calls fill concurrently for each partition of the topics that has no pin.
 func (s *Service) eachUnpinned(topics []objformat.Topic, fill func(objformat.Folder, *objformat.Pin) error) error {
 	type lookup struct {
 		folder objformat.Folder

@@ -31,13 +31,15 @@ const (
 // errRoundInvalid matches the errors that invalidate a round's point in time. Another round may succeed.
 var errRoundInvalid = errors.New("its point in time was invalidated")
 
-// retry says how a backup goes on after an invalidated round.
+// retry says whether a backup tries again after an invalidated round. pause is the wait before the next round, and hold
+// is the longest write pause in that round.
 type retry struct {
 	giveUp      bool
 	pause, hold time.Duration
 }
 
-// decideRetry is given the number of invalidated rounds, and the time since the end of the first one.
+// decideRetry decides whether and when a backup tries another round. invalidated is the number of invalidated rounds,
+// and since is the time since the first of them ended.
 func decideRetry(invalidated int, since, tick time.Duration) retry {
 	if invalidated >= minRounds && since > progressTimeoutTicks*tick {
 		return retry{giveUp: true}
@@ -48,8 +50,8 @@ func decideRetry(invalidated int, since, tick time.Duration) retry {
 	}
 }
 
-// pinCluster pins all topics at one point in time, in as many rounds as that takes. While the cluster has older nodes,
-// it pins them one after the other.
+// pinCluster pins all topics at one point in time, in as many rounds as that takes. If the cluster has nodes of release
+// 0.4.0, it pins the topics in stages instead (pinInOrder).
 func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 	next := retry{hold: firstHold}
 	var firstInvalidated time.Time
@@ -73,7 +75,7 @@ func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 	return a.pinInOrder(ctx)
 }
 
-// round takes the steps of tier.Step once.
+// round runs the steps of the backup protocol (tier.Step) once. limit bounds the write pause.
 func (a *attempt) round(ctx context.Context, limit time.Duration) (result, error) {
 	if err := a.uploadAhead(ctx); err != nil {
 		return result{}, err
@@ -100,7 +102,8 @@ func (a *attempt) round(ctx context.Context, limit time.Duration) (result, error
 	return r, nil
 }
 
-// uploadAhead has the leaders upload their stable records. That may take hours, and holds nothing back.
+// uploadAhead asks the leaders to upload their records up to the last stable offset. The upload may take hours, but
+// blocks neither writes nor retention.
 func (a *attempt) uploadAhead(ctx context.Context) error {
 	for range maxPasses {
 		began := a.clock.Now()
@@ -137,8 +140,8 @@ func (a *attempt) fixPointInTime(ctx context.Context, limit time.Duration) (*met
 	return img, holds, cmp.Or(err, releaseErr)
 }
 
-// pinCuts has the cuts of Raft groups pinned. cuts are the answers to tier.StepConfirm, which lack
-// the topics that were deleted meanwhile.
+// pinCuts asks the leaders of the Raft groups to pin their logs as of the backup's point in time. cuts holds the
+// responses to tier.StepConfirm, and has no cut for a topic that was deleted meanwhile.
 func (a *attempt) pinCuts(ctx context.Context, groups []uint64, cuts answers) (answers, error) {
 	var commits []int64
 	for _, status := range cuts {
@@ -152,7 +155,7 @@ func (a *attempt) pinCuts(ctx context.Context, groups []uint64, cuts answers) (a
 	})
 }
 
-// endCuts tells the nodes that the round is over. The cuts of a node that misses this expire.
+// endCuts asks the nodes to drop their cuts, because the round is over. If a node misses the request, its cuts expire.
 func (a *attempt) endCuts(ctx context.Context) {
 	ctx, cancel := clock.WithTimeout(ctx, a.clock, a.Tier.Tick)
 	defer cancel()

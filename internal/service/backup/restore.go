@@ -20,8 +20,8 @@ const topicsPerCommand = 1000
 var errNotEmpty = errors.New("the cluster has topics of its own: " +
 	"start it without --restore, or with empty data directories")
 
-// Restore returns once the cluster has the metadata that --restore names. Its partitions fetch
-// their records afterwards. It may be interrupted and repeated. It tells waitsFor what it waits for.
+// Restore returns once the cluster has the metadata that --restore names. Its partitions fetch their records
+// afterwards. Restore may be interrupted and repeated. It calls waitsFor with a description of each wait.
 func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
 	if s.Settings.Restore == "" {
 		return nil
@@ -59,11 +59,11 @@ func isFinal(err error) bool {
 type clusterRestore struct {
 	*Service
 	foreign bool                // the backup is in the bucket of --restore-from
-	from    *objformat.Manifest // nil until it is read
+	from    *objformat.Manifest // the backup's manifest, or nil until try has read it
 }
 
-// try restores the metadata if this node is the one to do that. Every node reads the manifest, so
-// that all of them report a wrong name, and what retention will delete.
+// try restores the metadata if readyToRestore says that this node should. Every node reads the manifest, so that each
+// node reports a wrong backup name and warns about the records that retention will delete.
 func (r *clusterRestore) try(ctx context.Context) error {
 	if r.from == nil {
 		m, err := objformat.ManifestOf(ctx, r.source().Store(), r.Settings.Restore)
@@ -140,7 +140,7 @@ func (r *clusterRestore) createTopics(ctx context.Context) error {
 	var topics []controller.NewTopic
 	for _, t := range r.from.Topics {
 		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes))
-		topic.KeepID = true // Groups know their topics by id.
+		topic.KeepID = true // Consumer groups refer to their topics by id.
 		topics = append(topics, topic)
 	}
 	for some := range slices.Chunk(topics, topicsPerCommand) {
@@ -153,12 +153,12 @@ func (r *clusterRestore) createTopics(ctx context.Context) error {
 	return nil
 }
 
-// decideInheritance returns the state that a restored cluster gives a backup of the bucket's last
-// owner, or "" to leave it alone.
+// decideInheritance returns the state that a restored cluster gives a backup of the bucket's last owner, or "" to leave
+// it alone.
 //
-// A backup that has only begun fails, because this cluster would complete it with other records
-// than it was meant to have. A scheduled one leaves the rotation, because it may have records that
-// this cluster lacks.
+// A backup that has only begun fails, because this cluster would complete it with other records than it was meant to
+// have. A scheduled backup is marked as kept and no longer expires, because it may have records that this cluster
+// lacks.
 func decideInheritance(b objformat.Backup) objformat.State {
 	switch {
 	case b.State == objformat.Begun:

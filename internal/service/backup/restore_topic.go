@@ -51,7 +51,7 @@ func (s *Service) prepareRestore(ctx context.Context, cmd adminapi.BucketCommand
 	return t, checkRestore(cmd, t.Partitions)
 }
 
-// checkRestoredName returns an error if a single restored topic can't have a name.
+// checkRestoredName returns an error if a topic that is restored on its own may not use the given name.
 func checkRestoredName(name string, img *metadata.Image) error {
 	switch {
 	case metadata.IsInternal(name), name == metadata.SchemasTopic:
@@ -103,7 +103,7 @@ func (s *Service) topicToRestore(ctx context.Context, cmd adminapi.BucketCommand
 	return objformat.Topic{}, fmt.Errorf("backup %q has no topic %.250q", cmd.From, cmd.Restore)
 }
 
-// findDeleted returns the deleted topic with a name or an id.
+// findDeleted returns the deleted topic with the given name or id.
 func (s *Service) findDeleted(ctx context.Context, img *metadata.Image, nameOrID string) (objformat.Topic, error) {
 	newest, err := objformat.ManifestOf(ctx, s.store, objformat.Newest)
 	if err != nil {
@@ -137,8 +137,8 @@ func (s *Service) readNotes(ctx context.Context) ([]objformat.Deleted, error) {
 	return notes, err
 }
 
-// chooseDeleted returns the only topic with a name or an id that was deleted after a time. If a
-// topic occurs twice, the later entry counts.
+// chooseDeleted returns the topic with the given name or id that was deleted after since. It fails unless exactly one
+// topic matches. If a topic occurs twice in deleted, the later entry counts.
 func chooseDeleted(deleted []objformat.Deleted, nameOrID string, since time.Time) (objformat.Topic, error) {
 	var found objformat.Topic
 	choices := map[string]string{} // by id

@@ -18,9 +18,9 @@ const scheduledPrefix = "scheduled-"
 type schedule struct {
 	now         time.Time
 	trustsClock bool
-	interval    time.Duration // backup.interval.ms; without a positive one no backup begins
+	interval    time.Duration // backup.interval.ms; no backup is scheduled unless it is positive
 	keep        int64         // how many scheduled backups stay
-	keepUntil   time.Time     // no backup expires before it
+	keepUntil   time.Time     // no backup expires before this time
 }
 
 type scheduleAction int
@@ -60,14 +60,14 @@ func inRotation(b objformat.Backup) bool {
 	return strings.HasPrefix(b.Name, scheduledPrefix) && b.State == objformat.Done && !b.Kept
 }
 
-// counts reports whether a backup counts for the schedule now. One with a timestamp in the future, from a clock that
-// was ahead, does not count until that time, because it would displace newer backups.
+// counts reports whether a backup counts for the schedule now. A backup with a timestamp in the future, from a clock
+// that was ahead, does not count until that time, because it would displace newer backups.
 func (sch schedule) counts(b objformat.Backup) bool {
 	return inRotation(b) && b.Began.Sub(sch.now) < sch.interval
 }
 
-// expired returns the scheduled backups beyond the newest keep, and the failed backups that another
-// has followed. The newest comes first.
+// expired returns the backups to delete, newest first: all scheduled backups except the sch.keep newest, and every
+// failed backup that is not the latest backup.
 func (sch schedule) expired(backups []objformat.Backup) []objformat.Backup {
 	var expired []objformat.Backup
 	var counted int64
@@ -124,7 +124,7 @@ func (s *Service) decide(state *tier.BucketState) scheduleDecision {
 	})
 }
 
-// expire deletes backups. While a restore may be reading them, it puts that off by Check.
+// expire deletes backups. If a restore may be reading them, it postpones the deletion by tier.Limits.Check.
 func (s *Service) expire(ctx context.Context, expired []objformat.Backup) error {
 	now := s.clock.Now()
 	if s.restoreRuns(ctx) {

@@ -20,7 +20,7 @@ import (
 // Request asks a node for its Report.
 type Request struct {
 	adminapi.BucketQuery
-	// Refresh asks it to refresh its tier.BucketState instead. The report is then empty.
+	// Refresh asks the node to refresh its tier.BucketState instead. The report is then empty.
 	Refresh bool `json:"Look"`
 }
 
@@ -126,7 +126,7 @@ func (s *Service) restoreRuns(ctx context.Context) bool {
 	return s.Status(ctx, adminapi.BucketQuery{}).Restoring > 0
 }
 
-// restoringPartitions counts the partitions of a restored cluster that take no records yet.
+// restoringPartitions counts the partitions of a restored cluster that accept no records yet.
 func restoringPartitions(img *metadata.Image) int {
 	if img.PendingRecoveries == 0 {
 		return 0

@@ -74,7 +74,8 @@ func copyableACLs(listed []auth.ACL, o *outcome) ([]auth.ACL, error) {
 	return slices.Compact(all), nil
 }
 
-// copyACLs makes the link's ACLs follow the source's. It adds and removes them in one change.
+// copyACLs syncs the ACLs that the link has copied with the source's ACLs. It adds and removes ACLs in one metadata
+// change.
 func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 	next := *d.link()
 	if !next.ACLs {
@@ -97,11 +98,11 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 	return nil
 }
 
-// planACLs decides which ACLs a link owns from now on. copied are those that it has owned so far. The
-// lists are sorted.
+// planACLs returns the ACLs that a link manages from now on. copied holds the ACLs that it has managed so far. All the
+// slices are sorted.
 //
-// An ACL that somebody else has created here stays theirs. A copy that was deleted here leaves the
-// list, so that the next pass creates it again.
+// The link does not take over an ACL that somebody else has created in this cluster. A copied ACL that was deleted in
+// this cluster is left out of the result, so that the next pass creates it again.
 func planACLs(img *metadata.Image, link string, copied, atSource []auth.ACL, o *outcome) []auth.ACL {
 	planned := slices.Clone(atSource)
 	// Deleting the DENY ACLs of a migrated topic at the source must not grant access to it here.

@@ -44,7 +44,8 @@ func promotedAtSource(img *metadata.Image, md *sourceMetadata, theirs map[string
 	return originals
 }
 
-// planAdoption decides about each topic of the command. It adopts all of them, or none.
+// planAdoption checks each topic of the command, and plans the change that makes it a mirror. It adopts all the topics
+// or none. theirs holds the source's mirrors, and here the reports of this cluster's leaders.
 func (c *command) planAdoption(
 	md *sourceMetadata, theirs map[string]*metadata.Mirror, originals []*metadata.Topic, here reports,
 ) error {
@@ -123,7 +124,8 @@ func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) 
 		case !known:
 			return fmt.Errorf("%s-%d has no leader: try again", t.Name, i)
 		case r.Stable < r.End:
-			// This comes first, because the command that saves the records would stop at the transaction.
+			// This is checked first, because the suggested command for saving records would stop at the open
+			// transaction.
 			return fmt.Errorf("%s-%d has an open transaction: wait for its timeout", t.Name, i)
 		case r.End > end:
 			differences = append(differences, fmt.Errorf("%s-%d has %d offsets that its copy lacks: save them with %s",

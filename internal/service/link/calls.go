@@ -28,13 +28,15 @@ type Request struct {
 	Offsets map[string][]group.Copied `json:",omitempty"`
 	// Starts are the start offsets of share groups, by group id. They are committed with group.CopyStarts.
 	Starts map[string][]group.CopiedStarts `json:",omitempty"`
-	// Places asks for which of these pairs of group and partition this cluster has a committed or start offset.
+	// Places asks which of these group partitions already have a committed offset or a share group's start offset in
+	// this cluster.
 	Places []groupPartition `json:",omitempty"`
 	// Releases let partition leaders advance their log start offsets. The keys are Raft groups.
 	Releases map[uint64]release `json:",omitempty"`
 	// HighestSchema asks the leader of the _schemas mirror for the highest schema id in it.
 	HighestSchema bool `json:",omitempty"`
-	// Gaps are given to group.Advance in the coordinator's partition with the index Shard.
+	// Gaps are the offset ranges that a promotion has skipped. The group coordinator's partition Shard moves the
+	// committed offsets past them (group.Advance).
 	Gaps  []group.Gap `json:",omitempty"`
 	Shard int32       `json:",omitempty"`
 	// Verify makes the leader of a partition compare it with its source.
@@ -49,7 +51,7 @@ type Response struct {
 	Obstacles       []adminapi.Obstacle `json:",omitempty"`
 	Cluster         string              // the source's id, after a probe
 	Compared        adminapi.Compared
-	Kept            groupsByTopic    `json:",omitempty"` // see uncopied
+	Kept            groupsByTopic    `json:",omitempty"` // the groups that keep their own offsets
 	Queues          queueStarts      `json:",omitempty"`
 	HighestSchema   int32            `json:",omitempty"`
 	Filled          []groupPartition `json:",omitempty"` // answers Request.Places
@@ -70,7 +72,7 @@ type report struct {
 	First bool  `json:",omitempty"`
 }
 
-// reports are by Raft group.
+// reports holds the leaders' reports by Raft group.
 type reports map[uint64]report
 
 // of returns the report on a mirror's partition, if there is one for the current metadata.Mirror.Round.
@@ -169,8 +171,9 @@ func (s *Service) report(topics []string) reports {
 	return out
 }
 
+// reportOn builds the report on a partition that this node leads.
 func reportOn(p *partition.Partition, m *mirror) report {
-	stable := p.LastStable() // This comes first, so that the position shows a promotion which has moved it.
+	stable := p.LastStable() // Read first, so that at reflects any promotion that has moved this offset.
 	at := p.Mirror().Position()
 	st := m.currentState(&at)
 	r := report{
@@ -233,7 +236,7 @@ func (s *Service) survey(ctx context.Context, link string, topics []*metadata.To
 	return s.collect(ctx, Request{Link: link, Topics: namesOf(topics)})
 }
 
-// collect sends a request to all nodes, and joins the responses of those that answer soon.
+// collect sends a request to all reachable nodes, and merges the responses that arrive within three ticks.
 func (s *Service) collect(ctx context.Context, req Request) Response {
 	ctx, cancel := clock.WithTimeout(ctx, s.Clock, 3*s.Tick)
 	defer cancel()
@@ -242,7 +245,8 @@ func (s *Service) collect(ctx context.Context, req Request) Response {
 	return joinResponses(all)
 }
 
-// joinResponses joins findings and reports. Of two reports on a partition it keeps the later leader's.
+// joinResponses merges the nodes' responses. If two nodes report on one partition, the report with the higher Raft term
+// wins.
 func joinResponses(all []Response) Response {
 	joined := Response{Reports: reports{}, Queues: queueStarts{}}
 	for _, resp := range all {

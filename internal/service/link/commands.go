@@ -18,7 +18,7 @@ import (
 const (
 	// maxLinks bounds the links of a cluster.
 	maxLinks = 32
-	// maxRetries is how often a command begins again because another change of the metadata came first.
+	// maxRetries is how often a command is retried after losing a race with another metadata change.
 	maxRetries = 5
 )
 
@@ -44,7 +44,7 @@ var verbs = map[string]func(*command, context.Context) error{
 	"verify":  (*command).verify,
 }
 
-// Execute implements broker.Links. A promotion goes on after it has returned.
+// Execute implements broker.Links. A promotion continues in the background after Execute has returned.
 func (s *Service) Execute(ctx context.Context, given adminapi.LinkCommand) (adminapi.LinkResult, error) {
 	var none adminapi.LinkResult
 	if err := metadata.CheckLinkName(given.Name); err != nil {
@@ -62,7 +62,7 @@ func (s *Service) Execute(ctx context.Context, given adminapi.LinkCommand) (admi
 		}
 		if img.Links[given.Name] == nil && given.Verb != "create" {
 			if given.Verb == "delete" && retries > 0 {
-				return none, nil // The change that came first has deleted it.
+				return none, nil // The competing change has deleted the link.
 			}
 			return none, fmt.Errorf("there is no link %s: chronik link status lists them", given.Name)
 		}
@@ -131,7 +131,8 @@ func (c *command) pause(context.Context) error {
 	return nil
 }
 
-// resume is rejected during a recovery, which takes a mirror's records from the bucket only while its link is paused.
+// resume restarts replication. It fails while a mirror is being recovered, because the recovery reads a mirror's
+// records from object storage only while the link is paused.
 func (c *command) resume(context.Context) error {
 	choosing := func(p *metadata.Partition) bool { return p.Recovery.Stage == metadata.Choosing }
 	for _, t := range c.mirrors() {
@@ -153,7 +154,7 @@ func (c *command) delete(context.Context) error {
 	return nil
 }
 
-// verify has the leader of a partition compare a part of it with its source.
+// verify asks a partition's leader to compare a range of the partition with the source.
 func (c *command) verify(ctx context.Context) error {
 	t, err := c.topic(cmp.Or(c.Topics...))
 	if err != nil {

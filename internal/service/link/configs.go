@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// timestampDifference is the bound in both directions that Kafka had before 4.0 (KIP-937).
+	// timestampDifference is the config that limited both past and future timestamps before Kafka 4.0 (KIP-937).
 	timestampDifference = "message.timestamp.difference.max.ms"
 	unbounded           = "9223372036854775807"
 )
@@ -36,7 +36,7 @@ var (
 
 type describedConfigs = kmsg.DescribeConfigsResponseResource
 
-// describeConfigs returns some configs of topics or groups, or all for nil.
+// describeConfigs returns the named configs of topics or groups at the source, or all their configs if configs is nil.
 func (c *source) describeConfigs(
 	ctx context.Context, kind kmsg.ConfigResourceType, names, configs []string,
 ) ([]describedConfigs, error) {
@@ -59,7 +59,8 @@ func (c *source) describeConfigs(
 	return all, nil
 }
 
-// topicConfigs is describeConfigs for topics. One that the source does not describe is a problem, and is left out.
+// topicConfigs is describeConfigs for topics. A topic that the source fails to describe is reported as a problem and
+// left out.
 func (c *source) topicConfigs(ctx context.Context, topics, configs []string, o *outcome) ([]describedConfigs, error) {
 	all, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, topics, configs)
 	return slices.DeleteFunc(all, func(r describedConfigs) bool {
@@ -148,8 +149,8 @@ func firstConfigs(topics []describedConfigs, hasBucket, withValidation bool, o *
 	return out
 }
 
-// configChange returns the change that gives a mirror the configs of its source. It removes none. A local retention
-// that would exceed the total retention is set to -2, which means the total retention.
+// configChange returns the change that gives a mirror the configs of its source. The change removes no config. A local
+// retention that would exceed the total retention is set to -2, which means the total retention.
 func configChange(t *metadata.Topic, atSource map[string]string) controller.ConfigChange {
 	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceTopic, Name: t.Name}}
 	for _, name := range followedConfigs {

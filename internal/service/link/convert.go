@@ -40,7 +40,8 @@ func (v converter) convert(c *partition.Copy, batches []byte) (epoch int32, rest
 		}
 		first := next == from
 		if !first && b.BaseOffset > next && len(after) < record.BatchOverhead {
-			// The next response begins with this batch, and shows whether it overlaps its successor.
+			// The batch follows a gap. The next response will begin with it, and show whether it overlaps its
+			// successor.
 			return epoch, nil, nil
 		}
 		if !first && b.LeaderEpoch != epoch {
@@ -90,7 +91,7 @@ func (v converter) checkOffsets(h record.Header, after []byte, next int64) error
 		return permanentf("the source sends a damaged batch at offset %d: it claims offset %d, which is out of order",
 			next, h.BaseOffset)
 	case leavesGap && h.LastOffset() >= v.sourceEnd:
-		// This is not permanent, because Kafka reads its end before the batches.
+		// The error is not permanent, because Kafka reads its high watermark before it reads the batches.
 		return fmt.Errorf("the source sends a damaged batch at offset %d: it claims offset %d, beyond the source's end",
 			next, h.BaseOffset)
 	}
@@ -103,8 +104,8 @@ func overlaps(h record.Header, rest []byte) bool {
 	return err == nil && next.BaseOffset <= h.LastOffset()
 }
 
-// compacted reports whether the source has removed records between an offset and the end of a
-// batch. The offsets that the source of an adopted topic has skipped never had any.
+// compacted reports whether the source has removed records between the offset from and the end of a batch. It ignores
+// the offsets that the source of an adopted topic skipped at its promotion, because they never held records.
 func (v converter) compacted(h record.Header, from int64) bool {
 	if ends := v.meta.Ends; int(v.index) < len(ends) && from >= ends[v.index] {
 		from = max(from, ends[v.index]+v.meta.Skip)

@@ -16,7 +16,8 @@ type cursor struct {
 	assigned
 	at     partition.Position                // the position for which the request was built
 	answer *kmsg.FetchResponseTopicPartition // nil if the response omits the partition
-	// start and end are those of the source's log, by its last response. end is -1 without a response.
+	// start and end are the source's log start offset and high watermark in its last response. end is -1 without a
+	// response.
 	start, end int64
 	idleUntil  time.Time
 	// resumed says that the source's log was verified on this connection to continue the mirror's (see resume.go).
@@ -72,7 +73,7 @@ func (c *cursor) needsCommit() bool {
 	return c.needsSaving(&c.at) || c.dueStart(&c.at, c.start) > c.at.Start
 }
 
-// checkAnswer reports whether the response continues the mirror. If not, it must be dropped.
+// checkAnswer reports whether the fetch response continues the mirror's log. If not, the caller must drop the response.
 func (c *cursor) checkAnswer() (usable bool, err error) {
 	if err := kerr.ErrorForCode(c.answer.ErrorCode); err != nil {
 		return false, fmt.Errorf("the source answers %w", err)
@@ -101,8 +102,9 @@ func (c *cursor) applyAnswer(ctx context.Context, sent int64) error {
 	return err
 }
 
-// skipDeleted passes over the offsets below the source's log start, if the request has done so.
-// That start may lie within a batch, so the gap is only filled here if the source is empty.
+// skipDeleted moves the mirror past the offsets that the source has deleted, if the fetch began beyond the mirror's
+// end. The source's log start offset may lie within a batch, so skipDeleted itself fills the gap only if the source is
+// empty.
 func (c *cursor) skipDeleted(ctx context.Context, sourceEnd int64) error {
 	if c.start <= c.at.End {
 		return nil
@@ -129,7 +131,7 @@ func (c *cursor) mayBeOutOfRange() bool {
 	if a.ErrorCode != 0 {
 		return a.ErrorCode == kerr.OffsetOutOfRange.Code
 	}
-	// A request for the mirror's last offset is in range even if the source has lost that one.
+	// A request for the mirror's last offset is in range even if the source has lost that offset.
 	return a.DivergingEpoch.EndOffset < 0 && c.rereads() && a.HighWatermark < c.at.End
 }
 
@@ -140,8 +142,8 @@ type sourceRange struct {
 	missing    error // why an offset of this or another partition is not known
 }
 
-// checkRange decides about a mirror whose request for an offset was out of range. It returns nil if
-// the source has deleted that offset, so that the mirror goes on at the source's log start.
+// checkRange decides what happens to a mirror whose fetch at the offset asked was out of range. It returns nil if the
+// source has deleted that offset; the mirror then continues at the source's log start offset.
 func checkRange(at *partition.Position, asked int64, r sourceRange) error {
 	switch {
 	case r.endKnown && r.end < at.End:

@@ -18,4 +18,15 @@
 //   - Whether the source has diverged from a mirror: converter.convert, checkSameBatch and checkRange.
 //   - When a mirror is promoted: drain.observe, drain.decide, beginPromotion and endPromotion.
 //   - Whether a topic may become a mirror again: checkAdoptable and firstState.
+//
+// The files use these terms. "Here" is this cluster, and an image is a snapshot of its metadata. A planned promotion
+// first waits until the mirror has all records of an idle source (draining). A forced promotion does not wait, and may
+// leave a range of offsets unused (a skip). Adoption is failback: a topic becomes a mirror of its own promoted copy. A
+// mirror's round (metadata.Mirror.Round) counts how often the topic has become a mirror. A position
+// (partition.Position) is the state of a mirror partition with the bounds of its log.
+//
+// A pass is one run of a periodic task. An offset snapshot holds the group offsets that one pass has read at the
+// source; installing it commits them here. A queue is a share group. An obstacle is the reason why a mirror or a
+// promotion waits. The schema id floor is the number above which the registry assigns new ids. A recovery is the
+// disaster recovery of package recovery.
 package link

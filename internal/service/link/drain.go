@@ -16,7 +16,7 @@ import (
 
 // drain is the in-memory state of a topic's planned promotion. After a controller change, the new driver starts over.
 type drain struct {
-	version int64 // of the topic's Mirror
+	version int64 // the topic's Mirror.Version when the drain began
 	began   time.Time
 	// ends are the source's end offsets, which have not changed since quietSince. They are nil until the source has
 	// been observed without an open transaction.
@@ -68,6 +68,7 @@ func (d *driver) updateDrains(topics []*metadata.Topic) (anyNew bool) {
 	return anyNew
 }
 
+// obstructDrains records that obstacle blocks the promotion of all the given topics.
 func (d *driver) obstructDrains(topics []*metadata.Topic, obstacle error) {
 	for _, t := range topics {
 		d.drains[t.ID].obstacle = obstacle
@@ -124,8 +125,8 @@ func withEnds(t *metadata.Topic, ends []int64) *metadata.Topic {
 
 // drainObservation is what the driver has seen of a topic and its source.
 type drainObservation struct {
-	// ends and stable are the source's high watermarks and last stable offsets. Each is nil if a
-	// partition's is not known, and then missing may say why.
+	// ends and stable are the source's high watermarks and last stable offsets. Each slice is nil if the offset of any
+	// partition is unknown, and then missing may say why.
 	ends, stable []int64
 	missing      error
 	// here are the reports of this cluster's leaders, from before the source was asked.
@@ -158,7 +159,7 @@ func (st *drain) observe(t *metadata.Topic, o drainObservation, minQuiet time.Du
 // checkCaughtUp returns nil if a mirror has the records of a source whose end offsets have been unchanged for the
 // duration quiet. Equal offsets alone could hide a truncation, so a fetch must have confirmed them within that time.
 func checkCaughtUp(t *metadata.Topic, here reports, ends []int64, quiet time.Duration) error {
-	// All partitions are looked at, because one that has failed ends the promotion at once.
+	// All partitions are checked, because a failed partition ends the promotion at once.
 	var obstacle error
 	for i, end := range ends {
 		r, known := here.of(t, int32(i))
@@ -197,7 +198,8 @@ func (d *driver) copyLastChanges(ctx context.Context, topics []*metadata.Topic) 
 	return groups, nil
 }
 
-// concludeDrains commits the decisions about some topics, and notes what the others wait for.
+// concludeDrains commits the promotions that are ready or have been given up, and notes what the remaining topics wait
+// for.
 func (d *driver) concludeDrains(ctx context.Context, topics []*metadata.Topic, groups uncopied) outcome {
 	var o outcome
 	change := controller.LinkChange{Name: d.name, Mirrors: map[uuid.UUID]*metadata.Mirror{}}

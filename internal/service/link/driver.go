@@ -39,7 +39,8 @@ type offsetSync struct {
 	synced map[groupPartition]bool
 	// readAt is when a snapshot was last read from the source.
 	readAt time.Time
-	// exemptUntil, kept and installErr are the outcome of installing the last snapshot.
+	// exemptUntil, kept and installErr are the outcome of installing the last snapshot: the partitions that later
+	// snapshots do not wait for (see snapshotDecision), the groups that kept their own offsets, and the error.
 	exemptUntil offsets
 	kept        groupsByTopic
 	installErr  error
@@ -110,8 +111,8 @@ func (d *driver) topicsPass(ctx context.Context) outcome {
 	return o
 }
 
-// failuresToReport is how many passes over offsets must fail in a row before that is a problem. An
-// election on either side lets one or two fail.
+// failuresToReport is how many passes over offsets must fail in a row before the driver reports a problem. A leader
+// election in either cluster can make one or two passes fail.
 const failuresToReport = 3
 
 // offsetsPass copies the groups' offsets, watches the promoted topics, and sets the time of the next pass.
@@ -133,7 +134,7 @@ func (d *driver) offsetsPass(ctx context.Context) outcome {
 	return o
 }
 
-// watchPromoted reports the promoted topics of which the source has more records.
+// watchPromoted reports a problem for each promoted topic whose source has records beyond the promotion.
 func (d *driver) watchPromoted(ctx context.Context, o *outcome) error {
 	topics := topicsOf(d.Image(), d.name, metadata.Promoted)
 	if len(topics) == 0 {

@@ -49,7 +49,7 @@ type fetcher struct {
 // fetchSession is the fetcher's side of a fetch session.
 type fetchSession struct {
 	id int32
-	// epoch is that of the next request. 0 makes it a full one, which names all partitions.
+	// epoch is the session epoch of the next request. 0 makes that request a full fetch, which names all partitions.
 	epoch int32
 	// points mirrors the broker's session cache.
 	points map[fetchKey]fetchPoint
@@ -77,7 +77,7 @@ type fetchKey struct {
 	partition int32
 }
 
-// limitVersion makes a request name its topics if this one has no id.
+// limitVersion limits a request to a Fetch version that uses topic names, if the key's topic has no id.
 func (k fetchKey) limitVersion(req *kmsg.FetchRequest) {
 	if k.topic == uuid.Nil {
 		req.Version = lastFetchByName
@@ -101,7 +101,7 @@ func (f *fetcher) run(ctx context.Context) {
 	}
 }
 
-// step does one round if any is due, and returns the pause before the next step.
+// step fetches once if any partition is due, and returns the pause before the next step.
 func (f *fetcher) step(ctx context.Context) time.Duration {
 	if pause := f.link.rate.Wait(f.link.Clock.Now()); pause > 0 {
 		return pause
@@ -123,7 +123,7 @@ func (f *fetcher) step(ctx context.Context) time.Duration {
 	return 0
 }
 
-// takeAssignment makes the cursors those of the latest assignment.
+// takeAssignment updates the cursors to match the follower's latest assignment.
 func (f *fetcher) takeAssignment() {
 	work := f.work.Load()
 	if work == f.current {
@@ -274,7 +274,7 @@ func (f *fetcher) commitAll(ctx context.Context, due []*cursor, sent int64) {
 		unchanged := c.answer == nil && c.end >= 0
 		if unchanged {
 			c.observeEnd(c.end, sent, c.at.End)
-			c.setObstacle(nil) // An earlier fetcher may have set one.
+			c.setObstacle(nil) // An earlier fetcher may have set an obstacle.
 		}
 		switch {
 		case c.mayBeOutOfRange():
@@ -289,7 +289,8 @@ func (f *fetcher) commitAll(ctx context.Context, due []*cursor, sent int64) {
 	}
 }
 
-// conclude deals with the outcome of a round for one mirror.
+// conclude handles the outcome of a fetch for one mirror. A permanent error marks the mirror as failed, and other
+// errors delay its next fetch by a tick.
 func (f *fetcher) conclude(ctx context.Context, c *cursor, err error) {
 	if isPermanent(err) {
 		err = c.fail(ctx, &c.at, err)

@@ -36,8 +36,8 @@ var (
 	errEnough    = errors.New("enough records")
 )
 
-// readSide reads the records from an offset on in a response to a fetch of committed records. Such a response has the
-// aborted records too, so it stands for both isolation levels.
+// readSide fingerprints the records of a read_committed fetch response, starting at the offset from. Such a response
+// contains the aborted records too, so one comparison covers both isolation levels.
 func readSide(batches []byte, aborted []abortedTransaction, from int64) (side, error) {
 	slices.SortFunc(aborted, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	s := side{end: from}
@@ -101,7 +101,7 @@ func checksumOf(r *record.Record) uint64 {
 // matchRecords counts the records of both sides below c.Next, up to the first difference. If the topic
 // is compacted, a record that only one side has is no difference.
 func matchRecords(c *adminapi.Compared, theirs, ours []fingerprint, compacted bool) {
-	// With a last entry at c.Next, neither list becomes empty in the loop.
+	// A sentinel at c.Next keeps both slices from becoming empty in the loop.
 	theirs = append(theirs, fingerprint{offset: c.Next})
 	ours = append(ours, fingerprint{offset: c.Next})
 	for c.Difference == "" && min(theirs[0].offset, ours[0].offset) < c.Next {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// lanesPerBroker is how many connections fetch from one broker. While the records of one are
-	// committed, those of the others are on their way.
+	// lanesPerBroker is how many connections fetch from one broker. While one connection's records are being committed,
+	// the other connections keep fetching.
 	lanesPerBroker = 4
 	// fetchMemory is about how many bytes all fetchers of a link ask for together. Each of them asks
 	// for at least minFetchBytes.
@@ -35,7 +35,7 @@ type assigned struct {
 	from leader
 }
 
-// follower gives the partitions that this node leads to fetchers, by their leaders at the source.
+// follower assigns the mirror partitions that this node leads to fetchers, grouped by their leaders at the source.
 type follower struct {
 	*runningLink
 	source   *source
@@ -43,7 +43,7 @@ type follower struct {
 
 	md        *sourceMetadata
 	asked     time.Time   // when md was last asked for
-	connected time.Time   // when the connection for that was last replaced
+	connected time.Time   // when the connection for Metadata requests was last replaced
 	outdated  atomic.Bool // md may be outdated; fetchers set this too
 }
 
@@ -126,7 +126,7 @@ func (f *follower) lacksTopic(m *mirror) bool {
 	return t == nil || !t.isSourceOf(m.meta)
 }
 
-// divide divides mirrors among lanes, and tells those without a leader at the source why they wait.
+// divide distributes mirrors among the lanes. It sets an obstacle on each mirror that has no leader at the source.
 // refreshErr is the outcome of the last refresh.
 func (f *follower) divide(mirrors []*mirror, refreshErr error) map[lane][]assigned {
 	lanes := map[lane][]assigned{}

@@ -15,8 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// configuredGroups returns the sorted ids of the selected groups that may have configs at the source,
-// or have had any. Without DescribeConfigs on the source's cluster, those are all groups that exist.
+// configuredGroups returns the sorted ids of the selected groups that may have configs at the source, or have had any.
+// If the link's user lacks the DescribeConfigs permission on the source cluster, every existing group is a candidate.
 func (c *source) configuredGroups(ctx context.Context, link *metadata.Link) ([]string, error) {
 	req := &kmsg.ListConfigResourcesRequest{ResourceTypes: []int8{int8(kmsg.ConfigResourceTypeGroupConfig)}}
 	resp, err := ask[*kmsg.ListConfigResourcesResponse](ctx, c, "", req)
@@ -105,8 +105,8 @@ func copyableGroupConfigs(r kmsg.DescribeConfigsResponseResource, copiesTopic fu
 	return values
 }
 
-// groupConfigOps returns what the source has changed of a group's configs since they were last copied.
-// So a value that was set in this cluster stays until the source sets another.
+// groupConfigOps returns operations for the group configs that have changed at the source since they were last copied.
+// A value that was set in this cluster therefore stays until the source changes that config.
 func groupConfigOps(copied, atSource, here map[string]string) []config.Op {
 	var ops []config.Op
 	for _, name := range slices.Sorted(maps.Keys(atSource)) {

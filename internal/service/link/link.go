@@ -63,8 +63,7 @@ type Limits struct {
 	Patience time.Duration
 }
 
-// Service runs a node's part of all links. It starts nothing until there is one. It is safe for
-// concurrent use.
+// Service runs a node's part of all links. It starts nothing until a link exists. It is safe for concurrent use.
 type Service struct {
 	Config
 	ctx    context.Context
@@ -75,7 +74,7 @@ type Service struct {
 	mu      sync.Mutex
 	started bool
 	links   map[string]*runningLink
-	mirrors map[uint64]*mirror // those that this node leads, by Raft group; replaced, never changed
+	mirrors map[uint64]*mirror // the mirrors that this node leads, by Raft group; copy-on-write
 }
 
 // runningLink is a link on this node.
@@ -88,7 +87,7 @@ type runningLink struct {
 	wakeFollower, wakeDriver, wakeFinisher signal
 
 	rate     *throttle.Limit
-	bytes    atomic.Int64 // of fetched batches
+	bytes    atomic.Int64 // the total size of the fetched batches
 	findings findings
 }
 
@@ -104,8 +103,7 @@ func (s signal) raise() {
 	}
 }
 
-// sleep waits until d has passed or a signal is raised, which may be nil. It returns false if ctx has
-// ended.
+// sleep waits until d has passed or wake, which may be nil, is raised. It returns false if ctx has ended.
 func (s *Service) sleep(ctx context.Context, wake signal, d time.Duration) bool {
 	over, stop := clock.After(s.Clock, d)
 	defer stop()
@@ -169,7 +167,7 @@ func (s *Service) run() {
 	}
 }
 
-// updateMirrors replaces s.mirrors, and reconciles those whose state does not fit the metadata.
+// updateMirrors rebuilds s.mirrors, and reconciles each mirror whose state does not match the metadata.
 func (s *Service) updateMirrors(img *metadata.Image) {
 	led := map[uint64]*mirror{}
 	for _, p := range s.Partitions.Partitions() {
@@ -292,7 +290,8 @@ func namesOf(topics []*metadata.Topic) []string {
 	return names
 }
 
-// endAt returns one of metadata.Mirror.Ends. It returns 0 for a partition that was added later.
+// endAt returns a partition's entry in metadata.Mirror.Ends, its end offset at the promotion. It returns 0 for a
+// partition that was added later.
 func endAt(ends []int64, index int32) int64 {
 	if int(index) < len(ends) {
 		return ends[index]

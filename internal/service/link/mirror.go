@@ -19,10 +19,10 @@ type mirror struct {
 	term        uint64
 	meta        *metadata.Mirror // may be stale: use only the fields that are constant within a Round
 	reconciling atomic.Bool
-	released    atomic.Int64 // the last release.Start
+	released    atomic.Int64 // the offset up to which the driver lets the log start advance
 
 	mu sync.Mutex
-	// sourceEnd and synced are newer values of those in partition.MirrorState.
+	// sourceEnd and synced are this leader's latest values for the fields of those names in partition.MirrorState.
 	sourceEnd, synced int64
 	// goal is the source's end offset at the time goalAt, in ms. goalAt is 0 once the mirror has reached it.
 	goal, goalAt int64
@@ -30,7 +30,8 @@ type mirror struct {
 	obstacle error
 }
 
-// fitsMetadata reports whether a partition's state fits the metadata, which may be older than it.
+// fitsMetadata reports whether a partition's state is consistent with the metadata. The metadata may lag behind the
+// partition.
 func fitsMetadata(at *partition.Position, m *metadata.Mirror) bool {
 	if mustBeginRound(at, m) {
 		return false
@@ -50,8 +51,8 @@ func promotedAlone(at *partition.Position, m *metadata.Mirror) bool {
 	return m.Follows() && at.Round == m.Round && !at.Active
 }
 
-// reconcile makes the partition a mirror, or an ordinary partition again, as the metadata say. Each of
-// its writes may be the last of this leader, and the next leader goes on from there.
+// reconcile makes the partition a mirror, or an ordinary partition again, as the metadata say. The leader may change
+// after any of its writes, and the next leader then continues the work.
 func (m *mirror) reconcile(ctx context.Context, at *partition.Position, want *metadata.Mirror) error {
 	ctx, cancel := clock.WithTimeout(ctx, m.s.Clock, m.s.Timeout)
 	defer cancel()
@@ -73,8 +74,8 @@ func (m *mirror) reconcile(ctx context.Context, at *partition.Position, want *me
 	return m.endRound(ctx, at, want.Skip, now)
 }
 
-// firstState returns the state with which a partition becomes a mirror. It has failed from the
-// beginning if the partition has records that its source may lack.
+// firstState returns the state with which a partition becomes a mirror. The state is marked as failed if the partition
+// has records that its source may lack.
 func firstState(at *partition.Position, want *metadata.Mirror, index int32, now int64) partition.MirrorState {
 	first := partition.MirrorState{
 		Round:       want.Round,
@@ -155,8 +156,8 @@ func (m *mirror) fail(ctx context.Context, at *partition.Position, why error) er
 	return nil
 }
 
-// skip prepares the mirror for going on at the source's log start, beyond its own end. The markers
-// of its open transactions may be gone, but so are their records.
+// skip prepares the mirror to continue at the source's log start offset to, which is beyond the mirror's end. The
+// source may have deleted the markers of the mirror's open transactions, but has then deleted their records too.
 func (m *mirror) skip(ctx context.Context, at *partition.Position, to int64) error {
 	if err := m.trim(ctx, at, at.End); err != nil {
 		return err
@@ -164,8 +165,8 @@ func (m *mirror) skip(ctx context.Context, at *partition.Position, to int64) err
 	return m.p.Mirror().Change(ctx, at, skippedState(at, to), true)
 }
 
-// skippedState returns the state of a mirror that goes on at a later offset. What the source had
-// deleted before the first fetch does not count as missed, and no offset counts twice.
+// skippedState returns the state of a mirror that continues at the later offset to. Offsets that the source had deleted
+// before the first fetch do not count as missed, and no offset counts twice.
 func skippedState(at *partition.Position, to int64) partition.MirrorState {
 	next := at.MirrorState
 	if at.SourceEnd >= 0 || at.End > 0 {
@@ -196,7 +197,7 @@ func (m *mirror) trim(ctx context.Context, at *partition.Position, start int64) 
 
 // appendBatches commits the whole batches of a response, up to the first that is refused. sourceEnd is the response's
 // high watermark, and sent the time of its request in ms. It stops after about partition.MaxGap offsets, which bounds
-// the fillers.
+// the filler batches that are written for offset gaps.
 func (m *mirror) appendBatches(
 	ctx context.Context, at *partition.Position, batches []byte, sourceEnd, sent int64,
 ) error {
@@ -221,7 +222,7 @@ func (m *mirror) appendBatches(
 	return nil
 }
 
-// saveEpoch commits the source's leader epoch of the next batches, unless it is that of the last one.
+// saveEpoch commits the source's leader epoch of the next batches, unless the mirror's last batch has the same epoch.
 func (m *mirror) saveEpoch(ctx context.Context, at *partition.Position, epoch int32, sent int64) error {
 	empty := at.Start == at.End
 	if !empty && epoch == at.Epoch {

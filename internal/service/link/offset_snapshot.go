@@ -29,8 +29,8 @@ type offsetSnapshot struct {
 	queues []kmsg.DescribeShareGroupOffsetsResponseGroup
 	// incomplete says why some group's offset may be missing.
 	incomplete error
-	// md is read after the groups' offsets. Those identify topics only by name, and md proves that the names still
-	// referred to the mirrors' sources.
+	// md is read after the groups' offsets. The offset responses identify topics only by name, and md proves that the
+	// names still referred to the mirrors' sources.
 	md *sourceMetadata
 	// ends are the high watermarks of all partitions that have a mirror, or are about to get one.
 	ends offsets
@@ -56,7 +56,8 @@ func (d *driver) read(ctx context.Context, topics []*metadata.Topic, stable bool
 	return r, err
 }
 
-// readEnds completes a snapshot. It makes the next pass over topics due if the source has new partitions.
+// readEnds adds the source's high watermarks to a snapshot. If the source has new partitions, it makes the next topic
+// sync due at once.
 func (d *driver) readEnds(ctx context.Context, r *offsetSnapshot) error {
 	theirs, err := d.source.mirrors(ctx)
 	if err != nil {
@@ -82,12 +83,12 @@ func (d *driver) readEnds(ctx context.Context, r *offsetSnapshot) error {
 		}
 		r.ends[p.TopicPartition] = unknownEnd
 	}
-	reported, _ := d.source.offsets(ctx, highWatermark, all...) // The others stay unknown.
+	reported, _ := d.source.offsets(ctx, highWatermark, all...) // Unreported ends stay unknownEnd.
 	maps.Copy(r.ends, reported)
 	return nil
 }
 
-// update fills in unknown ends with later ones, and forgets the partitions that are no longer copied.
+// update fills in unknown end offsets from a later snapshot, and forgets the partitions that are no longer copied.
 func (o offsets) update(later offsets) {
 	for tp, end := range o {
 		if now, copied := later[tp]; !copied {
@@ -147,7 +148,8 @@ func (r *offsetSnapshot) evaluate(img *metadata.Image, here reports, exemptUntil
 	return v
 }
 
-// progressOf returns the report on a partition, or one without records if there is none. t may be nil.
+// progressOf returns the leader's report on a partition. Without a usable report it returns that of an empty partition.
+// t may be nil.
 func progressOf(t *metadata.Topic, index int32, here reports) report {
 	if t == nil || t.Mirror == nil || int(index) >= len(t.Partitions) {
 		return report{First: true}

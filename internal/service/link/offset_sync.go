@@ -168,7 +168,7 @@ func failoverNotes(img *metadata.Image, name string, l *metadata.Link, topics []
 	}
 	notes := append(skippedNotes(img, l), unsyncedNotes(img, l)...)
 	for _, topic := range slices.Sorted(maps.Keys(l.Tried)) {
-		if wasForced(img.Topics.At(topic), name) { // Until then noteOffsetSync names them.
+		if wasForced(img.Topics.At(topic), name) { // Before the promotion, noteOffsetSync reports these groups.
 			notes = append(notes, fmt.Sprintf("the groups %q had read %s before its promotion, and lack the source's offsets: "+
 				"if that was a test, set them back with chronik group seek, or they skip work", l.Tried[topic], topic))
 		}

@@ -103,14 +103,15 @@ func pick[T any](all map[string]T, ids []string) map[string]T {
 
 // offsetPass decides which offsets are copied in one pass over some mirrors.
 type offsetPass struct {
-	// final says that the pass is for a promotion, and may leave nothing out.
+	// final says that this is the last pass before a planned promotion, which must not leave out any offset.
 	final   bool
 	topics  map[string]*metadata.Topic
 	reports reports
 	uncopied
 }
 
-// newOffsetPass returns a pass over those of some mirrors whose sources exist.
+// newOffsetPass returns a pass over the given mirrors, without the mirrors whose source topics are unavailable. In a
+// final pass such a mirror is an error.
 func newOffsetPass(topics []*metadata.Topic, md *sourceMetadata, here reports, final bool) (*offsetPass, error) {
 	pass := &offsetPass{
 		final:    final,

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// setObstacle notes why the mirror does not advance. nil says that it does.
+// setObstacle records why the mirror does not advance. nil clears the obstacle.
 func (m *mirror) setObstacle(why error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -43,7 +43,8 @@ func (m *mirror) observeEnd(sourceEnd, when, end int64) {
 	}
 }
 
-// currentState returns a position's state together with what only this leader knows.
+// currentState returns the replicated mirror state, updated with the source's end offset and the time of the last sync,
+// which this leader tracks in memory.
 func (m *mirror) currentState(at *partition.Position) partition.MirrorState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -56,7 +57,8 @@ func (m *mirror) currentState(at *partition.Position) partition.MirrorState {
 // saveEvery bounds how stale the replicated time of the last sync may get. Each save wakes an idle partition.
 const saveEvery = 5 * time.Minute
 
-// needsSaving reports whether the next leader would know too little about the lag.
+// needsSaving reports whether the replicated lag information is too stale for a future leader, and must be written
+// again.
 func (m *mirror) needsSaving(at *partition.Position) bool {
 	outdatedBy := config.Milliseconds(m.currentState(at).Synced - at.Synced)
 	if at.SourceEnd < 0 || outdatedBy > saveEvery {
@@ -67,7 +69,8 @@ func (m *mirror) needsSaving(at *partition.Position) bool {
 	return compaction.Enabled && outdatedBy > max(compaction.DeleteRetention/4, m.s.OffsetsEvery)
 }
 
-// progress describes the mirror at a position. After a promotion it describes that moment.
+// progress returns the mirror's lag and status at a position. For a promoted partition it returns the lag at the time
+// of the promotion.
 func (m *mirror) progress(at *partition.Position) adminapi.Progress {
 	out := adminapi.Progress{Missed: at.Missed, Failure: at.Failure}
 	if at.Closed != 0 {

@@ -146,8 +146,8 @@ func (r *runningLink) finish(ctx context.Context, topics []*metadata.Topic, o *o
 	return nil
 }
 
-// endPromotion returns a topic's Mirror in the stage Promoted, or nil while one of its partitions may
-// still be a mirror. gaps are the offsets that the partitions before that one have skipped.
+// endPromotion returns a topic's Mirror in the stage Promoted, or nil while one of its partitions may still be a
+// mirror. gaps are the offsets that were skipped by the partitions before the first unfinished partition.
 func endPromotion(t *metadata.Topic, here reports, now time.Time, o *outcome) (m *metadata.Mirror, gaps []group.Gap) {
 	m = t.Mirror.Next(metadata.Promoted, t.Mirror.Note)
 	m.Ends = nil

@@ -88,7 +88,8 @@ func (c *source) shareStarts(
 	return resp.Groups, nil
 }
 
-// convertStarts is convert for a share group. It leaves out the start offsets that the group has here already.
+// convertStarts is the counterpart of convert for a share group. It leaves out the start offsets that the group has
+// here already.
 func (p *offsetPass) convertStarts(
 	g *kmsg.DescribeShareGroupOffsetsResponseGroup, hasMembers bool, here queueStarts,
 ) (out []group.CopiedStarts, err error) {
@@ -130,7 +131,7 @@ func finishedJobs(tags *kmsg.Tags, copied int64) share.Finished {
 	return share.EncodeFinished(share.Finished(jobs.Finished).Below(copied))
 }
 
-// groupError returns the error of a response about a group's offsets. A deleted group has none.
+// groupError returns the error of a response about a group's offsets. It returns nil for a deleted group.
 func groupError(code int16) error {
 	if code == kerr.GroupIDNotFound.Code {
 		return nil

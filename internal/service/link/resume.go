@@ -52,8 +52,8 @@ func firstBatch(batches []byte) (batch, error) {
 	return batch{h, batches[:h.Size()]}, nil
 }
 
-// resume takes the first batch off the response, and reports whether it is the mirror's last. If not, the response must
-// be dropped.
+// resume removes the first batch from the response, and reports whether it equals the mirror's last batch. If not, the
+// caller must drop the response.
 func (c *cursor) resume() (bool, error) {
 	batches := c.answer.RecordBatches
 	if len(batches) == 0 {
@@ -86,7 +86,7 @@ func (c *cursor) resume() (bool, error) {
 	return true, nil
 }
 
-// lastBatch reads the mirror's last batch. It returns one without records if there is none.
+// lastBatch reads the mirror's last batch. It returns an empty batch if the log has none.
 func (c *cursor) lastBatch() (batch, error) {
 	res, err := c.p.Fetch(partition.FetchRequest{
 		Offset:             c.at.End - 1,

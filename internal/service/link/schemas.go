@@ -39,7 +39,8 @@ func (d *driver) copySchemaFloor(ctx context.Context) error {
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, SchemaFloor: floor})
 }
 
-// raiseSchemaFloor adds a new floor to a change that ends promotions, if these may lose schemas.
+// raiseSchemaFloor adds a higher schema id floor to a change that completes promotions, if those promotions may lose
+// schemas.
 func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.LinkChange) error {
 	img := r.Image()
 	if !r.reservesIDs() || !losesSchemas(img, change) {
@@ -62,8 +63,8 @@ func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.L
 	return nil
 }
 
-// losesSchemas reports whether a change promotes the schemas by force. If they have no mirror,
-// that holds for a forced promotion of the link's last mirrors.
+// losesSchemas reports whether a change promotes the topic _schemas by force. If this cluster has no such topic, it
+// reports whether the change promotes the link's last mirrors, at least one of them by force.
 func losesSchemas(img *metadata.Image, change *controller.LinkChange) bool {
 	forced := func(t *metadata.Topic) bool { return change.Mirrors[t.ID] != nil && t.Mirror.Forced }
 	if t := img.Topics.At(metadata.SchemasTopic); t != nil {
@@ -73,8 +74,8 @@ func losesSchemas(img *metadata.Image, change *controller.LinkChange) bool {
 	return len(left) == len(change.Mirrors) && slices.ContainsFunc(left, forced)
 }
 
-// highestSchema returns the highest id in the mirror of the schemas, which this node leads. The
-// registry can't tell it, because it loads only a topic that is its own.
+// highestSchema returns the highest schema id in the mirror of _schemas, which this node leads. It reads the log
+// directly, because the registry loads only a topic that it owns.
 func (s *Service) highestSchema(ctx context.Context) (highest int32, err error) {
 	p, ok := s.Partitions.Lookup(metadata.SchemasTopic, 0)
 	if !ok {

@@ -28,13 +28,13 @@ type sourceTopic struct {
 	partitions []leader // by index
 }
 
-// isSourceOf reports whether a topic with a mirror's name has its id. A mirror from before the source
-// had ids fits any.
+// isSourceOf reports whether t has the topic id that a mirror expects of its source. A mirror that was created before
+// the source had topic ids matches any topic.
 func (t *sourceTopic) isSourceOf(m *metadata.Mirror) bool {
 	return m.Topic == uuid.Nil || t.id == m.Topic
 }
 
-// leader is a partition at the source. addr is empty while it has no leader.
+// leader is a partition at the source, with the address and epoch of its leader. addr is empty while it has no leader.
 type leader struct {
 	record.TopicPartition
 	addr  string

@@ -18,7 +18,8 @@ type release struct {
 	Start int64
 }
 
-// supportsStandbys reports whether all nodes have transport.StandbyVersion.
+// supportsStandbys reports whether all nodes speak at least transport.StandbyVersion. A link needs that version to copy
+// share groups and group configs, and to hold back log start offsets.
 func supportsStandbys(img *metadata.Image) bool {
 	for _, n := range img.Nodes {
 		if n.Version < transport.StandbyVersion {
@@ -42,7 +43,7 @@ func (d *driver) releaseStarts(ctx context.Context, r *offsetSnapshot, here repo
 	if len(releases) == 0 || !supportsStandbys(d.Image()) {
 		return false
 	}
-	d.collect(ctx, Request{Releases: releases}) // A leader that misses this is told with the next snapshot.
+	d.collect(ctx, Request{Releases: releases}) // A missed release is repeated with the next snapshot.
 	return true
 }
 

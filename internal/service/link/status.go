@@ -23,7 +23,7 @@ func (s *Service) Status(ctx context.Context, q adminapi.LinkQuery) []adminapi.L
 	return out
 }
 
-// linkNames returns the sorted names of all links. withDeleted adds those that only topics still name.
+// linkNames returns the sorted names of all links. withDeleted adds the deleted links that topics still refer to.
 func linkNames(img *metadata.Image, withDeleted bool) []string {
 	names := slices.Collect(maps.Keys(img.Links))
 	if withDeleted {
@@ -72,7 +72,7 @@ func mirrorStatus(t *metadata.Topic, all reports, withPartitions bool) adminapi.
 		_, led := all[p.Group]
 		switch {
 		case ok:
-		case led && !t.Mirror.ReadOnly(): // A recovery has taken the partition from the bucket.
+		case led && !t.Mirror.ReadOnly(): // A recovery has restored the partition from object storage.
 			r = report{Copied: t.Mirror.Ends[p.Index]}
 		default:
 			r = report{Copied: -1, Progress: adminapi.Progress{Waits: "no leader in this cluster reports on it"}}

@@ -32,7 +32,8 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 		return nil // The next step begins again with the new settings.
 	}
 	topics := topicsOf(d.Image(), d.name, metadata.Copying, metadata.Draining)
-	// Once all topics are promoted the ACLs stay, so that clearing the source locks nobody out.
+	// Once all topics are promoted, ACLs are no longer synced, so that deleting them at the source locks nobody out
+	// here.
 	if len(topics) > 0 || len(missing) > 0 {
 		if err := d.copyACLs(ctx, o); err != nil {
 			o.problem("copying ACLs, for which new topics wait", err)
@@ -91,7 +92,7 @@ func (c *source) newTopics(
 // selection is the input of selectTopics.
 type selection struct {
 	img    *metadata.Image
-	name   string // the link's
+	name   string // the link's name
 	link   *metadata.Link
 	md     *sourceMetadata
 	theirs map[string]*metadata.Mirror // the source's own mirrors
@@ -166,7 +167,7 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 	for _, before := range d.withoutAmbiguous(ctx, topics) {
 		from, err := md.topic(before.Name, before.Mirror)
 		if err != nil {
-			continue // The mirror's leaders report that.
+			continue // The mirror's leaders report the error.
 		}
 		t := d.Image().TopicsByID.At(before.ID)
 		if t == nil || !t.Mirror.Follows() {

@@ -80,7 +80,7 @@ func (v *verifier) compareBounds(ctx context.Context, from int64, sourcePartitio
 	if at := v.p.Mirror().Position(); at.Closed != 0 {
 		c.End = min(c.End, at.Copied)
 	} else if m := v.topic.Mirror; !m.ReadOnly() && int(v.p.Index()) < len(m.Ends) {
-		c.End = min(c.End, m.Ends[v.p.Index()]) // A recovery has taken the partition from the bucket.
+		c.End = min(c.End, m.Ends[v.p.Index()]) // A recovery has restored it from object storage.
 	}
 	start, err := v.sourceOffset(ctx, logStart)
 	if err != nil {

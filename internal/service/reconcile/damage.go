@@ -81,7 +81,7 @@ type replacer struct {
 
 type damagedReplica struct {
 	raftGroup, replica uint64
-	marked             bool   // by keepFenced
+	marked             bool   // keepFenced has durably marked the log as corrupt
 	refusal            string // the error that was logged last
 }
 
@@ -89,7 +89,7 @@ func (d damagedReplica) same(other damagedReplica) bool {
 	return d.raftGroup == other.raftGroup && d.replica == other.replica
 }
 
-// add has a replica replaced. It does not block.
+// add queues a replica for replacement. It does not block.
 func (r *replacer) add(raftGroup, replica uint64) {
 	d := damagedReplica{raftGroup: raftGroup, replica: replica}
 	r.mu.Lock()
@@ -166,7 +166,7 @@ func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 // the replica could become a needed voter until then.
 //
 // A restart may be the only way for a partition to get a majority again. So the leader must first confirm that no
-// change of members under way needs the replica. That costs it an entry.
+// ongoing membership change needs the replica. The confirmation writes one Raft entry.
 func (r *replacer) keepFenced(ctx context.Context, d *damagedReplica, log uint64) error {
 	if _, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, d.replica); err != nil || !confirmed {
 		return fmt.Errorf("%w: the replica's vote may be needed: %w", controller.ErrNoQuorum, cmp.Or(err, errNoAnswer))

@@ -35,8 +35,8 @@ var (
 	errLeaderDamaged = errors.New("the partition's leader has corrupt records")
 )
 
-// queryTimeout bounds a membership query. One that names a fenced replica waits for an entry, which may queue behind
-// many records or a slow disk.
+// queryTimeout bounds a membership query. A query that names a fenced replica waits for a Raft entry to commit, and
+// that entry may queue behind many records or a slow disk.
 func queryTimeout(fenced uint64) time.Duration {
 	if fenced != 0 {
 		return replaceTimeout
@@ -111,8 +111,9 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64)
 	return a.members, errors.Join(a.err, late)
 }
 
-// askMembers asks the leader of a Raft group for its members. known is false if the leader's release can't tell them. A
-// leader with corrupt records refuses. fenced is 0, or a replica that the leader must do without from now on.
+// askMembers asks the leader of a Raft group for its members. known is false if the leader runs a release that does not
+// support the query. A leader with corrupt records rejects the query. fenced is 0, or a replica whose vote the leader
+// must not depend on from now on.
 func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, queryTimeout(fenced))
 	defer cancel()
@@ -149,7 +150,8 @@ func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (memb
 // leftover is an orphaned replica: it is on this node, but the metadata no longer assign it here.
 type leftover struct {
 	raftGroup uint64
-	// replica is its id, or 0 if it is not open and the node knows only its log.
+	// replica is the replica's id, or 0 if it is not open and the node knows only its log. log is then the id of that
+	// log.
 	replica, log uint64
 	// damaged says that the replica is fenced, and is being replaced. It may still be a member.
 	damaged bool
@@ -162,8 +164,9 @@ type departures struct {
 	wake    chan struct{}
 
 	mu    sync.Mutex
-	asked map[leftover]bool // true: it may be deleted
-	// warned are those of asked that were logged as kept for their leader's corruption.
+	asked map[leftover]bool // the leftovers in question; true once the leftover may be deleted
+	// warned holds the leftovers in asked for which the node has logged that it keeps them because their leader is
+	// corrupt.
 	warned []leftover
 }
 
@@ -183,7 +186,7 @@ func (d *departures) mayDelete(x leftover) bool {
 	return may
 }
 
-// keepLogs forgets the queries and answers for all logs but these.
+// keepLogs forgets the queries and answers for all logs except the given logs.
 func (d *departures) keepLogs(logs map[leftover]bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -242,6 +245,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 	return gone < len(open)
 }
 
+// isNoMember asks the Raft group's leader whether a leftover has left the group, and reports whether it may be deleted.
 func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, 0)
 	if errors.Is(err, errLeaderDamaged) {

@@ -107,7 +107,7 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 		if err == nil || errors.Is(err, controller.ErrNodeIdentity) || ctx.Err() != nil {
 			return err
 		}
-		pause := claimInterval // attempt says why the node waits
+		pause := claimInterval // attempt itself reports why the node waits
 		if !errors.Is(err, controller.ErrNodeInUse) {
 			pause = registerInterval
 			logger.Info("registration with the cluster failed; retrying", "error", err)
@@ -126,9 +126,9 @@ func Register(ctx context.Context, clk clock.Clock, logger *slog.Logger, attempt
 // followInterval is how long a node's image may stay unchanged before the node asks for a later one.
 const followInterval = 5 * time.Second
 
-// connectToCallers connects to callers that img lacks and that have later metadata, and reports
-// whether there are any. They have joined while this node was away. All nodes of img may be gone,
-// and the callers may need this node's vote.
+// connectToCallers connects to the nodes that have dialed this node, are missing from img, and have newer metadata. It
+// reports whether there are any. Such nodes joined while this node was away. All nodes of img may be gone, and the new
+// nodes may need this node's vote.
 func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
 	cfg := &r.cfg
 	if cfg.Callers == nil {
@@ -149,8 +149,8 @@ func (r *Reconciler) connectToCallers(img *metadata.Image) (some bool) {
 	return some
 }
 
-// correctRegistration registers this node again if the image has other addresses for it. A
-// registration that an earlier process of the node has sent may arrive after that of this one.
+// correctRegistration registers this node again if the image has other addresses for it. A registration that an earlier
+// process of the node has sent may arrive after the registration of the current process.
 func (r *Reconciler) correctRegistration(ctx context.Context) {
 	cfg := &r.cfg
 	self, have := r.self.Load(), cfg.Metadata.Image().Nodes[cfg.Node]
@@ -159,7 +159,7 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	}
 	want := *self
 	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
-	want.Version = have.Version // A leader of an earlier release does not store it.
+	want.Version = have.Version // A controller of an earlier release does not store the version.
 	if have.Equal(&want) {
 		return
 	}

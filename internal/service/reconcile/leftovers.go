@@ -22,8 +22,8 @@ type leftovers struct {
 	// logs says that there may be logs without a replica: at the start, after replicas have moved
 	// or their topics were deleted, and until none is found.
 	logs bool
-	// dirs are the directories found at the start that must still be examined, by the id of the
-	// replica's log. Nil: not listed yet.
+	// dirs are the directories found at the start that must still be examined, by the id of the replica's log. The map
+	// is nil until the directories have been listed.
 	dirs map[uint64]string
 	// logless marks the entries of dirs that belong to this node's replicas but have no log.
 	logless map[uint64]bool
@@ -85,7 +85,7 @@ func (l *leftovers) deleteLogs(ctx context.Context, img *metadata.Image) {
 		}
 		raftGroup := partitionOf(img, log, dirs[log])
 		if l.departs(img, raftGroup) {
-			continue // The log goes with its replica, about which the Raft group is asked already.
+			continue // The log is deleted with its open replica, about which departures is already asking.
 		}
 		x := leftover{raftGroup: raftGroup, log: log}
 		asked[x] = true
@@ -120,7 +120,7 @@ func (l *leftovers) departs(img *metadata.Image, raftGroup uint64) bool {
 // log: TOPIC/PARTITION.LOG.
 func partitionOf(img *metadata.Image, log uint64, dir string) (raftGroup uint64) {
 	if _, ok := img.Groups.Get(log); ok {
-		return log // founders of a Raft group use its id for their logs
+		return log // a Raft group's initial replicas use the group's id as their log id
 	}
 	topic := img.Topics.At(filepath.Base(filepath.Dir(dir)))
 	index, _, _ := strings.Cut(filepath.Base(dir), ".")
@@ -169,8 +169,8 @@ func (l *leftovers) deleteDirectories(ctx context.Context, img *metadata.Image) 
 		case held[log]:
 			l.logless[log] = true
 		case log < img.NextGroup && !hasLog:
-			// The image is saved first: a restart with an older image would create the replica
-			// again. Other directories go at once, because the save may need their space.
+			// The image is saved first: a restart with an older image would create the replica again. Other directories
+			// are removed at once, because the save may need their space.
 			if l.logless[log] && l.saveImage(ctx, img) != nil {
 				return
 			}

@@ -34,8 +34,8 @@ const (
 
 	// MaxCatchUps is how many Raft groups led by this node may catch up new replicas at a time without a throttle.
 	MaxCatchUps = 8
-	// maxThrottledCatchUps is how many more may do so within a throttle. They share the throttle's
-	// bandwidth, and may take days, so the other groups do not wait for them.
+	// maxThrottledCatchUps is how many additional Raft groups may catch up new replicas under a throttle. They share
+	// the throttle's bandwidth, and may take days, so the other groups do not wait for them.
 	maxThrottledCatchUps = 64
 )
 
@@ -47,17 +47,17 @@ type memberChanger struct {
 	tasks *clock.Group
 	wake  chan struct{}
 
-	// Only the goroutine of run uses these.
+	// Only the goroutine of run uses the following fields.
 	img       *metadata.Image
 	changing  []metadata.PartitionRef // partitions of img whose replicas are being changed, by Raft group
 	states    map[uint64]*memberState // by Raft group
-	reporting chan struct{}           // closed when the reports to the controller have been sent; nil: there are none
-	reading   *imageRead              // nil: none is under way
+	reporting chan struct{}           // closed once reportEnds has finished; nil if it is not running
+	reading   *imageRead              // the pending request of readImage, or nil
 }
 
 // imageRead is a request to the controller for the current metadata.
 type imageRead struct {
-	terms map[uint64]uint64 // of the Raft groups that this node led when it sent the request
+	terms map[uint64]uint64 // the term of each Raft group that this node led when it sent the request
 	done  chan struct{}
 	err   error // valid once done is closed
 }
@@ -66,7 +66,7 @@ type imageRead struct {
 type endedChange struct {
 	ref    metadata.PartitionRef
 	leader leader
-	term   uint64 // in which the leader found that
+	term   uint64 // the term in which the leader found the change complete
 }
 
 // leader is a replica that leads its Raft group, or did until a moment ago.
@@ -91,20 +91,20 @@ func (l watchedLeader) Confirm(done func(error)) {
 	})
 }
 
-// memberState is the known state of a Raft group that this node leads and whose members are to
-// change. A step does not wait for the Raft group's configuration: it uses the one for which an
-// earlier step has asked, and asks for another.
+// memberState is the known state of a Raft group that this node leads and whose members are to change. A step does not
+// wait for the Raft group's configuration: it uses the configuration that an earlier step has requested, and requests
+// the next.
 type memberState struct {
 	transferred time.Time      // when a leadership transfer was last attempted
 	offers      map[uint64]int // see memberGoal.Offers
 	logged      string         // the reason last logged
-	current     uint64         // the term in which the image has everything that was decided before the term began
+	current     uint64         // the last term in which readImage has brought the image up to date
 	moved       time.Time      // when a change was last proposed, or a new replica known to answer
 	done        bool           // the last step has found the members asked for
 	confirming  atomic.Bool    // see watchedLeader
 
 	mu     sync.Mutex
-	conf   multiraft.Configuration // the one that arrived last
+	conf   multiraft.Configuration // the configuration that arrived last
 	unused bool                    // no step has used conf yet
 	asked  bool                    // another configuration was asked for and has not arrived
 	commit uint64                  // the commit index of the last configuration that a step has seen
@@ -150,7 +150,7 @@ func (m *memberChanger) step(ctx context.Context) (more bool) {
 	m.followImage(m.cfg.Metadata.Image()) // the steps of partitions may have taken long
 	if goal := metadataGoal(m.img); len(goal.Voters) > 0 {
 		r, doneIn := m.stepRaftGroup(metadata.MetadataGroup, goal)
-		more = more || r != nil && doneIn == 0 // an ended change of a partition must still be reported, this one not
+		more = more || r != nil && doneIn == 0 // unlike a partition's change, this one needs no report
 	}
 	m.reportEnds(ctx, ended)
 	m.readImage(ctx)
@@ -192,7 +192,7 @@ func (m *memberChanger) readImage(ctx context.Context) {
 	})
 }
 
-// endRead takes the response to readImage. The caller loads the image after that.
+// endRead processes the response to readImage, if it has arrived. The caller must load the image afterwards.
 func (m *memberChanger) endRead() {
 	if m.reading == nil {
 		return
@@ -223,7 +223,7 @@ func (m *memberChanger) canReach(ref metadata.PartitionRef) bool {
 // catchUpBudget bounds how many Raft groups catch up new replicas at a time.
 type catchUpBudget struct{ active, most int }
 
-// take counts one more Raft group, and returns true. If there are too many it returns false.
+// take reserves a slot for one more Raft group. It returns false if all slots are in use.
 func (b *catchUpBudget) take() bool {
 	if b.active >= b.most {
 		return false
@@ -232,8 +232,8 @@ func (b *catchUpBudget) take() bool {
 	return true
 }
 
-// catchUpBudgets returns the budget of each changing partition. Those whose catching up is
-// throttled have one of their own.
+// catchUpBudgets returns the budget of each changing partition. Throttled partitions share one budget, and unthrottled
+// partitions share another.
 func (m *memberChanger) catchUpBudgets() []*catchUpBudget {
 	unthrottled, throttled := &catchUpBudget{most: MaxCatchUps}, &catchUpBudget{most: maxThrottledCatchUps}
 	budgets := make([]*catchUpBudget, len(m.changing))
@@ -352,7 +352,7 @@ func (m *memberChanger) stepRaftGroup(id uint64, goal memberGoal) (r RaftReplica
 	return r, 0
 }
 
-// logStep logs a step, unless the one before had the same reason.
+// logStep logs a step, unless the previous step had the same reason.
 func (m *memberChanger) logStep(id uint64, s *memberState, step memberStep) {
 	if s.logged == step.Why {
 		return
@@ -413,11 +413,12 @@ func (s *memberState) propose(r RaftReplica, step memberStep) {
 	})
 }
 
-// catchingUp reports whether new replicas of the Raft group are being filled. Replicas that are up to date, or have not
-// answered for a while, do not count: they take no bandwidth. A replica on a full or hanging disk answers, and reports
-// that it is ineligible to lead. It counts as unresponsive. So do the replicas of a corrupt leader, which may wait for
-// ever for records that it can't read, a new replica whose addition the Raft group can't commit, and one whose copy
-// fails and starts over.
+// catchingUp reports whether new replicas of the Raft group are receiving records. Replicas that are up to date or have
+// been unresponsive for idleSlotTimeout do not count, because they use no bandwidth.
+//
+// Four other kinds of replica count as unresponsive: a replica on a full or hanging disk, which responds but reports
+// that it is ineligible to lead; a replica of a corrupt leader, which may wait forever for records that the leader
+// can't read; a new replica whose addition the Raft group can't commit; and a replica whose copy fails and starts over.
 func (s *memberState) catchingUp(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -13,18 +13,18 @@ type opening struct {
 	topic   *metadata.Topic
 	part    *metadata.Partition
 	replica metadata.Replica
-	hasRun  bool // it has a log
+	hasRun  bool // the replica already has a log on this node
 	err     error
 }
 
-// hasCapacity reports whether the node has memory for another replica. Replicas of internal topics do not count: they open
-// beyond the limit, and would take the slot of one that is closed for a moment, because it is replaced or lacks disk
-// space.
+// hasCapacity reports whether the node has memory for another replica. Replicas of internal topics do not count: they
+// open beyond the limit, and would take the slot of a replica that is closed for a moment, because it is replaced or
+// lacks disk space.
 func (l *localReplicas) hasCapacity() bool { return len(l.slots) < l.cfg.MostReplicas }
 
-// openSoon has a replica opened together with others, at the latest by the next openDue. After a
-// crash each replica that has got records syncs several files while it opens, and file systems make
-// concurrent syncs durable with one write of their journal.
+// openSoon queues a replica to be opened together with others, at the latest by the next openDue. After a crash each
+// replica that has got records syncs several files while it opens, and file systems make concurrent syncs durable with
+// one write of their journal.
 func (l *localReplicas) openSoon(o opening) {
 	if !o.topic.Internal && !l.slots[o.part.Group] {
 		if !l.hasCapacity() {
@@ -39,9 +39,9 @@ func (l *localReplicas) openSoon(o opening) {
 	}
 }
 
-// openRest opens new replicas, and returns false if the node is stopping. They come last, so that
-// they do not take the memory of others that have run. A node may get them in place of replicas
-// that are moving away, and these may have to be open to leave.
+// openRest opens the replicas that have never run, and returns false if the node is stopping. They are opened last, so
+// that they do not use up the memory that existing replicas need. A node may get new replicas in place of replicas that
+// are being reassigned, and a reassigned replica may have to be open to leave its Raft group.
 func (l *localReplicas) openRest(ctx context.Context) bool {
 	rest := l.rest
 	l.rest = nil
@@ -74,8 +74,8 @@ func (l *localReplicas) openDue() {
 	}
 }
 
-// opened remembers why a replica was not opened. One that has run keeps its slot for the next attempt, because its
-// partition may have no leader without it.
+// opened records the outcome of opening a replica. After a failure, a replica that has run before keeps its memory slot
+// for the next attempt, because its partition may have no leader without it.
 func (l *localReplicas) opened(o opening) {
 	if o.err != nil && !o.hasRun {
 		delete(l.slots, o.part.Group)
@@ -83,7 +83,7 @@ func (l *localReplicas) opened(o opening) {
 	logger := l.cfg.Logger.With("topic", o.topic.Name, "partition", o.part.Index, "group", o.part.Group)
 	before := l.recordOpen(o.replica.ID, o.err)
 	switch {
-	case errors.Is(before, errMemory) && o.err == nil: // logClosed counts them
+	case errors.Is(before, errMemory) && o.err == nil: // logClosed logs these replicas as a total
 	case o.err != nil && (before == nil || errors.Is(before, errMemory)):
 		logger.Error("failed to open a partition; its other replicas continue without this one", "error", o.err)
 	case o.err == nil && before != nil:

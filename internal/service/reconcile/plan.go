@@ -60,17 +60,17 @@ type memberGoal struct {
 	Voters []uint64
 	// Learners are to be members without a vote.
 	Learners []uint64
-	// MayAddLearner says whether a Raft group without learners may get one at this moment. It
-	// bounds how many groups catch up at a time, because that takes bandwidth. The others of the
-	// group follow without asking: if each had to, groups that have got one could wait for each
-	// other forever. Nil allows it always.
+	// MayAddLearner says whether a Raft group without learners may get one at this moment. It bounds how many groups
+	// catch up at a time, because that takes bandwidth. It is called only for a group's first learner, because
+	// otherwise groups that already have a learner could wait for each other forever. If it is nil, learners may always
+	// be added.
 	MayAddLearner func() bool
 	// SkipsAbsent says that the change does not wait for a new voter that can't be reached, if the
 	// other future voters are more than a majority. One absent node would otherwise keep all other
 	// votes from moving. A partition must wait, because its old replicas are deleted afterwards.
 	SkipsAbsent bool
 	// Offers says how often this leader has tried to transfer the leadership to each replica. A replica can fail to
-	// take it without any other sign: Raft does not campaign before it has applied the configuration.
+	// take over without any other sign: Raft does not campaign before it has applied the configuration.
 	Offers map[uint64]int
 }
 
@@ -109,7 +109,7 @@ func nextStep(c multiraft.Configuration, goal memberGoal, caughtUp uint64) membe
 		return memberStep{Kind: stepDone}
 	}
 	if step := addLearner(c, goal); step.Kind != stepDone {
-		return step // the change of voters may wait for long, and this node gets no entries until then
+		return step // the change of voters may take long, and the learner must get entries meanwhile
 	}
 	return enterJoint(c, goal, voters, caughtUp)
 }
@@ -126,8 +126,8 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 		return memberStep{Kind: stepWait, Why: "nobody who stays can lead"}
 	}
 	// Corruption may have been unknown when the configuration was entered. Raft marks all followers as inactive once
-	// every election timeout, so one that leaves is present too if it has everything. One that stays must be active,
-	// because an absent replica reports no corruption.
+	// every election timeout, so a departing replica also counts as present if it has caught up. A replica that stays
+	// must be active, because an absent replica reports no corruption.
 	present := func(p multiraft.Progress) bool {
 		return p.Active || p.Match >= caughtUp && !slices.Contains(c.Voters, p.Replica)
 	}
@@ -142,9 +142,9 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
 }
 
-// successor chooses among the other incoming voters that keep up. Intact ones come first, then those with the fewest
-// attempted transfers, then eligible ones, then those of goal, then the most advanced. A transfer to one that lags
-// would stop the writes, and fail.
+// successor chooses the target of a leadership transfer among the other voters of the new configuration. In order, it
+// prefers intact replicas, the fewest attempted transfers, replicas that are eligible to lead, voters of goal, and the
+// longest log. It skips lagging replicas, because a transfer to such a replica would stop writes and then fail.
 func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progress, found bool) {
 	for _, p := range c.Progress {
 		if p.Replica == c.Self || !p.Active || p.Lags || !slices.Contains(c.Voters, p.Replica) {
@@ -178,7 +178,8 @@ func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
 	return addLearner(c, goal)
 }
 
-// addLearner adds a learner of goal that is no member. Without one the step is stepDone.
+// addLearner returns the step that adds a learner of goal which is not a member yet, or stepDone if no learner is
+// missing.
 func addLearner(c multiraft.Configuration, goal memberGoal) memberStep {
 	for _, id := range goal.Learners {
 		if !slices.Contains(c.Learners, id) && !slices.Contains(c.Voters, id) {
@@ -223,8 +224,8 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
 		}
 	}
-	// The new majority is needed as soon as the change is in the log. Without one the Raft group
-	// would stop, and with one that lags it would take no writes until that has caught up.
+	// A majority of the new voters is needed as soon as the change is in the log. If that majority is unreachable, the
+	// Raft group stops. If it lags, the group accepts no writes until it has caught up.
 	if keepUp < majority {
 		return memberStep{Kind: stepWait, Why: "waiting until a majority of the future replicas can be reached and has caught up"}
 	}
@@ -245,8 +246,8 @@ var (
 	awaitAnswers = memberStep{Kind: stepWait, Why: "waiting until slow replicas answer again"}
 )
 
-// dropsLastIntact says whether a present voter without corruption would leave, while the future voters have no such
-// replica that keeps up. A repair fetches records from members only.
+// dropsLastIntact reports whether the change would remove a present, intact voter while none of the future voters is
+// present, intact and caught up. That must not happen, because a repair fetches records only from members.
 func dropsLastIntact(c multiraft.Configuration, voters []uint64, present func(multiraft.Progress) bool) bool {
 	intact := func(p multiraft.Progress) bool { return present(p) && !p.Damaged }
 	leaves := func(p multiraft.Progress) bool { return intact(p) && !p.Learner && !slices.Contains(voters, p.Replica) }

@@ -9,6 +9,12 @@
 //
 // Only the image creates and deletes replicas, never a message from another node (rule 4 of docs/internals/raft.md).
 // The loops keep no state over a restart: each compares the image with the node's state, and acts on the difference.
+//
+// An image is a snapshot of the metadata at one Raft index. A replica's log is its part of the node's shared
+// write-ahead log, and has an id of its own. A fenced replica has been stopped from taking part in its Raft group. A
+// leftover is a replica or log on this node that the image no longer assigns here. A change is a change of a Raft
+// group's members, and its goal is the wanted membership. A recovery is the unclean leader election of package
+// recovery.
 package reconcile
 
 import (
@@ -35,7 +41,7 @@ import (
 // Metadata is the node's copy of the cluster's metadata: a *controller.StateMachine.
 type Metadata interface {
 	Image() *metadata.Image
-	// Save returns once a restart begins with the present image or a later one, and its index.
+	// Save makes the current image, or a later one, durable across a restart. It returns the index of the saved image.
 	Save(ctx context.Context) (index uint64, err error)
 }
 
@@ -45,8 +51,8 @@ type Controller interface {
 	// ReplaceReplica has a replica replaced by an empty one on the same node. confirmed says that
 	// a quorum has confirmed a leader without it.
 	ReplaceReplica(ctx context.Context, raftGroup, replica uint64, confirmed bool) error
-	// EndChange reports that a Raft group has the voters that change number of its partition asks
-	// for.
+	// EndChange reports that a partition's membership change with the given number is complete: its Raft group now has
+	// these voters.
 	EndChange(ctx context.Context, raftGroup, number uint64, voters []uint64) error
 	// RegisterNode tells the cluster the addresses of a node.
 	RegisterNode(ctx context.Context, n metadata.Node) error
@@ -120,8 +126,8 @@ type Config struct {
 	Partitions Partitions
 	Logs       Logs
 	Peers      Peers
-	// Configured are the nodes of --peers. Their addresses are for nodes that this one has no other
-	// address of: all that it knows from its metadata may have been replaced while it was away.
+	// Configured are the nodes of --peers. Their addresses are used for nodes whose address is not otherwise known,
+	// because all nodes in this node's metadata may have been replaced while it was away.
 	Configured config.Peers
 	// Callers returns the nodes that have connected to this one, with the addresses that they have
 	// announced.
@@ -212,8 +218,8 @@ func (r *Reconciler) Registered(self metadata.Node) {
 // ErrRemoved stops a node that the cluster has removed while it did not answer.
 var ErrRemoved = errors.New("this node was removed from the cluster, or has got another data directory: to come back, start the node with an empty --data-dir")
 
-// Learned takes all nodes of the cluster, as of a metadata index that may be later than this node's
-// image. It stops the node if the cluster has removed it. It does not block.
+// Learned is called with all nodes of the cluster, as of a metadata index that may be later than this node's image. It
+// stops the node if the cluster has removed it. It does not block.
 func (r *Reconciler) Learned(index uint64, nodes []*metadata.Node) {
 	l := r.replicas
 	isSelf := func(n *metadata.Node) bool { return n.Dir == r.cfg.Dir }

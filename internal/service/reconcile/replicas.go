@@ -21,15 +21,15 @@ import (
 // localReplicas opens and deletes this node's replicas as the metadata image asks for.
 type localReplicas struct {
 	cfg *Config
-	// replace has a corrupt replica replaced.
+	// replace requests the replacement of a corrupt replica.
 	replace func(raftGroup, replica uint64)
 	wake    chan struct{}
-	// registered says that the image is not from before the node was started.
+	// registered says that the node has registered with the cluster, so its image no longer predates its start.
 	registered atomic.Bool
 
-	// Only the goroutine of run uses these.
+	// Only the goroutine of run uses the following fields, up to mu.
 	applied       cow.Map[string, *metadata.Topic] // topics as they were last reconciled, by name
-	brokerConfigs brokerConfigs                    // as they were then
+	brokerConfigs brokerConfigs                    // broker configs as they were last reconciled
 	slots         map[uint64]bool                  // Raft groups whose replica counts towards MostReplicas
 	due           []opening                        // replicas that openDue opens next
 	rest          []opening                        // replicas that openRest opens
@@ -40,8 +40,8 @@ type localReplicas struct {
 	departures *departures
 
 	mu      sync.Mutex
-	learned learnedNodes            // the latest known
-	index   uint64                  // of the last image that was reconciled
+	learned learnedNodes            // the newest list of nodes that Learned has received
+	index   uint64                  // the index of the last image that was reconciled
 	failed  map[uint64]*openFailure // by replica
 	waits   []chan struct{}         // closed after the next reconciliation
 }
@@ -52,8 +52,8 @@ type brokerConfigs struct {
 }
 
 // learnedNodes are nodes of the cluster as of a metadata index. They may have joined while this node was away. One of
-// them may lead the metadata, or need this node's vote for that. Only the leader sends the image that names them, so
-// this node must be connected to them before it can receive that image.
+// them may lead the metadata, or need this node's vote to be elected. Only the leader sends the image that names them,
+// so this node must be connected to them before it can receive that image.
 type learnedNodes struct {
 	index uint64
 	nodes []*metadata.Node
@@ -142,7 +142,7 @@ func (l *localReplicas) reconcile(ctx context.Context, img *metadata.Image) {
 		l.cfg.Fail(ErrRemoved) // Learned sees only removals that img lacks
 	}
 	l.updatePeers(l.withLearned(img))
-	// Deleted topics go first, because a new topic may have the name of a deleted one.
+	// Deleted topics are handled first, because a new topic may have the name of a deleted one.
 	l.deleteTopics(ctx, img)
 	if !l.openTopics(ctx, img) {
 		return
@@ -194,10 +194,9 @@ func (l *localReplicas) updatePeers(img *metadata.Image) {
 	}
 }
 
-// addConfiguredPeers connects to the nodes of --peers that the node has no address of yet. An
-// address from the metadata, or from another node, is later than one that was typed once, and must
-// stay: a node that answers the metadata's leader at a wrong address gets no metadata that could
-// correct it.
+// addConfiguredPeers connects to the nodes of --peers that the node has no address of yet. An address from the
+// metadata, or from another node, is more recent than a configured address, and must not be overwritten: a node that
+// answers the metadata's leader at a wrong address gets no metadata that could correct it.
 func (l *localReplicas) addConfiguredPeers() {
 	known := l.cfg.Peers.Peers()
 	for _, p := range l.cfg.Configured {
@@ -336,9 +335,9 @@ func (l *localReplicas) reconcilePartition(
 	want, wanted := p.Held(cfg.Node, cfg.Dir)
 	have, open := cfg.OpenReplica(p.Group)
 	if open && have != want.ID && (wanted && cfg.Logs.Group(p.LogOf(want)) != nil || discarded(cfg, p)) {
-		// The node has started with an old image, which named an earlier replica. Its deletion needs a leader, and the
-		// election may need the wanted replica, which has run before. So the earlier one is only closed, and left to
-		// deleteLogs. The same goes for one that a recovery has discarded.
+		// The node has started with an old image, which named an earlier replica. Deleting that replica needs a leader,
+		// and the election may need the wanted replica, which has run before. So the earlier replica is only closed,
+		// and deleteLogs deletes it later. A replica that a recovery has discarded is treated the same way.
 		if err := cfg.Partitions.Stop(p.Group, func() { wake(l.wake) }); err != nil {
 			logger.Error("closing an earlier replica", "error", err)
 			return
@@ -350,7 +349,7 @@ func (l *localReplicas) reconcilePartition(
 	}
 	if open && (!wanted || have != want.ID) {
 		if r, ok := cfg.RaftGroup(p.Group); ok && p.Lost(have) {
-			r.Fence(errReplaced) // it may lack the mark of replacer.keepFenced
+			r.Fence(errReplaced) // replacer.keepFenced may not have marked its log as corrupt
 		}
 		if !l.departures.mayDelete(leftover{raftGroup: p.Group, replica: have, damaged: p.Lost(have)}) {
 			l.departing[p.Group] = true
@@ -476,9 +475,9 @@ func (l *localReplicas) forgetFailure(old, now *metadata.Partition) {
 	}
 }
 
-// forgetUntried forgets those of retries for which openTopics made no attempt, because the image
-// does not give their replicas to this node any more. Failures that a check of the disk has marked
-// in the meantime stay for the next reconciliation.
+// forgetUntried forgets the failures in retries for which openTopics made no attempt, because the image does not give
+// their replicas to this node any more. Failures that a check of the disk has marked in the meantime stay for the next
+// reconciliation.
 func (l *localReplicas) forgetUntried(retries map[uint64]*openFailure) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

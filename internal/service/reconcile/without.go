@@ -18,19 +18,21 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
 
-// withoutTimeout is how long the Raft groups have to confirm. The call may take a second more, and
-// must end within an attempt of the request to the controller.
+// withoutTimeout is how long Raft groups have to confirm that they have a quorum without a node. ConfirmWithout may
+// take a second more, and must end within one attempt of the request to the controller.
 const withoutTimeout = 3 * time.Second
 
+// quorumQuery asks a leader which of its Raft groups have a quorum without the replicas on Node.
 type quorumQuery struct {
 	Node     int32             `json:"node"`
-	Replicas map[uint64]uint64 `json:"replicas"` // of that node, by Raft group
+	Replicas map[uint64]uint64 `json:"replicas"` // the ids of the replicas on Node, by Raft group
 }
 
+// withoutAnswer is the response to a quorumQuery.
 type withoutAnswer struct {
-	Dir       uuid.UUID `json:"dir"`       // of the node that answers
-	Connected bool      `json:"connected"` // it is connected to the node in question
-	Confirmed []uint64  `json:"confirmed"` // Raft groups
+	Dir       uuid.UUID `json:"dir"`       // the data directory of the responding node
+	Connected bool      `json:"connected"` // the responding node is still connected to quorumQuery.Node
+	Confirmed []uint64  `json:"confirmed"` // the Raft groups that have a quorum without that node
 }
 
 var errConnected = errors.New("it is still connected")
@@ -81,12 +83,12 @@ func (r *Reconciler) ConfirmWithout(ctx context.Context, n *metadata.Node, repli
 
 func (c *Config) reaches(node int32) bool { return node == c.Node || c.Peers.PeerVersion(node) != 0 }
 
-// askWithout asks a node. One that does not answer confirms nothing.
+// askWithout sends a quorum query to a node. If the node does not respond, the result confirms no Raft group.
 func (c *Config) askWithout(ctx context.Context, node int32, q quorumQuery) (a withoutAnswer) {
 	if node == c.Node {
 		return c.answerWithout(ctx, q)
 	}
-	body, _ := json.Marshal(q) // numbers can't fail
+	body, _ := json.Marshal(q) // encoding numbers can't fail
 	body, err := c.Peers.Call(ctx, node, rpc.MethodWithout, body)
 	if err != nil || json.Unmarshal(body, &a) != nil {
 		return withoutAnswer{}
@@ -104,7 +106,7 @@ func (r *Reconciler) HandleWithout(ctx context.Context, body []byte) ([]byte, er
 	return json.Marshal(r.cfg.answerWithout(ctx, q))
 }
 
-// answerWithout has all Raft groups of a query commit an entry at the same time.
+// answerWithout answers a quorum query. It tests all Raft groups concurrently, by committing an entry in each.
 func (c *Config) answerWithout(ctx context.Context, q quorumQuery) withoutAnswer {
 	a := withoutAnswer{Dir: c.Dir, Connected: c.reaches(q.Node)}
 	if a.Connected {
@@ -112,7 +114,7 @@ func (c *Config) answerWithout(ctx context.Context, q quorumQuery) withoutAnswer
 	}
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, withoutTimeout)
 	defer cancel()
-	confirmed := make(chan uint64, len(q.Replicas)) // 0 for a Raft group that has not
+	confirmed := make(chan uint64, len(q.Replicas)) // gets 0 for a Raft group that fails to confirm
 	for _, id := range slices.Sorted(maps.Keys(q.Replicas)) {
 		c.commitWithout(id, q.Replicas[id], confirmed)
 	}

@@ -28,9 +28,10 @@ type BootstrapConfig struct {
 	Peers    rpc.Caller
 	// Store is the node's bucket, or nil.
 	Store objstore.Store
-	// Invite tells a node this node's identity (bootstrap.Identity.Following), and connects to it.
+	// Invite sends a node this node's identity (bootstrap.Identity.Following), and connects to it.
 	Invite func(ctx context.Context, n *metadata.Node) error
-	// CheckFence fails if a node of some metadata has recovered the cluster without this one. It may be nil.
+	// CheckFence fails if a node in the given metadata has already recovered the cluster without this node. It may be
+	// nil.
 	CheckFence func(*metadata.Image) error
 	// Stage is called with a description of each wait.
 	Stage func(waitingFor string)
@@ -83,9 +84,9 @@ func Bootstrap(ctx context.Context, f BootstrapConfig) error {
 	return Install(f.WAL, controller.Rebootstrap(best, id.Incarnation, index, survivors), term)
 }
 
-// bestMetadata chooses the copy of the metadata with which the cluster continues: the one whose log
-// is most up to date, and the first among equals. The returned term and index are far above those
-// of all copies, because the lost nodes may have used later ones.
+// bestMetadata chooses the copy of the metadata with which the cluster continues: the one whose log is most up to date,
+// and the first among equals. The returned term and index are far above those of all copies, because the lost nodes may
+// have used higher terms and indexes.
 func bestMetadata(copies []survivingMetadata) (img *metadata.Image, term, index uint64) {
 	best := copies[0]
 	for _, m := range copies {

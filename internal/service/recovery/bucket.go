@@ -11,24 +11,24 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// parallelLookups is for how many partitions the newest list is read at a time.
+// parallelLookups is how many partitions' newest object lists are read concurrently.
 const parallelLookups = 64
 
 // savedList is the newest list of a partition in the bucket. It names committed records only.
 type savedList struct {
 	objformat.Saved
-	name string // in the partition's folder
+	name string // the list's name within the partition's folder in the bucket
 }
 
-// continuedBy reports whether a survivor has all records of the list, so that its log may be chosen.
-// Any other survivor has no acknowledged record beyond the list either.
+// continuedBy reports whether a survivor has all records of the list, so that its log may be chosen. A survivor that
+// lacks listed records can't have acknowledged records beyond the list.
 func (l *savedList) continuedBy(got reply) bool {
 	last := l.List.End - 1
 	switch {
 	case got.Tail.Start > last:
 		return true
 	case got.Reach.End == 0:
-		return false // It may be the empty replica that replaces lost ones, whose term is high.
+		return false // The replica may be an empty replacement for lost replicas, which has a high term.
 	case got.Position.LastTerm > l.Term:
 		// A later leader had all committed records, unless an operator has given the list up before.
 		return true
@@ -62,9 +62,9 @@ func (s *survey) compareWith(list *savedList) {
 	s.node = best.node
 }
 
-// needsList reports whether the bucket counts for the choice of a partition's log. It does not for a
-// mirror that still copies, because a list lacks the position in the source, and the link copies lost
-// records again. A paused link may never do so.
+// needsList reports whether a partition's survivors must be compared with its newest object list. That is not done for
+// a mirror whose link is running, because a list lacks the mirror's position in the source, and the link copies the
+// lost records again. It is done if the link is paused, because that link may never resume.
 func needsList(img *metadata.Image, ref metadata.PartitionRef) bool {
 	rec := ref.Partition.Recovery
 	decided := rec.Import != nil || rec.WithoutBucket || rec.Stage == metadata.Settling
@@ -73,7 +73,8 @@ func needsList(img *metadata.Image, ref metadata.PartitionRef) bool {
 	return !decided && !copies && ref.Topic.Name != metadata.TransactionTopic
 }
 
-// compareWithBucket completes the wanted surveys with their newest lists, or sets their bucketErr.
+// compareWithBucket compares each survey that wanted selects with the partition's newest object list. If the list can't
+// be read, it sets the survey's bucketErr.
 func (r *round) compareWithBucket(ctx context.Context, surveys []survey, wanted func(*survey) bool) {
 	var some []*survey
 	for i := range surveys {
@@ -99,8 +100,9 @@ func (r *round) compareWithBucket(ctx context.Context, surveys []survey, wanted 
 	})
 }
 
-// readClaim returns this cluster's claim to its bucket, or zero if it has never used one. The bucket
-// is asked in any case, because the surviving metadata may be older than the claim.
+// readClaim returns the record of this cluster's ownership of its bucket (the claim), or zero if the cluster has never
+// used a bucket. It reads the bucket even if the metadata show no claim, because the surviving metadata may be older
+// than the claim.
 func (r *round) readClaim(ctx context.Context) (objformat.Owner, error) {
 	if r.cfg.Store != nil {
 		owner, _, err := objformat.OwnerOf(ctx, r.cfg.Store)
@@ -118,9 +120,9 @@ var errOtherBucket = errors.New("does not find the cluster's bucket: check its -
 
 func (r *round) compareWithNewest(ctx context.Context, s *survey, claim objformat.Owner) error {
 	saved, name, err := objformat.NewestList(ctx, r.cfg.Store, objformat.FolderOf(s.ref.Topic.ID, s.ref.Partition.Index))
-	// The lists of a cluster that this one has taken over belong to another history.
+	// Lists from before the claim belong to the bucket's previous owner, whose logs may differ from this cluster's.
 	if err == nil && saved.List.Version > claim.FirstVersion() {
-		saved.Shares = nil // They may be large, and the choice does not depend on them.
+		saved.Shares = nil // The share group state may be large, and does not affect the choice.
 		s.compareWith(&savedList{Saved: saved, name: name})
 	}
 	return err

@@ -33,7 +33,7 @@ const (
 // request asks a node to do one task with some Raft groups. It gets one reply for each of them.
 type request struct {
 	Task task
-	// Index is that of the image on which the request is based.
+	// Index is the Raft index of the metadata image on which the request is based.
 	Index   uint64
 	Groups  []uint64
 	Open    []txn.Open                    `json:",omitempty"`

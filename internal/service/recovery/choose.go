@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// choose takes the next step of the recoveries in the stage Choosing. It returns what one waits for.
+// choose runs the next step of the recoveries in the stage Choosing. If any recovery must wait, the error says why.
 func (r *round) choose(ctx context.Context) error {
 	surveys := r.survey(ctx, r.where(inStage(metadata.Choosing)))
 	r.compareWithBucket(ctx, surveys, func(s *survey) bool { return s.lostErr == nil && !s.copying })
@@ -26,7 +26,7 @@ func (r *round) choose(ctx context.Context) error {
 }
 
 // prepareImports keeps older nodes out of the cluster if any partition is to be recovered from the bucket. While the
-// cluster has such nodes, the partitions of these lists wait.
+// cluster has such nodes, the partitions that need the bucket wait.
 func (r *round) prepareImports(ctx context.Context, surveys []survey) {
 	if !slices.ContainsFunc(surveys, func(s survey) bool { return s.list != nil }) {
 		return
@@ -41,9 +41,9 @@ func (r *round) prepareImports(ctx context.Context, surveys []survey) {
 	}
 }
 
-// chooseLogs decides with which logs some partitions continue. A partition waits for every survivor
-// and for the bucket, because only an operator may give them up.
-// waits prefers the reasons that need an operator.
+// chooseLogs decides with which logs some partitions continue. A partition waits for every survivor and for the bucket,
+// because only an operator may give them up. waits says why a partition waits; among several reasons, it prefers a
+// reason that needs an operator.
 func chooseLogs(surveys []survey) (steps []controller.RecoveryStep, waits error) {
 	for _, s := range surveys {
 		switch {

@@ -29,4 +29,16 @@
 // The decisions are functions that neither wait nor write: summarize, continuedBy, chooseLogs, planElection, lastSteps,
 // decideEndings, bestMetadata, recoveredMirror and mayFollow. The code around them collects their input and executes
 // their results.
+//
+// # Terms
+//
+// A survivor is a node or replica whose data still exist. A survey collects the replicas' reports on their logs. The
+// bucket is the cluster's object storage, and a list is a partition's index of its objects there. A survivor continues
+// a list if it has all the listed records. An image is a snapshot of the cluster's metadata, and a round is one pass
+// over the pending recoveries of an image.
+//
+// An incarnation is the random number that a cluster gets from a recovery. Nodes of different incarnations reject each
+// other, and a node follows a recovery by adopting its incarnation. A node that a recovery has excluded is fenced: it
+// refuses to run. A transaction is torn if it is aborted because no coordinator knows its outcome, although other
+// partitions may have committed it. A mirror is a read-only topic that a link replicates from another cluster.
 package recovery

@@ -45,9 +45,9 @@ func (s *Service) Elect(
 type election struct {
 	result    adminapi.UncleanElection
 	raftGroup uint64
-	// number is that of the recovery whose end is awaited.
+	// number is the metadata.Recovery.Number of the recovery that the election waits for.
 	number uint64
-	// step begins the recovery. It is nil if the partition is skipped, or a pending recovery goes on.
+	// step begins the recovery. It is nil if the partition is skipped, or if a pending recovery simply continues.
 	step *controller.RecoveryStep
 }
 

@@ -14,7 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
-// survivingMetadata are a node's metadata if all entries of their log count as committed.
+// survivingMetadata is a node's copy of the cluster's metadata with every entry of its Raft log applied, committed or
+// not.
 type survivingMetadata struct {
 	multiraft.Position
 	img *metadata.Image
@@ -43,7 +44,7 @@ func readMetadata(log *wal.Log) (survivingMetadata, error) {
 	return replay(cp, entries, g.HardState().Term)
 }
 
-// replay applies the entries that follow a checkpoint of the metadata. term is that of the hard state.
+// replay applies the entries that follow a checkpoint of the metadata. term is the current term in the Raft hard state.
 func replay(cp wal.Checkpoint, entries []raftpb.Entry, term uint64) (survivingMetadata, error) {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{}, cp.Index, cp.Term, cp.State)
 	if err != nil {

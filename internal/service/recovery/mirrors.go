@@ -9,13 +9,14 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// The survivors may have missed any change of a link, and one rule covers them all: a mirror stays
-// read-only unless a survivor knows of its promotion, and its link is paused until the operator decides.
-// Meanwhile it takes records from the bucket as any other topic does (needsList).
+// The survivors may have missed any change of a link, and one rule covers them all: a mirror stays read-only unless a
+// survivor knows of its promotion, and its link is paused until the operator decides. Meanwhile the mirror is recovered
+// from the bucket like any other topic (needsList).
 
 const missedPromotion = "it had been promoted before the cluster was recovered"
 
-// recoveredMirror returns the Mirror of a saved topic. known is the survivors' one. Both may be nil.
+// recoveredMirror returns the Mirror that a topic from the bucket's metadata has after the recovery. known is the
+// topic's Mirror in the survivors' metadata. Both known and the result may be nil.
 func recoveredMirror(known *metadata.Mirror, t objformat.Topic) *metadata.Mirror {
 	var saved *metadata.Mirror
 	if json.Unmarshal(t.Mirror, &saved) != nil || saved == nil {
@@ -35,9 +36,10 @@ func recoveredMirror(known *metadata.Mirror, t objformat.Topic) *metadata.Mirror
 	return m.Next(metadata.Copying, missedPromotion)
 }
 
-// pauseMirrors pauses the links of all mirrors in img, and returns the mirrors. After a promotion the
-// source may have been emptied, and a mirror would follow that. A deleted link returns, because a
-// promotion needs it. It has its settings if it is among the survivors' links, known.
+// pauseMirrors pauses the links of all mirrors in img, and returns the new image and the mirrors. The source may have
+// been emptied after a promotion, and a running mirror would then delete its records too. A deleted link is created
+// again, because a promotion needs it. That link keeps its settings if it is in known, which holds the survivors'
+// links.
 func pauseMirrors(img *metadata.Image, known map[string]*metadata.Link) (_ *metadata.Image, mirrors []*metadata.Topic) {
 	b := metadata.NewBuilder(img)
 	for _, name := range slices.Sorted(img.Topics.Keys()) {

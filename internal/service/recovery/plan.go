@@ -27,7 +27,7 @@ type Plan struct {
 	Keep, Lost []int32
 	// Majority says that the survivors have most of the votes on the metadata.
 	Majority bool
-	// Bucket says that the cluster has a bucket, which may have more than Partitions say.
+	// Bucket says that the cluster has a bucket, which may hold more records than Partitions shows.
 	Bucket bool
 	// Scheduled says that an earlier recovery is scheduled, and waits for the node's start.
 	Scheduled  bool
@@ -44,7 +44,7 @@ type Plan struct {
 type Holding struct {
 	Topic     string
 	Partition int32
-	// Whole says that they are its majority, and so have all acknowledged records.
+	// Whole says that the survivors have a majority of the partition's replicas, and so have all acknowledged records.
 	Whole bool
 	// Here says that the directory has an intact log, with the offsets from Start to below End.
 	Here, Damaged bool
@@ -124,7 +124,7 @@ func (p *Plan) divide(img *metadata.Image, keep []int32) error {
 	return nil
 }
 
-// holdings says what the survivors have of each partition. logs are those of the directory, by id.
+// holdings says what the survivors have of each partition. logs describes the logs in this data directory, by log id.
 func (p *Plan) holdings(img *metadata.Image, logs map[uint64]Holding) []Holding {
 	recovered := controller.Rebootstrap(img, 0, img.Index, append([]int32{p.Node}, p.Keep...))
 	var all []Holding
@@ -202,7 +202,7 @@ func (p *Plan) Schedule() error {
 }
 
 // Cancel cancels a recovery that the node has not executed yet. It also frees a node that follows the recovery of
-// another one, and has not received the new metadata.
+// another node, and has not received the new metadata.
 func (p *Plan) Cancel() error {
 	if p.id.Incarnation == p.held {
 		return fmt.Errorf("no recovery of %s waits for the node's start, and one that is done can't be undone", p.dir)

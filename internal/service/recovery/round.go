@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// round takes the steps that follow from one image.
+// round runs the recovery steps that one metadata image calls for.
 type round struct {
 	*Service
 	img *metadata.Image
@@ -22,7 +22,7 @@ func (s *Service) newRound(img *metadata.Image) *round {
 	return &round{Service: s, img: img, all: partitionsOf(img)}
 }
 
-// step takes all pending recoveries as far as it can, and returns what one of them waits for.
+// step advances all pending recoveries as far as it can. If any recovery must wait, the error says why.
 func (s *Service) step(ctx context.Context) error {
 	// A partition that waits for a survivor must not hold up the others, so both rounds always run.
 	choosing := s.newRound(s.cfg.Metadata.Image()).choose(ctx)

@@ -18,10 +18,10 @@ type savedMetadata struct {
 	topics []objformat.Topic
 }
 
-// withBucket returns the survivors' metadata with the later changes that the bucket knows. Otherwise a
-// new topic would be lost, and an outdated retention would delete the recovered records.
+// withBucket returns the survivors' metadata with the later changes that the bucket knows. Otherwise a new topic would
+// be lost, and an outdated retention would delete the recovered records.
 //
-// It does not wait for a bucket that fails, because only a running cluster can be told to give that up.
+// It does not wait for an unavailable bucket, because the operator can give the bucket up only once the cluster runs.
 func (f *BootstrapConfig) withBucket(ctx context.Context, img *metadata.Image) *metadata.Image {
 	if f.Store == nil {
 		return img
@@ -31,8 +31,8 @@ func (f *BootstrapConfig) withBucket(ctx context.Context, img *metadata.Image) *
 	defer cancel()
 	names := []string{objformat.Newest}
 	backups, _, failure := objformat.ListBackups(ctx, f.Store)
-	// Images are saved at intervals, so a backup may be younger. But unless it is a point-in-time backup, its topics
-	// may be much older than its index.
+	// Images are saved at intervals, so a backup may be more recent. But unless it is a point-in-time backup, its
+	// topics may be much older than its index.
 	if last, ok := objformat.LastDone(backups); ok && last.OneMoment {
 		names = append(names, last.Name)
 	}
@@ -103,8 +103,8 @@ func (s savedMetadata) addTo(img *metadata.Image) *metadata.Image {
 	return b.Build()
 }
 
-// deleteOtherTopics deletes the topics of img that were deleted later, because the saved ACLs may no
-// longer protect them. The topic of transactions is never saved.
+// deleteOtherTopics deletes the topics of img that the saved metadata no longer have, because the saved ACLs may no
+// longer protect them. It keeps the transaction state topic, which is never saved.
 func (s savedMetadata) deleteOtherTopics(b *metadata.Builder, img *metadata.Image) {
 	stays := map[string]bool{metadata.TransactionTopic: true}
 	for _, t := range s.topics {

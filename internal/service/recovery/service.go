@@ -100,7 +100,7 @@ func (s *Service) Waits() string {
 	return s.waits
 }
 
-// Close ends the steps, and waits for that.
+// Close stops the recovery loop, and waits for it to end.
 func (s *Service) Close() {
 	s.mu.Lock()
 	s.cancel()
@@ -163,14 +163,14 @@ func (s *Service) leader(raftGroup uint64) int32 {
 	return -1
 }
 
-// MayFollow reports whether this node may follow the recovery of another one. It must not while its
-// metadata have a leader and a majority without that node: the nodes that seemed lost have returned
-// then. The leader alone does not tell, because the last one may still be named.
+// MayFollow reports whether this node may join the recovery that the node founder has started. It must not if its
+// metadata have a leader and a majority without founder, because the nodes that seemed lost have then returned.
+// Checking for a leader is not enough, because this node may still remember a former leader.
 func (s *Service) MayFollow(founder int32) bool {
 	return mayFollow(s.cfg.Metadata.Image().Nodes, s.cfg.View.Live, s.leader(metadata.MetadataGroup), founder)
 }
 
-// mayFollow decides MayFollow. leader is that of the metadata, or -1.
+// mayFollow decides MayFollow. leader is the node that leads the metadata, or -1.
 func mayFollow(nodes map[int32]*metadata.Node, live func(node int32) bool, leader, founder int32) bool {
 	if leader < 0 || leader == founder {
 		return true

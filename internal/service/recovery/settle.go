@@ -14,8 +14,8 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// settle ends the recoveries of the partitions whose chosen replicas lead. It returns what one of the
-// others waits for.
+// settle completes the recoveries of the partitions whose chosen replicas have become leaders. If another recovery must
+// wait, the error says why.
 func (r *round) settle(ctx context.Context) error {
 	refs := r.partitionsToSettle()
 	replies, waits := r.callLeaders(ctx, request{Task: taskLead}, refs)
@@ -95,8 +95,9 @@ func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 	return err
 }
 
-// decideEndings turns the coordinators' decisions on open transactions into markers, by Raft group. If they differ, the
-// one with the highest value wins. torn are the transactions that are aborted because no coordinator knows them.
+// decideEndings turns the coordinators' decisions on open transactions into markers, by Raft group. If the coordinators
+// disagree, the highest txn.RecoveryAction wins. torn are the transactions that are aborted because no coordinator
+// knows them.
 func decideEndings(
 	img *metadata.Image, open []txn.Open, decisions []reply,
 ) (endings map[uint64][]partition.Ending, torn []txn.Open) {
@@ -141,7 +142,8 @@ func countTorn(refs []metadata.PartitionRef, torn []txn.Open) []controller.Recov
 	return steps
 }
 
-// finish commits the last steps of recoveries. The ids of schemas continue far above the surviving ones.
+// finish commits the last steps of recoveries. If the registry's topic is among the recovered, new schema ids start far
+// above the surviving ids.
 func (r *round) finish(ctx context.Context, steps []controller.RecoveryStep) error {
 	for i, step := range steps {
 		steps[i].To.At = r.cfg.Clock.Now().UnixMilli()

@@ -21,21 +21,21 @@ type survey struct {
 	node int32
 	// term is the highest term that is known.
 	term uint64
-	// leads and copying say that a usable replica leads, and that one is catching up.
+	// leads says that a usable replica is the leader. copying says that a usable replica is catching up.
 	leads, copying bool
 
-	// lost has the nodes of the other replicas. unreached has those of them that can't be reached.
+	// lost has the nodes of the unusable replicas. unreached is the subset of these nodes that can't be reached.
 	lost, unreached []int32
-	// lostErr says why the first of these replicas is not usable.
+	// lostErr says what is wrong with the first unusable replica.
 	lostErr error
-	// slowErr names one whose node can be reached, and has not answered.
+	// slowErr names a replica whose node is reachable but has not responded.
 	slowErr error
-	// closedErr names one that is not open, and may be intact.
+	// closedErr names a replica that is not open, but may be intact.
 	closedErr error
 
 	// list is the newest list in the bucket, if no survivor continues it.
 	list *savedList
-	// bucketErr says why that is unknown.
+	// bucketErr says why the newest list can't be read or used.
 	bucketErr error
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// tasksAtOnce is for how many Raft groups a node does a task at the same time.
+// tasksAtOnce is the number of Raft groups for which a node runs a task concurrently.
 const tasksAtOnce = 64
 
 // serve does the task of a request on this node, and returns a reply for each of its Raft groups.
@@ -40,8 +40,8 @@ func (s *Service) serve(ctx context.Context, req request) ([]reply, error) {
 	return replies, ctx.Err()
 }
 
-// followImage waits until the node's replicas follow the image at an index, and makes that image
-// durable. After a restart with an older one, replicas would exchange messages and take records again.
+// followImage waits until the node's replicas follow the image at an index, and makes that image durable. After a
+// restart with an older image, replicas would exchange messages and accept records again.
 func (s *Service) followImage(ctx context.Context, index uint64) error {
 	if err := s.cfg.Reconciled(ctx, index); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (s *Service) mayBeIntact(img *metadata.Image, raftGroup uint64) bool {
 	return cause != "" && cause != adminapi.Fenced
 }
 
-// reportLog does taskSurvey.
+// reportLog does taskSurvey: it reports how far the replica's Raft log and records reach.
 func (s *Service) reportLog(ctx context.Context, r localReplica, out *reply) error {
 	out.Replica = r.survivor.Replica.ID()
 	out.Leads = r.p.Leading() != 0
@@ -142,7 +142,8 @@ func (s *Service) reportLog(ctx context.Context, r localReplica, out *reply) err
 	return err
 }
 
-// lead does taskLead.
+// lead does taskLead: the replica takes over if it was chosen, and as the leader reports its end offset and open
+// transactions.
 func (r localReplica) lead(ctx context.Context, out *reply) error {
 	stage := r.meta.Recovery.Stage
 	if stage == metadata.Settling && r.meta.Replicas[0].ID == r.p.ReplicaID() {
@@ -166,7 +167,7 @@ func (r localReplica) lead(ctx context.Context, out *reply) error {
 	return nil
 }
 
-// takeOver makes the chosen replica the leader, and fails until it is. Then it reports where the
+// takeOver makes the chosen replica the leader, and returns an error until the replica leads. Then it reports where the
 // surviving log ends.
 func (r localReplica) takeOver(ctx context.Context, out *reply) error {
 	if r.survivor.Replica.Fenced() {

@@ -28,7 +28,7 @@ const (
 	StepConfirm
 	// StepPin uploads the rest of each cut, and pins it.
 	StepPin
-	// StepEnd ends the cuts that are left.
+	// StepEnd drops the remaining cuts, so that retention and compaction resume.
 	StepEnd
 )
 
@@ -37,14 +37,14 @@ func (s Step) NeedsCut() bool { return StepHold <= s && s <= StepPin }
 
 // Request asks a node for a step of a backup or, if StartOf is set, for the local log start offset of a replica.
 type Request struct {
-	// Groups are the Raft groups whose lists the backup with the id Backup needs. The caller
-	// repeats the request until they have taken the Step. With another Attempt they take it again.
+	// Groups are the Raft groups whose lists the backup with the id Backup needs. The caller repeats the request until
+	// the groups have completed Step. A different Attempt makes them run the step again.
 	Groups  []uint64
 	Backup  string
 	Attempt int64
 	Step    Step `json:",omitempty"`
 
-	Limit time.Duration `json:",omitempty"` // of a StepHold
+	Limit time.Duration `json:",omitempty"` // the longest write pause, for StepHold
 	Hold  int64         `json:",omitempty"` // the node's Response.Hold, for StepRelease and StepConfirm
 	// Cuts, by Raft group, and the sorted Commits of all partitions are for StepPin.
 	Cuts    map[uint64]Cut `json:",omitempty"`
@@ -57,9 +57,9 @@ type Request struct {
 
 // Response answers a Request.
 type Response struct {
-	Pins  []PinStatus // of those Groups that the node leads
+	Pins  []PinStatus // for each of Request.Groups that the node leads
 	Start int64
-	Hold  int64 `json:",omitempty"` // identifies the hold of a StepHold
+	Hold  int64 `json:",omitempty"` // the id of the write pause that a StepHold has begun
 }
 
 // PinStatus says how far a partition has come with a backup.
@@ -81,6 +81,7 @@ type PinStatus struct {
 // Done reports whether the partition has taken the step.
 func (s PinStatus) Done() bool { return s.Pin != nil || s.Uploaded || s.Cut != nil }
 
+// final reports whether the step has ended, either successfully or with an invalid cut.
 func (s PinStatus) final() bool { return s.Done() || s.Lost != "" }
 
 var errReplicaBehind = errors.New("its replica is behind")

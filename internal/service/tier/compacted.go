@@ -19,14 +19,14 @@ func replacedAsWhole(list *objformat.List, cfg *partition.TopicConfig, st segmen
 	return compacted && !list.Serves()
 }
 
-// fingerprint changes with each pass of compaction that has an effect.
+// fingerprint returns a number that changes whenever a compaction pass changes the log.
 func fingerprint(c manifest.Cleaning) int64 {
 	return (c.Holes*1_000_003+c.Clean)*1_000_003 + c.DeleteAt
 }
 
-// uploadCompacted makes next equal to the whole local log. It reads the log from the oldest record
-// on, while no pass of compaction begins. So it finds the tombstone of each record that it has
-// read. A pass that was under way may go on, so it repeats its work until nothing has changed.
+// uploadCompacted makes the list next match the whole local log. It keeps new compaction passes from starting and reads
+// from the oldest record on, so it also finds the tombstone of each record that it has read. A pass that was already
+// running may continue, so the upload is repeated until the log has stopped changing.
 func (j *job) uploadCompacted(ctx context.Context, next *objformat.List) error {
 	resume := j.p.PauseCompaction()
 	defer resume()

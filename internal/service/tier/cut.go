@@ -14,7 +14,8 @@ import (
 // Cut is a partition.Cut in a message. The controller keeps it for the partition's later leaders.
 type Cut struct {
 	partition.Cut
-	// Partial says that it lacks Open and Shares, so that only the leader that made it can pin it.
+	// Partial says that Open and Shares were left out to keep the message small. Only the leader that made the cut can
+	// then pin it.
 	Partial bool `json:",omitempty"`
 }
 
@@ -23,7 +24,7 @@ func (c *Cut) empty() bool { return c.End == 0 && c.Shares == nil && !c.Partial 
 const (
 	// cutBytes bounds Open and Shares of all cuts in a message.
 	cutBytes = 1 << 20
-	// openBytes is about the size of an open transaction there.
+	// openBytes is the approximate size of one open transaction in a message.
 	openBytes = 160
 )
 
@@ -61,13 +62,13 @@ var (
 type logState struct {
 	start, end int64
 	listEnd    int64
-	compacted  bool  // compaction may have changed it, or may do so
-	lastEpoch  int32 // of the record before the cut's end
+	compacted  bool  // compaction may have changed the log, or may do so later
+	lastEpoch  int32 // the leader epoch of the record before the cut's end
 }
 
-// checkCut returns an error unless a log is as it was at a cut, apart from later records. kept says
-// that the leader has kept the cut since it was made, or since an earlier check. Otherwise any
-// later record of a compacted log may have removed one that the backup needs.
+// checkCut returns an error unless a log is as it was at a cut, apart from later records. kept says that the leader has
+// kept the cut since it was made, or since an earlier check. Otherwise any later record of a compacted log may have
+// replaced a record that the backup needs.
 func checkCut(cut *partition.Cut, log logState, kept bool) error {
 	switch {
 	case log.start > cut.Start:
@@ -111,7 +112,7 @@ func (j *job) confirmCut(ctx context.Context, pin *pinRequest) error {
 		return nil
 	}
 	if cut == nil {
-		return nil // Its last entries are not committed yet.
+		return nil // The cut's last entries are not committed yet.
 	}
 	if err := j.readCommits(cut.End); err != nil {
 		return err
@@ -156,8 +157,8 @@ func (j *job) readCommits(end int64) error {
 	return nil
 }
 
-// keepCut prepares a round for a StepPin, and reports whether it goes on. It does not if the cut is
-// empty or lost. A leader without the cut takes it from the request.
+// keepCut prepares a round for a StepPin, and reports whether there is a list to pin. It returns false if the cut is
+// empty or invalid. A leader that does not have the cut adopts the cut in the request.
 func (j *job) keepCut(pin *pinRequest) (bool, error) {
 	if pin.cut.empty() {
 		j.t.EndCut(pin.cut.Hold)
@@ -175,7 +176,7 @@ func (j *job) keepCut(pin *pinRequest) (bool, error) {
 	}
 	log, err := j.logState(pin.kept)
 	if err != nil {
-		j.t.EndCut(pin.cut.Hold) // It may be unchecked.
+		j.t.EndCut(pin.cut.Hold) // An inherited cut must not be kept without passing checkCut.
 		return false, err
 	}
 	if err := checkCut(pin.kept, log, hold != 0); err != nil {
@@ -187,7 +188,7 @@ func (j *job) keepCut(pin *pinRequest) (bool, error) {
 	return true, nil
 }
 
-// inheritCut gives the partition the cut of a request, unless endCuts has ended that meanwhile.
+// inheritCut gives the partition the cut of a request, unless endCuts has dropped the request meanwhile.
 func (j *job) inheritCut(pin *pinRequest) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()
@@ -236,8 +237,8 @@ func (j *job) pinCut(ctx context.Context, pin *pinRequest) error {
 // invalidateCut tells the controller that the cut is lost, so that it chooses another point in time.
 func (j *job) invalidateCut(pin *pinRequest, why error) { j.answer(pin, PinStatus{Lost: why.Error()}) }
 
-// isCut reports whether the partition keeps a cut. The job must not move the log start then,
-// because it would wait for itself.
+// isCut reports whether the partition keeps a cut. The job must not move the log start then, because the move would
+// wait for the cut, which the job itself has to end.
 func (j *job) isCut() bool {
 	hold, _ := j.t.Cut()
 	return hold != 0

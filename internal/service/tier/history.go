@@ -22,7 +22,7 @@ type history struct {
 
 // historyDecision says how a leader continues.
 type historyDecision struct {
-	version  int64 // of its first list
+	version  int64 // the version of the leader's first list
 	diverged bool  // the bucket has a list that the replicas have never had
 	hold     bool  // nothing may be deleted for DeleteDelay
 	verify   bool  // the listed objects may be missing
@@ -30,10 +30,10 @@ type historyDecision struct {
 
 // decideHistory compares a leader's list with the newest one in the bucket.
 //
-// If the bucket's list is later, the histories have diverged: a recovery has lost that list, or a
-// copy of the cluster is running. Its objects may be the only copy of their records, so deletions
-// are held. They are also held if the list is that of a cluster which this one has taken over, and
-// after a copy was found, because both may still run.
+// If the bucket's list is later, the histories have diverged: a recovery has lost that list, or a copy of the cluster
+// is running. Its objects may be the only copy of their records, so deletions are held. Deletions are also held if the
+// list belongs to the bucket's previous owner, or if a copy of the cluster was detected, because that other cluster may
+// still be running.
 func decideHistory(h history) historyDecision {
 	if h.inBucket >= h.next {
 		return historyDecision{version: h.inBucket + divergenceGap, diverged: true, hold: true, verify: true}
@@ -46,7 +46,8 @@ func decideHistory(h history) historyDecision {
 	}
 }
 
-// checkHistory commits the job's first list as decideHistory says. It does nothing if that is done.
+// checkHistory commits the job's first list as decideHistory says. It does nothing if the history has already been
+// checked.
 func (j *job) checkHistory(ctx context.Context) error {
 	if j.historyChecked.Load() {
 		return nil
@@ -74,7 +75,8 @@ func (j *job) checkHistory(ctx context.Context) error {
 		}
 		return nil
 	})
-	// A command that has timed out may still be committed, so these two hold after an error too.
+	// A Raft command that has timed out may still be committed, so the sweep and the check for missing objects are
+	// requested even after an error.
 	j.sweeping.wanted = true
 	if d.verify {
 		j.suspect.Store(true)
@@ -100,7 +102,7 @@ func (j *job) closeGap(ctx context.Context, next *objformat.List) error {
 	if localStart <= j.p.LogStart() {
 		return nil
 	}
-	needed := next.End + 1 // the end from which another list is better
+	needed := next.End + 1 // the offset that the bucket's list must reach to replace next
 	if localStart <= next.End {
 		err := j.view(ctx, next).Each(func(objformat.Object) error { return nil })
 		if !errors.Is(err, objstore.ErrMissing) && !errors.Is(err, objformat.ErrDamaged) {
@@ -112,7 +114,8 @@ func (j *job) closeGap(ctx context.Context, next *objformat.List) error {
 	if err != nil {
 		return err
 	}
-	// The records from this offset on were written after the list, and may not be the listed ones.
+	// The local records from the offset shared on were written in a later term than the list, and may differ from the
+	// listed records.
 	_, shared, err := j.p.EpochEnd(ctx, -1, int32(newest.Term))
 	if err != nil || !newest.List.Serves() || newest.List.End < needed || newest.List.End > shared {
 		return err
@@ -126,8 +129,8 @@ func (j *job) highestSaved(ctx context.Context) (int64, error) {
 	return objformat.Highest(ctx, j.s.store, j.t.Folder().Key(objformat.Lists))
 }
 
-// noticeCopy has the history checked again if a copy or a recovery of the cluster has used the bucket,
-// because the newest list there may be theirs.
+// noticeCopy makes checkHistory run again if a copy or a recovered version of the cluster has used the bucket, because
+// that other cluster may have written the newest list.
 func (j *job) noticeCopy() {
 	if err := j.s.BucketState().Err; errors.Is(err, errCopied) || errors.Is(err, errRecovered) {
 		j.copySeen = true

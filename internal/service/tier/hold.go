@@ -14,7 +14,7 @@ import (
 // MaxHold is the longest time for which a backup pauses writes.
 const MaxHold = 750 * time.Millisecond
 
-// cutTicks is after how many ticks without a request a node ends its cuts.
+// cutTicks is the number of ticks without a request after which a node drops its cuts.
 const cutTicks = 2 * pinRequestTicks
 
 // Proposals pauses and resumes the Raft proposals of all partitions of a node. *multiraft.Service implements it.
@@ -30,14 +30,14 @@ var errNotHeld = errors.New("the write pause timed out")
 type holder struct {
 	clock     clock.Clock
 	proposals Proposals
-	endCuts   func() // of all partitions
+	endCuts   func() // drops the cuts of all partitions
 
 	mu sync.Mutex
 	// holding identifies the current hold, or is 0. The node chooses it at random, so that the cuts of a duplicated
 	// request can't be mistaken for the earlier ones.
 	holding int64
 	attempt int64     // the last Request.Attempt for which partitions may keep cuts, or 0
-	askedAt time.Time // of the last such request
+	askedAt time.Time // when a request last renewed the cuts
 }
 
 // hold stops the proposals until release, or for limit, and returns the hold's id.
@@ -48,7 +48,7 @@ func (h *holder) hold(ctx context.Context, limit time.Duration) (int64, error) {
 	h.holding = id
 	h.proposals.Hold(id, func() { close(held) })
 	h.mu.Unlock()
-	h.clock.AfterFunc(min(limit, MaxHold), func() { _ = h.release(id) }) // It fails after a timely release.
+	h.clock.AfterFunc(min(limit, MaxHold), func() { _ = h.release(id) }) // This fails if already released.
 	_, err := clock.Recv(h.clock, ctx, held)
 	return id, err
 }
@@ -65,7 +65,7 @@ func (h *holder) release(id int64) error {
 	return nil
 }
 
-// renew notes that an attempt needs the cuts.
+// renew records that a backup attempt still needs the cuts, which postpones their expiry.
 func (h *holder) renew(attempt int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -82,7 +82,7 @@ func (h *holder) end(attempt int64) {
 	}
 }
 
-// expire ends the cuts if no request has renewed them for a time.
+// expire ends the cuts if no request has renewed them for the duration after.
 func (h *holder) expire(after time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -34,12 +34,12 @@ type job struct {
 	suspect        atomic.Bool  // listed objects may be missing; see reuploadMissing
 	steps          atomic.Int64 // counts the objects that the job has stored or compared
 
-	// Only rounds use these.
+	// Only the job's rounds use the following fields, so they need no lock.
 	backoff      time.Duration    // the pause after the last round, or 0 if it succeeded
 	retryAt      time.Time        // the end of that pause
 	retainAt     time.Time        // when retention is applied next
 	warnedTo     int64            // the end of the object that warnOfFuture has named last
-	savedVersion int64            // of the list that this job has saved last
+	savedVersion int64            // the version of the list that this job has saved last
 	goal         int64            // records below this offset are uploaded even if they fill no object
 	lostTo       int64            // the end of the last object that is lost, or 0
 	recheckAt    time.Time        // when the job checks whether lost objects are back
@@ -52,8 +52,8 @@ type job struct {
 	// Service.mu guards the rest.
 	pin          *pinRequest
 	dueSince     time.Time // since when records should have been uploaded, or zero
-	failure      error     // of the last rounds
-	sweepFailure error     // of the last sweep
+	failure      error     // the error of the latest rounds, if they keep failing
+	sweepFailure error     // the error of the last sweep
 	loss         error     // describes the records that neither the bucket nor this replica has
 }
 
@@ -109,8 +109,7 @@ func nextBackoff(last, tick, check time.Duration) time.Duration {
 	return min(max(2*last, tick), longest)
 }
 
-// recordOutcome keeps the outcome of some work in last, for reports. Of consecutive failures it
-// logs the first.
+// recordOutcome stores err in *last for status reports. It logs only the first of consecutive failures.
 func (j *job) recordOutcome(ctx context.Context, last *error, err error) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()
@@ -143,7 +142,7 @@ func (j *job) round(ctx context.Context) (more bool, err error) {
 	plan := j.planUpload(&cfg, pin)
 	if !usable {
 		j.noticeCopy()
-		return false, nil // Refresh has reported it.
+		return false, nil // Refresh has reported the unusable bucket.
 	}
 	if err := j.checkHistory(ctx); err != nil {
 		return false, err
@@ -222,8 +221,8 @@ func (j *job) withTimeout(ctx context.Context, f func(context.Context) error) er
 	return f(ctx)
 }
 
-// saveAfter saves the applied list after a change, and returns the first error of the two. It does
-// so even if the change has failed, because an earlier one may not be saved yet.
+// saveAfter writes the applied list to the bucket after a change, and returns changeErr or else its own error. It
+// writes the list even if the change has failed, because an earlier change may not be saved yet.
 func (j *job) saveAfter(ctx context.Context, changeErr error) error {
 	saveErr := j.saveList(ctx)
 	return cmp.Or(changeErr, saveErr)

@@ -27,11 +27,11 @@ var (
 // ownership is what the bucket and the metadata say about the bucket's owner.
 type ownership struct {
 	owner objformat.Owner // the claim with the highest epoch, or zero
-	marks []string        // all names in objformat.Owners
+	marks []string        // the names of all objects under objformat.Owners
 
 	cluster     string // the id of this node's cluster
 	claimed     bool   // this cluster has claimed a bucket, though perhaps another one
-	incarnation uint64 // metadata.Image.Incarnation
+	incarnation uint64 // identifies the cluster's last disaster recovery, or is 0
 }
 
 // checkOwner returns nil if this cluster may write and delete in the bucket.
@@ -63,7 +63,8 @@ func copiedError(o objformat.Owner) error {
 	return fmt.Errorf("%w: stop the copy for good, and then delete the object %s", errCopied, objformat.Owners+o.Copied())
 }
 
-// fenceAncestors writes the fencing objects that keep the cluster's earlier incarnations out of the bucket.
+// fenceAncestors writes the fencing objects that keep the nodes from before the cluster's disaster recoveries (earlier
+// incarnations) out of the bucket.
 func (s *Service) fenceAncestors(ctx context.Context, state *BucketState) {
 	for _, earlier := range s.Image().RecoveredFrom() {
 		if note := state.Owner.Recovered(earlier); !slices.Contains(state.marks, note) {
@@ -80,7 +81,7 @@ func (s *Service) fenceAncestors(ctx context.Context, state *BucketState) {
 // delete a mark that it has seen. So if another mark has replaced this one, two processes have run at the same time.
 // The late requests of a predecessor never have that effect.
 type presence struct {
-	nonce   int64 // ends the mark's name
+	nonce   int64 // the random suffix of the mark's name
 	written bool  // the mark has been in the bucket
 }
 

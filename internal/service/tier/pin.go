@@ -21,29 +21,28 @@ type pinRequest struct {
 	cut     Cut
 	commits []int64
 
-	// Only rounds use these.
+	// Only the job's rounds use the next two fields.
 	end  int64          // the list must reach this offset; -1 until a round has set it
-	kept *partition.Cut // the one that the partition keeps, for StepPin
+	kept *partition.Cut // the cut that the partition keeps, for StepPin
 
-	// Service.mu guards these.
+	// Service.mu guards the next two fields.
 	askedAt time.Time
 	status  PinStatus
 }
 
 // pinning is what a job keeps from one pinRequest to the next.
 type pinning struct {
-	checkedFor string // the backup for which it has last looked for missing objects
+	checkedFor string // the backup for which the job has last looked for missing objects
 	pinWrites  int
 	commits    txn.Commits // as of commitsEnd; see readCommits
 	commitsEnd int64
 	tailEnd    int64 // where the records of the last pinned cut end
 }
 
-// pinRequestTicks is after how many ticks a request expires, unless it is repeated.
+// pinRequestTicks is the number of ticks after which a request expires, unless it is repeated.
 const pinRequestTicks = 60
 
-// requestPins passes a request on to those of its partitions that are led here, and returns how
-// far they have come.
+// requestPins passes a request to each requested partition that this node leads, and returns the partitions' progress.
 func (s *Service) requestPins(req *Request) []PinStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,6 +128,7 @@ func (j *job) openPinRequest() *pinRequest {
 	return j.pin
 }
 
+// answer stores the status that the controller gets when it repeats the request.
 func (j *job) answer(pin *pinRequest, status PinStatus) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()
@@ -146,7 +146,7 @@ func (j *job) confirmLeadership(ctx context.Context) error {
 	return nil
 }
 
-// finishPin fulfils a request, once the list is long enough and has no loss.
+// finishPin completes a request once the list reaches pin.end and no listed object is lost.
 func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 	switch {
 	case j.t.List().End < pin.end || j.lostTo > 0:
@@ -164,7 +164,7 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 // writePin writes a list for a backup. The pin counts only if this replica still leads afterwards, because then each
 // sweep that is based on a later list finds it.
 func (j *job) writePin(ctx context.Context, pin *pinRequest, saved objformat.Saved) error {
-	j.pinWrites++ // Each write has its own name, so that a late one replaces no other.
+	j.pinWrites++ // Each write has its own name, so that a delayed write can't overwrite another pin.
 	done := saved.Pin(fmt.Sprintf("%s-%d", objformat.PinName(pin.backup, j.savedVersion), j.pinWrites))
 	if err := objformat.Put(ctx, j.s.store, j.t.Folder().Key(done.Name), saved); err != nil {
 		return err

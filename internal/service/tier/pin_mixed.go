@@ -25,8 +25,8 @@ func (j *job) chooseOwnEnd(ctx context.Context, pin *pinRequest) (bool, error) {
 	return true, nil
 }
 
-// backupEnd returns the offset that a backup must reach to have all acknowledged records. Of a mirror it takes only the
-// stable ones, because its transactions stay open while its link is stalled.
+// backupEnd returns the offset that a backup must reach to have all acknowledged records. For a mirror topic it returns
+// the last stable offset, because a mirror's transactions stay open while its link is stalled.
 func (j *job) backupEnd() int64 {
 	if j.p.Mirror().Position().Active {
 		return j.p.LastStable()

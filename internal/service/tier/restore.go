@@ -27,8 +27,8 @@ const (
 	skipToEnd
 )
 
-// decideRestore returns the next step of filling a partition that has the list own from the list
-// source. inPlace says that both are in the same folder.
+// decideRestore returns the next step of a partition's restore. source is the list to restore from, and own is the
+// partition's current list. inPlace says that both lists are in the same folder.
 func decideRestore(source, own *objformat.List, inPlace bool) restoreAction {
 	switch {
 	case source.Mode != objformat.Tiered:
@@ -140,7 +140,7 @@ func (j *job) originView(ctx context.Context) (objformat.View, error) {
 	return objformat.View{Cache: cache, Folder: folder, List: &j.source.List}.Waiting(ctx), nil
 }
 
-// download puts the origin's next batches into a step. If none is left, it makes it the last step.
+// download puts the origin's next batches into step. If no batch is left, it marks step as the last.
 func (j *job) download(origin objformat.View, step *partition.Import) error {
 	source := origin.List
 	got, err := origin.Read(max(step.From, source.Start), math.MaxInt, false)
@@ -163,8 +163,8 @@ func (j *job) download(origin objformat.View, step *partition.Import) error {
 }
 
 // missingMarkers returns the transaction markers that lay beyond the end of the origin's list, with offsets from the
-// given one on. Only stable records are uploaded, so all listed transactions had ended. Those that the origin does not
-// call aborted were committed.
+// given one on. Only stable records are uploaded, so all listed transactions had ended. A transaction was committed
+// unless the origin lists it as aborted.
 func (j *job) missingMarkers(origin objformat.View, offset int64) ([]byte, error) {
 	aborted, err := origin.Unmarked()
 	if err != nil {
@@ -217,7 +217,7 @@ func (j *job) copyObject(ctx context.Context, origin objformat.View, o *objforma
 	if _, err := clock.Recv(j.s.Clock, ctx, j.s.buffers); err != nil {
 		return err
 	}
-	defer func() { j.s.buffers <- nil }() // The download takes the memory of the buffer.
+	defer func() { j.s.buffers <- nil }() // The buffer is dropped, because the download uses its memory budget.
 
 	data, err := objformat.Load(ctx, origin.Cache.Store(), origin.Folder, *o)
 	o.Stamp(version)

@@ -11,8 +11,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// applyRetention moves the log start past the objects that the topic's retention removes. Once the
-// log starts in the local files, the partition does that by itself.
+// applyRetention moves the log start past the objects that the topic's retention removes. Once the log starts in the
+// local files, the partition applies retention by itself.
 func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) error {
 	now := clock.Expiry(j.s.Clock)
 	list := j.t.List()
@@ -32,13 +32,13 @@ func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) er
 	if readErr == nil && retention.Age >= 0 && start < list.End {
 		j.warnOfFuture(view, start, j.s.Clock.Now(), cfg.Segment.Scheduled)
 	}
-	// If a page could not be read, the objects before it go all the same.
+	// If a page could not be read, the objects before it are still deleted.
 	trimErr := j.advanceLogStart(ctx, start)
 	return cmp.Or(trimErr, readErr)
 }
 
-// warnOfFuture warns once if the oldest object, at start, stays because of a timestamp in the
-// future. The log can't do that, because it no longer has the file.
+// warnOfFuture warns once if the oldest object, at start, stays because of a timestamp in the future. The local log
+// can't give this warning, because it no longer has the file.
 func (j *job) warnOfFuture(v objformat.View, start int64, now time.Time, scheduled time.Duration) {
 	o, err := v.At(start)
 	if err != nil || o.Aged-now.UnixMilli() <= max(seal.PlausibleSpread, scheduled.Milliseconds()) || o.To == j.warnedTo {

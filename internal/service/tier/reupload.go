@@ -13,19 +13,20 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
-// recheckIntervals is after how many intervals of Check a job looks whether lost objects are back.
+// recheckIntervals is the number of Check intervals after which a job checks whether lost objects have reappeared.
 const recheckIntervals = 10
 
 // gaps describes the listed offsets whose objects are missing, and can't be uploaded again.
 type gaps struct {
 	found bool
 	from  int64 // the first of these offsets
-	// lost counts those that this replica's files lack too, and lostTo is the end of the last of them.
+	// lost counts the missing offsets that this replica's files lack too, and lostTo is the offset after the last of
+	// them.
 	lost, lostTo int64
 }
 
-// add notes that the offsets [from, to) are missing in the bucket. The calls come in the order of
-// the offsets. serves says that replicas rely on the list, so that those below localStart are lost.
+// add notes that the offsets [from, to) are missing in the bucket. The calls come in the order of the offsets. serves
+// says that replicas rely on the list, so that the missing offsets below localStart are lost.
 func (g *gaps) add(from, to, localStart int64, serves bool) {
 	if !g.found {
 		g.found = true
@@ -40,9 +41,10 @@ func (g *gaps) add(from, to, localStart int64, serves bool) {
 // canRelist reports whether new objects can close the gaps, because this replica has all their records.
 func (g *gaps) canRelist() bool { return g.found && g.lost == 0 }
 
-// reuploadMissing looks for listed objects that the bucket lacks, if there may be some. It uploads them again under
-// their names, which repairs the backups too. If the local files give other bytes but have the records, it lists new
-// objects. Otherwise it reports the loss, until the objects are back or the log starts after them.
+// reuploadMissing looks for listed objects that the bucket lacks, if there is reason to suspect any. It uploads them
+// again under their old names, which repairs the backups too. If the local files have the records but can't reproduce
+// the same bytes, it puts new objects into the list. Otherwise it reports the loss, until the objects reappear or the
+// log start offset passes them.
 func (j *job) reuploadMissing(ctx context.Context) error {
 	suspect := j.suspect.Swap(false)
 	if due := j.recheckIsDue(); !due && !suspect {
@@ -82,7 +84,7 @@ func (j *job) lossError(g gaps) error {
 	if g.lostTo == 0 {
 		return nil
 	}
-	// A restore lists the objects that its origin lacked. They look like those that were lost later.
+	// A restore lists even the objects that its origin lacked, so they can't be told from objects that were lost later.
 	copied := j.origin != nil && !j.restoresInPlace()
 	where := fmt.Sprint(j.t.Folder())
 	if copied {
@@ -102,8 +104,8 @@ func (j *job) lossError(g gaps) error {
 	return err
 }
 
-// relist replaces the objects of next from an offset on. If no replica relies on the list, it only
-// empties it, and later rounds upload the whole log again.
+// relist replaces the objects of next from an offset on. If no replica relies on the list, relist only empties the
+// list, and later rounds upload the whole log again.
 func (j *job) relist(ctx context.Context, next *objformat.List, from int64) error {
 	end := next.End
 	kept := *next

@@ -12,7 +12,7 @@ import (
 // savedShares describes the state of share groups that a job has saved last, with a list.
 type savedShares struct {
 	checksum   [sha256.Size]byte
-	comparedAt time.Time // with the partition's
+	comparedAt time.Time // when the saved state was last compared with the partition's current state
 }
 
 // saveShares saves a new version of the list if only the state of share groups has changed. It does
@@ -25,7 +25,8 @@ func (j *job) saveShares(ctx context.Context) error {
 	return j.saveChangedShares(ctx, j.t.Saved().Shares)
 }
 
-// saveChangedShares saves a new version of the list with a state of share groups, unless the last one has it.
+// saveChangedShares saves a new version of the list with the given share group state, unless the last saved list
+// already has that state.
 func (j *job) saveChangedShares(ctx context.Context, shares []byte) error {
 	if sha256.Sum256(shares) == j.shares.checksum {
 		j.shares.comparedAt = j.s.Clock.Now()
@@ -40,7 +41,7 @@ func (j *job) saveChangedShares(ctx context.Context, shares []byte) error {
 }
 
 // sharesFor returns the state of share groups with which the present list is saved. A topic that is not tiered keeps
-// that of its last backup, because the output for records that were processed later is in no backup either.
+// the state from its last backup, because the output for records that were processed later is in no backup either.
 func (j *job) sharesFor(ctx context.Context, present objformat.Saved) ([]byte, error) {
 	if present.Shares == nil || j.t.Config().Tiering.Enabled {
 		return present.Shares, nil

@@ -21,7 +21,7 @@ type BucketState struct {
 	// could not be read, the other fields are those of the last read that succeeded.
 	Err error
 
-	marks []string // the names in objformat.Owners
+	marks []string // the names of the claims, presence marks and fencing objects in objformat.Owners
 }
 
 // refreshTimeout bounds a Refresh. It allows for one request that gets no answer.
@@ -52,7 +52,7 @@ func (s *Service) Refresh(ctx context.Context) *BucketState {
 		s.fenceAncestors(limited, &state)
 		state.Err = s.showPresence(limited, &state)
 	case errors.Is(err, errRecovered):
-		// The recovery may be a drill on a copy of this node's disk, which must not keep the bucket.
+		// The recovery may be a drill on a copy of this node's disk, and such a copy must not go on using the bucket.
 		state.Err = cmp.Or(s.showPresence(limited, &read), err)
 	case errors.Is(err, errCopied):
 		s.presence.written = false // The fencing object about the copy explains a missing mark too.

@@ -23,8 +23,8 @@ type referrer interface {
 
 // references are the lists that protect objects from garbage collection.
 type references struct {
-	version int64      // of base
-	base    referrer   // the list by which the folder is swept
+	version int64      // the version of base
+	base    referrer   // the partition's own list, on which the sweep is based
 	pins    []referrer // the lists of backups
 }
 
@@ -41,8 +41,9 @@ const (
 
 // classifyObject decides whether a sweep deletes an object, of which only the name is known.
 //
-// Only the list of an object's own version can add it. So if the object is not newer than the base and the base lacks
-// it, no later list has it. That holds even if the sweeping leader is deposed.
+// An object's name contains a list version, and only the list of that version can add the object. So if the object is
+// not newer than the base and the base lacks it, no later list has it. That holds even if the sweeping leader is
+// deposed.
 func classifyObject(o objformat.Object, refs references) (reachability, error) {
 	if o.Version > refs.version {
 		return newer, nil
@@ -57,7 +58,7 @@ func classifyObject(o objformat.Object, refs references) (reachability, error) {
 	for _, pin := range refs.pins {
 		named, err := pin.Names(o)
 		if errors.Is(err, objstore.ErrMissing) {
-			return pinned, nil // The backup lacks a page, so the object stays until the backup goes.
+			return pinned, nil // A page of the pin is missing, so the object stays until the backup is deleted.
 		}
 		if err != nil {
 			return undecided, err

@@ -97,7 +97,7 @@ func (j *job) scheduleSweep(ctx context.Context, cfg *partition.TopicConfig, pin
 
 // listUsers says who needs the objects of a list.
 type listUsers struct {
-	replicas  bool // they may lack the files of listed records
+	replicas  bool // replicas may have deleted their files for listed records
 	tiering   bool // the topic has remote.storage.enable
 	companion bool // see job.companion
 	pin       bool // a backup is waiting for the list

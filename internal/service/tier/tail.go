@@ -19,8 +19,8 @@ type ending struct {
 	aborted  []seal.Aborted
 }
 
-// endTransactions commits the open transactions of the producers in commits, which is sorted, and
-// aborts the others. The markers get a leader epoch.
+// endTransactions commits the open transactions of the producers in commits, which is sorted, and aborts the others.
+// The markers get the given leader epoch.
 func endTransactions(cut *partition.Cut, commits []int64, epoch int32) (*ending, error) {
 	e := &ending{from: cut.End, to: cut.End}
 	for _, open := range cut.Open {
@@ -49,8 +49,8 @@ func markerFor(open partition.ProducerState, commit bool, offset int64, epoch in
 	return batch, nil
 }
 
-// abortedBelow returns the aborted transactions for the index of an object that ends at an offset.
-// inLog are those that the log has for it. They stay as they are if e is nil.
+// abortedBelow returns the aborted transactions for the index of an object that ends at the offset to. inLog holds the
+// aborted transactions that the log has for that object, and is returned unchanged if e is nil.
 func (e *ending) abortedBelow(to int64, inLog []seal.Aborted) []seal.Aborted {
 	if e == nil {
 		return inLog
@@ -64,16 +64,17 @@ func (e *ending) abortedBelow(to int64, inLog []seal.Aborted) []seal.Aborted {
 	return all
 }
 
-// addTail extends a copy of the list from a cut's stable offset to its end, and adds a marker for
-// each open transaction. Only the backup's pin names these objects.
+// addTail extends a copy of the list from a cut's stable offset to its end, and adds a marker for each open
+// transaction. Only the backup's pin names these objects.
 //
-// They bear the next version. A sweep that could delete them therefore begins with a later list,
-// and finds the pin.
+// The objects are named with the list's next version. A sweep that could delete them therefore begins with a later
+// list, and finds the pin.
 func (j *job) addTail(ctx context.Context, list *objformat.List, cut *partition.Cut, commits []int64) error {
 	if len(cut.Open) == 0 {
 		return nil
 	}
-	// The markers take the offsets of other records, so they get an epoch of the restored partition.
+	// In the live log the markers' offsets belong to other records, so the markers get a leader epoch of the restored
+	// partition.
 	epoch := int32(j.term + metadata.RecoveryGap)
 	e, err := endTransactions(cut, commits, epoch)
 	if err != nil {

@@ -3,6 +3,20 @@
 // backups (pins), garbage-collects unreferenced objects (sweeps), and fills restored partitions.
 // docs/internals/bucket.md explains why these steps lose nothing.
 //
+// A partition's objects are stored under a key prefix, its folder. A long list keeps entries in separate objects,
+// called pages. Each change of a list gets a higher version, is committed through Raft, and is then saved to the
+// bucket; the sequence of versions is the partition's history. A restored partition's origin is the topic and list that
+// it is filled from.
+//
+// A backup briefly pauses all writes (a hold), and each leader records the state of its log at that point (a cut).
+// While a partition keeps a cut, retention and compaction do not remove the cut's records. The cut's tail is its part
+// beyond the last stable offset.
+//
+// A claim is an object that names the cluster which owns the bucket. A mark is an object by which a process shows that
+// it runs. Marks reveal a copy of the cluster, which is a second cluster started from copied data directories. A
+// fencing object forbids a cluster to write to the bucket. An incarnation is the random number that a cluster gets from
+// a disaster recovery. Tick, Check, Grace and DeleteDelay are fields of Limits.
+//
 // Each partition that is led here and uses the bucket has a job. Workers run the jobs in rounds, and no job has two
 // rounds at a time. A job ends with its leader's term, and keeps nothing that its successor needs.
 //

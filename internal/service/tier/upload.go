@@ -68,9 +68,9 @@ func (j *job) uploadUpTo(ctx context.Context, next *objformat.List, end int64) e
 
 func always(_, _ int64) bool { return true }
 
-// uploadObjects uploads up to objectsPerCommand objects at the same time, and adds them to next.
-// They have the records from the end of next on, below limit. wanted is asked before each object.
-// tail is nil unless they are a backup's own.
+// uploadObjects uploads up to objectsPerCommand objects at the same time, and adds them to next. They have the records
+// from the end of next on, below limit. wanted is asked before each object. tail is nil unless the objects belong only
+// to a backup (see addTail).
 func (j *job) uploadObjects(
 	ctx context.Context, next *objformat.List, limit int64, wanted func(from, limit int64) bool, tail *ending,
 ) error {
@@ -102,8 +102,8 @@ func (j *job) uploadObjects(
 	return j.describe(next)
 }
 
-// nextObject waits for a buffer, and builds the object that begins at from in it. Unless there is
-// an error, the caller must give data to Service.buffers.
+// nextObject waits for a buffer, and uses it to build the object that begins at the offset from. Unless there is an
+// error, the caller must give data to Service.buffers.
 func (j *job) nextObject(ctx context.Context, from, limit int64, tail *ending) (o objformat.Object, data []byte, err error) {
 	if j.s.Busy() {
 		_ = clock.Sleep(ctx, j.s.Clock, j.s.Tick/4) // The upload notices the end of ctx.
@@ -120,7 +120,8 @@ func (j *job) nextObject(ctx context.Context, from, limit int64, tail *ending) (
 	return o, data, nil
 }
 
-// describe completes a list with the leader epochs and the holes of its records.
+// describe adds the leader epochs of the listed records to next, and the offset below which compaction may have left
+// gaps (Holes).
 func (j *job) describe(next *objformat.List) error {
 	return j.t.Local(func(l *segment.Log) error {
 		epochs := next.Epochs.With(segment.Uploads{Log: l}.Epochs()).From(next.Start)
@@ -153,8 +154,8 @@ func (j *job) addObjects(ctx context.Context, next *objformat.List, objects ...o
 	return nil
 }
 
-// buildObject makes an object of the local batches from an offset on, below limit. They have at
-// most maxBytes, unless there is only one. It uses the memory of buf if that is large enough.
+// buildObject makes an object of the local batches from an offset on, below limit. The batches total at most maxBytes,
+// unless a single batch is larger. It uses the memory of buf if that is large enough.
 func (j *job) buildObject(buf []byte, from, limit, maxBytes int64, tail *ending) (o objformat.Object, data []byte, err error) {
 	err = j.t.Local(func(l *segment.Log) error {
 		batches, to, err := readBatches(l, buf, from, limit, maxBytes)
@@ -177,7 +178,7 @@ func (j *job) buildObject(buf []byte, from, limit, maxBytes int64, tail *ending)
 	return o, data, nil
 }
 
-// ageOf returns objformat.Object.Aged for a new object.
+// ageOf returns the timestamp from which retention measures a new object's age (objformat.Object.Aged).
 func (j *job) ageOf(o objformat.Object) int64 {
 	if o.Newest < 0 { // The records have no timestamps.
 		return j.s.Clock.Now().UnixMilli()

@@ -13,7 +13,7 @@ const companionInterval = 10 * time.Minute
 // uploadPlan says what a round uploads.
 type uploadPlan struct {
 	due   bool  // some records should be uploaded now
-	limit int64 // only records below this offset may be
+	limit int64 // only records below this offset may be uploaded
 }
 
 // backlog describes the records that the bucket lacks.
@@ -122,6 +122,7 @@ func (j *job) worthAnObject(from, limit int64) bool {
 	return from < j.goal || bytesFrom(j.t, from)-bytesFrom(j.t, limit) >= j.s.ObjectBytes
 }
 
+// setDue records since when an upload has been due, or clears that time.
 func (j *job) setDue(due bool) {
 	j.s.mu.Lock()
 	defer j.s.mu.Unlock()

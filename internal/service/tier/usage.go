@@ -63,7 +63,7 @@ func (j *job) report(u *adminapi.BucketUsage) {
 
 // bytesFrom returns about how many local bytes follow an offset.
 func bytesFrom(t *partition.Tier, offset int64) (n int64) {
-	_ = t.Local(func(l *segment.Log) error { // A closed replica has none.
+	_ = t.Local(func(l *segment.Log) error { // A closed replica counts as 0 bytes.
 		n = segment.Uploads{Log: l}.BytesFrom(offset)
 		return nil
 	})

@@ -39,15 +39,16 @@ type Rule struct {
 	ACL auth.ACL
 }
 
-// Switch is something that is on or off, and off in the beginning.
+// Switch is the history of whether a user or an ACL exists (on) or not (off). It starts as off.
 type Switch struct {
 	flips []flip
-	// Unsure is true if a request for the last change may still be under way, because an attempt
-	// was not answered. Its opposite can't be asked for then.
+	// Unsure is true if a request for the last change may still be under way, because an attempt was not answered. The
+	// administrator must not request the opposite change then.
 	Unsure bool
 }
 
-// flip turns a switch between two times. ended is zero while there is no answer.
+// flip is a change of a Switch, which took effect between begun and ended. ended is zero until the change is
+// acknowledged.
 type flip struct {
 	on           bool
 	begun, ended time.Time
@@ -98,7 +99,7 @@ func (r *Rule) covers(op auth.Operation, kind auth.ResourceType, name string) bo
 // may returns whether the user was certainly allowed something during the whole time, and whether
 // it was certainly forbidden.
 func (u *User) may(op auth.Operation, kind auth.ResourceType, name string, from, to time.Time) (allowed, forbidden bool) {
-	granted, denied := false, false // certainly
+	granted, denied := false, false // true only if certain for the whole time
 	maybeGranted, maybeDenied := false, false
 	for _, r := range u.Rules {
 		if !r.covers(op, kind, name) {
@@ -116,8 +117,7 @@ func (u *User) may(op auth.Operation, kind auth.ResourceType, name string, from,
 	return allowed, forbidden
 }
 
-// window returns the first time whose permissions may still count for a request that a user has
-// sent.
+// window returns the earliest time whose permissions a node may still apply to a request that the user sent at sent.
 func (a *Access) window(u *User, sent time.Time) time.Time {
 	if u.AtOnce {
 		return sent
@@ -125,7 +125,7 @@ func (a *Access) window(u *User, sent time.Time) time.Time {
 	return sent.Add(-a.Bound)
 }
 
-// slowest is how much longer a duration takes by the slowest clock of a machine.
+// slowest is the factor by which a duration is stretched on the machine with the slowest clock.
 const slowest = 10.0 / 7
 
 // NewAccess returns an Access without users. bound is how old the metadata of a node may be, by its
@@ -139,7 +139,7 @@ func NewAccess(w *Model, bound time.Duration) *Access {
 func (a *Access) CheckAuthorization(u *User, op auth.Operation, kind auth.ResourceType, name string, sent time.Time, refused bool, where string) {
 	from := a.window(u, sent)
 	if a.Enforced.IsZero() || from.Before(a.Enforced) {
-		return // ACLs did not count on every node
+		return // Not every node enforced ACLs yet.
 	}
 	switch allowed, forbidden := u.may(op, kind, name, from, a.w.Clock.Now()); {
 	case refused && allowed:

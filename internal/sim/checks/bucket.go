@@ -64,10 +64,9 @@ func ReadTiers(s *engine.Store, p *partition.Partition) ([]byte, error) {
 type Bucket struct {
 	w       *Model
 	store   *engine.Store
-	named   map[string][]string // the objects of the lists that were read
+	named   map[string][]string // the object keys in each object list that was read, by the list's key
 	checked map[string]bool     // the keys of the manifests that checkMoments has read
-	// Ordered has, for each backup that a client has asked for, the partitions' AckedEnd before
-	// that.
+	// Ordered has, by backup name, each partition's AckedEnd just before a client requested that backup.
 	Ordered map[string]map[*Partition]int64
 }
 
@@ -76,9 +75,9 @@ func NewBucket(w *Model) *Bucket {
 	return &Bucket{w: w, store: w.Config.Store, named: map[string][]string{}, checked: map[string]bool{}, Ordered: map[string]map[*Partition]int64{}}
 }
 
-// needed returns the lists whose objects must exist, by the key or replica that has them: the
-// latest applied one, the newest saved one, and those of backups. With all, pins that no manifest
-// names count too.
+// needed returns the partition's object lists whose objects must exist: the newest list in the store, any newer list
+// that a replica has applied, and the pins of backups. keys has a name for each list, which is its object key if it is
+// in the store. If all is true, pins that no manifest names are included.
 func (b *Bucket) needed(t *metadata.Topic, p *metadata.Partition, all bool) (keys []string, lists []objformat.List) {
 	ctx, f := context.Background(), objformat.FolderOf(t.ID, p.Index)
 	newest, _ := objformat.Highest(ctx, b.store, f.Key(objformat.Lists))
@@ -133,7 +132,7 @@ func (b *Bucket) Check() {
 	b.each(func(p *Partition, t *metadata.Topic, part *metadata.Partition) {
 		keys, lists := b.needed(t, part, false)
 		for i, key := range keys {
-			if b.named[key] == nil || b.w.Healed { // then the pages are read again
+			if b.named[key] == nil || b.w.Healed { // After healing, read each list again.
 				b.read(p, key, viewIn(b.store, objformat.FolderOf(t.ID, p.Index), &lists[i]))
 			}
 			for _, object := range b.named[key] {
@@ -223,8 +222,8 @@ func (b *Bucket) modelOf(topic string, index int32) *Partition {
 	return nil
 }
 
-// CheckRestored compares the leaders of a restored cluster, which has the store s, with this
-// cluster. from is the name of the backup in the store origin.
+// CheckRestored compares the partition leaders of a restored cluster with the model of the original cluster. s is the
+// restored cluster's object store. from names the backup, which is in the store origin.
 func (b *Bucket) CheckRestored(s *engine.Store, leaders []*partition.Partition, origin *engine.Store, from string) {
 	var backup *moment
 	if from != objformat.Newest {
@@ -255,7 +254,7 @@ func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Parti
 	case err != nil, hw < b.Ordered[from][p], v.LastStable() != hw, w.Rules.RetainedBytes <= 0 && start > p.RequestedStart:
 		w.Fail("%s, %s: it has [%d, %d), is stable up to %d, and %d were acknowledged before (%v)", p, where, start, hw, v.LastStable(), b.Ordered[from][p], err)
 	case p.Topic == TransactionTopic:
-		if from == objformat.Newest { // A backup aborts those that were committed after its moment.
+		if from == objformat.Newest { // A backup aborts transactions that committed after its point in time.
 			b.checkRestoredTransactions(p, s, v, where)
 		}
 	case p.Compacted != nil:

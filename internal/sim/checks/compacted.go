@@ -23,7 +23,7 @@ type compactedModel struct {
 	// unplaced are the batches whose offset is not known. They may be in the log, and replace
 	// earlier records.
 	unplaced        map[*Batch]bool
-	unplacedInOrder []*Batch // the same, oldest first
+	unplacedInOrder []*Batch // the unplaced batches, oldest first
 }
 
 type producerSeq struct {
@@ -224,8 +224,8 @@ func (w *Model) mayMiss(p *Partition, k placedRecord, where string) {
 	}
 }
 
-// certainPart returns how much of d has certainly passed when the clock of a node says that d has.
-// If clocks jump, by up to a minute, that is nothing for a short d.
+// certainPart returns how much simulated time has certainly passed when a node's clock has advanced by d. Clocks may
+// jump by up to a minute, so the result is 0 for a short d once a clock fault has occurred.
 func (w *Model) certainPart(d time.Duration) time.Duration {
 	switch {
 	case d >= time.Hour:

@@ -13,16 +13,16 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// consumerState is a group by the consumer protocol, which is Kafka's next generation of the
-// rebalance protocol (KIP-848), as its records in __consumer_offsets have it. They are decoded here
-// by Kafka's schema, and not by the code that wrote them.
+// consumerState is the state of a group that uses the consumer protocol (KIP-848), according to its records in
+// __consumer_offsets. The checks decode these records by Kafka's schema, independently of the code that wrote them.
 type consumerState struct {
 	g       *Group
-	epoch   int32 // of the group, 0 if it is none
+	epoch   int32 // the group epoch, 0 if this is not a consumer group
 	members map[string]*groupMemberRecord
 	current map[string]*currentAssignment
 	owners  map[*Partition]string // members that have a partition assigned, or have not given it back yet
-	// told are the assignments that were written for a member in an epoch, and that it may be told.
+	// told has, for each member and epoch, the assignments that are in the log, formatted by PartitionNames. A
+	// coordinator may send a member only these assignments.
 	told map[toldEpoch]map[string]bool
 	// lastRequest is the last request of each member that was accepted. leaving are the members
 	// that have left.
@@ -208,13 +208,12 @@ func (n *consumerState) written(member string, r *consumerRecord) {
 	n.told[k][PartitionNames(r.current.assigned)] = true
 }
 
-// toldClassic returns whether an assignment is that of a member of a consumer group that uses the
-// classic protocol.
+// toldClassic reports whether the log has this assignment for a classic-protocol member of a consumer group.
 func (n *consumerState) toldClassic(member string, generation int32, assignment []byte) bool {
 	return n.told[toldEpoch{member, generation}][PartitionNames(n.g.PartitionsOf(assignment))]
 }
 
-// has returns whether a batch contains a record of a group that is of a kind and no tombstone.
+// has reports whether the batch contains a record of the given group and kind that is not a tombstone.
 func (b *groupBatch) has(g *Group, kind uint8) bool {
 	return slices.ContainsFunc(b.entries, func(e groupEntry) bool { return e.g == g && e.kind == kind && !e.tombstone() })
 }
@@ -308,8 +307,8 @@ func (n *consumerState) assign(at int64, member string, c *currentAssignment, ha
 	w.Counts["steps of members of consumer groups"]++
 }
 
-// mayRemove returns why a member must not be removed by a batch, or "". It may be if it has left,
-// was replaced, or its session has ended.
+// mayRemove returns why a member must not be removed by a batch, or "". A member may be removed if it has left, was
+// replaced, or its session has ended.
 func (n *consumerState) mayRemove(member string, b *groupBatch) (why string) {
 	w, m := n.g.w, n.members[member]
 	if m != nil && m.instance != "" {
@@ -326,8 +325,8 @@ func (n *consumerState) mayRemove(member string, b *groupBatch) (why string) {
 	}
 	silent := w.Clock.Now().Sub(m.since)
 	if t, ok := n.lastRequest[member]; ok {
-		// The other coordinator may have lost its leadership by then. The one that removes the
-		// member does not know of that request.
+		// If another coordinator accepted the last request, that coordinator may already have lost its leadership. The
+		// coordinator that removes the member does not know of the request.
 		if silent = w.Clock.Now().Sub(t.at); t.by != b.by {
 			w.Counts["members expired that another coordinator had heard of"]++
 			return ""

@@ -78,4 +78,17 @@
 //
 // Within a bound after the last fault, topics can be created, every partition takes writes, every
 // group has consumed everything, every transactional producer commits, and replicas are equal.
+//
+// # Terms
+//
+//   - To heal the cluster is to end all faults. A violation is a failed check, and ends the run.
+//   - Permanent topics exist for the whole run. Transient topics are created and deleted during the run.
+//   - An image is a node's view of the cluster metadata. A move is a partition reassignment.
+//   - A node is unrecoverable when disk corruption has stopped it permanently.
+//   - A data directory is retired once the cluster has removed or replaced it.
+//   - A classic group uses JoinGroup and SyncGroup. A consumer group uses the protocol of KIP-848.
+//   - A tag is the unique number that the simulator gives a transaction, and writes into its records.
+//   - A job is a record for a share group with per-key ordering and delayed delivery.
+//   - The bucket is the cluster's object store. An object list names the objects that hold a partition's log. A pin is
+//     an object list that is saved for a backup. A backup's manifest names the pin of each partition.
 package checks

@@ -15,9 +15,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// GroupLogs check the coordinators' writes to __consumer_offsets, their reads from it, and their
-// answers to members. The order of that log is the truth about groups: everything that a member is
-// told must be in it by then.
+// GroupLogs check the coordinators' writes to __consumer_offsets, their reads from it, and their answers to members. The
+// order of that log is authoritative: everything that a coordinator tells a member must already be in the log.
 type GroupLogs struct {
 	w          *Model
 	Groups     []*Group
@@ -31,11 +30,10 @@ type groupLoadOf struct {
 	partition int32
 }
 
-// groupLoad is how a coordinator has last read a partition of __consumer_offsets from its beginning
-// to its end.
+// groupLoad describes the last time that a coordinator loaded a partition of __consumer_offsets.
 type groupLoad struct {
-	began, done time.Time        // done is that of the time before, or zero, until the coordinator has finished
-	keys        map[string]int64 // that were read, with the last offset of each; nil when the coordinator has finished
+	began, done time.Time        // while a load is running, done is zero or belongs to the previous load
+	keys        map[string]int64 // the last offset of each key read; nil once the load has finished
 }
 
 func newGroupLogs(w *Model) *GroupLogs {
@@ -69,8 +67,8 @@ type groupLog struct {
 	// were compacted away before they were seen, and there may have been tombstones among them.
 	last    map[string]groupKeyAt
 	hasGaps bool
-	// thinned has the offsets of batches that were compacted before they were first seen. A slow
-	// coordinator that wrote one may still report it whole.
+	// thinned has the offsets of batches that were compacted before they were first seen. A slow coordinator that wrote
+	// such a batch may still report it with all its records.
 	thinned []int64
 }
 
@@ -85,14 +83,14 @@ type groupKeyAt struct {
 type groupBatch struct {
 	base, end int64
 	stamp     int64           // the clock of the coordinator that wrote it, in ms since 1970
-	by        *engine.Process // the process that wrote it; nil if it was read
-	index     int32           // of the partition
+	by        *engine.Process // the process that wrote the batch; nil if the batch was only seen in a read
+	index     int32           // the partition of __consumer_offsets
 	at        time.Time       // when it was written, in simulated time; zero if it was read
 	entries   []groupEntry
 }
 
-// groupEntry is a record: an offset, a classic group, or a part of a consumer group. Without any of
-// these it is a tombstone, and without a key the marker of a transaction.
+// groupEntry is a decoded record: a committed offset, a classic group, or a part of a consumer group. If offset, group
+// and consumer are all nil, the record is a tombstone. If it has no key either, it is a transaction marker.
 type groupEntry struct {
 	g        *Group // nil if the group is not one of the simulator's
 	kind     uint8
@@ -100,11 +98,11 @@ type groupEntry struct {
 	what     string
 	delta    int64
 	sum      uint64
-	part     *Partition // of an offset
+	part     *Partition // the partition that a committed offset is for
 	offset   *OffsetOp
-	stamp    int64 // of the commit
+	stamp    int64 // the commit timestamp
 	group    *kmsg.GroupMetadataValue
-	member   string // of a consumer group
+	member   string // the member id, in a record of a consumer group
 	consumer *consumerRecord
 }
 
@@ -148,8 +146,7 @@ func (l watchedLog) EndTransaction(term uint64, e partition.Ending, done func(in
 	l.Log.EndTransaction(term, e, l.watch(&groupBatch{end: 1, entries: []groupEntry{{}}}, done))
 }
 
-// watch returns the function that gets the outcome of writing a batch, which it checks if it was
-// written.
+// watch wraps done, the callback of an append, so that the batch is checked if the append succeeds.
 func (l watchedLog) watch(b *groupBatch, done func(int64, error)) func(int64, error) {
 	b.by, b.index, b.at = l.p, l.index, l.logs.w.Clock.Now()
 	return func(base int64, err error) {
@@ -252,8 +249,7 @@ func (l *groupLog) add(b *groupBatch) {
 	}
 }
 
-// applyKnown applies the batches that follow the known part of the log. Up to offset to it skips
-// missing batches.
+// applyKnown applies the batches that follow the known part of the log. It skips missing batches below the offset `to`.
 func (l *groupLog) applyKnown(to int64) {
 	for {
 		b := l.notApplied[l.next]
@@ -348,8 +344,8 @@ func (s *GroupLogs) entry(r record.Record) (e groupEntry, err error) {
 			e.group = new(kmsg.GroupMetadataValue)
 			err = e.group.ReadFrom(r.Value)
 		}
-	case 10, 11, 12, 13, 14, 15: // of share groups, which are checked by what they deliver
-	case 17, 19, 20, 21, 22, 23: // of streams groups, which are checked by what members are told
+	case 10, 11, 12, 13, 14, 15: // Share groups are checked by the records that they deliver.
+	case 17, 19, 20, 21, 22, 23: // Streams groups are checked by the responses to their members.
 	default:
 		err = s.consumerEntry(&e, r)
 	}
@@ -372,7 +368,7 @@ type generation struct {
 	downgraded bool
 }
 
-// takes reports whether a member may commit with a generation that it was told.
+// takes reports whether the group may accept a member's offset commit with the given generation.
 func (g *Group) takes(member string, generation int32) bool {
 	now := g.generations[g.Generation]
 	return generation == g.Generation ||
@@ -419,7 +415,9 @@ func (s *GroupLogs) applyOffset(at int64, g *Group, e *groupEntry, hasGaps bool)
 		w.Fail("%s: %s has committed %s at offset %d in generation %d, and is no member of it", g.Name, o.Member, o.part, at, g.Generation)
 	}
 	w.Log("%s: commit %d of %s: offset %d in generation %d at %d, given up or late: %v", g.Name, o.ID, o.part, o.Offset, o.generation, at, o.Late)
-	if o.Late { // members commit again only when they have consumed more, and there may be nothing left
+	// A late commit may overwrite a newer offset. Members normally commit only after consuming more, and there may be
+	// nothing left to consume, so make them commit again.
+	if o.Late {
 		for _, m := range g.Members {
 			m.CommitAgain(o.part)
 		}
@@ -510,7 +508,7 @@ func (g *Group) CheckJoin(r *kmsg.JoinGroupResponse) {
 	gen := g.generations[r.Generation]
 	g.toldOf[r.MemberID] = r.Generation
 	switch {
-	case gen != nil && g.replaced[r.MemberID] != nil: // the member has been replaced since, and is told the state of before
+	case gen != nil && g.replaced[r.MemberID] != nil: // The member was replaced meanwhile, and gets the earlier state.
 	case g.consumer.told[toldEpoch{r.MemberID, r.Generation}] != nil:
 		g.w.Counts["joins of classic members of a consumer group"]++
 	case gen == nil:

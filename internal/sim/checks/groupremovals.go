@@ -11,7 +11,7 @@ import (
 // Removal is a request to remove the offset of one partition, or a group with all its offsets.
 type Removal struct {
 	part       *Partition // nil for the whole group
-	call, back int64
+	call, back int64      // the logical times (Group.tick) of the request and the response
 	Refused    bool
 }
 
@@ -77,7 +77,7 @@ func (g *Group) offsetRemoved(part *Partition, at int64) {
 	g.tick++
 	o := &OffsetOp{ID: len(g.ops) + 1, part: part, removal: true, Offset: -1, generation: -1, back: g.tick, at: at, applied: true, version: g.versions(part) + 1}
 	if before := g.state[part]; before != nil {
-		o.call = before.call // it follows that call in the log
+		o.call = before.call // The removal follows the previous operation in the log.
 	}
 	g.ops = append(g.ops, o)
 	g.state[part], g.removed[part] = o, o.version
@@ -88,7 +88,8 @@ func (g *Group) offsetRemoved(part *Partition, at int64) {
 func (g *Group) removeClassic(at int64, b *groupBatch, hasGaps bool) {
 	gen := g.generations[g.Generation]
 	lives := gen != nil && len(gen.members) > 0
-	if lives && b.has(g, kindEpoch) { // the epochs of such a group continue its generations; without members they start over
+	// An upgraded group's epochs continue from its last generation. A group without members starts over instead.
+	if lives && b.has(g, kindEpoch) {
 		g.w.Counts["groups upgraded"]++
 		g.statics, gen.upgraded = nil, true
 		return

@@ -26,7 +26,7 @@ type Group struct {
 	syncedIn    map[string]int32         // the last generation in which each member was told its assignment
 	formedAt    time.Time                // when Generation was first seen in the log
 	state       map[*Partition]*OffsetOp // the last commit of each partition, or its removal
-	consumer    *consumerState           // the group by the consumer protocol
+	consumer    *consumerState           // the group's state under the consumer protocol
 	removals    []*Removal               // requests to remove offsets, oldest first
 	removed     map[*Partition]int       // version of the last removal of each partition's offset
 	// holders are the members that may use each partition, according to their assignments and their
@@ -52,7 +52,7 @@ type Member interface {
 type MemberState struct {
 	Name, ID   string
 	Generation int32
-	Positioned bool // it has its assignment in that generation, and knows where to go on
+	Positioned bool // it has its assignment in that generation, and has fetched its committed offsets
 	Owned      []*Partition
 }
 
@@ -64,18 +64,18 @@ type OffsetOp struct {
 	read       bool
 	Offset     int64
 	generation int32  // of the member that commits
-	Member     string // that commits; empty if a client commits which is no member
+	Member     string // the committing member; empty if the client is not a member
 	removal    bool
 	stamp      int64     // timestamp of a commit, by the clock of its coordinator
 	begun      time.Time // in simulated time
-	call, back int64
-	unknown    bool // there is no answer, or the answer leaves the outcome open
+	call, back int64     // the logical times (Group.tick) of the request and the response
+	unknown    bool      // there is no answer, or the answer leaves the outcome open
 	Refused    bool
 	// Late is true if the member does not wait for the answer any more. The commit may be written
 	// after later ones, or after the member has fetched offsets again.
 	Late bool
-	seen int // of a fetch: the id of the commit that was found, 0: none
-	// Where the log has a commit.
+	seen int // for a fetch, the id of the commit that it returned, or 0
+	// The following fields locate a commit in the log.
 	at      int64 // offset, -1 if it is not there
 	applied bool
 	version int // number of the commits of the partition up to this one
@@ -91,7 +91,7 @@ func (w *Model) NewGroup(name string, parts []*Partition) *Group {
 	return g
 }
 
-// BeginOp adds an operation, whose outcome is unknown until end is called.
+// BeginOp adds an operation, whose outcome is unknown until EndOp is called.
 func (g *Group) BeginOp(part *Partition, offset int64, generation int32, read bool) *OffsetOp {
 	g.tick++
 	o := &OffsetOp{

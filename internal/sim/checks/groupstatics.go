@@ -12,8 +12,8 @@ import (
 type replacement struct {
 	id    string
 	since time.Time       // when it was written
-	by    *engine.Process // the process that wrote it; nil if it was read
-	index int32           // of the partition of __consumer_offsets
+	by    *engine.Process // the process that wrote the record; nil if the record was only seen in a read
+	index int32           // the partition of __consumer_offsets
 }
 
 // CheckAccepted checks a request that a coordinator has accepted: its member must not have been
@@ -49,7 +49,7 @@ func (r *replacement) knownTo(logs *GroupLogs, p *engine.Process, sent time.Time
 	return false
 }
 
-// currentID returns the member that has the place of a member, after all replacements.
+// currentID follows the replacements of a static member, and returns its latest member id.
 func (g *Group) currentID(id string) string {
 	for r, ok := g.replaced[id]; ok; r, ok = g.replaced[id] {
 		id = r.id
@@ -101,8 +101,8 @@ func (g *Group) mayMiss(member string, b *groupBatch) (why string) {
 	if g.consumer.leaving[member] || !ok || t.by != b.by {
 		return ""
 	}
-	// As in Kafka, a member that has joined and not synced goes after the rebalance timeout. That
-	// began before the generation was committed.
+	// As in Kafka, a member that has joined but not synced is removed after the rebalance timeout. That timeout started
+	// before the generation was committed.
 	joinedOnly := g.toldOf[member] == g.Generation && g.syncedIn[member] < g.Generation
 	if joinedOnly && g.w.Clock.Now().Sub(g.formedAt) >= g.w.certainPart(g.w.Rules.Rebalance)/2 {
 		return ""

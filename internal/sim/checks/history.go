@@ -27,15 +27,15 @@ const (
 	OpCreate TopicOpKind = iota
 	OpDelete
 	OpConfigure
-	opRead // of the metadata at the end
+	opRead // reads the metadata at the end of the run
 )
 
 // TopicOp is an operation on one topic name.
 type TopicOp struct {
 	name       string
 	kind       TopicOpKind
-	Value      int // of the configuration
-	call, back int64
+	Value      int   // the topic's retention.ms
+	call, back int64 // the logical times (History.tick) of the request and the response
 	outcome    metaOutcome
 	exists     bool // result of opRead
 }
@@ -50,7 +50,7 @@ const (
 	metaNothing // refused for a reason that says nothing about the topic
 )
 
-// Begin adds an operation, whose outcome is unknown until end is called.
+// Begin adds an operation, whose outcome is unknown until End is called.
 func (h *History) Begin(name string, kind TopicOpKind, value int) *TopicOp {
 	h.tick++
 	op := &TopicOp{name: name, kind: kind, Value: value, call: h.tick, back: math.MaxInt64, outcome: metaUnknown}
@@ -58,8 +58,8 @@ func (h *History) Begin(name string, kind TopicOpKind, value int) *TopicOp {
 	return op
 }
 
-// End enters the answer to an operation. Without one, err says why; sent says whether the request
-// has left its client.
+// End records the response to an operation. If there was no response, err says why. sent says whether the request left
+// the client.
 func (h *History) End(w *Model, op *TopicOp, code *kerr.Error, err error, sent bool) {
 	h.tick++
 	switch {
@@ -83,7 +83,7 @@ func (h *History) End(w *Model, op *TopicOp, code *kerr.Error, err error, sent b
 // register is the state of a topic name.
 type register struct {
 	exists bool
-	value  int // of the configuration, 0 if it was never set
+	value  int // the topic's retention.ms, 0 if it was never set
 }
 
 // step returns the states that an operation with this outcome may lead to. There are none if the

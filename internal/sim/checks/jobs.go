@@ -27,24 +27,24 @@ const (
 //   - In the end, each job that was written is finished.
 type Jobs struct {
 	w     *Model
-	Delay time.Duration // the group's
+	Delay time.Duration // the group's delivery delay
 	jobs  map[int64]*modelJob
 	holds map[string][]*JobHold // by key
 }
 
 type modelJob struct {
 	key             string
-	first, lastSent time.Time // when the first delivery arrived, and the fetch of the last one was sent
-	finishSent      time.Time // of the first acceptance or rejection
+	first, lastSent time.Time // when the first delivery arrived, and when the fetch for the last delivery was sent
+	finishSent      time.Time // when the first acceptance or rejection was sent
 	attempts        int16
 	unanswered      map[string]bool // the workers whose ack may still be on its way
 }
 
-// JobHold is one delivery.
+// JobHold is one delivery of a job, during which a worker holds the job's lock.
 type JobHold struct {
 	Offset int64
 	worker string
-	until  time.Time // its lock can't end before
+	until  time.Time // the earliest time at which the lock can expire
 }
 
 // NewJobs returns the model of a group with a delivery delay.
@@ -52,14 +52,14 @@ func NewJobs(w *Model, delay time.Duration) *Jobs {
 	return &Jobs{w: w, Delay: delay, jobs: map[int64]*modelJob{}, holds: map[string][]*JobHold{}}
 }
 
-// Written notes a job in the log. An empty key is none.
+// Written records that a job is in the log. An empty key means that the job has no key.
 func (m *Jobs) Written(offset int64, key string) {
 	if m.jobs[offset] == nil {
 		m.jobs[offset] = &modelJob{key: key, unanswered: map[string]bool{}}
 	}
 }
 
-// Delivered checks a job that a worker has got from a fetch, which it has sent at some time.
+// Delivered checks a job that a worker has received. sent is when the worker sent the fetch.
 func (m *Jobs) Delivered(worker string, sent time.Time, offset int64, key string, timestamp int64, attempt int16) *JobHold {
 	w, now := m.w, m.w.Clock.Now()
 	w.Log("%s gets job %d with key %q, attempt %d", worker, offset, key, attempt)
@@ -92,7 +92,8 @@ func (m *Jobs) Delivered(worker string, sent time.Time, offset int64, key string
 	return hold
 }
 
-// Answering notes that a worker gives a job up. finishes says that it accepts or rejects it.
+// Answering records that a worker is about to acknowledge a job, which ends its lock. finishes is true if the worker
+// accepts or rejects the job.
 func (m *Jobs) Answering(h *JobHold, finishes bool) {
 	j := m.jobs[h.Offset]
 	m.holds[j.key] = slices.DeleteFunc(m.holds[j.key], func(x *JobHold) bool { return x.worker == h.worker && x.Offset == h.Offset })
@@ -101,10 +102,11 @@ func (m *Jobs) Answering(h *JobHold, finishes bool) {
 	}
 }
 
-// Unanswered notes that an ack may yet arrive, and end a later lock of its worker.
+// Unanswered records that an ack got no response. The ack may still reach the broker, and end a later lock that the same
+// worker holds on the job.
 func (m *Jobs) Unanswered(h *JobHold) { m.jobs[h.Offset].unanswered[h.worker] = true }
 
-// Check is called once the group has no lag.
+// Check checks that every job was finished, in order for each key. It is called once the group has no lag.
 func (m *Jobs) Check() {
 	last := map[string]int64{}
 	for _, offset := range slices.Sorted(maps.Keys(m.jobs)) {
@@ -122,7 +124,8 @@ func (m *Jobs) Check() {
 	}
 }
 
-// mayBeExhausted allows for deliveries that no worker has seen.
+// mayBeExhausted reports whether the job may have reached the delivery limit. Half of the limit is enough, because some
+// deliveries never reach a worker.
 func (j *modelJob) mayBeExhausted() bool { return j.attempts >= JobAttempts/2 }
 
 func (j *modelJob) follows(before *modelJob) error {

@@ -23,21 +23,21 @@ import (
 type Model struct {
 	*engine.Cluster
 	Rules      Rules
-	Partitions []*Partition // of the topics that stay for the whole run
+	Partitions []*Partition // the partitions of the permanent topics
 	raftGroups map[uint64]*raftGroup
-	sent       map[uint64]*Batch // by number
+	sent       map[uint64]*Batch // by Batch.ID
 	next       uint64
 	Acked      int
 	ids        map[int64]bool // producer ids that clients were given
 	views      map[viewOf]*replicaView
 
-	votes     map[vote]uint64 // the candidate that got each
+	votes     map[vote]uint64 // the candidate that received each vote
 	moves     []*Move         // reassignments that were asked for, in the order asked
-	History   History         // of topics
+	History   History         // the operations on transient topics
 	Throttles *Throttles
 	GroupLogs *GroupLogs
 	Access    *Access // nil if ACLs are off
-	Quotas    *Quotas // nil if clients have none
+	Quotas    *Quotas // nil if the run has no client quotas
 	// Transactions are those of producers with transactional ids.
 	Transactions *Transactions
 	// TopicNames are the names of topics that groups consume, by topic id.
@@ -46,14 +46,14 @@ type Model struct {
 
 // Rules is the part of the configuration that the checks need.
 type Rules struct {
-	Keys          int           // of each compacted partition
+	Keys          int           // distinct keys in each compacted partition
 	MinLag        time.Duration // min.compaction.lag.ms
 	Tombstones    time.Duration // delete.retention.ms
 	RetainedBytes int64         // retention.bytes
-	Session       time.Duration // of members of groups
+	Session       time.Duration // the session timeout of group members
 	Rebalance     time.Duration // how long a coordinator waits for members to join
 	Retention     time.Duration // offsets.retention.minutes, though not in minutes
-	Balanced      bool          // partitions move by themselves, too
+	Balanced      bool          // the cluster also reassigns partitions automatically
 	Scripted      bool          // a Script writes, and there are no other clients
 	Forgets       bool          // all replicas may lose cached records (write.caching)
 }
@@ -77,11 +77,11 @@ type raftGroup struct {
 	name string
 	// leaders are the nodes that led the group, by term.
 	leaders map[uint64]int32
-	latest  uint64 // the highest term of those
+	latest  uint64 // the highest term in leaders
 	// readHW is the highest high watermark that the leader of each term has shown, by ascending
 	// term.
 	readHW []termHW
-	part   *Partition // nil for topics that come and go
+	part   *Partition // nil unless the topic is permanent
 }
 
 // Partition is the model of a partition of a topic that exists for the whole run.
@@ -91,7 +91,7 @@ type Partition struct {
 	Index      int32
 	// AckedEnd is the highest end offset of an acknowledged batch.
 	AckedEnd int64
-	// batches are all that were sent, oldest first.
+	// batches has every batch that was sent to the partition, oldest first.
 	batches []*Batch
 	// stored has the batch stored at each offset at which a batch begins. It never changes, and is
 	// the same on every replica.
@@ -233,8 +233,9 @@ func (b *Batch) build() []byte {
 	return shape.Batch(c)
 }
 
-// shape returns the shape of a batch: a plain one for most, and another for every eighth. If the
-// client would not send the batch again it may be one that every server must refuse.
+// shape chooses how a batch is encoded. Every eighth batch gets one of the variants of package batchgen, and the others
+// are plain. If the producer is not idempotent, and so does not retry, the variant may be an invalid one that every
+// server must reject.
 func (b *Batch) shape() batchgen.Shape {
 	n := int(b.ID / 8)
 	switch {

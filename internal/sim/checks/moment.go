@@ -26,12 +26,12 @@ type moment struct {
 	w     *Model
 	where string
 
-	newest event // of all that the backup has, what was sent last
-	oldest event // of all that it lacks, what was acknowledged first
+	newest event // the write in the backup that was sent last
+	oldest event // the write missing from the backup that was acknowledged first
 
 	lists   map[*Partition]*objformat.List
-	visible map[*TaggedBatch]bool // to readers of committed records
-	offsets map[string]int64      // in TransactionTopic, by group
+	visible map[*TaggedBatch]bool // the batches that read_committed consumers get
+	offsets map[string]int64      // each group's committed offset in TransactionTopic
 }
 
 type event struct {
@@ -39,13 +39,15 @@ type event struct {
 	what string
 }
 
+// has records that the backup contains a write that was sent at the given time.
 func (m *moment) has(sent time.Time, what ...any) {
 	if sent.After(m.newest.at) {
 		m.newest = event{sent, fmt.Sprint(what...)}
 	}
 }
 
-// lacks does nothing for the zero time, which stands for no acknowledgement.
+// lacks records that the backup is missing a write that was acknowledged at the given time. It ignores the zero time,
+// which means that the write was never acknowledged.
 func (m *moment) lacks(acked time.Time, what ...any) {
 	if !acked.IsZero() && (m.oldest.at.IsZero() || acked.Before(m.oldest.at)) {
 		m.oldest = event{acked, fmt.Sprint(what...)}
@@ -123,7 +125,7 @@ func (m *moment) readRecords(p *Partition, v objformat.View) {
 	}
 }
 
-// readOffsets reads a part of the groups' log.
+// readOffsets reads committed offsets from a chunk of __consumer_offsets.
 func (m *moment) readOffsets(raw []byte, aborted []AbortedTransaction) {
 	_, _, err := EachVisible(raw, aborted, func(_ record.Header, batch []byte) error {
 		return record.Records(batch, 1<<20, func(r record.Record) error {
@@ -132,7 +134,7 @@ func (m *moment) readOffsets(raw []byte, aborted []AbortedTransaction) {
 				return nil
 			}
 			var value kmsg.OffsetCommitValue
-			_ = value.ReadFrom(r.Value) // A tombstone leaves 0, which is no tag.
+			_ = value.ReadFrom(r.Value) // A tombstone leaves the offset 0, which is not a transaction's tag.
 			m.offsets[key.Group] = value.Offset
 			return nil
 		})
@@ -163,7 +165,8 @@ func (m *moment) readShares(p *Partition, saved *objformat.Saved) {
 		case at < progress.Start:
 			// A group also skips records that have reached the delivery limit or were compacted away, and a late
 			// ack of them succeeds.
-			lastAttempt := r.hold != nil && r.hold.count >= r.hold.by.s.Limit // Nobody may have seen it dead.
+			// The record may have reached the delivery limit without the checks having seen it marked for the DLQ.
+			lastAttempt := r.hold != nil && r.hold.count >= r.hold.by.s.Limit
 			if !lastAttempt && !r.dead && !r.lettered && p.Compacted == nil {
 				m.has(r.acceptSent, "the acceptance of offset ", at, " of ", p)
 			}

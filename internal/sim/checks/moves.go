@@ -16,9 +16,11 @@ type Move struct {
 	Index  int32
 	to     []int32 // nodes, sorted; nil to cancel
 	Cancel bool
-	before []int32 // nodes of the replicas at the time of the request, as the node knew them that was asked; nil if it did not know the topic
-	// known is true when there is an answer that is final. There never is if the node that was
-	// asked has died.
+	// before has the nodes of the replicas at the time of the request, according to the node that was asked. It is nil
+	// if that node did not know the topic.
+	before []int32
+	// known is true once there is a final response, and accepted says whether that was a success. known stays false if
+	// the node that was asked has died.
 	known, accepted bool
 	throttled       bool // there was a throttle at the time of the request
 	// An accepted move began in one of the metadata images (from, image]. from is the image of the
@@ -49,7 +51,7 @@ func NodesOf(p *metadata.Partition) (nodes []int32) {
 	return nodes
 }
 
-// Answered takes the answer. A refusal is final only if it comes from the controller.
+// Answered records the response. A rejection is final only if it comes from the controller.
 func (m *Move) Answered(r controller.ReassignResult) {
 	var refused *controller.Error
 	m.known = r.Err == nil || errors.As(r.Err, &refused)
@@ -100,7 +102,8 @@ func (w *Model) checkMoved(t *metadata.Topic, p *metadata.Partition) {
 	if node, ok := w.strayReplica(t, p); ok {
 		w.Fail("%s: node %d still holds a replica, and its replicas are on %v", name, node, now)
 	}
-	if p.Change == nil && !isTransient(t.Name) && !w.Rules.Balanced { // a change stays under way only if a node of it is unrecoverable, see equalReplicas
+	// A reassignment stays in progress only if one of its nodes is unrecoverable; see equalReplicas.
+	if p.Change == nil && !isTransient(t.Name) && !w.Rules.Balanced {
 		w.checkWanted(t.Name, p.Index, now)
 	}
 }
@@ -115,7 +118,7 @@ func (w *Model) checkWanted(topic string, index int32, now []int32) {
 	if slices.ContainsFunc(asked, func(m *Move) bool { return m.throttled && m.accepted }) {
 		w.Counts["partitions moved under a throttle"]++
 	}
-	var last []*Move // those that no other move certainly follows
+	var last []*Move // the moves that may have been executed last
 	open := false
 	for _, m := range asked {
 		switch {

@@ -17,10 +17,10 @@ type Quotas struct {
 	Entities []*EntityQuotas
 	// Lifted is the time when the last quota was removed, zero before that.
 	Lifted time.Time
-	// Unsure are processes that have failed to send an answer. It is unknown whether they have
-	// counted it, so their answers to clients are not checked any more.
+	// Unsure has the processes that have failed to send a response. It is unknown whether they counted that response
+	// against a quota, so their responses are no longer checked.
 	Unsure  map[*engine.Process]bool
-	seen    map[*engine.Process]*quota.Set // which was checked last
+	seen    map[*engine.Process]*quota.Set // the quotas that were last checked on each process
 	sighted map[*engine.Process]quotaObservation
 	usages  map[usageOf]*usage
 }
@@ -32,8 +32,8 @@ type EntityQuotas struct {
 	// Broad means that the quotas also apply to clients without a name of their own.
 	Broad  bool
 	last   quota.Values  // as last acknowledged
-	asked  []*Alteration // all of them
-	unsure []*Alteration // may have been made, and may still be
+	asked  []*Alteration // every requested alteration
+	unsure []*Alteration // alterations that may have taken effect, or still may
 }
 
 // Alteration sets all quotas of an entity.
@@ -52,8 +52,8 @@ func (t *EntityQuotas) Begin(v quota.Values) *Alteration {
 	return a
 }
 
-// End notes the answer to an alteration. Without it, or if the next one has begun before, it may be
-// made after later ones.
+// End records the response to an alteration. done says whether the alteration succeeded. An alteration may still take
+// effect after later ones if it gets no response, or if the next alteration began before the response.
 func (t *EntityQuotas) End(a *Alteration, done bool) {
 	if done && a != t.asked[len(t.asked)-1] {
 		return
@@ -137,12 +137,12 @@ const saved = 10
 // divided by the rate that the quota allows.
 type debt struct {
 	at      time.Time // by the clock of the node
-	seconds float64   // that the quota has not made up for yet
-	rate    float64   // of the quota at that time
+	seconds float64   // the usage that the quota has not paid off yet
+	rate    float64   // the quota's rate at that time
 }
 
-// advance lets the time pass until now, when the quota is rate. A higher quota makes up for a debt
-// sooner; a lower one does not lengthen the wait.
+// advance pays off the debt for the time until now, and sets the quota to rate. A higher quota pays off a debt sooner,
+// but a lower quota does not lengthen the wait.
 func (d *debt) advance(now time.Time, rate float64) {
 	d.seconds = max(0, d.seconds-now.Sub(d.at).Seconds())
 	if d.seconds > saved && rate > d.rate {
@@ -155,13 +155,13 @@ func (d *debt) wait() time.Duration {
 	return time.Duration(max(0, d.seconds-saved) * float64(time.Second))
 }
 
-// usage is the clients' use of a process under one quota. A node applies a new rate when it next
-// looks at the debt. That is at the next request that counts, or sooner: a new connection's first
-// write looks before it waits. So the node's debt lies between two.
+// usage is what clients have used of one quota on one process. A node applies a new rate when it next checks the debt.
+// It does so at the next request that counts against the quota, or sooner, before a new connection's first write. So the
+// node's debt lies between least and most.
 type usage struct {
 	least   debt    // with each rate applied as soon as the node has it
 	most    debt    // with each rate applied at the next request that counts
-	largest float64 // of one request, in seconds
+	largest float64 // the largest usage of a single request, in seconds
 	conns   map[any]bool
 	clients map[Who]bool
 }
@@ -189,7 +189,7 @@ func (q *Quotas) follow(p *engine.Process) {
 		return
 	}
 	for key, u := range q.usages {
-		for who := range u.clients { // All that still share the quota have the same rate.
+		for who := range u.clients { // All clients that still share the quota have the same rate.
 			if rate, of := limit(s, key.kind, who); key.p == p && of == key.of && rate > 0 && rate != u.least.rate {
 				u.least.advance(last.at, rate)
 			}
@@ -234,11 +234,11 @@ func (q *Quotas) Limited(p *engine.Process, k quota.Kind, who Who) bool {
 	return rate > 0
 }
 
-// Spend notes a client's use of a process since a time at which the node may have counted it. It
-// returns how long the client has to wait for more, at least and at most, if that time is now.
+// Spend records that a client has used n units of a quota on a process. since is the earliest time at which the node may
+// have counted them. Spend returns the minimum and maximum throttle time, which are valid if since is now.
 //
-// A connection is not read while the client has to wait. So each connection may bring one request
-// that the quota does not cover.
+// A node does not read from a connection while its client is throttled. So each connection may exceed the quota by one
+// request.
 func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n float64, since time.Time) (least, most time.Duration) {
 	q.follow(p)
 	rate, of := limit(p.Core.Metadata().Image().Quotas, k, who)

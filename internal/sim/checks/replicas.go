@@ -14,12 +14,12 @@ import (
 
 // Time limits after healing. Cluster.Bound adds election timeouts to them.
 const (
-	WritableWithin = 10 * time.Second // for every partition to take a write
-	EqualWithin    = 60 * time.Second // for all replicas to hold the same, which includes catching up
+	WritableWithin = 10 * time.Second // for every partition to accept a write
+	EqualWithin    = 60 * time.Second // for all replicas to catch up and hold the same data
 )
 
-// ReplicasEqual returns whether all nodes have the same metadata, and all replicas of every
-// partition have applied the same.
+// ReplicasEqual returns whether all nodes have the same metadata, and all replicas of every partition have applied the
+// same entries.
 func (w *Model) ReplicasEqual() bool {
 	var img *metadata.Image
 	for _, n := range w.Members {
@@ -65,7 +65,7 @@ func (w *Model) equalReplicas(t *metadata.Topic, p *metadata.Partition) bool {
 			return false
 		}
 		if raft.Status().LeaderNode < 0 && !w.AnyUnrecoverable() {
-			return false // It can't be read during an election.
+			return false // A replica can't be read during an election.
 		}
 		if first == nil {
 			first, applied = v, raft.AppliedIndex()

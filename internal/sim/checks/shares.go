@@ -22,7 +22,7 @@ const (
 // checks the answers to its members, and sharestates.go the replicas.
 type Shares struct {
 	w      *Model
-	Limit  int16 // of deliveries
+	Limit  int16 // the maximum number of deliveries of a record
 	Queues []*Queue
 }
 
@@ -32,32 +32,32 @@ type Queue struct {
 	raft    *raftGroup // nil until a replica was seen
 	records map[int64]*sharedRecord
 	seen    map[viewOf]uint64 // the raft index at which each replica was last compared
-	sums    map[uint64]uint64 // of the state, by raft index
-	index   uint64            // the highest of those
-	start   int64             // the group's at index, -1 without state
+	sums    map[uint64]uint64 // checksums of the share state, by Raft index
+	index   uint64            // the highest index in sums
+	start   int64             // the group's start offset at index, -1 if it has no state
 }
 
 type sharedRecord struct {
 	// accepts and rejects count the acks that were sent, and not refused for certain.
 	accepts, rejects int
-	finished         time.Time // when the first of them was answered
+	finished         time.Time // when the first acceptance or rejection was answered
 	acceptSent       time.Time // when the first acceptance was sent, whose answer may have been lost
 	released         time.Time // when the last release was answered
-	count            int16     // of the delivery that this has ended
-	dead, lettered   bool
-	hold             *Hold // the latest
+	count            int16     // the delivery count of the delivery that the last release ended
+	dead, lettered   bool      // a replica has marked the record for the DLQ; the DLQ has the record
+	hold             *Hold     // the latest delivery
 }
 
-// Hold is one delivery of a record.
+// Hold is one delivery of a record, during which a member holds the record's lock.
 type Hold struct {
 	Queue  *Queue
 	Offset int64
 	Gap    bool // compaction has removed the record from its batch
-	Ack    int8 // the last one that was sent
+	Ack    int8 // the type of the last acknowledgement sent
 
 	by    *ShareRequest
 	count int16
-	until time.Time // its lock can't expire before; zero once the member has given it up
+	until time.Time // the earliest expiry of the lock; zero once the member has given the record up
 }
 
 // ShareRequest is a ShareFetch or a ShareAcknowledge.
@@ -66,7 +66,7 @@ type ShareRequest struct {
 	member string
 	open   func() bool
 	sent   time.Time
-	terms  map[*Queue]uint64 // the latest when it was sent
+	terms  map[*Queue]uint64 // each partition's latest Raft term when the request was sent
 	acks   []*Hold
 }
 
@@ -116,8 +116,8 @@ func (h *Hold) tally(n int) {
 	}
 }
 
-// holds reports whether the lock is certain to be in force: nobody has been elected since the fetch
-// was sent, and its time is not over.
+// holds reports whether the member certainly still holds the lock: no leader has been elected since the fetch was sent,
+// and the lock has not expired.
 func (h *Hold) holds() bool {
 	w, q := h.by.s.w, h.Queue
 	return q.raft != nil && h.by.terms[q] == q.raft.latest && h.by.open() && w.Clock.Now().Before(h.until) && w.Counts[engine.FaultPrefix+"clock drift"] == 0

@@ -18,7 +18,7 @@ const (
 // Role is what a member does with a task.
 type Role int
 
-// The roles, in the order of a heartbeat's lists.
+// The roles are in the order of the task lists in a heartbeat.
 const (
 	NoRole Role = iota
 	Active
@@ -33,7 +33,7 @@ type Streams struct {
 	Changed time.Time // when a member's epoch or tasks last changed
 	// Calm means that no member has left or lost its session since the group was stable.
 	Calm      bool
-	committed [StreamsTasks]*Tenure // the latest whose commit was answered
+	committed [StreamsTasks]*Tenure // for each task, the tenure with the latest successful commit
 }
 
 // NewStreams returns the model of a group without members.
@@ -44,20 +44,20 @@ type StreamsMember struct {
 	ID, Process string
 	Epoch       int32
 	Roles       [StreamsTasks]Role
-	CaughtUp    [StreamsTasks]bool // it has said so
-	Tenures     []*Tenure          // also those that have ended
-	lease       time.Time          // its session can't end before
+	CaughtUp    [StreamsTasks]bool // the member has reported that it has caught up with the task
+	Tenures     []*Tenure          // current and past tenures
+	lease       time.Time          // the earliest time at which its session can expire
 }
 
-// Tenure is the time in which a member has a task active.
+// Tenure is a period in which one member runs a task as the active copy.
 type Tenure struct {
 	Task        int
 	Member      string
-	Epoch       int32     // the first
-	asked, told time.Time // of the heartbeat that has brought the task
+	Epoch       int32     // the member's epoch when it got the task
+	asked, told time.Time // when the heartbeat that assigned the task was sent, and answered
 }
 
-// Told checks the answer to a heartbeat that was sent at some time, and lets the member obey it.
+// Told checks a heartbeat response, and applies its epoch and roles to the member. sent is when the heartbeat was sent.
 func (s *Streams) Told(m *StreamsMember, sent time.Time, epoch int32, roles [StreamsTasks]Role) {
 	w, now := s.w, s.w.Clock.Now()
 	lapsed := func(o *StreamsMember) bool { return o.Epoch > 0 && now.After(o.lease) }
@@ -88,7 +88,7 @@ func (s *Streams) Told(m *StreamsMember, sent time.Time, epoch int32, roles [Str
 	}
 }
 
-// Committing is called before a commit is sent. It returns the function for its success.
+// Committing is called before a commit is sent. The caller calls the returned function if the commit succeeds.
 func (s *Streams) Committing(t *Tenure) (succeeded func()) {
 	last := s.committed[t.Task]
 	former := last != nil && last.Member != t.Member && last.asked.After(t.told)

@@ -15,15 +15,15 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// Throttles check on the wire that replicas which catch up are sent no more than replication
-// throttles allow (KIP-73). They do not ask the budgets of nodes. Only learners are throttled. A
-// leader's traffic counts when the leader confirms later that the receiver was a learner.
+// Throttles check on the wire that replicas which catch up are sent no more than replication throttles allow (KIP-73).
+// They do not rely on the nodes' own accounting. Only learners are throttled. A leader's traffic counts when the leader
+// confirms later that the receiver was a learner.
 type Throttles struct {
 	w       *Model
 	Used    bool // there has been a throttle in this run
 	budgets []*budget
 	flows   []*flow
-	// led is since when the learners of a group are known from its leader in a term.
+	// led has, for each leader and term, the time when the leader first reported its Raft group's learners.
 	led map[ledTerm]time.Time
 }
 
@@ -49,7 +49,7 @@ type piece struct {
 	at   time.Time
 	size int
 	rate int64
-	most int64 // the higher one of rate and the one before it
+	most int64 // the higher of rate and the previous rate
 	of   *flow
 }
 
@@ -70,11 +70,12 @@ type ledTerm struct {
 // followers.
 var Sides = [2]string{"leader", "follower"}
 
-// Settling is how long nothing counts after a change of a throttle or of a leader, because earlier
-// requests are still under way.
+// Settling is how long traffic is not counted after a change of a throttle or of a leader, because earlier requests are
+// still under way.
 const Settling = time.Second
 
-// chunkHead is more than the size of a delta chunk without records.
+// chunkHead is an upper bound on the size of a delta chunk (a message that copies log data to a lagging replica) that
+// has no records.
 const chunkHead = 64
 
 // catchUpBytes returns how many bytes of a message may count against a throttle.
@@ -198,7 +199,8 @@ func (t *Throttles) Observe() {
 	}
 }
 
-// learn is called when a leader has named its learners. Its traffic to them until then counts.
+// learn is called when a leader has reported its learners. It charges the messages that were sent to them so far to
+// their budgets.
 func (t *Throttles) learn(p *engine.Process, group, term uint64, learners []uint64) {
 	now, lead := t.w.Clock.Now(), ledTerm{p, group, term}
 	if _, ok := t.led[lead]; !ok {

@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// AbortedTransaction is one in the list that a reader of committed records is given with them.
+// AbortedTransaction is an entry in the list of aborted transactions of a read_committed fetch response.
 type AbortedTransaction struct{ Producer, First int64 }
 
 // Read checks whole batches that a reader of committed records was given. It drops those of aborted
@@ -40,7 +40,7 @@ func (s *Transactions) Read(p *Partition, raw []byte, list []AbortedTransaction,
 // aborted transactions in the list. It returns the offset after the last batch.
 func EachVisible(raw []byte, list []AbortedTransaction, each func(h record.Header, batch []byte) error) (end int64, skipped int, err error) {
 	list = slices.SortedFunc(slices.Values(list), func(a, b AbortedTransaction) int { return cmp.Compare(a.First, b.First) })
-	dropped := map[int64]bool{} // producers
+	dropped := map[int64]bool{} // the producers whose current transaction is aborted
 	err = record.Each(raw, func(h record.Header, batch []byte) error {
 		for len(list) > 0 && list[0].First <= h.LastOffset() {
 			dropped[list[0].Producer] = true
@@ -66,7 +66,7 @@ func EachVisible(raw []byte, list []AbortedTransaction, each func(h record.Heade
 	return end, skipped, err
 }
 
-// batch returns the batch that was sent as this one, of which the log has all records.
+// batch returns the sent batch that matches raw, a batch from the log. raw must still have all its records.
 func (s *Transactions) batch(p *Partition, raw []byte, where string) (b *TaggedBatch, err error) {
 	h, err := record.Validate(raw)
 	if err != nil {
@@ -238,8 +238,8 @@ type openInLog struct {
 	batches []*TaggedBatch
 }
 
-// byMarkers finds out which batches of a log are committed from its bytes alone, and checks the
-// markers' statements about the log.
+// byMarkers determines the committed batches of a log from its transaction markers alone. It also checks that each
+// marker names its transaction's first offset, and that the numbers in a producer's markers increase.
 func (s *Transactions) byMarkers(p *Partition, raw []byte, where string) (out []*TaggedBatch) {
 	w := s.w
 	open, number := map[int64]*openInLog{}, map[int64]int64{} // by producer
@@ -284,7 +284,7 @@ func (s *Transactions) byMarkers(p *Partition, raw []byte, where string) (out []
 	if err == nil && len(open) > 0 {
 		err = fmt.Errorf("%d transactions are open", len(open))
 	}
-	// A marker must not promise more about later ones than is true.
+	// No later marker may end a transaction that begins below a marker's Stable offset.
 	least := int64(math.MaxInt64)
 	for _, m := range slices.Backward(markers) {
 		if m.Stable > least && err == nil {

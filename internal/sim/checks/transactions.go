@@ -15,17 +15,16 @@ import (
 // TransactionTopic is the topic to which only producers with transactional ids write.
 const TransactionTopic = "transactional"
 
-// Transactions are those of the producers with transactional ids. Each writes a tag of its own to
-// partitions of TransactionTopic, and may commit the tag as an offset of its producer's group.
-// Readers of committed records must get a tag everywhere or nowhere.
+// Transactions is the model of all transactions of a run. Each transaction writes its tag, a unique number, to
+// partitions of TransactionTopic, and may commit the tag as an offset of its producer's group. Readers of committed
+// records must get a tag everywhere or nowhere.
 type Transactions struct {
 	w *Model
 	// Partitions are those of TransactionTopic. They are not among Model.Partitions.
 	Partitions []*Partition
 	ids        []*TransactionalID
 	all        []*Transaction // by tag, from 1 on
-	// stored has the batches that begin at the offsets of their partitions, as far as they are
-	// known.
+	// stored has the batch that begins at each known offset of each partition.
 	stored map[placeInLog]*TaggedBatch
 }
 
@@ -89,9 +88,9 @@ type TaggedBatch struct {
 	Part  *Partition
 	Bytes []byte
 	Count int32
-	// Sequence is that of the first record.
+	// Sequence is the sequence number of the first record.
 	Sequence int32
-	// Offset is that of the first record, -1 until it is known.
+	// Offset is the offset of the first record, or -1 until it is known.
 	Offset int64
 	acked  bool
 }
@@ -215,7 +214,7 @@ func (t *Transaction) AskEnd(by Identity, commit bool) *Ending {
 	return e
 }
 
-// Answered takes the answer.
+// Answered records and checks the error code of the EndTxn response.
 func (e *Ending) Answered(k *kerr.Error) {
 	t, w := e.t, e.t.id.s.w
 	switch k {
@@ -258,8 +257,8 @@ func (t *Transaction) check(why string) {
 	}
 }
 
-// CheckOffset checks the offset of the producer's group while no transaction is open, which tells
-// the outcome of those for which there was no answer.
+// CheckOffset checks the committed offset of the producer's group while no transaction is open. The offset is a tag, so
+// it reveals the outcome of transactions whose EndTxn got no response.
 func (i *TransactionalID) CheckOffset(offset int64) {
 	w := i.s.w
 	if offset < 0 && w.Rules.Retention < time.Hour {

@@ -27,8 +27,7 @@ type aclAdmin struct {
 // root is the only super user.
 const root = "root"
 
-// maxGuests is how many users there are at most, and maxRules how many ACLs each of them has had at
-// most.
+// maxGuests limits the number of users, and maxRules the number of different ACLs of each user.
 const (
 	maxGuests = 5
 	maxRules  = 12
@@ -90,7 +89,7 @@ func (g *aclAdmin) enforce() {
 	} {
 		g.insist(req, nil)
 	}
-	for !w.allEnforce() { // a node that was cut off until now does not know of it
+	for !w.allEnforce() { // A node that was unreachable may not know of the change yet.
 		g.Sleep(20 * ms)
 	}
 	w.Access.Enforced = w.Clock.Now()
@@ -124,7 +123,8 @@ func (g *aclAdmin) invite() {
 	w.newGuest(u)
 }
 
-// pickRule returns an ACL of a user to create or delete, nil if there are enough.
+// pickRule returns an ACL of the user to create or delete. It returns nil if it has drawn a duplicate, or an ACL whose
+// last change may still be in flight.
 func (g *aclAdmin) pickRule(u *checks.User) *checks.Rule {
 	if n := len(u.Rules); n > 0 && (n == maxRules || g.Rand.IntN(3) > 0) {
 		if r := u.Rules[g.Rand.IntN(n)]; !r.Unsure {
@@ -155,7 +155,8 @@ func (g *aclAdmin) pickRule(u *checks.User) *checks.Rule {
 	return r
 }
 
-// flip turns a switch, and notes when.
+// flip creates the user or ACL that s tracks, or deletes it if it exists, and records when. ask builds the request. flip
+// reports whether the change was acknowledged.
 func (g *aclAdmin) flip(s *checks.Switch, ask func(on bool) kmsg.Request) bool {
 	w := g.w
 	on := !s.On()

@@ -9,8 +9,8 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// rulesWithin bounds eight changes one after the other, with visits to every node between them. One
-// lost answer alone takes a client's whole timeout.
+// rulesWithin is the time limit of FinishAccess, which makes up to seven changes in a row and sends requests to every
+// node between them. A single lost response costs a client's whole timeout.
 const rulesWithin = 4 * checks.WritableWithin
 
 // FinishAccess grants and revokes permissions while the cluster has no faults. A change must be in
@@ -34,7 +34,7 @@ func (w *Load) FinishAccess() {
 	}
 }
 
-// visitor has connections to all nodes, and an administrator.
+// visitor changes a user's permissions as an administrator, and tests them on that user's connections to all nodes.
 type visitor struct {
 	*aclAdmin
 	user  *checks.User

@@ -33,7 +33,7 @@ func (w *Load) StartClients() {
 			if part.Compacted != nil {
 				w.newAuditor(part)
 			}
-			if w.Workload.Deletes && w.Workload.Compacted[i] != "compact" { // such topics refuse it
+			if w.Workload.Deletes && w.Workload.Compacted[i] != "compact" { // Such topics reject DeleteRecords.
 				d := &recordDeleter{part: part}
 				d.Client = w.NewClient(func(*Client) { d.run() })
 			}

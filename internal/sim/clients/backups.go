@@ -41,7 +41,7 @@ func StartBackups(w *Load, b *checks.Bucket) {
 			for _, p := range w.Partitions {
 				b.Ordered[name][p] = p.AckedEnd
 			}
-			_ = c.Execute(adminapi.BucketCommand{Create: name}) // The checks go by the bucket.
+			_ = c.Execute(adminapi.BucketCommand{Create: name}) // The checks read the outcome from the bucket.
 			if c.Rand.IntN(2) == 0 {
 				_ = c.Execute(adminapi.BucketCommand{Delete: fmt.Sprint("b", c.Rand.IntN(n+1))})
 			}

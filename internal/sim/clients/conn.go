@@ -40,13 +40,13 @@ type Conn struct {
 	asked      []*answer
 	// clientID is the client id of its requests; empty: null.
 	clientID string
-	user     string // as quotas know the client
+	user     string // the user name that quotas apply to
 
 	// turnedAway, if it is not nil, is called when the server refuses a request for a reason that
 	// has to do with the client.
 	turnedAway func(sent time.Time, err error)
 
-	// The server's side.
+	// The following fields are the server's side of the connection.
 	login   func(ctx context.Context, frame []byte) (answer []byte, in bool, err error)
 	begin   func(ctx context.Context, key, version int16, rest []byte) (finishFunc, bool, error)
 	hold    func(ctx context.Context)
@@ -75,7 +75,7 @@ type begun struct {
 	throttling throttling
 }
 
-// answer is the answer to a request, when done is true.
+// answer is a request with its response. resp and err are valid once done is true.
 type answer struct {
 	req  kmsg.Request
 	done bool
@@ -144,7 +144,7 @@ func (k *Conn) fail(why error) {
 	k.c.Wake()
 }
 
-// end tells the broker of a closed connection, once no request is being begun.
+// end notifies the broker that the connection is closed. It does nothing while read is running, which calls it again.
 func (k *Conn) end() {
 	if closed := k.closed; closed != nil && k.ctx.Err() != nil && !k.reading && !k.p.Dead {
 		k.closed = nil

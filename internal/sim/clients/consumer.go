@@ -200,7 +200,7 @@ func (c *consumer) list(timestamp int64) (offset int64, ok bool) {
 	return r.Topics[0].Partitions[0].Offset, true
 }
 
-// earliest goes to the start of the log.
+// earliest seeks to the log start offset.
 func (c *consumer) earliest() {
 	if offset, ok := c.list(-2); ok {
 		if offset > c.at {

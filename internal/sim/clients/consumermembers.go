@@ -11,9 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/checks"
 )
 
-// consumerMember is the part of a member that uses the consumer protocol (KIP-848). The member
-// sends heartbeats, and their answers say which partitions to give back and which to use. It may be
-// static, may subscribe by a regular expression, and may leave for a while only.
+// consumerMember is the part of a member that uses the consumer protocol (KIP-848). The member sends heartbeats, and
+// their answers say which partitions to give back and which to use. It may be static, may subscribe by a regular
+// expression, and may leave temporarily.
 type consumerMember struct {
 	byHeartbeat bool // it uses the consumer protocol, until it joins as a new member
 	lives       int
@@ -58,7 +58,7 @@ func (m *groupMember) partitions() []*checks.Partition {
 	return parts
 }
 
-// heartbeat returns a heartbeat.
+// heartbeat builds a minimal heartbeat request with the given member epoch.
 func (m *groupMember) heartbeat(epoch int32) *kmsg.ConsumerGroupHeartbeatRequest {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.SetVersion(m.version)
@@ -152,7 +152,7 @@ func (m *groupMember) send(req *kmsg.ConsumerGroupHeartbeatRequest, what string)
 				}
 			}
 		}
-		if req.MemberEpoch >= 0 { // a member that leaves for a while keeps the session of before
+		if req.MemberEpoch >= 0 { // A temporary leave does not extend the session.
 			m.g.NoteRequest(id, sent, k.p)
 		}
 		m.g.CheckHeartbeat(id, r, told)
@@ -186,8 +186,8 @@ func (m *groupMember) send(req *kmsg.ConsumerGroupHeartbeatRequest, what string)
 	return m.joined
 }
 
-// assigned gives back the partitions that the member may not use any more, mostly after a last
-// commit, and takes the new ones.
+// assigned applies a new assignment. The member gives up its revoked partitions, usually after a last commit, and adds
+// the new partitions.
 func (m *groupMember) assigned(to []*checks.Partition) {
 	if slices.ContainsFunc(m.owned, func(o *ownedPartition) bool { return !slices.Contains(to, o.part) }) {
 		m.changed = true
@@ -225,11 +225,11 @@ func (m *groupMember) loseMembership() {
 	m.generation = -1
 }
 
-// handleConsumerCode takes the error codes of the consumer protocol.
+// handleConsumerCode handles the error codes of the consumer protocol.
 func (m *groupMember) handleConsumerCode(what string, code *kerr.Error) {
 	switch code {
-	case kerr.UnreleasedInstanceID: // until the session of the former member ends
-	case kerr.StaleMemberEpoch: // the next heartbeat gets the instructions
+	case kerr.UnreleasedInstanceID: // Retry until the previous member's session expires.
+	case kerr.StaleMemberEpoch: // The next heartbeat response says what to do.
 	case kerr.InconsistentGroupProtocol:
 		if m.w.Workload.Protocols != "mixed" {
 			m.w.Fail("%s: %s of %s: %v", m.g.Name, what, m.name, code)
@@ -253,7 +253,7 @@ func (m *groupMember) handleConsumerCode(what string, code *kerr.Error) {
 	}
 }
 
-// leaveByHeartbeat leaves the group. A static member sometimes leaves for a while only.
+// leaveByHeartbeat leaves the group. A static member sometimes leaves only temporarily (epoch -2).
 func (m *groupMember) leaveByHeartbeat() {
 	if !m.joined {
 		return

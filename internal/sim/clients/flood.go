@@ -66,12 +66,14 @@ func (p *producer) inOrder(at *attempt) {
 		// The logs are so short here that a former leader may get a snapshot in place of the
 		// entries that would tell the outcome.
 		w.Counts["batches of floods hidden by a snapshot"]++
-		p.unknownOutcome = true // those that follow fail until a batch is written again
+		p.unknownOutcome = true // Later batches may fail until one is written again.
 		return
 	}
 	k := kerr.ErrorForCode(r.ErrorCode)
 	if k == kerr.NotLeaderForPartition && at.b.Invalid {
-		p.unknownOutcome = true // it has a producer id, and such producers are told of a new leader, so that those that follow fail
+		// The invalid batch has a producer id. The broker reports a leader change to such producers, so the batches that
+		// follow fail too.
+		p.unknownOutcome = true
 	}
 	if k != nil && (p.unknownOutcome || at.b.Invalid) {
 		return

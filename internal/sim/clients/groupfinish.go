@@ -89,8 +89,8 @@ func (w *Load) restartStatics(settled func() bool) {
 	if len(all) == 0 {
 		return
 	}
-	// A session that ended shortly before may have begun a rebalance that is not over. The log
-	// shows only at its end that the member is gone.
+	// A session that ended shortly before may have begun a rebalance that is not over. The log shows that the member is
+	// gone only once that rebalance ends.
 	since := w.Clock.Now().Add(-w.Model.Rules.Rebalance)
 	back := func() bool {
 		for _, b := range all {

@@ -109,7 +109,8 @@ func (g *guest) try(part *checks.Partition, what int) (refused, answered bool) {
 		w.Access.CheckAuthorization(g.user, op, kind, name, sent, refused, where)
 	}
 	if what == tryWrite && part.Compacted != nil {
-		what = tryRead // the checks tell the batches of compacted partitions by their sequences
+		// The checks identify batches of compacted partitions by sequence number, and this client's batches have none.
+		what = tryRead
 	}
 	if what == tryWrite {
 		g.writes.Partition, g.writes.ID = part, -1

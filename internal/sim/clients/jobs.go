@@ -23,7 +23,7 @@ type JobLoad struct {
 	w        *Load
 	topic    [16]byte
 	finished bool
-	running  int // workers
+	running  int // how many workers are running
 }
 
 var jobsPartition = &checks.Partition{Topic: checks.JobsTopic}
@@ -41,7 +41,9 @@ func NewJobLoad(w *Load, r *rand.Rand) *JobLoad {
 		for ; !w.Healed; c.Sleep(c.Between(10*ms, 300*ms)) {
 			l.produce(c)
 		}
-		if w.Counts[engine.FaultPrefix+"clock jump"] > 0 { // A leader whose clock is behind would be that late.
+		// Turn delayed delivery off, because a leader whose clock has jumped back would deliver late by the size of the
+		// jump.
+		if w.Counts[engine.FaultPrefix+"clock jump"] > 0 {
 			c.configureGroup(checks.JobsGroup, [][2]string{{config.ShareDeliveryDelay, "-1"}})
 		}
 		for !l.drained(c) {
@@ -59,7 +61,7 @@ func (l *JobLoad) prepare(c *Client) {
 	})
 	// A node that knows the topic also knows the configs.
 	for ; l.topic == [16]byte{}; c.Sleep(20 * ms) {
-		_, _ = c.CreateWith(checks.JobsTopic, 1, l.w.Workload.Replication, nil) // The description tells the outcome.
+		_, _ = c.CreateWith(checks.JobsTopic, 1, l.w.Workload.Replication, nil) // describe shows whether this worked.
 		if t := c.describe(checks.JobsTopic); t != nil {
 			l.topic = t.TopicID
 		}
@@ -124,8 +126,9 @@ func (l *JobLoad) Finish() {
 	l.Check()
 }
 
-// jobWorker keeps its id across sessions, and drops its acks with a session, as real clients do. Until the
-// cluster is healed it also works for long, loses its connection, and is replaced.
+// jobWorker is a member of the jobs' share group. Like real clients, it keeps its member id across share sessions, and
+// drops its pending acks when a session ends. Until the cluster is healed it sometimes works slowly, loses its
+// connection, or restarts with a new id.
 type jobWorker struct {
 	*Client
 	l     *JobLoad
@@ -147,7 +150,7 @@ func (m *jobWorker) run() {
 	m.l.running--
 }
 
-// round takes some jobs and answers them. It reports whether the session goes on.
+// round fetches some jobs and acknowledges them. It reports whether the share session can continue.
 func (m *jobWorker) round(k *Conn) bool {
 	held, ok := m.fetch(k)
 	if len(held) == 0 {

@@ -21,7 +21,7 @@ type LedgerLoad struct {
 	*checks.Ledger
 	w     *Load
 	parts []record.TopicPartition
-	// Paused ends new work, and Busy counts the clients that have some under way.
+	// Paused stops the clients from starting new work. Busy counts the clients that have work in progress.
 	Paused bool
 	Busy   int
 	// Done counts the rounds of work that each client has completed.
@@ -81,7 +81,8 @@ func (l *LedgerLoad) produce(c *Client, e *checks.Entry, b *record.Builder, vers
 	return e.Offset >= 0
 }
 
-// ledgerGroup names the group that has read all records up to a loss, and then stands still.
+// ledgerGroup names the group that commits offsets after the given number of quorum losses. The group's offsets follow
+// the written records until the next loss, and then stop advancing.
 func ledgerGroup(losses int) string { return fmt.Sprint("ledger-", losses) }
 
 func (l *LedgerLoad) writePlain(c *Client) bool {
@@ -150,7 +151,7 @@ type ledgerProducer struct {
 	l        *LedgerLoad
 	name     string
 	version2 bool
-	id       int64 // -1: it needs one
+	id       int64 // the producer id; -1 if the producer must request a new one
 	epoch    int16
 	next     map[record.TopicPartition]int32
 }

@@ -14,7 +14,7 @@ type Load struct {
 	*checks.Model
 	Workload   Workload
 	producers  []*producer
-	Created    []bool    // which of the topics that stay have been created
+	Created    []bool    // which permanent topics have been created
 	Ending     bool      // producers make no more new batches
 	Operations int       // requests that clients have made
 	ExpiredAt  time.Time // when the session of a member of a group has last ended
@@ -24,7 +24,7 @@ type Load struct {
 
 // Workload describes the clients and their activity.
 type Workload struct {
-	Topics      []int    // partitions of each topic that stays
+	Topics      []int    // the partition count of each permanent topic
 	Compacted   []string // cleanup.policy of each, "" for delete
 	Replication int16
 	Tiered      map[string][]string // further configs of topics, by name
@@ -33,23 +33,23 @@ type Workload struct {
 	Patience    time.Duration       // how long clients wait for an answer
 
 	Producers  int
-	Consumers  int     // of each partition
-	Idempotent float64 // of the producers
+	Consumers  int     // consumers per partition
+	Idempotent float64 // the fraction of producers that are idempotent
 	ValueBytes int
 	Pace       time.Duration // the longest that a client pauses
 	Busy       bool          // producers are faster than the disks
 	Deletes    bool          // records are deleted
 	Admin      bool          // topics are created, deleted and configured
 
-	Groups    int // of consumers
-	Members   int // of each group
+	Groups    int // the number of consumer groups
+	Members   int // members per group
 	Protocols string
 	Static    bool          // some members by the classic protocol are static (KIP-345)
-	Closed    time.Duration // ACLs are enforced, by metadata that is no older than this; 0: they are off
+	Closed    time.Duration // the maximum age of the metadata used to enforce ACLs; 0 disables ACLs
 	Keepers   int           // groups without members whose offsets clients commit and delete
 
 	Transactional      int           // producers with transactional ids
-	TransactionalParts int32         // of the topic that they write to
+	TransactionalParts int32         // the partition count of checks.TransactionTopic
 	TransactionTimeout time.Duration // transaction.timeout.ms
 }
 

@@ -53,7 +53,7 @@ func mac(key []byte, text string) []byte {
 // errPassword says that the server does not accept the user's name and password.
 var errPassword = errors.New("the login was refused")
 
-// token sends a message of the mechanism, and returns the answer.
+// token sends a SCRAM message in a SaslAuthenticate request, and returns the server's message.
 func (k *Conn) token(message string) (string, error) {
 	req := kmsg.NewPtrSASLAuthenticateRequest()
 	req.SetVersion(2)

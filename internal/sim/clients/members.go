@@ -22,8 +22,8 @@ type groupMember struct {
 	g    *checks.Group
 	name string
 	conn *Conn // to the coordinator
-	// joined is true if it belongs to a generation, positioned if it also has an assignment and
-	// knows where to continue.
+	// joined is true if the member belongs to a generation. positioned is true if it also has an assignment and has
+	// fetched its committed offsets.
 	id                 string
 	generation         int32
 	joined, positioned bool
@@ -42,7 +42,7 @@ type groupMember struct {
 type ownedPartition struct {
 	*consumer
 	committed  int64
-	positioned bool // it is known where to continue
+	positioned bool // the committed offset has been fetched
 	none       bool // no offset was committed
 	again      bool // commit it again: an earlier commit was written late and may have replaced it
 }
@@ -71,9 +71,9 @@ func (w *Load) newGroups() {
 	w.newKeepers()
 }
 
-// watchOffsets fetches the offsets of a group again and again, without being a member. It stays
-// with a node that has answered, even if that does not answer for a while, because the node may
-// have been the coordinator and not know yet that another one is.
+// watchOffsets fetches the offsets of a group again and again, without being a member. It keeps asking the same node
+// even if that node stops responding for a while. This tests former coordinators that do not know yet that they have
+// been replaced.
 func (c *Client) watchOffsets(g *checks.Group) {
 	m := &groupMember{Client: c, g: g, name: "onlooker", generation: -1}
 	node := int32(1)
@@ -218,7 +218,7 @@ func (m *groupMember) findCoordinator() {
 	}
 }
 
-// handleCode takes the error code of a coordinator's answer, and returns whether there was none.
+// handleCode handles the error code of a coordinator's response, or a connection error. It returns true on success.
 func (m *groupMember) handleCode(what string, code int16, err error) bool {
 	w := m.w
 	if err != nil {
@@ -274,7 +274,7 @@ func (m *groupMember) joinRequest() *kmsg.JoinGroupRequest {
 
 func (m *groupMember) askJoin(req *kmsg.JoinGroupRequest) (kmsg.Response, error) {
 	k, sent := m.conn, m.w.Clock.Now()
-	// Others may have to wait for a session, if a new member was given an id and has not used it.
+	// The rebalance may wait for a whole session timeout, if a new member was given an id and has not joined with it.
 	return k.askWithin(2*(m.session+m.rebalance)+RequestTimeout, req, func(resp kmsg.Response) {
 		if r := resp.(*kmsg.JoinGroupResponse); r.ErrorCode == 0 {
 			m.g.CheckJoin(r)
@@ -394,7 +394,7 @@ func (m *groupMember) fetchPositions() {
 	m.positioned = len(parts) == 0 || m.fetchOffsets(parts)
 }
 
-// fetchOffsets fetches committed offsets. The member's own partitions continue there.
+// fetchOffsets fetches committed offsets. The member's newly assigned partitions resume from these offsets.
 func (m *groupMember) fetchOffsets(parts []*checks.Partition) bool {
 	if m.conn == nil || m.conn.broken {
 		m.conn = nil

@@ -13,10 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/numbered"
 )
 
-// Numbered is a topic whose clients are checked by the rules of package numbered, from the answers
-// that they get and nothing else. Earlier and later topics may have the same name. The clients
-// behave like Kafka's own clients. So the check finds answers that would make those skip records,
-// read records twice or give up.
+// Numbered is a topic whose clients are checked by the rules of package numbered, from the answers that they get and
+// nothing else. Earlier and later topics may have the same name. The clients behave like Kafka's own clients. So the
+// check finds answers that would make real clients skip records, read records twice or give up.
 type Numbered struct {
 	w        *Load
 	Name     string
@@ -108,9 +107,9 @@ func (c *Client) deleteByID(id [16]byte) {
 	}
 }
 
-// Start starts clients of all kinds, each with the nodes' own addresses and behind a load balancer.
-// alone says that no other topic has or had the name. Otherwise clients that use only the topic's
-// name are left out: they could write to the next topic, in Kafka too.
+// Start starts two clients of each kind: one connects to the nodes directly, the other through a load balancer. alone
+// says that no other topic ever has this topic's name. If it is false, Start leaves out the clients that identify the
+// topic only by name, because they could write to a later topic of that name, as in Kafka.
 func (n *Numbered) Start(alone bool) {
 	for _, balanced := range []bool{false, true} {
 		at := "many addresses"
@@ -170,7 +169,7 @@ func (w *Load) newNumberedClient(balanced bool, f func()) *Client {
 // String names the topic, as in "t, life 2".
 func (n *Numbered) String() string { return n.Name + ", " + n.life }
 
-// Ended says whether all clients have ended. Those of a deleted topic end when they hear of it.
+// Ended says whether all clients have ended. The clients of a deleted topic end when they learn of the deletion.
 func (n *Numbered) Ended() bool { return len(n.writing)+len(n.reading) == 0 }
 
 // Open describes the clients that have not ended, with the last error that each of them got.
@@ -206,8 +205,8 @@ type user struct {
 	n       *Numbered
 	name    string
 	conns   map[int32]*Conn // by node id; behind a load balancer another node may answer
-	leaders []int32         // of the partitions, 0: not known
-	epochs  []int32         // of these leaders
+	leaders []int32         // each partition's leader, 0 if unknown
+	epochs  []int32         // each partition's leader epoch
 	asked   time.Time       // when it last asked for the leaders
 	over    bool            // the topic is deleted, and the client has heard of it
 	refused string          // the last error: time, request and message

@@ -28,7 +28,7 @@ type numberedReader struct {
 type position struct {
 	partition int32
 	offset    int64
-	epoch     int32 // of the last batch, -1: none
+	epoch     int32 // the leader epoch of the last batch read, or -1
 	checked   int32 // the leader epoch in which the log was last found to have that batch
 	near      int32 // the node to read from in place of the leader, 0: none
 }

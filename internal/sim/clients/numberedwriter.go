@@ -30,7 +30,7 @@ type numberedWriter struct {
 	version2    bool // transactions have an epoch each, and partitions join them by writing (KIP-890)
 	identity    checks.Identity
 	coordinator coordinatorConn
-	unsure      bool // a request for an identity got no answer, and may still replace the present identity
+	unsure      bool // an InitProducerId request got no response, and may still replace the identity
 	replaced    bool // such a request has replaced the present identity
 	streams     int  // how many streams a plain writer has begun
 	out         []*outbox
@@ -132,8 +132,8 @@ func (x *numberedWriter) coordinate(what string, req kmsg.Request, code func(kms
 	return nil
 }
 
-// lost says whether an answer means that a late request has replaced the writer's identity. The
-// writer then has to restart.
+// lost reports whether an error code means that a delayed InitProducerId request has replaced the writer's producer id
+// or epoch. The writer then has to restart.
 func (x *numberedWriter) lost(code *kerr.Error) bool {
 	lost := x.unsure && (code == kerr.InvalidProducerEpoch || code == kerr.ProducerFenced)
 	x.replaced = x.replaced || lost

@@ -169,7 +169,7 @@ func (p *poller) checkFetched(r *kmsg.FetchResponse, from *engine.Node) (n int, 
 					x.part.ReadEnd = max(x.part.ReadEnd, end)
 					n += len(rp.RecordBatches)
 				}
-				local := w.Workload.Tiered[x.part.Topic] == nil // A store may take longer than the fetch's wait.
+				local := w.Workload.Tiered[x.part.Topic] == nil // Object storage may be slower than the fetch's wait.
 				left, owed = left || end < rp.HighWatermark, owed || end < x.hw && local
 				x.at, x.hw = end, rp.HighWatermark
 			}

@@ -13,9 +13,9 @@ import (
 // clients.
 const maxInFlight = 5
 
-// producer is a client that writes to one partition. An idempotent one sends batches again until
-// they are acknowledged, with the same sequence numbers. Another one drops a batch that it has sent
-// if the answer is not a success.
+// producer is a client that writes to one partition. An idempotent producer sends batches again until they are
+// acknowledged, with the same sequence numbers. A non-idempotent producer drops a batch that it has sent if the answer
+// is not a success.
 type producer struct {
 	*Client
 	checks.Sender
@@ -23,12 +23,12 @@ type producer struct {
 	queue    []*checks.Batch // not acknowledged, oldest first
 	inFlight []*attempt
 	conn     *Conn
-	leader   int32 // the node that it takes for the leader, 0: none
+	leader   int32 // the node that it believes to be the leader, or 0
 	known    bool  // a batch was acknowledged
 	budget   int   // how many batches it may still make, -1: any number
 	failures int
-	// For flood: where the last acknowledged batch ends, and whether the outcome of one after it is
-	// unknown.
+	// Only flood uses these. stored is the end offset of the last acknowledged batch, and unknownOutcome is true if the
+	// outcome of a later batch is unknown.
 	stored         int64
 	unknownOutcome bool
 }
@@ -136,8 +136,8 @@ func (c *Client) findLeader(part *checks.Partition) int32 {
 	return 0
 }
 
-// useConnection sends batches and takes answers until something goes wrong with the connection, and
-// then returns false. It begins with all batches that were not acknowledged.
+// useConnection sends batches and handles responses until something goes wrong with the connection, and then returns
+// false. It begins with all batches that were not acknowledged.
 func (p *producer) useConnection() bool {
 	w := p.w
 	for i, b := range p.queue { // sent before, on another connection
@@ -147,7 +147,7 @@ func (p *producer) useConnection() bool {
 	}
 	next := w.Clock.Now()
 	for {
-		// Take the answers first. They come in order.
+		// Handle the responses first. They arrive in order.
 		for len(p.inFlight) > 0 && p.inFlight[0].a.done {
 			at := p.inFlight[0]
 			p.inFlight = p.inFlight[1:]
@@ -190,9 +190,9 @@ func (p *producer) window() int {
 	return maxInFlight
 }
 
-// windowOpen returns whether the window has room for a new batch. For an idempotent producer,
-// acknowledged batches count too if they follow one that is not: a server remembers the last five,
-// and Kafka's clients rely on no more, since they send a failed batch again before any new one.
+// windowOpen reports whether the producer may create a new batch. For an idempotent producer, every batch since the
+// oldest unacknowledged one counts against the window, because a server remembers only the last five batches. Kafka's
+// clients stay within that limit by resending a failed batch before any new batch.
 func (p *producer) windowOpen() bool {
 	if p.Idempotent && len(p.queue) > 0 && p.nth-p.queue[0].Nth >= maxInFlight {
 		return false
@@ -200,8 +200,7 @@ func (p *producer) windowOpen() bool {
 	return len(p.queue) < p.window()
 }
 
-// produce makes and sends new batches, after those of an idempotent producer that had to wait for
-// the window.
+// produce sends the queued batches that had to wait for room in the window, and then creates and sends new batches.
 func (p *producer) produce() {
 	w := p.w
 	for len(p.inFlight) < p.window() && len(p.inFlight) < len(p.queue) {
@@ -271,7 +270,7 @@ func certain(code int16) bool {
 	return true
 }
 
-// handleAnswer takes the answer to a batch, and returns whether to continue with the connection.
+// handleAnswer handles the response to a batch, and returns whether to continue with the connection.
 func (p *producer) handleAnswer(at *attempt) bool {
 	w := p.w
 	if at.a.err == nil {

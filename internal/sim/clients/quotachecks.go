@@ -13,18 +13,17 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file checks the effect of quotas on the client of every connection. A node must tell exactly
-// those clients to wait that have used one up, for exactly as long as it takes, and must not read
-// their connections before.
+// This file checks the effect of quotas on every client connection. A node must throttle exactly the clients that have
+// used up a quota, for exactly as long as the quota requires. It must not read from their connections during that time.
 
 // anonymous is the user of clients that do not authenticate.
 var anonymous = strings.TrimPrefix(string(auth.Anonymous), "User:")
 
-// muting is until when the server does not read a connection because of a quota, by the clock of
-// the node. Kafka calls such a connection muted.
+// muting has the earliest and latest time, by the node's clock, at which the server resumes reading from a throttled
+// connection. Kafka calls such a connection muted.
 type muting struct {
 	least, most time.Time
-	held        int // how many requests were read later because of it
+	held        int // how many requests the muting has delayed
 }
 
 // throttling is how long quotas should make the client of a request wait, as far as that is known
@@ -32,7 +31,7 @@ type muting struct {
 type throttling struct {
 	// least and most bound how long the client has to wait for its produced bytes.
 	least, most time.Duration
-	fetch       time.Duration // the most for the bytes of its earlier fetches
+	fetch       time.Duration // the longest wait that the client's earlier fetches can cause
 	mutates     bool          // it has a quota for the creation and deletion of partitions
 	begun       time.Time
 	free        bool // no client had a quota any more when the request began
@@ -40,8 +39,7 @@ type throttling struct {
 
 func (k *Conn) who() checks.Who { return checks.Who{User: k.user, Client: k.clientID} }
 
-// wait notes that the node does not read the connection for a while. It may do so for longer, up to
-// most.
+// wait records that the node mutes the connection for a time between least and most.
 func (c *muting) wait(now time.Time, least, most time.Duration) {
 	if t := now.Add(least); least > 0 && t.After(c.least) {
 		c.least = t
@@ -51,7 +49,7 @@ func (c *muting) wait(now time.Time, least, most time.Duration) {
 	}
 }
 
-// unsure notes that an answer was lost in the node, so that the node's count is unknown.
+// unsure records that the node failed to send a response, so the usage that it has counted is unknown.
 func (c *muting) unsure(k *Conn) {
 	if q := k.c.w.Quotas; q != nil {
 		q.Unsure[k.p] = true
@@ -88,7 +86,7 @@ func (k *Conn) awaitQuota() bool {
 	return true
 }
 
-// quotaBegun is called when the first stage of a request is over.
+// quotaBegun charges produced bytes to the model's quota. It is called after the broker has begun a request (Conn.read).
 func (k *Conn) quotaBegun(req kmsg.Request) (b throttling) {
 	q := k.c.w.Quotas
 	if q == nil {
@@ -108,7 +106,7 @@ func (k *Conn) quotaBegun(req kmsg.Request) (b throttling) {
 	return b
 }
 
-// quotaFinishing is called before the second stage of a request.
+// quotaFinishing records the state of the fetch and mutation quotas before the broker finishes a request (Conn.serve).
 func (k *Conn) quotaFinishing(b *begun) {
 	q := k.c.w.Quotas
 	if q == nil {

@@ -122,8 +122,8 @@ func (t *quotaAdmin) describe(n *engine.Node) (*quota.Set, error) {
 	return s, nil
 }
 
-// FinishQuotas sets a quota and removes it while nothing is wrong with the cluster. Both must count
-// on every node from the answer on.
+// FinishQuotas sets a quota and removes it while nothing is wrong with the cluster. Each change must be in force on
+// every node as soon as it is acknowledged.
 func (w *Load) FinishQuotas() {
 	i := slices.IndexFunc(w.Model.Partitions, func(p *checks.Partition) bool { return p.Compacted == nil })
 	if w.Quotas == nil || w.Failed != nil || i < 0 || w.AnyUnrecoverable() { // the first quota needs all nodes
@@ -147,8 +147,8 @@ func (t *quotaAdmin) atRest(part *checks.Partition) {
 		s.connect(n.ID)
 		visitors = append(visitors, s)
 	}
-	// visit has the visitors produce until they are throttled, at most the given number of times. A
-	// visitor that was throttled earlier waits first.
+	// visit produces on every connection, and checks that the client is throttled exactly if limited is true. In that
+	// case it produces up to 40 more times to use up the quota. A visitor that was throttled earlier waits first.
 	visit := func(limited bool) {
 		for _, s := range visitors {
 			if s.conn == nil {

@@ -30,10 +30,10 @@ type spender struct {
 	writes checks.Sender
 }
 
-// spenders is how many of them there are.
+// spenders is the number of spender clients.
 const spenders = 3
 
-// spenderPatience is how long they wait for an answer, most of which is for their quota.
+// spenderPatience is how long a spender waits for a response. It is long to allow for throttling.
 const spenderPatience = 4 * RequestTimeout
 
 // StartQuotas starts an administrator that changes quotas, and clients that use them up.
@@ -41,7 +41,7 @@ func (w *Load) StartQuotas() {
 	w.Log("clients have quotas")
 	users := []string{"spender0", "spender1"}
 	if w.Workload.Closed > 0 {
-		users = []string{anonymous} // others may do nothing
+		users = []string{anonymous} // The ACLs would deny the named users everything.
 	}
 	var entities []*checks.EntityQuotas
 	for _, u := range append([]quota.Part{{}, quota.Default}, named(users)...) {
@@ -87,7 +87,8 @@ func (t *quotaAdmin) run() {
 	t.over = true
 }
 
-// draw draws all quotas of an entity. Those for all clients leave enough to continue with.
+// draw draws all quotas of an entity. Broad quotas also apply to the run's other clients, so they are high enough for
+// those clients to make progress.
 func (t *quotaAdmin) draw(broad bool) (v quota.Values) {
 	if t.Rand.IntN(3) == 0 {
 		return v
@@ -210,7 +211,8 @@ func (s *spender) spend(part *checks.Partition, write bool) (told time.Duration)
 		millis, _ := resp.(kmsg.ThrottleResponse).Throttle()
 		told = time.Duration(millis) * ms
 	}
-	if write && part.Compacted == nil { // the checks tell the batches of compacted partitions by their sequences
+	// The checks identify batches of compacted partitions by sequence number, and this client's batches have none.
+	if write && part.Compacted == nil {
 		s.writes.Partition, s.writes.ID = part, -1
 		b := w.Model.NewBatch(&s.writes, s.Rand, int32(1+s.Rand.IntN(3)), 20+s.Rand.IntN(300))
 		a := w.sendBatch(s.conn, b, nil)

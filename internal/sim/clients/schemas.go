@@ -12,12 +12,12 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// SchemaLoad registers, reads and deletes schemas on all nodes. It checks that an id means one
-// schema forever, that a schema keeps its id and version, and that every node finds answered ids.
+// SchemaLoad registers, reads and deletes schemas on all nodes. It checks that an id means one schema forever, that a
+// schema keeps its id and version, and that every node finds every id that a registration has returned.
 type SchemaLoad struct {
 	w       *Load
-	texts   map[string]string // by the path that finds an id
-	kept    []catalog.Version // answered, and never deleted
+	texts   map[string]string // each schema's text, by the URL path of its id
+	kept    []catalog.Version // the registered versions that are never deleted
 	running int
 }
 
@@ -80,7 +80,8 @@ func pathOfID(v catalog.Version) string {
 	return fmt.Sprintf("/contexts/%s/schemas/ids/%d", map[string]string{"": ".", ":.c:": ".c"}[catalog.ContextOf(v.Subject)], v.ID)
 }
 
-// step registers a schema. Either other clients may register it too, or it is deleted permanently.
+// step registers a schema. It is either a shared schema, which other clients may register too, or a unique schema, which
+// step then deletes permanently.
 func (l *SchemaLoad) step(c *Client, unique string) {
 	subject, mark, passing := engine.Pick(c.Rand, "a", "b", ":.c:a"), fmt.Sprint(len(l.kept)/3), c.Rand.IntN(4) == 0
 	if passing {

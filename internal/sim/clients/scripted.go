@@ -82,7 +82,7 @@ func (m *ScriptedMember) Hang(hang bool) {
 	}
 }
 
-// CommitAt commits an offset of all partitions that the member takes for its own.
+// CommitAt commits the offset for all partitions that the member believes it owns.
 func (m *ScriptedMember) CommitAt(offset int64) string {
 	return m.insist(func() (*kerr.Error, error) {
 		if len(m.owned) == 0 {

@@ -23,7 +23,7 @@ type shareMember struct {
 	lives       int
 	epoch       int32
 	coordinator coordinatorConn
-	beat        time.Time // of the next heartbeat
+	beat        time.Time // when the next heartbeat is due
 	assigned    []*checks.Queue
 	leaders     map[*checks.Queue]int32
 	sessions    map[int32]*shareSession // by node
@@ -37,7 +37,7 @@ type shareSession struct {
 	id     string
 	epoch  int32
 	queues []*checks.Queue
-	held   []*checks.Hold // ascending in each partition
+	held   []*checks.Hold // the acquired records, by ascending offset in each partition
 }
 
 func (m *shareMember) run() {

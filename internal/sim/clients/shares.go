@@ -20,12 +20,12 @@ type ShareLoad struct {
 	*checks.Shares
 	w       *Load
 	topics  []string
-	ids     map[string][16]byte // of the topics
-	running int                 // members
+	ids     map[string][16]byte // topic ids by name
+	running int                 // how many members are running
 	stopped bool
 }
 
-// NewShareLoad starts the clients, with settings that r decides. It follows StartClients.
+// NewShareLoad starts the clients, with settings that r decides. Call it after StartClients.
 func NewShareLoad(w *Load, r *rand.Rand) *ShareLoad {
 	l := &ShareLoad{w: w, topics: []string{checks.TopicName(len(w.Workload.Topics) - 1)}, ids: map[string][16]byte{}, running: 2 + r.IntN(2)}
 	parts := slices.DeleteFunc(slices.Clone(w.Partitions), func(p *checks.Partition) bool { return p.Topic != l.topics[0] })
@@ -89,8 +89,8 @@ func (l *ShareLoad) prepare(c *Client) {
 	}
 }
 
-// administer sets the start of a group without members, or deletes the group, and checks that it
-// stays so. It returns after a failure, because that request may yet overtake a later one.
+// administer repeatedly sets the start offset of a share group without members, or deletes the group, and checks that
+// the change lasts. It returns after a failed request, because that request could still take effect after a later one.
 func (l *ShareLoad) administer(c *Client, group string) {
 	k := &coordinatorConn{key: group}
 	defer k.hangUp()
@@ -102,7 +102,7 @@ func (l *ShareLoad) administer(c *Client, group string) {
 				return
 			}
 		} else {
-			start = 1<<30 + c.Rand.Int64N(1000) // No log start passes it.
+			start = 1<<30 + c.Rand.Int64N(1000) // This is above any log start offset.
 			resp, ok := c.askCoordinator(k, &kmsg.AlterShareGroupOffsetsRequest{GroupID: group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{
 				{Topic: l.topics[0], Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: start}}}}}).(*kmsg.AlterShareGroupOffsetsResponse)
 			if !ok || resp.ErrorCode != 0 || resp.Topics[0].Partitions[0].ErrorCode != 0 {

@@ -67,8 +67,8 @@ func (m *groupMember) startFormerProcess() {
 	})
 }
 
-// rejoin joins again and does nothing more about it. This is an eager protocol, so that the member
-// has given up all partitions by then.
+// rejoin sends JoinGroup again, without a SyncGroup after it. The rebalance protocol is eager, so the member gives up
+// all its partitions first.
 func (m *groupMember) rejoin() {
 	m.g.NoteReleased(m.id, nil)
 	resp, err := m.askJoin(m.joinRequest())

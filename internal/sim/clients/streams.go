@@ -29,7 +29,7 @@ type StreamsLoad struct {
 	stopped  bool
 }
 
-// NewStreamsLoad starts the application, with settings that r decides. It follows StartClients.
+// NewStreamsLoad starts the application, with settings that r decides. Call it after StartClients.
 func NewStreamsLoad(w *Load, r *rand.Rand) *StreamsLoad {
 	l := &StreamsLoad{Streams: checks.NewStreams(w.Model), w: w}
 	for i := range checks.StreamsTasks / checks.StreamsPartitions {
@@ -86,7 +86,8 @@ type streamsThread struct {
 	instance    *string
 	lives       int
 	coordinator coordinatorConn
-	// These say that the tasks and the offsets are as in the last heartbeat, which has succeeded.
+	// tasksSent and offsetsSent are true if the last heartbeat succeeded, and the thread's tasks or task offsets,
+	// respectively, have not changed since.
 	tasksSent, offsetsSent bool
 }
 
@@ -163,7 +164,7 @@ func (m *streamsThread) request() *kmsg.StreamsGroupHeartbeatRequest {
 	return req
 }
 
-// heartbeat returns the time until the next one.
+// heartbeat sends a heartbeat, handles the response, and returns the time until the next heartbeat.
 func (m *streamsThread) heartbeat() time.Duration {
 	const backoff = 100 * ms
 	sent := m.w.Clock.Now()
@@ -209,7 +210,8 @@ func (m *streamsThread) obey(sent time.Time, resp *kmsg.StreamsGroupHeartbeatRes
 	return time.Duration(resp.HeartbeatIntervalMillis) * ms
 }
 
-// commit commits for one of the thread's last tenures, which may have ended.
+// commit commits an offset for a task that the thread runs or has recently run, with the member id and epoch that the
+// thread had when it got the task.
 func (m *streamsThread) commit() {
 	const first = checks.StreamsTasks - checks.StreamsPartitions
 	for _, t := range slices.Backward(m.Tenures) {

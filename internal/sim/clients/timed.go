@@ -27,8 +27,9 @@ const (
 type Timing struct {
 	Task         string
 	Began, Ended time.Time
-	// Detour is the pause after a node has closed the connection in place of an answer with metadata, to
-	// send the client to another. It is set only for the first time that this happens to a client.
+	// Detour is extra time that the task may take because a node closed the connection instead of responding to a
+	// Metadata request, to redirect the client to another node. It is set only the first time that this happens to a
+	// client.
 	Detour time.Duration
 }
 
@@ -41,8 +42,8 @@ type TimedLoad struct {
 	Over bool
 }
 
-// StartTimed starts clients for each partition of TimedTopic, and for groups, transactions and the
-// controller. A second set uses a single endpoint, which leads to the node front.
+// StartTimed starts clients for each partition of TimedTopic, and for groups, transactions and the controller. A second
+// set uses a single endpoint, which connects to the node whose id is front.
 func (w *Load) StartTimed(partitions, front int32) *TimedLoad {
 	l := &TimedLoad{}
 	start := func(name string, every time.Duration, task func(*timedClient)) {
@@ -74,7 +75,7 @@ func (w *Load) StartTimed(partitions, front int32) *TimedLoad {
 	return l
 }
 
-// timedClient has one kind of task. Node ids are 0 where it knows none.
+// timedClient repeats one kind of task. In its fields, the node id 0 means none or unknown.
 type timedClient struct {
 	*Client
 	name    string
@@ -83,7 +84,7 @@ type timedClient struct {
 	conns   map[int32]*Conn
 	last    int32 // the node that it has used last
 	target  int32 // the leader or coordinator of its task
-	leader  int32 // of its transactions' partition
+	leader  int32 // the leader of the partition that its transactions write to
 	sentOn  bool  // a request for metadata has had no answer
 
 	producer int64
@@ -91,7 +92,7 @@ type timedClient struct {
 	sequence int32
 }
 
-// ask returns nil if the connection has ended.
+// ask sends a request to a node and returns the response, or nil if the connection has ended.
 func (t *timedClient) ask(node int32, req kmsg.Request) kmsg.Response {
 	as := auth.Connection{Listener: "PLAINTEXT"}
 	if t.front != 0 {
@@ -115,7 +116,7 @@ func (t *timedClient) askAny(req kmsg.Request) kmsg.Response {
 	return t.ask(engine.Pick(t.Rand, t.brokers...), req)
 }
 
-// metadata returns nil if there is no answer.
+// metadata requests the metadata of TimedTopic and updates the list of brokers. It returns nil if there is no response.
 func (t *timedClient) metadata() *kmsg.MetadataResponse {
 	resp, _ := t.askAny(&kmsg.MetadataRequest{Version: 9, Topics: []kmsg.MetadataRequestTopic{{Topic: new(TimedTopic)}}}).(*kmsg.MetadataResponse)
 	t.sentOn = t.sentOn || resp == nil
@@ -220,8 +221,8 @@ func (t *timedClient) commit() {
 	persist(t, t.coordinator(coordinatorOfGroups), req, func(r *kmsg.OffsetCommitResponse) int16 { return r.Topics[0].Partitions[0].ErrorCode })
 }
 
-// transact writes a record in a transaction, and commits it. It can't begin until the partition
-// has the marker of the one before.
+// transact writes a record in a transaction, and commits it. The transaction can't begin until the partition has the
+// previous transaction's marker.
 func (t *timedClient) transact(partition int32) {
 	find := t.coordinator(coordinatorOfTransactions)
 	t.initProducer(find, &t.name)
@@ -240,7 +241,7 @@ func (t *timedClient) transact(partition int32) {
 	persist(t, find, end, func(r *kmsg.EndTxnResponse) int16 { return r.ErrorCode })
 }
 
-// alterConfig looks the controller up each time, as a command does.
+// alterConfig changes a config of TimedTopic. Like a command-line tool, it looks up the controller each time.
 func (t *timedClient) alterConfig() {
 	t.sequence++
 	t.target = 0

@@ -10,13 +10,12 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// txnProducer is an application with a transactional id. In each transaction it writes a tag to
-// some partitions, and mostly as an offset of its group. Then it commits, aborts, hangs for longer
-// than its timeout, or disappears. Its next instance takes over, and the one before may come back
-// as if nothing had happened.
+// txnProducer is an application with a transactional id. In each transaction it writes a tag to some partitions, and
+// usually also commits the tag as an offset of its group. Then it commits, aborts, hangs for longer than its timeout, or
+// disappears. Its next instance takes over, and the previous instance may come back as if nothing had happened.
 //
-// With transaction version 1 it adds partitions to the transaction before it writes there. With
-// version 2 (KIP-890) their leaders do so, and each transaction has an epoch of its own.
+// With transaction version 1 it adds partitions to the transaction before it writes there. With version 2 (KIP-890)
+// their leaders do so, and each transaction has an epoch of its own.
 type txnProducer struct {
 	*Client
 	id       *checks.TransactionalID
@@ -26,10 +25,10 @@ type txnProducer struct {
 	routes   []*txnRoute
 	// The coordinators of the transactional id and of the group.
 	ids, group coordinatorConn
-	// raises is true if the next InitProducerId asks for the next epoch only (KIP-360).
+	// raises is true if the next InitProducerId request only bumps the epoch of the current producer id (KIP-360).
 	raises bool
-	// pending counts the requests for an identity which may still be carried out, and then replace
-	// this producer.
+	// pending counts the unanswered InitProducerId requests. Each may still be executed, and would then fence this
+	// producer.
 	pending int
 	keeps   bool      // it keeps its epoch although the outcome of a batch is unknown to it
 	repeats bool      // a sequence number was used again with the present epoch
@@ -44,15 +43,15 @@ type txnRoute struct {
 	conn  *Conn
 	next  int32 // sequence number
 	known bool  // a batch with the present epoch is stored there
-	// again is the size of the next batch if that has the sequence number of one which may be
-	// stored, 0 if it has not.
+	// again is nonzero if the next batch reuses the sequence number of a batch that may already be stored. It is then
+	// the next batch's record count.
 	again int32
 }
 
 // txnLoad is the shared state of the producers with transactional ids.
 type txnLoad struct {
 	producers []*txnProducer
-	created   bool // the topic
+	created   bool // checks.TransactionTopic has been created
 	ending    bool // every producer makes its last transactions
 	returning int  // former instances that are still to come back, and other requests that come late
 }
@@ -157,7 +156,7 @@ func (p *txnProducer) transaction() (goesOn bool) {
 	return p.end(t, p.Rand.IntN(5) > 0)
 }
 
-// fill writes the tag of a transaction to some partitions, and mostly as an offset.
+// fill writes the tag of a transaction to some partitions, and usually also commits the tag as an offset.
 func (p *txnProducer) fill(t *checks.Transaction) responseClass {
 	routes := make([]*txnRoute, 1+p.Rand.IntN(len(p.routes)))
 	for i, at := range p.Rand.Perm(len(p.routes))[:len(routes)] {
@@ -224,8 +223,8 @@ func (p *txnProducer) abort(t *checks.Transaction) (goesOn bool) {
 	return p.version2
 }
 
-// disappear leaves a transaction open, mostly until the instance comes back. By then the next one
-// has often taken over.
+// disappear abandons an open transaction. Usually the instance comes back later as a zombie and continues the
+// transaction, often after the next instance has taken over.
 func (p *txnProducer) disappear(t *checks.Transaction) {
 	w := p.w
 	w.Counts["transactional producers gone"]++
@@ -241,8 +240,8 @@ func (p *txnProducer) disappear(t *checks.Transaction) {
 	})
 }
 
-// repeatLate sends a request of a transaction again, which arrives when that has ended. With
-// version 2 it has no effect.
+// repeatLate resends one of a transaction's requests after the transaction has ended. With transaction version 2 the
+// request must have no effect.
 func (p *txnProducer) repeatLate(as checks.Identity, t *checks.Transaction, commit bool) {
 	p.later(as, time.Second, func(z *txnProducer) {
 		z.w.Counts["late requests of transactions"]++
@@ -263,7 +262,7 @@ func (p *txnProducer) repeatLate(as checks.Identity, t *checks.Transaction, comm
 	})
 }
 
-// later has a former instance with an identity do f, within d.
+// later runs f after a random delay of up to d, as a former instance of the producer that has the given identity.
 func (p *txnProducer) later(as checks.Identity, d time.Duration, f func(z *txnProducer)) {
 	w := p.w
 	w.txns.returning++
@@ -293,7 +292,7 @@ func (p *txnProducer) checkFenced(by string) {
 
 // Time limits after healing. Cluster.Bound adds election timeouts to them.
 const (
-	lastTimeout = 5 * time.Second  // of the transactions that are left open in the end
+	lastTimeout = 5 * time.Second  // the timeout of the transactions that are left open at the end
 	endedWithin = 10 * time.Second // for a transaction to end after its timeout
 )
 

@@ -132,7 +132,7 @@ func (p *txnProducer) ask(
 	return resp, v
 }
 
-// initialize gets an identity, which fences all producers before.
+// initialize gets a producer id and epoch, which fences all earlier producers with the transactional id.
 func (p *txnProducer) initialize() responseClass {
 	raises := p.raises
 	p.raises = false
@@ -227,8 +227,8 @@ func (p *txnProducer) tryOffset(t *checks.Transaction) responseClass {
 	return v
 }
 
-// checkOffset fetches the offset of the group, which tells how earlier transactions have ended. If
-// the producer has just been initialized, none of them may still be on its way.
+// checkOffset fetches the offset of the group, which tells how earlier transactions have ended. If the producer has just
+// been initialized, no offset of an earlier transaction may still be pending.
 func (p *txnProducer) checkOffset(initialized bool) {
 	p.persist(func() responseClass {
 		req := kmsg.NewPtrOffsetFetchRequest()
@@ -295,8 +295,8 @@ func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) responseClass {
 		case v == abortable || v == fenced:
 			return v
 		case v == accepted && !p.version2 && len(batches) == 0 && p.Rand.IntN(20) == 0:
-			// The answer comes too late for it. KafkaJS then gives the sequence number to another
-			// batch, in the next transaction.
+			// Pretend that the response came too late for the producer. KafkaJS then reuses the sequence number for
+			// another batch, in the next transaction.
 			p.w.Counts["sequence numbers used again"]++
 			r.next, r.again, p.keeps = first.Sequence, first.Count, true
 			return abortable
@@ -304,7 +304,7 @@ func (p *txnProducer) write(t *checks.Transaction, r *txnRoute) responseClass {
 			continue
 		}
 		if r.conn.Close(); tries > 3 && p.Rand.IntN(4) == 0 {
-			return abortable // its time is up
+			return abortable // The producer gives up retrying.
 		}
 		p.Sleep(p.Between(ms, 50*ms))
 	}
@@ -337,7 +337,7 @@ func (p *txnProducer) send(r *txnRoute, batches []*checks.TaggedBatch) (left []*
 	for _, a := range answers {
 		r.conn.await(a, p.w.Workload.Patience)
 		if v != accepted {
-			continue // it has failed because one before it did
+			continue // This batch has failed because an earlier batch did.
 		}
 		code := int16(0)
 		if a.err == nil {

@@ -122,8 +122,7 @@ func (p *Process) endTimers() {
 	}
 }
 
-// Callback runs f in the process, or keeps it until the process continues if that is paused. It
-// does nothing if the process has ended.
+// Callback runs f in the process. If the process is paused, f runs when it resumes. If it has ended, f never runs.
 func (p *Process) Callback(f func()) {
 	switch {
 	case p.Dead:

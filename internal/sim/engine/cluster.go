@@ -30,8 +30,8 @@ const observeEvery = 20 * time.Millisecond
 // Config says how machines and the network behave, and how nodes are configured.
 type Config struct {
 	Seed     uint64
-	Nodes    int           // that form the cluster
-	Tick     time.Duration // of Raft
+	Nodes    int           // how many nodes bootstrap the cluster
+	Tick     time.Duration // Raft's tick interval
 	DiskTime time.Duration // the longest that a worker which writes to the disk takes for a step
 	StepTime time.Duration // the longest that another worker takes for a step
 	NetDelay time.Duration // the longest that a message takes
@@ -44,12 +44,11 @@ type Config struct {
 	Current bool
 	// Marks is true if nodes keep and exchange the marks that reveal an old copy of a disk.
 	Marks bool
-	// Store is the cluster's bucket, and ForeignStore that of --restore-from. Both may be nil.
+	// Store is the cluster's object store, and ForeignStore is the store that --restore-from names. Both may be nil.
 	Store, ForeignStore *Store
 	// Successor gives the cluster an id other than the default one.
 	Successor bool
-	// Configure completes the configuration of a node, Tune the values that a server does not let
-	// its users configure.
+	// Configure completes the configuration of a node. Tune sets the values that users of a server can't configure.
 	Configure func(*config.Node)
 	Tune      func(*nodepkg.Tuning)
 	// Trace is given every line of the trace; nil disables that, and makes runs much faster.
@@ -77,8 +76,8 @@ type Observer interface {
 	GroupLog(p *Process, partition int32, l coord.Log) coord.Log
 }
 
-// Cluster is a cluster on simulated machines. Different things draw from random numbers of their
-// own, so that a fault that is left out changes little else.
+// Cluster is a cluster on simulated machines. The scheduler, the network and the faults each have their own random
+// number generator, so that leaving out one fault changes little else in the run.
 type Cluster struct {
 	scheduler
 	Config      Config
@@ -90,26 +89,26 @@ type Cluster struct {
 	Rand        *rand.Rand // draws the effects of faults and restarts
 
 	Founders []bootstrap.Founder
-	// Nodes are all nodes that ever existed, by id from 1 on; members are those that belong to the
-	// cluster.
+	// Nodes are all nodes that ever existed, in the order of their ids, which start at 1. Members are the nodes that
+	// belong to the cluster now.
 	Nodes   []*Node
 	Members []*Node
 	Network *Network
 	threads []*Thread
 	// Noise has the faults that occur all the time until the cluster is healed.
 	Noise  Noise
-	Healed bool // no more faults
+	Healed bool // Heal has been called, so no more faults occur
 
 	trace    trace
 	Counts   Counts
-	Messages int   // that have arrived
+	Messages int   // how many messages between nodes have arrived
 	Failed   error // the first violation, which ends the run
 }
 
 // Noise are probabilities of faults that may happen at any time.
 type Noise struct {
-	Drop, Dup      float64 // messages between nodes
-	Answers        float64 // answers to clients that are lost with their connection
+	Drop, Dup      float64 // a message between nodes is dropped, or duplicated
+	Answers        float64 // a response to a client is lost with its connection
 	SnapshotCuts   float64 // the power fails around a snapshot
 	RestartCuts    float64 // the power fails while a process starts
 	CleanCuts      float64 // the power fails around an operation on a file of a compaction
@@ -139,7 +138,8 @@ func NewCluster(cfg Config, observer Observer) *Cluster {
 	return w
 }
 
-// dirOf is a founder's data directory, as this version makes them (bootstrap.Identity.KafkaGroups).
+// dirOf returns the UUID of a founder's data directory, in the form that this release creates (see
+// bootstrap.Identity.KafkaGroups).
 func dirOf(node int32) uuid.UUID { return uuid.UUID{1, byte(node), 6: 0x80} }
 
 // Log adds a line to the trace.
@@ -181,7 +181,7 @@ func (w *Cluster) between(lo, hi time.Duration) time.Duration { return Between(w
 // After runs f on this thread, d from now.
 func (w *Cluster) After(d time.Duration, f func()) { w.Clock.AfterFunc(d, f) }
 
-// Run lets d of simulated time pass, less if stop returns true before. It returns whether stop did.
+// Run advances simulated time by d, or until stop returns true. It reports whether stop returned true. stop may be nil.
 func (w *Cluster) Run(d time.Duration, stop func() bool) bool {
 	end := w.Clock.Now().Add(d)
 	look := w.Clock.Now()
@@ -330,11 +330,11 @@ func (w *Cluster) Describe() string {
 	return b.String()
 }
 
-// CutLink lets nothing through a link, or lets everything through again.
+// CutLink makes a link drop all messages if cut is true, and restores the link otherwise.
 func (w *Cluster) CutLink(l *Link, cut bool) {
 	l.Cut = cut
 	w.Network.Changed(l)
 }
 
-// Bound is how long after healing something must have happened.
+// Bound returns a time limit for progress after healing: d plus 100 Raft ticks.
 func (w *Cluster) Bound(d time.Duration) time.Duration { return d + 100*w.Config.Tick }

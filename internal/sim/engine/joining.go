@@ -51,7 +51,7 @@ func (p *Process) joinCluster(id *bootstrap.Identity, logger *slog.Logger) (*boo
 		for _, peer := range peers {
 			info, err := p.askIdentity(peer.Node)
 			if err != nil {
-				continue // asked again
+				continue // The next round asks this peer again.
 			}
 			if err := f.Observe(peer, info); err != nil {
 				return nil, err
@@ -81,8 +81,8 @@ func (p *Process) askIdentity(to int32) (info bootstrap.Info, err error) {
 	return info, err
 }
 
-// peers are the --peers of a node: the founders for a founder with its first disk, the present
-// members for others.
+// peers returns the --peers of a node. A founder that still has its first disk lists the founders. Any other node lists
+// the other current members.
 func (n *Node) peers() (ids []int32) {
 	if n.ID <= int32(len(n.w.Founders)) && n.disks == 1 {
 		for _, f := range n.w.Founders {
@@ -98,8 +98,7 @@ func (n *Node) peers() (ids []int32) {
 	return ids
 }
 
-// newUUID is the source of random numbers for the UUID of a new data directory. Each disk has
-// another.
+// newUUID is the source of random numbers for the UUID of a new data directory. Each disk gets a different UUID.
 func (n *Node) newUUID() io.Reader {
 	return bytes.NewReader([]byte{2, byte(n.ID), byte(n.disks), 15: 0})
 }
@@ -108,8 +107,7 @@ func (n *Node) newUUID() io.Reader {
 // It accepts no connections then (transport.Config.Joining).
 func (p *Process) joining() bool { return p.Core == nil && p.Node.disks > 1 }
 
-// retires says whether the metadata of the process call the directory of a peer retired
-// (transport.Config.Removed).
+// retires reports whether the process's metadata lists the peer's data directory as retired (transport.Config.Removed).
 func (p *Process) retires(peer *Process) bool {
 	return p.Core != nil && peer.identity != nil && slices.Contains(p.Core.Metadata().Image().Retired, peer.identity.Dir)
 }
@@ -128,8 +126,8 @@ func (n *Node) Wipe() (old *vfs.Mem) {
 	return old
 }
 
-// Remount kills the node and gives it the disk back that Wipe has taken. If the cluster has retired
-// that disk, it is emptied once the node is refused.
+// Remount kills the node and puts back the disk that Wipe returned. If the cluster has retired that disk, it rejects the
+// node, and the disk is then wiped again.
 func (n *Node) Remount(old *vfs.Mem) {
 	n.Kill()
 	n.FS, n.Full, n.SyncFault, n.remounted = old, false, nil, true
@@ -145,7 +143,7 @@ func isRefusal(err error) bool {
 func (n *Node) isRefused(err error) {
 	w := n.w
 	w.Log("node %d is refused: %v", n.ID, err)
-	if n.remounted && n.Standing == Member { // its operator does what the error says
+	if n.remounted && n.Standing == Member { // Wipe the disk, as the error tells an operator to do.
 		w.Counts["remounted disks refused"]++
 		n.Refused++
 		n.Wipe()

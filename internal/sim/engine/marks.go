@@ -10,11 +10,11 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 )
 
-// This file is about old copies of disks, and about the marks that reveal them. A server keeps and
-// exchanges its bootstrap.Marks outside of its core, so this file has the same steps as
-// internal/node/marks.go and the transport.
+// This file simulates starting a node from an old copy of its disk, and the marks that detect this (see the package
+// comment). A server stores and exchanges its bootstrap.Marks outside of node.Core, which is the part that the simulator
+// runs. So this file repeats the steps of internal/node/marks.go and the transport.
 
-// The time between two marks of a node that writes, and between two saves of other nodes' marks.
+// A node that writes to its log adds a mark every markInterval. It saves its peers' marks every learnInterval.
 const (
 	markInterval  = time.Minute
 	learnInterval = 10 * time.Second
@@ -23,8 +23,8 @@ const (
 // CopyDisk returns an atomic snapshot of the node's disk.
 func (n *Node) CopyDisk() *vfs.Mem { return n.FS.CrashCloneWith(vfs.KeepUnsynced()) }
 
-// Restore kills the node and replaces its disk by an old copy. Config.Marks must be set, and all
-// other nodes must know a later mark.
+// Restore kills the node and replaces its disk by an old copy. Config.Marks must be set, and all other nodes must know a
+// mark of this node that is newer than the copy.
 func (n *Node) Restore(old *vfs.Mem) {
 	n.Kill()
 	n.FS = old
@@ -32,8 +32,8 @@ func (n *Node) Restore(old *vfs.Mem) {
 	n.w.SetStanding(n, Restored)
 }
 
-// openMarks opens the marks of the data directory, and keeps them while the process lives. It
-// returns an error if the directory was refused at an earlier start.
+// openMarks opens the marks of the data directory, and regularly adds and saves marks while the process runs. It returns
+// an error if the directory was refused at an earlier start.
 func (p *Process) openMarks(logger *slog.Logger) error {
 	n, w := p.Node, p.Node.w
 	if !w.Config.Marks {
@@ -99,7 +99,8 @@ func (p *Process) verify(g greeting, checked bool) bool {
 	return true
 }
 
-// shakeHands exchanges the marks of two processes that connect. It returns whether both go on.
+// shakeHands exchanges the marks of two processes that connect. It returns false if either process turns out to have an
+// old copy of its disk.
 func shakeHands(from, to *Process) bool {
 	return to.verify(from.greet(to.Node.ID), false) && from.verify(to.greet(from.Node.ID), true)
 }

@@ -21,11 +21,11 @@ import (
 // that broke. Processes notice after a while that a connection is gone.
 type Network struct {
 	w     *Cluster
-	links [][]*Link              // from, to; by id - 1
+	links [][]*Link              // indexed by the sender's id - 1, then the receiver's id - 1
 	free  [][]transport.Envelope // arrays of delivered messages, to be used again
 }
 
-// maxFree bounds network.free.
+// maxFree limits the length of Network.free.
 const maxFree = 64
 
 const (
@@ -43,19 +43,19 @@ type Link struct {
 	Delay    time.Duration // added to every delay
 	Loss     float64
 	up       bool                          // the sender has a connection
-	peer     *Process                      // at the other end of that connection
-	checked  int                           // number of the last check of its state
+	peer     *Process                      // the process at the other end of the connection
+	checked  int                           // counts the scheduled checks; only the latest one runs
 	last     [streams]time.Time            // when the last message arrives
-	out      [streams][]transport.Envelope // sent at this instant
+	out      [streams][]transport.Envelope // messages sent at this instant, which wait for flush
 	lost     []lostTo                      // losses that are yet to be reported, oldest first
-	pending  []*exchange                   // without an answer, oldest first
+	pending  []*exchange                   // requests without a response, oldest first
 
 	// LateHangUps keeps the node that is called from hearing that the caller has given up.
 	LateHangUps bool
 	PacketLoss  PacketLoss
 }
 
-// lostTo is a loss of messages of one Raft group to one of its replicas.
+// lostTo records that messages to one replica of a Raft group were lost, and whether a snapshot was among them.
 type lostTo struct {
 	group, to uint64
 	snapshot  bool
@@ -104,17 +104,16 @@ func (n *Network) Each(f func(l *Link)) {
 	}
 }
 
-// open returns whether the connection of a link can work, for which both directions have to. No
-// peer dials a node that was removed from the cluster, but such a node dials the others if it is
-// started.
+// open returns whether the connection of a link can work, which requires both directions to work. No peer dials a node
+// that was removed from the cluster, but such a node dials the others if it is started.
 func (n *Network) open(l *Link) bool {
 	back := n.Link(l.To.ID, l.From.ID)
 	return l.From.Up() && l.To.Up() && l.To.Standing != Removed && !l.Cut && !back.Cut && !l.HalfOpen && !back.HalfOpen &&
 		!l.To.Process.joining() && !l.From.Process.retires(l.To.Process)
 }
 
-// check looks at a link after a while, because its state may have changed. It breaks the connection
-// if that can't work any more, and makes one if that is possible.
+// check re-examines a link after a delay, because its state may have changed. It closes a connection that can no longer
+// work, and opens a new connection if possible.
 func (n *Network) check(l *Link, after time.Duration) {
 	l.checked++
 	turn := l.checked
@@ -377,8 +376,8 @@ func (w *Cluster) traceMessage(l *Link, env *transport.Envelope) {
 	}
 }
 
-// lose drops a message. The sender is told once of all losses of a group within a short time.
-// Rarely it is not told at all, as when a connection dies with messages in its buffers.
+// lose drops a message. The sender gets a single report for all losses of a Raft group within a short time. Rarely it is
+// not told at all, as when a connection dies with messages in its buffers.
 func (n *Network) lose(p *Process, l *Link, env *transport.Envelope) {
 	w := n.w
 	w.Counts["messages lost"]++
@@ -589,8 +588,8 @@ func (p *Process) Connected(to int32) bool {
 	return l != nil && l.up
 }
 
-// PeerVersion implements node.Peers. Half of the pairs of nodes speak the first release's protocol,
-// if they may.
+// PeerVersion implements node.Peers. Half of the pairs of nodes speak the first release's protocol, unless
+// Config.Current is set.
 func (p *Process) PeerVersion(to int32) uint32 {
 	if !p.Connected(to) {
 		return 0

@@ -24,11 +24,11 @@ type Node struct {
 	ID      int32
 	FS      *vfs.Mem
 	Process *Process // nil while nothing runs
-	// boots counts the processes. A planned restart compares it to find out whether another one
-	// came first.
+	// boots counts the processes that have started on the node. A scheduled restart does nothing if the count has
+	// changed in the meantime.
 	boots int
-	// The machine's clock showed elapsed at the simulated time since, and has run at rate from then
-	// on. The wall clock is ahead of it by skew.
+	// At the simulated time `since`, the machine's monotonic clock showed `elapsed`, and it has run at `rate` from then
+	// on. The wall clock is ahead of the monotonic clock by `skew`.
 	elapsed time.Duration
 	since   time.Time
 	rate    float64
@@ -41,7 +41,7 @@ type Node struct {
 	Standing      Standing
 	Leaving       bool // its replicas are being moved away
 	Off           bool // its operator has stopped it, and it stays down
-	disks         int  // how many it has had
+	disks         int  // how many disks the node has had
 	remounted     bool // it has run with another disk in between, so the cluster may refuse this one
 	Refused       int  // how often the cluster has refused it
 }
@@ -52,7 +52,7 @@ type Standing int
 const (
 	Member    Standing = iota
 	Restored           // its disk was replaced by an old copy: it must stop
-	Removed            // from the cluster, which must refuse its data directory
+	Removed            // it was removed from the cluster, which must reject its data directory
 	Discarded          // switched off permanently
 )
 
@@ -69,7 +69,7 @@ type Process struct {
 	Dead      bool          // it has ended; the rest of the current step has no effect
 	Paused    bool          // by SIGSTOP
 	toRecheck bool          // it is in scheduler.toRecheck
-	Slow      time.Duration // the longest that every step takes in addition
+	Slow      time.Duration // the maximum extra delay of each step
 	Delays    int           // how often it was paused or slowed
 	Slowness  Slowness
 	log       *wal.Log
@@ -79,7 +79,7 @@ type Process struct {
 	Core     *nodepkg.Core    // nil until the node belongs to the cluster, and has opened its replicas
 	actors   []*actor
 	tasks    []*task
-	timers   *machineTimer // that are armed
+	timers   *machineTimer // the linked list of armed timers
 	held     []func()      // callbacks that came while it was paused
 	later    []unit        // the work that was queued when it was paused
 	fatal    error
@@ -167,7 +167,7 @@ func (n *Node) simulated(d time.Duration) time.Duration {
 	return time.Duration(float64(d) / n.rate)
 }
 
-// Image is the metadata that the node has. It must belong to the cluster, and run.
+// Image returns the node's metadata. The node must be running and belong to the cluster.
 func (n *Node) Image() *metadata.Image { return n.Process.Core.Metadata().Image() }
 
 // Up returns whether a process runs on the node. It may be paused.
@@ -190,7 +190,7 @@ func (n *Node) Boot(cut int, keep vfs.PowerCut) {
 		w.Network.started(p)
 		err := p.open()
 		switch {
-		case p.Dead: // the power failed on the way
+		case p.Dead: // The power failed during startup.
 		case isRefusal(err):
 			n.isRefused(err)
 		case (err != nil || p.fatal != nil) && n.FlippedBits > 0 && !n.syncFired() && !n.Full:
@@ -406,7 +406,7 @@ func (n *Node) tickLater(p *Process, d time.Duration) {
 	n.w.After(d, tick)
 }
 
-// AskLearners asks the leader of a Raft group for its learners.
+// AskLearners asks r, the leader of a Raft group, for its term and learners, and calls told with them on success.
 func (p *Process) AskLearners(r *multiraft.Replica, told func(term uint64, learners []uint64)) {
 	p.Callback(func() {
 		r.Configuration(func(c multiraft.Configuration, err error) {
@@ -430,8 +430,8 @@ func (p *Process) leader(r *multiraft.Replica, st multiraft.Status) {
 	}
 }
 
-// cutAround arms a power cut, with the given probability, within the process's next disk
-// operations. It returns whether it has.
+// cutAround schedules, with the given probability, a power cut at one of the process's next disk operations. It reports
+// whether it scheduled a power cut.
 func (p *Process) cutAround(probability float64, operations int) bool {
 	w := p.Node.w
 	if w.Healed || p.PowerCutArmed() || !w.chance(probability) {
@@ -457,7 +457,7 @@ func (p *Process) AtSnapshot() {
 	}
 }
 
-// collect adds up the process's own counters.
+// collect adds the statistics of the process's write-ahead log to the run's counts.
 func (p *Process) collect() {
 	if p.log == nil {
 		return

@@ -77,10 +77,13 @@ func (p *Process) config() *config.Node {
 	for _, id := range p.Node.peers() {
 		c.Peers = append(c.Peers, config.Peer{ID: id, Addr: raftAddr(id)})
 	}
-	c.CertsDir = "certs" // is not read: it reports that strangers can't join, without which no administrator could enforce ACLs
+	// The directory is never read. Setting it declares that unauthenticated nodes can't join, which the cluster requires
+	// before it enforces ACLs.
+	c.CertsDir = "certs"
 	c.RaftAddr, c.KafkaAddr = raftAddr(p.Node.ID), fmt.Sprintf("%s:%d", Host(p.Node.ID), kafkaPort)
 	c.AutoCreateTopics = false
-	c.PeerTLS = config.PeerTLSRequired // The network has no strangers. Otherwise the cluster would refuse to enforce ACLs.
+	// The cluster enforces ACLs only if peers must use TLS. The simulated network has no untrusted hosts.
+	c.PeerTLS = config.PeerTLSRequired
 	w.Config.Configure(c)
 	return c
 }
@@ -128,7 +131,7 @@ func (p *Process) tuning() *nodepkg.Tuning {
 func (p *Process) fenced(r *multiraft.Replica, err error) {
 	w := p.Node.w
 	switch {
-	case p.Dead || p.fatal != nil: // a disk that failed fences first and stops the node next
+	case p.Dead || p.fatal != nil: // A disk failure fences replicas before it stops the node.
 	case p.Node.FlippedBits > 0 && (errors.Is(err, multiraft.ErrFenced) || errors.Is(err, wal.ErrDamaged) || errors.Is(err, partition.ErrDamaged)):
 		w.Counts["replicas fenced for damage"]++
 	default:

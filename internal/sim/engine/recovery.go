@@ -50,8 +50,8 @@ func estranged(a, b *Process) bool {
 	return a.identity != nil && b.identity != nil && a.identity.Incarnation != b.identity.Incarnation
 }
 
-// DurableLogs visits the partitions' logs that a power cut would leave on the node's disk, with the
-// entries behind their checkpoints.
+// DurableLogs calls visit for each partition log of the topics that a power cut would leave on the node's disk. It
+// passes the log's checkpoint and the entries after that checkpoint.
 func (n *Node) DurableLogs(topics []string, visit func(record.TopicPartition, wal.Checkpoint, []raftpb.Entry)) error {
 	disk, names := n.FS.CrashCloneWith(vfs.LoseUnsynced()), map[uint64]record.TopicPartition{}
 	for _, topic := range topics {

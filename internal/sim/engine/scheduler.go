@@ -16,10 +16,10 @@ import (
 type scheduler struct {
 	Clock     *clock.Sim
 	queue     []unit
-	toRecheck []*Process // settle has to check their waits
+	toRecheck []*Process // processes whose wait conditions queueReady has to check
 	current   *task
-	ended     []*task      // of processes that have ended; their stacks are yet to be unwound
-	idle      []*coroutine // have no task
+	ended     []*task      // tasks of ended processes, whose stacks are yet to be unwound
+	idle      []*coroutine // coroutines without a task
 	steps     int          // units run since time last moved
 }
 
@@ -57,8 +57,8 @@ type actor struct {
 	restUntil time.Time
 }
 
-// task is code that waits. It has a coroutine from its beginning to its end. Tasks of a process
-// wait through the process's clock, those of clients (p is nil) through thread.wait.
+// task is code that waits. It has a coroutine from its beginning to its end. Tasks of a process wait through the
+// process's clock, and tasks of clients (p is nil) through Thread.Wait.
 type task struct {
 	s         *scheduler
 	p         *Process
@@ -231,7 +231,7 @@ func (w *Cluster) queueReady() {
 	}
 }
 
-// schedule queues an actor, after the time that its last step is taken to have lasted.
+// schedule queues an actor after a delay that simulates the duration of its last step.
 func (w *Cluster) schedule(a *actor) {
 	a.queued = true
 	now, rest := w.Clock.Now(), time.Duration(0)

@@ -36,8 +36,8 @@ func (p *Process) usage() health.Usage {
 	return health.Usage{DiskBytes: p.Slowness.DiskBytes * uint64(p.Node.uptime()/time.Second)}
 }
 
-// PacketLoss is a loss of packets as TCP shows it: no message is lost, but it waits with all later ones
-// of its stream. The zero value changes nothing.
+// PacketLoss simulates packet loss as an application sees it over TCP: no message is lost, but an affected message is
+// delayed, with all later messages of its stream. The zero value changes nothing.
 type PacketLoss struct {
 	// Chance is the probability that an attempt to send a message fails. A message of more than Largest
 	// bytes never passes, unless Largest is 0. The loss ends at Until.
@@ -49,7 +49,7 @@ type PacketLoss struct {
 // firstRetransmission is TCP's shortest wait before it sends a packet again. The wait doubles each time.
 const firstRetransmission = 200 * time.Millisecond
 
-// retransmissions draws how long a message of a size waits for them.
+// retransmissions draws how long TCP retransmissions delay a message of the given size.
 func (n *Network) retransmissions(l *Link, size int) (waits time.Duration) {
 	now, loss := n.w.Clock.Now(), &l.PacketLoss
 	if !now.Before(loss.Until) {

@@ -27,7 +27,7 @@ type Store struct {
 	// Delay is the longest that a request takes without a fault.
 	Delay time.Duration
 
-	keys []string // of Objects, ascending
+	keys []string // the keys of Objects, sorted
 	rand *rand.Rand
 }
 
@@ -90,7 +90,7 @@ func (s *Store) List(_ context.Context, folder, page string) (names []string, ne
 	return names, "", nil
 }
 
-// storeLink is a store as a process reaches it.
+// storeLink is a process's connection to a Store. It adds latency and faults.
 type storeLink struct {
 	s *Store
 	p *Process
@@ -105,7 +105,8 @@ func (p *Process) linkTo(s *Store) objstore.Store {
 
 var errStore = errors.New("the store has failed")
 
-// request has its effect after a delay, even if the process has ended or given up by then.
+// request simulates one request to the store, which may fail. It runs effect after a delay, even if the process has
+// ended or given up by then.
 func (l storeLink) request(ctx context.Context, effect func() error) error {
 	s, w := l.s, l.p.Node.w
 	delay, before, after := UpTo(s.rand, s.Delay), s.Refusal, error(nil)

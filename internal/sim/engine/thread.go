@@ -10,7 +10,7 @@ import (
 type Thread struct {
 	cluster *Cluster
 	task    *task
-	Rand    *rand.Rand // of its own
+	Rand    *rand.Rand // the thread's own generator
 	woken   bool
 	// parked means that the thread is waiting, and may be queued.
 	parked bool
@@ -24,7 +24,7 @@ func (w *Cluster) NewThread(f func()) *Thread {
 	return t
 }
 
-// Wake ends the wait of a thread, or the next one if it does not wait.
+// Wake ends the thread's current Wait. If the thread is not waiting, its next Wait returns at once.
 func (t *Thread) Wake() {
 	t.woken = true
 	t.unpark()

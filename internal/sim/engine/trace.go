@@ -43,7 +43,7 @@ func (t *Hash) MixBytes(b []byte) {
 	t.Sum = sum
 }
 
-// print passes a line on, which is in the hash already.
+// print writes a line to the sink. The caller has already added the event to the hash.
 func (t *trace) print(at time.Duration, text string) {
 	if t.sink != nil {
 		t.sink(fmt.Sprintf("%10.3fms %s", float64(at.Microseconds())/1000, text))

@@ -34,7 +34,8 @@ func (w *Cluster) CorrectClock() {
 	}
 }
 
-// checkClocks checks, until the cluster is healed, that no node with partitions would do anything early.
+// checkClocks checks, until the cluster is healed, that no node with partitions follows the wrong clock. Such a node
+// would delete records or expire deadlines too early, or give records old timestamps.
 func (w *Cluster) checkClocks() {
 	const slack = 30 * time.Minute // for the small jumps of all other clocks
 	now := w.Clock.Now().Round(0)

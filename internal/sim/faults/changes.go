@@ -9,18 +9,17 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// This file changes the cluster's membership: a disk is emptied and its node replaced, a node
-// joins, a node is drained and removed. Such a change takes seconds, and an operator carries it out
-// (operator.go). The changes have a plan of their own, since only one of them can be under way.
+// This file changes the cluster's membership: a disk is emptied and its node replaced, a node joins, a node is drained
+// and removed. Such a change takes seconds, and an operator carries it out (operator.go). The changes have a plan of
+// their own, since only one of them can be under way.
 //
-// Disks may be lost one at a time. A group of three replicas survives the loss of one disk. So
-// every Raft group must have at least three voters, that of the metadata as well, and no other disk
-// may be in doubt. A lost disk no longer matters when all replicas of its node have been moved
-// away, the node was removed, and another node votes on the metadata in its place, as
-// DescribeQuorum tells. Before that, a majority may include a voter that has lost its log. A disk
-// on which bits have changed is in doubt until it is replaced, and no other node leaves until then.
+// Disks may be lost one at a time. A group of three replicas survives the loss of one disk. So every Raft group must
+// have at least three voters, including the metadata Raft group, and no other disk may be lost or corrupt. A lost disk
+// no longer matters when all replicas of its node have been moved away, the node was removed, and another node votes on
+// the metadata in its place, as DescribeQuorum reports. Before that, a majority may include a voter that has lost its
+// log. A disk on which bits have changed counts as corrupt until it is replaced, and no other node leaves until then.
 
-// changes are the faults of this kind.
+// changes lists the faults that change the cluster's membership.
 var changes = []*fault{
 	{name: "disk wiped", strike: wipeDisk},
 	{name: "node joins", strike: joinNode},
@@ -55,14 +54,13 @@ func PlanChanges(r *rand.Rand, chaos time.Duration) (plan []Event) {
 type change struct {
 	kind     string
 	old, new *engine.Node // the nodes that leave and join, nil if there is none
-	doing    string
+	doing    string       // the current step, for the report of a violation
 	over     bool
 }
 
 func (w *Nemesis) changing() bool { return w.Change != nil && !w.Change.over }
 
-// leaving returns whether a node is about to leave. No other node may lose anything until it has
-// left.
+// leaving returns whether a node is about to leave. No other node may lose data until that node has left.
 func (w *Nemesis) leaving() bool { return w.changing() && w.Change.old != nil }
 
 // damagedMember returns a node on whose disk bits have changed, or nil. Its next start may find

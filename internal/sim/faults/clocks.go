@@ -19,7 +19,8 @@ func clockJump(w *Nemesis, r *rand.Rand) bool {
 		return true
 	}
 	if len(w.Members) < 3 {
-		// A small cluster follows its clocks. It is only safe from forward jumps of more than a day.
+		// A cluster of fewer than three nodes can't outvote a wrong clock. It is protected only against forward jumps of
+		// more than a day.
 		by += engine.Pick(r, 2*day, 365*day, 20*365*day)
 	} else {
 		by += engine.Pick(r, 2*time.Hour, 30*day, 365*day, 20*365*day) * engine.Pick[time.Duration](r, -1, 1)

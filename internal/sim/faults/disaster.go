@@ -21,12 +21,12 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Disaster loses several nodes at once, and recovers the cluster as the manual says. The other
-// checks hold only while no majority is lost, so it has clients and checks of its own.
+// Disaster is a scenario that loses several nodes at once, and recovers the cluster as the manual describes. It has its
+// own clients and checks, because the usual checks hold only while no majority is lost.
 type Disaster struct {
 	*Nemesis
 	Ledger  *clients.LedgerLoad
-	factors map[string]int // of the topics
+	factors map[string]int // the replication factor of each topic
 	parts   []record.TopicPartition
 }
 
@@ -56,7 +56,7 @@ func (d *Disaster) await(what string, cond func() bool) bool {
 	return d.Failed == nil
 }
 
-// as has a client try something until it succeeds.
+// as starts a client that calls try until it returns true, and waits for that client. what names the step in a failure.
 func (d *Disaster) as(what string, try func(*clients.Client) bool) {
 	done := false
 	d.NewClient(func(c *clients.Client) {
@@ -78,6 +78,7 @@ func (d *Disaster) work() bool {
 	return d.await("all clients work", func() bool { return slices.Min(d.Ledger.Done) >= 3 })
 }
 
+// pass runs the cluster for a random time of up to most.
 func (d *Disaster) pass(most time.Duration) { d.Run(engine.UpTo(d.Rand, most), nil) }
 
 // strike loses nodes, recovers, and lets the nodes return.
@@ -94,7 +95,7 @@ func (d *Disaster) strike() {
 	for _, n := range lost {
 		n.PowerCut()
 	}
-	d.Members = survivors // clients try no others
+	d.Members = survivors // Clients connect only to Members.
 	d.Ledger.Lose(before, survivors, d.topics(), move)
 	d.hideBucket()
 	d.Run(time.Second+50*d.Config.Tick, nil)
@@ -125,14 +126,14 @@ func (d *Disaster) strike() {
 	}
 }
 
-// backUp may order a backup, if the cluster has a bucket. It does not wait for it.
+// backUp may request a backup, if the cluster has an object store. It does not wait for the backup.
 func (d *Disaster) backUp() {
 	if d.Config.Store == nil || d.Rand.IntN(2) == 0 {
 		return
 	}
 	d.NewClient(func(c *clients.Client) {
 		c.Sleep(c.Between(ms, time.Second))
-		_ = c.Execute(adminapi.BucketCommand{Create: fmt.Sprint("b", c.Rand.Uint32())}) // Its node may be cut off.
+		_ = c.Execute(adminapi.BucketCommand{Create: fmt.Sprint("b", c.Rand.Uint32())}) // The node may be unreachable.
 	})
 }
 
@@ -149,8 +150,8 @@ func (d *Disaster) hideBucket() {
 	})
 }
 
-// fallBehind lets survivors lag, each by another time. They may be catching up when it returns, and
-// a partition may be moving.
+// fallBehind isolates up to two survivors, each for a different time, so that they lag. They may still be catching up
+// when it returns. It may also start a reassignment, which it returns.
 func (d *Disaster) fallBehind(survivors []*engine.Node) (move controller.Reassignment) {
 	for _, n := range survivors[:d.Rand.IntN(min(len(survivors), 2)+1)] {
 		d.Network.Each(func(l *engine.Link) {
@@ -211,7 +212,7 @@ func (d *Disaster) interrupt(survivors []*engine.Node) {
 	}
 }
 
-// elect requests unclean leader elections until all partitions have leaders. A request would give up a
+// elect requests unclean leader elections until all partitions have leaders. An election would abandon the replicas of a
 // node that is down, so the power fails only between requests.
 func (d *Disaster) elect(survivors []*engine.Node) {
 	for tries, ok := 0, false; !ok && d.await("the survivors serve", func() bool { return allServe(survivors) }); tries++ {
@@ -229,7 +230,8 @@ func (d *Disaster) elect(survivors []*engine.Node) {
 	}
 }
 
-// checkOffsets checks the group's offsets in the partitions that were recovered since an image.
+// checkOffsets checks that the group has no committed offset beyond the recovered end of a partition. It looks at the
+// partitions that were recovered after the metadata image before.
 func (d *Disaster) checkOffsets(before *metadata.Image) {
 	d.as("offsets are fetched", func(c *clients.Client) bool {
 		for _, tp := range d.parts {
@@ -253,6 +255,8 @@ func (d *Disaster) eachReplica(f func(*metadata.Partition, *partition.Partition)
 	}
 }
 
+// restored reports whether the metadata quorum and all partitions have their full number of replicas again, and the
+// replicas of the clients' partitions have equal high watermarks and no open transaction.
 func (d *Disaster) restored() bool {
 	img := d.LatestImage()
 	ok, ends := d.Ledger.Busy == 0 && checks.CountVoters(img) == controller.Voters(len(d.Nodes)), map[uint64]int64{}

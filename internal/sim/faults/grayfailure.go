@@ -47,7 +47,8 @@ var GrayFailures = []GrayFailure{
 	{Name: Distant, Begin: distant, Expect: Harmless},
 }
 
-// Distant must be present from a node's start, and OneLinkDown can't be injected into the first node.
+// These gray failures need special handling. Distant must be present from a node's start, and OneLinkDown can't be
+// injected into the first node.
 const (
 	Distant     = "distant zone"
 	OneLinkDown = "one link down"
@@ -84,7 +85,8 @@ func losing(loss engine.PacketLoss) func(*engine.Cluster, *engine.Node, time.Tim
 	}
 }
 
-// oneLinkDown breaks the link to the node before n, which must exist. n is then the end to be blamed.
+// oneLinkDown breaks the link between n and the node with the next lower id, which must exist. Of these two nodes, the
+// cluster must report n as degraded.
 func oneLinkDown(w *engine.Cluster, n *engine.Node, until time.Time) {
 	w.Network.Link(n.ID, n.ID-1).PacketLoss = engine.PacketLoss{Chance: 1, Until: until}
 	w.Network.Link(n.ID-1, n.ID).PacketLoss = engine.PacketLoss{Chance: 1, Until: until}

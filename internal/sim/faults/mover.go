@@ -31,7 +31,7 @@ func moveThrottled(w *Nemesis, r *rand.Rand) bool {
 			if !m.throttle(engine.Pick[int64](r, 0, 2<<10, 8<<10, 8<<10, 32<<10, 128<<10), drawThrottled(r)) {
 				return
 			}
-			c.Sleep(checks.Settling + c.Between(0, 300*ms)) // until every node knows it
+			c.Sleep(checks.Settling + c.Between(0, 300*ms)) // Wait until every node knows the throttle.
 			for range 1 + r.IntN(3) {
 				moveOne(w, r)
 				c.Sleep(c.Between(0, 300*ms))
@@ -45,7 +45,7 @@ func moveThrottled(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// moveOne asks for one replica to be moved to another node, of the partition with the most records.
+// moveOne requests that one replica of the partition with the most records be reassigned to another node.
 func moveOne(w *Nemesis, r *rand.Rand) {
 	n, part := w.anyUp(r), slices.MaxFunc(w.Model.Partitions, func(a, b *checks.Partition) int { return cmp.Compare(a.AckedEnd, b.AckedEnd) })
 	if n == nil || n.Process.Core == nil || !w.Created[part.TopicIndex] {
@@ -76,8 +76,9 @@ func drawThrottled(r *rand.Rand) [2]string {
 	return engine.Pick(r, [2]string{"*", "*"}, [2]string{"*", ""}, [2]string{"", "*"}, [2]string{"*", pairs}, [2]string{pairs, "*"})
 }
 
-// throttle sets the rate of all nodes, and the throttled replicas of all topics. A rate below 0
-// removes the throttle. It tries until the cluster is healed, and returns whether it has succeeded.
+// throttle sets the rate of all nodes, and the throttled replicas of all topics. among has the throttled leader replicas
+// and the throttled follower replicas. A rate below 0 removes the throttle. It tries until the cluster is healed, and
+// returns whether it has succeeded.
 func (m mover) throttle(rate int64, among [2]string) bool {
 	w := m.w
 	for first := true; first || !w.Healed; first = false {

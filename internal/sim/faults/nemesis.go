@@ -111,8 +111,8 @@ var faults = []*fault{
 	{name: "coordinator paused", strike: pauseCoordinator},
 }
 
-// FaultNames returns the names of the faults that a plan may have, with storm those of a storm of
-// power cuts.
+// FaultNames returns the names of the faults that a plan may have. If storm is true, it returns the power cuts of a
+// Storm instead.
 func FaultNames(storm bool) (names []string) {
 	all := slices.Concat(faults, changes, []*fault{unheard})
 	if storm {
@@ -327,7 +327,7 @@ func killOne(w *Nemesis, r *rand.Rand) bool {
 	}
 	n.Kill()
 	if r.IntN(10) < 3 {
-		// The power fails before it comes back, so that the page cache is lost, too.
+		// The power fails before the node restarts, so that the page cache is lost, too.
 		w.Counts["power cut after a kill"]++
 		n.PowerCut()
 	}
@@ -540,8 +540,8 @@ func transfer(w *Nemesis, r *rand.Rand) bool {
 	return struck
 }
 
-// coordinator draws a node that coordinates groups or transactions, and returns it with the replica
-// that makes it do so.
+// coordinator draws a node that coordinates groups or transactions, and returns it with the internal topic's leader
+// replica that makes it a coordinator.
 func (w *Nemesis) coordinator(r *rand.Rand) (*engine.Node, *multiraft.Replica) {
 	var nodes []*engine.Node
 	var led []*multiraft.Replica
@@ -573,8 +573,8 @@ func killCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// pauseCoordinator pauses a node that coordinates groups or transactions, long enough for another
-// one to take over. When the node continues it does not know that.
+// pauseCoordinator pauses a node that coordinates groups or transactions, long enough for another one to take over. When
+// the node resumes, it still believes that it is the coordinator.
 func pauseCoordinator(w *Nemesis, r *rand.Rand) bool {
 	n, _ := w.coordinator(r)
 	if n == nil || n.Process.Paused {
@@ -601,5 +601,6 @@ func moveCoordinator(w *Nemesis, r *rand.Rand) bool {
 	return true
 }
 
-// uniform draws a number from least to least+span. The conversion makes all processors round alike.
+// uniform draws a number from least to least+span. The float64 conversion prevents a fused multiply-add, so that all
+// CPUs round alike.
 func uniform(r *rand.Rand, least, span float64) float64 { return least + float64(span*r.Float64()) }

@@ -40,10 +40,11 @@ type remount int
 const (
 	remountNever remount = iota
 	remountSoon          // a moment later, mostly before the cluster has retired it
-	remountLate          // once the cluster has taken the empty disk in its place
+	remountLate          // once the cluster has accepted the empty disk as its replacement
 )
 
-// refill starts a node with an empty disk under its old id, and only waits.
+// refill restarts a node with an empty disk under its old id, and waits until the cluster has restored the node's
+// replicas without help. when says whether and when the old disk is mounted again.
 func (w *Nemesis) refill(n *engine.Node, when remount) {
 	old := n.Wipe()
 	w.operate(&change{kind: "a node returns with an empty disk", old: n}, func(o *operator) {
@@ -56,7 +57,7 @@ func (w *Nemesis) refill(n *engine.Node, when remount) {
 			n.Remount(old)
 			n.RestartIn(o.Between(ms, 300*ms))
 			w.Counts["disks remounted"]++
-			o.Sleep(5000 * ms) // the last request of the empty disk may still be carried out
+			o.Sleep(5000 * ms) // The last request that the node sent with the empty disk may still take effect.
 		}
 		for !o.refilled(n) || !o.outOfTheQuorum(retired) {
 			o.Sleep(o.Between(50*ms, 300*ms))
@@ -83,7 +84,7 @@ func (w *Nemesis) replace(n *engine.Node) {
 	w.SetStanding(n, engine.Discarded)
 	w.operate(&change{kind: "a wiped node is replaced", old: n}, func(o *operator) {
 		o.ch.new = w.AddNode()
-		// It runs on the same machine.
+		// The new node runs on the same machine as the old node.
 		o.ch.new.TakeClock(n)
 		o.startNew(o.ch.new)
 		o.remove(n)
@@ -195,8 +196,8 @@ func (o *operator) ask(n *engine.Node, moves []controller.Reassignment) {
 	}
 }
 
-// remove moves the replicas of a node to others, stops the node, and removes it from the cluster,
-// until it is in no quorum.
+// remove moves the replicas of a node to others, stops the node, and removes it from the cluster. It returns once the
+// node has left the metadata quorum.
 func (o *operator) remove(n *engine.Node) {
 	if o.w.Rules.Balanced && o.Rand.IntN(4) > 0 {
 		o.drainByItself(n)
@@ -208,8 +209,8 @@ func (o *operator) remove(n *engine.Node) {
 	}
 }
 
-// drainByItself has the cluster drain a node, and waits until it has. It returns early if the
-// cluster refuses that, because the others can't take everything.
+// drainByItself asks the cluster to drain a node, and waits until the node has no replicas. It returns early if the
+// cluster rejects the request because the other nodes can't hold all replicas.
 func (o *operator) drainByItself(n *engine.Node) {
 	o.ch.doing = "a node is to be drained"
 	for {
@@ -270,8 +271,8 @@ func (o *operator) evacuate(n *engine.Node) {
 	}
 }
 
-// replaceIn replaces a node in a list of nodes, mostly by the one that has joined for it. It
-// returns false if the node is not in the list, or there is no other.
+// replaceIn replaces n in the replica list to, usually by the node that has joined as n's replacement. It returns false
+// if n is not in the list, or if no other node is available.
 func (o *operator) replaceIn(n *engine.Node, to []int32) bool {
 	at := slices.Index(to, n.ID)
 	var spare []int32
@@ -316,7 +317,7 @@ func (o *operator) unregistered(n *engine.Node) bool {
 	}
 }
 
-// retired is how DescribeQuorum names a member whose data directory is not registered any more.
+// retired is the id that DescribeQuorum reports for a member whose data directory is no longer registered.
 const retired = -1
 
 // outOfTheQuorum returns whether a node is neither a voter nor a learner of the metadata quorum.

@@ -27,12 +27,12 @@ const (
 
 // moment says when the power of all machines fails.
 type moment struct {
-	// matches returns whether a disk operation starts the countdown. It is nil if none does.
+	// matches reports whether a disk operation starts the countdown to the power cut. It is nil if no operation does.
 	matches func(op vfs.Op, name string) bool
 	// event names the event that starts the countdown instead: see Storm.Happened. If it is empty,
 	// too, the power fails after a random time.
 	event string
-	// spread is the greatest number of disk operations, on all machines, from there to the power
+	// spread is the greatest number of disk operations, on all machines, from the start of the countdown to the power
 	// cut.
 	spread int
 	// early is true if the power cut does not wait until the cluster has recovered from the one
@@ -42,7 +42,8 @@ type moment struct {
 
 const namesChange = vfs.OpCreate | vfs.OpLink | vfs.OpRename | vfs.OpRemove | vfs.OpSyncDir
 
-// powerFaults are the moments. Each has the same chance to be in the plan of a run.
+// powerFaults lists the kinds of power cut in a storm, one for each moment. Each has the same chance to be in the plan
+// of a run.
 var powerFaults = []*fault{
 	{name: "power cut of all at any time", moment: &moment{}},
 	{name: "power cut of all at a write of the log", moment: &moment{spread: 3, matches: func(op vfs.Op, name string) bool {
@@ -68,7 +69,7 @@ const (
 	SnapshotEvent = "snapshot"
 )
 
-// momentWithin is how long a moment may take to come. After that the power fails anyway.
+// momentWithin is how long a storm waits for a moment's disk operation or event. After that the power fails anyway.
 const momentWithin = 500 * ms
 
 // Storm lets the power of all machines fail again and again, as the plan says. Between two power
@@ -80,15 +81,15 @@ type Storm struct {
 	// armed is the next power cut, nil if there is none.
 	armed *fault
 	rand  *rand.Rand // draws the details of this power cut
-	need  int        // how many batches must be acknowledged before
-	due   bool
-	left  int // disk operations until the power fails; -1 before the countdown
-	turn  int // number of the power cut, which a timer of an earlier one compares
+	need  int        // how many batches must be acknowledged before this power cut
+	due   bool       // the armed power cut may now happen
+	left  int        // disk operations until the power fails; -1 before the countdown
+	turn  int        // numbers the power cuts, so that the timer of an earlier one does nothing
 
-	since  time.Time // of the last cut
-	acked  int       // batches acknowledged before the last power cut
-	unread []*checks.Partition
-	absent *engine.Node // a node that stays down longer than the others
+	since  time.Time           // when the power last failed
+	acked  int                 // batches acknowledged before the last power cut
+	unread []*checks.Partition // the partitions not yet checked since the last power cut
+	absent *engine.Node        // a node that stays down longer than the others
 	backAt time.Time
 }
 
@@ -124,7 +125,7 @@ func PlanPower(r *rand.Rand) (plan []Event) {
 	return plan
 }
 
-// begin sets the probabilities of the plan, and arms the first power cut.
+// begin enables the plan's background faults, such as dropped messages, and arms the first power cut.
 func (s *Storm) begin() {
 	s.since, s.left = s.w.Clock.Now(), -1
 	s.unread = append(s.unread[:0], s.w.Model.Partitions...)
@@ -270,7 +271,7 @@ func (s *Storm) strike(p *engine.Process) {
 		switch {
 		case n == s.absent:
 		case i == 0 && away:
-			// The logs of the others may not reach back to this node's when it returns.
+			// This node stays down longer, so the other nodes' Raft logs may no longer have the entries that it needs.
 			d := engine.Between(r, 500*ms, 4*time.Second)
 			s.absent, s.backAt = n, now.Add(d)
 			n.RestartIn(d)

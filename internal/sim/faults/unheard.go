@@ -10,8 +10,9 @@ import (
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
-// unheard makes a new leader replace entries of the old one. Other faults seldom do: after them the
-// old leader is so far behind that it gets a snapshot.
+// unheard is a fault that drops a leader's outgoing messages, so that the next leader overwrites the old leader's
+// uncommitted entries. Other faults seldom cause this, because they leave the old leader so far behind that it gets a
+// snapshot.
 var unheard = &fault{name: "leader unheard", strike: muteLeader}
 
 // PlanUnheard changes a plan so that leaders repeatedly lose all outgoing messages. The other faults

@@ -26,10 +26,11 @@ type conn struct {
 	clock   clock.Clock
 	broker  int32
 	session []*wanted
-	epoch   int32 // of the session's next request
+	epoch   int32 // the epoch that the session's next request must have
 }
 
-// wanted is a partition in a session, with the offsets of its last answer.
+// wanted is a partition in a fetch session. start and end are the log start offset and high watermark of the last
+// response.
 type wanted struct {
 	kmsg.FetchRequestTopicPartition
 	topic      uuid.UUID
@@ -37,7 +38,8 @@ type wanted struct {
 	start, end int64
 }
 
-// Dial connects a node, which waits by a clock, to the broker at "source:ID", or to the first.
+// Dial connects a node to the broker at addr, which has the form "source:ID". Any other address means the first broker.
+// clk is the node's clock, on which the connection waits.
 func (s *Source) Dial(clk clock.Clock, addr string) link.Conn {
 	c := &conn{Source: s, clock: clk}
 	_, _ = fmt.Sscanf(addr, "source:%d", &c.broker)
@@ -47,6 +49,7 @@ func (s *Source) Dial(clk clock.Clock, addr string) link.Conn {
 // Close implements link.Conn.
 func (*conn) Close() {}
 
+// troubled decides at random whether to inject the named fault, and counts the fault if so.
 func (c *conn) troubled(how string) bool {
 	if c.rand.Float64() >= c.Trouble {
 		return false
@@ -117,7 +120,8 @@ func (c *conn) metadata() kmsg.Response {
 	return resp
 }
 
-// led returns a partition of a topic, which may be nil, or else an error code.
+// led returns a partition of t if this broker leads it in the given leader epoch, and otherwise an error code. t may be
+// nil.
 func (c *conn) led(t *Topic, index, epoch int32) (*Partition, int16) {
 	switch {
 	case t == nil || int(index) >= len(t.Partitions):
@@ -216,7 +220,7 @@ func (c *conn) committed(req *kmsg.OffsetFetchRequest) kmsg.Response {
 	return resp
 }
 
-// starts answers for share groups as committed does for others.
+// starts returns the start offsets of share groups, from the same data that committed uses for consumer groups.
 func (c *conn) starts(req *kmsg.DescribeShareGroupOffsetsRequest) kmsg.Response {
 	resp := &kmsg.DescribeShareGroupOffsetsResponse{}
 	for _, asked := range req.Groups {

@@ -12,7 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// fetch answers with the partitions of the session that have news (KIP-227).
+// fetch responds with those partitions of the fetch session that have new records, changed offsets or an error
+// (KIP-227).
 func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response {
 	if req.SessionEpoch <= 0 {
 		c.session = nil
@@ -78,12 +79,13 @@ func (c *conn) read(w *wanted, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPa
 			out.AbortedTransactions = append(out.AbortedTransactions, kmsg.FetchResponseTopicPartitionAbortedTransaction{ProducerID: x.Producer, FirstOffset: x.First})
 		}
 	}
-	budget := min(int(req.MaxBytes), 1+c.rand.IntN(16<<10)) // The last batch is cut, unless it is the first.
+	budget := min(int(req.MaxBytes), 1+c.rand.IntN(16<<10)) // The last batch may be truncated, but never the first.
 	if p.FullAnswers {
 		budget = int(req.MaxBytes)
 	}
 	for _, b := range p.Batches {
-		if budget > 0 && !p.Withheld && (out.RecordBatches != nil || header(b).LastOffset() >= w.FetchOffset) { // Kafka seeks once.
+		// Like Kafka, find the first batch by its offset, and send the following batches without checking theirs.
+		if budget > 0 && !p.Withheld && (out.RecordBatches != nil || header(b).LastOffset() >= w.FetchOffset) {
 			if out.RecordBatches != nil {
 				b = b[:min(budget, len(b))]
 			}

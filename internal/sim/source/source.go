@@ -1,5 +1,5 @@
-// Package source is a scripted Kafka cluster of two brokers, from which the simulator's links copy.
-// It shares no storage code with Chronik, and remembers all that was ever written to it.
+// Package source is a scripted Kafka cluster of two brokers, from which the simulator's cluster links copy topics. It
+// shares no storage code with Chronik, and remembers all that was ever written to it.
 package source
 
 import (
@@ -24,7 +24,7 @@ type Source struct {
 	Shares       map[string]bool
 	GroupConfigs map[string]map[string]string
 	ACLs         []auth.ACL
-	// WithoutIDs gives new topics no ids, and lets fetches of them compare no epochs, as in Kafka 2.4.
+	// WithoutIDs imitates Kafka 2.4: new topics get no topic id, and fetches from them ignore the last fetched epoch.
 	WithoutIDs bool
 	// Down makes all requests hang. Trouble is the probability of each fault of a request.
 	Down    bool
@@ -32,7 +32,7 @@ type Source struct {
 
 	w    *engine.Cluster
 	rand *rand.Rand
-	made int // topics and records
+	made int // counts the topics and records created, to make each unique
 }
 
 // Topic is a topic of the source.
@@ -49,29 +49,30 @@ type Partition struct {
 	// History has the records by offset, up to the first truncation.
 	History   []Record
 	Truncated bool
-	// Withheld keeps the batches out of the answers to fetches, as a slow line does.
+	// Withheld keeps the batches out of fetch responses, as if the network were slow.
 	Withheld bool
 	// FullAnswers keeps fetch responses from being truncated at a random size.
 	FullAnswers bool
 
 	s       *Source
 	broker  int32
-	epochs  []int64 // the start of each, from firstEpoch on
+	epochs  []int64 // the start offset of each leader epoch, from firstEpoch on
 	open    map[int64]*Transaction
 	aborted []*Transaction
 }
 
-// firstEpoch is far above the terms of a young cluster.
+// firstEpoch is the first leader epoch of a source partition. It is far above the Raft terms of a new cluster.
 const firstEpoch = 500
 
 // Record is a record that was written. An empty value is a tombstone.
 type Record struct {
 	Offset, Time int64
 	Key, Value   string
-	In           *Transaction // or nil
+	In           *Transaction // nil outside a transaction
 }
 
-// Transaction is one in a partition. Marker is 0 while it is open.
+// Transaction is a transaction in one partition. First is the offset of its first record. Marker is the offset of its
+// commit or abort marker, or 0 while it is open.
 type Transaction struct {
 	Producer, First, Marker int64
 	Commit                  bool
@@ -129,13 +130,13 @@ func header(b []byte) record.Header { return must(record.ParseHeader(b)) }
 
 func (p *Partition) epoch() int32 { return firstEpoch + int32(len(p.epochs)) - 1 }
 
-// Append adds a batch without noting its records.
+// Append adds a batch to the log, without adding its records to History.
 func (p *Partition) Append(b *record.Builder) {
 	b.BaseOffset, b.LeaderEpoch = p.End, p.epoch()
 	p.Batches, p.End = append(p.Batches, must(b.Build())), p.End+int64(b.Len())
 }
 
-// Write adds a batch. That of any producer but Idempotent belongs to a transaction.
+// Write adds a batch of random records. The batch is transactional unless the producer is Idempotent.
 func (p *Partition) Write(producer int64) {
 	s, b := p.s, record.NewBuilder()
 	b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.Transactional = producer, 0, 0, producer != Idempotent
@@ -155,7 +156,8 @@ func (p *Partition) Write(producer int64) {
 	p.Append(b)
 }
 
-// Finish writes a marker, as Kafka does also for a transaction without records here.
+// Finish writes a commit or abort marker. Like Kafka, it does so even if the transaction has no records in this
+// partition.
 func (p *Partition) Finish(producer int64, commit bool) {
 	if x := p.open[producer]; x != nil {
 		if x.Marker, x.Commit = p.End, commit; !commit {
@@ -215,7 +217,7 @@ func (p *Partition) Latest(below int64) map[string]int64 {
 	return latest
 }
 
-// Compact removes replaced and aborted records. Some batches stay without any.
+// Compact removes replaced and aborted records. Some batches are kept although they have no records left.
 func (p *Partition) Compact() {
 	var left [][]byte
 	latest := p.Latest(p.stable())

@@ -1,6 +1,8 @@
 // Package batchgen generates valid, unusual and malformed record batches, as clients send them.
 // Tests, fuzz targets, the simulator's producers and the comparison with Apache Kafka all use it.
 // It does not encode them with package record, because they test that package.
+//
+// A Content is the records and the producer of a batch. A Shape is one way, valid or not, to encode a Content.
 package batchgen
 
 import (

@@ -184,7 +184,7 @@ func snappyOf(src []byte) []byte {
 // raw does not compress.
 func raw(b []byte) []byte { return b }
 
-// cut removes the last n bytes of a stream.
+// cut returns a compressor that works like pack, but drops the last n bytes of the output.
 func cut(n int, pack func([]byte) []byte) func([]byte) []byte {
 	return func(b []byte) []byte { p := pack(b); return p[:max(0, len(p)-n)] }
 }

@@ -46,12 +46,13 @@ func those(which func(Shape) bool) (out []Shape) {
 	return out
 }
 
-// under encodes the content with a changed header.
+// under returns a function that builds an uncompressed batch whose header is modified by change.
 func under(change func(h *header)) func(Content) []byte {
 	return packed(0, raw, change)
 }
 
-// packed encodes the content with a codec.
+// packed returns a function that builds a batch whose records are compressed by pack. The header declares codec, and is
+// then modified by each change.
 func packed(codec uint16, pack func([]byte) []byte, change ...func(h *header)) func(Content) []byte {
 	return func(c Content) []byte {
 		h := correctHeader(c)
@@ -63,7 +64,7 @@ func packed(codec uint16, pack func([]byte) []byte, change ...func(h *header)) f
 	}
 }
 
-// inside encodes the content with changed records and a codec.
+// inside is like packed, but change modifies each record before compression.
 func inside(codec uint16, pack func([]byte) []byte, change func(i int, l *encodedRecord)) func(Content) []byte {
 	return func(c Content) []byte {
 		all := encodedRecords(c)
@@ -102,7 +103,7 @@ func list() (all []Shape) {
 type expectation int
 
 const (
-	odd expectation = iota // neither of the others
+	odd expectation = iota // brokers may accept or reject the shape
 	valid
 	refused
 )

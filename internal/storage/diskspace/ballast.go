@@ -90,8 +90,7 @@ func (b *ballast) release() bool {
 	return true
 }
 
-// refill writes the file unless it exists, or too little is free: the reserve and twice the file's
-// size are needed.
+// refill creates the ballast file if it is missing, provided that free is at least reserve plus twice the file's size.
 func (b *ballast) refill(ctx context.Context, free, reserve uint64) {
 	b.mu.Lock()
 	exists := b.exists
@@ -108,8 +107,8 @@ func (b *ballast) refill(ctx context.Context, free, reserve uint64) {
 	b.mu.Unlock()
 }
 
-// write allocates the file, which then reads as zeros and adds nothing to a compressed copy. Where
-// that takes no space, it writes the file slowly, so that other writes are not delayed.
+// write allocates the file, which then reads as zeros and adds nothing to a compressed copy. If the file system does
+// not reserve space that way, write fills the file slowly, so that other writes are not delayed.
 func (b *ballast) write(ctx context.Context) (err error) {
 	f, err := b.fs.Create(b.name)
 	if err != nil {

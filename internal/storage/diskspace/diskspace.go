@@ -3,6 +3,9 @@
 // must keep running (rule 11 of docs/internals/raft.md). Reads continue, and writes resume once
 // there is space again. Meanwhile the internal topics of consumer groups and transactions may use
 // most of the reserve, so that clients can consume, commit offsets, and end open transactions.
+//
+// The reserve is the free space below which client writes are rejected. The ballast is a file that occupies further
+// space, and is deleted if the disk fills up anyway. Log messages call it the reserve file.
 package diskspace
 
 import (
@@ -26,7 +29,7 @@ const (
 	Reserve = config.DiskReserve
 	// checkInterval is the time between two checks of the free space.
 	checkInterval = time.Second
-	// ownShare is the part of the reserve that internal topics leave free: an eighth.
+	// ownShare limits writes to internal topics: they are rejected once less than 1/ownShare of the reserve is free.
 	ownShare = 8
 	// reminderInterval is the time after which the log says again that writes are refused.
 	reminderInterval = 5 * time.Minute

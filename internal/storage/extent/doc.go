@@ -10,7 +10,10 @@
 //	   │                                └─ TakeOver: the segment may append      │ the segment's name stays until
 //	   └──────────────────────────── Reuse ◄─────────────────────────────────────┘ retention deletes the records
 //
-// The rules, each of which the comment of its method explains:
+// In this package "the log" is the write-ahead log, and a block is the unit in which it writes a group commit. A name
+// is a hard link. An old file is a deleted segment's file that is kept to be overwritten by a new extent.
+//
+// The methods' comments explain these rules, and refer to them by number:
 //
 //  1. Only the log appends, and only while the extent is being written.
 //  2. End and Cut remove everything after the valid entries. A segment never truncates an extent

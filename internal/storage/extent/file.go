@@ -41,7 +41,7 @@ type File struct {
 	fs     vfs.FS
 	f      vfs.File
 	reads  atomic.Int32 // reads under way; until they end, the name in the log's directory stays
-	over   bool         // written over an old file
+	over   bool         // the extent overwrites the file of a deleted segment
 	named  bool         // the name is durable; Pool.mu guards it, while the file waits to be written over
 
 	direct atomic.Int64 // where the last Direct write has ended
@@ -231,7 +231,7 @@ func (f *File) OverOld() bool { return f.over }
 // BeginRead keeps the file until EndRead, so that entries can be read (rule 5).
 func (f *File) BeginRead() { f.reads.Add(1) }
 
-// EndRead ends BeginRead.
+// EndRead ends a read that BeginRead has announced.
 func (f *File) EndRead() { f.reads.Add(-1) }
 
 // ReadAt implements io.ReaderAt.
@@ -268,7 +268,7 @@ func (f *File) Open() (err error) {
 	return err
 }
 
-// Close ends Open.
+// Close closes the file that Open has opened.
 func (f *File) Close() {
 	if f.f != nil {
 		_ = f.f.Close() // it was only read

@@ -27,7 +27,7 @@ const (
 	suffix = ".lane"
 	// maxReady bounds how many extents are made at a time.
 	maxReady = 32
-	// beginWindow is the period over which Take counts new extents, to make as many at a time.
+	// beginWindow is the period over which Take counts new extents, to decide how many files to create at once.
 	beginWindow = time.Second
 
 	// reuseFor is how long old files are kept after the log last needed an extent. A node without
@@ -40,9 +40,9 @@ const (
 	// read.
 	readCheck = time.Second
 
-	// SentFor is how long the kernel may still need a part of a file after it was sent. The kernel
-	// sends from the page cache, and keeps the pages until the client has acknowledged them. The
-	// server breaks a connection that has taken nothing for half of that time.
+	// SentFor is how long the kernel may still need a part of a file after it was sent. The kernel sends from the page
+	// cache, and keeps the pages until the client has acknowledged them. The server closes a connection whose client
+	// has accepted no data for half of that time.
 	SentFor = 30 * time.Minute
 )
 
@@ -52,7 +52,7 @@ var ErrAllTaken = errors.New("all extents are taken")
 // Config configures a Pool.
 type Config struct {
 	FS    vfs.FS
-	Dir   string // the log's
+	Dir   string // the directory of the write-ahead log
 	Clock clock.Clock
 	// Number returns a number that no extent and no file of the log has had.
 	Number func() uint32
@@ -61,8 +61,8 @@ type Config struct {
 
 	MostOpen   int   // extents that are ready, in use or not removed yet; 0: no limit
 	LeastReuse int64 // smallest old file to write over, in bytes
-	MostReuse  int64 // total size of the old files that wait, at most
-	FreeSpace  int64 // no old file waits while the disk has less free space
+	MostReuse  int64 // maximum total size of the old files that are kept for reuse
+	FreeSpace  int64 // no old file is kept while the disk has fewer free bytes than this
 }
 
 // Pool makes the extents of a log, and removes those that the log has released. It is safe for
@@ -100,8 +100,9 @@ func ParseName(name string) (number uint32, ok bool) {
 	return uint32(n), found && len(digits) == 10 && err == nil && n > 0
 }
 
-// Take returns an empty extent with a durable name. If none is ready, it makes as many as were
-// taken within the last second: each time costs a sync of the directory, for which all writes wait.
+// Take returns an empty extent with a durable name. If none is ready, Take creates as many extents at once as were
+// taken within the last second, because each round of creation costs a sync of the directory, for which all writes
+// wait.
 func (p *Pool) Take() (*File, error) {
 	now := p.cfg.Clock.Now()
 	p.mu.Lock()
@@ -273,9 +274,8 @@ func (p *Pool) Reuse(name string, sent time.Time) bool {
 	return true
 }
 
-// evicted drops a file from the page cache, and says whether all of it is gone. Pages that the
-// kernel still has to send stay. That can take longer than SentFor if the client takes a few bytes
-// now and then.
+// evicted drops a file from the page cache, and says whether all of it is gone. Pages that the kernel still has to send
+// stay. That can take longer than SentFor if the client reads only a few bytes now and then.
 func (p *Pool) evicted(name string, size int64) bool {
 	f, err := p.cfg.FS.Open(name)
 	if err != nil {

@@ -50,7 +50,7 @@ const PositionHelp = `A position is: start, end, an offset (1234), a number of r
 	`a time (2026-01-31, 2026-01-31T12:00, yesterday, or @1769860800000 in milliseconds), or a time before now (1h30m, 7d). ` +
 	`Without a zone, such as Z or +02:00, a time is in this machine's time zone`
 
-// Position is a position as the user wrote it.
+// Position is a place in a partition's log, as the user wrote it: see PositionHelp.
 type Position struct {
 	kind   positionKind
 	offset int64
@@ -74,7 +74,7 @@ const (
 // IsTime says whether the position is a time.
 func (p Position) IsTime() bool { return p.kind == atTime }
 
-// Milli returns that time, in milliseconds since 1970.
+// Milli returns the time of a position for which IsTime is true, in milliseconds since 1970.
 func (p Position) Milli() int64 { return p.milli }
 
 // ZoneNote says how a time without a zone was read. It is empty for other positions.

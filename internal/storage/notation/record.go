@@ -1,5 +1,7 @@
 // Package notation parses and formats the text and JSON forms of records, timestamps and log
 // positions. The CLI, the console and the HTTP gateway share it.
+//
+// A position is a user's description of an offset, such as "start", "-100" or a time.
 package notation
 
 import (

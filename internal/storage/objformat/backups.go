@@ -46,24 +46,24 @@ const (
 	Lacks  State = "lacks"
 )
 
-// Backup describes a backup. The names of its objects have all fields but Note.
+// Backup describes a backup. All fields except Note are encoded in the names of its objects.
 type Backup struct {
 	Name  string    `json:"name"`
 	Began time.Time `json:"began"`
 	State State     `json:"state"`
-	Bytes int64     `json:"bytes"` // of its batches, which it may share with others
+	Bytes int64     `json:"bytes"` // size of its batches, which other backups may share
 	// Kept means that the backup predates a takeover of the bucket, and is never deleted
 	// automatically.
 	Kept bool `json:"kept,omitempty"`
 	// OneMoment means that the backup is complete and point-in-time consistent across all partitions.
 	OneMoment bool `json:"one_moment,omitempty"`
-	// Note says what it waits for, why it has failed, or what a complete one does not have.
+	// Note says what a running backup waits for, why a backup has failed, or what a complete backup lacks.
 	Note string `json:"note,omitempty"`
 
 	lacksTopics bool
 }
 
-// ID tells backups with the same name apart. IDs ascend with Began.
+// ID distinguishes backups with the same name. IDs ascend with Began.
 func (b Backup) ID() string { return fmt.Sprintf("%013d-%s", b.Began.UnixMilli(), b.Name) }
 
 // Key returns the key of the object that gives the backup a state.
@@ -76,8 +76,7 @@ func (b Backup) Key(s State) string {
 
 var backupKey = regexp.MustCompile(`^(\d{13})-([\w-]+)\.(begun|failed|done|kept|moment|lacks)-?(\d*)$`)
 
-// ListBackups returns the backups in a bucket, the oldest first, and the keys that deleted ones
-// have left.
+// ListBackups returns the backups in a bucket, the oldest first, and the keys that deleted backups have left behind.
 func ListBackups(ctx context.Context, s objstore.Store) (all []Backup, leftovers []string, err error) {
 	err = objstore.Each(ctx, s, Backups, func(name string) error {
 		m := backupKey.FindStringSubmatch(name)
@@ -129,7 +128,7 @@ func (b Backup) remarks(ctx context.Context, s objstore.Store) string {
 	return strings.Join(all, "; ")
 }
 
-// DescribeBackups is ListBackups with the notes of those that have ended.
+// DescribeBackups is like ListBackups, and also fills in the Note of each complete or failed backup.
 func DescribeBackups(ctx context.Context, s objstore.Store) ([]Backup, error) {
 	all, _, err := ListBackups(ctx, s)
 	for i, b := range all {
@@ -220,18 +219,19 @@ func Parallel(clk clock.Clock, n, most int, do func(i int) error) error {
 	return cmp.Or(errs...)
 }
 
-// BeforeTakeOver returns the name of the backup that keeps the newest state of an owner's epoch.
+// BeforeTakeOver returns the name of the backup that preserves the bucket's last state under the owner with this epoch.
 func BeforeTakeOver(epoch int64) string { return fmt.Sprint("before-take-over-", epoch) }
 
-// BeforeRecovery returns the name of the backup that keeps the newest state before an incarnation.
+// BeforeRecovery returns the name of the backup that preserves the bucket's last state before a recovery began the
+// given incarnation.
 func BeforeRecovery(incarnation uint64) string {
 	return fmt.Sprintf("before-recovery-%08x", uint32(incarnation))
 }
 
 var keptStateName = regexp.MustCompile(`^before-(take-over-\d+|recovery-[0-9a-f]{8})$`)
 
-// LastDone returns the latest complete backup of those in a listing. Those of take-overs and
-// recoveries do not count, because they only keep what the bucket had, however old that is.
+// LastDone returns the latest complete backup in all. It ignores the backups that takeovers and recoveries make,
+// because they only preserve what the bucket already held, however old that data is.
 func LastDone(all []Backup) (b Backup, ok bool) {
 	for _, b := range slices.Backward(all) {
 		keepsState := !b.OneMoment && keptStateName.MatchString(b.Name)

@@ -55,10 +55,10 @@ const (
 type request struct {
 	partKey
 	size   int64
-	decode func([]byte) (any, error) // checks them
-	claims bool                      // see claimTime
-	ahead  bool                      // no reader needs them yet
-	proof  bool                      // see proofTime
+	decode func([]byte) (any, error) // verifies and decodes the bytes
+	claims bool                      // protect the bytes from eviction for claimTime
+	ahead  bool                      // the request is read-ahead: no reader needs the bytes yet
+	proof  bool                      // download again if the cached copy is older than proofTime
 }
 
 // partKey identifies a part by its object and byte position.
@@ -68,6 +68,7 @@ type partKey struct {
 	from   int64
 }
 
+// part is a cache entry: a chunk, an object's index or a page, either downloaded or being downloaded.
 type part struct {
 	partKey
 	cost    int64
@@ -76,7 +77,8 @@ type part struct {
 	value   any
 	err     error
 	until   time.Time // the end of claimTime or failureTime
-	came    time.Time
+	// came is when the download ended.
+	came time.Time
 }
 
 // errCacheFull stops read-ahead.
@@ -226,8 +228,8 @@ func (c *Pending) Ended() bool {
 	return c.ended
 }
 
-// Notify sends to ch, which must have a buffer, when the wait ends or if it has ended. A waiter may
-// be dropped for later ones, so its wait needs a bound.
+// Notify sends to ch, which must have a buffer, when the wait ends or if it has ended. The oldest waiter is dropped
+// when there are too many, so the caller must wait with a timeout.
 func (c *Pending) Notify(ch chan<- struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

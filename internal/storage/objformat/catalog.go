@@ -34,10 +34,10 @@ func FolderOf(topic uuid.UUID, partition int32) Folder {
 // Key returns the key of a name in the folder.
 func (f Folder) Key(name string) string { return string(f) + name }
 
-// Saved is all that a partition is restored from.
+// Saved is the stored document from which a partition is restored.
 type Saved struct {
 	List List
-	// Term is that of the leader that saved it.
+	// Term is the Raft term of the leader that saved the document.
 	Term uint64
 	// Shares is the state of share groups (package share). It may be ahead of the list.
 	Shares []byte `json:",omitempty"`
@@ -154,8 +154,8 @@ type Topic struct {
 	// Partitions holds zero Pins unless the manifest belongs to a backup. The newest list of each
 	// partition is used then.
 	Partitions []Pin
-	// Mirror is the topic's metadata.Mirror, which is null if it has never been one. Only recoveries
-	// read it, and release 0.4.0 leaves it out.
+	// Mirror is the topic's metadata.Mirror, which is null if the topic has never been a mirror. Only recoveries read
+	// it, and release 0.4.0 leaves it out.
 	Mirror json.RawMessage `json:",omitempty"`
 }
 

@@ -21,4 +21,14 @@
 //
 // Every read is checked against a checksum that is kept elsewhere: a list has the CRCs of its pages
 // and indexes, and an index has the checksums of its batches.
+//
+// Terms:
+//   - A list (List) says which objects hold a partition's records. Those records and objects are "listed".
+//   - A page is an object that holds older entries of a list.
+//   - A chunk is a run of batches in an object that is downloaded and verified as a unit.
+//   - An image is a snapshot of the cluster's metadata.
+//   - A pin is a partition's list as it was saved for a backup.
+//   - The owner is the cluster that may write to the bucket. In a takeover a restored cluster becomes the owner, with
+//     the next epoch.
+//   - An incarnation identifies a cluster between disaster recoveries: each recovery starts a new one.
 package objformat

@@ -14,7 +14,7 @@ import (
 type Object struct {
 	From, To int64 // the offsets [From, To); the first batch may begin before From
 	Level    int64
-	// Version is that of the only list that may add the object. Nonce is random.
+	// Version is the version of the only list that may add the object. Nonce is a random part of the object's name.
 	Version, Nonce int64
 
 	Bytes  int64 // of the batches
@@ -63,7 +63,7 @@ const (
 	Copy Mode = iota
 	// Tiered lets replicas remove the listed records.
 	Tiered
-	// Closing follows Tiered. Replicas remove nothing further, but may lack listed records.
+	// Closing is the mode after Tiered. Replicas remove no more local records, but may still lack listed records.
 	Closing
 )
 
@@ -84,7 +84,7 @@ type List struct {
 	// are in ms since 1970.
 	Uploaded, Hold int64
 
-	Objects []Object // without gaps; their levels do not rise
+	Objects []Object // ordered by offset, without gaps; no entry has a higher level than the one before
 	Epochs  manifest.Epochs
 }
 
@@ -104,7 +104,7 @@ func (l List) Emptied(at int64) List {
 	return l
 }
 
-// summary returns the figures of a page with these entries.
+// summary returns the offsets, level, size and timestamps of a page with these entries.
 func summary(entries []Object) Object {
 	sum := Object{Newest: record.NoTimestamp}
 	for _, o := range entries {

@@ -52,7 +52,7 @@ func Finish(batches []byte, from, to int64, aborted []seal.Aborted, chunkBytes i
 	return o, data, err
 }
 
-// Stamp gives the object a new name, for the list of a version.
+// Stamp gives the object a new name, by setting the version of the list that will add it and a new nonce.
 func (o *Object) Stamp(version int64) { o.Version, o.Nonce = version, Nonce() }
 
 // Nonce returns a random positive number.
@@ -105,8 +105,8 @@ func (x *index) check(chunk int, b []byte) error {
 	return nil
 }
 
-// overlapping returns the aborted transactions that overlap the offsets [from, to). A client that
-// is told of an earlier one drops its producer's records, because it never meets the marker.
+// overlapping returns the aborted transactions that overlap the offsets [from, to). Earlier transactions must be left
+// out: a client would never read their abort markers, and so would drop the later records of their producers.
 func (x *index) overlapping(from, to int64) (list []seal.Aborted) {
 	for _, a := range x.aborted {
 		if a.Last >= from && a.First < to {

@@ -56,6 +56,7 @@ func (v View) chunk(o Object, x *index, i int) request {
 	}
 }
 
+// cut returns the batches of the chunk b from offset on, within the limits that View.Read describes.
 func cut(b []byte, offset int64, maxBytes int, exact bool) Batches {
 	size := 0
 	for size < len(b) {
@@ -130,8 +131,9 @@ func (v View) Newest(from int64) (Found, error) {
 	return v.newest(v.List.Objects, from, notFound)
 }
 
-// newest improves on best. An entry's timestamp is only an upper bound, because its record may be
-// deleted. The entries with the largest come first, so that the others need not be read.
+// newest returns the record with the largest timestamp among best and the records of entries from the offset from on.
+// An entry's timestamp is only an upper bound, because the record with that timestamp may have been deleted. Entries
+// are searched by descending timestamp, so that the remaining entries need not be read.
 func (v View) newest(entries []Object, from int64, best Found) (Found, error) {
 	beats := func(ts, offset int64) bool {
 		return ts > best.Timestamp || ts == best.Timestamp && offset < best.Offset
@@ -165,8 +167,8 @@ func (v View) newestIn(o Object, from int64, best Found) (Found, error) {
 	return v.scan(o, 0, from, true)
 }
 
-// scan looks at an object's records from an offset on whose timestamp is ts or later. It returns
-// the first of them or, with largest, the first with the largest timestamp.
+// scan looks at an object's records from an offset on whose timestamp is ts or later. It returns the first of them or,
+// if largest is true, the first with the largest timestamp.
 func (v View) scan(o Object, ts, from int64, largest bool) (Found, error) {
 	found := notFound
 	x, err := v.index(o)

@@ -17,7 +17,7 @@ type View struct {
 	Folder Folder
 	List   *List
 
-	ctx          context.Context // nil unless it waits
+	ctx          context.Context // set by Waiting; nil if the view does not wait for downloads
 	ahead, proof bool            // as in a request
 }
 
@@ -52,8 +52,8 @@ func (v View) index(o Object) (*index, error) {
 	return as[*index](v.get(request{partKey: partKey{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: o.decodeTail}))
 }
 
-// find returns the first object with records that wanted accepts. wanted sees the entries in order:
-// each page, and its entries only if it has accepted it. Without such an object, ok is false.
+// find returns the first object with records that wanted accepts. It calls wanted for the entries in order, and
+// descends into a page only if wanted accepts the page. Without such an object, ok is false.
 func (v View) find(entries []Object, wanted func(Object) bool) (o Object, ok bool, err error) {
 	for _, o := range entries {
 		if !wanted(o) {
@@ -73,7 +73,7 @@ func (v View) find(entries []Object, wanted func(Object) bool) (o Object, ok boo
 	return o, false, nil
 }
 
-// At returns the object with an offset. If a page can't be read, it returns that with the error.
+// At returns the object that contains offset. If a page can't be read, At returns the page's entry with the error.
 func (v View) At(offset int64) (Object, error) {
 	o, ok, err := v.find(v.List.Objects, func(o Object) bool { return o.From <= offset && offset < o.To })
 	if !ok && err == nil {
@@ -119,7 +119,7 @@ func (v View) Present(from, to int64) (end int64, err error) {
 	return min(end, to), err
 }
 
-// Names reports whether the list needs an object or a page, of which only the name is known.
+// Names reports whether the list refers to the object or page x. x needs only the fields that ParseName fills in.
 func (v View) Names(x Object) (named bool, err error) {
 	if x.To > v.List.Start {
 		_, _, err = v.find(v.List.Objects, func(o Object) bool {
@@ -166,7 +166,7 @@ func (v View) Retained(since, bytes int64) (start int64, err error) {
 	return start, err
 }
 
-// Unmarked returns the aborted transactions that have listed records, and no listed marker.
+// Unmarked returns the aborted transactions that have records in the list, but whose abort markers lie beyond its end.
 func (v View) Unmarked() ([]seal.Aborted, error) {
 	if v.List.Start == v.List.End {
 		return nil, nil

@@ -19,6 +19,7 @@ import (
 // azure is the dialect of Azure Blob Storage, with an account's key or a shared access signature.
 type azure struct{ account, file string }
 
+// speakAzure configures r for Azure Blob Storage from the URL parameters q.
 func (r *rest) speakAzure(container string, q url.Values) error {
 	d := &azure{account: cmp.Or(q.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT")), file: q.Get("credentials")}
 	switch {

@@ -20,7 +20,7 @@ import (
 type Client struct {
 	Store Store
 	Clock clock.Clock
-	// Timeout bounds one attempt, which gets as much again for each 4 MiB. Default 20 s.
+	// Timeout limits one attempt. The limit grows by another Timeout for each 4 MiB of data. The default is 20 s.
 	Timeout time.Duration
 	// Up and Down bound the bytes that are written and read. They may be nil.
 	Up, Down *throttle.Limit
@@ -29,8 +29,8 @@ type Client struct {
 	Requests, Failures, Sent, Received atomic.Int64
 
 	mu sync.Mutex
-	// spacing is the time between two writes while the store throttles. It doubles with each such
-	// answer, and shrinks with each success. Reads do not wait, because consumers wait for them.
+	// spacing is the time between two writes while the store throttles. It doubles with each ErrBusy, and shrinks with
+	// each success. Reads do not wait, because consumers wait for them.
 	spacing   time.Duration
 	nextWrite time.Time
 }
@@ -87,6 +87,7 @@ func (c *Client) Close() {
 	}
 }
 
+// spend waits until the rate limit l, which may be nil, allows a transfer, and then charges bytes to it.
 func (c *Client) spend(ctx context.Context, l *throttle.Limit, bytes int) error {
 	for l != nil && bytes > 0 {
 		wait := l.Wait(c.Clock.Now())
@@ -101,6 +102,8 @@ func (c *Client) spend(ctx context.Context, l *throttle.Limit, bytes int) error 
 	return nil
 }
 
+// try runs request with a timeout, and retries transient failures with exponential backoff. what describes the request
+// in errors.
 func (c *Client) try(ctx context.Context, what string, writes bool, size int64, request func(context.Context) error) error {
 	timeout := cmp.Or(c.Timeout, 20*time.Second)
 	for n, pause := 1, time.Duration(0); ; n++ {
@@ -135,6 +138,7 @@ func (c *Client) turn() time.Duration {
 	return wait
 }
 
+// note counts an attempt, and adjusts the spacing of writes to its outcome.
 func (c *Client) note(err error, timeout time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

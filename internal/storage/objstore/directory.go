@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// directory has the files of a mount, which all nodes share. It never creates that directory,
-// because a missing one may be a volume that is not mounted.
+// directory is the path of a directory that all nodes share, and stores each object as a file below it. Its methods
+// never create the directory itself, because a missing directory may be a volume that is not mounted.
 type directory string
 
 // unfinished is the name prefix of files that are being written. A listing removes those that a
@@ -104,7 +104,7 @@ func (d directory) list(folder string) (names []string, err error) {
 		} else if !strings.HasPrefix(e.Name(), unfinished) {
 			names = append(names, e.Name())
 		} else if info, err := e.Info(); err == nil && time.Since(info.ModTime()) > unfinishedLife {
-			_ = os.Remove(d.path(folder + e.Name())) // or the next listing does
+			_ = os.Remove(d.path(folder + e.Name())) // if this fails, the next listing tries again
 		}
 	}
 	slices.Sort(names)

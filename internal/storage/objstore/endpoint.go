@@ -17,7 +17,7 @@ const (
 	inHost = "virtual"
 )
 
-// bucketURL returns the address of a bucket on a server. Without addressing it is in the path.
+// bucketURL returns the address of a bucket on a server. If addressing is empty, the URL is path-style.
 func bucketURL(endpoint, bucket, addressing string) (string, error) {
 	e, err := url.Parse(strings.TrimRight(endpoint, "/"))
 	if err != nil || e.Scheme != "http" && e.Scheme != "https" || e.Host == "" || e.User != nil || e.RawQuery != "" {

@@ -3,6 +3,9 @@
 //
 // It requires only that writes are atomic, and that reads and listings reflect every acknowledged
 // write. It uses no conditional writes and no multipart uploads.
+//
+// A folder is a key prefix that ends with a slash. A dialect is the part of the HTTP protocol that differs between
+// vendors.
 package objstore
 
 import (
@@ -20,8 +23,9 @@ type Store interface {
 	Get(ctx context.Context, key string, from, size int64) ([]byte, error)
 	// Delete removes an object. It is not an error if there is none.
 	Delete(ctx context.Context, key string) error
-	// List returns a page of the names in a folder, ascending. The folder and the names of folders
-	// in it end with a slash. page is empty for the first one, and next is empty after the last.
+	// List returns a page of the names in a folder, ascending. The folder and the names of folders in it end with a
+	// slash. page is a continuation token, which is empty for the first page. next is the token of the following page,
+	// or empty after the last page.
 	List(ctx context.Context, folder, page string) (names []string, next string, err error)
 }
 

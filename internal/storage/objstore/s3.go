@@ -29,6 +29,7 @@ type s3 struct {
 // identityTimeout bounds a request for the credentials of an instance.
 const identityTimeout = 10 * time.Second
 
+// speakS3 configures r for the named bucket in S3 or Google Cloud Storage, from the URL parameters q.
 func (r *rest) speakS3(name string, q url.Values, google bool) (err error) {
 	d := &s3{google: google, region: cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), "us-east-1")}
 	r.dialect = d

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/base/crc"
 )
 
-// combineFrom is the size in bytes from which on the CRC in a batch's header is used. That takes a
-// quarter of the time that checksumming that many bytes takes. Below 2 KiB it takes longer
+// combineFrom is the minimum batch size, in bytes, for which Checksum reuses the CRC in the batch's header. At this
+// size combining CRCs takes a quarter of the time of checksumming the bytes. Below 2 KiB combining is slower
 // (BenchmarkChecksum).
 const combineFrom = 8 << 10
 

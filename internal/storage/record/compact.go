@@ -12,8 +12,8 @@ const maxGrown = 32 << 20
 
 // Compaction decides which records of a batch stay.
 type Compaction struct {
-	// MaxBytes bounds how many bytes are decompressed, and the size of the result. Beyond it the
-	// error is ErrTooLarge. So it is if the batch would grow beyond 32 MiB.
+	// MaxBytes bounds how many bytes are decompressed, and the size of the result. Beyond it the error is ErrTooLarge.
+	// The same error is returned if the batch would grow beyond 32 MiB.
 	MaxBytes int
 	// Keep reports whether the record at an offset stays. It is called once for each record, in
 	// order.
@@ -134,10 +134,9 @@ func rewrite(batch []byte, h Header, keep *choices, maxBytes int) ([]byte, error
 	return seal(out.b)
 }
 
-// EmptyBatch returns a batch without records in place of b, which is one whole batch. It has the
-// same offsets, leader epoch, producer and sequence. Kafka leaves such a batch of a producer's last
-// one, so that the sequence stays known although the records are removed
-// (DefaultRecordBatch.writeEmptyHeader).
+// EmptyBatch returns a batch without records in place of b, which is one whole batch. It has the same offsets, leader
+// epoch, producer and sequence. Kafka keeps a producer's last batch in this form, so that the sequence stays known
+// although the records are removed (DefaultRecordBatch.writeEmptyHeader).
 func EmptyBatch(b []byte) ([]byte, error) {
 	h, err := checkFrame(b)
 	if err != nil {

@@ -5,6 +5,9 @@
 // The bytes come from the network and from disks. So every length is checked against the bytes that
 // exist before it is used, and no memory is allocated just because a header asks for it.
 //
+// A marker is the control record that commits or aborts a transaction. A foreign batch comes from another cluster's
+// log. The delete horizon is the time after which compaction may remove a batch's tombstones (KIP-534).
+//
 // The files:
 //
 //   - header.go: the fields of a batch's header; validate.go: whether a batch is whole, and has the

@@ -8,9 +8,8 @@ import (
 	"math"
 )
 
-// AppendFillers appends batches that take the offsets [from, to), and have no records, producer or
-// time. They keep a log continuous where another cluster's has a gap. Each takes up to 2³¹-1
-// offsets.
+// AppendFillers appends empty batches that occupy the offsets [from, to), and have no producer or timestamp. They keep
+// a log continuous where the source cluster's log has a gap. Each batch occupies up to 2³¹-1 offsets.
 func AppendFillers(dst []byte, from, to int64, leaderEpoch int32) []byte {
 	for ; from < to; from += math.MaxInt32 {
 		b := bytes.Repeat([]byte{0xff}, BatchOverhead)

@@ -56,20 +56,20 @@ const (
 // The errors of an invalid batch. Functions wrap these errors with details; match them with
 // errors.Is.
 var (
-	// ErrEmpty: no bytes at all.
+	// ErrEmpty means that there are no bytes at all.
 	ErrEmpty = errors.New("empty record set")
-	// ErrTruncated: fewer bytes than the header says, or than a header has.
+	// ErrTruncated means that the bytes end within the header, or before the length that the header states.
 	ErrTruncated = errors.New("truncated record batch")
-	// ErrMagic: a format other than v2.
+	// ErrMagic means that the format is not v2.
 	ErrMagic = errors.New("unsupported record batch format")
-	// ErrCorrupt: the CRC does not match, or a length cannot be.
+	// ErrCorrupt means that the CRC does not match, or that a length is impossible.
 	ErrCorrupt = errors.New("corrupt record batch")
-	// ErrInvalid: the bytes are as they were sent, but they say something that is not allowed.
+	// ErrInvalid means that the bytes arrived intact, but their content is not allowed.
 	ErrInvalid = errors.New("invalid record batch")
-	// ErrMultiple: more bytes follow the batch where exactly one batch was wanted. It also matches
+	// ErrMultiple means that more bytes follow the batch where exactly one batch was wanted. It also matches
 	// ErrInvalid.
 	ErrMultiple = fmt.Errorf("%w: more than one batch", ErrInvalid)
-	// ErrTooLarge: the records are larger, decompressed, than the caller allows.
+	// ErrTooLarge means that the decompressed records are larger than the caller allows.
 	ErrTooLarge = errors.New("records too large when decompressed")
 )
 

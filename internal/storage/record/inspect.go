@@ -145,7 +145,7 @@ type recordInfo struct {
 	noKey        bool
 }
 
-// next reads record number i. It gives the heads of its fields to the survey, which may be nil.
+// next reads record number i. If to is not nil, next passes it the first bytes of each field.
 func (s *scanner) next(h *Header, i int32, to *survey) (recordInfo, error) {
 	if s.w-s.r < binary.MaxVarintLen32 && s.src != nil {
 		s.fill(binary.MaxVarintLen32)

@@ -3,8 +3,8 @@ package record
 // UnknownLag means that the lag can't be determined.
 const UnknownLag = -1
 
-// Lag returns how many offsets a consumer group is behind in a partition that has the offsets
-// [start, end). A negative argument is not known. Commands, the console and metrics all use it.
+// Lag returns how many offsets a consumer group is behind in a partition that has the offsets [start, end). A negative
+// argument means that the offset is unknown. Commands, the console and metrics all use it.
 //
 // As in Kafka's tools, the lag is the distance from the committed offset to the end. Without a
 // commit it is UnknownLag, because the consumer may begin at either end, unless the partition is

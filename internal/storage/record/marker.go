@@ -19,12 +19,12 @@ type Marker struct {
 	// CoordinatorEpoch is the term of the coordinator that sent the marker.
 	CoordinatorEpoch int32
 
-	// Number tells the transactions of a producer apart. It grows from one to the next. 0: it is
-	// not known, because an administrator has ended the transaction by hand.
+	// Number is the transaction number, which distinguishes a producer's transactions and increases with each of them.
+	// It is 0 if it is unknown, because an administrator has ended the transaction by hand.
 	Number int64
 	// First is the offset of the transaction's first record in the partition, -1 if it has none.
 	First int64
-	// Stable is an offset at or above which every transaction begins whose marker comes later.
+	// Stable is a lower bound for the first offset of every transaction whose marker follows this marker.
 	Stable int64
 }
 

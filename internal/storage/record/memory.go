@@ -28,7 +28,7 @@ type budget struct {
 
 type waiting struct {
 	n     int64
-	ready chan struct{} // closed once it has n
+	ready chan struct{} // closed once the n bytes have been granted
 }
 
 // take waits until n bytes are free, and takes them. The same goroutine must give them back before
@@ -47,7 +47,7 @@ func (b *budget) take(n int64) error {
 	w := &waiting{n: n, ready: make(chan struct{})}
 	b.queue = append(b.queue, w)
 	b.mu.Unlock()
-	<-w.ready // this ends, because those that have memory do not wait for anything
+	<-w.ready // cannot deadlock, because goroutines that hold memory wait for nothing
 	return nil
 }
 

@@ -8,10 +8,10 @@ import (
 
 var errSelected = errors.New("all records are selected")
 
-// AppendSelection appends a batch to out that has at least the records of batch at some ascending
-// offsets. That is the smaller of batch itself, and one with only these records and no compression,
-// as compaction could have left it. It also returns the offsets without a record, and appends nothing
-// if these are all. batch is one whole batch, and the caller has checked its CRC.
+// AppendSelection appends to out a batch that contains at least the records of batch at the given offsets, which must
+// be ascending. It appends whichever is smaller: batch itself, or an uncompressed batch with only those records, as
+// compaction could have left it. missing lists the offsets that have no record. If all offsets are missing, nothing is
+// appended. batch is one whole batch, and the caller has checked its CRC.
 func AppendSelection(out, batch []byte, offsets []int64) (_ []byte, missing []int64, err error) {
 	h, err := checkFrame(batch)
 	if err != nil {

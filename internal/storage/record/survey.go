@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// HeadBytes is how many bytes of each field Survey shows at least, if the field has as many.
+// HeadBytes is the minimum number of bytes that Survey provides of each field, unless the field is shorter.
 const HeadBytes = 32
 
 // Heads are the first bytes of a record's fields. nil is a null field. They are valid until the
@@ -23,8 +23,8 @@ type Surveyed struct {
 	keyless  bool  // a record has no key
 }
 
-// Under returns the result of Inspect with some rules. ok is false if s is nil, or if a record may
-// break a rule. Only Inspect then says which.
+// Under returns the result that Inspect would give with rules. ok is false if s is nil, or if a record may break a
+// rule. The caller must then call Inspect to find that record.
 func (s *Surveyed) Under(rules *Rules) (found Found, ok bool) {
 	if s == nil || s.keyless && rules.Keys {
 		return Found{}, false

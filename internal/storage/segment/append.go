@@ -33,9 +33,10 @@ func (l *Log) Append(batches []byte, at extent.Location, doubtful bool) error {
 	return a.run(batches, 0)
 }
 
-// AppendFetched is Append for batches from another replica, which has no others below the offset
-// end. The log ends there afterwards, or later. The first batch of an empty log may begin below the
-// log start. The batches must leave space for committed ones (files.Cache.SetCapacityCheck).
+// AppendFetched is like Append, for batches copied from another replica. That replica has no further batches below the
+// offset end, so the log end offset is at least end afterwards. The first batch of an empty log may begin below the log
+// start. AppendFetched fails if it would leave too little disk space for committed batches
+// (files.Cache.SetCapacityCheck).
 func (l *Log) AppendFetched(batches []byte, end int64) error {
 	if err := l.env.Files.CheckCapacity(l.dir, int64(len(batches)), false); err != nil {
 		return err
@@ -72,11 +73,11 @@ type appender struct {
 
 	cfg  Config
 	now  time.Time
-	next int64    // the base of a new segment
-	s    *segment // takes the next batches if they fit; nil if a new segment must
+	next int64    // the next offset to append, and so the base offset of a new segment
+	s    *segment // receives the next batches if they fit; nil if they need a new segment
 }
 
-// run appends batches, and a gap up to the offset end.
+// run appends batches. If they stop before the offset end, it advances the log end offset to end, leaving a gap.
 func (a *appender) run(batches []byte, end int64) error {
 	l := a.log
 	var shared *extent.File
@@ -144,15 +145,15 @@ func (s *segment) mayResume(l *Log) bool {
 	return files.DamageOf(err) == nil
 }
 
-// sequence has the offsets that batches must keep to.
+// sequence describes which offsets a run of batches must cover.
 type sequence struct {
 	floor, next int64 // the first batch holds next, and does not begin below floor
 	end         int64 // the batches reach this offset
 	holes       int64 // offsets below it may be missing
 }
 
-// checkSequence checks each batch, and that they keep to q. It returns the first offset that they
-// cover, which is q.next at most.
+// checkSequence calls check for each batch, and verifies that the offsets satisfy q. It returns the first offset that
+// they cover, which is q.next at most.
 func checkSequence(batches []byte, check func([]byte) (record.Header, error), q sequence) (first int64, err error) {
 	first = q.next
 	err = record.Each(batches, func(_ record.Header, b []byte) error {
@@ -226,9 +227,9 @@ func (a *appender) fits(batches []byte) (n int) {
 	return n
 }
 
-// segmentAge returns the age of a segment or an extent, in ms. It is measured between the timestamps
-// of the first batch and the next one, and by the clock if one is missing. If the first lay far in the
-// future, the clock counts as well, since no record of the present would end the segment.
+// segmentAge returns the age of a segment or an extent, in ms. It is measured between the timestamps of the first batch
+// and the next one, and by the clock if one is missing. If the first timestamp was far in the future, the greater of
+// the two ages counts, because records with current timestamps would not roll the segment.
 func segmentAge(first, next int64, created, now time.Time) int64 {
 	byClock := now.Sub(created).Milliseconds()
 	switch {
@@ -247,8 +248,8 @@ func (s *segment) maxAge(cfg Config) int64 {
 	return (cfg.SegmentAge - time.Duration(s.row.ID%uint64(jitter))).Milliseconds()
 }
 
-// publish shows readers the batches that lie after the segment's end in its file, and a gap up to
-// the offset end. A new segment joins the log only here, so a failed write leaves no empty one.
+// publish makes batches visible to readers once they are in the segment's file, and advances the log end offset to at
+// least end. A new segment joins the log only here, so a failed write leaves no empty one.
 func (a *appender) publish(batches []byte, end int64) {
 	l, s := a.log, a.s
 	b, first := seal.Builder{Geometry: l.head.Geometry, State: s.row.State}, s.row.First
@@ -267,7 +268,7 @@ func (a *appender) publish(batches []byte, end int64) {
 	if a.at.Cached() {
 		s.checked.add(s.row.End.Pos, b.End.Pos)
 	} else {
-		s.checked.forget() // what the cache has of the last pages comes from the disk
+		s.checked.forget() // after direct I/O the last pages are read back from the disk, so they need verifying
 	}
 
 	l.mu.Lock()
@@ -290,8 +291,8 @@ func (a *appender) publish(batches []byte, end int64) {
 // compacted, and reports whether it has done so. If that batch's timestamp is missing or in the
 // future, the time counts since this process made or found the segment.
 //
-// A segment with the last records that another replica has compacted ends at any age. All replicas
-// keep the tombstones among them until a pass has covered it.
+// A segment that holds the end of the range which another replica has compacted is rolled at any age, because all
+// replicas keep the tombstones in that range until a compaction pass has covered the segment.
 func (l *Log) CloseOld(now time.Time) bool {
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()

@@ -12,10 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Clean begins a compaction pass; a log has one at a time. The pass exchanges segments in memory,
-// and each checkpoint makes durable how far it has come. The errors of its steps are
-// *files.DamageError, *files.IOError, ErrClosed, and ErrReplaced after a repair: then begin another
-// pass.
+// Clean begins a compaction pass; a log has one at a time. The pass replaces segments in memory, and each checkpoint
+// makes its progress durable. The errors of its steps are *files.DamageError, *files.IOError, ErrClosed, and
+// ErrReplaced after a repair: then begin another pass.
 func (l *Log) Clean(o compact.Options) *compact.Pass {
 	l.mu.RLock()
 	able, held := l.cleanableLocked(o.Limit, o.Now, o.MinLag)
@@ -125,8 +124,8 @@ func (c *cleaning) Cleaned(below, unread, deleteAt int64) error {
 	return l.writableLocked()
 }
 
-// replacement is a compact.Replacement. It writes nothing while it equals its only source. At the
-// first difference it falls behind, and reads and checks the equal part again.
+// replacement implements compact.Replacement. It writes nothing as long as its output equals its only source segment.
+// At the first difference it sets behind, and CatchUp must then reread, verify and write the unchanged prefix.
 type replacement struct {
 	c           *cleaning
 	first, last int   // indexes of its sources
@@ -135,9 +134,9 @@ type replacement struct {
 
 	behind  bool
 	equal   int64  // bytes before the first difference
-	source  reader // of those bytes
-	waiting []byte // the remains of the first batch that differs
-	newest  int64  // their timestamp
+	source  reader // rereads the unchanged prefix
+	waiting []byte // what compaction kept of the first changed batch, to be written after the prefix
+	newest  int64  // the largest timestamp in waiting
 }
 
 func (p *replacement) differ() {

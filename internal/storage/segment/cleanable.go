@@ -22,10 +22,11 @@ type Cleanable struct {
 // Ratio returns the dirty share of the bytes, for min.cleanable.dirty.ratio.
 func (c Cleanable) Ratio() float64 { return float64(c.Dirty) / float64(max(c.Dirty+c.Clean, 1)) }
 
-// stall says that a batch with unreadable records holds Cleaning.Clean back, although passes have
-// come further. It is not stored, because a node may have the memory for the batch after a restart.
+// stall records that Cleaning.Clean can't advance past a batch whose records can't be decoded, although compaction
+// passes have continued beyond that batch. It is not stored, because a node may have the memory for the batch after a
+// restart.
 type stall struct {
-	passed int64 // how far passes have come
+	passed int64 // the offset that compaction passes have reached
 	unread int64 // the offset of the batch
 }
 
@@ -40,8 +41,8 @@ func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) Cleana
 	return able
 }
 
-// cleanableLocked also returns the stall that is in force. Once its batch is deleted, the keys from
-// Cleaning.Clean on are compared again.
+// cleanableLocked implements Cleanable, and also returns the current stall. Once the batch that caused a stall has been
+// deleted, compaction begins again at Cleaning.Clean.
 func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) (Cleanable, stall) {
 	c, base, held := l.head.Cleaning, l.head.Start, noStall
 	if len(l.segs) > 0 {

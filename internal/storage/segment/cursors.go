@@ -36,7 +36,7 @@ func (c *cursors) resume(r *reader, offset int64) {
 	}
 }
 
-// put notes that a fetch has brought r from a mark to its current position.
+// put records that a fetch began at from and ended at r's current position.
 func (c *cursors) put(r *reader, from seal.Mark) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,12 +65,12 @@ func (c *cursors) drop(s *segment) {
 // stay in the page cache they need no second check, and the kernel may send them.
 type checked struct {
 	mu   sync.Mutex
-	runs []run // they do not touch; the one that grew last is at the end
+	runs []run // byte ranges that neither overlap nor adjoin; the most recently extended range is last
 }
 
 type run struct{ from, to int64 }
 
-// maxRuns bounds the runs of a segment. Each stands for an appender or a reader of its own.
+// maxRuns limits the verified byte ranges that a segment remembers. The appender and each independent reader need one.
 const maxRuns = 8
 
 func (c *checked) add(from, to int64) {

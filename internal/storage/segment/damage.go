@@ -49,8 +49,8 @@ func (l *Log) flag(s *segment, err error) bool {
 	return true
 }
 
-// isDamage tells wrong, missing and unreadable bytes from errors that say nothing about a file,
-// such as too many open files.
+// isDamage distinguishes wrong, missing and unreadable bytes from errors that say nothing about a file, such as too
+// many open files.
 func isDamage(err error) bool {
 	return files.DamageOf(err) != nil || errors.Is(err, seal.ErrDamaged) || errors.Is(err, syscall.EIO) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
@@ -82,8 +82,8 @@ func (r *reader) classifyError(err error) error {
 	return err
 }
 
-// withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the segment
-// index and runs the lookup again. That ends, because rebuilt pages are in memory.
+// withSeal runs a lookup in the reader's index. If a page is unusable, it rebuilds the segment index and runs the
+// lookup again. The retries are bounded, because rebuilt pages are in memory.
 func (r *reader) withSeal(lookup func() error) error {
 	if err := r.awaitSeal(); err != nil {
 		return err
@@ -101,7 +101,7 @@ func (r *reader) withSeal(lookup func() error) error {
 	return nil
 }
 
-// renewSeal gives the reader a newer segment index than the one that has failed with why.
+// renewSeal replaces the reader's segment index, which has failed with the error why, with a rebuilt index.
 func (r *reader) renewSeal(why error) error {
 	l, s := r.log, r.s
 	s.rebuildMu.Lock()

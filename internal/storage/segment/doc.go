@@ -14,6 +14,18 @@
 // A log is a sequence of segments. Only the last one may be active; the others are closed. A
 // segment is made for its first offset, so an empty log has no file.
 //
+// Terms:
+//   - A block is a run of consecutive batches that one checksum covers. The open block is the one that appends extend.
+//   - A seal is a segment index. It is stored in pages and lists a mark for each block: the offset, byte position and
+//     running checksum at a boundary between batches. An unsealed segment has no index yet.
+//   - A row is a segment's entry in the manifest.
+//   - A retired segment is no longer part of the log, but its files stay until a durable manifest omits it.
+//   - A flagged segment is one in which corruption has been found (see Damage).
+//   - An extent is a file that the write-ahead log fills with a busy partition's batches, and that this log hard-links
+//     as a segment (package extent).
+//   - Holes are gaps in the offsets, left by compaction. A pass is one run of compaction or of the scrubber, which
+//     rereads the files in the background to verify their checksums.
+//
 // The files:
 //
 //   - log.go: the Log and its locks; segment.go: one segment and its files; open.go: startup

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// Filling lets a partition end an extent at the limits at which a segment would end. It is the
-// state of the extent that is being written.
+// Filling tracks the age of the extent that is being written, so that a partition can end the extent at the limits at
+// which a segment would roll.
 type Filling struct {
 	timestamp int64 // of its first batch
 	began     time.Time
@@ -20,8 +20,8 @@ func BeginFilling(batches []byte, now time.Time) (Filling, error) {
 	return Filling{seal.HeaderTime(h), now}, err
 }
 
-// Takes reports whether a segment that begins with f and has size bytes may hold the next batches
-// as well.
+// Takes reports whether the extent, which has size bytes so far, can hold batches too without exceeding segment.bytes
+// or segment.ms.
 func (f Filling) Takes(batches []byte, size int64, cfg Config, now time.Time) bool {
 	cfg = cfg.WithDefaults()
 	for rest := batches; len(rest) > 0; {

@@ -25,13 +25,13 @@ type Checkpoint struct {
 //
 //  1. It stores the manifest atomically with an applied state that it took before the call. It may
 //     skip manifests, but must never store one after a later one.
-//  2. If Env.Changed has asked for that, it waits until they are durable, and calls Durable.
+//  2. If Env.Changed was called, it waits until the manifest and the state are durable, and calls Durable.
 //
-// The manifest's start and end may lie above those of that state, because appends and catch-ups do
-// not wait for a flush. All of it is committed, so a replay skips what the log has already.
+// The manifest's start and end offsets may lie above those of the applied state, because appends and catch-ups do not
+// wait for a flush. Everything in the manifest is committed, so a replay skips what the log has already.
 //
-// A flush needs no space: on a full disk the pages of segment indexes stay in memory. So retention
-// can always free some. A *files.DamageError says that the directory is lost.
+// A flush needs no space: on a full disk the pages of segment indexes stay in memory. So retention can always free
+// space. A *files.DamageError says that the directory is lost.
 func (l *Log) Flush() (*Checkpoint, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -62,7 +62,7 @@ type newPages struct {
 	pages []*seal.Page
 }
 
-// ownExtents takes over the extents that the write-ahead log is done with.
+// ownExtents gives the segments sole ownership of the extents that the write-ahead log no longer writes to.
 func (f *flush) ownExtents() error {
 	l := f.log
 	l.appendMu.Lock()
@@ -161,13 +161,13 @@ func (f *flush) run() error {
 	return nil
 }
 
-// store writes and syncs pages. If the segment index file is lost, a new one gets them, and the
-// first reader of an earlier page rebuilds the rest.
+// store writes and syncs pages. If the segment index file is lost, store writes the pages to a new file, and the first
+// reader of an earlier page rebuilds the rest.
 func (f *flush) store(p newPages) error {
 	l, s, g := f.log, p.s, f.result.Geometry
 	first := p.pages[0].Number
 	f.newNames = f.newNames || first == 0
-	if first == 0 && !s.discardSeal() { // an old file may have sectors that the disk refuses
+	if first == 0 && !s.discardSeal() { // an old file may have bad sectors
 		return nil
 	}
 	_, err := s.seal.Acquire(first == 0)
@@ -189,7 +189,7 @@ func (f *flush) store(p newPages) error {
 	}
 	if err := s.seal.Write(false, b, first*g.PageBytes()); err != nil {
 		if files.DamageOf(badTail(s.seal, first*g.PageBytes(), err)) != nil {
-			s.discardSeal() // the next flush finds it lost
+			s.discardSeal() // the next flush finds the file missing, and creates a new one
 			return nil
 		}
 		return err
@@ -259,9 +259,8 @@ func (l *Log) exchangeLocked(from, to int, by []*segment) {
 // writebackBytes is how much must be dirty before the kernel is asked to begin writing.
 const writebackBytes = 256 << 10
 
-// Writeback asks the kernel to begin writing the appended bytes, so that the next Flush finds
-// little to do. It guarantees nothing. With unread, the bytes of earlier calls leave the page
-// cache.
+// Writeback asks the kernel to begin writing the appended bytes, so that the next Flush finds little to do. It
+// guarantees nothing. If unread is true, it also drops from the page cache the bytes that earlier calls have covered.
 func (l *Log) Writeback(unread bool) {
 	var from, to int64
 	l.mu.Lock()

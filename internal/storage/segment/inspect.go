@@ -15,7 +15,7 @@ import (
 type Inspected struct {
 	Row     manifest.Row
 	File    string
-	Batches int64    // intact ones from the log start on
+	Batches int64    // number of intact batches from the log start on
 	Surplus int64    // bytes of the file after the segment's end
 	BadSeal string   // the segment index file, if it is unusable and can be rebuilt
 	Damage  []Damage // ranges of unreadable offsets; a range is empty if its cause affects no offset
@@ -28,7 +28,7 @@ func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]s
 	disk := readOnly{fsys: fsys, renames: renames}
 	env := Env{Files: files.NewCache(disk, 0), Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Changed: func() {}}
 	env.NewID = func() uint64 { return 0 }  // no segment index is stored
-	env.Alone = func() bool { return true } // so that the corrupt offsets are named
+	env.Alone = func() bool { return true } // makes a survey report the corrupt offsets, not the whole file
 	l := &Log{env: env, dir: filepath.Clean(dir), head: *m}
 	defer l.Close()
 	var list []Inspected
@@ -52,7 +52,7 @@ func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]s
 }
 
 func (x *Inspected) scrub(l *Log) error {
-	var whole *files.DamageError // of the file rather than of a block
+	var whole *files.DamageError // corruption of the file as a whole, not of a block
 	end := x.Row.End.Offset
 	for c := l.Scrub(x.Row.Base, end); ; {
 		step, err := c.Step(chunkBytes)
@@ -72,7 +72,7 @@ func (x *Inspected) scrub(l *Log) error {
 	return nil
 }
 
-// add notes corruption, if there is a cause. It joins adjacent runs.
+// add records that the offsets [from, to) are corrupt, unless cause is nil. It merges adjacent ranges.
 func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 	if cause == nil {
 		return
@@ -88,7 +88,7 @@ func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 	}
 }
 
-// readOnly has the two calls that a log needs for reading.
+// readOnly is a vfs.FS with only the two methods that a log needs for reading.
 type readOnly struct {
 	vfs.FS  // nil, so that no other call reaches the disk
 	fsys    vfs.FS

@@ -52,15 +52,15 @@ type Log struct {
 	mu        sync.RWMutex
 	cfg       Config
 	head      manifest.Manifest // without Rows; its Geometry never changes
-	segs      []*segment        // copied when one leaves, so that readers may keep the slice
-	retired   []*segment        // have left the log, but a restart may still need their files
+	segs      []*segment        // copied when a segment is removed, so that readers may keep the slice
+	retired   []*segment        // segments removed from the log, whose files a restart may still need
 	leftovers []string          // unlisted files that Open has found and not deleted; no segment gets their names
 	newNames  bool              // files were created since the directory was last synced
-	flushes   int64             // that have begun
-	repairs   int               // that were installed
+	flushes   int64             // number of flushes that have begun
+	repairs   int               // number of repairs that were installed
 	clean     int64             // see State.DurableClean
 	stall     stall
-	appended  manifest.Epochs // of the batches since RepairAll was last called; nil before
+	appended  manifest.Epochs // leader epochs appended since the last RepairAll began; nil before that
 	failed    error
 	closed    bool
 }
@@ -70,8 +70,8 @@ type State struct {
 	Start, End int64 // the offsets [Start, End) may be read; a batch may begin before Start
 	ClosedEnd  int64 // where the active segment begins, or End
 	manifest.Cleaning
-	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this may be reported to
-	// other replicas, which remove tombstones by it.
+	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this offset may be reported to other
+	// replicas, because they use it to decide which tombstones to remove.
 	DurableClean int64
 	Repairs      int   // installed since Open; a repair may add or remove abort markers
 	Diverged     bool  // see MarkDiverged
@@ -135,7 +135,8 @@ func (l *Log) writableLocked() error {
 	return l.failed
 }
 
-// fail returns the error of a write or a sync. If it is final, the log has failed from then on.
+// fail handles the error of a write or a sync, and returns it. Any error other than a full disk or corruption marks the
+// log as permanently failed.
 func (l *Log) fail(err error) error {
 	if err == nil || files.DiskFull(err) || files.DamageOf(err) != nil {
 		return err
@@ -150,9 +151,9 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
-// Close closes the files without syncing them: the next start drops everything after its manifest
-// anyway. Close returns the files without readers. If the directory is about to be deleted,
-// files.Cache.Reuse may take them. Closing twice is fine.
+// Close closes the files without syncing them: the next start drops everything after its manifest anyway. Close returns
+// the .log files that no reader is using. If the directory is about to be deleted, files.Cache.Reuse may take them.
+// Closing twice is fine.
 func (l *Log) Close() (free []files.OldFile) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -171,8 +172,8 @@ func (l *Log) Close() (free []files.OldFile) {
 // maxOpaque bounds how many batches with unreadable records are logged.
 const maxOpaque = 100
 
-// noteOpaque logs that the records of a batch can't be read although it is intact. It does so only
-// for a batch above all that it has logged, because each pass of compaction meets them again.
+// noteOpaque logs that the records of a batch can't be read although it is intact. It logs only a batch with a higher
+// offset than all batches logged before, because every compaction pass reads the same batches again.
 func (l *Log) noteOpaque(h record.Header, err error) {
 	if err != nil && h.BaseOffset >= l.opaque.next.Load() && l.opaque.count.Add(1) <= maxOpaque {
 		l.opaque.next.Store(h.BaseOffset + 1)

@@ -9,8 +9,8 @@ import (
 // lie at or above from, ascending by Last. to must not be above the last stable offset. The list
 // comes from the segment indexes, so a corrupt block does not affect it.
 //
-// Call it after the read of the batches. It does not fit them if State.Repairs has changed since,
-// or if compaction has removed records and their marker. Errors are those of Read.
+// Call Aborted after reading the batches. The list may not match those batches if State.Repairs has changed since, or
+// if compaction has removed records and their marker. Errors are those of Read.
 func (l *Log) Aborted(from, to int64) (list []seal.Aborted, err error) {
 	err = l.look(func(v view) (err error) {
 		if err = v.holds(from); err == nil {
@@ -60,7 +60,7 @@ func (v view) aborted(from, to int64) (list []seal.Aborted, err error) {
 type Found struct {
 	Offset    int64
 	Timestamp int64 // ms since 1970
-	Epoch     int32 // of its leader
+	Epoch     int32 // the leader epoch of the record
 }
 
 var notFound = Found{-1, record.NoTimestamp, -1}
@@ -135,9 +135,9 @@ func (r *reader) newest(from, limit int64) (Found, error) {
 	return r.scan(0, from, limit, true)
 }
 
-// scan reads on, and looks at the records in [from, limit) whose timestamp is ts or later. It
-// returns the first of them or, with largest, the first one with the largest timestamp. If records
-// can't be read, the header's timestamp counts for the first of those.
+// scan reads from the reader's position on, and considers the records in [from, limit) whose timestamp is ts or later.
+// It returns the first such record or, if largest is true, the first record with the largest timestamp. If some records
+// of a batch can't be decoded, the first of them is given the timestamp in the batch's header.
 func (r *reader) scan(ts, from, limit int64, largest bool) (found Found, err error) {
 	found = notFound
 	err = r.each(from, limit, func(h record.Header, b []byte) bool {

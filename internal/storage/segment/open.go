@@ -105,7 +105,7 @@ func cutTails(long []*segment) error {
 	return nil
 }
 
-// unlisted returns those of the names that a segment's file can have, and that none has.
+// unlisted returns the names that look like segment files, but belong to no current or retired segment of the log.
 func unlisted(l *Log, names []string) (rest []string) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -130,13 +130,13 @@ func removeLeftovers(l *Log) error {
 	}
 	var kept []string
 	end := l.State().End
-	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have got its segment index
+	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have written an index file of this name since
 		if err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name)); files.DiskFull(err) {
 			return err
 		} else if err != nil {
 			l.env.Logger.Error("removing old segments", "error", err)
 			kept = append(kept, name)
-		} else if filepath.Ext(name) == manifest.Log && name < files.Name(end, "") { // a replay brings later ones back
+		} else if filepath.Ext(name) == manifest.Log && name < files.Name(end, "") { // replay restores later segments
 			l.env.Logger.Info("removed a segment that the checkpoint does not list", "dir", l.dir, "file", name, "checkpoint", end)
 		}
 	}

@@ -7,16 +7,17 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 )
 
-// Retention removes whole segments, once enough records follow them. A full disk takes no more
-// records, so a large last segment would stay forever. Therefore the log start may move into a
-// segment that is far above segment.bytes, and a node with a full disk copies the rest of it.
+// Retention by size deletes a whole segment once enough records follow it. On a full disk no more records can be
+// appended, so a large last segment would stay forever. Therefore the log start may advance into a segment that is much
+// larger than segment.bytes, and a node with a full disk frees space by copying the segment's remaining records to a
+// new file.
 
-// maxShortened is the largest rest that Shorten copies, in bytes.
+// maxShortened is the maximum number of bytes that Shorten copies.
 const maxShortened = 128 << 20
 
-// StartInOversized returns the log start that retention.bytes asks for within the segment that has
-// the offset start, if that is more than twice as large as segment.bytes. Otherwise, or if the
-// segment's index can't be read, it returns start.
+// StartInOversized returns the log start that retention.bytes asks for within the segment that has the offset start, if
+// that segment is more than twice as large as segment.bytes. Otherwise, or if the segment's index can't be read, it
+// returns start.
 func StartInOversized(l *Log, start int64, cfg Config) int64 {
 	r, bytes, ok := intactSegment(l, start)
 	if !ok || cfg.RetentionBytes < 0 || r.index.End.Pos/2 <= cfg.WithDefaults().SegmentBytes {

@@ -9,21 +9,21 @@ import (
 
 // Request asks for batches.
 type Request struct {
-	Offset   int64  // the first batch holds it, or is the first after a gap there
-	Limit    int64  // no batch reaches this offset
+	Offset   int64  // the first batch returned contains this offset, or follows a gap at it
+	Limit    int64  // only batches that end below this offset are returned
 	MaxBytes int    // bounds all batches together; the first one may be larger
-	Exact    bool   // the first one may not be larger either
+	Exact    bool   // MaxBytes applies to the first batch too
 	Buf      []byte // gets the batches if its capacity is enough
-	// Span, if it is not nil, may get a part of a file in place of the batches. The caller releases
-	// it.
+	// Span, if it is not nil, lets Read return a range of the segment file for a zero-copy send, instead of the
+	// batches. The caller releases the Span.
 	Span *files.Span
 }
 
 // Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
 // corrupt block, and fails only if it has no batch by then.
 //
-// next is where to go on: after the last batch, or after a gap that follows it. If nothing is left
-// below the limit, it is the limit. If Exact has excluded the first batch, it is the offset.
+// next is the offset for the next read: after the last batch, or after a gap that follows it. If nothing is left below
+// q.Limit, next is q.Limit. If q.Exact has excluded the first batch, next is q.Offset.
 //
 // Errors are *OffsetError, *files.DamageError, *files.IOError and ErrClosed.
 func (l *Log) Read(q Request) (batches []byte, next int64, err error) {
@@ -58,7 +58,7 @@ func (f *fetch) segment() error {
 	if err := r.awaitSeal(); err != nil {
 		return err
 	}
-	if r.unsealed == nil { // else the next survey may give other marks
+	if r.unsealed == nil { // an unsealed segment may be indexed again, which would invalidate its cursors
 		r.log.cursors.resume(r, f.Offset)
 	}
 	err := r.seek(f.Offset)
@@ -83,10 +83,12 @@ func (f *fetch) segment() error {
 	return err
 }
 
-// span answers with a part of the file, if enough whole blocks are checked and cached.
+// span responds with a range of the file for a zero-copy send, if enough whole blocks have been verified and are still
+// in the page cache. It reports whether it has done so.
 //
-// It looks at the page cache even if it can't answer. The read that follows would bring checked
-// bytes back from the disk, and its read-ahead would let the next fetch find them cached.
+// It checks the page cache even if the range is too small to send, in order to notice evictions. Otherwise the read
+// that follows would reload evicted bytes from the disk, and its read-ahead would make them look cached and verified to
+// the next fetch.
 func (f *fetch) span() bool {
 	r := &f.r
 	checked := r.s.checked.from(r.at.Pos)

@@ -24,8 +24,8 @@ type reader struct {
 	index seal.Index
 	at    seal.Mark // where the next read begins
 
-	unsealed *unsealed     // the segment's
-	waits    bool          // index has only what manifest.Unsealed says: see awaitSeal
+	unsealed *unsealed     // segment.unsealed when the reader was created
+	waits    bool          // the segment has no index yet, so index holds only estimates: see awaitSeal
 	blind    upgrade.Range // index may lack the abort markers of these offsets
 }
 
@@ -65,8 +65,8 @@ func (r *reader) seek(offset int64) error {
 	return nil
 }
 
-// ends appends to list the ends of the next blocks, as far as they have at most the given number of bytes
-// together and lie below the offset limit. It stops at an unusable page.
+// ends appends to list the end marks of the next blocks, as long as their total size does not exceed most and they lie
+// below the offset limit. It stops at an unusable page.
 func (r *reader) ends(list []seal.Mark, most, limit int64) []seal.Mark {
 	for at := r.at; at.Offset < r.index.End.Offset; {
 		_, to, err := r.index.Block(at.Offset)
@@ -78,9 +78,9 @@ func (r *reader) ends(list []seal.Mark, most, limit int64) []seal.Mark {
 	return list
 }
 
-// read appends checked batches to b: the rest of the present block in any case, and further blocks
-// within the bounds of ends. It stops before a corrupt block, and fails only if that is the first.
-// The reader must not be done.
+// read appends checked batches to b: the rest of the present block in any case, and further blocks within the bounds
+// most and limit (see reader.ends). It stops before a corrupt block, and fails only if that is the first. The reader
+// must not be done.
 func (r *reader) read(b []byte, most, limit int64) ([]byte, error) {
 	ends := r.ends(make([]seal.Mark, 0, 32), most, limit)
 	if len(ends) == 0 {
@@ -113,7 +113,7 @@ func (r *reader) read(b []byte, most, limit int64) ([]byte, error) {
 	return b[:len(b)+int(r.at.Pos-from)], nil
 }
 
-// scratch has the buffers for blocks that a caller does not get whole.
+// scratch pools the buffers for blocks of which only a part is returned to the caller.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 // each reads block by block from the reader's position on. It calls visit for the batches with

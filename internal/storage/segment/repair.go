@@ -16,30 +16,30 @@ var ErrOtherBatches = errors.New("segment: the repaired segment does not match t
 // Repair writes segments again, from the log start on. The log does not change until Commit. The
 // caller repeats two steps until Done:
 //
-//  1. Copy takes intact blocks from the old file, and says which offsets it lacks.
-//  2. Append takes those from another replica.
+//  1. Copy copies intact blocks from the old file, and returns the offsets that it could not copy.
+//  2. Append adds the batches with those offsets, which the caller has fetched from another replica.
 //
 // Call Abort at the end in any case. A Repair is not safe for concurrent use, and a log has one at
 // a time.
 type Repair struct {
 	log       *Log
 	old       []*segment
-	own       reader // of the only old segment; zero if another replica supplies everything
+	own       reader // reads the segment under repair; zero if another replica supplies everything
 	out       writer
 	base, end int64 // the offsets of old
 	next      int64 // the first offset that is missing
 	floor     int64 // the next batch may begin below next, but not below this offset
 	trimmed   bool  // offsets below the log start were left out
-	limit     int64 // bytes of a new file
+	limit     int64 // maximum size of a new file, in bytes
 
-	holes, horizon int64           // of the sources
-	sum            uint64          // of the new batches
+	holes, horizon int64           // Cleaning.Holes and Cleaning.Horizon of the source replicas
+	sum            uint64          // total of record.Sum over the new batches
 	epochs         manifest.Epochs // of the new batches
 	buf            []byte
 }
 
-// MarkDiverged notes that the log's batches differ from those of the other replicas. The mark is in
-// the manifest until RepairAll succeeds.
+// MarkDiverged notes that the log's batches differ from those of the other replicas. The flag stays in the manifest
+// until RepairAll succeeds.
 func (l *Log) MarkDiverged() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -47,8 +47,7 @@ func (l *Log) MarkDiverged() {
 	l.env.Changed()
 }
 
-// Repair begins to write the segment with an offset again. Errors are *OffsetError, ErrClosed and
-// the log's failure.
+// Repair begins to rewrite the segment that contains offset. Errors are *OffsetError, ErrClosed and the log's failure.
 func (l *Log) Repair(offset int64) (*Repair, error) { return beginRepair(l, offset, false) }
 
 // RepairAll begins to replace all batches and leader epochs that the log has now by those of one
@@ -116,10 +115,10 @@ func (r *Repair) Copy(most int64) (from, to int64, err error) {
 	return r.next, r.next, nil
 }
 
-// Append adds the next batches from another replica, which has no others below the offset end.
-// source is that replica's progress, of which Holes and Horizon count. Append checks each batch.
-// After a *SequenceError or an error of package record nothing was added, and another replica may
-// be asked. Other errors are those of Copy.
+// Append adds the next batches from another replica, which has no further batches below the offset end. source is that
+// replica's compaction progress, of which only Holes and Horizon are used. Append checks each batch. After a
+// *SequenceError or an error of package record nothing was added, and another replica may be asked. Other errors are
+// those of Copy.
 func (r *Repair) Append(batches []byte, end int64, source manifest.Cleaning) error {
 	check := func(b []byte) (record.Header, error) {
 		h, err := record.Check(b)
@@ -165,9 +164,9 @@ func (r *Repair) add(h record.Header, batch []byte, newest int64) (err error) {
 	return r.out.add(h, batch, newest)
 }
 
-// Commit puts the new segments in the place of the old ones. They count as dirty, because the other
-// replica may have compacted less. Errors are those of Copy, ErrClosed, and a *SequenceError if the
-// repair is not done.
+// Commit puts the new segments in the place of the old ones. Compaction treats the new segments as dirty, because the
+// other replica may have compacted less. Errors are those of Copy, ErrClosed, and a *SequenceError if the repair is not
+// done.
 func (r *Repair) Commit() error {
 	l, w := r.log, &r.out
 	sameBatches := r.own.s != nil && !r.trimmed && max(r.holes, l.State().Holes) <= r.base
@@ -195,7 +194,7 @@ func (r *Repair) Commit() error {
 	}
 	c := &l.head.Cleaning
 	c.Holes, c.Clean = max(c.Holes, r.holes), min(c.Clean, r.base)
-	if r.horizon > r.base { // it rises in any case, so that a replica that is fetching from here notices
+	if r.horizon > r.base { // Horizon must rise, so that a replica that is fetching from this log notices
 		c.Horizon = max(r.horizon, c.Horizon+1)
 	}
 	l.repairs, l.clean, l.stall.passed = l.repairs+1, min(l.clean, c.Clean), min(l.stall.passed, r.base)
@@ -210,8 +209,8 @@ func (r *Repair) Commit() error {
 	return nil
 }
 
-// hasOldSum compares the new batches with the old segment's row. If an unsealed one differs, its
-// own blocks or its checksum may be wrong, so the next repair uses neither.
+// hasOldSum reports whether the new batches match the checksum in the old segment's row. If they don't and the segment
+// is unsealed, either its local blocks or the row's checksum may be wrong, so the next repair uses neither.
 func (r *Repair) hasOldSum() bool {
 	if u := r.own.unsealed; u != nil {
 		return !u.row.Unsealed.Summed || r.sum == u.row.End.Sum || u.refuted.Swap(true)

@@ -18,8 +18,8 @@ func (l *Log) RetentionStart(now time.Time, cfg Config) int64 {
 	return start
 }
 
-// RecentStart is RetentionStart for bounds that delete no record, such as local.retention.ms. A
-// segment ages from its last append at the latest, so a timestamp in the future does not hold it.
+// RecentStart is like RetentionStart, for limits that only remove local copies, such as local.retention.ms. A segment's
+// age counts from its last append at the latest, so a timestamp in the future does not keep it on the disk.
 func (u Uploads) RecentStart(now time.Time, cfg Config) int64 {
 	start, _, _ := retentionStart(u.Log, now.UnixMilli(), cfg, func(s *segment) int64 {
 		return min(s.time(), s.row.Written)
@@ -27,8 +27,9 @@ func (u Uploads) RecentStart(now time.Time, cfg Config) int64 {
 	return start
 }
 
-// retentionStart lets segments age from the time that since gives. It also returns a segment that
-// stays because that time is in the future, once.
+// retentionStart computes the log start, measuring each segment's age from the time that since returns. If a segment is
+// kept because that time is in the future, retentionStart also returns the segment and its timestamp, but only once per
+// segment.
 func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (start int64, future *segment, until int64) {
 	present := max(now, l.env.Clock.Now().UnixMilli()) // now lags while deletion is postponed.
 	l.mu.Lock()

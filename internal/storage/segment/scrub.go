@@ -13,10 +13,10 @@ import (
 // corruption lies below the log start, needs no repair. It is not safe for concurrent use.
 type Scrubber struct {
 	log      *Log
-	next, to int64  // the segments with these offsets are left
-	r        reader // of the present segment; zero between two
-	findings int    // segment.findings when it began
-	uncached bool   // it is closed, so it is read from the disk and leaves the page cache
+	next, to int64  // the segments with offsets in [next, to) remain to be checked
+	r        reader // reads the current segment; zero between segments
+	findings int    // segment.findings when the check of the current segment began
+	uncached bool   // the segment is closed, so its bytes are dropped from the page cache before and after each read
 	buf      []byte
 }
 
@@ -25,8 +25,8 @@ type Scrubbed struct {
 	Bytes    int64
 	From, To int64              // the offsets that were looked at
 	Sum      uint64             // total of record.Sum over their batches, unless they are corrupt
-	Batches  int64              // how many those are
-	Damage   *files.DamageError // of these offsets or, if there are none, of the segment's files
+	Batches  int64              // number of those batches
+	Damage   *files.DamageError // corruption in [From, To) or, if that range is empty, of the segment's files
 	Done     bool
 }
 
@@ -62,8 +62,8 @@ func (c *Scrubber) Step(most int64) (out Scrubbed, err error) {
 	return out, err
 }
 
-// enter begins with a segment. Its files are opened again, because their names may lead to other
-// files by now. A file without a name stays open, so that a repair can still copy it.
+// enter begins to check the next segment. It reopens the segment's files, because they may have been replaced on the
+// disk. A file that has been deleted stays open, so that a repair can still copy from it.
 func (c *Scrubber) enter(v view, most int64, out *Scrubbed) (err error) {
 	if c.r = v.reader(c.next); c.r.unsealed != nil {
 		var done bool

@@ -33,15 +33,15 @@ type segment struct {
 	row         manifest.Row       // changed under Log.appendMu too; Flush adds Shared and Damaged
 	extent      *extent.File       // set while the write-ahead log may use the file; changed like row
 	unsealed    *unsealed          // nil once it has a segment index that may be stored
-	damage      *files.DamageError // the first that was found
+	damage      *files.DamageError // the first corruption that was found
 	findings    int                // how often corruption was found
 	dirty       bool               // the next flush must sync the .log file
-	seal        *files.Slot        // a rebuild replaces it, under rebuildMu and Log.flushMu too
+	seal        *files.Slot        // the index file; a rebuild replaces it, under rebuildMu and Log.flushMu too
 	stored      int64              // pages that are durable in that file
 	recent      []*seal.Page       // the last finished pages; at least those that are not stored
 	rebuilding  bool               // no page may leave recent
 	omittedBy   int64              // the first flush whose manifest lacks the segment; 0 while it is listed
-	warned      bool               // about records from the future
+	warned      bool               // a warning about timestamps in the future has been logged
 	writtenBack int64              // bytes that Writeback has handed to the kernel
 }
 
@@ -62,9 +62,9 @@ func sealSlot(l *Log, row *manifest.Row) *files.Slot {
 	return new(l.env.Files.Slot(&l.dir, row.Base, row.Ext(manifest.Seal)))
 }
 
-// unusedSegment returns an empty segment without files. No file has its name: a leftover may be an
-// extent, or the only intact copy of some records. A replacement always gets a number, because the
-// manifest may list a lost file under the plain name.
+// unusedSegment returns an empty segment without files. It chooses a name that no existing file has, because a leftover
+// file may be an extent, or the only intact copy of some records. A segment that replaces others always gets a numbered
+// name (manifest.Row.Number), because the manifest may list a lost file under the plain name.
 func unusedSegment(l *Log, base int64, replacement bool) (*segment, error) {
 	row := manifest.Row{State: seal.Empty(l.env.NewID(), base), First: record.NoTimestamp}
 	for numbered := replacement; ; numbered = true {
@@ -102,7 +102,7 @@ func active(segs []*segment) *segment {
 	return nil
 }
 
-// adopt takes the result of a builder that began with the segment's state.
+// adopt updates the segment's index from b, a builder that was initialized with the segment's state.
 func (s *segment) adopt(b *seal.Builder) {
 	s.row.State, s.recent = b.State, append(s.recent, b.Finished...)
 }

@@ -23,8 +23,8 @@ import (
 type unsealed struct {
 	row     manifest.Row    // never changes
 	survey  *upgrade.Survey // the one under way; guarded by segment.rebuildMu
-	blind   upgrade.Range   // of the last survey; guarded by Log.mu
-	refuted atomic.Bool     // a repair that kept its blocks did not match the row's checksum
+	blind   upgrade.Range   // offsets at which the last survey may have missed abort markers; guarded by Log.mu
+	refuted atomic.Bool     // a repair that reused local blocks did not match the row's checksum
 }
 
 // surveyBytes is read by one step of a survey.
@@ -33,8 +33,8 @@ const surveyBytes = 1 << 20
 // waits reports whether the segment has no segment index at all. Log.mu is held.
 func (s *segment) waits() bool { return s.row.Unsealed != nil }
 
-// survey reads about most bytes for the segment's first index or, with again, for one that replaces
-// a segment index with corruption. Errors are *files.IOError and ErrReplaced.
+// survey advances the scan that builds the segment's index by about most bytes. If again is true, it also rescans a
+// segment in which an earlier scan found corruption. Errors are *files.IOError and ErrReplaced.
 func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool, err error) {
 	s.rebuildMu.Lock()
 	defer s.rebuildMu.Unlock()
@@ -122,8 +122,8 @@ func (x Sealer) Pending() bool {
 	return l.sideFiles.Load() || slices.ContainsFunc(l.segs, (*segment).waits)
 }
 
-// Step works on the segment index that retention waits for, or else on the newest. busy is false if
-// none is missing, and sealed says that one was finished.
+// Step builds a part of one missing segment index: the index that retention waits for, or else that of the newest
+// segment without one. busy is false if no index is missing, and sealed says that this step completed an index.
 func (x Sealer) Step() (busy, sealed bool, err error) {
 	now := x.Log.env.Clock.Now()
 	return x.step(func(segs []*segment) *segment {
@@ -144,8 +144,8 @@ func (x Sealer) Step() (busy, sealed bool, err error) {
 	})
 }
 
-// StepForTime works on a segment index that Log.OffsetForTimestamp needs or, if ts is negative,
-// Log.MaxTimestamp. Those may need many, and can't be interrupted.
+// StepForTime works on a segment index that Log.OffsetForTimestamp needs or, if ts is negative, Log.MaxTimestamp. Those
+// lookups may need many indexes, and can't be interrupted.
 func (x Sealer) StepForTime(ts int64) (busy bool, err error) {
 	busy, _, err = x.step(func(segs []*segment) (newest *segment) {
 		for _, s := range segs {
@@ -177,8 +177,8 @@ func (x Sealer) step(choose func([]*segment) *segment) (busy, sealed bool, err e
 	return busy, sealed, err
 }
 
-// removeSideFiles deletes what only an older release needs. A manifest is durable. If a power cut
-// brings files back, the next start finds them.
+// removeSideFiles deletes the index and state files that only an older release needs. It is called once a manifest is
+// durable. If a power cut brings files back, the next start finds them.
 func removeSideFiles(l *Log) error {
 	if !l.sideFiles.Load() {
 		return nil

@@ -10,8 +10,8 @@ import (
 // there.
 type Uploads struct{ Log *Log }
 
-// BytesFrom returns the size of the batches from an offset on. It may lack those of one block, or
-// of one segment whose segment index is unusable.
+// BytesFrom returns the size of the batches from an offset on. The result may omit the batches of one block, or of one
+// segment whose segment index is unusable.
 func (u Uploads) BytesFrom(offset int64) (bytes int64) {
 	l := u.Log
 	var first reader

@@ -22,7 +22,7 @@ type writer struct {
 	written         int64        // bytes in all files
 }
 
-// begin begins a segment. The one before has ended.
+// begin starts a new segment at the offset base. The previous segment must have ended.
 func (w *writer) begin(base int64) error {
 	s, err := unusedSegment(w.log, base, true)
 	if err != nil {
@@ -88,9 +88,8 @@ func (w *writer) end(offset int64) error {
 	return lostOutput(w.log.fail(s.log.Sync()))
 }
 
-// installLocked puts the segments, which have all ended, in the place of old. The first of those
-// may have fallen below the log start meanwhile. If any other has left the log, it returns
-// ErrReplaced.
+// installLocked replaces the segments in old by the new segments, which must all have ended. The leading segments of
+// old may have fallen below the log start meanwhile. If any other old segment has left the log, it returns ErrReplaced.
 func (w *writer) installLocked(old []*segment) error {
 	l := w.log
 	if err := l.writableLocked(); err != nil {

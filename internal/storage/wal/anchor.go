@@ -27,9 +27,9 @@ const (
 )
 
 type anchor struct {
-	f      vfs.File // nil: none is written
-	stated pos      // the position in the file
-	warned bool     // of a failed write, which may recur with every commit
+	f      vfs.File // nil if the log writes no anchor
+	stated pos      // the durable position that was last written to the anchor
+	warned bool     // a failed write has been logged; the failure may recur with every commit
 }
 
 func encodeAnchor(x pos) []byte {

@@ -20,10 +20,10 @@ type background struct {
 	flushDue   bool // cached writes are to be synced
 	stopped    bool
 	reads      []*prefetch
-	reserveErr error // as Stats.SpaceErr
+	reserveErr error // why the next file can't be prepared; see Stats.SpaceErr
 	stuck      bool  // a freed file could not be recycled
 	retry      clock.Timer
-	tidy       clock.Timer // for the extents
+	tidy       clock.Timer // wakes StepBackground to remove unneeded extents
 }
 
 const (
@@ -163,7 +163,7 @@ func (l *Log) prepare() (more bool, err error) {
 		}
 		return true, nil
 	}
-	// The next file gets its zeros while the active file fills, at twice the speed.
+	// The next file is filled with zeros twice as fast as the active file is filled with blocks.
 	s.mu.Lock()
 	next, spare := s.next, len(s.spares) > 0
 	s.mu.Unlock()
@@ -195,8 +195,8 @@ func (l *Log) prepare() (more bool, err error) {
 	return false, nil
 }
 
-// mostSpares returns how many freed files are kept. The log grows while it waits for the
-// checkpoints of many groups, and then frees several files at once. New ones would need zeros.
+// mostSpares returns the maximum number of freed files to keep for reuse. The log grows while it waits for the
+// checkpoints of many groups, and then frees several files at once. Keeping them saves filling new files with zeros.
 func (l *Log) mostSpares() int {
 	if !l.hasAmpleSpace() {
 		return 1

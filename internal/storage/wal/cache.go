@@ -25,7 +25,8 @@ type cache struct {
 	last     uint64 // the latest window id
 }
 
-// ticket stands for the entries of a group up to index, or for a window.
+// ticket is an element of the eviction queue. It stands for a group's entries up to index or, if window is not 0, for
+// the range of prefetched entries with that id.
 type ticket struct {
 	g      *Group
 	index  uint64

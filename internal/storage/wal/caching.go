@@ -27,8 +27,8 @@ import (
 // the page cache of a running machine can't be trusted either.
 
 const (
-	// markFor is how long a mark outlasts its group's last cached write, at least; twice as long at
-	// most. Setting it again costs a sync.
+	// markFor is the minimum time for which a group keeps its mark after its last cached write. The maximum is twice as
+	// long. The mark is not cleared sooner because setting it again costs a sync.
 	markFor = 10 * time.Second
 	// flushOverdue is how late the background's sync may be before the writer syncs. Writes wait
 	// then, so a slow disk slows them down and does not add to the entries at risk.
@@ -77,7 +77,7 @@ func (m *mark) stage(g *Group, it *item) {
 // addHardState has the item write a group's hard state and mark. Group.mu must be held.
 func (it *item) addHardState(g *Group) { it.hs, it.mark, it.hasHS = g.hs, g.mark.term, true }
 
-// recover is step 4, for a group that Open has rebuilt.
+// recover applies step 4 of the list at the top of this file to a group that Open has rebuilt.
 func (m *mark) recover(g *Group) {
 	if m.forgot = m.term != 0 && g.runTerm(g.last) <= m.term; m.forgot && g.hs.Term <= m.term {
 		g.hs.Term, g.hs.Vote = m.term+1, 0 // each Open does the same, until a write has the new term
@@ -87,10 +87,10 @@ func (m *mark) recover(g *Group) {
 // marked holds the groups that may have a mark. Log.mu guards it.
 type marked struct {
 	groups map[uint64]*Group
-	timer  clock.Timer // runs while there are any
+	timer  clock.Timer // runs while groups is not empty
 }
 
-// add has a group's mark cleared after a pause.
+// add registers g, so that a sweep clears its mark once its cached writes pause.
 func (s *marked) add(l *Log, g *Group) {
 	if len(s.groups) == 0 {
 		s.groups = map[uint64]*Group{}
@@ -149,11 +149,13 @@ func (s *marked) close(l *Log) {
 // flusher syncs cached writes in the background, so that the next ones do not wait for the disk.
 // Log.stepMu guards it, except for running.
 type flusher struct {
-	due     time.Time // for the cached writes that no sync has begun for; zero: there are none
-	overdue time.Time // for those of the sync under way; zero: there is none
+	// due is when a sync should begin for the cached writes that no sync covers yet. It is zero if there are none.
+	due time.Time
+	// overdue is when the running sync counts as too late (flushOverdue). It is zero if no sync is running.
+	overdue time.Time
 	timer   clock.Timer
-	// running is held during that sync. The writer's own sync waits for it, because the kernel
-	// reports a failure to only one of two syncs, and because files are closed after a sync.
+	// running is held during the background sync. The writer's own sync waits for it, because the kernel reports a
+	// failure to only one of two syncs, and because files are closed after a sync.
 	running sync.Mutex
 }
 

@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	coldGap     = 4 << 10 // entries with at most this many bytes between them are read together
-	coldWindows = 4       // windows of one group: as many followers can catch up without evicting each other's entries
+	coldGap = 4 << 10 // entries with at most this many bytes between them are read together
+	// coldWindows limits the ranges of prefetched entries (windows) that one group keeps in memory. This number of
+	// followers can catch up without evicting each other's entries.
+	coldWindows = 4
 )
 
 // prefetch is a requested read.
@@ -99,7 +101,8 @@ func (p *prefetch) run(l *Log) {
 	}
 	es, err := g.readFile(lo, hi, p.maxBytes, true)
 	if errors.Is(err, syscall.EIO) {
-		l.opt.OnPinned(g.id, lo) // the entries are live; after a checkpoint the next read gives them up
+		// The unreadable entries are live. Once a checkpoint covers them, the next read treats them as compacted.
+		l.opt.OnPinned(g.id, lo)
 	}
 	if err != nil || len(es) == 0 {
 		return
@@ -139,8 +142,8 @@ type span struct {
 	locs     []loc
 }
 
-// readFile reads entries of [lo, hi) from the files. Errors are those of Entries. Without mark, a
-// corrupt live entry does not make the group corrupt.
+// readFile reads entries of [lo, hi) from the files. Errors are those of Entries. If mark is false, a corrupt live
+// entry does not make the group corrupt.
 func (g *Group) readFile(lo, hi, maxBytes uint64, mark bool) ([]raftpb.Entry, error) {
 	g.mu.Lock()
 	if lo < g.first || lo < g.locFirst {
@@ -235,9 +238,9 @@ func (g *Group) spans(lo uint64, locs []loc) []span {
 	return out
 }
 
-// giveUp is called when the disk has failed to read the entries from first to last. It makes those
-// unreadable that a checkpoint covers, so that a follower gets a snapshot in their place. It
-// returns false if there are none. Live entries stay, because the next read may succeed.
+// giveUp is called when the disk has failed to read the entries from first to last. It treats the entries that a
+// checkpoint covers as compacted, so that a follower gets a snapshot instead. It returns false if a checkpoint covers
+// none of them. Live entries stay, because the next read may succeed.
 func (g *Group) giveUp(file string, first, last uint64) bool {
 	g.mu.Lock()
 	last = min(last, g.cp.Index, g.w.cpIndex)

@@ -374,7 +374,8 @@ func (l *Log) writeVec(b *builder, off, pad int64) error {
 	f := l.files.active()
 	end := off + int64(len(b.head)) + b.size + pad
 	if step := min(1<<20, l.opt.FileBytes/32); off/step != end/step {
-		l.wakeBackground() // at each new step of the file, to keep zeros ahead of the blocks
+		// Each time the blocks have advanced by step bytes, StepBackground must write more zeros ahead of them.
+		l.wakeBackground()
 	}
 	f.claim(end)
 	for len(vec) > 0 {
@@ -430,8 +431,7 @@ func (l *Log) syncActive() error {
 	return nil
 }
 
-// synced records that the log is durable up to end, where the blocks state first as the oldest file
-// needed.
+// synced records that the log is durable up to end. first is the oldest needed file according to the durable blocks.
 func (w *writer) synced(l *Log, end pos, first uint32) {
 	w.durable, w.firstDurable = end, first
 	l.durableHint.Store(uint64(end))

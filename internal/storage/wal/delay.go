@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-// delays is what the log has noted since the last call of Probe. Log.mu guards it.
+// delays holds the write latency that the log has measured since the last call of Probe. Log.mu guards it.
 type delays struct {
 	longest time.Duration // from the queueing of a write to the end of its group commit
 	written bool          // a group commit had more than a probe
 }
 
-// Probe returns the longest time that a write has taken since the last call, or is taking now. If
-// the log was idle, it has the disk write and sync one sector, whose time the next call returns.
-// The log does not grow by that. Probe does not block.
+// Probe returns the longest time that a write has taken since the last call, or is taking now. If the log was idle,
+// Probe queues a write and sync of one sector, and the next call returns their latency. That write does not grow the
+// log. Probe does not block.
 func (l *Log) Probe() time.Duration {
 	unfinished := l.Stalled()
 	l.mu.Lock()

@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// replayDurably is replayFiles, and makes the result durable. The kernel may drop the pages that a
-// failed sync has lost at any time until they are written again, also after the replay has read
-// them. If it has done so, the replay is repeated. The files can't change any more by then.
+// replayDurably calls replayFiles, and makes the replayed data durable. After a failed sync, some pages may exist only
+// in the page cache. The kernel may drop them at any time until they are rewritten, even after the replay has read
+// them. If that has happened, replayDurably replays the files again. Their content can't change any more by then.
 func (l *Log) replayDurably(all []*found, anchor pos) (r *replay, end pos, keep []*found, err error) {
 	if r, end, keep, err = l.replayFiles(all, anchor); err != nil {
 		return nil, 0, nil, err

@@ -54,8 +54,8 @@ func (f *file) close() error {
 	return err
 }
 
-// fileSet has the files of the log's directory. A file goes through these stages: next, list,
-// unneeded, freed, spares, and next again under a new name.
+// fileSet has the files of the log's directory. A file goes through these fields in order: next, list, unneeded, freed,
+// spares, and next again under a new name.
 type fileSet struct {
 	fs  vfs.FS
 	dir string

@@ -82,10 +82,12 @@ type frame struct {
 	blockLen uint32 // frame, directory and bodies, in bytes, without the padding to the next page
 	dirLen   uint32
 	count    uint32 // records in the directory
-	durable  pos    // X in docs/internals/wal-format.md: everything below was durable when the block was written
-	prev     pos    // where the log ended in the file before; bytes between there and this file do not count
-	first    uint32 // the oldest file that the log needs
-	tag      uint64 // that of the file's header: see Options.Tag
+	// durable is the position below which the log was durable when the block was written. docs/internals/wal-format.md
+	// calls it X.
+	durable pos
+	prev    pos    // where the log ended in the file before; bytes between there and this file do not count
+	first   uint32 // the oldest file that the log needs
+	tag     uint64 // that of the file's header: see Options.Tag
 }
 
 // record is one directory entry of a block.
@@ -237,7 +239,7 @@ func parseDir(dir []byte, f frame, into []record) ([]record, error) {
 
 const hardStateSize = 24
 
-// encodeHardState appends the mark of cached writes, unless that is 0.
+// encodeHardState encodes hs, followed by the group's mark (see caching.go) unless the mark is 0.
 func encodeHardState(hs raftpb.HardState, mark uint64) []byte {
 	b := make([]byte, hardStateSize, hardStateSize+8)
 	if mark != 0 {
@@ -249,7 +251,7 @@ func encodeHardState(hs raftpb.HardState, mark uint64) []byte {
 	return b
 }
 
-// decodeMark returns the mark after a hard state.
+// decodeMark returns the mark that follows an encoded hard state, or 0 if there is none.
 func decodeMark(b []byte) uint64 {
 	if len(b) < hardStateSize+8 {
 		return 0

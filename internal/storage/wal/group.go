@@ -35,7 +35,7 @@ type Group struct {
 	gone   bool // removed
 
 	staged      uint64 // number of staged writes
-	truncatedBy uint64 // number of the latest of them that replaced entries
+	truncatedBy uint64 // sequence number of the latest staged write that replaced entries
 	stable      uint64 // entries up to this index can be read from the files
 	applied     uint64 // entries up to this index may be evicted from memory
 
@@ -83,7 +83,7 @@ func (c loc) bytes() int64  { return int64(c.size & maxEntrySize) }
 func (c loc) typ() uint32   { return c.size >> 30 }
 func (c loc) position() pos { return mkPos(c.seq, int64(c.off)) }
 
-// written is the rest of the written view.
+// written is the part of writtenView that locates the group's checkpoint and hard state in the files.
 type written struct {
 	cpIndex uint64
 	cpPos   pos    // of the latest record with a checkpoint
@@ -301,7 +301,7 @@ func (g *Group) stageCheckpoint(it *item) {
 		it.g, it.err = nil, fmt.Errorf("%w: group %d: %s", ErrDamaged, g.id, g.damage.Reason)
 	case it.cp.Index > g.last:
 		it.g, it.err = nil, fmt.Errorf("%w: group %d: checkpoint at %d above the last entry %d", ErrOutOfOrder, g.id, it.cp.Index, g.last)
-	case it.cp.Index < g.cp.Index && len(it.cp.Local) > 0: // the latest one may need files that this one omits
+	case it.cp.Index < g.cp.Index && len(it.cp.Local) > 0: // the latest checkpoint may need files that it.cp omits
 		it.g, it.err = nil, fmt.Errorf("%w: group %d: checkpoint at %d below the one at %d", ErrOutOfOrder, g.id, it.cp.Index, g.cp.Index)
 	case it.cp.Index < g.cp.Index, it.cp.Index == g.cp.Index && bytes.Equal(it.cp.Local, g.cp.Local):
 		it.g = nil
@@ -314,8 +314,9 @@ func (g *Group) stageCheckpoint(it *item) {
 	}
 }
 
-// stageDamage stages the group's state as a corrupt one: only its term and vote can still be
-// trusted. Corruption that a read has found before is kept, and becomes durable only by this.
+// stageDamage marks the group as corrupt and fills in the item that records this. Only the group's term and vote can
+// still be trusted. If a read has found corruption before, that Damage is kept instead of d. It becomes durable only
+// with this item.
 func (g *Group) stageDamage(it *item, d Damage) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

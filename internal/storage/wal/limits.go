@@ -6,9 +6,11 @@ import "github.com/chronik-go/chronik/internal/base/defaults"
 // the guarantees of the log. Tests make them small, so that a few operations trigger situations
 // that take hours in production. A field that is 0 has its default, which its comment names.
 type Limits struct {
-	BlockBytes    int64  // bytes of bodies at which a block is full, so that recovery needs little memory. 8 MiB
-	DirBytes      int    // the same for a block's directory. 4 MiB
-	SmallBody     int    // bodies up to this size are copied into one buffer, which is cheaper than an element of a vector each. 2 KiB
+	BlockBytes int64 // bytes of bodies at which a block is full, so that recovery needs little memory. 8 MiB
+	DirBytes   int   // the same for a block's directory. 4 MiB
+	// SmallBody is the size up to which record bodies are copied into one shared buffer. That is cheaper than giving
+	// each body its own buffer in the vectored write. 2 KiB
+	SmallBody     int
 	Vector        int    // buffers in one write. 1024, which is IOV_MAX
 	ExtentHistory int64  // the log may release an extent once its group's later ones have this many bytes. 64 MiB
 	Extents       int    // extents that are open at a time; further busy groups write into the log. 4096

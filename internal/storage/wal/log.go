@@ -73,8 +73,9 @@ type pending struct {
 type tombstone struct {
 	count *counter
 	pos   pos // of the removal record; 0: it is queued
-	// retired: that file has been freed, but the index of a file up to pos may still list the
-	// group. If its numbers began again, such an index could hide the loss of its first records.
+	// retired means that the file with the removal record has been freed, but the index block of a file up to pos may
+	// still list the group. The tombstone must keep the counter: if the group were created again and numbered its
+	// records from 1, such an index block could hide the loss of its first records.
 	retired bool
 }
 

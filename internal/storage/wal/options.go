@@ -29,7 +29,8 @@ type Options struct {
 	Dir    string
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Used says that an earlier Open has succeeded, which always leaves a block.
+	// Used says that an earlier Open of Dir has succeeded. Open always writes a block, so a log without blocks is then
+	// an error (ErrEmpty).
 	Used bool
 	// FileBytes is the size of a log file. The default is 64 MiB. It should exceed the largest
 	// write. A larger write gets a longer file of its own.
@@ -43,9 +44,9 @@ type Options struct {
 	// default is 48 MiB. Entries that are not applied or not written yet are never evicted, so they
 	// can exceed the limit.
 	CacheBytes int64
-	// ExtentBytes is how many bytes a Raft group must write within a second to get a file of its
-	// own, if it has a Placer. While all groups together write twice as much, less is enough. In
-	// either case it must write a 64th of it in each group commit. The default is 4 MiB.
+	// ExtentBytes is how many bytes a Raft group with a Placer must write within a second to get an extent. The
+	// threshold is lower while all groups together write twice ExtentBytes per second. In either case the group must
+	// average ExtentBytes/64 per group commit. The default is 4 MiB.
 	ExtentBytes int64
 	// Checksum returns the CRC-32C of the data of an entry in an extent. It need not read all bytes if
 	// it knows their CRC from elsewhere. If they have changed in memory since then, the next read of
@@ -65,10 +66,10 @@ type Options struct {
 	// then, and every pending Done has been called with the error. Nothing is retried: after a
 	// failed fsync a later one may succeed although data is lost.
 	OnFatal func(error)
-	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group
-	// has a checkpoint at or above index. It is called once for each file and Raft group, and while
-	// much is live in extents. It must not block. StepBackground also calls it each time the disk
-	// refuses to read live entries for Prefetch.
+	// OnPinned is called by Step as a hint that the oldest file can be freed once the Raft group has a checkpoint at or
+	// above index. It is called once for each file and Raft group, and also while extents hold many bytes of live
+	// entries. It must not block. StepBackground also calls it each time the disk refuses to read live entries for
+	// Prefetch.
 	OnPinned func(group, index uint64)
 }
 

@@ -44,9 +44,10 @@ type Placement uint8
 // The answers of a Placer.
 const (
 	NotKept     Placement = iota // the state machine does not keep this data in files
-	AnotherFile                  // it belongs into another file
+	AnotherFile                  // the data must begin a new file
+	// ThisFile means that the data may be appended to the file.
 	ThisFile
-	ThisFileUnread // and nobody will read it soon, so it need not be in the page cache
+	ThisFileUnread // like ThisFile, but nobody will read the data soon, so it may bypass the page cache
 )
 
 const (
@@ -59,9 +60,9 @@ const (
 	// A piece is what a group writes in one group commit. It is large from ExtentBytes/largePiece
 	// on, by default 64 KiB. Writing that twice costs about as much as one more sync.
 	largePiece = 64
-	// An extent ends when its group is this many times below both thresholds.
+	// An extent ends when its group's throughput and piece size both fall below 1/slack of their thresholds.
 	slack = 4
-	// Direct writes pay for pieces from ExtentBytes/directPiece on, by default 512 KiB.
+	// Direct I/O is worthwhile for pieces of at least ExtentBytes/directPiece, by default 512 KiB.
 	directPiece = 8
 	// mostWrites is how many extents are written at a time.
 	mostWrites = 8
@@ -94,15 +95,15 @@ type extentWriter struct {
 	ends    []*placed // extents that the present group commit ends
 	cuts    []cut
 	grown   []*Group // groups whose extent has grown by another FileBytes
-	added   int64    // bytes put into extents since the live ones of all groups were counted
+	added   int64    // bytes written to extents since boundCopies last ran
 	waiting bool     // the timer that sets idleDue is running
-	// abandoned: the present group commit replaces entries in extents, perhaps even some that it
-	// writes itself.
+	// abandoned means that the present group commit replaces entries in extents, perhaps even some that it writes
+	// itself.
 	abandoned bool
 	kept      []*extent.File // extents that could not be released, because the log has failed
 }
 
-// cut says that the entries after the first size bytes of an extent are replaced.
+// cut is a pending truncation of an extent to size bytes, because the entries after them have been replaced.
 type cut struct {
 	*placed
 	size int64
@@ -174,7 +175,7 @@ func (w *extentWriter) write() {
 	files := make([]vfs.File, len(w.written))
 	for i, x := range w.written {
 		if files[i] = x.Unsynced(); len(files) > 1 && x.way == extent.Buffered {
-			x.way = extent.Early // the disk gets the data of all before the syncs add metadata
+			x.way = extent.Early // the disk gets the data of all extents before the syncs write metadata
 		}
 	}
 	vfs.Together(files, mostWrites, func(i int) {
@@ -299,7 +300,7 @@ func (l *Log) beginExtent(g *Group) bool {
 	return true
 }
 
-// awaitIdle has Step look for extents in which nothing is written any more.
+// awaitIdle starts the timer after which Step looks for idle extents, unless the timer is running.
 func (l *Log) awaitIdle() {
 	if l.wr.extents.waiting {
 		return
@@ -466,7 +467,8 @@ func (l *Log) stateDurable() error {
 	return l.syncActive()
 }
 
-// unneededExtents takes the extents that are not needed any more from the group. mu must be held.
+// unneededExtents removes from the group the extents that it no longer needs, and returns them. history is
+// Limits.ExtentHistory. mu must be held.
 func (g *Group) unneededExtents(history int64) (free []*extent.File) {
 	var later int64 // bytes in the extents after x
 	for _, x := range g.extents {
@@ -525,9 +527,10 @@ func (l *Log) freeExtents(items []*item) {
 // not needed are synced first. If that fails, a restart may need the extents, so they stay until
 // then.
 //
-// No block may state that sync yet, so truncating the extent could make a cached block look
-// unfinished after a power cut. A segment truncates only an extent of which it lacks a part, and it
-// has all entries below a checkpoint. Extents released for another reason need stateDurable first.
+// It is possible that no block records that sync yet. If a segment truncated the extent now, a block of cached writes
+// could look unfinished after a power cut. That can't happen to an extent that a checkpoint covers: the segment holds
+// all its entries, and truncates an extent only if it lacks some. Before releasing an extent for any other reason, the
+// caller must call stateDurable.
 func (l *Log) release(free []*extent.File) {
 	if len(free) == 0 {
 		return

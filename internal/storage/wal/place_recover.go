@@ -21,8 +21,8 @@ var (
 	probeUnwritten = probe.New("a restart dropped a group commit of which an extent lacked data")
 )
 
-// How a restart treats extents: it copies the live entries in them to the log, and removes the
-// log's names for them. From then on the files are the state machines' alone.
+// At a restart the log copies the live entries from the extents into its own files, and removes the extents' hard links
+// from its directory. From then on only the state machines use those files.
 
 // placed applies a KindPlaced record. c is the location of the record.
 func (g *replayed) placed(name string, at pos, rec *record, c loc) {
@@ -236,8 +236,8 @@ func (r *replay) leftExtents() (live []string, unneeded []leftover, err error) {
 // leftover is a file of an earlier process that the log does not need.
 type leftover struct {
 	path string
-	// early: a replay has the same result without the file. Other files must stay until the new log
-	// file is durable.
+	// early means that the file may be removed at once, because a replay has the same result without it. Other files
+	// must stay until the new log file is durable.
 	early bool
 }
 
@@ -277,7 +277,7 @@ func (l *Log) startupSpace() (need, free int64) {
 			need += g.liveBytes(math.MaxInt64)
 		}
 	}
-	need += need/8 + beginBytes // with the log's own bytes
+	need += need/8 + beginBytes // the eighth is for the log's own overhead
 	space, err := l.opt.FS.FreeSpace(l.opt.Dir)
 	if err != nil {
 		return need, need // if space is short, the writes will fail
@@ -312,7 +312,7 @@ func (s *fileSet) freeForStartup(left []leftover, need, free int64) error {
 	if free >= beginBytes {
 		free += later
 	}
-	if free >= need || need == beginBytes { // without copies, begin finds out, and may need less
+	if free >= need || need == beginBytes { // with nothing to copy, let Log.begin try: it may need less space
 		return nil
 	}
 	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, "+

@@ -2,12 +2,12 @@ package wal
 
 import "time"
 
-// rate measures how much is written.
+// rate measures write throughput in windows of rateWindow. now counts the current window, and last the previous one.
 type rate struct {
 	since     time.Time // when the present window began
 	now, last tally
-	commit    uint64 // the group commit of the last bytes
-	run       int64  // bytes since a pause of idleAfter, or the end of an extent
+	commit    uint64 // number of the group commit that add counted last
+	run       int64  // bytes written since the last pause of idleAfter, or since an extent last ended
 }
 
 type tally struct{ bytes, commits int64 }
@@ -28,5 +28,5 @@ func (r *rate) add(now time.Time, commit uint64, n int64) (begins bool) {
 	return begins
 }
 
-// piece returns the mean bytes of a group commit in both windows. It follows a call of add.
+// piece returns the mean bytes per group commit over both windows. add must have been called before.
 func (r *rate) piece() int64 { return (r.now.bytes + r.last.bytes) / (r.now.commits + r.last.commits) }

@@ -17,7 +17,8 @@ type reader struct {
 	name string
 	seq  uint32
 	size int64
-	// wantTag is the tag of the file's blocks. Nil: neither the header nor a block has told it.
+	// wantTag is the Options.Tag that the file's blocks must have. It is nil until a valid header or block has been
+	// read.
 	wantTag *uint64
 
 	buf   []byte // the window

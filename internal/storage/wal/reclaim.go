@@ -14,8 +14,8 @@ import (
 // all later files, too. So, near the size limit, the live records of small groups are copied to the
 // end of the log, which carries them forward, and larger groups are asked for a checkpoint.
 
-// carryMax is how many live bytes a group may have to be carried forward before the log has twice
-// its size: all of them are in memory meanwhile.
+// carryMax limits the live bytes of a group that is carried forward, because the copy holds all of them in memory. The
+// limit does not apply once the log exceeds twice MaxBytes.
 const carryMax = 64 << 20
 
 // carried is a group that the current Step carries forward.
@@ -52,7 +52,8 @@ func (l *Log) pressure() pressure {
 	p := pressure{oldest: s.list[0], pins: s.list[0].pins}
 	switch {
 	case n > 2*l.opt.MaxBytes:
-		p.most = math.MaxInt64 // otherwise a replica that has stopped, and is not replaced, would keep everything that others write after it
+		// With a limit, a stopped replica that is never replaced would prevent all later files from being freed.
+		p.most = math.MaxInt64
 	case n > l.opt.MaxBytes+l.opt.MaxBytes/2:
 		p.most = min(carryMax, l.opt.MaxBytes/2)
 	case s.list[0].seq <= l.wr.unreadable && l.hasAmpleSpace():
@@ -63,8 +64,9 @@ func (l *Log) pressure() pressure {
 	return p
 }
 
-// hasAmpleSpace says whether the log may copy groups although it is not near its size. The copies
-// can bring it there, and then it copies regardless of space, until it has about twice MaxBytes.
+// hasAmpleSpace reports whether the disk has enough space for the log to carry groups forward while it is not near
+// MaxBytes. The copies can bring the log to that limit. It then copies regardless of free space, and can grow to about
+// twice MaxBytes.
 func (l *Log) hasAmpleSpace() bool {
 	free, err := l.opt.FS.FreeSpace(l.opt.Dir) // it may be unknown, and does not show a quota
 	return (err != nil || free >= uint64(2*l.opt.MaxBytes)) && l.back.spaceErr() == nil
@@ -99,8 +101,9 @@ func (l *Log) reclaim() (more bool) {
 	return more || l.carryDue(l.pressure())
 }
 
-// discardUnreadable begins the work that Scrubber.noteUnreadable has asked for. The files are then
-// freed like those of a full log. Without a next file the active one stays until the next pass.
+// discardUnreadable begins the work that Scrubber.noteUnreadable has asked for. The files are then freed like those of
+// a full log. If the active file is affected and no new file can be created, it stays in use until the scrubber's next
+// pass.
 func (w *writer) discardUnreadable(l *Log) {
 	l.mu.Lock()
 	seq := l.discard
@@ -229,8 +232,8 @@ func (l *Log) pinning(seq uint32) []*Group {
 	return groups
 }
 
-// readLive reads a group's live entries that are not in memory. With mark, a corrupt entry makes
-// the group corrupt.
+// readLive reads a group's live entries that are not in memory. If mark is true, a corrupt entry makes the group
+// corrupt.
 func (l *Log) readLive(g *Group, mark bool) (carried, bool) {
 	g.mu.Lock()
 	c := carried{g: g, from: g.cp.Index + 1}

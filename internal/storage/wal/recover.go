@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	reuseFiles   = 32 // old files that wait for busy groups may have reuseFiles*FileBytes together
+	reuseFiles   = 32 // deleted segments' files that are kept for reuse as extents total at most reuseFiles*FileBytes
 	reuseLeast   = 64 // each of them must have at least FileBytes/reuseLeast
-	freeForReuse = 8  // they wait only while the disk has freeForReuse times their total limit free
+	freeForReuse = 8  // they are kept only while the disk's free space is freeForReuse times that maximum total
 )
 
 // found is a log file that Open has found.
@@ -141,8 +141,8 @@ func openFound(lim *Limits, open func(string) (vfs.File, error), name string, se
 	fr, at, ok, err := fo.nextFrame(headerSize, fo.size)
 	fo.frame, fo.blank = fr, !ok
 	if at != headerSize {
-		// The block may be void, and may rely on a checkpoint in a lost block before it. So its
-		// statement about the oldest needed file counts only once the replay accepts the block.
+		// The replay may discard this block, and may rely on a checkpoint in a lost block before it. So its statement
+		// about the oldest needed file counts only once the replay accepts the block.
 		fo.first = 0
 	}
 	return fo, err

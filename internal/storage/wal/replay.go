@@ -101,7 +101,7 @@ func (r *replay) run(all []*found) (end pos, keep []*found, err error) {
 		}
 		keep = append(keep, f)
 	}
-	// The end comes first: without the last file, unused space in the one before looks corrupt.
+	// The end is checked first, because unused space in the preceding file looks corrupt if the last file is missing.
 	if err := r.checkEnd(end); err != nil {
 		return 0, nil, err
 	}
@@ -169,8 +169,9 @@ func (r *replay) chain(all []*found) ([]*found, error) {
 	return out, nil
 }
 
-// advice must not suggest a copy of the log. The marks that reveal an old copy of a data directory
-// lie outside of the log, so the node would take part with forgotten votes and entries.
+// advice ends the messages of corruption errors. It must not suggest restoring the log from a copy. The markers by
+// which a node detects an old copy of its data directory are stored outside the log, so the node would rejoin its Raft
+// groups although it has lost votes and entries.
 const advice = "never restore the log alone from a copy, which loses acknowledged records. " +
 	"If other replicas are alive, wipe the node and let it rejoin under a new identity; otherwise see docs/damage.md"
 
@@ -257,7 +258,7 @@ func (r *replay) file(f *found, limit int64, tail bool) (int64, error) {
 	return off, nil
 }
 
-// checkLive verifies the entries above their group's checkpoint that file has not read.
+// checkLive verifies the checksums of the live entries that replay.file has skipped.
 func (r *replay) checkLive(files []*found) error {
 	if len(files) == 0 {
 		return nil
@@ -319,7 +320,7 @@ type replayed struct {
 	// that is found, since entries above it may be in files that have been reused.
 	exact    bool
 	cpDamage *Damage    // of the latest checkpoint; a later checkpoint makes it irrelevant
-	full     *fullState // being read
+	full     *fullState // the carried-forward state whose records are being read, or nil
 	removed  pos        // of the removal record; 0: the group was not removed
 	// doubt is an unreadable range that may have held records of the group before the first one that
 	// was found. It counts as corruption unless later records tell the last index and the hard state.
@@ -337,8 +338,8 @@ type fullState struct {
 	locs       []loc
 	terms      []uint64
 	incomplete bool
-	// headless: the KindFullBegin record was in a file that the log has freed. A later checkpoint
-	// covers everything in that file, so only the entries in the remaining files count.
+	// headless means that the KindFullBegin record was in a file that the log has freed. A later checkpoint covers
+	// everything in that file, so only the entries in the remaining files count.
 	headless bool
 }
 
@@ -557,7 +558,7 @@ func (g *replayed) checkpoint(file string, at pos, cp Checkpoint) {
 func (g *replayed) fullEnd() {
 	s := g.full
 	if g.full = nil; s == nil || s.incomplete {
-		return // other records of it were unreadable, which the sequence numbers have shown
+		return // some records of the state were unreadable, which the sequence numbers have already revealed
 	}
 	if s.headless {
 		probeHeadless.Reached()

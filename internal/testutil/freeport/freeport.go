@@ -1,4 +1,6 @@
 // Package freeport reserves free ports for test servers.
+//
+// A process claims a port by locking a file that is named after the port.
 package freeport
 
 import (
@@ -11,15 +13,16 @@ import (
 	"syscall"
 )
 
-// Ports finds n ports without a listener, below those that the kernel gives to outgoing
-// connections: while a server is down its peers and clients dial its port, and one of those dials
-// could otherwise take it. A port belongs to this process until it ends: go test runs packages side
-// by side, and a port whose server has been killed for a while is still taken.
+// Ports reserves n ports without a listener. They are below the kernel's ephemeral port range, because otherwise a peer
+// or client that dials a stopped server could get the server's port as its source port.
+//
+// The ports stay reserved until this process exits. go test runs packages in parallel, and another package must not get
+// a port whose server is only temporarily down.
 func Ports(n int) ([]int, error) {
 	return keep(func() ([]int, []*os.File, error) { return singles(n) })
 }
 
-// Run is Ports with n ports in a row.
+// Run is like Ports, but returns n consecutive ports.
 func Run(n int) ([]int, error) { return keep(func() ([]int, []*os.File, error) { return find(n) }) }
 
 // kept holds the claims of Ports and Run: an unreferenced file would be closed, and its lock lost.
@@ -54,8 +57,7 @@ func singles(n int) (ports []int, claims []*os.File, err error) {
 	return ports, claims, nil
 }
 
-// find claims n ports in a row. They belong to this process until their files are given back or it
-// ends.
+// find claims n consecutive ports. They stay reserved until give releases the claims or this process exits.
 func find(n int) (ports []int, claims []*os.File, err error) {
 	// Each user has a directory: no user can lock the files of another.
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("chronik-test-ports-%d", os.Getuid()))
@@ -71,7 +73,7 @@ func find(n int) (ports []int, claims []*os.File, err error) {
 	return nil, nil, fmt.Errorf("no %d free ports in a row between 12000 and 32000", n)
 }
 
-// claimRun claims n ports from base on; nil if one of them is taken.
+// claimRun claims n consecutive ports, starting at base. It returns nil if any of them is in use.
 func claimRun(dir string, base, n int) (ports []int, claims []*os.File, err error) {
 	defer func() {
 		if len(ports) < n {
@@ -93,9 +95,9 @@ func claimRun(dir string, base, n int) (ports []int, claims []*os.File, err erro
 	return ports, claims, nil
 }
 
-// isFree reports whether a server could listen on a port. No process is forked meanwhile, because
-// it would keep the socket, and so the port, until its exec. Package net can't be used for this,
-// since it takes the same lock on macOS.
+// isFree reports whether a server could listen on a port. It holds syscall.ForkLock, because a child process that is
+// forked meanwhile would keep the socket, and so the port, until its exec. Package net can't be used for this, since it
+// takes the same lock on macOS.
 func isFree(port int) (bool, error) {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
@@ -108,8 +110,8 @@ func isFree(port int) (bool, error) {
 	return err == nil, nil
 }
 
-// claim locks a port's file; nil: another process, or this one, has it. The kernel lets go of the
-// lock when the process ends, however it does.
+// claim locks a port's file. It returns nil if any process, including this one, already holds the lock. The kernel
+// releases the lock when the process exits, even by a crash.
 func claim(name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {

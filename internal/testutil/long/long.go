@@ -12,7 +12,7 @@ import (
 
 var all = os.Getenv("CHRONIK_LONG") != ""
 
-// Test leaves a test out of a plain "go test". It runs if -run selects tests.
+// Test skips a slow test in a plain "go test". The test runs if CHRONIK_LONG is set or -run is given.
 func Test(t testing.TB) {
 	t.Helper()
 	if !all && flag.Lookup("test.run").Value.String() == "" {
@@ -37,7 +37,7 @@ func OneThread(t testing.TB) {
 	}
 }
 
-// Or returns usual in a plain "go test", otherwise more.
+// Or returns more if CHRONIK_LONG is set, and usual otherwise.
 func Or[T any](usual, more T) T {
 	if all {
 		return more
@@ -45,9 +45,9 @@ func Or[T any](usual, more T) T {
 	return usual
 }
 
-// Together lets n tests that call t.Parallel run side by side, in a package whose tests wait more
-// than they compute. TestMain calls it first, so that the flag -parallel takes precedence. With the
-// race detector all tests compute much, and it changes nothing.
+// Together lets n tests that call t.Parallel run side by side, in a package whose tests wait more than they compute.
+// TestMain calls it first, so that the flag -parallel takes precedence. Together does nothing under the race detector,
+// which makes all tests CPU-bound.
 func Together(n int) {
 	if Raced {
 		return

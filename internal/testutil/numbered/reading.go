@@ -29,7 +29,7 @@ func NewReading(name string, committed bool) *Reading {
 		mark: map[int32]int64{}, since: map[int32][]step{}}
 }
 
-// maxBroken is how many broken rules are reported for a reader.
+// maxBroken is the maximum number of violations reported for a reader.
 const maxBroken = 10
 
 func (r *Reading) fail(format string, args ...any) {
@@ -77,8 +77,8 @@ func (r *Reading) Commit(partition int32, offset int64) {
 	r.since[partition] = steps
 }
 
-// Resume notes that a member of a group was told to go on at an offset. It reads the records from
-// this offset on again.
+// Resume records that a group member was told to resume at an offset. The member will read the records from that offset
+// again, so Resume forgets them.
 func (r *Reading) Resume(partition int32, at int64) {
 	if mark := r.mark[partition]; at < mark {
 		r.fail("partition %d: it has committed offset %d, and is to go on at %d", partition, mark, at)

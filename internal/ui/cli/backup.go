@@ -120,7 +120,7 @@ func printBackups(s *session, all []objformat.Backup) error {
 	})
 }
 
-// inBucket does a command's work with a bucket, and with a session that has no cluster.
+// inBucket opens the object storage at address and runs work on it, with a session that is not connected to a cluster.
 func (o *options) inBucket(cmd *cobra.Command, address string, work func(context.Context, *session, objstore.Store) error) error {
 	if address == "" {
 		return errors.New("--remote-url is missing: pass the nodes' object storage URL, or set " + remoteVariable)
@@ -342,7 +342,8 @@ func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 	return false, unready
 }
 
-// lossesOf lists the losses of a topic. If the status has cut them short, it names all their partitions.
+// lossesOf lists the records that a restored topic has lost. If the status has a truncated list, lossesOf also names
+// every affected partition.
 func lossesOf(topic string, st adminapi.BucketUsage) string {
 	text := strings.Join(st.Losses, "\n")
 	gaps := slices.Sorted(slices.Values(st.Gaps[topic]))

@@ -42,8 +42,7 @@ func clusterAudit(o *options) *cobra.Command {
 		})}
 }
 
-// knownPasswords stand in manuals, such as ours and Kafka's, or are the first guesses of an
-// attacker.
+// knownPasswords appear in manuals, such as ours and Kafka's, or are the first guesses of an attacker.
 var knownPasswords = []string{"a long password", "admin-secret", "password", "changeme", "secret", "admin"}
 
 // auditPasswords tries the well-known passwords for the super users, if this command has logged in
@@ -70,7 +69,7 @@ func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
 	return ctx.Err()
 }
 
-// opens says whether a password is that of a user.
+// opens reports whether SCRAM authentication succeeds with the given user and password.
 func (s *session) opens(ctx context.Context, user, password string) bool {
 	cl, err := kgo.NewClient(kgo.Dialer(s.dialer.dial), kgo.SeedBrokers(config.SplitList(s.brokers)...),
 		kgo.ClientID(adminapi.CommandLineClient), kgo.RequestRetries(0),

@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// lookAgain is the time between two looks at a cluster that a command waits for.
+// lookAgain is the polling interval of commands that wait for the cluster.
 const lookAgain = time.Second
 
 func parseNode(text string) (int32, error) {
@@ -29,7 +29,7 @@ func parseNode(text string) (int32, error) {
 	return int32(id), nil
 }
 
-// pause waits until it is time for another look, or ctx ends.
+// pause sleeps for the polling interval, or until ctx ends.
 func pause(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -78,10 +78,10 @@ func clusterDrain(o *options) *cobra.Command {
 	return cmd
 }
 
-// stillLooks is after how many looks without progress awaitEmpty finds out the reason.
+// stillLooks is the number of polls without progress after which awaitEmpty looks for the reason.
 const stillLooks = 3
 
-// awaitEmpty shows the progress of a drain. flags are for the commands that it advises.
+// awaitEmpty waits until a node is drained, and prints the progress. flags are added to the commands that it suggests.
 func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) error {
 	if err := refuseOneAddress(ctx, s.Cluster); err != nil {
 		return fmt.Errorf("node %d is draining, and may still hold replicas: %w", id, err)
@@ -93,7 +93,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 			return err
 		}
 		_, err = s.Moving(ctx, nil)
-		denied := errors.Is(err, kerr.ClusterAuthorizationFailed) // earlier releases needed only the topics
+		denied := errors.Is(err, kerr.ClusterAuthorizationFailed) // earlier releases needed only topic ACLs
 		if err != nil && !denied {
 			return err
 		}
@@ -123,7 +123,7 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 			fmt.Fprintln(s.errs, say)
 		} else if still++; still%stillLooks == 0 && !denied {
 			why, stuck := holdUp(ctx, s, id, flags)
-			if stuck && wasStuck { // once may be a restart
+			if stuck && wasStuck { // a single stuck result may be caused by a restart
 				return fmt.Errorf("node %d can't be drained: %s", id, why)
 			}
 			if why != reason && !stuck {
@@ -137,7 +137,8 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 	}
 }
 
-// voteLooks is how often awaitVote looks. A vote moves within seconds if a node can take it.
+// voteLooks is how many times awaitVote polls before it gives up. A voter of the metadata quorum is replaced within
+// seconds if another node is available.
 const voteLooks = 30
 
 // errHolds says that a node has replicas, although no partition lists it.
@@ -176,7 +177,7 @@ func (s *session) awaitVote(ctx context.Context, id int32) error {
 	}
 }
 
-// holdUp says what the drain of a node waits for. stuck says that waiting does not help.
+// holdUp describes what the drain of a node is waiting for. stuck means that waiting does not help.
 func holdUp(ctx context.Context, s *session, id int32, flags []string) (why string, stuck bool) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()

@@ -86,8 +86,8 @@ func electUnclean(ctx context.Context, s *session, topics []string, partitions [
 	if !order.Execute {
 		return askUnclean(ctx, s.Client, req)
 	}
-	// If this node died, the client would retry on another node, and that election would abandon this
-	// node's replicas. A request to a specific node is sent only once.
+	// If the node that serves the request died, the client would retry on another node, and that election would abandon
+	// the first node's replicas. A request that is addressed to a specific node is sent only once.
 	cluster, err := s.Admin.BrokerMetadata(ctx)
 	if err != nil {
 		return answer, err

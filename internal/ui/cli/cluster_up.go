@@ -222,8 +222,8 @@ func awaitReady(ctx context.Context, o upOptions) error {
 	return nil
 }
 
-// probeReady asks a node whether it is ready. If it answers, says is the first line of the answer,
-// which names the node's current wait.
+// probeReady asks a node whether it is ready. says is the first line of the response, if there is one, which names what
+// the node is waiting for.
 func probeReady(ctx context.Context, client *http.Client, url string) (ready bool, says string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

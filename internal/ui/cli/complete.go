@@ -42,7 +42,8 @@ func groupNames(ctx context.Context, admin *kadm.Client) ([]string, error) {
 	return groups.Groups(), err
 }
 
-// completion completes one name, or many. It finds none if the cluster does not answer.
+// completion returns a shell completion function for one argument or, if many is set, for several. It suggests nothing
+// if the cluster does not respond.
 func completion(names func(context.Context, *kadm.Client) ([]string, error), many bool) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		none := cobra.ShellCompDirectiveNoFileComp

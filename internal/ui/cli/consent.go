@@ -62,7 +62,7 @@ func (s *session) mayRisk(ctx context.Context, c *consent, preview func(context.
 	script := !c.given && !s.typed
 	timeout := s.timeout
 	if script {
-		timeout /= 3 // The change itself needs the rest.
+		timeout /= 3 // The change itself needs the rest of the timeout.
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

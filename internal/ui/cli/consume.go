@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
+// consuming has the flags and the state of chronik consume.
 type consuming struct {
 	*options
 	topics     []string
@@ -41,8 +42,8 @@ type consuming struct {
 	null       bool
 	layout     format // nil without --format
 	schemas    decoding
-	// uncommitted has the last printed record, or a marker behind it, of each partition whose
-	// offset is not committed yet. The client's callbacks change it during polls only.
+	// uncommitted has, for each partition with an offset to commit, the last printed record or a transaction marker
+	// after it. The client's rebalance callbacks change the map only during polls.
 	uncommitted map[record.TopicPartition]*kgo.Record
 	// member is true while the consumer has an assignment of its group.
 	member atomic.Bool
@@ -169,11 +170,11 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		return r.takeJobs(ctx)
 	}
 	if c.untilEnd {
-		// The client discards a response that arrives too slowly, and asks for all of it again. The
-		// bounds are its default and its maximum.
+		// The client discards a response that arrives too slowly, and fetches all of it again. So the request timeout
+		// follows --timeout, bounded by the client's default and its maximum.
 		patience := kgo.RequestTimeoutOverhead(min(max(c.timeout, 10*time.Second), 15*time.Minute))
-		// Probes would wait behind the fetches of the same client. They use the session's, whose
-		// lookups keep the brokers' addresses current.
+		// Probes (see tail.go) would queue behind the fetches of a shared client, so fetches get a client of their own.
+		// Probes use the session's client, whose lookups keep the brokers' addresses current.
 		if r.source, err = c.connect(ctx, s.dialer, s.errs, append(slices.Clone(s.Client.Opts()), patience)); err != nil {
 			return err
 		}
@@ -340,8 +341,8 @@ func (r *reader) interrupted() error {
 	return nil
 }
 
-// printAll prints records until the reader is finished. A group's member also gets markers. It
-// commits them, because they would count as lag, unless they follow a record that it left unread.
+// printAll prints records until the reader is finished. A group member also receives transaction markers. It commits
+// their offsets, because they would otherwise count as lag, unless a marker follows a record that was left unread.
 func (r *reader) printAll(ctx context.Context, fetches kgo.Fetches) error {
 	unread := map[record.TopicPartition]bool{}
 	for rec := range fetches.RecordsAll() {
@@ -415,8 +416,8 @@ func joinsAgain(err error) bool {
 	return errors.As(err, &lost) && comesBack(lost.Err)
 }
 
-// comesBack says whether a group's member can go on after an error: the coordinator has moved or
-// hangs, or the member must join the group again.
+// comesBack reports whether a group member can recover from an error: the coordinator has moved or is unresponsive, or
+// the member must rejoin the group.
 func comesBack(err error) bool {
 	if passes(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) {
 		return true
@@ -436,7 +437,7 @@ func (r *reader) finished() bool {
 func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
 	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
 	if r.c.untilEnd && rec.Offset < r.next[tp] {
-		return nil // a probe was faster than the client
+		return nil // a probe has already delivered this record
 	}
 	if end, ok := r.ends[tp]; ok && rec.Offset >= end-1 {
 		delete(r.ends, tp)

@@ -18,7 +18,7 @@ import (
 // stopTime is how long a command has to end after SIGTERM.
 const stopTime = 5 * time.Second
 
-// runJob gives a job to the command of --exec, and returns the answer to it. An error ends the worker.
+// runJob runs the --exec command on a job, and returns the job's acknowledgement type. An error stops the worker.
 func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error) {
 	var input bytes.Buffer
 	r.out.Reset(&input)
@@ -63,8 +63,8 @@ func ackForExit(err error, code int, started bool) (status kgo.AckStatus, fatal 
 	return kgo.AckRelease, !started || code == 126 || code == 127
 }
 
-// awaitSecondSignal lets a command finish after the signal that has ended worker. It returns at the
-// next signal, or once running ends.
+// awaitSecondSignal lets a job's command keep running after the first signal, which cancels the worker context. It
+// returns at the second signal, or when the running context ends.
 func (r *reader) awaitSecondSignal(worker, running context.Context) error {
 	select {
 	case <-running.Done():

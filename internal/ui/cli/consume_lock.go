@@ -15,17 +15,17 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// heldJob is a job that a worker has acquired. In an ordered group the lock survives the share session and
-// a planned leader change, but the client then drops the job's acknowledgements. They are then sent
-// without a session.
+// heldJob is a job that a worker has acquired. In a share group with per-key ordering, the job's acquisition lock
+// survives the share session and a planned leader change, but the client then drops the job's acknowledgements. They
+// are then sent without a session.
 type heldJob struct {
 	*kgo.Record
 	r           *reader
 	sessionLost bool
 }
 
-// keepLock renews the lock until ctx ends. After a failure it returns the error shortly before the lock
-// ends, because the job then goes to another worker.
+// keepLock renews the job's acquisition lock until ctx ends. If a renewal fails, keepLock returns the error shortly
+// before the lock expires, because the job is then delivered to another worker.
 func (j *heldJob) keepLock(ctx context.Context) error {
 	until := j.AcquisitionDeadline()
 	lock := time.Until(until)
@@ -47,7 +47,7 @@ func (j *heldJob) keepLock(ctx context.Context) error {
 	}
 }
 
-// finish gives the last answer, also after Ctrl-C.
+// finish sends the job's final acknowledgement, even after Ctrl-C.
 func (j *heldJob) finish(ctx context.Context, status kgo.AckStatus) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.r.c.timeout)
 	defer cancel()
@@ -59,6 +59,7 @@ func (j *heldJob) finish(ctx context.Context, status kgo.AckStatus) error {
 	return err
 }
 
+// answer acknowledges the job through the share session or, once that has failed, without a session.
 func (j *heldJob) answer(ctx context.Context, status kgo.AckStatus) error {
 	if !j.sessionLost {
 		j.Ack(status)
@@ -112,8 +113,8 @@ func (j *heldJob) answerWithoutSession(ctx context.Context, status kgo.AckStatus
 	return kerr.ErrorForCode(code)
 }
 
-// memberID returns the worker's id in its group. The client does not tell it, so the worker finds it by
-// its client id.
+// memberID returns the worker's member id. The client library does not expose that id, so the worker describes its
+// group and looks for its own client id.
 func (r *reader) memberID(ctx context.Context) (string, error) {
 	sh := &r.c.share
 	if sh.member != "" {

@@ -53,11 +53,11 @@ func (r *reader) stops(ctx context.Context, from client.TopicPosition) (map[int3
 	return stops, nil
 }
 
-// warnAfter is after how many records without a match a search's likely mistakes are named.
+// warnAfter is the number of records without a match after which the command warns of likely mistakes in --where.
 const warnAfter = 1000
 
-// wants reports whether a record matches --where. The search sees the fields of a record with a
-// schema also if its bytes are printed.
+// wants reports whether a record matches --where. A record with a schema is decoded for the search, even if the command
+// prints its raw bytes.
 func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
 	if r.c.wanted == nil {
 		return true

@@ -22,8 +22,7 @@ import (
 type sharing struct {
 	group, ack, command string // the flags
 	status              kgo.AckStatus
-	// With --exec, client is a client id that no other worker has, and member its id in the group once
-	// that was needed.
+	// With --exec, client is a client id that is unique to this worker, and member caches the result of memberID.
 	client, member string
 	// failed is the error of an acknowledgement that the user has not heard of yet.
 	failed atomic.Pointer[error]
@@ -53,8 +52,8 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter +
 			"share.isolation.level=read_committed")
 	}
-	// A record that is taken and not printed uses up one of its deliveries. So nothing is fetched
-	// ahead. The client then asks one node at a time, and must not wait long at an idle one.
+	// A record that is acquired but not printed uses up a delivery attempt, so nothing is prefetched. The client then
+	// fetches from one node at a time, and must not wait long on a node that has no records.
 	most := int32(500)
 	if c.count > 0 || sh.command != "" {
 		most = 1
@@ -91,7 +90,7 @@ func (r *reader) checkQueue(ctx context.Context) error {
 	return nil
 }
 
-// noteAbsence tells the user if the group does not exist after --timeout. The client tries on.
+// noteAbsence prints a note if the group still does not exist after --timeout. The client keeps trying to join.
 func (r *reader) noteAbsence(ctx context.Context) {
 	select {
 	case <-ctx.Done():
@@ -142,7 +141,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	return nil
 }
 
-// doJobs polls once, and returns the answer to the jobs.
+// doJobs polls once, processes the jobs, and returns the acknowledgement type for them.
 func (r *reader) doJobs(ctx context.Context) (fetches kgo.Fetches, status kgo.AckStatus, err error) {
 	status = r.c.share.status
 	if r.c.share.command != "" {
@@ -163,7 +162,7 @@ func (r *reader) doJobs(ctx context.Context) (fetches kgo.Fetches, status kgo.Ac
 	return fetches, status, cmp.Or(err, r.flush())
 }
 
-// flushAcks sends the answers that were given, and returns the error of any that has failed.
+// flushAcks sends the pending acknowledgements, and returns an error if any has failed.
 func (r *reader) flushAcks(ctx context.Context) error {
 	err := r.source.FlushAcks(ctx)
 	if failed := r.c.share.failed.Swap(nil); failed != nil {
@@ -172,7 +171,7 @@ func (r *reader) flushAcks(ctx context.Context) error {
 	return err
 }
 
-// acknowledge answers for the last poll's records and waits for the outcome, also after Ctrl-C.
+// acknowledge acknowledges the last poll's records and waits for the outcome, even after Ctrl-C.
 func (r *reader) acknowledge(ctx context.Context, status kgo.AckStatus) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.timeout)
 	defer cancel()

@@ -34,7 +34,7 @@ var errSilent = errors.New("it accepts connections, but does not answer")
 // expect it, closes the connection only after the client's first bytes. So a connection that sends
 // nothing tells the two apart.
 
-// turnedAwayWithin is how long such a connection must stay open to count as accepted.
+// turnedAwayWithin is how long a connection that sends nothing must stay open to count as accepted.
 const turnedAwayWithin = 300 * time.Millisecond
 
 var errTurnedAway error = connRejectedError{}
@@ -69,7 +69,7 @@ type dialer struct {
 	mu     sync.Mutex
 	silent map[string]silence   // by address
 	failed map[string]string    // why each broker could not be reached, by address
-	ends   map[string]time.Time // when the certificate of each broker ends, by address
+	ends   map[string]time.Time // when the certificate of each broker expires, by address
 }
 
 // silence is the backoff state of a broker that did not respond in time: when to reconnect, and with which
@@ -102,8 +102,8 @@ func (d *dialer) fail(addr string, err error) {
 	d.failed[addr] = reason(err)
 }
 
-// quickest asks all brokers at the same time. It returns them with the first one that answers in
-// front, or unchanged if none answers.
+// quickest probes all brokers concurrently, and moves the first that responds to the front of the list. The list is
+// unchanged if no broker responds.
 func (d *dialer) quickest(ctx context.Context, brokers []string) []string {
 	answers := make(chan int, len(brokers))
 	for i, addr := range brokers {
@@ -134,7 +134,7 @@ func (d *dialer) ask(ctx context.Context, addr string) error {
 	defer conn.Close()
 	_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("chronik")).AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0))
 	if err == nil {
-		_ = conn.SetReadDeadline(time.Time{}) // so that the limit of the first answer counts
+		_ = conn.SetReadDeadline(time.Time{}) // this activates the deadline of firstAnswer
 		_, err = io.ReadFull(conn, make([]byte, 4))
 	}
 	return err
@@ -191,6 +191,7 @@ func (d *dialer) certificates() map[string]time.Time {
 // dialTimeout bounds the time to connect, with the handshake of TLS.
 const dialTimeout = 5 * time.Second
 
+// of returns the backoff state of the broker at addr.
 func (d *dialer) of(addr string) silence {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -64,8 +64,8 @@ func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
 	return nil
 }
 
-// forgetDeleted makes checkGap ask again about partitions that now start behind the reader's
-// position. Batches that it found readable may have been deleted before the client fetched them.
+// forgetDeleted makes checkGap recheck the partitions whose log start offset has moved past the reader's position.
+// Batches that it found readable may have been deleted before the client fetched them.
 func (r *reader) forgetDeleted(fetches kgo.Fetches) {
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
 		if tp := (record.TopicPartition{Topic: p.Topic, Partition: p.Partition}); p.LogStartOffset > r.next[tp] {

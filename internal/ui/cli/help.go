@@ -23,7 +23,7 @@ var commandSections = []helpSection{
 	{"Migration and Disaster Recovery Commands", "link backup recover log"},
 }
 
-// connectionSection are those that all commands for a running cluster share.
+// connectionSection lists the flags that all commands for a running cluster share.
 var connectionSection = helpSection{"Connection Flags", "brokers profile timeout certs-dir user password-file allow-plain"}
 
 // aliases has further names of commands, from Kafka's tools and rpk.

@@ -37,7 +37,7 @@ func linkPromote(o *options) *cobra.Command {
 	return executeFlag(cmd, &what)
 }
 
-// insist repeats try after errors, for --timeout.
+// insist retries try until it succeeds or --timeout has elapsed.
 func insist[T any](ctx context.Context, s *session, try func() (T, error)) (T, error) {
 	for began := time.Now(); ; {
 		v, err := try()
@@ -47,7 +47,7 @@ func insist[T any](ctx context.Context, s *session, try func() (T, error)) (T, e
 	}
 }
 
-// describeLink describes a link with only some of its topics, whose names are sorted, or with all.
+// describeLink describes a link with only the given topics, which must be sorted. An empty list selects all topics.
 func describeLink(ctx context.Context, s *session, name string, topics []string) (client.Link, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
@@ -97,7 +97,7 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 		if done {
 			return printPromotion(s, l, what)
 		}
-		_ = clock.Sleep(ctx, clock.System{}, min(100*time.Millisecond+time.Since(began)/20, time.Second)) // The next request fails too.
+		_ = clock.Sleep(ctx, clock.System{}, min(100*time.Millisecond+time.Since(began)/20, time.Second)) // If ctx has ended, the next request fails.
 	}
 }
 

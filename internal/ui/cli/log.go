@@ -105,12 +105,12 @@ type dumpOptions struct {
 	most    int // lines still to print
 	batches bool
 	out     io.Writer
-	errs    io.Writer // takes notes
+	errs    io.Writer // receives notes and warnings
 	// reported has the places at which the scan of a write-ahead log has found damage.
 	reported map[fileByte]bool
 	// checkpoints has the result of intactCheckpoints, by its directory.
 	checkpoints map[string]map[uint64]wal.Checkpoint
-	// next has the offset behind the last printed batch, by the partition's directory.
+	// next has the offset after the last printed batch, by the partition's directory.
 	next map[string]int64
 	// committed is nil without --committed.
 	committed *committedDump
@@ -142,10 +142,11 @@ func (o *dumpOptions) dump(path string) error {
 	if err != nil {
 		return err
 	}
-	// Other entries beside generations or partitions are strays, such as an operator's copies.
+	// In a directory that holds generation or partition directories, any other entry is a stray, such as a copy that an
+	// operator made.
 	generation := isGeneration(info.Name())
 	if generation || !slices.ContainsFunc(inner, isReplicaDir) {
-		var names []string // of files: a topic may be named like one
+		var names []string // files only, because a topic's directory may be named like a log file
 		for _, e := range entries {
 			if !slices.Contains(inner, filepath.Join(path, e.Name())) {
 				names = append(names, e.Name())
@@ -154,7 +155,7 @@ func (o *dumpOptions) dump(path string) error {
 		if !generation && slices.ContainsFunc(names, wal.IsFile) {
 			return o.wal(path, "")
 		}
-		// A generation's directory may be empty, and a topic may be named like it.
+		// A generation's directory may be empty, and a topic may be named like a generation.
 		if found := salvage.List(path, names); len(found) > 0 || generation && !slices.ContainsFunc(inner, isReplicaDir) {
 			return o.segments(path, found)
 		}
@@ -243,8 +244,8 @@ type batchLine struct {
 	Txn       bool   `json:"transactional,omitempty"`
 }
 
-// recordLine gives bytes that are not UTF-8 as client.Record does. Headers has only the last header of
-// each name, as text; List has all of them unchanged.
+// recordLine is a record in the JSON output. It encodes bytes that are not UTF-8 as client.Record does. Headers has
+// only the last header of each name, as text; List has all of them unchanged.
 type recordLine struct {
 	Offset    int64             `json:"offset"`
 	Timestamp int64             `json:"timestamp"`

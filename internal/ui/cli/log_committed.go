@@ -65,7 +65,8 @@ func (c *committedDump) replica(dir string) *committedReplica {
 	return c.replicas[dir]
 }
 
-// committedBatch takes the next batch of the partition in a directory.
+// committedBatch processes the next batch of the partition in dir. It tracks transaction outcomes and, in the second
+// pass, prints the committed records.
 func (o *dumpOptions) committedBatch(dir string, h record.Header, batch []byte) error {
 	r, printing := o.committed.replica(dir), o.committed.printing
 	if h.BaseOffset < r.next || printing && h.BaseOffset >= r.end {
@@ -76,7 +77,7 @@ func (o *dumpOptions) committedBatch(dir string, h record.Header, batch []byte) 
 	switch {
 	case h.IsControl():
 		m, err := record.ParseMarker(batch)
-		// A marker with a later start shows that the previous marker was lost to corruption.
+		// If the marker's transaction began after the open one, the open one's marker was lost to corruption.
 		if open && (err != nil || !m.Commit || m.First > first) {
 			r.withheld[first] = true
 		}
@@ -106,8 +107,8 @@ func (o *dumpOptions) committedBatch(dir string, h record.Header, batch []byte) 
 	return err
 }
 
-// loggedBatches takes the batches that the write-ahead log has for a partition's directory. After a
-// crash the segments may lack them.
+// loggedBatches passes a partition's batches from the write-ahead log to committedBatch. After a crash the segments may
+// lack those batches.
 func (o *dumpOptions) loggedBatches(dir string) error {
 	abs, err := filepath.Abs(dir)
 	if err != nil {

@@ -15,11 +15,11 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/store"
 )
 
-// This file tells the log commands which directories are a node's.
+// This file has the helpers with which the log commands recognize topic, partition and generation directories.
 
-// subdirs lists the directories in dir. It follows symbolic links, as the server does, and a link
-// without a target is an error if it may stand for records. It leaves out incidental directories,
-// which only root may be able to read, unless they are those of topics.
+// subdirs lists the directories in dir. It follows symbolic links, as the server does. A dangling link is an error if
+// its name suggests that it held records. Directories that match vfs.Incidental are skipped unless they belong to a
+// topic, because they may be readable only by root.
 func subdirs(dir string) (out []string, err error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -49,8 +49,8 @@ func subdirs(dir string) (out []string, err error) {
 // isTopicName reports whether a topic can be named like this directory.
 func isTopicName(dir string) bool { return controller.CheckTopicName(filepath.Base(dir)) == nil }
 
-// isForeignDir reports whether a directory among those of topics is certainly not a topic's. An
-// empty or unreadable one may be.
+// isForeignDir reports whether a subdirectory of topics/ certainly does not belong to a topic. An empty or unreadable
+// directory may belong to one.
 func isForeignDir(dir string) bool {
 	names, _ := vfs.OS{}.List(dir)
 	return !isTopicName(dir) || len(names) > 0 && !slices.ContainsFunc(names, isReplicaDir)
@@ -78,5 +78,5 @@ func isGeneration(name string) bool {
 	return ok
 }
 
-// generations returns the store of a partition's directory, for its names alone.
+// generations returns the store of a partition's directory. Callers use it only to list generations and build paths.
 func generations(dir string) *store.Store { return store.New(store.Config{FS: vfs.OS{}, Dir: dir}) }

@@ -22,8 +22,8 @@ type replicaFiles struct {
 	Notes    []string
 }
 
-// filesOf returns the files that a start would use in a partition's directory. self is the id of
-// the replica, or 0 if that is unknown.
+// filesOf returns the files that a starting node would use in a partition's directory. self is the id of the replica,
+// or 0 if that is unknown.
 func filesOf(dir string, cp wal.Checkpoint, self uint64) (*replicaFiles, error) {
 	if len(cp.Local) == 0 {
 		return olderFilesOf(dir, cp, self)

@@ -34,9 +34,8 @@ func intactCheckpoints(dir string) map[uint64]wal.Checkpoint {
 	return all
 }
 
-// listed returns the files that a checkpoint lists in a directory of segments, and the offset at which
-// they end. ok is false unless that is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and an intact
-// checkpoint in DATA/wal describes it.
+// listed returns the files that a checkpoint lists in a directory of segments, and the offset at which they end. ok is
+// false unless dir is DATA/topics/TOPIC/PARTITION.GROUP/GENERATION, and an intact checkpoint in DATA/wal describes it.
 func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok bool) {
 	abs, err := filepath.Abs(dir)
 	_, group, ok := partition.ParseDirName(filepath.Base(filepath.Dir(abs)))
@@ -61,7 +60,7 @@ func (o *dumpOptions) listed(dir string) (list []salvage.File, end int64, ok boo
 		marked = marked || row.Damaged
 		list = append(list, salvage.File{Path: r.path(&row, manifest.Log), Base: row.Base, End: row.End.Offset, Number: row.Number, Row: &row})
 	}
-	if marked { // records that differ from the other replicas' have right checksums
+	if marked { // records that have diverged from the other replicas still have valid checksums
 		fmt.Fprintf(o.errs, "%s: the server has marked records as corrupt, so some may be wrong or missing: `chronik "+
 			"log verify` lists them\n", dir)
 	}
@@ -123,8 +122,8 @@ func (o *dumpOptions) segments(dir string, found []salvage.File) error {
 	return err
 }
 
-// unlisted prints files of which only the names are known. If files with different numbers overlap,
-// one replaces the other, and the first one supplies the common offsets.
+// unlisted prints segment files that no checkpoint lists, so that only their names are known. If files with different
+// file numbers overlap, one is a replacement for the other, and the shared offsets are printed from the first.
 func (o *dumpOptions) unlisted(list []salvage.File) error {
 	var last salvage.File // has supplied the offsets below next
 	var next int64
@@ -151,7 +150,7 @@ func (o *dumpOptions) unlisted(list []salvage.File) error {
 	return nil
 }
 
-// segment prints a file's batches from an offset on, and returns the offset behind its last one.
+// segment prints a file's batches from an offset on, and returns the offset after its last batch.
 func (o *dumpOptions) segment(f salvage.File, from int64) (end int64, err error) {
 	replica := filepath.Dir(f.Path)
 	if isGeneration(filepath.Base(replica)) {

@@ -30,8 +30,8 @@ type verifier struct {
 	checkpoints map[uint64]wal.GroupReport // by Raft group
 	newer       map[uint64]wal.Checkpoint  // see droppedMeanwhile
 	found       map[uint64]bool            // the Raft groups that have a directory
-	names       map[uint64]string          // their directories according to the metadata
-	replicas    map[uint64]uint64          // the ids of this node's replicas in them
+	names       map[uint64]string          // each Raft group's directory, according to the metadata
+	replicas    map[uint64]uint64          // the id of this node's replica in each Raft group
 }
 
 func verifyDir(dir string, out io.Writer) error {
@@ -119,8 +119,8 @@ func (v *verifier) wal(dir string, id *bootstrap.Identity, isNew bool) error {
 	return nil
 }
 
-// learnNames reads from the metadata where a start looks for each replica. It applies all entries,
-// because the stored commit index may lag. The replicas of uncommitted entries have no logs yet.
+// learnNames replays the metadata log to find the directory in which a starting node looks for each replica. It applies
+// all entries, because the stored commit index may lag. Replicas that uncommitted entries create have no logs yet.
 func (v *verifier) learnNames(g wal.GroupReport, id *bootstrap.Identity) error {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{}, g.Checkpoint.Index, g.Checkpoint.Term, g.Checkpoint.State)
 	if err != nil {
@@ -179,7 +179,7 @@ func (v *verifier) mayBeTopic(name string) bool {
 	return len(v.names) == 0
 }
 
-// missingPartitions reports the groups whose checkpoints have records, and that have no directory.
+// missingPartitions reports the Raft groups whose checkpoints have records, and that have no directory.
 func (v *verifier) missingPartitions(dir string) {
 	for _, group := range slices.Sorted(maps.Keys(v.checkpoints)) {
 		g := v.checkpoints[group]
@@ -296,8 +296,8 @@ func (v *verifier) generation(name string, group uint64, r *replicaFiles) error 
 	return nil
 }
 
-// droppedMeanwhile reports whether a running node has a newer checkpoint that lacks a segment. It
-// writes that before it deletes or reuses the file.
+// droppedMeanwhile reports whether a running node has a newer checkpoint that lacks a segment. A node writes such a
+// checkpoint before it deletes or reuses the file.
 func (v *verifier) droppedMeanwhile(group uint64, row manifest.Row) bool {
 	dropped := func() bool {
 		m, err := manifest.Decode(v.newer[group].Local)
@@ -309,7 +309,7 @@ func (v *verifier) droppedMeanwhile(group uint64, row manifest.Row) bool {
 	return dropped()
 }
 
-// unlisted reports the files that a start removes.
+// unlisted reports the segment files that the checkpoint does not list. The node removes them at startup.
 func (v *verifier) unlisted(name string, r *replicaFiles) error {
 	for _, n := range r.Notes {
 		v.note("%s: %s", name, n)
@@ -359,8 +359,8 @@ func (v *verifier) file(name string, x segment.Inspected) {
 	}
 }
 
-// unopened checks a segment directory whose write-ahead log is corrupt. Startup does not recover it, and a
-// torn write at its end can't be distinguished from corruption of acknowledged records.
+// unopened checks a segment directory whose write-ahead log is corrupt. Startup does not recover such a directory, and
+// a partial write at its end can't be distinguished from corruption of acknowledged records.
 func (v *verifier) unopened(name, dir string) error {
 	names, err := vfs.OS{}.List(dir)
 	list := salvage.List(dir, names)

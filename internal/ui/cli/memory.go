@@ -26,7 +26,7 @@ type collector struct {
 	held atomic.Int64 // the memory that compaction's keys and idempotent producers take at the moment
 }
 
-// hold is told when held changes.
+// hold stores a new value of held, and adjusts the runtime's memory limit.
 func (c *collector) hold(bytes int64) {
 	c.held.Store(bytes)
 	c.adjust()
@@ -41,8 +41,8 @@ func (c *collector) adjust() {
 	debug.SetMemoryLimit(c.cfg.MemoryGoal(c.held.Load(), int64(live[0].Value.Uint64())))
 }
 
-// follow adjusts the goal to the live heap until ctx ends. The function that it returns waits for
-// that.
+// follow adjusts the runtime's memory limit to the live heap every second, until ctx ends. The returned function waits
+// for the goroutine to exit.
 func (c *collector) follow(ctx context.Context) (wait func()) {
 	done := make(chan struct{})
 	go func() {

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// addNodeCommands adds the commands that run nodes or read their files as commands that say why
-// they can't: a node relies on POSIX's guarantees about files and sockets.
+// addNodeCommands adds stubs for the commands that run nodes or read their files. The stubs only explain that this
+// system is unsupported, because a node relies on POSIX's guarantees about files and sockets.
 func addNodeCommands(root *cobra.Command, code *int) {
 	refused := func(name, short string) *cobra.Command {
 		return &cobra.Command{

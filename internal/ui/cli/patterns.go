@@ -39,7 +39,7 @@ func (d *deletion) flags(cmd *cobra.Command) {
 			"match only patterns that begin with _")
 }
 
-// names returns what the arguments stand for, which may be nothing.
+// names returns the names to delete: the arguments themselves or, with --match, the names that match them, if any.
 func (d *deletion) names(ctx context.Context, s *session, args []string, list func(context.Context, *kadm.Client) ([]string,
 	error)) (names []string, err error) {
 	if !d.match {

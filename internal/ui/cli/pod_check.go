@@ -84,7 +84,7 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	if objection := c.AgainstBlindly(o.listening(ctx)); objection != nil {
 		return errors.New(objection.Text)
 	}
-	// The change may be the cluster's repair, or may bring the very login that has just failed.
+	// The upgrade is allowed, because it may repair the cluster, or create the credentials that were just rejected.
 	cmd.Println("the change goes on unchecked:", unknown)
 	return nil
 }
@@ -99,8 +99,8 @@ func (c *releaseChange) evaluate(view *client.Overview) *client.Objection {
 	return view.Against(c.Rollout)
 }
 
-// listening tells for each address in --brokers whether it takes connections. The chart lists the pods
-// there in order.
+// listening reports for each address in --brokers whether it accepts connections. The chart lists the pods in that flag
+// in order.
 func (o *options) listening(ctx context.Context) []bool {
 	addrs := strings.Split(o.brokers, ",")
 	up := make([]bool, len(addrs))

@@ -6,7 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// podVariables stand in for those with which the chart may complete a pod's settings. Nothing is opened
+// podVariables are placeholders for the environment variables that the Helm chart may set in a pod. Nothing is opened
 // at these paths and addresses.
 var podVariables = []string{
 	"CHRONIK_CONFIG=chronik.toml",
@@ -20,8 +20,8 @@ var podVariables = []string{
 	"CHRONIK_REMOTE_URL=file:///bucket",
 }
 
-// checkPodSettings finds the mistakes in the text of the chart's chronik.toml. All pods share that file,
-// so none could start again. Unlike chronik-server --check, it needs none of a pod's volumes.
+// checkPodSettings finds the mistakes in the text of the chart's chronik.toml. All pods share that file, so a mistake
+// would keep every pod from restarting. Unlike chronik-server --check, it needs none of a pod's volumes.
 func checkPodSettings(text string) error {
 	cfg := config.Default()
 	read := func(string) ([]byte, error) { return []byte(text), nil }

@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/importer"
 )
 
+// producing has the flags and the state of chronik produce.
 type producing struct {
 	*options
 	in             importer.Options
@@ -142,7 +143,7 @@ func (p *producing) clientOptions() ([]kgo.Opt, error) {
 		return nil, fmt.Errorf("--compression is none, gzip, snappy, lz4 or zstd, not %q", p.compression)
 	}
 	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.MaxBufferedBytes(64 << 20),
-		kgo.BrokerMaxWriteBytes(config.LeastFrameBytes)} // a node with little memory takes no more
+		kgo.BrokerMaxWriteBytes(config.LeastFrameBytes)} // a node with little memory rejects larger requests
 	if p.partition >= 0 || p.keepPartitions {
 		opts = append(opts, kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(p.choose)))
 	}
@@ -222,8 +223,8 @@ type accepted struct {
 // leastClientBatch is the smallest limit on batches that the client accepts, in bytes.
 const leastClientBatch = 1024
 
-// accepted returns the topic's limits. The client puts no more into a batch, because the cluster
-// would refuse it even if its records are small.
+// accepted returns the topic's limits. The client keeps its batches within the size limit, because the cluster rejects
+// a larger batch even if each record is small.
 func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	s, ctx, done, err := p.open(cmd, false)
 	if err != nil {
@@ -364,8 +365,8 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	return ctx.Err()
 }
 
-// fitBatch keeps batches within a limit below leastClientBatch, by a flush before r. A larger
-// record goes alone, because it may fit once it is compressed.
+// fitBatch enforces a batch size limit below leastClientBatch, by flushing before r if r would exceed the limit. A
+// record that exceeds it alone is sent in its own batch, because it may fit once it is compressed.
 func (w *writer) fitBatch(ctx context.Context, r *kgo.Record) error {
 	if w.takes.batchBytes >= leastClientBatch {
 		return nil

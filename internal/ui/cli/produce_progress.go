@@ -34,7 +34,7 @@ func (p *progress) written(n int) {
 	}
 }
 
-// howFar says how to go on after an attempt that has failed, "" if no record was sent.
+// howFar returns a message on how to resume after a failure, or "" if no record was sent.
 func (p *progress) howFar() string {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,7 +13,8 @@ import (
 const recordTimeHelp = "a time from now (+2h, +30d), a time (2026-01-31T12:00, in this machine's zone unless it has one), " +
 	"or @1769860800000 in milliseconds"
 
-// parseRecordTime reads --time. The result gives the timestamp of a record that is written at some moment.
+// parseRecordTime reads --time. The returned function computes a record's timestamp from the time at which it is
+// produced.
 func parseRecordTime(text string, now time.Time) (func(written time.Time) time.Time, error) {
 	fixed := func(t time.Time) func(time.Time) time.Time { return func(time.Time) time.Time { return t } }
 	if ahead, ok := strings.CutPrefix(text, "+"); ok {

@@ -35,7 +35,7 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 	}
 	if o.profile == "" {
 		if registry, _ := f.GetString("registry"); registry != "" && registry != p.Registry {
-			if cmd.HasParent() && cmd.Parent().Name() == "schema" { // the registry is all that they talk to
+			if cmd.HasParent() && cmd.Parent().Name() == "schema" { // schema commands connect only to the registry
 				if !f.Changed("registry") && os.Getenv(profileVariable) != "" {
 					return fmt.Errorf("%s and %s name different registries: unset one, or give --profile %s or --registry",
 						profileVariable, registryVariable, name)

@@ -14,8 +14,7 @@ import (
 )
 
 const (
-	// reachPause is the time between two attempts to connect, and sayWaiting how long they go on
-	// before the command says so.
+	// reachPause is the time between connection attempts. After sayWaiting, the command prints that it is waiting.
 	reachPause = 200 * time.Millisecond
 	sayWaiting = 2 * time.Second
 )
@@ -58,8 +57,8 @@ func (o *options) reach(ctx context.Context, cl *kgo.Client, d *dialer, errs io.
 	}
 }
 
-// ping returns when ctx ends. The client alone goes on waiting for a broker that accepts
-// connections and does not answer.
+// ping is like the client's Ping, but returns when ctx ends. Ping itself keeps waiting for a broker that accepts
+// connections and does not respond.
 func ping(ctx context.Context, cl *kgo.Client) error {
 	answered := make(chan error, 1)
 	go func() { answered <- cl.Ping(ctx) }()
@@ -71,8 +70,8 @@ func ping(ctx context.Context, cl *kgo.Client) error {
 	}
 }
 
-// passes reports whether a failed connection may succeed later: the server or its machine may be
-// starting, and have no name yet.
+// passes reports whether a connection error may be transient. The server or its machine may still be starting, and its
+// DNS name may not exist yet.
 func passes(err error) bool {
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
 		return false
@@ -84,7 +83,7 @@ func passes(err error) bool {
 // explain returns the cause and a suggested action after the last attempt to reach the cluster has failed.
 func (o *options) explain(err error, d *dialer) error {
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
-		return err // logIn tries the next one.
+		return err // logIn tries the next mechanism.
 	}
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return fmt.Errorf("authentication failed: %s refuses the user %q. Check that the user exists, and that the "+

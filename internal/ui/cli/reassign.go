@@ -317,7 +317,7 @@ func readPlan(file string, stdin io.Reader, topic string, partition int32, repli
 	return p, nil
 }
 
-// moves returns the rows that moving will return once a plan is carried out.
+// moves returns the reassignments that Cluster.Moving will list once the plan has been started.
 func (s *session) moves(ctx context.Context, p plan) ([]client.Move, error) {
 	var rows []client.Move
 	for _, e := range p.Partitions {

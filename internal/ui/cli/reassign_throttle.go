@@ -35,7 +35,7 @@ func reassignThrottle(o *options) *cobra.Command {
 		})}
 }
 
-// throttle limits the traffic of moves, and says how to take that back.
+// throttle limits the traffic of reassignments, and prints how to remove the limit.
 func (s *session) throttle(ctx context.Context, rows []client.Move, rate int64) error {
 	err := s.Throttle(ctx, rows, rate)
 	if err == nil {

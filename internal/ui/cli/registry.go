@@ -77,7 +77,7 @@ func (c *registryClient) prepare() (err error) {
 	return nil
 }
 
-// call sends a request, whose body may be nil, to the first URL that takes a connection.
+// call sends a request, whose body may be nil, to the first URL that accepts a connection.
 func (c *registryClient) call(ctx context.Context, method, path string, body, result any) (err error) {
 	if c.http == nil {
 		if err := c.prepare(); err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Main runs the chronik command, with more commands of the program's own, and returns its exit
-// code.
+// Main runs the chronik command and returns its exit code. more has additional subcommands from the calling program.
 func Main(args []string, stdout, stderr io.Writer, more ...*cobra.Command) int {
 	return execute(args, os.Stdin, stdout, stderr, more...)
 }

@@ -109,7 +109,7 @@ func (f *schemaFile) flags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-// body returns the request for a file, or with - for in.
+// body builds the registry request for the schema in the named file. If name is "-", it reads the schema from in.
 func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 	if name != "-" {
 		file, err := os.Open(name)

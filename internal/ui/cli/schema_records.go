@@ -66,7 +66,8 @@ func (f *schemaSource) get(ctx context.Context, path string) (v *catalog.Version
 	return v, err
 }
 
-// byID is client.Registry.Find at the API. The version's subject has the context of its references.
+// byID is like client.Registry.Find, but uses the registry's REST API. The returned version's Subject names the schema
+// context in which its references are resolved.
 func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.Version, error) {
 	if id.GUID != "" {
 		v, err := f.get(ctx, "/schemas/guids/"+id.GUID)
@@ -94,8 +95,8 @@ func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.V
 	return v, err
 }
 
-// firstContext returns the first context that has something, or else the default one. A registry
-// may lack contexts, or hide some.
+// firstContext returns the first schema context for which has reports true, or else the default context. A registry may
+// not support contexts, or may hide some.
 func (f *schemaSource) firstContext(ctx context.Context, has func(in string) (bool, error)) (string, error) {
 	failed := func(err error) bool {
 		e, refused := errors.AsType[*registryError](err)
@@ -189,7 +190,7 @@ func (d *decoding) schema(ctx context.Context, s *session, id client.SchemaID) *
 	return of
 }
 
-// encoder is the part of produce that writes JSON by the latest version of a subject.
+// encoder is the part of produce that serializes JSON input with the latest schema of a subject.
 type encoder struct {
 	schemaSource
 	key, value encodedPart
@@ -241,8 +242,8 @@ func (e *encoder) load(cmd *cobra.Command) error {
 	return nil
 }
 
-// encode encodes the parts that have a subject. One that is null stays so. fromTable says that the
-// value is a row of a table, and the key one of its cells.
+// encode serializes a record's key and value, each only if it has a subject and is not null. fromTable means that the
+// value is a CSV row, and the key is one of its cells.
 func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 	for _, p := range []*encodedPart{&e.key, &e.value} {
 		b := p.part.Of(r)

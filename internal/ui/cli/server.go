@@ -109,7 +109,7 @@ func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, s
 	}
 	log.Info("starting", "version", Version())
 	super := findSupervisor(log)
-	// A terminal that closes ends the server, but systemctl reload never does.
+	// By default SIGHUP ends the server, as when its terminal closes. It must not do so on systemctl reload.
 	if cfg.SecuresAnything() || super != nil {
 		defer reloadOnHangup(ctx, n)()
 	}
@@ -169,7 +169,7 @@ func consoleURL(admin string) string {
 	return "http://" + net.JoinHostPort(host, port)
 }
 
-// reloadOnHangup has SIGHUP reload the node's certificates. The function that it returns ends that.
+// reloadOnHangup reloads the node's certificates on each SIGHUP. The returned function removes the signal handler.
 func reloadOnHangup(ctx context.Context, n *node.Node) (stop func()) {
 	hangup, done := make(chan os.Signal, 1), make(chan struct{})
 	signal.Notify(hangup, syscall.SIGHUP)

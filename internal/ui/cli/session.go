@@ -64,7 +64,7 @@ type options struct {
 	user     string // logs in, if it is not empty
 	secret   string // the file with its password
 	profile  string
-	password string // from the profile; secret goes first
+	password string // from the profile; secret takes precedence
 	plain    bool   // PLAIN is allowed without TLS
 	output   string
 	timeout  time.Duration

@@ -21,8 +21,7 @@ func shellCommand(ctx context.Context, line string) *exec.Cmd {
 	return cmd
 }
 
-// killChildren waits for stopTime until the processes that such a command has left behind have ended,
-// and then kills them.
+// killChildren waits up to stopTime for the remaining processes of a shellCommand to exit, and then kills them.
 func killChildren(cmd *exec.Cmd) {
 	if cmd.Process == nil {
 		return
@@ -49,8 +48,8 @@ func checkCommand(line string) error {
 	return nil
 }
 
-// runWatched runs a result of shellCommand. A second shell ends it and its children if this process dies,
-// or they would go on beside the next worker's.
+// runWatched runs a result of shellCommand. If this process dies, a second shell terminates the command and its
+// children. Otherwise they would keep running while the next worker processes the same job.
 func runWatched(cmd *exec.Cmd) error {
 	watcher := exec.Command("/bin/sh", "-c", `read -r group || exit; read -r ended || kill -s TERM -- "-$group"`)
 	watcher.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

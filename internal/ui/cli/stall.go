@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// stall ends a context when records wait for an acknowledgement and none has come for limit. The
-// client has a limit of its own, but counts it from the time that a record carries, so that it
-// would give up on every old record that is copied.
+// stall cancels a context if records are pending and none has been acknowledged for limit. The client's own delivery
+// timeout counts from a record's timestamp, so it would fail every old record that is being copied.
 type stall struct {
 	limit time.Duration
 

@@ -27,7 +27,7 @@ type supervisor struct {
 // underSupervisor says whether a service manager has started the process.
 func underSupervisor() bool { return os.Getenv("NOTIFY_SOCKET") != "" }
 
-// findSupervisor returns nil if no supervisor listens. A nil supervisor is told nothing.
+// findSupervisor returns nil if no service manager listens. The methods of a nil supervisor do nothing.
 func findSupervisor(log *slog.Logger) *supervisor {
 	if !underSupervisor() {
 		return nil
@@ -35,8 +35,8 @@ func findSupervisor(log *slog.Logger) *supervisor {
 	return &supervisor{socket: os.Getenv("NOTIFY_SOCKET"), log: log}
 }
 
-// tell sends assignments such as READY=1. The server runs as well without a supervisor that hears
-// them, so that errors are only logged.
+// tell sends sd_notify assignments such as READY=1. Errors are only logged, because the server works even if the
+// service manager does not receive them.
 func (s *supervisor) tell(state ...string) {
 	if s == nil {
 		return

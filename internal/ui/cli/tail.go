@@ -89,8 +89,8 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 
 var errNoLeader = errors.New("the partition has no leader, or was deleted")
 
-// skipTail moves a partition's position behind one response that has no records, and reports
-// whether to ask for the next one.
+// skipTail probes a partition once. If the response has no records to print, skipTail advances the read offset past the
+// response, and reports whether to probe again.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record.TopicPartition) (again bool, err error) {
 	at, end := r.next[tp], r.ends[tp]
 	part, err := r.probe(ctx, p, at)

@@ -14,7 +14,7 @@ const alterHelp = "At a terminal the command only shows such a change, unless yo
 // --dry-run it only notes their losses.
 func (s *session) mayAlter(ctx context.Context, e *edits, preview func(context.Context) ([]client.Alteration, error)) error {
 	if e.dry {
-		ctx, cancel := context.WithTimeout(ctx, s.timeout/3) // The validation needs the rest.
+		ctx, cancel := context.WithTimeout(ctx, s.timeout/3) // The validation needs the rest of the timeout.
 		defer cancel()
 		rows, _ := preview(ctx) // The validation reports the errors.
 		if ctx.Err() != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Principal reads the name of a user, or a whole principal.
+// Principal parses a user name such as "ann", or a full principal such as "User:ann".
 func Principal(s string) auth.Principal {
 	if strings.HasPrefix(s, "User:") {
 		return auth.Principal(s)
@@ -37,7 +37,7 @@ type ACL struct {
 	Resource string `json:"-"`
 }
 
-// ACLs lists the ACLs, all or those that name a user.
+// ACLs lists the ACLs of the user named by of, or all ACLs if of is empty.
 func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 	acls, err := s.StoredACLs(ctx, of)
 	if err != nil {
@@ -102,10 +102,10 @@ func (s *Cluster) DeleteACLs(ctx context.Context, acls []auth.ACL) error {
 	return errors.Join(errs...)
 }
 
-// ErrACLsOff refuses a request about ACLs while they are off.
+// ErrACLsOff is the error of an ACL request while authorization is turned off.
 var ErrACLsOff = errors.New("ACLs are off: `chronik acl mode trial` lets you write them, and logs the requests that they would deny")
 
-// errACLsOff is the code of the answer while ACLs are off.
+// errACLsOff is Kafka's error code SECURITY_DISABLED, which brokers return while authorization is turned off.
 const errACLsOff = 54
 
 // ACLError adds a suggested action if the error says that ACLs are off.
@@ -187,8 +187,8 @@ func (s *Cluster) SetPassword(ctx context.Context, user, password string) error 
 		}
 	}
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	// One request can change only one credential of a user. A user with the stronger mechanism
-	// alone could not use clients without it.
+	// One request can change only one credential of a user. Both mechanisms are set, because some clients do not
+	// support the stronger one.
 	for _, m := range order {
 		u, err := salted(user, password, m)
 		if err != nil {
@@ -229,7 +229,7 @@ func (s *Cluster) DeleteUsers(ctx context.Context, names []string) error {
 	return errors.Join(errs...)
 }
 
-// salted returns the request to set a password, which does not contain it.
+// salted returns the request entry that sets a password. The entry holds a salted hash, not the password itself.
 func salted(user, password string, m auth.Mechanism) (kmsg.AlterUserSCRAMCredentialsRequestUpsertion, error) {
 	u := kmsg.NewAlterUserSCRAMCredentialsRequestUpsertion()
 	u.Name, u.Mechanism, u.Iterations, u.Salt = user, int8(m), userIterations, make([]byte, auth.SaltBytes)

@@ -67,7 +67,7 @@ func (o *Overview) checkMoves(j *checker) {
 	}
 }
 
-// Obstacles returns the findings that can keep a node from being drained. stuck says that all its
+// Obstacles returns the findings that can keep a node from being drained. stuck reports that all of the node's
 // partitions lack a majority, so that waiting does not help.
 func (o *Overview) Obstacles(node int32) (found []Finding, stuck bool) {
 	j := &checker{}

@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// ids returns the nodes that are up, or those that are down.
+// ids returns the ids of the nodes that are up or, if up is false, of the nodes that are down.
 func (o *Overview) ids(up bool) (ids []int32) {
 	for _, n := range o.nodes {
 		if n.Up == up {
@@ -20,7 +20,7 @@ func (o *Overview) ids(up bool) (ids []int32) {
 	return ids
 }
 
-// number returns the lowest value that a config has on the nodes, and false if none has told it.
+// number returns the lowest value that a numeric config has on the nodes, and false if no node has reported it.
 func (o *Overview) number(name string) (least int64, known bool) {
 	for _, configs := range o.agreement.configs {
 		if n, err := strconv.ParseInt(configs[name], 10, 64); err == nil && (!known || n < least) {

@@ -19,10 +19,10 @@ type affected struct {
 	nodes  []int32 // ascending
 }
 
-// namedTopics is how many topics a command names at most. The next report has the others.
+// namedTopics is the most topics that a suggested command names. A later report names the remaining topics.
 const namedTopics = 20
 
-// add adds a partition. Those of a topic must follow each other.
+// add adds a partition. The partitions of one topic must be added consecutively.
 func (a *affected) add(topic string, partition int32, nodes []int32) {
 	a.names = append(a.names, PartitionName(topic, partition))
 	if n := len(a.topics); n == 0 || n < namedTopics && a.topics[n-1] != topic {
@@ -45,7 +45,7 @@ const (
 	replicasLost
 	cachedRecords
 	electing
-	outages // their number
+	outages // the number of reasons
 )
 
 // move returns a partition's move, and the zero Move if it has none.
@@ -59,8 +59,8 @@ func (o *Overview) move(topic string, partition int32) Move {
 	return o.Moving[i]
 }
 
-// hasMajority says whether a partition can do without some nodes. During a move the previous
-// replicas and the target count separately.
+// hasMajority reports whether a partition has a majority of replicas without the absent nodes. During a reassignment,
+// the previous replicas and the target replicas each need a majority.
 func hasMajority(replicas []int32, m Move, absent []int32) bool {
 	for _, except := range [][]int32{m.Adding, m.Removing} {
 		if voters := without(replicas, except); 2*len(without(voters, absent)) <= len(voters) {
@@ -95,22 +95,22 @@ func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) 
 	return replicasLost, v.lost
 }
 
-// census sorts the partitions by their problems.
+// census groups partitions by the problem that they have.
 type census struct {
 	partitions int
 	leaderless [outages]affected
-	// byDown divides leaderless[nodesDown] by the list of the nodes that are down. One node may be
-	// lost while another only restarts, so no command may give up both.
+	// byDown splits leaderless[nodesDown] by the set of nodes that are down. One node may be lost while another is only
+	// restarting, so a single suggested command must not abandon the data of both.
 	byDown  map[string]*affected
 	lacking affected
-	// These classify the under-replicated partitions that have a leader: the node is down or has closed
-	// the replica, its disk is full, or neither.
+	// absent, full and catchUp classify the under-replicated partitions that have a leader. In absent, the missing
+	// replica is closed, or its node is down or degraded. In full, the node's disk is full. The rest are in catchUp.
 	absent, full, catchUp affected
 	few                   Named // topics with fewer than three replicas
 	growing               Named // see Overview.grows
 }
 
-// grows says whether a partition has fewer than three replicas, and will have three if one waits.
+// grows reports whether a partition has fewer than three replicas now, but will reach three without operator action.
 func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) bool {
 	m := o.move(topic, p.Partition)
 	if len(p.Replicas)-len(m.Adding) >= 3 {
@@ -119,12 +119,12 @@ func (o *Overview) grows(topic string, p *kmsg.MetadataResponseTopicPartition) b
 	return len(p.Replicas)-len(m.Removing) >= 3 || o.replicaFaults.causes[replicaOn{p.Leader, topic, p.Partition}] == adminapi.Regrowing && len(o.takers()) >= 3
 }
 
-// takers returns the nodes that can get replicas.
+// takers returns the nodes that can receive new replicas, because they are up and not draining.
 func (o *Overview) takers() []int32 {
 	return slices.DeleteFunc(o.ids(true), func(id int32) bool { return o.node(id).Draining })
 }
 
-// census counts the partitions of a node, or all if it is -1.
+// census classifies the partitions that have a replica on node, or all partitions if node is -1.
 func (o *Overview) census(node int32) *census {
 	c := &census{byDown: map[string]*affected{}}
 	for i := range o.topics {
@@ -241,6 +241,7 @@ func (c *census) withoutLeader() (n int) {
 	return n
 }
 
+// growth describes the partitions that are still gaining replicas.
 func (c *census) growth() string {
 	return fmt.Sprintf("%s still getting more replicas: %s", c.growing.counted("partition is", "partitions are"), c.growing)
 }

@@ -29,7 +29,8 @@ type agreement struct {
 // compared are the configs that are compared between nodes.
 var compared = slices.Concat(config.AccessConfigs, config.SharedConfigs())
 
-// describeCluster returns a request for all nodes, their health, and the gaps in their listeners.
+// describeCluster returns a request for all nodes, their health, and the listener gaps. A gap is a listener that some
+// nodes lack, or serve with a different protocol.
 func describeCluster() *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType, req.IncludeFencedBrokers = 1, true
@@ -38,7 +39,7 @@ func describeCluster() *kmsg.DescribeClusterRequest {
 	return req
 }
 
-// addGaps takes an answer to describeCluster.
+// addGaps stores the listener gaps from a response to describeCluster.
 func (a *agreement) addGaps(resp *kmsg.DescribeClusterResponse) {
 	if gaps, err := adminapi.Get[[]metadata.ListenerGap](&resp.UnknownTags, adminapi.ListenerGapsTag); err == nil {
 		a.gaps = gaps
@@ -46,8 +47,8 @@ func (a *agreement) addGaps(resp *kmsg.DescribeClusterResponse) {
 	}
 }
 
-// findGaps asks the nodes that have described their configs in turn, if the first answer has come
-// from a node of an earlier release.
+// findGaps fetches the listener gaps if the first response lacked them, because it came from a node of an earlier
+// release. It tries each node that has described its configs.
 func (a *agreement) findGaps(ctx context.Context, cl *kgo.Client) {
 	for id := range a.configs {
 		if a.gapsKnown {
@@ -59,7 +60,7 @@ func (a *agreement) findGaps(ctx context.Context, cl *kgo.Client) {
 	}
 }
 
-// addConfigs takes the configs that a node has described.
+// addConfigs stores the configs that a node has described.
 func (a *agreement) addConfigs(node int32, described []kmsg.DescribeConfigsResponseResourceConfig) {
 	if a.configs == nil {
 		a.configs, a.set = map[int32]map[string]string{}, map[string]bool{config.AuthorizerMode: true}
@@ -78,7 +79,8 @@ func (a *agreement) addConfigs(node int32, described []kmsg.DescribeConfigsRespo
 	a.configs[node] = values
 }
 
-// Avoids reports whether a node is to get no partitions (metadata.Avoided). ListNodes finds it out.
+// Avoids reports whether placement avoids a node because of a listener gap (metadata.Avoided). ListNodes must have
+// filled in the overview.
 func (o *Overview) Avoids(node int32) bool {
 	return slices.Contains(metadata.Avoided(o.agreement.gaps), node)
 }

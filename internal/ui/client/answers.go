@@ -32,7 +32,7 @@ func (r refused) Error() string { return r.code.Message + ": " + r.message }
 
 func (r refused) Unwrap() error { return r.code }
 
-// Answer is refusal for an error code and its message.
+// Answer converts a response's error code and optional message to an error, as Refusal does. Code 0 yields nil.
 func Answer(code int16, message *string) error {
 	if message == nil {
 		return kerr.ErrorForCode(code)
@@ -40,7 +40,7 @@ func Answer(code int16, message *string) error {
 	return Refusal(kerr.ErrorForCode(code), *message)
 }
 
-// SuperOnly is the refusal of a change that only a super user may make, so that no ACL helps.
+// SuperOnly is the error for a denied change that only a super user may make. No ACL can allow such a change.
 type SuperOnly struct{ error }
 
 // Unwrap returns the refusal.

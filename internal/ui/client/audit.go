@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Audit lists the ways into a cluster without permission, and how to close them.
+// Audit is the result of a security audit: the settings that allow unauthorized access, and how to fix them.
 type Audit struct {
 	Cluster  string    `json:"cluster"`
 	Findings []Finding `json:"findings"`
@@ -22,7 +22,7 @@ type Audit struct {
 	SuperUsers []auth.Principal `json:"super_users"`
 }
 
-// Closed says whether nothing is wrong.
+// Closed reports whether the cluster is secured, meaning that the audit found no fault.
 func (a *Audit) Closed() bool {
 	return !slices.ContainsFunc(a.Findings, func(f Finding) bool { return f.Bad })
 }
@@ -77,7 +77,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	return a, nil
 }
 
-// AuthorizerMode says whether ACLs apply, by the configs of a node: off, trial or enforce.
+// AuthorizerMode returns the authorization mode that a node's configs select: off, trial or enforce.
 func AuthorizerMode(configs map[string]string) string {
 	switch {
 	case configs[config.AuthorizerMode] != "":

@@ -19,7 +19,7 @@ import (
 // Bucket is the state of a cluster's tiered storage and backups.
 type Bucket struct{ adminapi.BucketStatus }
 
-// ErrNoBucket is the answer of a cluster that does not describe a bucket.
+// ErrNoBucket is returned if the cluster's response has no information about object storage.
 var ErrNoBucket = errors.New("the cluster has no object storage, or you may not describe the cluster: start all nodes with --remote-url")
 
 // DescribeBucket asks the cluster about its bucket.
@@ -99,8 +99,8 @@ func BucketProblems(u adminapi.BucketUsage) []string {
 	return append(slices.Clone(u.Problems), last)
 }
 
-// lateUploads is how long uploads may be behind, and lateBackup how much later than after two
-// intervals a backup may be complete.
+// lateUploads and lateBackup are the thresholds for reporting a fault. Uploads may be behind for lateUploads. The last
+// complete backup may be as old as two backup intervals plus lateBackup.
 const lateUploads, lateBackup = 15 * time.Minute, time.Hour
 
 // check adds the findings about object storage. The receiver may be nil.

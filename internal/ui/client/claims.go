@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// claims are the nodes that wait with a new data directory.
+// claims lists the nodes that have restarted with an empty data directory and are waiting to rejoin under their old id.
 type claims []adminapi.Claim
 
 // claimsIn returns the claims in an answer. Kafka and earlier releases send none.
@@ -22,8 +22,8 @@ func claimsIn(resp *kmsg.DescribeQuorumResponse) claims {
 	return all
 }
 
-// Claim returns why a node waits with a new data directory, if it does. It adds the node's
-// partitions without a leader, as far as the user may describe them.
+// Claim reports whether a node is waiting to rejoin with an empty data directory, and why. The reason also names the
+// node's leaderless partitions, as far as the user may describe them.
 func (o *Overview) Claim(node int32) (_ adminapi.Claim, waits bool) {
 	i := slices.IndexFunc(o.claims, func(c adminapi.Claim) bool { return c.Node == node })
 	if i < 0 {
@@ -55,8 +55,8 @@ func checkClaim(j *checker, c adminapi.Claim) {
 	j.bad(do, "node %d waits with an empty disk, because its old one can't be retired: %s", c.Node, c.Why)
 }
 
-// AbandonDisk gives up the old data directory of a node that has a Claim. The caller checks that it
-// has: Kafka and earlier releases take the request for the removal of the node.
+// AbandonDisk declares the old data directory of a waiting node lost. The caller must first check that the node has a
+// Claim, because Kafka and earlier releases treat this request as the removal of the node.
 func (s *Cluster) AbandonDisk(ctx context.Context, node int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = node

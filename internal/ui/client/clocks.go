@@ -30,7 +30,7 @@ func (o *Overview) checkClocks(j *checker) {
 	}
 }
 
-// describeSkew describes a clock as the node observer has measured it.
+// describeSkew describes a node's clock skew. observer is the id of the node that measured it.
 func describeSkew(c adminapi.Clock, observer int32) (problem, advice string) {
 	direction := "ahead of"
 	if c.SkewMillis < 0 {

@@ -18,8 +18,8 @@ import (
 
 const OwnersHelp = "WHAT is broker:ID for one broker, brokers for the configs of all brokers, or group:NAME for a group."
 
-// Owner is a broker or a group, whose configs are in table. The broker with an empty name stands
-// for all of them.
+// Owner identifies a broker or a group that has configs. Table defines those configs. A broker with an empty name
+// stands for all brokers.
 type Owner struct {
 	Kind  kmsg.ConfigResourceType
 	Name  string
@@ -44,7 +44,7 @@ func parseOwner(text string) (Owner, error) {
 	return Owner{}, fmt.Errorf("%q has no configs here. %s", text, OwnersHelp)
 }
 
-// Owner is parseOwner, and finds out whether there is such a broker.
+// Owner parses "broker:ID", "brokers" or "group:NAME", and checks that a named broker exists and is up.
 func (s *Cluster) Owner(ctx context.Context, text string) (Owner, error) {
 	of, err := parseOwner(text)
 	if err != nil || of.Kind != kmsg.ConfigResourceTypeBroker || of.Name == "" {
@@ -63,8 +63,8 @@ type OwnedConfig struct {
 	ReadOnly bool `json:"read_only"` // it changes with a restart only
 }
 
-// Configs returns the configs with the given names, or those that are set if there are no names, or
-// all.
+// Configs returns the configs with the given names. Without names it returns the configs that are set or, if all is
+// true, every config.
 func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all bool) ([]OwnedConfig, error) {
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	r := kmsg.NewDescribeConfigsRequestResource()
@@ -96,7 +96,7 @@ func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all boo
 		if _, known := of.Table.Lookup(name); !known {
 			return nil, fmt.Errorf("there is no config %q: chronik config show %s --all lists them", name, of)
 		}
-		s.Note(name + " is not set") // on the brokers as a whole
+		s.Note(name + " is not set") // there is no cluster-wide value
 	}
 	sortBy(rows, func(r OwnedConfig) string { return r.Name })
 	return rows, nil
@@ -127,7 +127,7 @@ func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) erro
 		errs = append(errs, err)
 		if value != typed {
 			values[name] = &value
-			if n, err := config.ParseBytes(typed); err == nil && strconv.FormatInt(n, 10) == value { // 5m may be minutes
+			if n, err := config.ParseBytes(typed); err == nil && strconv.FormatInt(n, 10) == value { // a user may read 5m as minutes
 				s.Note(config.SayBytes(typed))
 			}
 		}
@@ -162,7 +162,7 @@ func (s *Cluster) Alter(ctx context.Context, kind kmsg.ConfigResourceType, names
 	return s.AlterOrCheck(ctx, kind, names, false, ops...)
 }
 
-// AlterOrCheck is alter, or with dry only asks whether the change would be accepted.
+// AlterOrCheck is like Alter, but if dry is set it only asks whether the change would be accepted.
 func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType, names []string, dry bool, ops ...kadm.AlterConfig) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = dry

@@ -31,9 +31,9 @@ func (o *Overview) damage() string {
 	return fmt.Sprintf("%s corrupt records: %s", replicas.counted("replica has", "replicas have"), replicas)
 }
 
-// lastIntact names the corrupt partitions whose only intact replica is on a node, or on any node if it is
-// -1. Replicas of an earlier release do not count as intact: if they are corrupt too, a wait for the
-// repair would never end.
+// lastIntact names the corrupt partitions whose only intact replica is on a node, or on any node if node is -1.
+// Replicas of an earlier release do not count as intact: if they are corrupt too, a wait for the repair would never
+// end.
 func (o *Overview) lastIntact(node int32) (names Named) {
 	damaged := map[record.TopicPartition][]int32{}
 	for _, n := range o.nodes {

@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// errNoDeadLetterStatus stands for the answer of Kafka, or of a node of release 0.4.0.
+// errNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka or a node of release 0.4.0.
 var errNoDeadLetterStatus = errors.New("the node does not report on dead letters")
 
 func (s *Cluster) deadLetterStatus(ctx context.Context, q adminapi.DeadLetterQuery) (*adminapi.DeadLetterStatus, error) {

@@ -48,15 +48,15 @@ func (s *Cluster) fromHealthyNode(ctx context.Context, resp *kmsg.DescribeCluste
 	return resp
 }
 
-// addHealth takes an answer to describeCluster, after its nodes.
+// addHealth stores the node health from a response to describeCluster. o.nodes must already be filled in.
 func (o *Overview) addHealth(resp *kmsg.DescribeClusterResponse) {
 	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag) // earlier releases do not detect degraded nodes
 	o.health = h
 	for _, s := range h.Degraded {
-		// In one-address mode the only node of the answer stands for all.
+		// In single-endpoint mode, the only node in the response stands for all nodes.
 		if n := o.node(s.Node); n != nil && len(o.nodes) > 1 {
 			n.Degraded = &s
-			n.Up = true // The node that has answered may be the other end of its broken link.
+			n.Up = true // It may seem down only because its connection to the responding node is broken.
 		}
 	}
 }
@@ -118,18 +118,18 @@ func (s *Cluster) Diagnose(ctx context.Context) (*Overview, error) {
 		return nil, err
 	}
 	for _, n := range o.nodes {
-		// In the same node's view, one that was up a moment ago has just stopped.
+		// If one node supplied both views, a node that was up in the first has just stopped, and is not partitioned.
 		wasUp := through == s && slices.Contains(first.ids(true), n.ID)
 		n.CutOff = !n.Up && !wasUp && slices.Contains(running, n.ID)
 	}
 	return o, nil
 }
 
-// witness is a node that seems to be down, and has answered.
+// witness is a node that was reported as down, but has responded at its own address.
 type witness struct {
 	node    int32
-	sees    int      // nodes that are up
-	cluster *Cluster // through it; the caller closes its client
+	sees    int      // how many nodes the witness sees as up
+	cluster *Cluster // connected through the witness; the caller closes its client
 }
 
 func (s *Cluster) askDownNodes(ctx context.Context, o *Overview) []*witness {

@@ -74,7 +74,7 @@ func (s *Cluster) DescribeEachBroker(ctx context.Context, found func(string, Des
 // Described has all configs of a resource, each with the values that it overrides.
 type Described []kmsg.DescribeConfigsResponseResourceConfig
 
-// From returns the configs whose effective value has a source.
+// From returns the configs whose effective value comes from source.
 func (all Described) From(source kmsg.ConfigSource) map[string]string {
 	values := map[string]string{}
 	for _, c := range all {
@@ -101,7 +101,7 @@ func (all Described) AddDefaults(to config.Layers) {
 	}
 }
 
-// layers returns the broker configs behind a resource.
+// layers returns the per-broker, cluster-wide and static broker configs from which a resource inherits values.
 func (all Described) layers() config.Layers {
 	l := config.Layers{Broker: map[string]string{}, Cluster: map[string]string{}, Static: map[string]string{}}
 	all.AddDefaults(l)

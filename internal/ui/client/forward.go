@@ -18,7 +18,7 @@ func (q *Newest) decoded(r *kgo.Record) *kgo.Record {
 	return r
 }
 
-// advance returns the next records of a partition that is read forwards, and moves t behind them.
+// advance returns the next records of a partition that is read forwards, and moves t.start past them.
 func (s *Cluster) advance(ctx context.Context, topic string, id kadm.TopicID, t *tail) ([]*kgo.Record, error) {
 	records, next, err := s.fetch(ctx, topic, id, t, t.start)
 	if err != nil {
@@ -31,8 +31,8 @@ func (s *Cluster) advance(ctx context.Context, topic string, id kadm.TopicID, t 
 	return slices.DeleteFunc(records, func(r *kgo.Record) bool { return r.Offset >= t.next }), nil
 }
 
-// forward is window for the oldest records. It negates their times, so that the same order
-// puts them first.
+// forward is the counterpart of window for a search that begins with the oldest records. It negates their timestamps,
+// so that the newest-first sort order puts the oldest first.
 func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
 	records, err := s.advance(ctx, q.Topic, id, t)
 	for _, r := range records {
@@ -51,8 +51,8 @@ func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tai
 	return found, searched, size, err
 }
 
-// Scan calls f with the matches of all pages of q, whole, by partition and offset. It ignores the
-// limits of q, and fails at once if a partition can't be read.
+// Scan calls f with every record that matches q, untruncated and ordered by partition and offset. It ignores the limits
+// of q, and fails at once if a partition can't be read.
 func (s *Cluster) Scan(ctx context.Context, q Newest, f func(*kgo.Record) error) error {
 	id, tails, unread, err := s.tails(ctx, q)
 	if err != nil {

@@ -37,8 +37,8 @@ func (g Group) Reads() bool {
 	return g.Type != ClassicGroup && g.Type != "" || g.ProtocolType == "consumer" || g.ProtocolType == ""
 }
 
-// Groups lists the groups in some states and of some types, or in all. The error names the brokers
-// whose groups are missing.
+// Groups lists the groups that have the given states and types. An empty filter matches all groups. The error names the
+// brokers whose groups are missing.
 func (s *Cluster) Groups(ctx context.Context, states, types []string) ([]Group, error) {
 	req := kmsg.NewPtrListGroupsRequest()
 	req.StatesFilter, req.TypesFilter = states, types
@@ -99,9 +99,9 @@ type PartitionLag struct {
 	End       int64  `json:"end"`
 	Lag       int64  `json:"lag"` // -1: unknown
 	Member    string `json:"member"`
-	Members   int    `json:"members,omitempty"` // how many members of a share group have it; Member is empty then
+	Members   int    `json:"members,omitempty"` // share group members assigned to it; Member is then empty
 	Error     string `json:"error,omitempty"`
-	// Limit names the bound that keeps the partition's records from a share group: see queueLimits.
+	// Limit names the limit that is holding back delivery of the partition's records to a share group: see queueLimits.
 	Limit string `json:"limit,omitempty"`
 	// Scheduled, Blocked and Risk are those of adminapi.Jobs.
 	Scheduled int64  `json:"scheduled,omitempty"`
@@ -116,8 +116,8 @@ func (p *PartitionLag) fail(err error) {
 	p.absent = errors.Is(err, kerr.UnknownTopicOrPartition)
 }
 
-// addLag adds a partition's lag to a sum, or counts it as unknown. The sum is that of the known
-// lags. But it is record.UnknownLag instead of 0 if any is unknown: 0 says that all is read.
+// addLag adds a partition's lag to sum, or counts the partition in unknown. If the known lags total 0 and any lag is
+// unknown, sum becomes record.UnknownLag, because 0 would mean that the group has read everything.
 func addLag(sum *int64, unknown *int, lag int64) {
 	if lag == record.UnknownLag {
 		*unknown++
@@ -192,8 +192,8 @@ func (describe describer) isolatingRefusals(ctx context.Context, names []string)
 	return slices.Concat(found, moreFound), slices.Concat(others, moreOthers), errors.Join(err, moreErr)
 }
 
-// permittedGroups leaves out the groups that the user may not describe, and names them in the error.
-// It takes one request, however many they are.
+// permittedGroups leaves out the groups that the user may not describe, and names them in the error. It sends one
+// request for all groups.
 func (s *Cluster) permittedGroups(ctx context.Context, names []string) (permitted []string, _ error) {
 	coordinators := s.Admin.FindGroupCoordinators(ctx, names...)
 	var forbidden Named
@@ -407,7 +407,7 @@ func LagOf(g GroupDetail) GroupLag {
 type Reader struct {
 	Group string `json:"group"`
 	State string `json:"state"`
-	// Partitions counts those with a committed offset. Lag and Unknown are as in TopicLag.
+	// Partitions counts the partitions with a committed offset. Lag and Unknown are as in TopicLag.
 	Partitions int   `json:"partitions"`
 	Lag        int64 `json:"lag"`
 	Unknown    int   `json:"unknown,omitempty"`

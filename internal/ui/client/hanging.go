@@ -56,9 +56,9 @@ func (s *Cluster) OpenProducers(ctx context.Context, topic string, partitions []
 	return out, errors.Join(errs...)
 }
 
-// Hanging returns the transactions that are open before and after the coordinators are asked, and
-// that these do not know. A live transaction may begin or end while they are asked. Its age does
-// not tell it apart, because producers choose the times of their records.
+// Hanging returns the transactions that are open in a partition but that no coordinator knows. It checks the partitions
+// both before and after it asks the coordinators, because a live transaction may begin or end meanwhile. Age alone does
+// not identify a hanging transaction, because producers choose the timestamps of their records.
 func (s *Cluster) Hanging(ctx context.Context, topics []string, longer time.Duration) ([]OpenTransaction, error) {
 	found, err := s.OpenTransactions(ctx, topics)
 	if err != nil {
@@ -67,8 +67,8 @@ func (s *Cluster) Hanging(ctx context.Context, topics []string, longer time.Dura
 	if found, err = s.unknownOf(ctx, found, longer); err != nil || len(found) == 0 {
 		return found, err
 	}
-	// No node lists the ids of a partition that has no leader, or that changes its leader
-	// meanwhile. So the coordinators are asked again, between two checks of the leaders.
+	// No node lists the transactional ids of a partition of transactionTopic that is leaderless or changing its leader.
+	// So the coordinators are asked again, between two checks of the leader epochs.
 	before, err := s.coordinatorEpochs(ctx)
 	if err != nil {
 		return nil, err
@@ -110,8 +110,8 @@ func (s *Cluster) coordinatorEpochs(ctx context.Context) (map[int32]int32, error
 	return epochs, nil
 }
 
-// unknownOf returns those of some transactions that are old enough, that no node lists, and that
-// are still open afterwards.
+// unknownOf returns the transactions in found that have been idle for at least the duration longer, that no coordinator
+// lists as in progress, and that are still open after the coordinators were asked.
 func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer time.Duration) ([]OpenTransaction, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.DurationFilterMillis = -1
@@ -139,8 +139,8 @@ func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer
 	return rows, nil
 }
 
-// OpenTransactions returns the transactions that are open in some topics, or in all. These include
-// __consumer_offsets, where groups wait for a transaction's offsets, if the user may read it.
+// OpenTransactions returns the open transactions in the given topics, or in all topics if none is given. All topics
+// include __consumer_offsets if the user may read it, because groups wait there for a transaction's offsets.
 func (s *Cluster) OpenTransactions(ctx context.Context, topics []string) (found []OpenTransaction, err error) {
 	all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {

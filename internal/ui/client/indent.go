@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 )
 
-// maxIndent bounds the levels of JSON that Indent takes. Each level lengthens all lines inside it.
+// maxIndent is the deepest JSON nesting that Indent accepts. Each level lengthens all lines inside it.
 const maxIndent = 32
 
 // depth returns how deeply the arrays and objects of JSON are nested.

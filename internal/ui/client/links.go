@@ -21,7 +21,7 @@ type Link struct{ adminapi.LinkStatus }
 var errNoLinks = errors.New("the cluster reports no link information: connect to the Chronik cluster that has the " +
 	"mirror topics, as a user who may describe it")
 
-// DescribeLinks describes one link with its partitions or, for an empty name, all without them.
+// DescribeLinks describes the named link with its partitions. An empty name describes all links, without partitions.
 func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
 	query := adminapi.LinkQuery{Name: name}
 	links, err := describeTagged[[]Link](ctx, s, adminapi.LinksTag, query, errNoLinks)
@@ -100,7 +100,7 @@ func (l Link) Summary() string {
 	return fmt.Sprintf("link %s: %s; lag %d offsets, %v", name, cmp.Or(strings.Join(states, ", "), "no topics"), sum.Lag, LagTime(sum))
 }
 
-// lateMirror is the lag that is a fault.
+// lateMirror is the lag at which a mirror topic is reported as a fault.
 const lateMirror = 5 * time.Minute
 
 // Findings returns what an operator should know about the link.

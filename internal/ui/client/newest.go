@@ -18,28 +18,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// Kafka reads a log forwards only. To find the newest records, a reader takes a window of offsets
-// before the end, then the one before it, and so on. A window is four times as large as the one
-// after it if that held little, because compaction and transactions leave offsets without records.
+// Kafka reads a log forwards only. To find the newest records, a search reads a window of offsets that ends at the log
+// end, then the preceding window, and so on. If a window held few records, the next is four times as large, because
+// compaction and transactions leave offsets without records.
 
 // Newest asks for the newest records of a topic that match.
 type Newest struct {
 	Topic string
 	// Partitions to look into, all if it is empty.
 	Partitions []int32
-	// Before has the offsets below which to look, by partition. Without it Position says so, and
-	// without both the search begins with the newest of all.
+	// Before has the offsets below which to search, by partition. If it is empty, Position sets that bound. If neither
+	// is set, the search begins at the log end.
 	Before   map[int32]int64
 	Position Position
-	// Forward turns the search round: it finds the oldest records, from these offsets on.
+	// Forward reverses the search: it returns the oldest records, starting at Before or Position.
 	Forward bool
 	// Decode gives a record the key and the value that are to be matched and shown. It may be nil,
 	// and is called by several goroutines.
 	Decode func(*kgo.Record)
 	// Match says which records are wanted, nil for all.
 	Match func(*kgo.Record) bool
-	// Most is how many records to return. The search also ends after Within and after Bytes of
-	// records, and can go on from there.
+	// Most is how many records to return. The search also stops once Within has elapsed or it has read Bytes bytes. It
+	// can then be resumed from Found.Before.
 	Most   int
 	Within time.Duration
 	Bytes  int64
@@ -47,31 +47,30 @@ type Newest struct {
 	Clip int
 }
 
-// Found are records, the newest first, and how far the search came.
+// Found is the result of a search: the matching records, newest first, and how far the search got.
 type Found struct {
 	Records []Clipped
-	// Before is where the search goes on: Newest.Before of the next one. It is empty if there is
-	// nothing older.
+	// Before is the value of Newest.Before that resumes the search. It is empty if no records remain.
 	Before map[int32]int64
 	// End has the ends of the partitions, where newer records will be.
 	End map[int32]int64
-	// Searched counts the records that were looked at. All newer than Back were.
+	// Searched counts the records that were examined. They include every record that is newer than Back.
 	Searched int64
 	Back     time.Time
-	// Spent says that the search ended before it had found enough.
+	// Spent means that the search reached its time or byte limit before it had found enough records.
 	Spent bool
 	// Unread has the partitions that were left out.
 	Unread Unread
 }
 
-// Clipped is a record that may be cut. Size is that of the whole record's key and value.
+// Clipped is a record that may be truncated. Size is that of the whole record's key and value.
 type Clipped struct {
 	*kgo.Record
 	Size int
-	// Cut says that the value is cut, and Partial that the value, the key or the headers are.
+	// Cut means that the value is truncated. Partial means that the value, the key or the headers are truncated.
 	Cut, Partial bool
-	// at is the record's time, or that of a later record of the partition if that is lower. So it
-	// never grows towards older records.
+	// at is the sort key: the record's timestamp, or that of a later record in the partition if that is lower. Sorting
+	// by it therefore preserves the offset order of each partition.
 	at int64
 }
 
@@ -147,8 +146,8 @@ func (s *Cluster) Newest(ctx context.Context, q Newest) (*Found, error) {
 	return out, nil
 }
 
-// add adds records, and keeps a page of the newest. rest has, by partition, the offset of the record that
-// comes first among those that did not fit.
+// add merges found into the result, and keeps only the first q.Most records. For each partition, it stores in rest the
+// offset of the first record, in search order, that did not fit.
 func (f *Found) add(q Newest, found []Clipped, rest map[int32]int64) {
 	direction := 1
 	if q.Forward {
@@ -191,14 +190,14 @@ func (f *Found) end(q Newest, tails []*tail, rest map[int32]int64) {
 		}
 		f.Back = time.UnixMilli(back)
 	}
-	for p := range f.Unread { // later pages go on in a partition that comes back
+	for p := range f.Unread { // keep the offset, so later pages resume if the partition becomes readable
 		if at, ok := q.Before[p]; ok && len(f.Before) > 0 {
 			f.Before[p] = at
 		}
 	}
 }
 
-// side calls f for each partition, a few at a time.
+// side calls f for each partition, with at most eight calls running concurrently.
 func side(tails []*tail, f func(*tail) error) error {
 	var all sync.WaitGroup
 	turns := make(chan struct{}, 8)
@@ -214,7 +213,7 @@ func side(tails []*tail, f func(*tail) error) error {
 	return errors.Join(errs...)
 }
 
-// tails finds the partitions to look into.
+// tails returns the offset range to search in each partition, and the partitions that can't be read.
 func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*tail, unread Unread, err error) {
 	v, unread, err := s.SurveyTopic(ctx, q.Topic, q.Partitions)
 	if err != nil {
@@ -254,8 +253,8 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 	return v.Topics[q.Topic].ID, out, unread, nil
 }
 
-// window reads the offsets before t.next, and moves t there. A window that turns out to be too
-// large is begun again with fewer offsets.
+// window reads the t.window offsets before t.next, and lowers t.next to the first of them. If the window holds too many
+// bytes, the read restarts with fewer offsets.
 func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail) (found []Clipped, searched, size int64, err error) {
 	from, end, lowest := max(t.next-t.window, t.start), t.next, t.at
 	most := max(min(windowBytes, q.Bytes), 1)
@@ -284,7 +283,7 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 				found = found[max(len(found)-1-q.Most, 0):]
 			}
 		}
-		if next <= at { // the log ends here, which it did not before
+		if next <= at { // the log now ends earlier than when the search began
 			break
 		}
 		at = next
@@ -321,12 +320,11 @@ func ClipRecord(r *kgo.Record, size, most int) Clipped {
 	return Clipped{Record: &c, Size: size, Cut: cut, Partial: cut || len(r.Key) > most || left < 0}
 }
 
-// fetch returns records from an offset on, and the offset that follows them. Both are as far as one
-// answer goes.
+// fetch sends one Fetch request from offset at. It returns the records in the response, and the next offset to fetch.
 func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *tail, at int64) ([]*kgo.Record, int64, error) {
 	req := kmsg.NewPtrFetchRequest()
 	req.SessionEpoch, req.MaxBytes = -1, fetchBytes
-	req.MaxWaitMillis = 5000 // Without MinBytes it waits only for records of a bucket.
+	req.MaxWaitMillis = 5000 // Without MinBytes, the broker waits only for records from object storage.
 	level := kgo.ReadUncommitted()
 	if t.committed {
 		level, req.IsolationLevel = kgo.ReadCommitted(), 1

@@ -24,7 +24,7 @@ type Seek struct {
 
 const stopMembers = "the offsets of a group can't be moved while it has members: stop them first, and wait for the sessions of killed ones to time out"
 
-// GroupOffsets returns the committed offsets of a group, or the starts of a share group.
+// GroupOffsets returns the committed offsets of a group, or the start offsets of a share group.
 func (s *Cluster) GroupOffsets(ctx context.Context, group string) (_ kadm.OffsetResponses, shared bool, _ error) {
 	all, err := s.Admin.FetchOffsets(ctx, group)
 	if len(all) == 0 && (err == nil || errors.Is(err, kerr.GroupIDNotFound)) {
@@ -80,8 +80,8 @@ func (s *Cluster) mayExist(ctx context.Context, group string) bool {
 	return !errors.Is(err, kerr.GroupIDNotFound)
 }
 
-// hasShareConfigs reports whether a config is set for a group that only share groups obey. It has
-// none if the cluster knows no configs of groups, or does not show them to this user.
+// hasShareConfigs reports whether a group has a config set that applies only to share groups. It reports false if the
+// cluster does not support group configs, or hides them from this user.
 func (s *Cluster) hasShareConfigs(ctx context.Context, group string) (bool, error) {
 	set, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, nil, false)
 	if refusal, ok := errors.AsType[*kerr.Error](err); ok && !refusal.Retriable {

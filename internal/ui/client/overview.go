@@ -42,10 +42,9 @@ type Overview struct {
 	cluster string
 	nodes   []*Node                      // by id
 	topics  []kmsg.MetadataResponseTopic // by name, with their partitions in order
-	// quorum has the nodes that vote on the metadata, nil if that is unknown. lagging are those of
-	// them that lack records.
+	// quorum has the voters of the metadata quorum, or nil if they are unknown. lagging has the voters that are behind.
 	quorum, lagging []int32
-	unlisted        bool                            // a node that follows the metadata is not in nodes
+	unlisted        bool                            // a metadata voter or observer is missing from nodes
 	headless        bool                            // the metadata has no leader
 	undecided       map[int32]string                // metadata changes that may still take place, by node (listUndecided)
 	bytes           map[record.TopicPartition]int64 // the size of a partition's largest replica
@@ -67,7 +66,7 @@ type Overview struct {
 	links     []Link
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
-	Paused  bool // partitions do not move by themselves
+	Paused  bool // automatic partition balancing is paused
 }
 
 // Node is a node of the cluster.
@@ -149,7 +148,7 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Not by kadm, whose maps cost seven times as much with 10,000 topics.
+	// kadm is bypassed, because its maps cost seven times as much with 10,000 topics.
 	all, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -208,9 +207,9 @@ func (o *Overview) topic(name string) *kmsg.MetadataResponseTopic {
 	return &o.topics[i]
 }
 
-// countAbandoned counts the replicas that only an earlier target of a move has named. Only the
-// disks show them, and their partitions may need them until the move ends. A cancelled move is not
-// listed, but it waits only for a replica that is not in sync.
+// countAbandoned adds to Node.Replicas the replicas that belonged only to a reassignment target that has since been
+// replaced. Only DescribeLogDirs shows them, and their partitions may need them until the reassignment ends. A
+// cancelled reassignment is not listed, but it stays unfinished only while a replica is out of sync.
 func (o *Overview) countAbandoned() {
 	for _, n := range o.nodes {
 		for _, held := range o.held[n.ID] {
@@ -240,11 +239,12 @@ func (o *Overview) Holds(node int32) bool {
 var ErrOneAddress = errors.New("this address shows the cluster as one node (single-endpoint mode), so the other nodes " +
 	"and their replicas are not checked: use the console, or a listener without that mode")
 
-// OneAddress says whether several nodes are shown as one. A single node always leads its metadata.
+// OneAddress reports whether the listener presents several nodes as one (single-endpoint mode). A real single node
+// always leads its metadata, so a missing leader also reveals this mode.
 func (o *Overview) OneAddress() bool { return len(o.nodes) == 1 && (o.unlisted || o.headless) }
 
-// findHidden finds out whether the disks hold topics that the user may not describe, and counts
-// their replicas. A topic that the list lacks may also have been created or deleted meanwhile.
+// findHidden finds out whether the disks hold topics that the user may not describe, and counts their replicas. A topic
+// that is missing from o.topics may also have been created or deleted meanwhile.
 func (o *Overview) findHidden(ctx context.Context, cl *kgo.Client) error {
 	replicas, unlisted := map[int32]int{}, map[string]int32{}
 	for id, topics := range o.held {
@@ -280,6 +280,7 @@ func (s *Cluster) Nodes(ctx context.Context) ([]*Node, error) {
 	return o.nodes, err
 }
 
+// ListNodes fills in the cluster id, the nodes, their health and their listener gaps in o.
 func (s *Cluster) ListNodes(ctx context.Context, o *Overview) error {
 	resp, err := describeCluster().RequestWith(ctx, s.Client)
 	if err == nil {
@@ -374,7 +375,7 @@ func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
 	return undecidedIn(*cmp.Or(resp.ErrorMessage, new(string)))
 }
 
-// quorumLag is how many entries of the metadata a voter may lack: some are always on their way.
+// quorumLag is how many metadata log entries a voter may lack without counting as lagging. Some are always in flight.
 const quorumLag = 10
 
 func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
@@ -384,7 +385,7 @@ func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 	o.addDisks(s.Client.RequestSharded(ctx, req))
 }
 
-// addDisks takes the nodes' answers to DescribeLogDirs.
+// addDisks stores the nodes' responses to DescribeLogDirs.
 func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 	o.held = map[int32][]kmsg.DescribeLogDirsResponseDirTopic{}
 	for _, shard := range shards {
@@ -463,7 +464,7 @@ func (s *Cluster) listNodeConfigs(ctx context.Context, o *Overview) {
 	o.addNodeConfigs(s.Client.RequestSharded(ctx, req))
 }
 
-// addNodeConfigs takes the nodes' answers to DescribeConfigs.
+// addNodeConfigs stores the nodes' responses to DescribeConfigs.
 func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 	answered := map[string]bool{}
 	for _, shard := range shards {
@@ -503,8 +504,7 @@ func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 	}
 }
 
-// Configure changes a config of a broker, or of all brokers if name is empty. A nil value takes it
-// back.
+// Configure sets a config of one broker, or of all brokers if broker is empty. A nil value unsets the config.
 func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
@@ -519,8 +519,8 @@ func (s *Cluster) Configure(ctx context.Context, broker, name string, value *str
 			return err
 		}
 	}
-	// Any node takes the request. The client would send it to the broker that it is about, which
-	// may be down.
+	// Any node accepts the request. By default the client would send it to the broker being configured, which may be
+	// down.
 	for _, b := range s.Client.DiscoveredBrokers() {
 		resp, err := req.RequestWith(ctx, b)
 		if err != nil {

@@ -15,13 +15,13 @@ type PasswordMatch int
 
 // The results of ComparePassword.
 const (
-	// PasswordUnknown is the answer of release 0.4.0, and that to a client which may not change the password.
+	// PasswordUnknown is the result if the node runs release 0.4.0, or if the client may not change the password.
 	PasswordUnknown PasswordMatch = iota
 	PasswordSame
 	PasswordDiffers
 )
 
-// ComparePassword asks whether all of a user's credentials have a password, which it does not send.
+// ComparePassword asks whether all of a user's SCRAM credentials match a password. It does not send the password.
 func (s *Cluster) ComparePassword(ctx context.Context, user, password string) (PasswordMatch, error) {
 	stored, err := s.askPassword(ctx, user, adminapi.PasswordQuery{})
 	if err != nil || len(stored) == 0 {

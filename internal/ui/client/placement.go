@@ -143,9 +143,9 @@ func (r Move) Progress() string {
 	return fmt.Sprintf("%d%% of %s", r.Copied*100/r.Bytes, Size(r.Bytes))
 }
 
-// Stoppable returns the reason why a node, or any node if it is -1, should not be stopped now. remarks
-// lists problems that waiting does not solve. If the node looks safe to stop but hidden topics could
-// change that, the error is ErrPartial.
+// Stoppable returns the reason why a node, or any node if node is -1, should not be stopped now. remarks lists problems
+// that waiting does not solve. If the node looks safe to stop but hidden topics could change that, the error is
+// ErrPartial.
 func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err error) {
 	if node >= 0 && o.node(node) == nil && !o.OneAddress() {
 		return "", nil, fmt.Errorf("the cluster has no node %d", node)
@@ -176,7 +176,7 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 		if !n.Up && n.ID != node {
 			return fmt.Sprintf("node %d can't be reached", n.ID), nil, nil
 		}
-		// Without a node the caller may be a startup probe, which must not wait for a degraded node.
+		// If no node is given, the caller may be a startup probe, which must not wait for a degraded node.
 		if node >= 0 && n.ID != node && n.Degraded != nil && n.Degraded.ProbationMillis == 0 {
 			return fmt.Sprintf("node %d is degraded", n.ID), nil, nil
 		}

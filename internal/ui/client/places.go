@@ -18,7 +18,7 @@ type PartitionPosition struct {
 	Partition int32
 	Log       Extent
 	At        int64
-	Inside    bool // false if the log ends before the position; at is then the end of the log
+	Inside    bool // false if the log ends before the position; At is then the end of the log
 }
 
 // Safe reports whether a command can delete or skip everything before the resolved offset without doing
@@ -43,8 +43,8 @@ func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []
 	return found, found.Check(PartitionPosition.Safe)
 }
 
-// Lookup is resolve without the check for positions beyond the end of a log. An offset that can't
-// be looked up is an error.
+// Lookup is Resolve without the check for positions beyond the end of a log. An offset that can't be looked up is an
+// error.
 func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []int32) (TopicPosition, error) {
 	now := s.now()
 	pos, err := ParsePosition(text, now)
@@ -58,8 +58,8 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 	if err != nil {
 		return TopicPosition{}, err
 	}
-	// Look up the ends before the offsets by time: a record that is written in between then lies
-	// behind the end, and is left alone.
+	// Look up the ends before the offsets by time: a record that is written in between then lies beyond the end, and is
+	// left alone.
 	ends, err := offsets(ctx, topic, only(partitions, s.Admin.ListEndOffsets))
 	if err != nil {
 		return TopicPosition{}, err
@@ -111,8 +111,8 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 // lister looks up one kind of offset in all partitions of topics.
 type lister func(ctx context.Context, topics ...string) (kadm.ListedOffsets, error)
 
-// only restricts a lookup in one topic to some partitions, so that the failures of the others do
-// not count. No partitions stand for all.
+// only restricts a lookup in one topic to some partitions, so that the failures of the others do not count. An empty
+// list selects all partitions.
 func only(partitions []int32, list lister) lister {
 	if len(partitions) == 0 {
 		return list

@@ -26,7 +26,7 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 		passes, wait := false, patience
 		listed.Each(func(o kadm.ListedOffset) {
 			passes = passes || kerr.IsRetriable(o.Err)
-			if o.Partition < 0 { // of the topic
+			if o.Partition < 0 { // the error concerns the whole topic
 				wait = min(patience, topicWait)
 			}
 		})

@@ -43,8 +43,8 @@ func (k QuotaKind) Format(v float64) string {
 // quotaTypes pairs the command-line names of quota entity types with Kafka's.
 var quotaTypes = []struct{ name, key string }{{"user", "user"}, {"client", "client-id"}, {"ip", "ip"}}
 
-// Entity identifies the clients of a quota: names by Kafka's types. A name that is null stands for
-// all clients without a quota of their own.
+// Entity identifies the clients to which a quota applies. It maps Kafka's entity types to names. A nil name is the
+// default entity, which stands for all clients without a quota of their own.
 type Entity map[string]*string
 
 // String writes the entity as users type it, for example user:ann,client:*.
@@ -81,7 +81,7 @@ func ParseEntity(s string) (Entity, error) {
 	return e, nil
 }
 
-// Quota has the limits of an entity on each node, by Kafka's names of the kinds.
+// Quota has the limits that each node applies to an entity, keyed by Kafka's quota names.
 type Quota struct {
 	Who    Entity             `json:"entity"`
 	Limits map[string]float64 `json:"quotas"`
@@ -142,8 +142,7 @@ func (k QuotaKind) Parse(text string) (float64, error) {
 	return float64(n), err
 }
 
-// SetQuotas changes quotas of an entity by Kafka's names of their kinds. A nil value removes one.
-// All are changed or none.
+// SetQuotas atomically changes an entity's quotas, which are keyed by Kafka's quota names. A nil value removes a quota.
 func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
 	return s.SetOrCheckQuotas(ctx, who, values, false)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Commands read fields, never messages. Nodes of release 0.4.0 lack some of those fields, and their
-// messages can't change any more. This file makes the fields from them, for answers without the
-// field. adminapi.BucketUsage.Answering does the same for the bucket.
+// Commands read structured fields of responses, and never parse message texts. Nodes of release 0.4.0 lack some of
+// those fields, but their message texts can't change any more. So this file derives the missing fields from the texts.
+// adminapi.BucketUsage.Answering does the same for object storage.
 
 // undecidedIn stands in for adminapi.UndecidedTag.
 func undecidedIn(message string) string {

@@ -13,7 +13,7 @@ import (
 
 // replicaFaults holds the nodes' reports about their failed replicas.
 type replicaFaults struct {
-	// byNode has an entry for each node that tells them. Earlier releases do not.
+	// byNode has an entry for each node that reports replica faults. Earlier releases do not.
 	byNode map[int32][]adminapi.Trouble
 	causes map[replicaOn]adminapi.Cause
 }
@@ -34,7 +34,7 @@ func (t *replicaFaults) recovering() bool {
 	return false
 }
 
-// add takes a node's answer.
+// add stores the replica faults from a node's DescribeLogDirs response.
 func (t *replicaFaults) add(node int32, resp *kmsg.DescribeLogDirsResponse) {
 	all, err := adminapi.Get[[]adminapi.Trouble](&resp.UnknownTags, adminapi.TroublesTag)
 	if err != nil {
@@ -51,16 +51,16 @@ func (t *replicaFaults) add(node int32, resp *kmsg.DescribeLogDirsResponse) {
 	}
 }
 
-// voteless are those of a partition's nodes that can't vote, by the reason.
+// voteless lists the nodes whose replicas can't vote in a partition's Raft group, by reason.
 type voteless struct {
 	down   []int32
 	closed []int32 // the replica returns once its node can open it
-	lost   []int32 // it does not return
+	lost   []int32 // the replica is lost or can't be trusted, and does not return
 }
 
 func (v voteless) all() []int32 { return slices.Concat(v.down, v.closed, v.lost) }
 
-// voteless looks at a partition's replicas on some nodes.
+// voteless returns those of the given nodes whose replica of a partition can't vote.
 func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v voteless) {
 	for _, id := range nodes {
 		switch n, cause := o.node(id), o.replicaFaults.causes[replicaOn{id, topic, partition}]; {
@@ -75,7 +75,7 @@ func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v vot
 	return v
 }
 
-// upgraded says whether the running nodes know how to heal an empty disk, and to recover.
+// upgraded reports whether the running nodes have a release that supports recovery, and rejoining with an empty disk.
 func (o *Overview) upgraded() bool {
 	return !slices.ContainsFunc(o.nodes, func(n *Node) bool {
 		_, tells := o.replicaFaults.byNode[n.ID]
@@ -127,7 +127,8 @@ func (o *Overview) checkReplicaFaults(j *checker, n *Node) {
 	o.checkDeadLetters(j, n)
 }
 
-// maxDeadLetterReasons is how many reasons for waiting dead letters get a fault of their own on a node.
+// maxDeadLetterReasons is how many causes of blocked dead-letter writes are reported separately for a node. The
+// remaining causes share one finding.
 const maxDeadLetterReasons = 5
 
 // checkDeadLetters adds a fault for each reason for which a node can't write dead letters.

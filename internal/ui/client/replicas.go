@@ -7,9 +7,9 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// MoreReplicas returns the moves that give each partition of a topic three replicas, if there are
-// nodes for them. Present replicas stay, and moving partitions are left out. A new replica
-// goes to another rack if possible, and there to the node with the fewest. id is the topic's.
+// MoreReplicas returns the moves that give each partition of a topic three replicas, if there are nodes for them.
+// Present replicas stay, and moving partitions are left out. A new replica goes to another rack if possible, and there
+// to the node with the fewest replicas. id is the topic id.
 func (o *Overview) MoreReplicas(topic string) (id [16]byte, rows []PlannedMove) {
 	t := o.topic(topic)
 	if t == nil {

@@ -98,13 +98,13 @@ type suggestion struct {
 	of     string
 }
 
-// forPartitions returns an advice that leads to the topic of the first of some partitions.
+// forPartitions returns a suggestion that links to the partitions page of the first partition's topic.
 func forPartitions(advice string, partitions Named) suggestion {
 	topic := partitions[0][:strings.LastIndexByte(partitions[0], '-')]
 	return suggestion{advice: advice, step: ShowPartitions, of: topic}
 }
 
-// forDisk returns an advice that leads to the retention of the largest topic on a node's disk.
+// forDisk returns a suggestion that links to the retention settings of the largest topic on a node's disk.
 func (o *Overview) forDisk(advice string, node int32) suggestion {
 	if topic := o.largest(node); topic != "" {
 		return suggestion{advice: advice + " The largest topic there is " + topic + ".", step: LowerRetention, of: topic}
@@ -126,7 +126,7 @@ type Report struct {
 	Links           []Link    `json:"links,omitempty"`
 }
 
-// Named collects the names of partitions, of which a line shows a few.
+// Named is a list of names, usually of partitions. It prints as the first three names and a count of the rest.
 type Named []string
 
 func (n Named) String() string {
@@ -143,7 +143,7 @@ func (n Named) usersFirst() {
 	slices.SortStableFunc(n, func(a, b string) int { return internal(a) - internal(b) })
 }
 
-// counted returns the number of names, and the words that follow for one or for several.
+// counted returns the number of names, followed by the singular or the plural phrase.
 func (n Named) counted(one, several string) string {
 	if len(n) == 1 {
 		return "1 " + one
@@ -269,8 +269,8 @@ func (o *Overview) checkDisks(j *checker) {
 	}
 }
 
-// checkRacks notices nodes without a rack beside others that have one: replicas are then spread over racks
-// that do not exist. It also notices mistyped racks for leaders.
+// checkRacks reports nodes that have no rack while others do, because replicas are then spread over racks that do not
+// exist. It also reports preferred leader racks that no node has.
 func (o *Overview) checkRacks(j *checker) {
 	for _, rack := range o.health.UnknownRacks {
 		j.note(suggestion{advice: "Correct leader.racks or default.leader.racks, which list the nodes' --rack with commas.", step: ShowNodes},

@@ -24,18 +24,19 @@ import (
 const RequeuedSuffix = ".requeued"
 
 const (
-	// bookmarkEvery is how many jobs a run repeats at most after it was killed.
+	// bookmarkEvery is the number of offsets between saves of the bookmark. If a run is killed, the next run requeues
+	// at most this many jobs a second time.
 	bookmarkEvery = 100
 	// maxSeenDeadLetters limits how many dead-letter records are remembered to detect duplicates.
 	maxSeenDeadLetters = 100_000
 )
 
-// Requeued counts the dead letters of a group that were not queued before.
+// Requeued is the result of Requeue. It counts a group's dead letters that no earlier run has requeued.
 type Requeued struct {
-	Letters string           `json:"letters"` // their topic
-	Jobs    map[string]int64 `json:"jobs"`    // that are queued again, by topic
-	// Gone counts the dead letters that have no copy of a job that was deleted, or name a topic that the group
-	// does not read.
+	Letters string           `json:"letters"` // the dead-letter topic
+	Jobs    map[string]int64 `json:"jobs"`    // the number of requeued jobs, by topic
+	// Gone counts the dead letters that can't be requeued: either the job was deleted and the dead letter holds no copy
+	// of it, or the group does not read the job's topic.
 	Gone int64 `json:"gone"`
 }
 
@@ -131,7 +132,7 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 		}
 		return err
 	}
-	if err := save(); err != nil { // No job is written without the permission for this.
+	if err := save(); err != nil { // Check that the user may move the bookmark before any job is written.
 		return err
 	}
 	err = r.Scan(ctx, Newest{Topic: r.Letters, Partitions: []int32{partition}, Before: map[int32]int64{partition: next},
@@ -162,7 +163,7 @@ func (r *requeuing) partition(ctx context.Context, partition int32, log Extent) 
 
 func (r *requeuing) bookmarkName() string { return r.group.Group + RequeuedSuffix }
 
-// steady returns a context for a step that Ctrl-C must not leave in doubt.
+// steady returns a context that ignores cancellation, so that Ctrl-C can't leave the outcome of a step unknown.
 func (r *requeuing) steady(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
 }

@@ -24,9 +24,9 @@ func (o *Overview) Conclusive() error {
 // Has says whether a node belongs to the cluster, whether it is up or not.
 func (o *Overview) Has(node int32) bool { return o.node(node) != nil }
 
-// Indispensable says what would lose its majority if a node stopped now, or returns "". The nodes in
-// leaving count as stopped. It leaves out what waiting can't help: a majority that is lost already,
-// and one that always needs the node, as that of a single replica does.
+// Indispensable describes the partitions, or the metadata quorum, that would lose their majority if node stopped now.
+// It returns "" if there are none. The nodes in leaving count as stopped. It ignores cases in which waiting does not
+// help: the majority is already lost, or it always needs the node, as with a single replica.
 func (o *Overview) Indispensable(node int32, leaving ...int32) string {
 	away := slices.Concat(leaving, []int32{removedNode})
 	for _, n := range o.nodes {
@@ -59,7 +59,7 @@ func (o *Overview) Indispensable(node int32, leaving ...int32) string {
 	return ""
 }
 
-// Rollout is a change of a StatefulSet whose pods have their nodes' ids as numbers.
+// Rollout is a change to a Kubernetes StatefulSet in which each pod's ordinal is its node id.
 type Rollout struct {
 	// Nodes is the number of pods afterwards. Those with higher numbers stop at once.
 	Nodes int32
@@ -72,7 +72,7 @@ type Rollout struct {
 type Objection struct {
 	// Text has the reason and the suggested action.
 	Text string
-	// Passing says that the reason may go away by itself.
+	// Passing means that the reason may be transient.
 	Passing bool
 }
 
@@ -115,8 +115,8 @@ func (o *Overview) Against(r Rollout) *Objection {
 	return nil
 }
 
-// AgainstBlindly is Overview.Against for a client that gets no overview, as with a wrong password. It
-// only knows which of the nodes 1, 2 and so on are up. It does not defend a majority that is lost.
+// AgainstBlindly is Overview.Against for a client that gets no overview, as with a wrong password. It only knows which
+// of the nodes 1, 2 and so on are up. It does not object if the majority is already lost.
 func (r Rollout) AgainstBlindly(up []bool) *Objection {
 	var count, highest int32
 	for i, isUp := range up {
@@ -136,7 +136,8 @@ func secondDown(down, next int32) *Objection {
 		"Bring node %[1]d back first", down, next)}
 }
 
-// againstLeaving objects if a rollout leaves a node without a pod too early.
+// againstLeaving objects if a rollout deletes the pod of a node that is not drained, or restarts pods while a stopped
+// node without a pod is still a member of the cluster.
 func againstLeaving(n *Node, r Rollout) *Objection {
 	switch {
 	case n.ID <= r.Nodes:

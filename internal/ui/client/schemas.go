@@ -24,8 +24,7 @@ const SchemasTopic = "_schemas"
 // maxParsed bounds the texts of the parsed schemas that a Registry keeps, in bytes.
 const maxParsed = 4 * schema.MaxText
 
-// Registry has the schemas that stand in SchemasTopic. The zero value has none. It is not safe for
-// concurrent use.
+// Registry has the schemas that are stored in SchemasTopic. The zero value has none. It is not safe for concurrent use.
 type Registry struct {
 	catalog.Catalog
 	topic       kadm.TopicID
@@ -130,8 +129,8 @@ func (p Part) Framed(r *kgo.Record) (id SchemaID, framed []byte, ok bool) {
 	return id, framed, false
 }
 
-// Find returns the version that a record names, nil if there is none. An id is of the first context
-// that has it under the record's subject, or else of the default one.
+// Find returns the version that a record names, nil if there is none. An id is resolved in the first schema context
+// that has it under the record's subject, or else in the default context.
 func (g *Registry) Find(id SchemaID) *catalog.Version {
 	found := g.ByGUID(id.GUID)
 	if id.GUID == "" {
@@ -146,7 +145,8 @@ func (g *Registry) Find(id SchemaID) *catalog.Version {
 	return found[0]
 }
 
-// Named returns the latest version of a subject, or one with an id, nil if there is none.
+// Named returns the latest version of the subject name or, failing that, a version whose schema id is name. It returns
+// nil if there is neither.
 func (g *Registry) Named(name string) *catalog.Version {
 	v := g.Latest(catalog.Qualify("", name))
 	if id, err := strconv.ParseInt(name, 10, 32); v == nil && err == nil {

@@ -36,7 +36,8 @@ func riskStatuses(partitions []PartitionLag) (statuses []string) {
 	return statuses
 }
 
-// Waiting says how many jobs of a share group wait for their time or key. It is empty if none does.
+// Waiting describes how many jobs of a share group wait for their delivery time, or for an earlier job with the same
+// key. It returns "" if no job waits.
 func (d GroupDetail) Waiting() string {
 	var scheduled, blocked int64
 	for _, p := range d.Partitions {
@@ -62,7 +63,8 @@ func (s *Cluster) OrderWarnings(ctx context.Context, topic string) (warnings []s
 	return warnings
 }
 
-// NoteUnkept names the topics in which a change of a group's share.keep.unfinished keeps nothing yet.
+// NoteUnkept emits a note for each topic whose jobs a group's new share.keep.unfinished does not yet protect from
+// retention, because the topic does not exist or the group has not read it.
 func (s *Cluster) NoteUnkept(ctx context.Context, group string, changes []kadm.AlterConfig) {
 	i := slices.IndexFunc(changes, func(c kadm.AlterConfig) bool { return c.Name == config.ShareKeep && c.Value != nil })
 	if i < 0 {

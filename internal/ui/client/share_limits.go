@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// queueLimits explains the bounds that keep records from a share group, by the names of share.Limit.
+// queueLimits explains the limits that hold back delivery to a share group, by the names of share.Limit.
 var queueLimits = map[string]string{
 	"locks":   "the workers hold as many jobs as " + config.ShareMaxLocks + " allows. If that persists, have them acknowledge sooner, or raise it",
 	"retries": "too many jobs wait for a retry, so only the oldest are delivered. Fix the cause of the failures, or lower " + config.ShareRedeliveryDelay,

@@ -136,7 +136,7 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 	return d
 }
 
-// shareOffsets returns the starts of a share group in the form of committed offsets.
+// shareOffsets returns the start offsets of a share group in the form of committed offsets.
 func (s *Cluster) shareOffsets(ctx context.Context, group string) (kadm.OffsetResponses, error) {
 	all, err := s.Admin.DescribeShareGroupOffsets(ctx, group)
 	out := kadm.OffsetResponses{}
@@ -159,7 +159,7 @@ func (s *Cluster) setStarts(ctx context.Context, group string, starts kadm.Offse
 	return out, err
 }
 
-// shareReaders returns those of the share groups that have a start in a topic.
+// shareReaders returns those of the share groups that have a start offset in a topic.
 func (s *Cluster) shareReaders(ctx context.Context, groups []Group, topic string, partitions []int32) (out []Reader) {
 	req, states := kmsg.NewPtrDescribeShareGroupOffsetsRequest(), map[string]string{}
 	for _, g := range groups {

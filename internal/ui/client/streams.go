@@ -105,7 +105,7 @@ func (g streamsGroup) asConsumers(coordinator int32) kadm.DescribedConsumerGroup
 
 // detail adds statuses and tasks to the description of asConsumers.
 func (g streamsGroup) detail(d GroupDetail) GroupDetail {
-	if d.Type = StreamsGroup; g.ErrorMessage != nil { // That is where a node puts them.
+	if d.Type = StreamsGroup; g.ErrorMessage != nil { // Nodes send the statuses in the error message.
 		d.Statuses = strings.FieldsFunc(*g.ErrorMessage, func(r rune) bool { return r == '\n' })
 	}
 	rows, lags, assigned := d.Partitions, map[record.TopicPartition]int64{}, map[string]int{}

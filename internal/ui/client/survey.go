@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A page must not wait for a partition without a leader, nor fail with it, as the client's own
-// lookups of offsets do. A survey asks each leader by itself, and has an error for each partition.
+// A survey looks up offsets by asking each leader separately, and keeps an error for each partition. The client
+// library's own lookups wait for a leaderless partition or fail because of it, which a console page must not do.
 
 const (
 	// electionWait is how long a survey waits for partitions that have just lost their leader.
@@ -36,7 +36,7 @@ type Survey struct {
 	Starts, Ends kadm.ListedOffsets
 }
 
-// survey asks once.
+// survey looks up the start and end offsets of topics, without retrying.
 func (s *Cluster) survey(ctx context.Context, names ...string) (v Survey, err error) {
 	if v.Topics, err = s.Admin.ListTopicsWithInternal(ctx, names...); err == nil {
 		var both sync.WaitGroup
@@ -47,8 +47,8 @@ func (s *Cluster) survey(ctx context.Context, names ...string) (v Survey, err er
 	return v, err
 }
 
-// SurveyTopic looks up the offsets of a topic. It waits a moment for some partitions, or for all,
-// and returns those of them that can't be read.
+// SurveyTopic looks up the offsets of a topic. It retries briefly while any of the given partitions can't be read, and
+// returns the partitions that still fail in unread. An empty list selects all partitions.
 func (s *Cluster) SurveyTopic(ctx context.Context, name string, partitions []int32) (v Survey, unread Unread, err error) {
 	const pause = 100 * time.Millisecond
 	for began, tries := time.Now(), 1; ; tries++ {
@@ -76,7 +76,7 @@ func (s *Cluster) SurveyTopic(ctx context.Context, name string, partitions []int
 // Unread has the partitions of a topic that can't be read, with the causes.
 type Unread map[int32]error
 
-// String describes them in a sentence, which is empty if there are none.
+// String describes the unreadable partitions in a sentence, which is empty if there are none.
 func (u Unread) String() string {
 	if len(u) == 0 {
 		return ""
@@ -99,7 +99,7 @@ func (u Unread) String() string {
 // ErrUnread is wrapped by the error of an answer that would lack partitions.
 var ErrUnread = errors.New("the result would be incomplete")
 
-// Err returns an error if there are any, for answers that can't say what they lack.
+// Err returns an error if any partition is unreadable. It is for callers whose output can't be marked as incomplete.
 func (u Unread) Err() error {
 	if len(u) == 0 {
 		return nil
@@ -154,14 +154,14 @@ func (s *Cluster) askLeaders(ctx context.Context, topics kadm.TopicDetails, mill
 	return out
 }
 
-// Marks are the peculiarities of a topic.
+// Marks are the notable properties of a topic: whether it is compacted or under-replicated.
 type Marks struct {
 	Compacted bool
 	// UnderReplicated counts the partitions that lack a replica, as Report does.
 	UnderReplicated int
 }
 
-// MarksOf returns the marks of some topics, as far as the cluster tells the user.
+// MarksOf returns the Marks of the named topics. It omits what the cluster does not report to this user.
 func (s *Cluster) MarksOf(ctx context.Context, names ...string) map[string]Marks {
 	out := map[string]Marks{}
 	if len(names) == 0 {

@@ -39,7 +39,7 @@ func sendTagged[T any](ctx context.Context, s *Cluster, req *kmsg.IncrementalAlt
 	if err != nil || len(cluster.Brokers) == 0 {
 		return nil, cmp.Or(err, missing)
 	}
-	// The client itself sends a request without resources to no broker.
+	// The broker is chosen here, because the client would not send a request without resources to any broker.
 	resp, err := req.RequestWith(ctx, s.Client.Broker(int(cluster.Brokers[0].NodeID)))
 	if err != nil {
 		return nil, err

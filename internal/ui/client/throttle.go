@@ -24,8 +24,8 @@ const (
 	followerReplicas = "follower.replication.throttled.replicas"
 )
 
-// ParseRate reads the throttle, and tells the user how many bytes a unit has that other programs
-// count differently.
+// ParseRate parses a throttle rate in bytes per second. If programs disagree on the size of the unit, a note tells the
+// user how many bytes it stands for.
 func (s *Cluster) ParseRate(text string) (int64, error) {
 	text = strings.TrimSuffix(strings.TrimSpace(text), "/s")
 	s.Note(config.SayBytes(text))
@@ -46,7 +46,7 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	if err != nil {
 		return err
 	}
-	pairs := map[string]*[2]map[string]bool{} // by topic: those that send, those that receive
+	pairs := map[string]*[2]map[string]bool{} // by topic: the sending replicas, and the receiving replicas
 	for _, r := range slices.Concat(before, rows) {
 		p := pairs[r.Topic]
 		if p == nil {

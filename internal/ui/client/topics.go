@@ -33,7 +33,7 @@ type Topic struct {
 // Topics lists the topics that the user may see, by name. Internal topics are left out unless
 // internal is set.
 func (s *Cluster) Topics(ctx context.Context, internal bool) ([]Topic, error) {
-	// Not by kadm, whose maps cost seven times as much with 10,000 topics.
+	// kadm is bypassed, because its maps cost seven times as much with 10,000 topics.
 	resp, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, s.Client)
 	if err != nil {
 		return nil, err
@@ -60,7 +60,7 @@ func newTopic(t *kmsg.MetadataResponseTopic) Topic {
 	return row
 }
 
-// Topic returns the topic that has a name now, not one that the client remembers.
+// Topic looks up a topic by name, bypassing the client's metadata cache.
 func (s *Cluster) Topic(ctx context.Context, name string) (Topic, error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &name}}
@@ -85,7 +85,7 @@ func (t *Topic) id() (id [16]byte, err error) {
 	return id, nil
 }
 
-// DeleteTopic deletes a topic, unless it is gone. Another one of the same name stays.
+// DeleteTopic deletes a topic by its id, so that a newer topic of the same name is not affected.
 func (s *Cluster) DeleteTopic(ctx context.Context, t Topic) error {
 	id, err := t.id()
 	if err != nil {

@@ -105,7 +105,7 @@ func (s *Cluster) DescribeTransaction(ctx context.Context, id string) (Transacti
 
 // Fence begins a new instance of a producer, which aborts the open transaction of the earlier one.
 func (s *Cluster) Fence(ctx context.Context, id string) error {
-	d, err := s.DescribeTransaction(ctx, id) // a new id must not be made by mistake
+	d, err := s.DescribeTransaction(ctx, id) // InitProducerID would create an unknown id
 	if err != nil {
 		return fmt.Errorf("transactional id %s: %w", id, err)
 	}

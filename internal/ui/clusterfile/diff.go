@@ -21,12 +21,12 @@ import (
 type Options struct {
 	// Prune removes what the file lacks.
 	Prune bool
-	// AllowDataLoss lets Prune also remove a group's delay and order.
+	// AllowDataLoss lets Prune also remove a group's delivery delay and key ordering.
 	AllowDataLoss bool
 }
 
-// Diff returns the plan that makes a cluster match a file. Only with Prune does it remove anything,
-// and never a topic. The error names the lines that the cluster can't follow.
+// Diff returns the plan that makes a cluster match a file. Only with Prune does it remove anything, and never a topic.
+// The error names the lines that can't be applied.
 func Diff(f *File, s *State, opts Options) (*Plan, error) {
 	d := differ{Options: opts, file: f, state: s, next: s.defaults}
 	d.Notes = slices.Clone(f.notes)
@@ -76,12 +76,12 @@ func (d *differ) prunes(what string) bool {
 	return d.Prune
 }
 
-// managedElsewhere reports whether moves of partitions or the registry set a config.
+// managedElsewhere reports whether a config is managed by partition reassignments or by the schema registry.
 func managedElsewhere(name string) bool {
 	return strings.Contains(name, ".replication.throttled.") || name == config.RegistryMark
 }
 
-// protecting are the configs whose removal could open the cluster, or lock its administrators out.
+// protecting are the configs whose removal could leave the cluster unsecured, or lock its administrators out.
 var protecting = []string{config.AuthorizerMode, config.SuperUsers, config.SASLMechanisms, config.AllowWithoutACL}
 
 // after returns the configs that a resource will have.
@@ -219,7 +219,8 @@ func (d *differ) configureGroup(g configured, have map[string]string) {
 	next := d.after(have, g.configs)
 	losses := dataloss.Group(have, next)
 	if len(dataloss.KeptLonger(next, have)) > 0 {
-		// The same file may lower the retention that has kept these jobs so far.
+		// The config that retains unfinished jobs is changed in an earlier phase, because the same file may lower the
+		// topic retention that has kept these jobs so far.
 		var keep, kept map[string]string
 		keep, g.configs = split(g.configs, config.ShareKeep)
 		kept, have = split(have, config.ShareKeep)
@@ -228,7 +229,7 @@ func (d *differ) configureGroup(g configured, have map[string]string) {
 	d.alter(limiting, groupOwner, g, have, losses)
 }
 
-// split parts one config from the rest.
+// split separates one config from the rest.
 func split(configs map[string]string, name string) (one, rest map[string]string) {
 	if value, ok := configs[name]; ok {
 		one = map[string]string{name: value}

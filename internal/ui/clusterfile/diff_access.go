@@ -19,7 +19,8 @@ import (
 // perRequest bounds the ACLs in one request.
 const perRequest = 500
 
-// mayAlter stands in for the dry run that the requests about users, ACLs and moves lack.
+// mayAlter checks that the user has the alter permission on the cluster. It replaces a dry run for the requests about
+// users, ACLs and reassignments, which have none.
 func (c *Cluster) mayAlter(ctx context.Context) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
@@ -102,7 +103,7 @@ func (d *differ) diffACLs() {
 		d.fail(d.file.sections[aclsSection], "%s would lose alter on the cluster, and could not undo that: "+
 			"allow it in the file, or apply the file as another user", self)
 	}
-	// Denials come first and go last, so that no client has more rights in between. Deny sorts before Allow.
+	// Deny ACLs are added first and removed last, so that no client temporarily gains rights. Deny sorts before Allow.
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) })
 	slices.SortStableFunc(surplus, func(a, b auth.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
 	d.changeACLs(granting, add, missing, (*Cluster).CreateACLs)
@@ -112,8 +113,8 @@ func (d *differ) diffACLs() {
 	}
 }
 
-// pruneDormantACLs deals with the ACLs that a cluster has kept while they were off. It lists them only
-// once they are on again.
+// pruneDormantACLs handles the ACLs that stayed stored while authorization was off. The cluster lists them only after
+// authorization is turned on again.
 func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
 	if !d.Prune {
 		if d.state.defaults.Cluster[config.AuthorizerMode] == config.AuthorizerOff {
@@ -148,8 +149,8 @@ func locksOut(who auth.Principal, have, added, removed []auth.ACL) bool {
 	return administers(who, before) && !administers(who, before.With(added, removed))
 }
 
-// administers reports whether ACLs allow a principal alter on the cluster from any address. A client
-// does not know the address that the cluster sees.
+// administers reports whether ACLs allow a principal alter on the cluster from at least one address. A client does not
+// know the address that the cluster sees.
 func administers(who auth.Principal, acls *auth.ACLs) bool {
 	policy := auth.Policy{ACLs: acls}
 	for a := range acls.Unsorted(auth.Everything) {

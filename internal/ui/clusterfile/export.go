@@ -71,7 +71,7 @@ func mappingNode() *yaml.Node { return &yaml.Node{Kind: yaml.MappingNode} }
 
 func listNode() *yaml.Node { return &yaml.Node{Kind: yaml.SequenceNode} }
 
-// textNode quotes every text that a reader could take for something else, as Helm does with off.
+// textNode returns a string node. It is quoted if a YAML parser could read it as another type, as Helm does with off.
 func textNode(text string) *yaml.Node {
 	var n yaml.Node
 	_ = n.Encode(text) // Every string can be encoded.

@@ -3,6 +3,11 @@
 //
 // Parse reads the files, Cluster.Read reads the cluster, and Diff compares the two without I/O. The
 // resulting Plan is then validated and executed. Export writes a file that matches the cluster.
+//
+// A step is one request of a plan, and phases determine the order of the steps. To prune is to remove from the cluster
+// what the file does not list. A loss is data that a config change would delete, as package dataloss defines it. A
+// topic's own configs are its overrides, and the defaults are the broker configs that it otherwise inherits. A move is
+// a partition reassignment, and a job is a record that a share group consumes.
 package clusterfile
 
 import (
@@ -26,7 +31,7 @@ var sections = []string{clusterSection, topicsSection, groupsSection, usersSecti
 
 // File is the content of one or more files.
 type File struct {
-	// sections has those that are present. The others are neither compared nor pruned.
+	// sections has the sections that are present. The others are neither compared nor pruned.
 	sections map[string]location
 	cluster  configured
 	topics   []topic
@@ -83,13 +88,13 @@ var resourceKeys = map[auth.ResourceType]string{
 	auth.DelegationToken: "delegation-token", auth.UserResource: "user-resource",
 }
 
-// entityKeys say whose quota it is. They are Kafka's types of entities.
+// entityKeys are Kafka's quota entity types, which are also the YAML keys that name a quota's clients.
 var entityKeys = []string{"user", "client-id", "ip"}
 
 // defaultName stands for all clients without a quota of their own, as in Kafka's tools.
 const defaultName = "<default>"
 
-// entityName identifies an entity. Unlike its String method, it tells the default from the name *.
+// entityName identifies an entity. Unlike Entity.String, it distinguishes the default entity from the name *.
 func entityName(e client.Entity) string {
 	text := ""
 	for _, key := range entityKeys {

@@ -17,14 +17,15 @@ var advisory = []string{
 // keptByPrune are the configs that pruning removes only with AllowDataLoss, if that loses data.
 var keptByPrune = []string{config.ShareDeliveryDelay, config.ShareOrder}
 
-// passage says when a topic's own configs change, and which configs then delete records.
+// passage is the transition of a topic to its new effective configs. when is the phase in which the topic's overrides
+// change. byOwn has the losses that the overrides cause, and byDefault the losses that the new defaults cause.
 type passage struct {
 	when             phase
 	byOwn, byDefault dataloss.Losses
 }
 
-// passage chooses whether a topic's configs change before or after the defaults. The topic must lose
-// nothing between the two changes either.
+// passage chooses whether a topic's overrides change before or after the broker defaults. It picks the order with fewer
+// losses, because records can also be deleted between the two changes.
 func (d *differ) passage(have, next map[string]string) passage {
 	start := d.state.defaults.Topic(have)
 	end := dataloss.Topic(start, d.next.Topic(next))
@@ -69,8 +70,8 @@ func (d *differ) lossesByDefaults() dataloss.Losses {
 	return dataloss.Brokers(d.state.defaults, d.next, topics)
 }
 
-// warnOfOtherBrokers warns of the losses that are not among the known ones, because the broker that
-// described the topics overrides the cluster-wide config.
+// warnOfOtherBrokers warns of losses on brokers that follow a changed cluster-wide config. Such losses are missing from
+// known if the broker that described the topics has its own override of that config.
 func (d *differ) warnOfOtherBrokers(known dataloss.Losses) {
 	state := *d.state
 	state.defaults.Broker = nil

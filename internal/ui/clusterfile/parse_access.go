@@ -37,7 +37,8 @@ func (p *parser) password(n *yaml.Node) string {
 		return ""
 	}
 	if variable := from["env"]; variable != "" {
-		// A secret that was made from a file gives the same password as that file.
+		// The line break is trimmed, so that a variable that was filled from a file yields the same password as the
+		// file.
 		password := strings.TrimRight(p.secrets.Getenv(variable), "\r\n")
 		if password == "" {
 			p.fail(n, "the variable %s is empty or not set", variable)
@@ -112,8 +113,8 @@ func (p *parser) operations(n *yaml.Node) (all []auth.Operation) {
 	return all
 }
 
-// resources reads those of an ACL. Without the key prefix, a name that ends in * is a prefix, as on
-// the command line.
+// resources reads the resources of an ACL. Without the key "prefix", a name that ends in * is a prefix, as on the
+// command line.
 func (p *parser) resources(fields map[string]*yaml.Node) (all []auth.Resource) {
 	pattern := auth.Literal
 	if p.boolean(fields["prefix"]) {

@@ -67,8 +67,8 @@ const (
 	inheriting // Topics are created, or return to the defaults, once those are final.
 	resizing
 	limiting // Groups may name new topics, and quotas may slow this client.
-	revoking // Later steps could have needed a permission that goes.
-	ownLogin // No new connection can log in afterwards.
+	revoking // Permissions are removed late, because earlier steps may need them.
+	ownLogin // This client's password changes last, because it can't reconnect afterwards.
 )
 
 // step is one request. With dry it changes nothing, and only asks whether it would be accepted.
@@ -90,7 +90,7 @@ func (s step) send(ctx context.Context, c *Cluster, dry bool) error {
 
 // Plan has the steps that make a cluster match a file.
 type Plan struct {
-	// Notes are remarks that are no differences.
+	// Notes are informational messages that do not describe a change.
 	Notes []string
 	// Warnings name the losses of changes that need no flag.
 	Warnings []string

@@ -29,9 +29,9 @@ type Cluster struct {
 type State struct {
 	cluster map[string]string
 	topics  map[string]topicState
-	// hidden is how many topics' configs the user may not see. It is known if cluster is.
+	// hidden counts the topics whose configs the user may not see. It is set only if the cluster section was read.
 	hidden int
-	// defaults has the broker configs behind the topics' own, as one node sees them.
+	// defaults has the broker configs from which topics inherit, as one node sees them.
 	defaults config.Layers
 	groups   map[string]map[string]string
 	users    map[string]client.PasswordMatch
@@ -186,7 +186,7 @@ func (c *Cluster) readSuperUsers(ctx context.Context, _ *File, s *State) error {
 	s.super = map[auth.Principal]bool{}
 	err := c.DescribeEachBroker(ctx, func(_ string, all client.Described) { addSuperUsers(all, s.super) })
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		return nil // Such a user is no super user, so the cluster does not let it delete one.
+		return nil // This user is not a super user, so the cluster would not let it delete a super user.
 	}
 	return err
 }

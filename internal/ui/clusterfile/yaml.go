@@ -62,7 +62,7 @@ func (r *reader) failSyntax(line int, err error) {
 // misaligned matches the errors in which the library names the start of a block, and not the wrong line.
 var misaligned = regexp.MustCompile(`did not find expected (key|'-' indicator)`)
 
-// documents returns the top of each document in a file.
+// documents returns the root node of each document in a file.
 func (r *reader) documents(raw []byte) []*yaml.Node {
 	tops, err := decode(raw)
 	switch {
@@ -88,7 +88,7 @@ func decode(raw []byte) (tops []*yaml.Node, err error) {
 	}
 }
 
-// firstLineWith returns how many of a file's lines it takes to get the whole file's error.
+// firstLineWith locates a YAML error. It returns the smallest number of leading lines that reproduces the error.
 func firstLineWith(whole error, raw []byte) int {
 	lines := slices.Collect(bytes.Lines(raw))
 	return sort.Search(len(lines), func(count int) bool {
@@ -156,7 +156,7 @@ func (r *reader) list(n *yaml.Node) (items []*yaml.Node) {
 	return items
 }
 
-// text returns a single value as it is written, so that the names 007 and no stay what they are.
+// text returns a scalar as it is written, so that names such as "007" and "no" do not become a number or a boolean.
 func (r *reader) text(n *yaml.Node) string {
 	if n.Kind != yaml.ScalarNode || absent(n) {
 		r.fail(n, "expected one value")

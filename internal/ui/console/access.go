@@ -19,7 +19,8 @@ type accessPage struct {
 	pager
 	Operations, Kinds []string
 	MoreUsers         int // that the page does not list
-	// The question, and its answers. The first answer is for all addresses that no other one names.
+	// Who, Op, Kind and Name are the user, operation and resource of a permission check, and Answers are its results.
+	// The first result applies to all client addresses that no other result names.
 	Who, Op, Kind, Name string
 	Answers             []accessDecision
 }
@@ -127,7 +128,7 @@ func setMode(r *request) (string, error) {
 	return "/access", r.Configure(r.ctx, "", config.AuthorizerMode, &mode)
 }
 
-// answer decides as the brokers do, by the same rules.
+// answer runs the page's permission check with the same authorization rules that brokers use.
 func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 	op, err := auth.ParseOperation(p.Op)
 	if err != nil {

@@ -15,8 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// aclOf reads an ACL from a form. In a form without a pattern, a name that ends in * stands for all
-// names that begin so.
+// aclOf reads an ACL from a form. In a form without a pattern, a name that ends in * is a prefix pattern.
 func aclOf(r *request) (auth.ACL, error) {
 	a := auth.ACL{Principal: auth.Principal(r.FormValue("who")), Host: cmp.Or(r.FormValue("host"), auth.Wildcard), Permission: auth.Allow,
 		Resource: auth.Resource{Type: kindOf(r.FormValue("kind")), Name: r.FormValue("name"), Pattern: auth.Literal}}
@@ -87,7 +86,7 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 	return a, p, nil
 }
 
-// effects adds the permissions that a change of one rule gives and takes.
+// effects adds a row to the plan for each permission that adding or removing an ACL grants or revokes.
 func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	host, err := netip.ParseAddr(a.Host)
 	if err != nil {

@@ -25,7 +25,7 @@ const (
 	idleTime = 5 * time.Minute
 	// maxPooledUsers limits the number of users whose connections are kept.
 	maxPooledUsers = 64
-	// maxRequest bounds a request of a page to the cluster: that of a record that is written.
+	// maxRequest limits the size of a Kafka request from the console, in bytes. The largest requests produce a record.
 	maxRequest = 8 << 20
 )
 
@@ -210,7 +210,7 @@ func (p *clientPool) serve(conn net.Conn, node int32, as auth.Connection) {
 		if err == nil {
 			answer, err = inflate(request, answer)
 		}
-		if err == nil && answer != nil { // producers may want no answer
+		if err == nil && answer != nil { // a produce request with acks=0 has no response
 			_, err = conn.Write(append(binary.BigEndian.AppendUint32(make([]byte, 0, 4+len(answer)), uint32(len(answer))), answer...))
 		}
 		if err != nil {

@@ -9,10 +9,10 @@ import (
 	"net/http"
 )
 
-// A change is made in two steps. A page shows the change, and its form carries it. The form makes
-// exactly this change, or none if the cluster has changed in the meantime.
+// A change is made in two steps. A confirmation page previews the change, and stores it in the hidden fields of a form.
+// Submitting the form makes exactly that change, or none if the cluster has changed in the meantime.
 
-// plan is the content of such a page.
+// plan is the content of a confirmation page.
 type plan struct {
 	// What describes the change in a sentence, and Notes have its side effects.
 	What  string   `json:"what"`
@@ -20,12 +20,12 @@ type plan struct {
 	// Rows is a table of the changes. Cells of columns whose head ends in # are numbers.
 	Head []string   `json:"columns,omitempty"`
 	Rows [][]string `json:"rows,omitempty"`
-	// Blocked says why it can't be done now.
+	// Blocked says why the change can't be made now.
 	Blocked string `json:"blocked,omitempty"`
 	// Fields are the hidden fields of the form.
 	Fields [][2]string `json:"-"`
 	Button string      `json:"-"`
-	// Type must be typed before something is deleted: its name.
+	// Type is the name that the user must type to confirm a deletion.
 	Type string `json:"-"`
 	// Command does the same from a terminal, and Back leads to where the user came from.
 	Command string `json:"command,omitempty"`
@@ -37,7 +37,8 @@ var errChanged = failure{http.StatusConflict, errors.New("the cluster has change
 
 var errDamaged = failure{http.StatusBadRequest, errors.New("the form is invalid: preview the change again")}
 
-// seen returns a short mark of the state that a page has shown. The form carries it.
+// seen returns a short hash of the state that a page has shown. The form sends the hash back, so that its handler can
+// detect that the state has changed.
 func seen(state any) string {
 	b, _ := json.Marshal(state)
 	sum := sha256.Sum256(b)
@@ -54,6 +55,7 @@ func typed(r *request, name string) error {
 
 func confirmView(title, nav string, p plan) view { return view{Title: title, Nav: nav, Data: p} }
 
+// times returns n followed by the singular or the plural noun.
 func times(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one

@@ -8,6 +8,10 @@
 // Pages get their data over the Kafka protocol, as the user who views them (client_pool.go), so the
 // cluster's ACLs, quotas and logging apply. Only the graphs come from the nodes' metrics history, and only
 // for names that the cluster has described to that user (graphs.go).
+//
+// A program is an API client that asks for JSON instead of HTML. A plan is the preview of a change on a confirmation
+// page (confirm.go). To follow a topic is to stream its new records to the browser. A move is a partition reassignment,
+// and a job is a record that a share group consumes.
 package console
 
 import (
@@ -46,11 +50,11 @@ type Node interface {
 	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for
 	// the console: ID@HOST:PORT.
 	ConsoleBrokers() string
-	// ConsoleAccess is everyone or users.
+	// ConsoleAccess returns who may use the console: "everyone" or "users".
 	ConsoleAccess() string
 	// Users has the users of the cluster, nil if there are none or the node is not ready.
 	Users() *auth.Users
-	// EndLogin ends a login to the console on all nodes before its time.
+	// EndLogin revokes a console session on all nodes. ends is the time at which the session would have expired.
 	EndLogin(ctx context.Context, id []byte, ends time.Time) error
 	// Answer has a node handle a Kafka request, given without its size prefix, on behalf of the user in
 	// as.
@@ -61,7 +65,7 @@ type Node interface {
 	Reaches(node int32) error
 	// ClientAddr is the address at which Kafka's clients reach this node.
 	ClientAddr() string
-	// History returns the last hour of the cluster, and the nodes whose part of it is not whole.
+	// History returns the cluster's metrics for the last hour, and the nodes whose data is incomplete.
 	History(ctx context.Context, q history.Query) (_ history.Answer, lacking []int32)
 }
 
@@ -71,11 +75,11 @@ type Console struct {
 	mux       *http.ServeMux
 	pool      clientPool
 	guard     *http.CrossOriginProtection
-	searches  chan struct{} // has an element for each search under way
-	exports   chan struct{} // and for each export
-	requeues  chan struct{} // and for the one run that queues dead letters again
+	searches  chan struct{} // a semaphore for searches
+	exports   chan struct{} // a semaphore for exports
+	requeues  chan struct{} // a semaphore that allows one dead-letter requeue at a time
 	followers followLimiter
-	version   string // of the files below ui, for their URLs
+	version   string // a hash of the embedded ui files, for their URLs
 	templates templates
 	given     givenSchemas
 }
@@ -86,7 +90,7 @@ var ui embed.FS
 // requestTime bounds how long the cluster may take to answer for a page.
 const requestTime = 15 * time.Second
 
-// maxForm bounds a form. A record that is written by a page can have about as much.
+// maxForm limits the size of a submitted form in bytes, and so roughly the size of a record that a page produces.
 const maxForm = 1 << 20
 
 // New returns the console of a node. Close must be called.
@@ -152,17 +156,17 @@ type request struct {
 	visitor *httpserver.Visitor
 	user    string // the logged-in user; empty if the connection identifies the user or no login is needed
 	zone    *time.Location
-	who     *userClients // whose connections Cluster has
+	who     *userClients // the user's pooled clients, which Cluster uses
 	*client.Cluster
 	notes []string
 }
 
-// view is the content of a page. Data alone is the answer to programs.
+// view is the content of a page. API clients receive only Data.
 type view struct {
 	Title string
-	// Data goes into the template, and to programs.
+	// Data is passed to the template, or sent to API clients as JSON.
 	Data any
-	// Nav is the entry of the menu that is marked.
+	// Nav is the highlighted menu entry.
 	Nav string
 	// Live pages are fetched again while they are visible.
 	Live bool
@@ -341,7 +345,7 @@ func (c *Console) write(w http.ResponseWriter, r *http.Request, status int, name
 	send(w, r, status, relative(b.Bytes(), rootOf(r)))
 }
 
-// failure is an error with the status of its answer.
+// failure is an error with an HTTP status code.
 type failure struct {
 	status int
 	error
@@ -367,7 +371,7 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	switch {
 	case refused(err):
 		status, p = http.StatusForbidden, r.refusal(err)
-	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client would suspect TLS
+	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client library's message would wrongly blame TLS
 		status, p.Error = http.StatusBadGateway, "A node has stopped responding. Reload the page to query the others."
 	case errors.Is(err, client.ErrUnread):
 		status = http.StatusServiceUnavailable

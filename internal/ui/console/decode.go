@@ -101,9 +101,9 @@ type decoder struct {
 	mu      sync.Mutex
 	updated bool // the registry was read for this request
 	found   map[client.SchemaID]*catalog.Version
-	unknown string // the id of a value that the registry lacks
+	unknown string // the first schema id in a value that the registry lacks
 	failed  int    // values that do not fit their schema
-	why     error  // the first of them
+	why     error  // the error of the first such value
 }
 
 // decoder returns the decoder for a request, whose schema parameter holds a user-supplied schema. API
@@ -217,7 +217,7 @@ func (d *decoder) remark() string {
 	return ""
 }
 
-// decode takes the schema that a user gives, and shows the records with it.
+// decode handles the form in which a user supplies a schema. It redirects to the records, with the schema in the URL.
 func decode(r *request) (string, error) {
 	packed, err := given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
 	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition",

@@ -45,7 +45,7 @@ func (c *Console) export(w http.ResponseWriter, hr *http.Request) {
 		file := &attachment{w: w, r: r}
 		switch err := file.fill(ctx); {
 		case err != nil && file.begun:
-			panic(http.ErrAbortHandler) // the download fails, so nobody takes a part for the whole
+			panic(http.ErrAbortHandler) // abort the download, so that a partial file does not look complete
 		case err != nil:
 			r.ctx = hr.Context()
 			c.fail(w, r, err)
@@ -53,8 +53,8 @@ func (c *Console) export(w http.ResponseWriter, hr *http.Request) {
 	})
 }
 
-// attachment is an answer that becomes a download with its first bytes. Until then it may still
-// become the page of an error.
+// attachment is an HTTP response that becomes a file download at its first write. Until then, the handler can still
+// send an error page instead.
 type attachment struct {
 	w          http.ResponseWriter
 	r          *request
@@ -84,7 +84,7 @@ func (a *attachment) fill(ctx context.Context) error {
 	write := func(rec *kgo.Record) error { return json.NewEncoder(out).Encode(client.NewRecord(rec)) }
 	if format == "csv" {
 		a.kind, write = "text/csv; charset=utf-8", func(rec *kgo.Record) error { return writeRow(out, rec) }
-		_, _ = out.WriteString("\ufefftime,partition,offset,key,value,headers\r\n") // Excel needs the mark
+		_, _ = out.WriteString("\ufefftime,partition,offset,key,value,headers\r\n") // Excel needs the byte-order mark
 	} else if format != "jsonl" {
 		return badRequest("the format is jsonl or csv, not %q", visible(format))
 	}
@@ -95,7 +95,7 @@ func (a *attachment) fill(ctx context.Context) error {
 	if !found && s.wanted != nil && len(s.wanted.Doubts()) > 0 {
 		return badRequest("the search finds nothing. %s", visible(strings.Join(s.wanted.Doubts(), " ")))
 	}
-	if _, err := a.Write(nil); err != nil { // no match is a file too
+	if _, err := a.Write(nil); err != nil { // send a file even if nothing matched
 		return err
 	}
 	return out.Flush()
@@ -104,7 +104,7 @@ func (a *attachment) fill(ctx context.Context) error {
 func writeRow(w io.Writer, rec *kgo.Record) error {
 	var headers []byte
 	if len(rec.Headers) > 0 {
-		headers, _ = json.Marshal(client.NewRecord(rec).Headers) // strings and bytes
+		headers, _ = json.Marshal(client.NewRecord(rec).Headers) // strings and bytes always marshal
 	}
 	_, err := fmt.Fprintf(w, "%s,%d,%d,%s,%s,%s\r\n", rec.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Partition,
 		rec.Offset, cell(rec.Key), cell(rec.Value), cell(headers))

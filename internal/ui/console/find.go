@@ -34,7 +34,7 @@ func matching[T any](text string, rows []T, name func(T) string) found {
 	return f
 }
 
-// find lists the topics and groups whose names contain the text of the header's field.
+// find lists the topics and groups whose names contain the text from the search box in the page header.
 func find(r *request) (view, error) {
 	topics, err := r.Topics(r.ctx, false)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
-// follow sends the records of a topic that are written from now on, until the browser leaves: rows
-// of the table to pages, and lines as in chronik consume -o json to programs.
+// follow streams a topic's new records until the client disconnects. Browsers receive HTML table rows, and API clients
+// receive JSON lines as in chronik consume -o json.
 func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
 	c.with(w, hr, func(r *request) {
 		leave, err := c.followers.take(r.as())
@@ -41,7 +41,7 @@ func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
 	})
 }
 
-// stream is the part of follow that begins the answer. Once it has, errors end it.
+// stream writes the response of follow. Once the response has begun, an error ends the stream and is not returned.
 func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) error {
 	from := map[int32]kgo.Offset{}
 	only := r.FormValue("partition")

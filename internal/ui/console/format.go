@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// functions are those of the templates. Times are shown in a zone.
+// functions returns the functions that templates can call. They format times in zone.
 func functions(zone *time.Location, at Node) template.FuncMap {
 	return template.FuncMap{
 		"n": count, "size": size, "text": visible, "path": path, "join": strings.Join, "list": client.List,
@@ -104,7 +104,7 @@ func size(n int64) string {
 	return ""
 }
 
-// visible writes characters that control the text around them, such as U+202E, as marks.
+// visible replaces control and formatting characters, such as U+202E, with visible symbols.
 func visible(s string) string {
 	if !strings.ContainsFunc(s, hidden) && strings.ToValidUTF8(s, "") == s {
 		return s
@@ -132,6 +132,7 @@ func lines(s string) string {
 	return strings.Join(all, "\n")
 }
 
+// hidden reports whether r is an invisible character that visible replaces.
 func hidden(r rune) bool {
 	return unicode.Is(unicode.Cc, r) || unicode.Is(unicode.Cf, r) && r != '\u200d' || r == '\u2028' || r == '\u2029'
 }
@@ -154,7 +155,7 @@ func path(to string, pairs ...any) template.URL {
 // sentence returns an error as a sentence.
 func sentence(err error) string {
 	s := err.Error()
-	if code, ok := errors.AsType[*kerr.Error](err); ok { // the words behind Kafka's code say the same
+	if code, ok := errors.AsType[*kerr.Error](err); ok { // the message after the error code's name says the same
 		s = strings.Replace(s, code.Message+": ", "", 1)
 	}
 	if s == "" {
@@ -169,7 +170,7 @@ func sentence(err error) string {
 	return s
 }
 
-// send sends a body, compressed if the browser takes that.
+// send sends a body, compressed if the browser accepts gzip.
 func send(w http.ResponseWriter, r *http.Request, status int, body []byte) {
 	h := w.Header()
 	h.Add("Vary", "Accept, Accept-Encoding, Cookie")

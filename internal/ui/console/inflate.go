@@ -12,12 +12,12 @@ import (
 	batches "github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// maxInflated is about how many bytes of memory the records of one answer to Fetch may take.
+// maxInflated is the approximate limit on the decompressed records of one Fetch response, in bytes.
 const maxInflated = 8 << 20
 
-// inflate returns an answer to Fetch with its records decompressed, as many as fit into
-// maxInflated. The client would decompress all at once, in the node's memory, and one megabyte can
-// become gigabytes. It asks again for the rest. Other answers are returned as they are.
+// inflate decompresses the records in a Fetch response, and keeps as many as fit into maxInflated. The client fetches
+// the rest later. Without this limit it would decompress all records at once in the node's memory, where one megabyte
+// can become gigabytes. Other responses are returned unchanged.
 func inflate(request, answer []byte) ([]byte, error) {
 	if kmsg.Key(binary.BigEndian.Uint16(request)) != kmsg.Fetch {
 		return answer, nil

@@ -40,7 +40,8 @@ type session struct {
 	number, ends uint64 // ends is in seconds since 1970
 }
 
-// cookieName has a part of the cluster's id, because browsers send cookies to all ports of a host.
+// cookieName returns the name of the session cookie. It includes a hash of the cluster id, because browsers send
+// cookies to all ports of a host.
 func (c *Console) cookieName() string {
 	sum := sha256.Sum256([]byte(c.node.ClusterID()))
 	return "chronik_" + base64.RawURLEncoding.EncodeToString(sum[:6])
@@ -50,7 +51,7 @@ func (s session) head() []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, s.ends), s.number)
 }
 
-// seal returns the cipher of cookies.
+// seal returns the cipher that encrypts and authenticates session cookies.
 func seal(users *auth.Users) cipher.AEAD {
 	key := hmac.New(sha256.New, users.Secret)
 	key.Write([]byte("console login"))
@@ -101,8 +102,8 @@ func (c *Console) loggedIn(r *http.Request) string {
 	return ""
 }
 
-// awaitUsers returns nil once the node's users are recent enough to check the login of r. A node
-// answers no request of a user before that, and ApiVersions is the cheapest request.
+// awaitUsers waits until the node's copy of the users is recent enough to validate the session of r. A node serves no
+// request of a user before then, so awaitUsers sends the cheapest request, ApiVersions.
 func (c *Console) awaitUsers(r *request) error {
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 0)
 	_, err := c.node.Answer(r.ctx, c.node.ID(), r.as(), frame[4:]) // without the size
@@ -112,8 +113,8 @@ func (c *Console) awaitUsers(r *request) error {
 // login is the content of the login page.
 type login struct {
 	To, User, Error string
-	// Closed is the reason for which no login is possible here, with a suggested action. It is empty if
-	// logins are possible.
+	// Closed is the reason for which no login is possible here, with a suggested action. It is empty if logins are
+	// possible. Open is the command or flag for that action.
 	Closed, Open string
 }
 
@@ -151,7 +152,7 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserve
 	c.write(w, r, status, "login", time.UTC, frame{view: view{Title: "Log in", Data: l}, Version: c.version, Host: r.Host, Cluster: c.node.ClusterID()})
 }
 
-// logIn takes the form of that page.
+// logIn handles the login form. It checks the password and sets the session cookie.
 func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	v := visitorOf(r)
 	l := login{To: localPath(r.FormValue("to")), User: r.FormValue("user")}
@@ -170,7 +171,7 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	users := c.node.Users()
 	s := session{user: l.User, key: users.ClientKey(l.User, r.FormValue("password")), number: rand.Uint64(),
 		ends: uint64(clock.Likely(c.node.Clock()).Add(loginTime).Unix())}
-	// Without a path the cookie is for the console's root, and not for other programs of a proxy.
+	// Without a Path, the cookie applies to the console's root, and not to other applications behind the same proxy.
 	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
 	redirect(w, r, l.To)

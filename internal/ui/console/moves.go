@@ -37,7 +37,7 @@ func moves(r *request) (view, error) {
 	return view{Title: "Moves", Nav: "Moves", Live: true, Data: p}, nil
 }
 
-// pauseMoves has partitions stay where they are, or lets them move by themselves again.
+// pauseMoves pauses or resumes automatic partition balancing.
 func pauseMoves(r *request) (string, error) {
 	value := "false"
 	if r.PostFormValue("resume") != "" {
@@ -106,7 +106,7 @@ func cancelMoves(r *request) (string, error) {
 	return "/moves", r.Reassign(r.ctx, req)
 }
 
-// moreReplicas returns the moves that give a request's topic more replicas, and their mark.
+// moreReplicas returns the moves that give a request's topic more replicas, and their hash (see seen).
 func moreReplicas(r *request) (rows []client.PlannedMove, mark string, err error) {
 	t, err := r.oneTopic()
 	if err != nil {

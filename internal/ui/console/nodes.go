@@ -58,7 +58,7 @@ func nodes(r *request) (view, error) {
 	return view{Title: "Nodes", Nav: "Nodes", Live: true, Data: p}, nil
 }
 
-// drain empties a node, or lets it take part again.
+// drain starts or cancels the drain of a node.
 func drain(r *request) (string, error) {
 	id, err := nodeID(r)
 	if err != nil {

@@ -23,7 +23,7 @@ func overview(r *request) (view, error) {
 	p.Topics, own = o.Topics()
 	p.Empty = p.Topics == 0 && !o.Partial
 	p.Internal = report.Partitions - own
-	if !p.Empty && !o.Partial { // the sum would tell of hidden topics
+	if !p.Empty && !o.Partial { // the total would reveal the traffic of hidden topics
 		p.Graphs = graphsOf(r, "", history.AllTopics)
 	}
 	for _, f := range report.Findings {

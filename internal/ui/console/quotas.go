@@ -74,7 +74,7 @@ func limitOf(q client.Quota, k client.QuotaKind) string {
 }
 
 func asJSON(v any) string {
-	b, _ := json.Marshal(v) // texts and numbers always have a form
+	b, _ := json.Marshal(v) // strings and numbers always marshal
 	return string(b)
 }
 
@@ -147,7 +147,7 @@ func quota(r *request) (view, error) {
 	return view{Title: "Quotas", Nav: "Access", Data: p}, nil
 }
 
-// planQuota shows the changes by new quotas.
+// planQuota previews a quota change.
 func planQuota(r *request) (view, error) {
 	now, kinds, err := r.quotaNow()
 	if err != nil {

@@ -40,8 +40,8 @@ const (
 	// maxHeaders is how many headers of a record a page shows, and maxHeader how many bytes of
 	// each.
 	maxHeaders, maxHeader = 100, 4096
-	// maxAnswer bounds the records in an answer to a program, in bytes after decoding. headerJSON
-	// is about the size of an empty header there.
+	// maxAnswer limits the decoded records in a JSON response, in bytes. headerJSON is the approximate size of an empty
+	// record header in such a response.
 	maxAnswer, headerJSON = 64 << 20, 20
 )
 
@@ -75,7 +75,7 @@ type row struct {
 	Text     string // of the value, on one line
 	Kind     string // text, hex or null
 	Schema   string // the parameter schema of the page
-	Withheld string // see ops.Withheld
+	Withheld string // see client.Cluster.Withheld
 }
 
 func newRow(r client.Clipped, schema string) row {
@@ -154,7 +154,7 @@ type selection struct {
 	decoder *decoder
 }
 
-// newSelection reads these parameters. Records are decoded until ctx ends.
+// newSelection parses a request's parameters into a selection. Records are decoded until ctx ends.
 func newSelection(ctx context.Context, r *request) (s selection, err error) {
 	if s.topic, err = r.oneTopic(); err != nil {
 		return s, err
@@ -251,7 +251,7 @@ func (p recordsPage) Export(format string) template.URL {
 	return p.link("/topic/export", "from", p.From, "format", format)
 }
 
-// forPrograms returns the records of a page whole.
+// forPrograms returns a page's records for API clients. It fetches truncated records again in full.
 func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
 	err := found.Unread.Err()
 	if err != nil {
@@ -279,8 +279,8 @@ func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
 	return view{Data: out, Search: s.wanted}, nil
 }
 
-// withheld returns the marks for records of transactions. A page is shown without them if the
-// cluster does not answer.
+// withheld labels transactional records as "aborted" or "pending". If the lookup fails, the page is shown without
+// labels.
 func (r *request) withheld(records ...*kgo.Record) map[*kgo.Record]string {
 	marks, err := r.Withheld(r.ctx, records)
 	if err != nil {
@@ -289,7 +289,7 @@ func (r *request) withheld(records ...*kgo.Record) map[*kgo.Record]string {
 	return marks
 }
 
-// before writes where a search goes on: <0:123,1:45.
+// before encodes the per-partition offsets at which a search resumes, for example <0:123,1:45.
 func before(at map[int32]int64) string {
 	var parts []string
 	for p, o := range at {
@@ -299,8 +299,8 @@ func before(at map[int32]int64) string {
 	return "<" + strings.Join(parts, ",")
 }
 
-// before reads the parameter from: the output of the function before, or a position as users write
-// it. An empty one stands for the end.
+// before parses the "from" parameter, which is either the output of the function before or a position as users type it.
+// An empty value stands for the end of the log.
 func (r *request) before(topic, from string) (map[int32]int64, error) {
 	out := map[int32]int64{}
 	if rest, ok := strings.CutPrefix(from, "<"); ok {
@@ -510,7 +510,7 @@ func (c *Console) still(r *request) bool {
 	return r.visitor.Valid == nil || r.visitor.Valid()
 }
 
-// as returns the identity behind a request, for a client of its own.
+// as returns the identity with which Kafka requests are made on behalf of this HTTP request.
 func (r *request) as() auth.Connection {
 	as := r.visitor.Connection
 	if r.user != "" {

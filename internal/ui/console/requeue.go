@@ -34,8 +34,8 @@ func planRequeue(r *request) (view, error) {
 	return confirmView("Requeue dead letters", "Groups", p), nil
 }
 
-// requeue queues as many jobs as the time of a request allows. Runs take turns, so a double click
-// repeats none.
+// requeue requeues as many dead-lettered jobs as the request timeout allows. Runs are serialized, so that a double
+// click does not requeue a job twice.
 func requeue(r *request) (string, error) {
 	select {
 	case r.console.requeues <- struct{}{}:

@@ -158,8 +158,8 @@ func diff(before, after []string) (out []diffLine) {
 	return out
 }
 
-// encode encodes the key and the value of a record, which are JSON, if its topic has subjects for
-// them. Those of a user who may not read the schemas stay as they are.
+// encode serializes a record's JSON key and value with the latest schemas of the topic's subjects, if there are any.
+// The record stays unchanged if the user may not read the schemas.
 func (r *request) encode(rec *kgo.Record) error {
 	err := r.withSchemas(func(g *client.Registry) error {
 		for _, part := range []client.Part{client.KeyPart, client.ValuePart} {

@@ -101,7 +101,7 @@ type shared struct {
 	Of string // the owner of the config, for the page that changes it
 }
 
-// ofTheNode are configs that say which node it is, so they differ everywhere.
+// ofTheNode are the configs that describe an individual node, and so are expected to differ between nodes.
 var ofTheNode = []string{"advertised.listeners", "broker.id", "listeners", "log.dir", "log.dirs", "node.id", config.NodeVersion, config.NodePorts}
 
 // settings shows which configs of the brokers differ from their defaults, and on which nodes.
@@ -123,7 +123,7 @@ func settings(r *request) (view, error) {
 		if err == nil {
 			out[of], err = r.Configs(r.ctx, owner, nil, false)
 		}
-		if errors.Is(err, kerr.InvalidRequest) { // it runs a release that tells its configs to clients only
+		if errors.Is(err, kerr.InvalidRequest) { // its release describes its configs only to direct clients
 			r.Note(fmt.Sprintf("the settings of node %d are unknown until it is upgraded", n.ID))
 			continue
 		}
@@ -170,8 +170,7 @@ type editPage struct {
 	Valid string
 }
 
-// configsOf returns the configs that a page is about: those of a topic, or of the resource named by the
-// parameter of.
+// configsOf returns the configs that a page is about: those of a topic, or of the resource named by the "of" parameter.
 func (r *request) configsOf(of string) (now []client.Config, table *config.Table, back string, err error) {
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
 		all, err := describe(r, topic, true)

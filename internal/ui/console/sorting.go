@@ -10,7 +10,7 @@ import (
 // The sort parameter names the column that a table is sorted by, with a leading minus for descending
 // order. The server sorts, so the order holds across pages and without JavaScript.
 
-// columns compare the rows of a table, by the names that the parameter has for them.
+// columns maps each value of the sort parameter to a function that compares two rows of a table.
 type columns[T any] map[string]func(a, b T) int
 
 func by[T any, V cmp.Ordered](value func(T) V) func(a, b T) int {
@@ -27,8 +27,8 @@ func (c columns[T]) sort(r *request, rows []T) {
 	}
 }
 
-// measured returns the page of a list whose rows need figures from the cluster. measure adds them:
-// to all rows that are found if the list is sorted by a costly column, and otherwise to the page's.
+// measured filters, sorts and paginates rows whose statistics must be fetched from the cluster by measure. If the list
+// is sorted by a column in costly, all matching rows are measured. Otherwise only the page's rows are.
 func measured[T any](r *request, rows []T, name func(T) string, c columns[T], measure func([]T), costly ...string) ([]T, pager) {
 	rows = named(r, rows, name)
 	all := slices.Contains(costly, strings.TrimPrefix(r.FormValue("sort"), "-"))

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// templates has the pages' templates for each time zone that is in use, because a template is
-// prepared when it is first used, which costs more than a page.
+// templates caches the pages' templates for each time zone in use, because preparing a template at its first use costs
+// more than rendering a page.
 type templates struct {
 	node Node
 	mu   sync.Mutex

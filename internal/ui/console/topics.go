@@ -42,8 +42,7 @@ func namesOf[T any](rows []T, name func(T) string) (names []string) {
 	return names
 }
 
-// paged returns the rows that a request asks for: those whose name contains the parameter find,
-// from the parameter from on.
+// paged returns one page of the rows whose names contain the "find" parameter. The "from" parameter selects the page.
 func paged[T any](r *request, rows []T, name func(T) string) ([]T, pager) {
 	p := pager{Find: strings.TrimSpace(r.FormValue("find"))}
 	rows = named(r, rows, name)

@@ -28,8 +28,8 @@ func unescapeUnicode(b []byte, cut bool) []byte {
 	})
 }
 
-// staysEscaped also holds for half a pair of surrogates, which is decoded as the replacement
-// character. The joiner within an emoji is shown.
+// staysEscaped reports whether a character keeps its \u escape. A lone surrogate does, because it decodes to the
+// replacement character. The zero-width joiner, which is used within emoji, does not.
 func staysEscaped(r rune) bool {
 	return r == '"' || r == '\\' || r == unicode.ReplacementChar || !unicode.IsPrint(r) && r != '\u200d'
 }

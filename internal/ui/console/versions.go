@@ -25,7 +25,7 @@ type versionPage struct {
 	Result   string     `json:"verdict,omitempty"`
 	Passes   bool       `json:"passes"`
 	Messages []string   `json:"messages,omitempty"`
-	Seen     string     `json:"seen,omitempty"` // marks the latest version at the time of the check
+	Seen     string     `json:"seen,omitempty"` // a hash of the latest version at the time of the check
 	Lines    []diffLine `json:"-"`
 }
 
@@ -64,7 +64,7 @@ func (p versionPage) posted() (*catalog.Version, error) {
 	return v, nil
 }
 
-// askRegistry makes a GET, or with a schema a POST. It leaves result as it is if nothing is found.
+// askRegistry sends the schema registry a GET request, or a POST if posted is not nil. A 404 leaves result unchanged.
 func (r *request) askRegistry(target string, posted *catalog.Version, result any) error {
 	req := registry.Request{Method: "GET"}
 	req.Path, req.Query, _ = strings.Cut(target, "?")
@@ -88,8 +88,8 @@ func (r *request) askRegistry(target string, posted *catalog.Version, result any
 	return failure{status, refusal}
 }
 
-// newVersion shows the form, with the latest version if there is one. It reads the topic, because the
-// first request to the registry would create that.
+// newVersion shows the form, with the latest version if there is one. It reads the schemas topic directly, because the
+// first request to the registry would create that topic.
 func newVersion(r *request) (view, error) {
 	p := versionPage{Subject: r.FormValue("name")}
 	if p.Subject == "" {

@@ -1,9 +1,9 @@
-// Package dataloss decides whether a config change loses data. The command line, the console and
-// chronik apply all use it, and differ only in how they ask for confirmation.
+// Package dataloss decides whether a config change loses data. The command line, the console and chronik apply all use
+// it, and differ only in how they ask for confirmation.
 //
-// A change loses data if a healthy cluster would then delete something that the present configs
-// guarantee to keep, or deliver a job that they hold back. The functions compare effective values,
-// so unsetting a config is the same as setting it to the value that it inherits.
+// A change loses data if a healthy cluster would then delete something that the present configs guarantee to keep, or
+// deliver a job (a record that a share group consumes) that those configs hold back. The functions compare effective
+// values, so unsetting a config is the same as setting it to the value that it inherits.
 package dataloss
 
 import (
@@ -65,7 +65,8 @@ func limit(v config.Values, name string) int64 {
 	return math.MaxInt64
 }
 
-// HiddenTopics names the topics whose configs the user may not see. They are assumed to have none of their own.
+// HiddenTopics is a placeholder name for the topics whose configs the user may not see. They are assumed to have no
+// config overrides.
 const HiddenTopics = "topics that you may not describe"
 
 // Brokers returns the losses of a change of broker configs. topics has the losses that the new
@@ -121,8 +122,8 @@ func defaultsOf(name string) (names []string) {
 	return names
 }
 
-// Group returns the losses of a group whose own configs change. None of those that matter has a
-// broker config as its default.
+// Group returns the losses of a group whose own configs change. None of the relevant configs inherits its default from
+// a broker config.
 func Group(have, next map[string]string) Losses {
 	before := config.Layers{}.Group(have)
 	after := config.Layers{}.Group(next)

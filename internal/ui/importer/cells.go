@@ -15,23 +15,23 @@ const (
 	sampleLines = 5
 	// sampleBytes is the most that is read of a table to choose its separator.
 	sampleBytes = 64 << 10
-	// separators are those that spreadsheets and databases write. Of two that fit equally well, the
-	// earlier one is chosen: it is less likely to be part of a text.
+	// separators are the delimiters that spreadsheets and databases write. If two fit equally well, the earlier one is
+	// chosen, because it is less likely to occur in a cell's text.
 	separators = "\t;|,"
 )
 
 var errQuote = errors.New(`a quoted cell has no closing quote: write "" for a quote within quotes`)
 
-// cellReader splits a text into rows and cells, as RFC 4180 says. A quote within a cell without
-// quotes is text. Package csv accepts that only together with quotes that never end, which turn
-// the following rows into one cell.
+// cellReader splits a text into rows and cells, following RFC 4180. A quote inside an unquoted cell is literal text.
+// Package csv allows that only in a mode that also allows unterminated quotes, which merge the following rows into one
+// cell.
 type cellReader struct {
 	in        *bufio.Reader
 	separator byte
-	most      int  // the bytes of the longest row
+	most      int  // the maximum size of a row, in bytes
 	trim      bool // spaces around a cell are no part of it
 
-	lines int // that have ended
+	lines int // the number of complete lines read
 	size  int // the bytes of the present row so far
 }
 
@@ -82,8 +82,8 @@ func (r *cellReader) cell() (text string, more bool, err error) {
 	}
 }
 
-// unquote returns the text of a cell whose first quoted bytes are in quotes. If other text follows
-// them, the quotes belong to the text: tables of some databases have no quoted cells.
+// unquote returns the text of a cell in which raw[:quoted] is enclosed in quotes. If other text follows the closing
+// quote, the quotes are literal text, because some databases never quote the cells that they export.
 func (r *cellReader) unquote(raw []byte, quoted int) (string, error) {
 	switch {
 	case quoted > 0 && len(bytes.TrimSpace(raw[quoted:])) == 0:
@@ -109,7 +109,7 @@ func (r *cellReader) next() (byte, error) {
 
 var errReturns = errors.New("the lines end in a carriage return alone")
 
-// returnsAsNewlines reads a text whose lines end as Excel's "CSV (Macintosh)" ends them.
+// returnsAsNewlines converts carriage returns to newlines, for files in Excel's "CSV (Macintosh)" format.
 type returnsAsNewlines struct{ io.Reader }
 
 func (r returnsAsNewlines) Read(p []byte) (int, error) {

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Auto is the default of Options.Encoding. It chooses between the other two.
+// Auto is the default of Options.Encoding. It chooses between UTF-8 and Windows-1252.
 const (
 	Auto            = "auto"
 	encodingUTF8    = "utf-8"
@@ -27,7 +27,7 @@ const (
 var Encodings = []string{Auto, encodingUTF8, "utf-16le", "utf-16be", "windows-1250", "windows-1251", encodingWindows, "iso-8859-2", "iso-8859-15",
 	"cp437", "cp850", "macintosh", "koi8-r", "shift_jis", "gbk", "big5", "euc-kr"}
 
-// aliases are names that Windows and Python use, and the registries lack.
+// aliases are encoding names that Windows and Python use, and that the IANA and HTML registries lack.
 var aliases = map[string]string{"cp932": "shift_jis", "cp949": "euc-kr", "cp950": "big5", "latin-1": "latin1",
 	"macroman": "macintosh", "mac-roman": "macintosh"}
 
@@ -46,7 +46,7 @@ func codePage(name string) encoding.Encoding {
 func (w *Reader) decoded(r io.Reader) io.Reader {
 	name := w.Encoding
 	if name != Auto && name != encodingUTF8 && name != encodingWindows {
-		// A mark says more than the flag, which may be for another of the files.
+		// A byte-order mark overrides --encoding, because the flag may be meant for another input file.
 		r = transform.NewReader(r, unicode.BOMOverride(codePage(name).NewDecoder()))
 		return newDecoder(r, name, nil)
 	}
@@ -73,7 +73,7 @@ var windowsCharacters = []rune(windows1252)
 type decoder struct {
 	in       io.Reader
 	encoding string
-	chosen   func(encoding string) // is told the encoding that Auto has found
+	chosen   func(encoding string) // is called with the encoding that Auto has detected
 
 	buf  []byte // read, and not decoded yet
 	out  []byte // decoded, and not returned yet

@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// figure matches numbers, amounts, dates, times, UUIDs and mail addresses: data, and seldom names.
+// figure matches numbers, amounts, dates, times, UUIDs and mail addresses. Such cells are usually data, and seldom
+// column names.
 var figure = regexp.MustCompile(`^(?:[-+$€£]?\d[\d.,:/ TZ+-]*[%€]?|[[:xdigit:]-]{36}|\S+@\S+\.\w+)$`)
 
 func isFigure(cell string) bool { return figure.MatchString(strings.TrimSpace(cell)) }
@@ -20,8 +21,8 @@ type numberedRow struct {
 	line  int
 }
 
-// rowsBelow returns the first rows of a sample that have content and begin after a line. like is
-// the reader of the table.
+// rowsBelow returns the first rows of a sample that have content and begin after a line. The rows are split with the
+// same settings as the reader like.
 func rowsBelow(sample []byte, like *cellReader, line int) (rows []numberedRow) {
 	in := &cellReader{in: bufio.NewReader(bytes.NewReader(sample)), separator: like.separator, trim: like.trim, most: MaxRecord}
 	for len(rows) < 2*sampleLines {
@@ -79,7 +80,7 @@ var reformatted = regexp.MustCompile(`^\d+[.,](?:0|\d+[eE]\+\d+)$`)
 
 var summary = regexp.MustCompile(`(?i)^\s*(?:(?:grand |sub)?totals?:?|sum|\(\d+ rows?(?: affected)?\))\s*$`)
 
-// inspectRow notes what is probably not meant in a row of data, once for each kind.
+// inspectRow prints a note about each likely mistake in a data row, once for each kind of mistake.
 func (w *Reader) inspectRow(t *table, row []string, line int) {
 	note := func(applies bool, text string) {
 		if applies && !slices.Contains(t.noted, text) {

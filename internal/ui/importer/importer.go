@@ -4,6 +4,9 @@
 // Scripts rely on an input always producing the same bytes. So if an input is probably being misread, the
 // importer only prints a note with the cause and the flag that fixes it. The records change only with that
 // flag.
+//
+// A table is CSV input. Its header is the row of column names, and a title is a line of text above the header. The
+// sample is the first few lines of a table, from which its separator and header are detected.
 package importer
 
 import (
@@ -88,10 +91,10 @@ func (o *Options) Check() error {
 // Reader reads the input that checked options describe.
 type Reader struct {
 	Options
-	// Note takes remarks about the input. It may be called again with the same one.
+	// Note receives remarks about the input. The same remark may be passed more than once.
 	Note func(string)
-	// Send takes each record and owns it. Its error ends the reading. It also gets the records that
-	// Skip leaves out, which may be nil.
+	// Send receives each record and owns it. An error from Send stops the import. Send is also called for the records
+	// that Skip leaves out, possibly with nil.
 	Send func(*kgo.Record) error
 
 	sent     int
@@ -141,8 +144,8 @@ func (w *Reader) file(name string) error {
 	return w.send(&kgo.Record{Key: w.key(), Value: w.orNull(value)})
 }
 
-// stickyReader repeats its first error. Looking ahead in a bufio.Reader uses an error up, and a
-// connection that was reset reports the end of the input afterwards.
+// stickyReader keeps returning its first error. Otherwise the error could be lost: Peek on a bufio.Reader consumes it,
+// and a connection that was reset reports a normal end of input afterwards.
 type stickyReader struct {
 	in  io.Reader
 	err error

@@ -18,8 +18,8 @@ import (
 // cells, by column. The text stays as it is: numbers keep their leading zeros and decimal commas.
 type table struct {
 	columns []string // nil until the row with the names has come
-	cells   int      // in most rows
-	key, at int      // columns; -1: none
+	cells   int      // the number of cells in most rows
+	key, at int      // the indexes of the key and timestamp columns; -1: none
 	noted   []string // see inspectRow
 }
 

@@ -16,7 +16,7 @@ import (
 const TimeFormatHelp = "a pattern such as '%d/%m/%Y %H:%M', of %Y %y %m %b %B %d %a %A %H %I %p %M %S %f %z %F %T; or " +
 	"unix, unix-ms, unix-us, unix-ns or excel for numbers"
 
-// directives has Go's layouts for those of strftime.
+// directives maps strftime directives to Go's time layouts.
 var directives = map[string]string{"%Y": "2006", "%y": "06", "%m": "1", "%b": "Jan", "%B": "January", "%d": "2", "%a": "Mon", "%A": "Monday",
 	"%H": "15", "%I": "3", "%p": "PM", "%M": "04", "%S": "05", "%f": "999999999", "%z": "Z07:00", "%F": "2006-1-2", "%T": "15:04:05"}
 
@@ -64,7 +64,7 @@ func timeReader(format string, zone *time.Location) (func(string) (time.Time, er
 	}, nil
 }
 
-// tidy leaves single plain spaces. Some programs write a narrow one before AM.
+// tidy replaces each run of white space with one plain space. Some programs write a narrow space before AM.
 func tidy(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 func byLayouts(text string, layouts []string, zone *time.Location) (time.Time, bool) {
@@ -95,7 +95,7 @@ func counted(text, unit string, zone *time.Location) (time.Time, bool) {
 	return at, err == nil && at.Year() >= 1900 && at.Year() <= 2261 // the client counts nanoseconds
 }
 
-// dates have only one reading, and clocks may follow them.
+// dates are the unambiguous date layouts, and clocks are the time-of-day layouts that may follow them.
 var (
 	dates = []string{"2.1.2006", "2006-1-2", "2006/1/2", "2006.1.2", "2. 1. 2006", "2-Jan-2006", "2 Jan 2006", "2 January 2006",
 		"Jan 2, 2006", "January 2, 2006", "Mon, 2 Jan 2006", "Monday, January 2, 2006"}
@@ -113,7 +113,8 @@ var (
 
 // anyTime reads a time whose form has only one meaning.
 func anyTime(text string, zone *time.Location) (time.Time, error) {
-	// Other numbers are in other units: 20260131, a spreadsheet's days, or microseconds.
+	// A number counts as Unix seconds or milliseconds only in a plausible range. Numbers outside it mean something
+	// else, such as 20260131, a spreadsheet's days, or microseconds.
 	if n, err := strconv.ParseFloat(text, 64); err == nil {
 		unit := "unix"
 		if n >= 1e11 {
@@ -129,7 +130,8 @@ func anyTime(text string, zone *time.Location) (time.Time, error) {
 	if at, ok := byLayouts(text, plainLayouts, zone); ok {
 		return at, nil
 	}
-	// The 28th is refused too, or an import would stop halfway, at the first day before a 13th.
+	// Even an unambiguous date such as 28/01/2026 is rejected. Otherwise an import would stop halfway, at the first
+	// date whose day is 12 or lower.
 	if m := eitherWay.FindStringSubmatch(text); m != nil {
 		rest := m[1] + "%Y"
 		if m[2] == "" {

@@ -30,8 +30,8 @@ func (t *translation) chooseDataDir() {
 	}
 }
 
-// imageDirs returns the default directories of Kafka's images. The first is the one to use: the first
-// that has a node's data, or else that is on a volume of the Compose file, or else the image's own volume.
+// imageDirs returns the default data directories of Kafka's images, with the directory to use in front. It prefers a
+// directory that has a node's data, then one on a mounted volume, and then the image's own volume.
 func (t *translation) imageDirs() []string {
 	var dirs []string
 	var used, mounted string

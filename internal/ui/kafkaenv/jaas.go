@@ -11,7 +11,7 @@ var (
 	// jaasToken matches a comment, a quoted text, a word, or one other character.
 	jaasToken  = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|[^\s{};="'/]+|\S`)
 	jaasEscape = regexp.MustCompile(`\\(.)`)
-	// jaasModule matches the login modules whose checks a node makes too.
+	// jaasModule matches the login modules that Chronik has an equivalent for.
 	jaasModule = regexp.MustCompile(`^org\.apache\.kafka\.common\.security\.(plain\.Plain|scram\.Scram|oauthbearer\.OAuthBearer)LoginModule$`)
 )
 
@@ -22,7 +22,7 @@ func jaasTokens(text string) []string {
 	})
 }
 
-// jaasSection returns the tokens between the braces of the first of some sections that a file has.
+// jaasSection returns the tokens between the braces of a JAAS section. It uses the first of names that the file has.
 func jaasSection(tokens []string, names ...string) []string {
 	for _, name := range names {
 		for i := 1; i < len(tokens); i++ {

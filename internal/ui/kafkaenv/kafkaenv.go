@@ -4,6 +4,9 @@
 // The variables are first converted to broker configs. The steps for listeners, the quorum, security and
 // the data directory then consume the configs that they translate. Startup fails if a security config is
 // left over.
+//
+// To take a config is to consume it in this way, so that the node does not see it. "The image" is
+// chronik:VERSION-kafka, which stands in for those Kafka images.
 package kafkaenv
 
 import (
@@ -23,7 +26,7 @@ import (
 type Container struct {
 	Environ  []string
 	Hostname string
-	// Root stands for / in the paths that Kafka's images fix. It is empty except in tests.
+	// Root stands for / in the paths that are hard-coded in Kafka's images. It is empty except in tests.
 	Root string
 	// InitialUsers is set by Configure. It has the passwords of kafka-storage format --add-scram.
 	InitialUsers map[string]string
@@ -56,8 +59,8 @@ func (c *Container) Variables() []string {
 	return c.Environ
 }
 
-// Configure completes a node's settings, as config.LoadWith asks. Chronik's own settings go first.
-// The node's Validate reports the problems. Neither they nor the warnings show a secret.
+// Configure completes a node's settings, as the callback of config.LoadWith. Chronik's own settings take precedence.
+// Problems are reported later, by the node's Validate. Neither problems nor warnings contain a secret.
 func (c *Container) Configure(n *config.Node) (warnings []string) {
 	t := &translation{Container: c, node: n, env: map[string]string{}, origins: map[string]string{}}
 	t.readVariables()
@@ -70,6 +73,7 @@ func (c *Container) Configure(n *config.Node) (warnings []string) {
 	return t.warnings
 }
 
+// translation is the state of one call of Configure.
 type translation struct {
 	*Container
 	node     *config.Node
@@ -85,7 +89,7 @@ func (t *translation) reject(format string, args ...any) {
 
 func (t *translation) get(name string) string { return strings.TrimSpace(t.node.Kafka[name]) }
 
-// take returns a config, and hides it from the node.
+// take returns a config's value, and removes the config from the node's broker configs.
 func (t *translation) take(name string) string {
 	value := t.get(name)
 	delete(t.node.Kafka, name)
@@ -202,8 +206,8 @@ func (t *translation) checkRemaining(all listeners) {
 	}
 }
 
-// misplaced reports whether a name is no config of Kafka's brokers, although public files set it, and
-// asks only for what the listeners have.
+// misplaced reports whether a config can safely be ignored: it is not a Kafka broker config, although published files
+// set it, and the listeners already provide the security that it asks for.
 func misplaced(name, value string, all listeners) bool {
 	switch name {
 	case "security.protocol":

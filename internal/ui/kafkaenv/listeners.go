@@ -111,8 +111,8 @@ func (t *translation) readListeners() (all listeners) {
 	return all
 }
 
-// refuseOpenDefault is for variables without listeners. Earlier images of Bitnami's then had protected
-// ones, named CLIENT and INTERNAL.
+// refuseOpenDefault is called if no listeners are configured. It rejects a protocol map that names a secured listener,
+// because earlier Bitnami images then had secured default listeners, named CLIENT and INTERNAL.
 func (t *translation) refuseOpenDefault(protocols map[string]config.Protocol, controllers []string) {
 	for _, name := range slices.Sorted(maps.Keys(protocols)) {
 		if p := protocols[name]; p != config.Plaintext && string(p) != name && !slices.Contains(controllers, name) {
@@ -143,7 +143,7 @@ func (t *translation) serve(all listeners) {
 		t.reject("no listener is protected, which ALLOW_PLAINTEXT_LISTENER forbids: name one with SASL or SSL in %s", t.variable("listeners"))
 	}
 	shared := t.sharedTLS()
-	t.takeOwn(all.controller, "ssl.") // Nodes show each other the certificates in --certs-dir.
+	t.takeOwn(all.controller, "ssl.") // Nodes authenticate each other with the certificates in --certs-dir.
 	var addrs []string
 	for i, l := range all.clients {
 		addr := strings.ToLower(string(l.protocol)) + "://" + l.at.String() + "?name=" + url.QueryEscape(l.name)
@@ -163,10 +163,11 @@ func (t *translation) serve(all listeners) {
 	}
 }
 
-// dotted makes the spellings of a name alike: most files write SASL_HOST where the images want SASL__HOST.
+// dotted normalizes the separators in a name, because most files write SASL_HOST where the images expect SASL__HOST.
 var dotted = strings.NewReplacer("_", ".", "-", ".")
 
-// takeOwn takes the configs listener.name.NAME.REST whose REST has a prefix, and returns them by REST.
+// takeOwn consumes a listener's own configs, listener.name.NAME.REST, in which REST begins with prefix. It returns them
+// keyed by REST.
 func (t *translation) takeOwn(l listener, prefix string) map[string]string {
 	own := map[string]string{}
 	for name := range t.node.Kafka {

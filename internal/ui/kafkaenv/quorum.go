@@ -14,11 +14,11 @@ import (
 
 const (
 	votersConfig = "controller.quorum.voters"
-	// brokersPort is the port for other nodes of a broker that has no listener for controllers.
+	// brokersPort is the default Raft port of a broker that has no controller listener.
 	brokersPort = "5001"
 )
 
-// joinQuorum makes the voters the node's peers, and the controllers' listener its port for them.
+// joinQuorum translates the controller quorum's voters into --peers, and the controller listener into --raft-addr.
 func (t *translation) joinQuorum(all listeners) {
 	roles := list(t.take("process.roles"))
 	between := t.betweenBrokers(all)
@@ -136,8 +136,8 @@ func (t *translation) isOwn(server string, all listeners) bool {
 		(loopback(host) || host == t.Hostname || named(all.controller) || slices.ContainsFunc(all.clients, named))
 }
 
-// sharesZooKeeper returns a sign that other brokers use the same ZooKeeper, or "". Only ZooKeeper
-// knows them, but a single broker has a first id and keeps one replica of everything.
+// sharesZooKeeper describes any evidence that other brokers use the same ZooKeeper, or returns "". Only ZooKeeper knows
+// for certain, but a single broker normally has the id 0, 1 or 1001, and replication factors of 1.
 func (t *translation) sharesZooKeeper() string {
 	const offsets = "offsets.topic.replication.factor"
 	const sign = "Chronik does not ask ZooKeeper for other brokers, but "
@@ -145,7 +145,7 @@ func (t *translation) sharesZooKeeper() string {
 	if servers == "" {
 		return ""
 	}
-	// ZooKeeper gives 1001 to the first broker without an id, and files repeat that.
+	// ZooKeeper gives 1001 to the first broker without an id, and users copy that id into their files.
 	if id, _ := strconv.Atoi(t.nodeID()); id > 1 && id != 1001 {
 		return sign + fmt.Sprintf("the id %d suggests some", id)
 	}

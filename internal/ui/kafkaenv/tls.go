@@ -27,7 +27,7 @@ var tlsConfig = regexp.MustCompile(`^ssl\.((keystore|truststore|key)\.(location|
 	`keystore\.(key|certificate\.chain)|truststore\.certificates|client\.auth|protocol|enabled\.protocols|` +
 	`endpoint\.identification\.algorithm)$`)
 
-// sharedTLS takes the configs of TLS that apply to all listeners.
+// sharedTLS consumes and returns the TLS configs that apply to all listeners.
 func (t *translation) sharedTLS() map[string]string {
 	if rules := t.take("ssl.principal.mapping.rules"); rules != "" {
 		t.node.Suggest("certificate-names", rules, t.origin("ssl.principal.mapping.rules"))
@@ -67,7 +67,7 @@ func (t *translation) bitnamiTLS() map[string]string {
 func (t *translation) tlsOptions(l listener, shared map[string]string) string {
 	values := maps.Clone(shared)
 	if l.protocol.SASL() {
-		delete(values, clientAuth) // Only the listener's own counts there (KIP-684).
+		delete(values, clientAuth) // A SASL listener uses only its own ssl.client.auth (KIP-684).
 	}
 	values[clientAuth] = cmp.Or(t.secret("KAFKA_TLS_"+l.name+"_CLIENT_AUTH"), values[clientAuth])
 	t.findSecrets(values)
@@ -102,8 +102,8 @@ func (t *translation) findSecrets(values map[string]string) {
 	}
 }
 
-// convertStores writes Kafka's stores as a directory of certificates that only this user can read. It
-// returns no directory if there are no stores, and --certs-dir takes their place.
+// convertStores converts Kafka's keystore and truststore into a certificate directory that only this OS user can read.
+// It returns "" if no store is configured and --certs-dir can be used instead.
 func (t *translation) convertStores(values map[string]string, checksClients bool) (dir string, err error) {
 	own, err := dial.PEM(values, "ssl.keystore.location", "ssl.key.location", "ssl.keystore.certificate.chain", "ssl.keystore.key")
 	if err != nil {

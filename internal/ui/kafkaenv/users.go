@@ -14,8 +14,8 @@ import (
 // scramFile has the value of each --add-scram that the image's kafka-storage was given, one a line.
 const scramFile = "/etc/kafka/scram-users"
 
-// admitUsers sets the users and the mechanisms. Kafka has them for each listener, and a node for all,
-// so the listeners must agree.
+// admitUsers sets the node's users and SASL mechanisms. Kafka configures them per listener, but Chronik shares them
+// between all listeners, so the listeners must agree.
 func (t *translation) admitUsers(all listeners) {
 	// Kafka's nodes log in to each other with these. joinQuorum has asked for certificates instead.
 	t.take("sasl.mechanism.inter.broker.protocol")
@@ -74,7 +74,7 @@ func (t *translation) checkedUsers(sources ...map[string]string) map[string]stri
 	return all
 }
 
-// mechanisms returns those of a listener, in order.
+// mechanisms returns a listener's SASL mechanisms, sorted and separated by commas.
 func (t *translation) mechanisms(l listener) string {
 	value := cmp.Or(t.takeOwn(l, config.SASLMechanisms)[config.SASLMechanisms], t.get(config.SASLMechanisms))
 	if value == "" && t.bitnami {
@@ -94,7 +94,8 @@ func (t *translation) takeJAAS(l listener) (tokens []string) {
 
 var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`)
 
-// usersOf returns the users in a listener's own JAAS configuration, or else in the file, or else in general.
+// usersOf returns the users in a listener's own JAAS configuration, or else in the JAAS file, or else in general, which
+// has the tokens of sasl.jaas.config.
 func (t *translation) usersOf(l listener, tokens, general []string) map[string]string {
 	// Bitnami's image writes this file from its variables, so KAFKA_OPTS may name it although it is missing.
 	const generated = "/opt/bitnami/kafka/config/kafka_jaas.conf"
@@ -115,7 +116,8 @@ func (t *translation) usersOf(l listener, tokens, general []string) map[string]s
 	return users
 }
 
-// bitnamiUsers does not create the image's default user, whose password is public.
+// bitnamiUsers returns the users in KAFKA_CLIENT_USERS with their passwords. It does not create the Bitnami image's
+// default user, whose password is public.
 func (t *translation) bitnamiUsers() map[string]string {
 	separator := func(r rune) bool { return strings.ContainsRune(",; ", r) }
 	names := strings.FieldsFunc(t.secret("KAFKA_CLIENT_USERS"), separator)

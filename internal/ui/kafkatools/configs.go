@@ -82,7 +82,7 @@ func credentials(user string, ops []kadm.AlterConfig) (all []kadm.UpsertSCRAM) {
 	return all
 }
 
-// setCredentials sends one request for each, because a request may name a user only once.
+// setCredentials sends one request for each credential, because a request may name a user only once.
 func (in *invocation) setCredentials(ctx context.Context, all []kadm.UpsertSCRAM) error {
 	for _, c := range all {
 		results, err := in.Admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{c})

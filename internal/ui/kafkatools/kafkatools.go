@@ -25,7 +25,7 @@ import (
 // apiTimeout is Kafka's default.api.timeout.ms. Scripts rely on the tools waiting this long for a broker.
 const apiTimeout = time.Minute
 
-// A tool defines its own flags, and returns its work.
+// A tool defines its own flags, and returns the function that runs it.
 type tool func(*invocation) func(context.Context) error
 
 var tools = map[string]tool{

@@ -53,7 +53,8 @@ func (t *topicsTool) run(ctx context.Context, action string) error {
 	case action != "create" && (len(t.configs) > 0 || t.replicas != -1):
 		return errors.New("--config and --replication-factor need --create: use kafka-configs, or chronik reassign")
 	}
-	// The nodes of a cluster start together, and this tool starts faster than Kafka's.
+	// Wait for enough brokers for the replication factor. They may still be starting, because this tool starts faster
+	// than Kafka's.
 	if _, err := t.connect(ctx, max(1, int(t.replicas))); err != nil {
 		return err
 	}

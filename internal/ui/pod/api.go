@@ -62,7 +62,8 @@ func (a *API) Zone(ctx context.Context, machine string) (string, error) {
 	return got.Metadata.Labels[zoneLabel], err
 }
 
-// Delete deletes the pod with a UID. It is no error if that pod is gone, and its successor stays.
+// Delete deletes a pod only if it has the given UID, so that a replacement with the same name is not affected. It
+// returns nil if the pod is already gone.
 func (a *API) Delete(ctx context.Context, namespace, name, uid string) error {
 	options := fmt.Appendf(nil, `{"preconditions":{"uid":%q}}`, uid)
 	got, err := a.call(ctx, http.MethodDelete, "/api/v1/namespaces/"+namespace+"/pods/"+name, options)
@@ -72,7 +73,7 @@ func (a *API) Delete(ctx context.Context, namespace, name, uid string) error {
 	return err
 }
 
-// answer is an object, or the Status that comes with a refusal.
+// answer is the body of an API response: the requested object, or a Status if the request was rejected.
 type answer struct {
 	Metadata struct{ Labels map[string]string }
 	Code     int

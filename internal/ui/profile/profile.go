@@ -58,7 +58,7 @@ func pathOf(name string) (string, error) {
 	return filepath.Join(d, name+suffix), err
 }
 
-// Load reads a profile. It refuses one that others may change, or whose password they may read.
+// Load reads a profile. It rejects a file that other users can write, or that holds a password and that they can read.
 func Load(name string) (p Profile, err error) {
 	path, err := pathOf(name)
 	if err != nil {
@@ -118,7 +118,7 @@ func Save(name string, p Profile) error {
 	return replace(path, text)
 }
 
-// replace writes a file whole or not at all. Other users can read it at no moment.
+// replace writes a file atomically. The file is never readable by other users.
 func replace(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
@@ -135,7 +135,7 @@ func replace(path string, content []byte) error {
 	return os.Rename(f.Name(), path)
 }
 
-// Delete removes a profile. If it was in use, none is.
+// Delete removes a profile. If it was the default profile, there is no default afterwards.
 func Delete(name string) error {
 	path, err := pathOf(name)
 	if err == nil && Current() == name {
@@ -165,7 +165,7 @@ func Names() (names []string, err error) {
 	return names, err
 }
 
-// Use makes a profile the one in use. An empty name stands for none.
+// Use sets the default profile. An empty name clears the default.
 func Use(name string) error {
 	d, err := dir()
 	if err == nil && name != "" {

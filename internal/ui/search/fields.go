@@ -54,7 +54,8 @@ func trim(b []byte) []byte {
 	return b
 }
 
-// member returns b from a member of the object or array on with which it begins, or nil.
+// member finds a member, by name or index, in the JSON object or array at the start of b. It returns the rest of b
+// starting at that member's value, or nil.
 func member(b []byte, name string) []byte {
 	open := b[0]
 	if open != '{' && open != '[' {

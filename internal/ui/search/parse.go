@@ -87,7 +87,7 @@ func (p *parser) unary() (term, error) {
 	if p.terms++; p.terms > maxTerms {
 		return nil, fmt.Errorf("it has more than %d parts", maxTerms)
 	}
-	// A field's name may begin with the word, as not-before does.
+	// A field's name may begin with "not", as not-before does.
 	if len(fieldToken.FindString(p.rest)) <= len("not") && p.take(notToken) != "" {
 		t, err := p.unary()
 		return negation{t}, err

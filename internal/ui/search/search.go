@@ -63,6 +63,7 @@ func equation(typed string) *comparison {
 	return &comparison{field: field, path: strings.Split(field, "."), op: "=", want: want}
 }
 
+// habits match the query syntax of other tools, each with a hint for the user.
 var habits = []struct {
 	sign *regexp.Regexp
 	says string
@@ -84,12 +85,12 @@ func foreignSyntax(typed string) string {
 	return ""
 }
 
-// Match reports whether a record is wanted. One that contains the search as it was typed always is.
+// Match reports whether a record matches the search. A record that contains the query as literal text always matches.
 func (s *Search) Match(r *kgo.Record) bool {
 	return s == nil || s.expression != nil && s.expression.match(r) || s.equation != nil && s.equation.match(r) || s.text.match(r)
 }
 
-// Reading says in a sentence how the search was read.
+// Reading returns a sentence that explains how the query was interpreted.
 func (s *Search) Reading() string {
 	switch {
 	case s.expression != nil:
@@ -100,7 +101,7 @@ func (s *Search) Reading() string {
 	return fmt.Sprintf("Read as the text %v, in upper or lower case.", s.text)
 }
 
-// Doubts names likely mistakes in sentences, based on the search and on the records so far.
+// Doubts returns warnings about likely mistakes in the query, based on its syntax and on the records searched so far.
 func (s *Search) Doubts() (all []string) {
 	if s.text.found.Load() || s.equation != nil && s.equation.has(matched) {
 		return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// term is a part of an expression. String writes it so that it has only one reading.
+// term is a part of an expression. String writes it unambiguously.
 type term interface {
 	match(*kgo.Record) bool
 	fmt.Stringer
@@ -54,7 +54,7 @@ type negation struct{ of term }
 func (n negation) match(r *kgo.Record) bool { return !n.of.match(r) }
 func (n negation) String() string           { return "not (" + n.of.String() + ")" }
 
-// text is found in any part of a record, in upper or lower case.
+// text is a term that matches a case-insensitive substring of a record's key, value or headers.
 type text struct {
 	typed, lower []byte
 	ascii        bool
@@ -77,7 +77,8 @@ var lowered = func() (table [256]byte) {
 
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// in looks for the text in b, also with JSON's escapes undone: twice, for JSON within a string.
+// in reports whether b contains the text. It also tries b with JSON escapes decoded, up to twice, because JSON may be
+// nested in a JSON string.
 func (t *text) in(b []byte) bool {
 	for undone := 0; !t.inPlain(b); undone++ {
 		if undone == 2 || bytes.IndexByte(b, '\\') < 0 {
@@ -123,7 +124,8 @@ type comparison struct {
 	seen            atomic.Uint32
 }
 
-// The bits of comparison.seen say what has happened with at least one record.
+// The bits of comparison.seen record what the comparison has observed in at least one record. They determine its
+// warning.
 const (
 	tried uint32 = 1 << iota
 	present
@@ -262,7 +264,7 @@ func (c *comparison) order(v value) (order int, ok bool) {
 	if !ok || n != c.number || have == c.want {
 		return cmp.Compare(n, c.number), ok
 	}
-	// Ids have more digits than a float64 tells apart.
+	// Compare with more precision, because ids can have more digits than a float64 holds.
 	a, okA := new(big.Float).SetPrec(4 * maxDigits).SetString(have)
 	b, okB := new(big.Float).SetPrec(4 * maxDigits).SetString(c.want)
 	if !okA || !okB {

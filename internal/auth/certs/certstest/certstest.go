@@ -43,8 +43,8 @@ func (a *Authority) Dir(id int32) string {
 	return dir
 }
 
-// Renew replaces the files of a directory: a certificate for a node that is valid for a time, and the
-// CAs that the node trusts.
+// Renew replaces the files of a directory: a certificate for a node that is valid for the given duration, and the CAs
+// that the node trusts.
 func (a *Authority) Renew(dir string, id int32, valid time.Duration, trusted ...*Authority) {
 	a.t.Helper()
 	p, err := a.Node(id, []string{"127.0.0.1", "::1", "localhost"}, valid)
@@ -62,8 +62,8 @@ func (a *Authority) Renew(dir string, id int32, valid time.Duration, trusted ...
 	}
 }
 
-// ClientConfig returns the configuration of a client that trusts the CA. If name is not empty, the
-// client has a certificate that is valid for a time.
+// ClientConfig returns the configuration of a client that trusts the CA. If name is not empty, the client has a
+// certificate that is valid for the given duration.
 func (a *Authority) ClientConfig(name string, valid time.Duration) *tls.Config {
 	a.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}

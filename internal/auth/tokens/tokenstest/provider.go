@@ -38,7 +38,7 @@ type Provider struct {
 	t      testing.TB
 	server *httptest.Server
 	mu     sync.Mutex
-	keys   int // how many there were so far; the id of the key in use
+	keys   int // the number of keys made so far, which is also in the current key's id
 	key    *ecdsa.PrivateKey
 	answer http.HandlerFunc // in place of the keys, if it is not nil
 }
@@ -75,7 +75,7 @@ func (p *Provider) Rotate() {
 	p.key = key
 }
 
-// Answer makes the provider answer something other than its keys; nil ends that.
+// Answer makes the provider respond with the given handler instead of its keys. nil restores the keys.
 func (p *Provider) Answer(with http.HandlerFunc) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,7 +118,7 @@ func (p *Provider) Config() tokens.Config {
 	}
 }
 
-// Claims returns those of a good token.
+// Claims returns the claims of a valid token.
 func Claims(user string, from time.Time, valid time.Duration) map[string]any {
 	return map[string]any{"iss": Issuer, "aud": Audience, "sub": user, "iat": from.Unix(), "exp": from.Add(valid).Unix()}
 }

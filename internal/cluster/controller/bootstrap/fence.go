@@ -8,13 +8,13 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// The nodes that a recovery has excluded may boot again, and have a majority among themselves. So a
-// node asks the members that it is not connected to for their Lineage, and is fenced if one of them
-// has recovered the cluster without it.
+// The nodes that a recovery has excluded may boot again, and have a majority among themselves. So a node asks the
+// members that it is not connected to for their Lineage, and is fenced if one of them has recovered the cluster
+// without it.
 //
-// A recovery drill on a copy of a member's disk has that member's identity and certificate. Two
-// rules keep it from fencing production. Only responses from the members' own addresses count, never
-// a request. And a recovery does not count while one of its members still runs in the old incarnation.
+// A recovery drill on a copy of a member's disk has that member's identity and certificate. Two rules keep the drill
+// from fencing production. Only responses from the members' own addresses count, never a request. And a recovery does
+// not count while one of its members still runs in the old incarnation.
 
 // ErrFenced is matched by the error of a node that a recovery has excluded.
 var ErrFenced = errors.New("the cluster was recovered without this node")
@@ -45,12 +45,13 @@ func LineageOf(id Identity, img *metadata.Image) Lineage {
 	return Lineage{From: img.RecoveredFrom(), Members: sorted(members)}
 }
 
-// Excludes reports whether the cluster was recovered from an incarnation, and a node is no member of it.
+// Excludes reports whether a node that runs in the given incarnation was left out of a recovery: the cluster has
+// replaced that incarnation, and the node is not among its members.
 func (l Lineage) Excludes(node Founder, incarnation uint64) bool {
 	return slices.Contains(l.From, incarnation) && !slices.Contains(l.Members, node)
 }
 
-// Sighting is the state in which a node has found another member of its cluster.
+// Sighting is what a node has observed about another member of its cluster: that member's incarnation and lineage.
 type Sighting struct {
 	Member      Founder
 	Incarnation uint64
@@ -62,7 +63,8 @@ func RunsIn(seen []Sighting, member Founder, incarnation uint64) bool {
 	return slices.ContainsFunc(seen, func(s Sighting) bool { return s.Member == member && s.Incarnation == incarnation })
 }
 
-// DecideFence returns the fence that some sightings require for a node, or nil if it may serve.
+// DecideFence returns a Fence if the sightings show that a real recovery has excluded the node id. It returns nil if
+// the node may keep running.
 func DecideFence(id Identity, seen []Sighting) *Fence {
 	self := Founder{Node: id.Node, Dir: id.Dir}
 	stillHere := func(member Founder) bool { return RunsIn(seen, member, id.Incarnation) }

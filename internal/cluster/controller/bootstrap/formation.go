@@ -19,23 +19,23 @@ import (
 
 // How a cluster forms:
 //
-//  1. Every node in --peers repeatedly asks every other node for its identity. From the answers it
-//     collects a view: the data directory of each node.
+//  1. Every node in --peers repeatedly asks every other node for its identity. From the answers it collects a view:
+//     the data directory of each node.
 //  2. It announces its view in its own answers.
-//  3. A node decides for a set of directories once its view is complete, and each peer has
-//     announced exactly that set, or is already a member of the cluster that the set forms.
+//  3. A node decides for a set of directories once its view is complete, and each peer has announced exactly that
+//     set, or is already a member of the cluster that the set forms.
 //  4. It writes the decision to its disk, and announces it only then.
 //
-// A complete view alone is not enough. A node that is wiped in the middle comes back with another directory.
-// One peer may have seen the old directory and another one the new directory, and each would bootstrap its own
-// cluster. The announcements prevent this: for two nodes to decide for two sets, each must have announced the
-// other's set before it decided for its own. A view only moves from a directory to its successor, so one of the
-// two would have had to go back, which is impossible.
+// A complete view alone is not enough. A node that is wiped in the middle comes back with another directory. One peer
+// may have seen the old directory and another one the new directory, and each would bootstrap its own cluster. The
+// announcements prevent this: for two nodes to decide for two sets, each must have announced the other's set before
+// it decided for its own. A view only moves from a directory to its successor, so one of the two would have had to go
+// back, which is impossible.
 //
-// A second cluster can follow only if the disks of all nodes in --peers are gone, because any disk
-// that is left answers that it is a member. The decision needs all nodes, not a majority: two wiped
-// voters out of three are a majority, and their cluster would be empty. A founder with a new
-// directory is no founder: it joins.
+// A second cluster can follow only if the disks of all nodes in --peers are gone, because any disk that is left
+// answers that it is a member. The decision needs all nodes, not a majority: two wiped voters out of three are a
+// majority, and their cluster would be empty. A founder with a new directory no longer counts as a founder, and joins
+// like a new node.
 
 // ErrPeers: the nodes have different --peers.
 var ErrPeers = errors.New("the nodes do not agree about --peers")
@@ -52,7 +52,7 @@ type Info struct {
 	Dir  uuid.UUID
 	// ClusterID is empty until the node belongs to a cluster.
 	ClusterID string
-	// Incarnation is that of the node's Identity.
+	// Incarnation is the responding node's Identity.Incarnation.
 	Incarnation uint64
 	// Joining says that the cluster has not admitted the node yet. Its incarnation may be outdated.
 	Joining bool
@@ -74,8 +74,8 @@ type Options struct {
 	Hello  func(ctx context.Context, addr string) (Info, error)
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// Interval is the pause between the first rounds of questions. It grows to ten times that while
-	// peers are missing. Default 20 ms.
+	// Interval is the pause between the first rounds of Hello requests. It grows to ten times that while peers are
+	// missing. Default 20 ms.
 	Interval time.Duration
 	// HelloTimeout is how long to wait for an answer. Default 2 s.
 	HelloTimeout time.Duration
@@ -92,7 +92,7 @@ type Formation struct {
 	views     map[int32]Info               // the last answer of each peer
 	gone      map[int32]map[uuid.UUID]bool // the directories that a peer had before its last one
 	complaint map[int32]string             // the last warning about each peer
-	failure   map[int32]string             // why a peer did not answer the last question
+	failure   map[int32]string             // why a peer did not answer the last Hello
 }
 
 // New returns a Formation. It returns an error if --peers name a node twice.
@@ -151,9 +151,9 @@ func (f *Formation) Identity() Identity {
 	return id
 }
 
-// Observe processes the answer of a peer. If the error matches ErrPeers, the
-// node can't form a cluster until an operator changes its configuration. The answers of a peer must
-// be given to Observe one at a time, in the order of the questions.
+// Observe processes the answer of a peer. If the error matches ErrPeers, the node can't form a cluster until an
+// operator changes its configuration. The answers of a peer must be given to Observe one at a time, in the order of
+// the requests.
 func (f *Formation) Observe(p Peer, in Info) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -304,7 +304,7 @@ func (f *Formation) Run(ctx context.Context) (*Identity, error) {
 		}
 		if waited == 0 || waited-logged >= 10*time.Second {
 			logged = waited
-			if missing := f.missing(); len(missing) > 0 || waited > 0 { // otherwise it takes a moment until all agree
+			if missing := f.missing(); len(missing) > 0 || waited > 0 { // if all have responded, they agree shortly
 				f.o.Logger.Info("waiting for peers to form the cluster: on a first start all of them must be there",
 					"missing", missing, "because", f.failures())
 			}
@@ -360,8 +360,9 @@ func (f *Formation) failures() string {
 	return strings.Join(out, "; ")
 }
 
-// Follow takes the incarnation that the cluster's nodes agree on, and returns that of this node. It is for a
-// member that has no log of the metadata yet: the cluster may be recovered while the node waits to be admitted.
+// Follow asks the peers for their incarnation, and durably adopts it if the members that respond all agree. It
+// returns this node's resulting incarnation. A joining node calls it while it has no metadata log, because the
+// cluster may be recovered while the node waits to be admitted.
 func (f *Formation) Follow(ctx context.Context) (incarnation uint64, err error) {
 	answers := f.ask(ctx)
 	f.mu.Lock()

@@ -1,6 +1,17 @@
-// Package bootstrap forms a cluster or joins one. It stores the identity of the node's data directory, and
-// ensures that the nodes in --peers, the founders, bootstrap a cluster exactly once (rules 5 and 6 of
+// Package bootstrap forms a cluster or joins one. It stores the identity of the node's data directory, and ensures
+// that the nodes in --peers, the founders, bootstrap a cluster exactly once (rules 5 and 6 of
 // docs/internals/raft.md).
+//
+// Terms:
+//   - A recovery rebuilds a cluster that has lost its metadata majority from the surviving nodes. The node that
+//     starts the recovery invites the other survivors, which follow (join) it.
+//   - An incarnation is a random number that identifies the cluster since its last recovery. It is 0 before any
+//     recovery.
+//   - A cluster's lineage lists the incarnations that it has replaced, and its current members.
+//   - A node that a recovery has excluded is fenced: it stops and refuses to start, which prevents a split brain.
+//   - A drill is a trial recovery on a copy of a member's disk, while the real cluster still runs.
+//   - A mark is a random number that a node adds to its data directory at intervals, so that a start from an old copy
+//     of the directory can be detected (marks.go).
 package bootstrap
 
 import (
@@ -30,7 +41,7 @@ const (
 	TopicsName = "topics"
 )
 
-// memberNames are the names under which a member of a cluster keeps its data.
+// memberNames are the files and directories that exist only once the node belongs to a cluster.
 var memberNames = []string{WALName, TopicsName, marksName}
 
 // FormatVersion is the format of an Identity.
@@ -67,17 +78,19 @@ type Identity struct {
 	// then. Founders are sorted by node id.
 	ClusterID string    `json:"cluster,omitempty"`
 	Founders  []Founder `json:"founders,omitempty"`
-	// Incarnation is the random number that the cluster has got by its last recovery, 0 if it has
-	// had none. A node that joins takes it from its peers.
+	// Incarnation is the random number that the cluster's last recovery assigned, or 0 if there was no recovery. A
+	// joining node learns it from its peers.
 	Incarnation uint64 `json:"incarnation,omitempty"`
 	// Recovery is set on the node that bootstraps this incarnation, or has bootstrapped it.
 	Recovery *Recovery `json:"recovery,omitempty"`
-	// ExpectedIn is the id of a cluster that has asked for this node while the directory was empty.
+	// ExpectedIn is the id of a cluster whose nodes tried to connect to this node while its directory was empty. The
+	// node must then not bootstrap a cluster alone.
 	ExpectedIn string `json:"expected_in,omitempty"`
 	// Fence is set once the node knows that a recovery has excluded it. It does not start then.
 	Fence *Fence `json:"fence,omitempty"`
-	// Drills are the incarnations of the latest recoveries that have invited this node while their
-	// founder still ran in its cluster. The node never follows them.
+	// Drills lists the incarnations of the latest recovery drills that have invited this node. A recovery counts as a
+	// drill if the node that started it was also still running in the old cluster. This node never joins these
+	// incarnations.
 	Drills []uint64 `json:"drills,omitempty"`
 }
 
@@ -107,15 +120,14 @@ func (id Identity) CheckLog(cluster string) error {
 		ErrForeignDir, cluster, FileName, id.ClusterID)
 }
 
-// dirVersion is the UUID version of the data directories that this release creates: 8, which RFC
-// 9562 leaves to applications. Releases that place groups by the earlier rule
+// dirVersion is the UUID version of the data directories that this release creates: 8, which RFC 9562 leaves to
+// applications. Releases that map consumer groups to coordinator partitions by the earlier rule
 // (coord.EarlierPartitionOf) create version 4, and keep and forward any other version unchanged.
 const dirVersion = 8
 
-// KafkaGroups reports whether the cluster places consumer groups as Kafka does (coord.PartitionOf).
-// It does if releases that know this rule created the data directories of all founders. The
-// founders never change and every node knows them, so all nodes agree, regardless of their
-// releases.
+// KafkaGroups reports whether the cluster maps consumer groups to partitions of __consumer_offsets as Kafka does
+// (coord.PartitionOf). It does if releases that know this rule created the data directories of all founders. The
+// founders never change and every node knows them, so all nodes agree, regardless of their releases.
 func (id Identity) KafkaGroups() bool {
 	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, func(f Founder) bool { return f.Dir.Version() != dirVersion })
 }
@@ -134,12 +146,12 @@ type OpenOptions struct {
 	Rand io.Reader
 }
 
-// Open reads the identity of the data directory, or creates a durable one if the directory is
-// empty. The caller holds the directory's lock. The error matches ErrForeignDir, ErrNewerFormat or
-// ErrDamaged, or is the file system's; the directory is unchanged then.
+// Open reads the identity of the data directory, or creates a durable one if the directory is empty. The caller holds
+// the directory's lock. The error matches ErrForeignDir, ErrNewerFormat or ErrDamaged, or is the file system's; the
+// directory is unchanged then.
 //
-// A process that was killed may have left an identity whose name is not durable. So the caller
-// syncs the directory before a peer learns the identity. Opening the write-ahead log does that.
+// A process that was killed may have left an identity file whose directory entry is not durable. So the caller syncs
+// the directory before a peer learns the identity. Opening the write-ahead log does that.
 func Open(o OpenOptions) (*Identity, error) {
 	name := filepath.Join(o.Dir, FileName)
 	b, err := vfs.ReadFile(o.FS, name, maxIdentityBytes)

@@ -65,16 +65,16 @@ type Marks struct {
 }
 
 type marksState struct {
-	// Line is a random number that all marks of the directory share.
+	// Line is a random id of this sequence of marks. A directory that loses its marks starts a new sequence, and
+	// marks of different sequences are not compared.
 	Line string `json:"line"`
-	// First is the number of the first mark in Marks. Marks has all marks in order, without
-	// separators.
+	// First is the sequence number of the first mark in Marks. Marks has all marks in order, without separators.
 	First int    `json:"first"`
 	Marks string `json:"marks"`
 	// Peers has, by node id, the latest mark of other nodes, as Latest returns it.
 	Peers map[int32]string `json:"peers"`
-	// Refused says that the directory was found to be an old copy. It stays one, and gets no more
-	// marks: at the next start the node that knows its age may be down.
+	// Refused says that the directory was found to be an old copy. The flag is permanent, and the directory gets no
+	// more marks, because the peer that revealed the copy may be down at the next start.
 	Refused bool `json:"refused,omitempty"`
 }
 
@@ -105,12 +105,13 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 // Fresh says that the directory had no marks before this start, so nothing shows its age.
 func (m *Marks) Fresh() bool { return m.fresh }
 
-// Refusal is Marks.Err for a data directory, and changes nothing.
+// Refusal returns an error that matches ErrOldCopy if the data directory was ever found to be an old copy. It only
+// reads the directory.
 func Refusal(fsys vfs.FS, dir string) error {
 	if m := (&Marks{fs: fsys, name: filepath.Join(dir, marksName)}); m.read() == nil {
 		return m.Err()
 	}
-	return nil // a start begins new marks
+	return nil // a node with unreadable marks starts a new sequence
 }
 
 func (m *Marks) read() error {
@@ -131,7 +132,7 @@ func (m *Marks) read() error {
 func (m *Marks) random(bytes int) string {
 	b := make([]byte, bytes)
 	if _, err := io.ReadFull(m.rand, b); err != nil {
-		binary.NativeEndian.PutUint32(b, uint32(m.state.First)) // the numbers of the marks tell them apart, too
+		binary.NativeEndian.PutUint32(b, uint32(m.state.First)) // marks also differ by their sequence numbers
 	}
 	return hex.EncodeToString(b)
 }
@@ -224,12 +225,12 @@ func (m *Marks) Of(node int32) string {
 	return m.state.Peers[node]
 }
 
-// Learn replaces the known mark of another node. That node must have checked the previous one
-// (Check). Save makes the new mark durable.
+// Learn replaces the known mark of another node. That node must have checked the previous one (Check). Save makes the
+// new mark durable.
 //
-// registered says that the metadata give the node's id to the directory of latest. Otherwise a mark
-// of another directory stays. An empty directory that is started under a known id is refused, and
-// must not erase the mark by which an old copy of the real directory is noticed.
+// registered says that latest comes from the data directory that is registered for the node. If not, Learn keeps a
+// known mark that comes from a different directory. An empty directory that is started under a known id is refused,
+// and must not erase the mark by which an old copy of the real directory is noticed.
 func (m *Marks) Learn(node int32, latest string, registered bool) {
 	if latest == "" || len(latest) > 100 {
 		return

@@ -4,16 +4,17 @@ import (
 	"slices"
 )
 
-// Recovery is an operator's request that this node bootstrap its Identity.Incarnation (package recovery).
+// Recovery is an operator's request that this node recover the cluster, as the new incarnation in
+// Identity.Incarnation. Package recovery carries it out.
 type Recovery struct {
 	// From is the incarnation that has lost its majority.
 	From uint64 `json:"from"`
-	// Keep are the other survivors.
+	// Keep lists the other surviving nodes, which remain members of the recovered cluster.
 	Keep []Founder `json:"keep,omitempty"`
 }
 
-// Following returns the identity with which a node follows the recovery of another one. ok is false
-// unless that recovery keeps this directory, replaces its incarnation, and is no drill.
+// Following returns the identity that this node gets by joining the recovery which the node other has started. ok is
+// false unless that recovery keeps this data directory, replaces this node's incarnation, and is not a known drill.
 func (id Identity) Following(other Identity) (_ Identity, ok bool) {
 	r := other.Recovery
 	if r == nil || other.ClusterID != id.ClusterID || r.From != id.Incarnation || !slices.Contains(r.Keep, Founder{Node: id.Node, Dir: id.Dir}) {
@@ -26,7 +27,8 @@ func (id Identity) Following(other Identity) (_ Identity, ok bool) {
 	return id, true
 }
 
-// Accept durably changes the node's identity as Identity.Following says.
+// Accept joins the recovery that the node other has started, if Identity.Following allows it, and saves the new
+// identity durably.
 func (f *Formation) Accept(other Identity) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -45,8 +47,8 @@ func (f *Formation) Accept(other Identity) error {
 // maxDrills bounds Identity.Drills.
 const maxDrills = 16
 
-// RejectDrill durably adds the recovery of another node to Identity.Drills. The drill repeats its
-// invitation, and looks like a real recovery whenever the original is down.
+// RejectDrill durably adds the recovery of another node to Identity.Drills. The node must remember it, because the
+// drill repeats its invitation, and looks like a real recovery whenever the member whose disk was copied is down.
 func (f *Formation) RejectDrill(other Identity) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -30,8 +30,7 @@ func (g *Group) Describe(assignors []string) Description {
 	return d
 }
 
-// flexibleCommit is the first version of OffsetCommit that members by the consumer protocol may
-// use.
+// flexibleCommit is the first version of OffsetCommit that members of the consumer protocol may use.
 const flexibleCommit = 9
 
 // CheckCommit returns nil if the sender of a commit may commit offsets of the partitions at. epoch
@@ -83,9 +82,9 @@ func (g *Group) CheckFetch(id *string, epoch int32) error {
 	return nil
 }
 
-// EmptySince returns when the last member left, in ms since 1970, or 0 if the group has members.
-// The change that removes the last member computes the last target. Earlier releases do not compute
-// it. Then known is false until Settle has assigned.
+// EmptySince returns when the last member left, in ms since 1970, or 0 if the group has members. The change that
+// removes the last member computes the last target. Earlier releases did not compute that target. For their groups,
+// known is false until Settle has computed one.
 func (g *Group) EmptySince() (since int64, known bool) {
 	if len(g.members) > 0 {
 		return 0, true

@@ -35,7 +35,7 @@ func (a Assignment) Has(p Partition) bool {
 	return ok
 }
 
-// filter returns the partitions of a that are also in b, or those that are not.
+// filter returns the partitions of a that are also in b if in is true, and otherwise those that are not in b.
 func (a Assignment) filter(b Assignment, in bool) (out Assignment) {
 	for _, p := range a {
 		for len(b) > 0 && comparePartitions(b[0], p) < 0 {

@@ -24,7 +24,7 @@ type subscriber struct {
 	id       string
 	instance string
 	topics   []int      // indexes into problem.topics, in order
-	had      Assignment // its previous target; one from a classic leader may have any index
+	had      Assignment // the previous target; a classic leader may have put invalid partition indexes into it
 	// has is the subset of had that the member already owns. The assignor prefers to keep these over
 	// partitions that the member has not received yet.
 	has Assignment

@@ -35,12 +35,13 @@ func assignUnequal(p *problem) []Assignment {
 	return out
 }
 
+// unequal is the working state of assignUnequal. Members and topics are indexes into the problem's lists.
 type unequal struct {
 	p           *problem
-	subscribers [][]int           // by topic, members
-	owner       [][]int           // by topic and partition, a member; -1: none
-	has         []map[int][]int32 // by member and topic, partitions
-	load        []int             // by member
+	subscribers [][]int           // the subscribing members, by topic
+	owner       [][]int           // the owning member, by topic and partition; -1: none
+	has         []map[int][]int32 // the assigned partitions, by member and topic
+	load        []int             // the number of assigned partitions, by member
 	steps       int
 
 	via       []link // used by unload; by member
@@ -81,7 +82,7 @@ func (u *unequal) keepPrevious() {
 		for _, t := range s.topics {
 			byID[u.p.topics[t].ID] = t
 		}
-		for _, q := range slices.Concat(s.has, s.had) { // balance takes the last ones first
+		for _, q := range slices.Concat(s.has, s.had) { // Owned partitions come first, as balance moves the last ones first.
 			t, ok := byID[q.Topic]
 			if ok && q.Index >= 0 && int(q.Index) < len(u.owner[t]) && u.owner[t][q.Index] < 0 {
 				u.give(m, t, q.Index)

@@ -8,9 +8,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A consumer group can have members by the classic protocol, while an application changes from one
-// protocol to the other. These members join, sync and send heartbeats as before. Their generation
-// is their member epoch, and they get their assignment from the group instead of a leader.
+// A consumer group can have members that use the classic protocol, while an application changes from one protocol to
+// the other. These members join, sync and send heartbeats as before. Their generation is their member epoch, and they
+// get their assignment from the group instead of a leader.
 
 // ClassicJoin is a join of the classic protocol.
 type ClassicJoin struct {
@@ -128,7 +128,8 @@ func (g *Group) findMember(id string, instance *string) (*Member, error) {
 		case id == "":
 			id = old // An administrator means the member that has this instance id now.
 		case old != id:
-			// The message lacks old, which may be long: each entry of a leave gets an error.
+			// The message omits the member id old, which may be long, because each entry of a LeaveGroup request gets
+			// an error.
 			return nil, fmt.Errorf("%w: instance %s", ErrFencedInstance, *instance)
 		}
 	}

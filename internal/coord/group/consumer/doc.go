@@ -1,5 +1,7 @@
-// Package consumer implements the state machine of a group that uses the consumer rebalance protocol
-// (KIP-848). It tracks subscriptions, the target assignment, and each member's current assignment.
+// Package consumer implements the state machine of a group that uses the consumer rebalance protocol (KIP-848). It
+// tracks subscriptions, the target assignment, and each member's current assignment. A target is short for a target
+// assignment. A classic member is a member that uses the classic protocol (JoinGroup, SyncGroup). An incarnation is one
+// process lifetime of a static member.
 //
 // Three epochs show the progress of a group:
 //

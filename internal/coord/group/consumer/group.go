@@ -29,8 +29,8 @@ type Group struct {
 	bytes   int                  // size of the members' subscriptions
 	names   int                  // size of the members' ids, racks and client ids, and of matched topics
 	shares  int                  // memory of targets and current assignments
-	planned int                  // shares once the members have reached the last complete target
-	classic int                  // number of members by the classic protocol
+	planned int                  // the value of shares once the members have reached the last complete target
+	classic int                  // number of classic members
 
 	matched map[string]match // by regular expression
 
@@ -38,13 +38,13 @@ type Group struct {
 	needsEpoch    bool   // members or subscriptions have changed, or records may be missing in the log: there must be a new epoch
 }
 
-// row has a member's entries of the group's maps. Each join reads those of all members, and lookups
-// by id would take most of its time.
+// row has a member's entries of the group's maps. Each join reads the entries of all members, and lookups by id would
+// take most of its time.
 type row struct {
 	member    *Member
 	target    Assignment
 	hasTarget bool
-	assigned  Assignment // of its Current
+	assigned  Assignment // the member's Current.Assigned
 }
 
 // updateRow copies a member's entries into its row. It does nothing for an id without a member.
@@ -64,8 +64,7 @@ type Member struct {
 	Regex                string   // a regular expression for further topics, or empty
 	RebalanceTimeout     int32    // ms; -1: not known
 	Assignor             *string  // nil: no preference
-	// Classic is set for a member by the classic protocol, and nil for one by the consumer
-	// protocol.
+	// Classic is set for a member that uses the classic protocol, and nil for a member that uses the consumer protocol.
 	Classic *Classic
 }
 
@@ -437,9 +436,9 @@ func expressionsOf(rows []row) map[string]bool {
 	return used
 }
 
-// Needed returns a set that has those of the topics whose offsets a member needs. It matches
-// regular expressions itself: they may have been resolved with old metadata, or the log may lack
-// the batch with their topics. It compiles one at a time, because no limit counts that memory.
+// Needed returns a set that has those of the topics whose offsets a member needs. It matches regular expressions
+// itself: they may have been resolved with old metadata, or the log may lack the batch with their topics. It compiles
+// one expression at a time, because no limit counts that memory.
 func (g *Group) Needed(topics []string) map[string]bool {
 	needed := map[string]bool{}
 	for _, t := range g.subscribed() {
@@ -452,7 +451,7 @@ func (g *Group) Needed(topics []string) map[string]bool {
 	for expression := range expressionsOf(g.rows) {
 		re, err := CompileRegex(expression)
 		for _, t := range others {
-			needed[t] = needed[t] || err != nil || re.MatchString(t) // An earlier release allowed more.
+			needed[t] = needed[t] || err != nil || re.MatchString(t) // An earlier release accepted more expressions.
 		}
 	}
 	return needed

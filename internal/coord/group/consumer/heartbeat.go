@@ -161,8 +161,8 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	}, nil
 }
 
-// Settle begins a new epoch if the group needs one. With assigns it also computes the target
-// assignment of the epoch. It must be called before a change is written.
+// Settle begins a new epoch if the group needs one. If assigns is set, it also computes the target assignment of the
+// epoch. It must be called before a change is written.
 func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
 	emptied := g.needsEpoch && len(g.members) == 0 // The target's time is needed (EmptySince).
 	if assigns || g.needsEpoch {
@@ -217,8 +217,8 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	return m, cur, nil
 }
 
-// largeSubscription is a size in bytes. The record of a member with a smaller subscription shares
-// its batch with the few records before it.
+// largeSubscription is the size in bytes above which a member's record may start a new batch. With a smaller
+// subscription, the record shares its batch with the few records before it.
 const largeSubscription = 64 << 10
 
 // replace replaces a static member's old incarnation by the new one, which has another id.
@@ -231,8 +231,8 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 		ch.needEpoch(g) // The client chose the id of another member, whose target is replaced.
 	}
 	if len(g.members) == 1 && m.size() > largeSubscription {
-		// The log may get the removal alone. Without a new epoch the group would then seem to have
-		// been empty since its last target (EmptySince).
+		// The batch that removes the old member may be the only one that reaches the log. Without a new epoch the group
+		// would then seem to have been empty since its last target (EmptySince).
 		ch.needEpoch(g)
 	}
 	ch.remove(g, old)
@@ -383,8 +383,8 @@ func (g *Group) resolve(ch *Change, env *Env) {
 	}
 }
 
-// visible leaves out new topics while some topics are hidden. old has the topics that the
-// expression matched before. A heartbeat of a member with that expression adds the others (match).
+// visible removes the newly matched topics from names if ACLs may hide topics. old has the topics that the expression
+// matched before. The new topics are added by a heartbeat of a member with that expression (Change.match).
 func (env *Env) visible(names []string, old *Resolved) []string {
 	if env.Sees == nil && !env.NoNewTopics {
 		return names

@@ -5,7 +5,7 @@ import "slices"
 // match describes the last time that a regular expression was matched for one of its own members.
 // It is not in the log.
 type match struct {
-	version uint64 // of the topics
+	version uint64 // the Topics.Version that was matched
 	time    int64  // ms since 1970
 	hides   bool   // matching topics were left out, because the member is not authorized to see them
 }
@@ -14,9 +14,9 @@ type match struct {
 // without a new version of the topics.
 const matchPause = 30_000
 
-// match matches the regular expression of the member that asks, with that member's permissions.
-// While the topics stay the same, the result only grows. Otherwise members with the same expression
-// and different permissions would begin new epochs in turn.
+// match matches the regular expression of the member that sent the request, with that member's permissions. While the
+// topics stay the same, the result only grows. Otherwise members with the same expression and different permissions
+// would keep overwriting each other's result, each time with a new epoch.
 func (ch *Change) match(g *Group, env *Env, expression string) {
 	if expression == "" || env.NoNewTopics {
 		return

@@ -115,7 +115,7 @@ func complete(r *kbin.Reader) error {
 func count(r *kbin.Reader, size int) int {
 	n := int(r.CompactArrayLen())
 	if n > len(r.Src)/size {
-		r.Span(len(r.Src) + 1) // There can't be so many elements. Reading too much makes the reader fail.
+		r.Span(len(r.Src) + 1) // The input is too short for n elements. Reading past its end fails the reader.
 		return 0
 	}
 	return max(n, 0)

@@ -54,8 +54,8 @@ func replay[T any](value []byte, decode func([]byte) (T, error), set func(v T, k
 // Loaded is called after the last record. The previous coordinator may have failed between two
 // batches of one change. If records are missing, the next heartbeat begins a new epoch.
 //
-// Loaded returns tombstones for the records whose member or group the log does not have. Release
-// e197422 leaves such records if the log refuses one batch and takes the next.
+// Loaded returns tombstones for the records whose member or group the log does not have. Release e197422 leaves such
+// records if the log rejects one batch and accepts the next.
 func (g *Group) Loaded() (orphans []Record) {
 	ch := &Change{}
 	if len(g.members) > 0 && !g.written {

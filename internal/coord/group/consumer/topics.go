@@ -49,8 +49,8 @@ func (t *Topics) WithID(id TopicID) *Topic { return t.byID[id] }
 // does nothing else meanwhile. A list of two hundred names with | between them is within the limit.
 const maxRegexSteps = 5_000
 
-// maxWideClasses limits the Unicode classes and the ranges beyond ASCII in a regular expression.
-// Parsing one takes many KiB, or milliseconds if case is ignored. So they are counted in the text.
+// maxWideClasses limits the Unicode classes and the ranges beyond ASCII in a regular expression. Parsing one takes many
+// KiB, or milliseconds if case is ignored. So they are counted in the expression's text, before it is parsed.
 const maxWideClasses = 32
 
 var wideClass = regexp.MustCompile(`\\[pP]|-(?:\\x\{|[[:^ascii:]])`)

@@ -1,10 +1,12 @@
 // Package share implements the membership state machine of a share group (KIP-932). It does no I/O.
 // Like package consumer, it updates a group in memory and adds the records to a consumer.Change.
 //
-// A partition can be assigned to several members, so there is no revocation: a member receives its
-// target assignment with its next heartbeat. The partitions store each record's delivery state
-// (partition/share). This package tracks which topics have that state, and assigns only partitions
-// where it is initialized.
+// A partition can be assigned to several members, so there is no revocation: a member receives its target assignment
+// with its next heartbeat. The partitions store each record's delivery state (partition/share). This package tracks
+// which topics have that state, and assigns only partitions where it is initialized.
+//
+// A topic is tracked, or listed, once it is in the group's record of such topics (Group.Topics). A mirror is a topic
+// that a cluster link copies from a source cluster. Its round counts how often the topic has become a mirror.
 package share
 
 import (
@@ -39,13 +41,13 @@ type current struct {
 type Group struct {
 	id                 string
 	epoch, targetEpoch int32
-	hash               int64 // of the subscriptions and partitions in epoch
+	hash               int64 // the hash of the subscriptions and partitions at the start of epoch
 	members            map[string]*Member
 	target             map[string]consumer.Assignment
 	current            map[string]current
-	topics             []Topic // by id
+	topics             []Topic // the tracked topics, sorted by id
 
-	values map[Key][]byte // of the records
+	values map[Key][]byte // the encoded value of each of the group's records
 	bytes  int
 	// settled is the version of the cluster's topics at the last Settle, 0 after a change.
 	settled uint64
@@ -58,7 +60,8 @@ type Env struct {
 	MaxBytes int // the size beyond which the group must not grow
 	// Round returns how many times a topic has become a mirror, or 0 if it is not one. It may be nil.
 	Round func(topic string) int32
-	// Keeps reports whether the group keeps its unfinished records in a topic. It may be nil.
+	// Keeps reports whether the group's unfinished records in a topic are exempt from retention
+	// (share.keep.unfinished). It may be nil.
 	Keeps func(topic string) bool
 }
 
@@ -213,7 +216,7 @@ func (g *Group) Settle(ch *consumer.Change, env *Env) {
 	g.settled = env.Topics.Version
 }
 
-// Answer moves the sender of a heartbeat to its target, and returns what it must be told.
+// Answer moves the sender of a heartbeat to its target, and returns the heartbeat's response.
 func (g *Group) Answer(ch *consumer.Change, hb *Heartbeat) consumer.Answer {
 	if hb.Epoch < 0 {
 		return consumer.Answer{Member: hb.ID, Epoch: hb.Epoch}

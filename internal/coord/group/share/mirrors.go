@@ -16,8 +16,9 @@ func (env *Env) round(topic string) int32 {
 	return env.Round(topic)
 }
 
-// markUsed notes that a member or an administrator of this cluster uses some listed topics. Only
-// a request does that: a cluster that returns after a failover still has the members from before.
+// markUsed records that a member or an administrator of this cluster uses the named topics, if they are tracked
+// mirrors. Only a request counts as use, because a cluster that returns after a failover still has its members from
+// before.
 func (g *Group) markUsed(ch *consumer.Change, env *Env, names []string) {
 	var marked []Topic
 	for _, name := range names {

@@ -114,7 +114,7 @@ func set[K comparable, V any](m map[K]V, k K, v V, record []byte) {
 
 // cost returns a record's part of Bytes.
 func (g *Group) cost(k Key) int {
-	const entry, decoded = 200, 6 // bytes for a record or a partition; for each byte of a value
+	const entry, decoded = 200, 6 // bytes of memory per record or partition, and per byte of a value
 	if g.values[k] == nil {
 		return 0
 	}
@@ -151,8 +151,8 @@ const (
 	listDeleting
 )
 
-// countsTag is a tagged field of each topic in these lists, with Partitions, Older and, unless it
-// is 0, Used. Kafka's tools pass over it.
+// countsTag is a tagged field of each topic in these lists, with Partitions, Older and, unless it is 0, Used. Kafka's
+// tools skip it.
 const countsTag = 0x63_6873
 
 func encodeTopics(topics []Topic) []byte {

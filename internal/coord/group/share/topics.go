@@ -7,14 +7,14 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// Topic is a topic whose partitions may have state of the group. It is listed in the log before the
-// partitions are asked, so that the next coordinator can finish the work.
+// Topic is a topic whose partitions may have state of the group. The coordinator records the topic in the log before it
+// asks the partitions to create that state, so that the next coordinator can finish the work.
 type Topic struct {
 	consumer.Topic
 	// Ready is the number of partitions, from 0 on, that certainly have state.
 	Ready int32
-	// Older is the number of partitions that are older than the subscription. They begin where
-	// share.auto.offset.reset says, and the others at their first record.
+	// Older is the number of partitions that are older than the subscription. The group starts consuming these where
+	// share.auto.offset.reset says, and newer partitions at their first record.
 	Older int32
 	// Deleting: the state is being removed. Ready is 0.
 	Deleting bool
@@ -22,14 +22,14 @@ type Topic struct {
 	Used int32
 }
 
-// Topics returns the listed topics, which the caller must not change.
+// Topics returns the tracked topics, which the caller must not change.
 func (g *Group) Topics() []Topic { return g.topics }
 
 func search(topics []Topic, id consumer.TopicID) (int, bool) {
 	return slices.BinarySearchFunc(topics, id, func(t Topic, id consumer.TopicID) int { return bytes.Compare(t.ID[:], id[:]) })
 }
 
-// named finds the cluster's present topic with a name among the listed ones.
+// named returns the tracked topic that currently has this name in the cluster.
 func (g *Group) named(env *Env, name string) (Topic, bool) {
 	if t := env.Topics.Named(name); t != nil {
 		if i, ok := search(g.topics, t.ID); ok {
@@ -39,8 +39,8 @@ func (g *Group) named(env *Env, name string) (Topic, bool) {
 	return Topic{}, false
 }
 
-// track lists the topics with these names, and their new partitions. subscribed says whether a
-// topic that is not listed yet had a subscription before it appeared.
+// track adds the named topics, and their new partitions, to the tracked topics. For a topic that is not tracked yet,
+// subscribed reports whether a member subscribed to it before it appeared.
 func (g *Group) track(ch *consumer.Change, env *Env, names []string, subscribed func(name string) bool) {
 	topics := slices.Clone(g.topics)
 	for _, name := range names {
@@ -63,7 +63,7 @@ func (g *Group) track(ch *consumer.Change, env *Env, names []string, subscribed 
 	}
 }
 
-// edit calls f for each listed topic that is among some, and removes it if f returns false.
+// edit calls f for each tracked topic that is also in the argument some. It stops tracking a topic if f returns false.
 func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, given Topic) bool) {
 	topics := slices.Clone(g.topics)
 	for _, t := range some {
@@ -74,7 +74,8 @@ func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, gi
 	g.put(ch, kindTopics, "", encodeTopics(topics))
 }
 
-// Pending returns the topics whose state must be removed, or created for a member or to keep records.
+// Pending returns the topics whose state in the partitions must be removed or created. State must be created if a
+// member subscribes to the topic, or if Env.keeps is true for it.
 func (g *Group) Pending(env *Env) (pending []Topic) {
 	for _, t := range g.topics {
 		if t.Deleting || t.Ready < t.Partitions && env.Topics.WithID(t.ID) != nil && (g.subscribes(t.Name) || env.keeps(t.Name)) {
@@ -84,8 +85,8 @@ func (g *Group) Pending(env *Env) (pending []Topic) {
 	return pending
 }
 
-// keeps reports whether all partitions of a listed topic need state even without a member, because
-// only that holds retention back. A mirror follows its source instead.
+// keeps reports whether all partitions of a tracked topic need the group's state even without a member, because only
+// that state protects unfinished records from retention. It is false for a mirror, which follows its source instead.
 func (env *Env) keeps(topic string) bool {
 	return env.Keeps != nil && env.Keeps(topic) && env.round(topic) == 0
 }
@@ -100,7 +101,7 @@ func (g *Group) Unkept(env *Env) (names []string) {
 	return names
 }
 
-// Keep lists the new partitions of these topics, which makes them pending.
+// Keep tracks the new partitions of the topics that Unkept returns, so that Pending returns these topics.
 func (g *Group) Keep(ch *consumer.Change, env *Env) {
 	g.track(ch, env, g.Unkept(env), func(string) bool { return true })
 }
@@ -131,7 +132,7 @@ func (g *Group) Finish(ch *consumer.Change, done []Topic) {
 	})
 }
 
-// Delete marks the listed topics for which which returns true as being deleted, and returns them.
+// Delete marks the tracked topics that the function which selects as being deleted, and returns them.
 func (g *Group) Delete(ch *consumer.Change, which func(Topic) bool) (marked []Topic) {
 	g.edit(ch, g.topics, func(t *Topic, _ Topic) bool {
 		if which(*t) {

@@ -11,18 +11,18 @@ type plan struct {
 	g       *Group
 	env     *Env
 	members []*plannedMember // the first member of each process, then the second of each, and so on
-	subs    [][]*plannedTask // by subtopology and partition, the stateful ones first
-	tasks   []*plannedTask   // the same in one list
+	subs    [][]*plannedTask // the tasks by subtopology and partition, stateful subtopologies first
+	tasks   []*plannedTask   // the tasks of subs in one list
 }
 
 // plannedMember is a member's state in a plan.
 type plannedMember struct {
 	id       string
 	host     *process
-	thread   int      // its number in the process
+	thread   int      // the member's index within its process
 	tags     []string // its values of Settings.Tags
-	load     int      // active tasks
-	quota    int      // its fair number of them
+	load     int      // the number of its active tasks
+	quota    int      // its fair number of active tasks
 	standbys int
 	target   tasks
 }
@@ -38,12 +38,12 @@ type process struct {
 type plannedTask struct {
 	task
 	stateful bool
-	siblings int            // the tasks of its subtopology
+	siblings int            // the number of tasks in its subtopology
 	claims   []claim        // in the order of plan.members
-	home     *plannedMember // where it runs, or could start soonest; nil if nobody has its state
-	warming  *plannedMember // who has a warm-up in the previous target
+	home     *plannedMember // the member that runs it or could start it soonest; nil if none has its state
+	warming  *plannedMember // the member that warms it up in the previous target
 	owner    *plannedMember
-	copies   []*plannedMember // who has it in the new target, in any role
+	copies   []*plannedMember // the members that have it in the new target, in any role
 }
 
 // claim says how much of a task's state a member has.
@@ -53,7 +53,8 @@ type claim struct {
 	offset int64
 }
 
-// Ranks of claims.
+// Ranks of claims, from the weakest to the strongest. The member only has state on disk (onDisk), has been given the
+// task but has not caught up (copying), is a standby or has caught up (following), or has the active task (running).
 const (
 	onDisk = iota + 1
 	copying
@@ -228,7 +229,8 @@ func (p *plan) release() {
 	}
 }
 
-// spread gives a subtopology's remaining tasks to the processes that have fewest of it per thread.
+// spread gives a subtopology's remaining tasks to the processes that have the fewest tasks of this subtopology per
+// thread.
 func (p *plan) spread(sub []*plannedTask) {
 	for _, t := range sub {
 		if t.owner != nil {

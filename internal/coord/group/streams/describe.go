@@ -31,7 +31,7 @@ func (g *Group) State(topics *consumer.Topics) string {
 // Description describes a group to an administrator.
 type Description struct {
 	kmsg.StreamsGroupDescribeResponseGroup
-	// Statuses has what the members are told. Kafka's description lacks it.
+	// Statuses has the statuses that members get in their heartbeat responses. Kafka's description lacks them.
 	Statuses []Status
 }
 
@@ -59,7 +59,7 @@ func (g *Group) Describe(env *Env) (d Description) {
 	if len(g.members) > 0 {
 		d.Statuses = g.statuses(env)
 	}
-	untagged := false // One such member is named.
+	untagged := false // Only the first member with missing tags is reported.
 	for _, id := range g.Members() {
 		m, ends := g.members[id], maps.Clone(g.reports[id].ends)
 		for t, end := range g.reports[id].found {

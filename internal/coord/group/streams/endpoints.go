@@ -17,14 +17,15 @@ type (
 // endpoints says where interactive queries find the state of each input partition.
 type endpoints struct {
 	list  []endpointPartitions
-	epoch int32 // a hash of list, so that it outlives a coordinator; 0 for an empty one
+	epoch int32 // a hash of list, so that it survives a coordinator change; 0 if list is empty
 	bytes int
-	// A stale list is made again, but only once in a change: recent says that this has happened.
+	// stale says that list must be rebuilt. That happens at most once per consumer.Change, and recent says that it has
+	// already happened in this change.
 	stale, recent bool
 }
 
-// listEndpoints lists each endpoint once, with the tasks of all its members. Of several entries,
-// Java would keep only the last.
+// listEndpoints lists each endpoint once, with the tasks of all its members. If an endpoint had several entries, the
+// Java client would keep only the last one.
 func listEndpoints(g *Group) *endpoints {
 	at, held := map[string]*kmsg.Endpoint{}, map[string]tasks{}
 	for id, m := range g.members {

@@ -7,8 +7,12 @@
 //  3. With their heartbeats, members move to the target (reconcile.go). A task is active at one
 //     member at most, and only that member can commit its offsets.
 //
-// A process has one directory for state, and one member for each thread. So it can't have two
-// copies of a task.
+// A Kafka Streams process has one state directory, and one member for each thread. So it can't have two copies of a
+// task.
+//
+// The layout is the set of tasks and partition counts from step 1. A target is a target assignment. A warm-up is a copy
+// of a task that restores the task's state on its next owner. A topology's shape is a hash that ignores list order,
+// topic configs and replication factors. A static member is away while it has left temporarily.
 package streams
 
 import (
@@ -44,8 +48,8 @@ type Env struct {
 	Topics   *consumer.Topics
 	Now      time.Duration // monotonic
 	WallTime int64         // ms since 1970
-	// MaxDescribed limits the records of the topology and the members, in bytes. What members send
-	// must not raise Group.Bytes beyond MaxBytes either.
+	// MaxDescribed limits the total size of the topology and member records, in bytes. MaxBytes is the limit to which
+	// data from members may raise Group.Bytes.
 	MaxDescribed, MaxBytes int
 }
 
@@ -58,25 +62,25 @@ type member struct {
 	process              string
 	endpoint             *kmsg.Endpoint
 	tags                 map[string]string
-	warmsUp              bool // it reports its tasks' changelog offsets
+	warmsUp              bool // the member reports its tasks' changelog offsets, so it can run warm-ups
 }
 
 // stored is the part of a group that follows from its records. It changes only through Replay.
 type stored struct {
 	epoch, targetEpoch int32
-	hash               int64 // of the inputs of the epoch's target
+	hash               int64 // the hash of the inputs of the epoch's target
 	targetTime         int64 // ms since 1970
 	topology           Topology
 	members            map[string]member
 	target             map[string]tasks
 	current            map[string]current
 
-	shape     uint64                  // of the topology
+	shape     uint64                  // the hash of the topology (func shape)
 	subs      map[string]*Subtopology // by id
 	readers   map[string]string       // the subtopology of each input topic
 	statics   map[string]string       // members by instance id
 	holders   map[task][]string       // the members that have or are revoking a task, sorted
-	values    map[Key][]byte          // of the records
+	values    map[Key][]byte          // the encoded value of each of the group's records
 	bytes     int
 	described int // see Env.MaxDescribed
 }
@@ -89,14 +93,14 @@ type Group struct {
 	// These fields are not persisted, so a new coordinator starts without them.
 	reports     map[string]report
 	reportBytes int
-	delayUntil  time.Duration
-	shutdownBy  string
+	delayUntil  time.Duration // when the initial rebalance delay ends
+	shutdownBy  string        // the member that asked the application to shut down, or ""
 
 	// These fields are caches, which Replay resets.
 	layout    *layout
 	endpoints *endpoints
 	settled   bool   // the target fits the members, the layout and settings
-	settings  string // those that the target depends on
+	settings  string // the values of the settings that the target depends on
 	several   bool   // there is more than one process
 }
 

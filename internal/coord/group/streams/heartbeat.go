@@ -26,8 +26,7 @@ var (
 // away is the epoch of a static member that has left temporarily and keeps its membership.
 const away = -2
 
-// Heartbeat is a member's request. Epoch 0 joins, and one below 0 leaves. A null field is
-// unchanged.
+// Heartbeat is a member's request. Epoch 0 joins, and a negative epoch leaves. A null field is unchanged.
 type Heartbeat struct {
 	*kmsg.StreamsGroupHeartbeatRequest
 	ClientID, ClientHost string
@@ -83,7 +82,8 @@ func (hb *Heartbeat) Check() error {
 	return nil
 }
 
-// oversized bounds the member's record, which each of its heartbeats encodes again.
+// oversized reports whether the process id, endpoint and tags are too large. The limit bounds the member's record,
+// which is encoded again for each of its heartbeats.
 func (hb *Heartbeat) oversized() bool {
 	n := len(*cmp.Or(hb.ProcessID, new(string)))
 	if hb.UserEndpoint != nil {
@@ -125,7 +125,7 @@ func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	return nil
 }
 
-// allAway reports whether all members but one are static members that have left.
+// allAway reports whether all members, except the one whose id is but, are static members that have left temporarily.
 func (g *Group) allAway(but string) bool {
 	for id := range g.members {
 		if id != but && g.current[id].epoch != away {
@@ -205,8 +205,8 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	return nil
 }
 
-// adopt takes the topology of a member that joins, unless other members run one of another shape.
-// So the latest member decides the configs of missing topics.
+// adopt makes a joining member's topology the group's topology, unless other members run a topology of another shape.
+// So the member that joined last decides the configs of missing internal topics.
 func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
 	if hb.shape != g.shape {
 		if !g.allAway(hb.MemberID) {
@@ -259,15 +259,15 @@ func (m member) updated(hb *Heartbeat) member {
 // Answer is the outcome of a heartbeat. Apart from Status, its lists must not be changed.
 type Answer struct {
 	kmsg.StreamsGroupHeartbeatResponse
-	// Create has the missing internal topics, which the caller creates if the member may.
+	// Create has the missing internal topics, which the caller creates if the member is authorized to create them.
 	Create []kmsg.TopicInfo
 	// Measure has warm-ups whose end offsets the caller looks up for Group.Measured.
 	Measure []Changelogs
-	// Stepped says that an earlier revocation has ended, if there was one.
+	// Stepped says that the member has made a reconciliation step, so any earlier revocation has ended.
 	Stepped bool
 }
 
-// Answer moves the sender of a heartbeat towards its target, and returns what it must be told.
+// Answer moves the sender of a heartbeat towards its target, and returns the heartbeat's response.
 func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, err error) {
 	id := hb.MemberID
 	if !g.Has(id) { // Another heartbeat of the change has replaced it.
@@ -298,7 +298,8 @@ func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, 
 	return a, nil
 }
 
-// statuses returns those for all members. The result is not nil, or Java would keep the old ones.
+// statuses returns the statuses that apply to all members. The result is never nil, because the Java client would then
+// keep its old statuses.
 func (g *Group) statuses(env *Env) []Status {
 	all := []Status{}
 	if env.Now < g.delayUntil {
@@ -328,12 +329,12 @@ func (g *Group) interval(env *Env, c current) time.Duration {
 	const (
 		urgent    = 100 * time.Millisecond
 		eager     = 500 * time.Millisecond
-		perMember = 10 * time.Millisecond // keeps a group at rest to 100 heartbeats a second
+		perMember = 10 * time.Millisecond // limits a stable group to 100 heartbeats a second
 	)
 	wait := env.HeartbeatInterval
 	paced := perMember * time.Duration(len(g.members))
 	switch {
-	case g.layout.problem != nil: // Java gives source topics two intervals to appear.
+	case g.layout.problem != nil: // The Java client waits two intervals for source topics to appear.
 	case env.Now < g.delayUntil:
 		wait = min(eager, g.delayUntil-env.Now+time.Millisecond)
 	case c.state == unreleased: // Its task may be stalled already.

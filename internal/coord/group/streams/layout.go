@@ -14,7 +14,7 @@ import (
 // Status tells members and administrators why a group does not work as usual.
 type Status = kmsg.StreamsGroupHeartbeatResponseStatus
 
-// Codes of a Status. Java ends the application with the first two, and with StatusShutdown.
+// Codes of a Status. The Java client stops the application when it gets one of the first two, or StatusShutdown.
 const (
 	StatusMissingSources = iota + 1
 	StatusWrongPartitions
@@ -28,21 +28,21 @@ func status(code int8, format string, args ...any) *Status {
 	return &Status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
 }
 
-// These limits bound a group's memory, and the time for which its assignment stops other groups.
+// These limits bound a group's memory, and the time for which computing its assignment blocks other groups.
 const (
 	maxTasks  = 100_000
-	maxInputs = 1_000_000  // each task counts with the topics that it reads, long names several times
+	maxInputs = 1_000_000  // the input topics of all tasks together; a long name counts several times
 	maxPairs  = 10_000_000 // tasks times members
 )
 
-// layout is what follows from a topology and the cluster's topics.
+// layout has the tasks and partition counts that are derived from a topology and the cluster's topics.
 type layout struct {
-	version uint64           // of the topics
+	version uint64           // the Topics.Version from which the layout was derived
 	counts  map[string]int32 // the partitions that each topic has or needs
 	problem *Status          // why there are no tasks, or nil
-	create  []kmsg.TopicInfo // with StatusMissingInternal
-	tasks   map[string]int32 // by subtopology
-	total   int              // tasks, also if a problem holds them back
+	create  []kmsg.TopicInfo // the internal topics to create, if problem is StatusMissingInternal
+	tasks   map[string]int32 // the number of tasks, by subtopology
+	total   int              // the number of all tasks, even if problem prevents their assignment
 	// shrunk: members have tasks that the layout lacks, and the topics may be out of date.
 	shrunk bool
 }
@@ -98,8 +98,8 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 	return l
 }
 
-// equalize gives the topics of a copartition group the count that is given for one of them, or else
-// their largest.
+// equalize gives all topics of a copartition group the same partition count. That is the count which given fixes for
+// one of them, or else the largest of their counts.
 func (l *layout) equalize(topics []string, given map[string]int32) *Status {
 	var fixed, largest int32
 	var by string
@@ -136,7 +136,7 @@ func (l *layout) compare(internal map[string]kmsg.TopicInfo, topics *consumer.To
 	return nil
 }
 
-// refresh makes g.layout that of the given topics, and returns it.
+// refresh derives g.layout again if the topics have changed, and returns it.
 func (g *Group) refresh(topics *consumer.Topics) *layout {
 	if g.layout == nil || g.layout.version != topics.Version {
 		l := derive(&g.topology, topics, len(g.members))

@@ -26,7 +26,7 @@ type current struct {
 	warming            bool           // assigned has warm-ups; Replay sets it
 }
 
-// role returns the most that the member may be doing with a task.
+// role returns the role in which the member may still run a task. A role that is being revoked takes precedence.
 func (c current) role(t task) role { return cmp.Or(c.revoking[t], c.assigned[t]) }
 
 // revoked reports whether a member's owned tasks show that it has completed its revocation. owned is
@@ -37,9 +37,9 @@ func (c current) revoked(owned tasks) bool {
 	})
 }
 
-// reconcile moves the sender of a heartbeat towards its target. It gets the target's epoch at once,
-// unlike in Kafka. Then it gives up tasks, and gets the others as they become free. The result is
-// false if it has nothing to do, or has yet to give up tasks.
+// reconcile moves the sender of a heartbeat towards its target. The member gets the target's epoch at once, unlike in
+// Kafka. Then it revokes tasks, and gets its new tasks as they become free. The result is false if the member has
+// nothing to do, or has yet to revoke tasks.
 func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 	id, epoch := hb.MemberID, max(g.targetEpoch, firstEpoch)
 	c, target := g.current[id], g.target[id]
@@ -88,8 +88,8 @@ func (g *Group) released(c current, hb *Heartbeat) bool {
 	return !r.early
 }
 
-// mustRepeat reports, once, that a member must list its tasks again, because it did so too early.
-// Java repeats unchanged lists only after an error.
+// mustRepeat reports, once, that a member must list its tasks again, because it listed them before it knew of a
+// revocation. The Java client repeats unchanged lists only after an error.
 func (g *Group) mustRepeat(hb *Heartbeat) bool {
 	r := g.reports[hb.MemberID]
 	if !r.early || hb.owned != nil {

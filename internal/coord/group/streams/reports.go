@@ -12,9 +12,9 @@ import (
 // changelogs. A map is nil until this coordinator has received it.
 type report struct {
 	offsets, ends map[task]int64
-	found         map[task]int64 // ends of warm-ups that the coordinator has looked up
-	asked         bool           // the member has had a reason to send both maps to this coordinator
-	early         bool           // it reported none of the tasks to revoke, but before it knew of the revocation
+	found         map[task]int64 // the end offsets that the coordinator has looked up for warm-ups
+	asked         bool           // the member has joined at this coordinator, or was asked to resend both maps
+	early         bool           // the member reported none of the tasks to revoke, but before it knew of the revocation
 }
 
 func (r report) bytes() int { return 80 * (len(r.offsets) + len(r.ends)) }
@@ -45,8 +45,8 @@ func (g *Group) note(env *Env, hb *Heartbeat) {
 	}
 }
 
-// mustAsk reports, once, that a member with warm-ups has sent its offsets to an earlier coordinator
-// only. Java repeats unchanged offsets only after an error.
+// mustAsk reports, once, that a member with warm-ups has sent its offsets to an earlier coordinator only. The Java
+// client repeats unchanged offsets only after an error.
 func (g *Group) mustAsk(id string) bool {
 	r := g.reports[id]
 	if r.asked || r.offsets != nil && r.ends != nil || !g.current[id].warming {
@@ -57,7 +57,7 @@ func (g *Group) mustAsk(id string) bool {
 	return true
 }
 
-// known returns a task's offset. Java sends the largest number for one that it does not know.
+// known returns a task's offset, and whether it is known. The Java client sends math.MaxInt64 for an unknown offset.
 func known(offsets map[task]int64, t task) (int64, bool) {
 	n, ok := offsets[t]
 	if !ok || n < 0 || n == math.MaxInt64 {
@@ -73,8 +73,8 @@ type Changelogs struct {
 	Topics      []string
 }
 
-// unmeasured returns a member's warm-ups whose end it does not know. Java learns a changelog's end
-// only with records, so one idle store would keep its task from ever moving.
+// unmeasured returns the warm-ups whose changelog end offsets the member does not know. The Java client learns an end
+// offset only when it receives records, so one idle state store would keep its task from ever moving.
 func (g *Group) unmeasured(id string) (list []Changelogs) {
 	for _, ids := range g.current[id].assigned.list(warmup) {
 		for _, p := range ids.Partitions {
@@ -87,8 +87,8 @@ func (g *Group) unmeasured(id string) (list []Changelogs) {
 	return list
 }
 
-// Measured takes the end offsets for Answer.Measure. They count from the member's next heartbeat
-// on.
+// Measured stores the end offsets that the caller has looked up for Answer.Measure. They take effect with the member's
+// next heartbeat.
 func (g *Group) Measured(id string, ends []kmsg.TaskOffset) {
 	if r, ok := g.reports[id]; ok {
 		r.found = map[task]int64{}

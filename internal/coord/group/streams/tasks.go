@@ -24,7 +24,7 @@ const (
 	none    role = iota
 	active       // processes the task's input
 	standby      // follows its changelogs
-	warmup       // the same, in order to take the task over
+	warmup       // follows its changelogs in order to take the task over
 )
 
 // roles has the order of the lists in requests and records.

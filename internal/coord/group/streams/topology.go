@@ -112,8 +112,8 @@ func givenCounts(t *Topology, ofSource func(name string) int32) map[string]int32
 	return given
 }
 
-// propagate adds the other repartition topics to counts, each with the largest count that leads to
-// it. The largest counts go first, so each subtopology is visited once, also in a cycle.
+// propagate adds the remaining repartition topics to counts, each with the largest partition count upstream of it. The
+// largest counts are processed first, so each subtopology is visited once, even in a cycle.
 func propagate(t *Topology, counts map[string]int32) map[string]int32 {
 	readers, visited := map[string][]int{}, make([]bool, len(t.Subtopologies))
 	for i := range t.Subtopologies {
@@ -158,7 +158,7 @@ func shape(t *Topology) uint64 {
 	return sum
 }
 
-// few lists the first of some names.
+// few formats the first three names of a list for a message, followed by the number of the others.
 func few(list []string) string {
 	const most = 3
 	if len(list) > most {

@@ -52,16 +52,17 @@ func (s *State) watchDegradedLeader(o *Observation) {
 		return
 	}
 	if s.degradedLeader >= s.election-SuccessionTicks && o.Leader == 0 && o.Role == Follower {
-		// Another follower has deposed it, and loses the election if this one has the longer log.
+		// Another follower has deposed the leader, but loses the election if this replica has the longer log. So this
+		// replica prepares to campaign too.
 		s.campaignFrom = o.Now + SuccessionTicks
 		s.campaignUntil = s.campaignFrom + s.election
 	}
 	s.degradedLeader = 0
 }
 
-// deposes says whether this follower takes the leadership from a sidelined leader now. That leader
-// has had an election timeout to transfer leadership. It can't if its entries reach no follower,
-// although its heartbeats do. The healthy voters try in the order of their ids.
+// deposes says whether this follower takes the leadership from a sidelined leader now. That leader has had an election
+// timeout to transfer leadership. The transfer fails if its entries reach no follower, although its heartbeats do. The
+// healthy voters try in the order of their ids.
 func (s *State) deposes(o *Observation) bool {
 	if s.degradedLeader < s.election || o.Now < s.deposeFrom || s.shouldNotLead(o) || !o.stays(s.self) {
 		return false

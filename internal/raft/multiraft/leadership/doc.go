@@ -24,4 +24,8 @@
 //     (26). It acts as an ineligible one does. If it does not transfer leadership in time, a
 //     follower deposes it.
 //   - A leader with nothing to do puts its group to sleep (16).
+//
+// A node is live if its pulses, the heartbeats between nodes, arrive. It is degraded if the cluster has detected a gray
+// failure there. A leader yields when it transfers its leadership because it should not lead. A follower deposes a
+// leader by starting an election in which the others vote although they still hear that leader.
 package leadership

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 )
 
-// Start decides about a replica that has just been opened.
+// Start decides whether a replica that has just been opened campaigns at once.
 func (s *State) Start(o *Observation) Decision {
 	if s.onlyVoter(o) || s.campaignUntil > 0 && !s.shouldNotLead(o) {
 		return Decision{Do: Campaign}
@@ -55,9 +55,10 @@ func (s *State) AfterTick(o *Observation) Decision {
 	return Decision{}
 }
 
-// LeaderGone decides about the news that a node is dead, or that its replica takes no further
-// part. The followers of a leader there forget it. The remaining voters campaign in the order of
-// their ids, because the first one may not: after a restart it has not heard of the leader.
+// LeaderGone decides what a replica does when a node has died, or the replica on that node has stopped leading. If the
+// leader was on that node, its followers forget it. The remaining voters then campaign one after another, in the order
+// of their ids. The first voter alone is not enough: if it has just restarted, it does not know the leader, and does
+// not react.
 func (s *State) LeaderGone(o *Observation, node int32) Decision {
 	if on, known := o.NodeOf(o.Leader); o.Leads || !known || on != node {
 		return Decision{}
@@ -83,9 +84,8 @@ func (s *State) LeaderGone(o *Observation, node int32) Decision {
 	return Decision{Do: ForgetLeader | Campaign}
 }
 
-// Accepts says whether the replica takes the leadership that another one offers. An ineligible
-// replica takes it from a leader that leaves the group, which has chosen it because no eligible one
-// stays.
+// Accepts reports whether the replica accepts a leadership transfer from the replica from. An ineligible replica
+// accepts only if that leader is leaving the group, because the leader has then found no eligible successor.
 func (s *State) Accepts(o *Observation, from uint64) bool { return !s.abstains(o) || !o.stays(from) }
 
 func (s *State) onlyVoter(o *Observation) bool {
@@ -104,8 +104,8 @@ func (s *State) waitsForLeader(o *Observation) bool {
 	return late && stillLeads && o.Nodes[s.heardNode] == Alive && o.Role == Follower
 }
 
-// forgetSilentLeader is for a replica whose raft gets no ticks. That raft would never notice its
-// leader's silence, and would refuse its vote to the others.
+// forgetSilentLeader makes a follower forget its leader after an election timeout of silence. It is needed while the
+// raft library gets no ticks: the library would never notice the silence, and would deny other candidates its vote.
 func (s *State) forgetSilentLeader(o *Observation) Action {
 	if s.silent == s.election && o.Role == Follower {
 		return ForgetLeader
@@ -128,8 +128,8 @@ func (s *State) lastResort(o *Observation) Action {
 	return Nothing
 }
 
-// campaignIsDue is true at every second tick of the time for campaigns. The first one may have
-// been too early: the other replicas may not exist yet, or may still follow their dead leader. A
+// campaignIsDue is true at every second tick between campaignFrom and campaignUntil. Campaigns are repeated because the
+// first may have been too early: the other replicas may not exist yet, or may still follow their dead leader. A
 // candidate has won the pre-vote and waits for votes, which another campaign would invalidate.
 func (s *State) campaignIsDue(o *Observation) bool {
 	due := o.Now >= s.campaignFrom && o.Now < s.campaignUntil && (o.Now-s.campaignFrom)%2 == 0
@@ -154,5 +154,6 @@ func (s *State) keepFollowers(o *Observation) Action {
 	return KeepFollowers
 }
 
-// Keeps says whether Progress.Active may be due to keepFollowers.
+// Keeps reports whether keepFollowers has marked silent followers as active within the last election timeout.
+// Progress.Active is then no proof that a follower responds.
 func (s *State) Keeps(now uint64) bool { return s.keptAt > 0 && now-s.keptAt <= s.election }

@@ -18,14 +18,14 @@ func (s *State) idle(o *Observation) Action {
 		if s.allHave(o) {
 			return Sleep
 		}
-		s.idleSince += 3 // tried again soon, and not in step with raft's own check of the followers
+		s.idleSince += 3 // retries in three ticks, out of phase with raft's own check of the followers
 	}
 	return Nothing
 }
 
-// allHave says whether a majority, and every replica on a connected node, has the whole log. A node
-// that is down does not count: its connection wakes the leader. But raft must have marked its
-// replica as inactive first. That takes ticks, and a membership change relies on the mark.
+// allHave says whether a majority, and every replica on a connected node, has the whole log. A node that is down is
+// ignored, because the leader wakes when that node reconnects. But raft must first have marked the node's replica as
+// inactive. Raft does so only while it gets ticks, and membership changes rely on knowing which replicas are active.
 func (s *State) allHave(o *Observation) bool {
 	if o.Joint || o.Transferring || s.Keeps(o.Now) {
 		return false

@@ -8,8 +8,8 @@ const (
 	Leniency = 5
 	// DamagedCampaignDelay is how long a corrupt replica waits for a leader before it campaigns.
 	DamagedCampaignDelay = 20
-	// IneligibleCampaignDelay is the same on an ineligible node. Such a replica can serve all
-	// records.
+	// IneligibleCampaignDelay is that wait for a replica on an ineligible node. It is shorter, because such a replica
+	// can serve all records.
 	IneligibleCampaignDelay = 3
 	// yieldInterval is how often a leader that should not lead tries to transfer leadership.
 	yieldInterval = 2
@@ -43,7 +43,7 @@ type State struct {
 	// The leader that was last heard.
 	silent    uint64 // ticks since then
 	heardNode int32
-	heardTerm uint64 // 0: it is known to lead no more
+	heardTerm uint64 // 0 once that leader is known to have stopped leading
 
 	// From tick campaignFrom until campaignUntil the replica campaigns while there is no leader.
 	campaignFrom, campaignUntil uint64
@@ -51,15 +51,15 @@ type State struct {
 	// term shows that one of them has campaigned. 0: the replica defers to none.
 	deferTerm uint64
 
-	// The leader, which may be this replica, has been sidelined for degradedLeader ticks. This
-	// replica deposes none before the tick deposeFrom.
+	// The leader, which may be this replica, has been sidelined for degradedLeader ticks. This replica deposes no
+	// leader before the tick deposeFrom.
 	degradedLeader, deposeFrom uint64
 
 	// A leader's knowledge of its followers.
 	answered   uint64            // a bit for each voter that has answered recently
 	majorityAt uint64            // the tick at which a majority had last answered
-	keptAt     uint64            // the tick at which silent ones were last counted as active
-	reports    map[uint64]report // of ineligible ones, by replica
+	keptAt     uint64            // the tick at which silent followers were last counted as active
+	reports    map[uint64]report // the reports of ineligible followers, by replica id
 
 	yieldedAt uint64 // the tick of the last attempt to transfer the leadership
 	wanted    wantedTransfer

@@ -7,8 +7,8 @@ const anyNode int32 = -1
 
 // TransferAsked decides about a request to transfer the leadership to the replica on a node.
 //
-// Without a successor AfterTick tries again for an election timeout. Once in each timeout raft
-// marks all followers as inactive until they answer again, and a node may have just started.
+// If there is no suitable successor now, AfterTick retries for an election timeout. The lack may be brief: once in each
+// timeout raft marks all followers as inactive until they answer again, and a node may have just started.
 func (s *State) TransferAsked(o *Observation, node int32) Decision {
 	d := s.transfer(o, node)
 	if o.Leads && d.Do == Nothing {
@@ -17,7 +17,8 @@ func (s *State) TransferAsked(o *Observation, node int32) Decision {
 	return d
 }
 
-// HealthChanged decides about a replica that has become eligible or ineligible to lead.
+// HealthChanged is called when the replica has become eligible or ineligible to lead. An ineligible leader tries to
+// transfer its leadership.
 func (s *State) HealthChanged(o *Observation) Decision {
 	s.silent, s.yieldedAt = 0, 0
 	if o.Health != Eligible && o.Leads {
@@ -57,8 +58,9 @@ func (s *State) yield(o *Observation) Decision {
 	return s.transfer(o, anyNode)
 }
 
-// transfer chooses the most advanced active voter on a node, and of equal ones the lowest id. An
-// ineligible one is chosen only by its node, and by a leader that leaves the group.
+// transfer chooses the successor: the active voter with the longest log on the given node, or on any node with anyNode.
+// The lowest id wins a tie. An ineligible or sidelined voter is chosen only if its node was named and this leader is
+// leaving the group.
 func (s *State) transfer(o *Observation, node int32) (d Decision) {
 	var match uint64
 	for _, p := range o.Others {

@@ -18,8 +18,8 @@ import (
 // amazonWait bounds each request for keys.
 const amazonWait = 5 * time.Second
 
-// usesAmazon reports whether the properties name a class of Amazon's library aws-msk-iam-auth. That can also wrap its
-// credentials in OAUTHBEARER, but the brokers take AWS_MSK_IAM on the same port.
+// usesAmazon reports whether the properties name a class of Amazon's library aws-msk-iam-auth. The library can also
+// send its credentials through OAUTHBEARER, but the brokers accept AWS_MSK_IAM on the same port.
 func (p properties) usesAmazon() bool {
 	handler := p.get("sasl.login.callback.handler.class", "sasl.client.callback.handler.class")
 	return strings.HasPrefix(handler, "software.amazon.msk.")

@@ -41,15 +41,15 @@ var versions = map[kmsg.Key][2]int16{
 	kmsg.DescribeConfigs:  {1, 4},
 	kmsg.DescribeACLs:     {1, 3},
 
-	// A source need not have these.
+	// A source need not support the following requests.
 	kmsg.DescribeCluster:           {0, 0},
 	kmsg.ListConfigResources:       {1, 1},
 	kmsg.DescribeShareGroupOffsets: {0, 0},
 }
 
 const (
-	// maxAnswer is above the largest batch that Kafka takes by default, so that such a batch stops
-	// only its own partition.
+	// maxAnswer bounds a response, in bytes. It exceeds the largest batch that Kafka accepts by default, so that such a
+	// batch stops only its own partition.
 	maxAnswer = 128 << 20
 	// keptBuffer is the largest buffer that is used again.
 	keptBuffer = 12 << 20
@@ -182,7 +182,8 @@ func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
 	return nil
 }
 
-// setVersion gives a request the newest version that both sides have. A Fetch may bring its own limit.
+// setVersion gives a request the newest version that both sides have. If a Fetch already has a version, that version is
+// the upper limit.
 func (c *Conn) setVersion(req kmsg.Request) error {
 	ours, reads := versions[kmsg.Key(req.Key())]
 	if !reads {

@@ -37,6 +37,7 @@ func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error)
 	return c.send(ctx, req)
 }
 
+// findEach sends one FindCoordinator request per group, and merges the responses.
 func (c *Conn) findEach(ctx context.Context, req kmsg.FindCoordinatorRequest) (kmsg.Response, error) {
 	all := &kmsg.FindCoordinatorResponse{}
 	for _, key := range req.CoordinatorKeys {
@@ -76,6 +77,7 @@ func (c *Conn) fetchEach(ctx context.Context, req kmsg.OffsetFetchRequest) (kmsg
 	return all, nil
 }
 
+// listWithStates sends ListGroups, and adds the groups' states from DescribeGroups.
 func (c *Conn) listWithStates(ctx context.Context, req *kmsg.ListGroupsRequest) (kmsg.Response, error) {
 	resp, err := c.send(ctx, req)
 	if err != nil {

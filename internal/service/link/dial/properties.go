@@ -128,7 +128,7 @@ func (p properties) protocol() (string, error) {
 	return protocol, nil
 }
 
-// pemBlock also matches a block whose lines a properties file has joined.
+// pemBlock matches a PEM block, even if a properties file has joined its lines.
 var pemBlock = regexp.MustCompile(`(?s)-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END [A-Z0-9 ]+-----`)
 
 // path returns the path of a file that a property names.

@@ -15,7 +15,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// The content decides about a store's format, because Java too opens either under both types.
+// A store's format is detected from its first bytes, because Java also opens both formats under either store type.
 var (
 	jksMagic    = []byte{0xfe, 0xed, 0xfe, 0xed}
 	pkcs12Magic = []byte{0x30} // an ASN.1 sequence
@@ -23,7 +23,7 @@ var (
 
 // store has the content of a JKS or PKCS12 file, in DER.
 type store struct {
-	certificates [][]byte // with a key, its own comes first
+	certificates [][]byte // if the store has a key, the key's certificate comes first
 	key          []byte   // PKCS #8
 }
 
@@ -61,11 +61,12 @@ func isCertificate(der []byte) bool {
 	return err == nil
 }
 
-// readJKS returns the first key with its chain, or else the trusted certificates.
+// readJKS returns the first key with its certificate chain if withKey is set, and otherwise the trusted certificates.
 func readJKS(raw []byte, password, keyPassword string, withKey bool) (s store, err error) {
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
 	err = ks.Load(bytes.NewReader(raw), []byte(password))
-	// The password only proves the checksum, which comes last. Without one, Java does not check it either.
+	// The password only verifies the checksum at the end of the file. Java also skips that check if there is no
+	// password.
 	if err != nil && (password != "" || len(ks.Aliases()) == 0) {
 		return s, err
 	}
@@ -96,7 +97,8 @@ func readJKSKey(ks keystore.KeyStore, alias, password string) (store, error) {
 	return s, nil
 }
 
-// readPKCS12 returns the key with its chain, or else all certificates. One file may serve as both stores.
+// readPKCS12 returns the key with its chain if withKey is set, and otherwise all certificates. One file may serve as
+// both stores.
 func readPKCS12(raw []byte, password string, withKey bool) (s store, err error) {
 	key, first, certificates, err := pkcs12.DecodeChain(raw, password)
 	if err == nil {
@@ -114,7 +116,8 @@ func readPKCS12(raw []byte, password string, withKey bool) (s store, err error) 
 	return s, err
 }
 
-// chainOf returns a key's certificate, followed by its issuers. keytool stores them among the trusted ones.
+// chainOf returns a key's certificate, followed by its issuers. keytool stores the issuers among the trusted
+// certificates.
 func chainOf(key crypto.PublicKey, all []*x509.Certificate) (chain []*x509.Certificate) {
 	next := slices.IndexFunc(all, func(c *x509.Certificate) bool {
 		certified, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })

@@ -14,6 +14,10 @@
 //
 // Transactions that end below the pass's limit are known to be committed or aborted
 // (transactions.go).
+//
+// The delete horizon is the time after which a batch's tombstones or transaction marker may be removed. The dirty part
+// is the part of the log that no pass has covered yet. A source is a segment that a new file replaces. In this package
+// a sealed segment is a closed one.
 package compact
 
 import "github.com/chronik-go/chronik/internal/storage/record"
@@ -34,8 +38,8 @@ type Aborted struct {
 type Log interface {
 	// Sealed returns the segments that may be compacted, from the log's start on.
 	Sealed() []Segment
-	// Deleted returns how many of them, from the first on, retention has deleted since. It is 0
-	// if that can't be the cause of err.
+	// Deleted returns how many leading segments of Sealed retention has deleted since the pass began. It returns 0 if
+	// such a deletion can't be the cause of err.
 	Deleted(err error) int
 	// Open begins to read a segment, and returns the aborted transactions with records in it,
 	// ascending by Last.
@@ -45,11 +49,10 @@ type Log interface {
 	Next() (record.Header, []byte, error)
 	// Newest returns the largest timestamp in a batch.
 	Newest(h record.Header, b []byte) int64
-	// Unreadable reports a batch whose records can't be read, and returns the time that counts for
-	// it.
+	// Unreadable reports a batch whose records can't be read, and returns the timestamp to use for the batch.
 	Unreadable(h record.Header, err error) int64
 
-	// Replace begins the file that takes the place of a segment. The one before has ended.
+	// Replace starts the file that replaces a segment. The previous Replacement must have been committed or dropped.
 	Replace(segment int) Replacement
 	// Cleaned notes that all keys below an offset were compared, except those of
 	// unreadable batches. No such batch begins below the offset unread. deleteAt is when, in ms
@@ -67,12 +70,12 @@ type Replacement interface {
 	Add(b []byte, newest int64, changed bool) error
 	// Extend makes the next segment a source too, if it certainly fits.
 	Extend() bool
-	// Behind says that the file has ceased to be equal to its source, and lacks the equal part.
-	// CatchUp copies a piece of that part.
+	// Behind reports whether the file now differs from its source, and the unchanged prefix has yet to be written to
+	// it. CatchUp copies the next piece of that prefix.
 	Behind() bool
 	CatchUp() error
-	// Commit puts the file in the place of its sources, atomically, unless it is equal.
-	// Batches may be missing below the offset holes afterwards.
+	// Commit puts the file in the place of its sources, atomically, unless the file equals its only source. Batches may
+	// be missing below the offset holes afterwards.
 	Commit(holes int64) (size int64, swapped bool, err error)
 	// Drop removes a file that was not committed.
 	Drop()

@@ -48,7 +48,7 @@ func NewOffsetMap(bytes int64) *OffsetMap {
 // keys than records, and a small table stays in the CPU cache.
 const growth = 8
 
-// Reset empties the map. It then takes n keys, as far as the bound allows.
+// Reset empties the map, and sizes it for n keys, or for as many as its memory limit allows.
 func (m *OffsetMap) Reset(n int64) {
 	m.n, m.fullSize = 0, int(min(int64(m.maxEntries), max(n, 12)+max(n, 12)/3+1))
 	if m.fullSize <= cap(m.entries) {

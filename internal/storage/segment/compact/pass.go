@@ -62,7 +62,7 @@ type Pass struct {
 	waiting   []waitingKey // of the batch that is being read, not yet in the map
 
 	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
-	holes   int64     // where the last of them ends: below, batches may be missing afterwards
+	holes   int64     // end offset of the last source; after the pass, batches may be missing below it
 	current int       // index of the segment that is being read
 	reading bool      // its first batch has been asked for
 	txns    transactions
@@ -72,7 +72,7 @@ type Pass struct {
 	// unread is the offset of the first batch that could not be read or written again, or MaxInt64.
 	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
 	unread       int64
-	unreadBefore int64 // by earlier passes
+	unreadBefore int64 // like unread, but found by earlier passes
 
 	state    func() error // does the next piece of work
 	done     Progress
@@ -90,10 +90,10 @@ type waitingKey struct {
 // errDone is returned by the last piece of work of a pass.
 var errDone = errors.New("cleaned")
 
-// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the
-// log. The caller has reset o.Map. unread is the first batch from which earlier passes could not
-// remove the records that keys below from replace, or MaxInt64. This pass lacks those keys, so it
-// may find nothing wrong with that batch.
+// Begin begins a pass over a log whose dirty part is the offsets [from, to). Only Step changes the log. The caller has
+// reset o.Map. unread is the offset of the first batch that earlier passes could not read or rewrite, or MaxInt64. That
+// batch may still hold records that are superseded by records below the offset from. This pass does not map those keys,
+// so it might not notice the problem itself.
 func Begin(l Log, from, to, unread int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, unreadBefore: unread, sources: l.Sealed()}
 	c.state = c.mapKeys
@@ -122,9 +122,9 @@ func (c *Pass) Step(max int64) (done bool, err error) {
 	return false, err
 }
 
-// skipDeleted goes on with the first segment that retention has left, if it has deleted one that
-// the pass is working on. Otherwise it returns err. A new pass would not do: retention may delete
-// a segment more often than the first phase ends.
+// skipDeleted continues with the first remaining segment if retention has deleted a segment that the pass is working
+// on. Otherwise it returns err. Restarting the pass would not work, because retention may delete segments so often that
+// the first phase would never finish.
 func (c *Pass) skipDeleted(err error) error {
 	left := min(c.log.Deleted(err), len(c.sources))
 	switch {
@@ -187,9 +187,9 @@ func (c *Pass) mapKeys() error {
 	return nil
 }
 
-// mapBatch puts the keys of a batch into the map. A batch with an unreadable record stays as it is,
-// and none of its keys may replace others. So the keys wait until all records have been read. A
-// batch with more records than may wait is read twice.
+// mapBatch puts the keys of a batch into the map. A batch with an unreadable record stays as it is, and none of its
+// keys may replace others. So the keys wait until all records have been read. A batch with more than maxWaiting records
+// is read twice.
 func (c *Pass) mapBatch(h record.Header, b []byte) {
 	if h.Count > maxWaiting && record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
 		return

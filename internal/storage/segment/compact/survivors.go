@@ -54,9 +54,9 @@ func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int6
 	return left.Batch, f.newest, nil
 }
 
-// renews reports whether a batch's delete horizon starts again. One in the dirty part may be
-// another replica's, while this one still serves the deleted records. Below KeepTombstones no
-// replica has any.
+// renews reports whether a batch must get a new delete horizon. A horizon in the dirty part may have been set by
+// another replica, while this replica still serves the deleted records. Below KeepTombstones no replica has such
+// records.
 func (c *Pass) renews(h record.Header) bool {
 	return h.LastOffset() >= max(c.from, c.options.KeepTombstones)
 }
@@ -74,8 +74,8 @@ func (c *Pass) noteHorizon(b []byte) {
 // recordFilter decides which records of one batch stay.
 type recordFilter struct {
 	c       *Pass
-	mapped  bool // all keys up to its end were compared; otherwise its tombstones wait
-	expired bool // the delete horizon of the batch has passed, so that its tombstones may go
+	mapped  bool // all keys up to the batch's end were compared; otherwise its tombstones are kept
+	expired bool // the batch's delete horizon has passed, so its tombstones may be removed
 
 	newest              int64 // largest timestamp of the records that stay
 	removed, tombstones int64 // records removed, and how many of them are expired tombstones

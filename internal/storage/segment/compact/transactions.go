@@ -17,7 +17,9 @@ import "github.com/chronik-go/chronik/internal/storage/record"
 // transactions is a pass's state of the transactions in the segment that it reads.
 type transactions struct {
 	ended map[int64][]Aborted // the aborted ones of each producer, ascending
-	open  map[int64]bool      // producers with a transaction whose marker comes later, perhaps in another segment: whether a batch of it is left
+	// open has an entry for each producer whose transaction marker is yet to be read, perhaps in a later segment. The
+	// value says whether compaction has kept a batch of that transaction.
+	open map[int64]bool
 }
 
 // enter begins with the next segment, whose aborted transactions are list.

@@ -1,5 +1,8 @@
 // Package files caches the open file handles of all partition logs on a node, and limits how many
 // are open at a time. It knows nothing about the files' contents.
+//
+// A Slot stands for one file, whether it is open or not. A file is dirty if it has unsynced writes, and clean
+// otherwise. A Span is a range of a file that the kernel sends to a client without a copy.
 package files
 
 import (
@@ -28,7 +31,7 @@ type Cache struct {
 	maxOpen       int                                    // clean files are closed above this
 	take          func(path string, sent time.Time) bool // see SetReuse
 	capacityCheck func(bytes int64, canWait bool) error  // see SetCapacityCheck
-	spans         atomic.Int32                           // that were not released
+	spans         atomic.Int32                           // number of Spans that have not been released
 	hardMax       int                                    // dirty files are closed, too, above this
 
 	mu     sync.Mutex
@@ -49,10 +52,10 @@ func NewCache(fs vfs.FS, maxOpen int) *Cache {
 	return f
 }
 
-// SetCapacityCheck sets a function that is asked before bytes are written that no client waits for:
-// copies of segments, and batches fetched from another replica. They must not take the space that
-// committed records need. An error must match syscall.ENOSPC. canWait says that compaction asks,
-// which may leave more space to others. Call SetCapacityCheck before the first log is opened.
+// SetCapacityCheck sets a function that is asked before bytes are written that no client waits for: copies of segments,
+// and batches fetched from another replica. They must not take the space that committed records need. An error must
+// match syscall.ENOSPC. canWait is true if the caller is compaction, for which the function may require more free
+// space. Call SetCapacityCheck before the first log is opened.
 func (f *Cache) SetCapacityCheck(capacityCheck func(bytes int64, canWait bool) error) {
 	f.capacityCheck = capacityCheck
 }
@@ -90,7 +93,7 @@ type victim struct {
 	sync bool // the slot is busy until it is done
 }
 
-// takeLocked takes the file from an unused slot.
+// takeLocked detaches the open file from an unused slot, so that closeVictims can close it.
 func (s *Slot) takeLocked() victim {
 	v := victim{s, s.file, s.mustSync()}
 	s.unlink()

@@ -12,7 +12,7 @@ import (
 // from another one.
 type DamageError struct {
 	File   string
-	Offset int64 // bytes from the file's first
+	Offset int64 // byte position in the file
 	Reason string
 	Err    error // may be nil
 }

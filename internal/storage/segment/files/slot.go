@@ -17,8 +17,8 @@ import (
 // use.
 type Slot struct {
 	files *Cache
-	dir   *string // of the log; all its slots share it
-	base  int64   // of the segment
+	dir   *string // the log's directory; all its slots share the string
+	base  int64   // the segment's base offset
 	ext   string  // the rest of the name
 
 	// Guarded by files.mu.
@@ -33,8 +33,8 @@ type Slot struct {
 	// at a start; nil: never. It has a monotonic reading, because the wall clock may jump.
 	sent atomic.Pointer[time.Time]
 
-	// dirty: bytes were written since the last sync. Only a caller that has acquired the slot sets
-	// it. It is set after the write, because a sync that begins during the write does not cover it.
+	// dirty means that bytes were written since the last sync. Only a caller that has acquired the slot sets it. It is
+	// set after the write, because a sync that begins during the write does not cover it.
 	dirty atomic.Bool
 
 	faulty atomic.Bool // an open or a read has failed with EIO
@@ -209,7 +209,7 @@ func (s *Slot) Write(create bool, b []byte, off int64) error {
 	return nil
 }
 
-// Truncate cuts the file to n bytes, if it is longer. No client was sent the bytes after them.
+// Truncate shortens the file to n bytes, if it is longer. The removed bytes must never have been sent to a client.
 func (s *Slot) Truncate(n int64) error { return s.truncateWith(vfs.File.Truncate, n) }
 
 // TruncateAtStart is Truncate for a file of an earlier process. The kernel may still be sending the

@@ -29,9 +29,8 @@ func (s *Span) Release() {
 // MinSpan is the size below which it is cheaper to copy batches than to have the kernel send them.
 const MinSpan = 32 << 10
 
-// Span returns the bytes [off, off+size) of the file, if usable accepts the open file. The Span is
-// empty otherwise, and if half of the files that may be open are being sent already, perhaps to
-// slow clients.
+// Span returns the bytes [off, off+size) of the file, if usable accepts the open file. The Span is empty otherwise, and
+// also if maxOpen/2 spans are being sent already, perhaps to slow clients.
 func (s *Slot) Span(off, size int64, now func() time.Time, usable func(vfs.File) bool) Span {
 	if int(s.files.spans.Add(1)) <= s.files.maxOpen/2 {
 		if f, err := s.Acquire(false); err == nil {

@@ -149,7 +149,8 @@ func (c *codec) flags(fields ...*bool) {
 	c.bad = c.bad || bits>>len(fields) != 0
 }
 
-// list lets a decoded list grow with its elements, so that a wrong length allocates no memory.
+// list encodes or decodes a slice. When decoding, it grows the slice one element at a time, so that a corrupt length
+// can't cause a large allocation.
 func list[S ~[]T, T any](c *codec, field *S, element func(*T)) {
 	n := c.value(int64(len(*field)))
 	c.bad = c.bad || n < 0

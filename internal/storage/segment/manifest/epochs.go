@@ -23,7 +23,7 @@ func (e Epochs) Note(epoch int32, offset int64) Epochs {
 	return append(e, EpochStart{epoch, offset})
 }
 
-// With returns e completed by the epochs of further batches of the same log.
+// With returns e merged with more, the leader epochs of other batches of the same log.
 func (e Epochs) With(more Epochs) (all Epochs) {
 	both := slices.Concat(e, more)
 	slices.SortStableFunc(both, func(a, b EpochStart) int { return cmp.Compare(a.Start, b.Start) })

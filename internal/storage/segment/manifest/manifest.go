@@ -2,6 +2,9 @@
 // the node-local part of the replica's checkpoint in the write-ahead log, whose checksums cover it.
 // It is never sent to another node. Every file that it lists must exist, and unlisted files are not
 // part of the log.
+//
+// A row describes one segment. A seal is a segment index; package seal defines its blocks, marks and pages. An extent
+// is a segment file that the write-ahead log writes (package extent).
 package manifest
 
 import (
@@ -19,10 +22,12 @@ type Manifest struct {
 	Start      int64 // the first offset that may be read
 	LastNumber int64 // the highest Row.Number that was given out
 	Diverged   bool  // the batches differ from those of the other replicas
-	Doubtful   bool  // entries may follow whose leader has not compared timestamps with the records
-	Cleaning   Cleaning
-	Epochs     Epochs
-	Rows       []Row // each begins where the one before ends, and the first one holds Start
+	// Doubtful means that later Raft entries may hold batches whose leader did not check the timestamps in the header
+	// against the records.
+	Doubtful bool
+	Cleaning Cleaning
+	Epochs   Epochs
+	Rows     []Row // each begins where the one before ends, and the first one holds Start
 }
 
 // Row describes a segment, which has at least one offset.
@@ -31,7 +36,7 @@ type Row struct {
 	Number  int64 // tells the files of segments with the same base apart: see Ext
 	First   int64 // timestamp of the first batch, in ms since 1970; -1 if there is none
 	Written int64 // when the last batch was appended, in ms since 1970
-	Closed  bool  // it takes no more batches; only the last row may lack this
+	Closed  bool  // the segment has been rolled; only the last row may be active
 	Shared  bool  // its file is an extent, and may have uncommitted bytes after the segment
 	Damaged bool  // a block has failed its check, or the file is missing or short
 	// Unsealed is set for a closed segment of an older release that has no segment index yet.
@@ -64,8 +69,8 @@ type Cleaning struct {
 	Horizon int64
 	// Clean is Kafka's first dirty offset.
 	Clean int64
-	// DeleteAt is when, in ms since 1970, all tombstones may go that were too young; -1 if there is
-	// none.
+	// DeleteAt is when, in ms since 1970, all tombstones that compaction kept as too recent may be removed. It is -1 if
+	// there are none.
 	DeleteAt int64
 }
 

@@ -29,7 +29,7 @@ type File struct {
 
 var fileName = regexp.MustCompile(`^([0-9]{20})(?:\.([0-9]+)\.)?`)
 
-// Named returns what a file's name says. Any name will do.
+// Named returns a File with the base offset and number in the file's name. They are 0 if the name has another format.
 func Named(path string) File {
 	f := File{Path: path, End: Unknown}
 	if m := fileName.FindStringSubmatch(filepath.Base(path)); m != nil {

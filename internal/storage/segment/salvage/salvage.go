@@ -2,6 +2,9 @@
 // needs no segment index, and scans past corruption for the next batch. A batch's CRC covers
 // neither its offset nor its partition, so an operator must review the result. A node never uses
 // this package.
+//
+// A checkpoint is a replica's durable state, and has a row for each segment (package manifest). An extent is a segment
+// file that the write-ahead log has written, possibly over the file of a deleted segment (package extent).
 package salvage
 
 import (
@@ -18,7 +21,7 @@ import (
 
 // Found is either a batch with a valid CRC or a corrupt range.
 type Found struct {
-	Pos    int64 // bytes before it
+	Pos    int64 // byte position in the file
 	Header record.Header
 	Batch  []byte // valid until the visit returns
 	Damage *files.DamageError
@@ -66,7 +69,7 @@ type scanner struct {
 	visit func(Found) error
 	err   error // ends the scan
 
-	pos, size int64  // the bytes between them are left
+	pos, size int64  // the bytes [pos, size) remain to be scanned
 	next      int64  // the offset after the last batch
 	sum       uint64 // total of record.Sum
 	damaged   bool
@@ -75,7 +78,7 @@ type scanner struct {
 	start  int64
 }
 
-// run reads up to size or, without search, up to the first corruption.
+// run scans up to s.size. If search is false, it stops at the first corruption instead of searching for the next batch.
 func (s *scanner) run(search bool) {
 	for s.err == nil && s.pos < s.size {
 		h, b, err := s.batch(s.pos)
@@ -177,7 +180,7 @@ func (s *scanner) read(pos, n int64) []byte {
 	return s.window[pos-s.start:][:n]
 }
 
-// readPages fills the window page by page, so that a bad sector costs only its own.
+// readPages fills the window page by page, so that a bad sector loses only the page that contains it.
 func (s *scanner) readPages() {
 	for at := 0; at < len(s.window) && s.err == nil; at += pageBytes {
 		page := s.window[at:min(at+pageBytes, len(s.window))]

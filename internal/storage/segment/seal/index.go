@@ -24,8 +24,8 @@ type Index struct {
 	Hint   *Page       // the finished page of the last lookup, or nil; it is tried first
 }
 
-// Block returns the boundaries of the block with an offset, which must be one of the segment's.
-// With an error, which matches ErrPage, it returns the nearest boundaries that are known.
+// Block returns the boundaries of the block that contains offset, which must lie within the segment. With an error,
+// which matches ErrPage, it returns the nearest boundaries that are known.
 func (x *Index) Block(offset int64) (from, to Mark, err error) {
 	p, to, err := x.search(func(m Mark, _ int64) bool { return m.Offset <= offset })
 	i := sort.Search(len(p.Blocks), func(i int) bool { return p.Blocks[i].Offset > offset })

@@ -11,6 +11,9 @@
 //   - The State is in the replica's manifest, and is trusted. It has the unfinished page and the
 //     end of the last block. So a small segment needs no second file.
 //
+// A mark is a position between two batches, with the offset, largest timestamp and checksum up to there. A page holds
+// up to Geometry.PageEntries entries of the index. It is finished when it is full or the segment is closed.
+//
 // The package opens and writes no file, and takes no lock.
 package seal
 
@@ -23,8 +26,8 @@ type Geometry struct {
 	PageEntries int64 // blocks and aborted transactions in a full page
 }
 
-// Standard is the geometry of a server's logs. Their pages take 0.1 % of the records at most,
-// without aborted transactions.
+// Standard is the geometry of a server's logs. With it an index has at most 0.1 % of the size of the records, not
+// counting aborted transactions.
 var Standard = Geometry{BlockBytes: 32 << 10, PageEntries: 64}
 
 // Valid reports whether segment indexes can have these sizes.
@@ -51,7 +54,7 @@ func (m Mark) After(h record.Header, newest int64) Mark {
 // State is the part of a segment index that the manifest holds. A copy stays valid while a Builder
 // goes on.
 type State struct {
-	ID     uint64 // random; it tells this segment's pages from those of any other
+	ID     uint64 // random; distinguishes this segment's pages from those of any other
 	Base   int64  // the segment has the offsets [Base, End.Offset)
 	End    Mark   // the segment's size, end offset, largest timestamp and checksum
 	Aborts int64  // aborted transactions in all pages
@@ -84,7 +87,7 @@ func (s *State) Newest(h record.Header, batch []byte) int64 {
 type Builder struct {
 	Geometry
 	State
-	Finished []*Page // by this builder; the caller stores them
+	Finished []*Page // the pages that this builder has finished; the caller stores them
 }
 
 // Add adds the next batch, which must be intact. newest is the largest timestamp of its records.
@@ -98,7 +101,7 @@ func (b *Builder) Add(h record.Header, batch []byte, newest int64) {
 	b.reach(b.End.After(h, newest))
 }
 
-// AddDamaged adds a block that ends at a position and an offset, and that no bytes match. Only the
+// AddDamaged adds a corrupt block that ends at the byte pos and at offset. The block always fails Check. Only the
 // segment's last block may be empty.
 func (b *Builder) AddDamaged(pos, offset, newest int64) {
 	b.endBlockAt(1)
@@ -106,7 +109,7 @@ func (b *Builder) AddDamaged(pos, offset, newest int64) {
 	b.endBlockAt(1)
 }
 
-// reach moves the end after one more batch.
+// reach advances the index to end, the mark after one more batch, and ends the block if it is full.
 func (b *Builder) reach(end Mark) {
 	b.End = end
 	b.endBlockAt(b.BlockBytes)

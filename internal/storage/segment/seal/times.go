@@ -33,7 +33,7 @@ func Believable(h record.Header, uncheckedBelow int64) bool {
 	return h.MaxTimestamp >= h.BaseTimestamp && h.MaxTimestamp-PlausibleSpread <= h.BaseTimestamp
 }
 
-// HeaderTime returns about when a batch's records were made, as far as its header tells.
+// HeaderTime estimates the timestamp of a batch's records from its header alone.
 func HeaderTime(h record.Header) int64 {
 	if _, hasHorizon := h.DeleteHorizon(); hasHorizon || Believable(h, 0) || h.BaseTimestamp < 0 {
 		return max(h.MaxTimestamp, record.NoTimestamp)

@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// readEpochs returns the leader epochs below the checkpoint's end. leader-epoch-checkpoint has no
-// checksum of its own. Unless the recovery point confirms it, the headers of all batches must.
+// readEpochs returns the leader epochs below the checkpoint's end. leader-epoch-checkpoint has no checksum of its own.
+// The file is trusted only if it matches the checksum in the recovery point, or else the headers of all batches.
 func (d *directory) readEpochs(rows []manifest.Row) manifest.Epochs {
 	stated := decodeEpochs(d.content(epochFile))
 	confirmed := func(e manifest.Epochs) bool {

@@ -9,7 +9,7 @@ import (
 type Checkpoint struct {
 	New        bool   // the partition has no state yet
 	Writer     uint64 // id of the replica that wrote it
-	Generation uint64 // the writer's
+	Generation uint64 // the generation that this replica was using
 	Index      uint64
 	Start, End int64
 }

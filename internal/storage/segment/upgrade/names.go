@@ -33,8 +33,7 @@ var segmentExts = []string{manifest.Log, indexExt, timeExt, txnExt}
 
 func logName(base int64) string { return files.Name(base, manifest.Log) }
 
-// splitName returns the offset with which a name begins, and the rest. That is empty for any other
-// name.
+// splitName splits a file name into its leading 20-digit offset and the rest. rest is empty if there is no such offset.
 func splitName(name string) (offset int64, rest string) {
 	if len(name) > 20 {
 		if n, err := strconv.ParseUint(name[:20], 10, 63); err == nil {
@@ -82,7 +81,7 @@ type listing struct {
 	notes   []string
 }
 
-// step renames a file, removes it if to is empty, or syncs the directory if both names are.
+// step renames a file, removes it if to is empty, or syncs the directory if both names are empty.
 type step struct{ from, to string }
 
 // replacement is a file that supersedes the segments with the offsets [base, end).
@@ -91,8 +90,8 @@ type replacement struct {
 	base, end int64
 }
 
-// newListing plans the steps that the older releases take, so that each state in between is one
-// that they may have left too.
+// newListing plans the steps that complete interrupted segment replacements. They are the same steps as in the older
+// releases, so a crash between them leaves a state that those releases could have left too.
 func newListing(names []string) *listing {
 	l := &listing{present: make(map[string]string, len(names))}
 	for _, name := range names {

@@ -18,8 +18,8 @@ const (
 	txnEntry   = 34
 )
 
-// rows covers the checkpoint's offsets. A file reaches to the next one, unless its summary ends
-// earlier. Offsets without a file get rows too, which segment.Open finds corrupt.
+// rows returns manifest rows that cover the checkpoint's offsets. Each segment ends at the base offset of the next
+// file, unless its summary ends earlier. Offsets without a file get rows too, which segment.Open then flags as corrupt.
 func (d *directory) rows() (rows []manifest.Row) {
 	if d.start >= d.end {
 		return nil

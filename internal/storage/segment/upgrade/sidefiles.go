@@ -19,7 +19,8 @@ const everything = math.MaxInt64
 
 var be = binary.BigEndian
 
-// checkedText returns the text before a separator and its CRC-32C in hex, or nil.
+// checkedText returns the text in b, which must be followed by a separator and the text's CRC-32C in hex. It returns
+// nil if the CRC does not match.
 func checkedText(b []byte) []byte {
 	b = bytes.TrimRight(b, " \n")
 	if n := len(b) - 9; n > 0 && string(b[n+1:]) == fmt.Sprintf("%08x", crc32.Checksum(b[:n], castagnoli)) {
@@ -53,7 +54,7 @@ type point struct {
 func decodePoint(b []byte) point {
 	none := point{summary: summary{batches: -1}, epochSum: -1, doubtBelow: everything, abortsFrom: -1}
 	p := none
-	var version, x int64 // x takes the state of the indexes
+	var version, x int64 // x receives the fields about the indexes, which are not needed
 	n, _ := fmt.Sscan(string(checkedText(b)), &version, &p.base, &p.bytes, &p.end, &p.newest, &x, &x, &x, &x, &x, &x, &x, &x,
 		&p.epochSum, &p.doubtBelow, &p.exactBelow, &p.abortsFrom, &p.batches, &p.sum)
 	if p.known = n >= 13 && version == 0 && min(p.base, p.bytes, p.doubtBelow) >= 0; !p.known {
@@ -104,8 +105,8 @@ func (s *summaries) around(offset int64) (x summary, ok bool) {
 	return x, false
 }
 
-// readCleaning reads cleaner-checkpoint, which only compacted logs have. If it is lost, tombstones
-// may be missing wherever batches may.
+// readCleaning reads cleaner-checkpoint, which only compacted logs have. If the file is lost, readCleaning assumes that
+// tombstones may be missing wherever compaction may have removed batches.
 func (d *directory) readCleaning() (c manifest.Cleaning) {
 	_, err := fmt.Sscanf(string(checkedText(d.content(cleanFile))), "0 %d %d %d %d", &c.Holes, &c.Horizon, &c.Clean, &c.DeleteAt)
 	if err == nil && min(c.Holes, c.Horizon, c.Clean) >= 0 {
@@ -128,8 +129,8 @@ type marked struct {
 	Byte     int64
 }
 
-// applyMark flags the rows with known corruption, or all if the mark can't be read. A Survey finds
-// the corruption again, except for batches whose loss looks like a gap of compaction.
+// applyMark flags the rows that the file damage.mark lists as corrupt, or all rows if that file can't be read. A Survey
+// finds the corruption again, except for batches whose loss looks like a gap of compaction.
 func (d *directory) applyMark(m *manifest.Manifest) {
 	if !d.has(markFile) {
 		return

@@ -36,9 +36,9 @@ type Survey struct {
 type pass struct {
 	Result
 	holes    int64  // gaps are allowed below this offset
-	pos      int64  // lies after the end of the segment index after a fault
-	sum      uint64 // of the headers, also those of corrupt batches
-	disorder bool   // an intact batch lay below the one before
+	pos      int64  // the read position; after corruption it is ahead of the index's end
+	sum      uint64 // total of record.Sum over the headers, including those of corrupt batches
+	disorder bool   // an intact batch had a lower offset than its predecessor's end
 	dataEnd  int64  // the offset after the failed batch, if that is certainly no marker
 }
 
@@ -88,7 +88,7 @@ func (s *Survey) Step(most int64) (read int64, result *Result, err error) {
 	return s.w.read - before, result, s.w.err
 }
 
-// advance takes a batch, or moves on within corruption. It returns false at the segment's end.
+// advance indexes the next batch, or skips corrupt bytes. It returns false at the segment's end.
 func (s *Survey) advance() bool {
 	if s.pos >= s.w.size || s.End.Offset >= s.row.End.Offset {
 		return false
@@ -134,7 +134,7 @@ func (s *Survey) batchAt(pos int64) (h record.Header, batch []byte) {
 	return h, s.w.batch(pos, h)
 }
 
-// mayFollow reports whether nothing is lost if the segment goes on at an offset.
+// mayFollow reports whether the next batch may begin at offset without implying that batches were lost.
 func (s *Survey) mayFollow(offset int64) bool {
 	u := s.row.Unsealed
 	return offset == s.End.Offset || offset <= s.holes && (offset <= u.LostFrom || s.End.Offset >= u.LostTo)
@@ -149,8 +149,8 @@ func (s *Survey) confirmed(pos int64, h record.Header) bool {
 // maxMarker is above the size of every transaction marker.
 const maxMarker = 256
 
-// stepOver leaves the batch that has failed: by its length if that leads to an intact batch, so
-// that its records are not searched, and else by one byte.
+// stepOver skips the batch that has failed verification. If the length in its header leads to an intact batch, stepOver
+// skips that length, so that the records are not searched for batches. Otherwise it skips one byte.
 func (s *Survey) stepOver() {
 	h, ok := s.w.header(s.pos)
 	behind := s.pos + int64(h.Size())

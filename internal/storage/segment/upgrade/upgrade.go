@@ -12,6 +12,13 @@
 // Until then every start repeats these steps. Read's result does not depend on anything that an
 // open log changes meanwhile: segment indexes, numbered files, and whatever lies outside the
 // checkpoint's offsets.
+//
+// Terms:
+//   - A generation is one numbered directory of a replica's log. A full copy from another replica starts a new one.
+//   - A row is a segment's entry in the manifest. It is unsealed while the segment has no segment index.
+//   - The recovery point is the side file that describes the flushed part of the active segment.
+//   - A summary is an older release's record of a segment's offsets, size and checksum.
+//   - A replacement is a file that compaction or repair wrote to supersede a range of segments.
 package upgrade
 
 import (
@@ -78,9 +85,9 @@ func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, 
 	return p, nil
 }
 
-// AsFullCopy says that the directory is the full copy of a snapshot, which is still the checkpoint.
-// The leader may have deleted the snapshot's first records before it could send them. So the log
-// starts with its first file, unless there was an earlier one.
+// AsFullCopy adjusts the plan for a directory that was fetched as the full copy of a snapshot, if that snapshot is
+// still the latest checkpoint. The leader may have deleted the snapshot's first records before it could send them. So
+// the log starts with its first file, unless there was an earlier one.
 func (p *Plan) AsFullCopy() {
 	if m := p.Manifest; !p.frontBegun {
 		m.Start, p.frontBegun = m.Rows[0].End.Offset, true

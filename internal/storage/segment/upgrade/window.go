@@ -116,7 +116,7 @@ func (d *directory) stat(name string) (info vfs.FileInfo, ok bool) {
 	return info, !d.failed("stat", name, err)
 }
 
-// with calls use for a file, unless it is lost.
+// with opens the named file and calls use with a window on it. It does nothing if the file can't be opened.
 func (d *directory) with(name string, use func(w *window)) {
 	if !d.has(name) {
 		return
