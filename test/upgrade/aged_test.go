@@ -71,6 +71,7 @@ func (a *aged) check() {
 		}
 		return nil
 	})
+	a.set(agedDeleted, "retention.ms", "-1") // The cluster must match its export again.
 	a.c.eventually("compaction removes the old records that have been replaced", func(context.Context) error {
 		got, err := a.c.read(agedCompacted, map[int32]int64{0: 0}, map[int32]int64{0: a.end})
 		if err != nil {
