@@ -169,7 +169,8 @@ func readers(endpoints []endpoint, name string) (out []reader) {
 		out = append(out, reader{endpoint: d, name: "reader"}, reader{endpoint: d, name: "reader of committed records", committed: true},
 			reader{endpoint: d, name: "reader of the nearest replica", opts: []kgo.Opt{kgo.Rack("rack1")}},
 			reader{endpoint: d, name: "member of a classic group", committed: true, group: fmt.Sprint(name, "-classic-", i)},
-			reader{endpoint: d, name: "member of a consumer group", committed: true, group: fmt.Sprint(name, "-consumer-", i), opts: []kgo.Opt{kgo.ServerSideBalancer()}})
+			reader{endpoint: d, name: "member of a consumer group", committed: true, group: fmt.Sprint(name, "-consumer-", i),
+				opts: []kgo.Opt{kgo.ServerSideBalancer()}})
 	}
 	return out
 }

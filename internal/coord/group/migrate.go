@@ -39,8 +39,9 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	}
 	var members []consumer.ClassicMember
 	for _, m := range g.classic.order {
-		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.consumerEpoch, Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
-			ClientHost: m.clientHost, RebalanceTimeout: m.rebalanceTimeout, Classic: &consumer.Classic{SessionTimeout: m.sessionTimeout}}}
+		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.consumerEpoch,
+			Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
+				ClientHost: m.clientHost, RebalanceTimeout: m.rebalanceTimeout, Classic: &consumer.Classic{SessionTimeout: m.sessionTimeout}}}
 		// The protocol that the classic group uses comes first, because the member's assignment is
 		// encoded for it.
 		for _, first := range []bool{true, false} {

@@ -206,7 +206,9 @@ func (b *Broker) elect(ctx context.Context, rc *request.Context, may access.Perm
 }
 
 // transferLeadership makes the current leader's node begin the transfer.
-func (b *Broker) transferLeadership(ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32) error {
+func (b *Broker) transferLeadership(
+	ctx context.Context, rc *request.Context, may access.Permit, leader int32, topic string, p *metadata.Partition, to int32,
+) error {
 	if leader == b.env.Cluster.NodeID() {
 		if b.cfg.TransferLeadership != nil {
 			b.cfg.TransferLeadership(p.Group, to)

@@ -86,7 +86,9 @@ type partitionTarget struct {
 
 // locatePartition finds a partition that a request names by its topic's name. tags are the tagged
 // fields of the topic in the request.
-func (b *Broker) locatePartition(rc *request.Context, img *metadata.Image, topic string, tags *kmsg.Tags, index int32) (at partitionTarget, kerror *kerr.Error) {
+func (b *Broker) locatePartition(
+	rc *request.Context, img *metadata.Image, topic string, tags *kmsg.Tags, index int32,
+) (at partitionTarget, kerror *kerr.Error) {
 	if at.topic, kerror = topicAsked(rc, img, topic, tags); kerror != nil {
 		return at, kerror
 	}

@@ -138,7 +138,9 @@ func (c *produceCall) send(ctx context.Context, i int, again bool) {
 
 // produceLocal passes a batch to a local partition, which accepts it only in the Raft term given by epoch. The term is
 // fixed because another replica may have been the leader between two terms of this node.
-func produceLocal(p request.Partition, epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte, done func(partition.ProduceResult)) {
+func produceLocal(
+	p request.Partition, epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte, done func(partition.ProduceResult),
+) {
 	if v != nil {
 		p.ProduceValidated(uint64(uint32(epoch)), t, *v, records, done)
 		return

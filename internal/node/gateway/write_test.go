@@ -90,7 +90,8 @@ func TestOneClientLeavesMemoryToOthers(t *testing.T) {
 		size int
 		want error
 	}{
-		{&first, budgetBytes, nil}, {&second, pageBytes, errBudgetExhausted}, {&second, freeBytes, nil}, {&other, maxBody, nil}, {&other, maxBody + 1, errBudgetExhausted},
+		{&first, budgetBytes, nil}, {&second, pageBytes, errBudgetExhausted}, {&second, freeBytes, nil},
+		{&other, maxBody, nil}, {&other, maxBody + 1, errBudgetExhausted},
 	} {
 		if err := c.by.need(ended, c.size); err != c.want {
 			t.Errorf("step %d: %v", i, err)

@@ -31,7 +31,9 @@ type Membership struct {
 //   - A node that has joined before finds its membership in its own copy of the metadata, so that it can restart while
 //     other nodes are down.
 //   - Any other node begins without metadata, and joins the cluster by calling register.
-func FindMembership(ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error)) (Membership, error) {
+func FindMembership(
+	ctx context.Context, id bootstrap.Identity, log *wal.Log, register func(context.Context) (controller.Registered, error),
+) (Membership, error) {
 	if id.Founding() {
 		g, err := bootstrap.Derive(id.Founders, id.Node)
 		if err != nil {

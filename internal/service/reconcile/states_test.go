@@ -7,7 +7,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-var stateNames = map[changeState]string{stateRequested: "asked", stateCatchingUp: "filling", stateJoint: "joint", stateSettling: "settling", stateAgreed: "agreed"}
+var stateNames = map[changeState]string{stateRequested: "asked", stateCatchingUp: "filling", stateJoint: "joint",
+	stateSettling: "settling", stateAgreed: "agreed"}
 
 // inState returns a Raft group whose voters change from 1, 2, 3 to 1, 4, 5, at a state of that
 // change.
