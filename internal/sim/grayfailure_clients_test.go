@@ -70,6 +70,7 @@ func (s trial) expectNoDegradedNode() {
 type brokerConfig = kmsg.IncrementalAlterConfigsRequestResourceConfig
 
 func (s trial) configureAll(configs ...brokerConfig) {
+	s.serves(1)
 	resp, _ := s.askAnew(1, &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeBroker,
 		Configs:      configs,

@@ -197,7 +197,7 @@ func TestAdviceForMovesThatWait(t *testing.T) {
 	c.must(move + "2")
 	advice := c.advice("a throttle of 1", "")
 	c.must(`chronik cluster drain 1 --wait >drain.log 2>&1 & until grep -qs 'waiting: a throttle' drain.log; do sleep 0.2; done
-		` + advice[strings.LastIndex(advice, ": ")+1:] + `; grep -q 'moves are under way' drain.log; kill $! || true`)
+		` + advice[strings.LastIndex(advice, ": ")+1:] + `; grep -q 'reassignments in progress' drain.log; kill $! || true`)
 	c.repeat("chronik cluster status", func(out string, _ error) bool { return strings.Contains(out, " 0 moving") })
 	c.cured("throttle")
 }

@@ -2,6 +2,7 @@ package faults
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/sim/engine"
@@ -20,7 +21,11 @@ func clockJump(w *Nemesis, r *rand.Rand) bool {
 	}
 	if len(w.Members) < 3 {
 		// A cluster of fewer than three nodes can't outvote a wrong clock. It is protected only against forward jumps of
-		// more than a day.
+		// more than a day,
+		// and only once its nodes have saved a time.
+		if slices.ContainsFunc(w.Members, func(n *engine.Node) bool { return !n.Up() || !n.Process.Registered || n.Full }) {
+			return false
+		}
 		by += engine.Pick(r, 2*day, 365*day, 20*365*day)
 	} else {
 		by += engine.Pick(r, 2*time.Hour, 30*day, 365*day, 20*365*day) * engine.Pick[time.Duration](r, -1, 1)
