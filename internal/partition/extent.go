@@ -12,7 +12,9 @@ import (
 
 var _ wal.Placer = (*Partition)(nil)
 
-// Place implements wal.Placer.
+// Place implements wal.Placer. It decides whether a Raft entry's data may be appended to an extent that has size
+// bytes, or may begin an extent if size is 0. Commands are never stored in extents. The result ThisFileUnread lets
+// the data bypass the page cache, because this replica is a follower that neither clients nor compaction read.
 func (p *Partition) Place(data []byte, size int64) wal.Placement {
 	if isCommand(data) {
 		return wal.NotKept

@@ -152,7 +152,7 @@ type Config struct {
 // Controller processes metadata requests on the leader, and forwards them to it on other nodes. Its methods are
 // safe for concurrent use.
 type Controller struct {
-	// Directories has the nodes that wait with a new data directory.
+	// Directories tracks the nodes that have a new data directory and wait for the cluster to retire their old one.
 	Directories Directories
 
 	cfg     Config
@@ -166,12 +166,15 @@ type Controller struct {
 	pending *pending // nil if no read or proposal is in flight
 	closed  bool
 
-	answers lastAnswers // used only by Step
+	// answers caches recent responses, so that a delayed duplicate of a request is not executed. Only Step uses it.
+	answers lastAnswers
 
 	orderedAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
-	pins      pins
+	// pins tracks the topics with an explicit replica assignment, which the balancer keeps for Config.ManualMovePause.
+	pins pins
 
-	// Only the goroutine that calls Grow and Balance uses these fields.
+	// These fields keep state between calls of Grow, which spreads metadata voters and internal topics over the nodes,
+	// and of Balance, which reassigns partitions. Only the goroutine that calls both uses them.
 	growth    growth
 	balancing balancing
 

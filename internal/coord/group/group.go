@@ -32,7 +32,8 @@ type group struct {
 	// deleting: the group's tombstones are being written. Nothing may be added to the group.
 	deleting bool
 
-	// leftovers are the tombstones that the log still lacks after dropConsumerGroup.
+	// leftovers are the unwritten tombstones for consumer group records that an interrupted migration between the
+	// classic and the consumer protocol has left in the log (see dropConsumerGroup).
 	leftovers         []coord.Record
 	deletingLeftovers bool // a batch of leftovers is being written
 }

@@ -50,6 +50,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	}
 	img, errUnknownID := b.imageWithIDs(ctx, topics)
 	disabled := strings.EqualFold(b.configLayers(img).BrokerValue("delete.topic.enable"), "false")
+	// From v5 on, a client that has exhausted its partition mutation quota gets an error (KIP-599).
 	exceeded := mayMutate(rc, 5)
 	dup := findDuplicates(topics, img)
 	var ask []controller.TopicKey

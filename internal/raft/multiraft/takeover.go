@@ -36,7 +36,8 @@ func (p Position) Compare(o Position) int {
 	return cmp.Or(cmp.Compare(p.LastTerm, o.LastTerm), cmp.Compare(p.LastIndex, o.LastIndex))
 }
 
-// Position calls done once, on the shard. The error is ErrFenced or ErrStopped.
+// Position passes the end of the replica's log to done, which is called once, on the shard. If the replica is
+// fenced or stopped, done gets ErrFenced or ErrStopped.
 func (s Survivor) Position(done func(Position, error)) {
 	r := s.Replica
 	r.shard.post(event{r: r, kind: evFunc, refuse: func(err error) { done(Position{}, err) }, fn: func() { done(s.position(), nil) }})

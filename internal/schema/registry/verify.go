@@ -11,7 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/guard"
 )
 
-// verifyMethod is the method of the one call that only nodes make, since transport.GuardVersion.
+// verifyMethod is the request method with which a broker asks the registry's leader to check the schemas of
+// produced records. Clients do not use it. It requires inter-broker protocol version transport.GuardVersion or
+// later.
 const verifyMethod = "VERIFY"
 
 // verifyClaims answers a list of claims with a list of the subjects that make them true, without their contexts. A
@@ -55,7 +57,9 @@ func versionsWithGUID(all *catalog.Catalog, guid string) []*catalog.Version {
 	return slices.DeleteFunc(all.ByGUID(guid), func(v *catalog.Version) bool { return v.GUID != guid })
 }
 
-// subjectAmong returns the name of the wanted subject if one of the versions belongs to it, or "".
+// subjectAmong returns the name of the wanted subject if one of the versions belongs to it, or "". With the record
+// name strategies (wanted.ByRecord), the subject must be wanted.Name followed by the full name of a record type
+// that the version defines.
 func (l *leader) subjectAmong(versions []*catalog.Version, wanted guard.Subject) (string, error) {
 	for _, v := range versions {
 		_, name := catalog.Split(v.Subject)

@@ -7,10 +7,11 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// This file has StepOwnEnd, which only clusters with nodes of release 0.4.0 use.
+// This file implements StepOwnEnd, the backup step for clusters that still have nodes of release 0.4.0. Each
+// partition leader chooses its own end offset, so the partitions are not backed up at one point in time.
 
-// chooseOwnEnd sets the offset that the list must reach, and reports whether a list is needed. An
-// empty partition needs none, so it answers at once.
+// chooseOwnEnd sets the offset that the object list must reach, and reports whether the backup needs a list. An
+// empty partition without share group state needs none, so chooseOwnEnd responds to the request at once.
 func (j *job) chooseOwnEnd(ctx context.Context, pin *pinRequest) (bool, error) {
 	if pin.end < 0 {
 		if err := j.confirmLeadership(ctx); err != nil {

@@ -69,8 +69,8 @@ func moveOne(w *Nemesis, r *rand.Rand) {
 	}
 }
 
-// drawThrottled draws the replicas that are throttled as leaders, and those that are throttled as
-// followers.
+// drawThrottled chooses random values for leader.replication.throttled.replicas and
+// follower.replication.throttled.replicas. Each is empty, "*", or a list of partition:broker pairs.
 func drawThrottled(r *rand.Rand) [2]string {
 	pairs := "0:1,0:2,0:4,1:1,1:3,1:5,2:2,2:6"
 	return engine.Pick(r, [2]string{"*", "*"}, [2]string{"*", ""}, [2]string{"", "*"}, [2]string{"*", pairs}, [2]string{pairs, "*"})

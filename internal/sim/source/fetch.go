@@ -53,6 +53,8 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 	return resp
 }
 
+// read builds the fetch response for w, one partition of the fetch session. It checks the leader epoch, log
+// divergence and the offset range. As an injected fault (see troubled), it may corrupt the first batch.
 func (c *conn) read(w *wanted, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	topic := c.Topics[w.name]
 	if w.topic == uuid.Nil {

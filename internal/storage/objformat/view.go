@@ -10,15 +10,17 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/seal"
 )
 
-// View reads the objects of one list. Its methods return a *Pending unless all that they need is in
-// the cache; see Waiting.
+// View reads the objects of one list. If a method needs data that is not cached yet, it returns a *Pending error,
+// and the caller retries later. A view from Waiting blocks instead.
 type View struct {
 	Cache  *Cache
 	Folder Folder
 	List   *List
 
-	ctx          context.Context // set by Waiting; nil if the view does not wait for downloads
-	ahead, proof bool            // as in a request
+	ctx context.Context // set by Waiting; nil if the view does not wait for downloads
+	// ahead marks the view's reads as read-ahead. proof makes them download data again if the cached copy is older
+	// than proofTime, to verify that the object still exists.
+	ahead, proof bool
 }
 
 // Waiting returns a view whose methods wait for downloads, as long as ctx allows.

@@ -32,8 +32,9 @@ func (s *Surveyed) Under(rules *Rules) (found Found, ok bool) {
 	return s.found, s.earliest >= rules.Earliest && s.found.MaxTimestamp <= rules.Latest
 }
 
-// Survey is Inspect without rules, which also calls visit for each record, with its number from 0.
-// The keys of the headers must be shorter than HeadBytes. The batch's CRC need not have been checked.
+// Survey checks a batch's records as Inspect does, but neither requires keys nor limits timestamps. It calls visit
+// with each record's zero-based index and the first bytes of its key, its value and the two named headers. The
+// names in headers must be shorter than HeadBytes. The batch's CRC need not have been checked.
 func Survey(batch []byte, maxBytes int, headers [2]string, visit func(int32, *Heads)) (*Surveyed, error) {
 	s := &survey{headers: headers, visit: visit, result: &Surveyed{earliest: math.MaxInt64}}
 	found, err := Inspect(batch, maxBytes, &Rules{Earliest: math.MinInt64, Latest: math.MaxInt64, survey: s})
