@@ -121,6 +121,11 @@ var faults = []fault{
 			c.PollFetches(ctx) // it gets nothing that can be read
 			return nil, nil
 		}},
+	{name: "a single node's clock jumps", fires: []string{"ChronikClockJumped"},
+		make: func(_ context.Context, r *run) (func() error, error) { return jumpClock(r.single) }},
+	{name: "one clock of three jumps", fires: []string{"ChronikClockSkew"},
+		also: []string{"ChronikLeadersChange"}, lasts: []string{"ChronikLeadersChange"},
+		make: func(_ context.Context, r *run) (func() error, error) { return jumpClock(r.Nodes[1]) }},
 	{name: "nodes stand still again and again", fires: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"},
 		lasts: []string{"ChronikNodeStoodStill", "ChronikLeadersChange"},
 		also:  []string{"ChronikPartitionsUnderReplicated", "ChronikPartitionsLeaderless", "ChronikNoMetadataLeader", "ChronikNodeDown"},
@@ -141,10 +146,6 @@ var faults = []fault{
 			}
 			return nil, nil
 		}},
-	{name: "a single node's clock jumps", fires: []string{"ChronikClockJumped"},
-		make: func(_ context.Context, r *run) (func() error, error) { return jumpClock(r.single) }},
-	{name: "one clock of three jumps", fires: []string{"ChronikClockSkew"}, also: []string{"ChronikLeadersChange"},
-		make: func(_ context.Context, r *run) (func() error, error) { return jumpClock(r.Nodes[1]) }},
 	{name: "a node runs for a tenth of the time", fires: []string{"ChronikNodeSick"},
 		also: []string{"ChronikNodeStoodStill", "ChronikLeadersChange", "ChronikPartitionsUnderReplicated", "ChronikNodeDown"},
 		make: func(ctx context.Context, r *run) (func() error, error) { return r.starve(ctx), nil }},
