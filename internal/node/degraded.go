@@ -20,12 +20,13 @@ func (c *Core) openHealth() {
 		Nodes:     func() []int32 { return slices.Sorted(maps.Keys(c.metadata.Image().Nodes)) },
 		Threshold: c.degradedThreshold,
 		Usage:     c.usage,
+		Stalled:   c.env.WAL.Stalled,
 		Probe: func() (processor, disk time.Duration) {
 			shards, appliers := c.raft.Probe()
 			return shards, max(c.env.WAL.Probe(), appliers)
 		},
 		OnChange: func(s *health.Status) {
-			c.raft.SetNodeHealth(s.DegradedNodes(), s.Healthy)
+			c.raft.SetNodeHealth(s.DegradedNodes(), s.Healthy, s.Faster)
 			c.view.Recheck()
 		},
 	})

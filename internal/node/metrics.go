@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/cleaner"
 	"github.com/chronik-go/chronik/internal/partition/scrub"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 )
 
 // metrics registers values that are read at each scrape.
@@ -133,6 +134,10 @@ func (c *Core) registerRaft(m metrics) {
 	m.gauge("partitions_led", "Partitions that this node leads and serves. Compare across nodes to find leader imbalance.",
 		of(func(f raftStats) float64 { return float64(f.led) }))
 	m.counter("leaderships_taken_total", "Leader elections won by replicas on this node.", func() float64 { return float64(c.raft.LeadershipsTaken()) })
+	for why := range leadership.Reasons {
+		metrics{m.reg, "raft", prometheus.Labels{"reason": why.String()}}.counter("leader_changes_total",
+			"Leader changes to replicas on this node, by reason.", func() float64 { return float64(c.raft.LeaderChanges(why)) })
+	}
 	m.gauge("raft_replicas_asleep",
 		"Quiesced replicas on this node. Their Raft groups have been idle for a second and use no CPU.",
 		func() float64 { return float64(c.raft.Asleep()) })

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/sim/faults"
@@ -12,6 +13,17 @@ func TestEachAilmentIsHiddenOrLeftAlone(t *testing.T) {
 	for i, a := range faults.GrayFailures {
 		if r := Run(Options{Seed: uint64(len(faults.GrayFailures) + i), Sick: true}); r.Violation != "" {
 			t.Errorf("%s, chronik sim --sick --seed %d: %s", a.Name, r.Seed, r.Violation)
+		}
+	}
+}
+
+// The seeds draw several lengths of the stalls.
+func TestEqualStallsChangeNoLeader(t *testing.T) {
+	long.Test(t)
+	kind := slices.IndexFunc(faults.GrayFailures, func(f faults.GrayFailure) bool { return f.Name == faults.EqualStalls })
+	for round := 2; round < 8; round++ {
+		if r := Run(Options{Seed: uint64(round*len(faults.GrayFailures) + kind), Sick: true}); r.Violation != "" {
+			t.Errorf("chronik sim --sick --seed %d: %s", r.Seed, r.Violation)
 		}
 	}
 }

@@ -46,8 +46,23 @@ type partitionLines struct {
 type bursts struct {
 	plain  slog.Handler // without the attributes of any partition
 	mu     sync.Mutex
-	open   map[string]*burst // by message
+	open   map[subject]*burst
 	closed bool
+}
+
+// subject is what the lines of a burst have in common: the message, and the attribute "reason" if it is one word.
+// A longer reason, such as an error, may differ for every partition.
+type subject struct{ message, reason string }
+
+func subjectOf(r slog.Record) subject {
+	s := subject{message: r.Message}
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Key == "reason" && !strings.Contains(a.Value.String(), " ") {
+			s.reason = a.Value.String()
+		}
+		return true
+	})
+	return s
 }
 
 type burst struct {
@@ -64,7 +79,7 @@ type burst struct {
 // Sum returns a logger that aggregates partitions' lines, and a function that writes the buffered
 // lines and stops aggregating.
 func Sum(to *slog.Logger) (log *slog.Logger, flush func()) {
-	b := &bursts{plain: to.Handler(), open: map[string]*burst{}}
+	b := &bursts{plain: to.Handler(), open: map[subject]*burst{}}
 	return slog.New(&partitionLines{Handler: to.Handler(), bursts: b, partition: -1}), b.flush
 }
 
@@ -120,11 +135,12 @@ func (b *bursts) hold(h *partitionLines, r slog.Record) bool {
 		return false
 	}
 	now := time.Now()
-	of := b.open[r.Message]
+	about := subjectOf(r)
+	of := b.open[about]
 	if of == nil {
 		of = &burst{first: now, began: r, partitions: map[string]bool{}}
-		of.timer = time.AfterFunc(burstQuiet, func() { b.due(r.Message, of) })
-		b.open[r.Message] = of
+		of.timer = time.AfterFunc(burstQuiet, func() { b.due(about, of) })
+		b.open[about] = of
 	}
 	of.last = now
 	of.lines++
@@ -146,10 +162,10 @@ func (b *bursts) hold(h *partitionLines, r slog.Record) bool {
 }
 
 // due writes a burst once it is over.
-func (b *bursts) due(message string, of *burst) {
+func (b *bursts) due(about subject, of *burst) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.open[message] != of {
+	if b.open[about] != of {
 		return
 	}
 	now := time.Now()
@@ -157,7 +173,7 @@ func (b *bursts) due(message string, of *burst) {
 		of.timer.Reset(burstQuiet - quiet)
 		return
 	}
-	delete(b.open, message)
+	delete(b.open, about)
 	b.write(of)
 }
 
@@ -174,6 +190,9 @@ func (b *bursts) write(of *burst) {
 	}
 	r := slog.NewRecord(of.began.Time, of.began.Level, of.began.Message, of.began.PC)
 	r.AddAttrs(slog.Int("partitions", len(of.partitions)), slog.String("topics", topics))
+	if reason := subjectOf(of.began).reason; reason != "" {
+		r.AddAttrs(slog.String("reason", reason))
+	}
 	if of.lines != len(of.partitions) {
 		r.AddAttrs(slog.Int("times", of.lines))
 	}

@@ -107,3 +107,18 @@ func TestABurstIsWrittenWhenItIsOver(t *testing.T) {
 		}
 	})
 }
+
+func TestEachReasonHasItsOwnLine(t *testing.T) {
+	var out strings.Builder
+	log, flush := Sum(slog.New(slog.NewTextHandler(&out, nil)))
+	reasons := []string{"shutdown", "timeout"}
+	for i := range 10_000 {
+		log.Info("leader changed", "topic", "a", "partition", i, "reason", reasons[i%2])
+	}
+	flush()
+	for _, reason := range reasons {
+		if !strings.Contains(out.String(), "topics=a reason="+reason) || strings.Count(out.String(), "\n") > 10 {
+			t.Errorf("got %s", &out)
+		}
+	}
+}

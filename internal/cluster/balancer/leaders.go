@@ -7,28 +7,30 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 )
 
 // TransferLeaderships transfers all leaderships that this node has now to other replicas, and returns how many
-// are left when ctx ends.
+// are left when ctx ends. The node must be stopping: from now on it accepts transfers only from other stopping nodes.
 //
 // Leaderships that this node gets meanwhile do not count. Otherwise several nodes that stop together would pass
 // leaderships to each other until ctx ends. If no peer can be reached, TransferLeaderships returns at once.
 func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time.Duration) (left int) {
-	type leadership struct {
+	b.RaftGroups.BeginShutdown()
+	type held struct {
 		replica *multiraft.Replica
 		term    uint64
 	}
-	var all []leadership
+	var all []held
 	for _, r := range b.RaftGroups.Replicas() {
 		if st := r.Status(); st.IsLeader && len(r.Members()) > 1 {
-			all = append(all, leadership{r, st.Term})
+			all = append(all, held{r, st.Term})
 		}
 	}
 	var asked time.Time
 	round := 0
 	for {
-		all = slices.DeleteFunc(all, func(l leadership) bool {
+		all = slices.DeleteFunc(all, func(l held) bool {
 			st := l.replica.Status()
 			return !st.IsLeader || st.Term != l.term
 		})
@@ -39,7 +41,7 @@ func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time
 		if b.Clock.Now().Sub(asked) > electionTimeout {
 			asked = b.Clock.Now()
 			for i, l := range all {
-				l.replica.TransferLeadership(b.successor(l.replica, i+round))
+				l.replica.TransferFor(leadership.Shutdown, b.successor(l.replica, i+round))
 			}
 			round++
 		}

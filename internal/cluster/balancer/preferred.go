@@ -8,6 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 )
 
 const (
@@ -93,7 +94,7 @@ func (b *Balancer) prefer(ctx context.Context, r round) {
 		if to < 0 {
 			continue
 		}
-		replica.TransferLeadership(to)
+		replica.TransferFor(leadership.Rebalance, to)
 		if n++; n%transferBatch == 0 && clock.Sleep(ctx, b.Clock, transferPause) != nil {
 			return
 		}

@@ -56,11 +56,30 @@ func (s *survey) profileOf(node int32) profile {
 			network.work += both.work
 		}
 	}
-	if needed := min(len(delays), s.majority()-1); needed > 0 {
-		slices.Sort(delays)
-		network.delay = delays[needed-1]
-	}
+	network.delay = s.toMajority(delays)
 	return profile{Processor: r.processor, Disk: r.disk, Network: network}
+}
+
+// toMajority sorts the delays of a node's links, and returns the longest one that the node needs for a majority.
+func (s *survey) toMajority(delays []time.Duration) time.Duration {
+	needed := min(len(delays), s.majority()-1)
+	if needed == 0 {
+		return 0
+	}
+	slices.Sort(delays)
+	return delays[needed-1]
+}
+
+// baseline is a node with which others are compared.
+type baseline struct {
+	profile
+	recent *[stages]time.Duration // as in its report
+}
+
+// recentlyAsSlow reports whether the node has recently come close to a delay. A slowdown of all nodes enters and leaves
+// their windows at different moments, and the first or last of them is no outlier.
+func (b baseline) recentlyAsSlow(stage Cause, delay time.Duration) bool {
+	return b.recent != nil && b.recent[stage]*2 > delay
 }
 
 // baselineOf returns the profile against which other nodes are compared. Seconds without samples look like
@@ -103,11 +122,11 @@ func (p profile) bottleneck(threshold time.Duration) Cause {
 // suspicion.
 func (s *survey) detect(suspected func(node int32) bool) (found []Finding) {
 	profiles := map[int32]profile{}
-	var baselines []profile
-	for id := range s.reports {
+	var baselines []baseline
+	for id, r := range s.reports {
 		profiles[id] = s.profileOf(id)
 		if p, ok := s.baselineOf(id); ok {
-			baselines = append(baselines, p)
+			baselines = append(baselines, baseline{p, r.recent})
 		}
 	}
 	for _, id := range s.nodes {
@@ -122,15 +141,16 @@ func (s *survey) detect(suspected func(node int32) bool) (found []Finding) {
 // and faster overall. One of those faster nodes must also have a similar throughput at that stage, or the node itself
 // must have sustained it before. A node that is slow because of higher load is merely busy, and transferring its
 // leaderships would only move the load.
-func (s *survey) slow(node int32, p profile, baselines []profile) (Finding, bool) {
+func (s *survey) slow(node int32, p profile, baselines []baseline) (Finding, bool) {
 	stage := p.bottleneck(s.threshold)
 	if p[stage].delay < s.threshold {
 		return Finding{}, false
 	}
 	var faster []time.Duration
 	comparable := p[stage].work <= s.capacities[node][stage].work+lightWork[stage]/4
-	for _, other := range baselines {
-		if s.muchFaster(other, p, stage) {
+	for _, b := range baselines {
+		other := b.profile
+		if s.muchFaster(other, p, stage) && !b.recentlyAsSlow(stage, p[stage].delay) {
 			faster = append(faster, other[stage].delay)
 			comparable = comparable || p[stage].work <= other[stage].work*3/2+lightWork[stage]
 		}

@@ -39,6 +39,13 @@ func processor(node int32, delay time.Duration, work uint64) change {
 	return func(s *survey) { s.reports[node].processor = load{delay, work} }
 }
 
+func recently(node int32, stage Cause, delay time.Duration) change {
+	return func(s *survey) {
+		s.reports[node].recent = new([stages]time.Duration)
+		s.reports[node].recent[stage] = delay
+	}
+}
+
 // links edits both views of the link between a and b, or of all links of a if b is 0.
 func links(a, b int32, edit func(*link)) change {
 	return func(s *survey) {
@@ -85,6 +92,8 @@ func TestWhichNodesAreAtFault(t *testing.T) {
 		{"all are overloaded, and one has the longest queue", cluster(3, disk(1, 1056*ms, heavy), disk(2, 217*ms, heavy), disk(3, 150*ms, heavy)), ""},
 		{"one hangs meanwhile", cluster(3, disk(1, 4*time.Second, 0), disk(2, 217*ms, heavy), disk(3, 150*ms, heavy)), "1 disk 4s/217ms"},
 		{"the others are as slow elsewhere", cluster(3, disk(1, 400*ms, 0), processor(2, 300*ms, 0)), ""},
+		{"the others' links have just slowed down too", cluster(3, network(1, 0, 400*ms, 0), recently(2, Network, 300*ms)), ""},
+		{"another disk had a shorter delay", cluster(3, disk(1, 400*ms, 0), recently(2, Disk, 200*ms)), "1 disk 400ms/5ms"},
 		{"two of three", cluster(3, disk(1, 400*ms, 0), disk(2, 400*ms, 0)), ""},
 		{"two of four", cluster(4, disk(1, 400*ms, 0), disk(2, 400*ms, 0)), ""},
 		{"two of five", cluster(5, disk(1, 400*ms, 0), network(2, 0, 200*ms, 0)), "1 disk 400ms/5ms, 2 network 200ms/1ms"},
@@ -151,12 +160,17 @@ func TestAReportIsReadWholeOrNotAtAll(t *testing.T) {
 	r := cluster(3, cut(1, 2), disk(1, time.Second, 77)).reports[1]
 	r.suspected = []Finding{{Node: 2, Cause: BrokenLink, Peer: 1, Probation: time.Minute}}
 	r.degraded = []Finding{{Node: 0, Cause: Disk, Delay: time.Second, Others: ms}}
+	earlier := r.encode()
+	if got, err := decodeReport(earlier); err != nil || !reflect.DeepEqual(got, r) {
+		t.Fatalf("a report of release 0.5.0: got %+v, %v", got, err)
+	}
+	r.recent = &[stages]time.Duration{ms, time.Second, 2 * ms}
 	body := r.encode()
 	if got, err := decodeReport(append(body, "a later release's field"...)); err != nil || !reflect.DeepEqual(got, r) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for n := range body {
-		if _, err := decodeReport(body[:n]); err == nil {
+		if _, err := decodeReport(body[:n]); err == nil && n != len(earlier) {
 			t.Errorf("the first %d bytes were taken for a report", n)
 		}
 	}

@@ -12,6 +12,9 @@
 //  4. It counts the suspicions of all nodes (tally.go). A node is degraded while a majority of the cluster suspects
 //     it. Its own vote does not count, so a degraded node implies a healthy majority.
 //
+// A node whose disk is stalled does not wait for these steps. It finds the faster peers in the same reports
+// (stall.go), and transfers its leaderships to them. No other package decides that a node is too slow to lead.
+//
 // Nothing is persisted, and no step depends on the controller, which may itself be degraded. The result only affects
 // leader placement and client routing, so a wrong result costs performance but never data.
 //

@@ -46,6 +46,7 @@ func (l *local) report() *report {
 		processor:   load{l.processor.latency(), l.processorWork.perSecond()},
 		disk:        load{l.disk.latency(), l.diskWork.perSecond()},
 		clientBytes: l.clientBytes.perSecond(),
+		recent:      &[stages]time.Duration{Processor: l.processor.recent(), Disk: l.disk.recent()},
 	}
 }
 
@@ -133,10 +134,15 @@ func (t *trips) echoed(now time.Duration, echo []byte) {
 }
 
 // delay returns the link's latency, less the allowance for its base RTT.
-func (t *trips) delay() time.Duration {
+func (t *trips) delay() time.Duration { return t.beyondBase(t.took.latency()) }
+
+// recent is like delay, for the link's recent latency.
+func (t *trips) recent() time.Duration { return t.beyondBase(t.took.recent()) }
+
+func (t *trips) beyondBase(took time.Duration) time.Duration {
 	baseRTT := min(t.shortest[0], t.shortest[1])
 	if baseRTT == 0 {
 		baseRTT = max(t.shortest[0], t.shortest[1])
 	}
-	return max(t.took.latency()-allowedRoundTrips*baseRTT, 0)
+	return max(took-allowedRoundTrips*baseRTT, 0)
 }

@@ -39,12 +39,14 @@ type Config struct {
 	// release sends no health reports.
 	Nodes func() []int32
 	Live  func(node int32) bool
-	// Threshold returns the lowest latency that counts as slow, or 0 to turn the Monitor off.
+	// Threshold returns the lowest latency that counts as slow, or 0 to turn probes and reports off.
 	Threshold func() time.Duration
 	// Probe returns the longest CPU and disk delays of this node's Raft entries since the last call.
 	Probe func() (processor, disk time.Duration)
-	Usage func() Usage
-	// OnChange is called when the degraded nodes or CutOff change. While any node is degraded, it is also called
+	// Stalled returns the age of the oldest unfinished write of the write-ahead log, or 0.
+	Stalled func() time.Duration
+	Usage   func() Usage
+	// OnChange is called when the degraded nodes, Faster or CutOff change. While any node is degraded, it is also called
 	// when the healthy nodes change.
 	OnChange func(*Status)
 }
@@ -91,8 +93,13 @@ func (m *Monitor) Run(ctx context.Context) {
 func (m *Monitor) step() time.Duration {
 	now := m.cfg.Clock.Now()
 	s := &survey{nodes: m.cfg.Nodes(), threshold: m.cfg.Threshold(), capacities: m.capacities}
+	stall := m.observeStall(now, s.nodes)
+	faster := stall.fasterPeers()
 	if s.threshold <= 0 || len(s.nodes) < fewestNodes || !slices.Contains(s.nodes, m.cfg.Node) {
-		m.turnOff(now)
+		m.turnOff(now, faster)
+		if stall.waited >= stallLimit/2 {
+			return probeInterval
+		}
 		return time.Second
 	}
 	m.updatePeers(now, s.nodes)
@@ -111,19 +118,19 @@ func (m *Monitor) step() time.Duration {
 			m.cfg.Peers.Send(id, transport.Envelope{Kind: transport.KindProbe, Body: body})
 		}
 	}
-	// Clients must leave a network-partitioned node as soon as possible, so this does not wait for the next
+	// Clients must leave a network-partitioned or stalled node as soon as possible, so this does not wait for the next
 	// evaluation.
-	if status := *m.Status(); status.CutOff != m.cutOff(s) {
-		m.publish(now, &Status{Degraded: status.Degraded, Healthy: status.Healthy, Delays: status.Delays, CutOff: !status.CutOff})
+	if status, cutOff := m.Status(), m.cutOff(s); status.CutOff != cutOff || !slices.Equal(status.Faster, faster) {
+		m.publish(now, &Status{Degraded: status.Degraded, Healthy: status.Healthy, Delays: status.Delays, CutOff: cutOff, Faster: faster})
 	}
 	return probeInterval
 }
 
-func (m *Monitor) turnOff(now time.Time) {
+func (m *Monitor) turnOff(now time.Time, faster []int32) {
 	m.updatePeers(now, nil)
 	m.local = local{}
 	clear(m.records)
-	m.publish(now, &Status{})
+	m.publish(now, &Status{Faster: faster})
 }
 
 // takesPart reports whether a node is a connected peer whose release supports health reports.
@@ -177,7 +184,7 @@ func (m *Monitor) evaluate(now time.Time, s *survey) {
 	// A removed node must not count toward the limit on suspects.
 	maps.DeleteFunc(m.records, func(id int32, _ *record) bool { return !slices.Contains(s.nodes, id) })
 	own.suspected = m.records.update(now, s.detect(m.Status().IsDegraded), s.minority())
-	status := &Status{CutOff: m.cutOff(s)}
+	status := &Status{CutOff: m.cutOff(s), Faster: m.Status().Faster}
 	own.degraded, status.Degraded = s.tally()
 	for stage, l := range s.profileOf(m.cfg.Node) {
 		status.Delays[stage] = l.delay
@@ -199,13 +206,16 @@ func (m *Monitor) collect(s *survey, own *report) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s.reports = map[int32]*report{m.cfg.Node: own}
+	var recent []time.Duration
 	for _, id := range slices.Sorted(maps.Keys(m.peers)) {
 		p := m.peers[id]
 		own.links = append(own.links, p.link(id))
 		if p.up {
 			s.reports[id] = p.report
+			recent = append(recent, p.trips.recent())
 		}
 	}
+	own.recent[Network] = s.toMajority(recent)
 }
 
 // cutOff reports whether a majority of the cluster is unreachable from this node.

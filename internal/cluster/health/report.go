@@ -59,6 +59,8 @@ type report struct {
 	// degraded lists the nodes for which the sender has itself counted a majority of suspicions. A node at one end
 	// of a broken link misses reports, and relies on these lists instead.
 	degraded []Finding
+	// recent has each stage's recent latency (window.recent). It is nil in the reports of release 0.5.0.
+	recent *[stages]time.Duration
 }
 
 // link returns the sender's view of its link to a peer. If the report has no such link, or r is nil, the result is
@@ -95,6 +97,9 @@ func (r *report) encode() []byte {
 			put(uint64(f.Node), uint64(f.Cause), micros(f.Delay), micros(f.Others), uint64(f.Peer), micros(f.Probation))
 		}
 	}
+	if r.recent != nil {
+		put(micros(r.recent[Processor]), micros(r.recent[Disk]), micros(r.recent[Network]))
+	}
 	return b
 }
 
@@ -117,6 +122,9 @@ func decodeReport(b []byte) (*report, error) {
 	}
 	r.suspected = d.findings()
 	r.degraded = d.findings()
+	if len(d.rest) > 0 {
+		r.recent = &[stages]time.Duration{Processor: d.duration(), Disk: d.duration(), Network: d.duration()}
+	}
 	return r, d.err
 }
 

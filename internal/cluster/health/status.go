@@ -14,6 +14,8 @@ type Status struct {
 	// Degraded lists the degraded nodes, and Healthy the other live nodes. Both are sorted by id.
 	Degraded []Finding
 	Healthy  []int32
+	// Faster lists the peers that are doing much better while this node's disk is stalled. Otherwise it is empty.
+	Faster []int32
 	// Delays has this node's own latencies, by stage.
 	Delays [stages]time.Duration
 	// CutOff means that this node is network-partitioned: a majority is unreachable, and may elect leaders without
@@ -84,5 +86,5 @@ func (s *Status) follow(before *Status, self int32, now time.Time) {
 // equivalent reports whether two statuses have the same effect on leaderships and clients.
 func (s *Status) equivalent(other *Status) bool {
 	sameHealthy := len(s.Degraded) == 0 || slices.Equal(s.Healthy, other.Healthy)
-	return sameHealthy && s.CutOff == other.CutOff && slices.Equal(s.DegradedNodes(), other.DegradedNodes())
+	return sameHealthy && slices.Equal(s.Faster, other.Faster) && s.CutOff == other.CutOff && slices.Equal(s.DegradedNodes(), other.DegradedNodes())
 }

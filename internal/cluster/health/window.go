@@ -28,6 +28,14 @@ func (w *window) latency() time.Duration {
 	return sorted[windowSeconds-slowSeconds]
 }
 
+// recent returns the delay that was reached in the last second or two, or twice in the window. It rises seconds before
+// latency does, and falls seconds after it.
+func (w *window) recent() time.Duration {
+	sorted := *w
+	slices.Sort(sorted[:])
+	return max(w[0], w[1], sorted[windowSeconds-2])
+}
+
 // meter computes a rate from counter readings taken about once a second. It covers at least slowSeconds, so
 // that a burst that has ended still explains the latency it caused.
 type meter struct{ readings []reading }

@@ -49,9 +49,9 @@ type Config struct {
 	// PrefetchBytes is how much the leader reads from disk at a time for a follower whose next
 	// entries have left memory. Default 2 MiB.
 	PrefetchBytes int
-	// StallLimit is how long a log write may stall before the node transfers its leaderships.
-	// Default 1 s.
-	StallLimit time.Duration
+	// HangLimit is how long a log write may take before the node's replicas report that they are
+	// ineligible to lead. Default 5 s.
+	HangLimit time.Duration
 
 	// PeerVersion returns the newest protocol version that a node has in common with this one, 0 if
 	// it is unknown. May be nil.
@@ -91,7 +91,7 @@ func (c *Config) setDefaults() error {
 	defaults.Set(&c.MaxQueuedBytes, 128<<20)
 	defaults.Set(&c.MaxInflightBytes, 16<<20)
 	defaults.Set(&c.MaxAppendBacklog, 128<<20)
-	defaults.Set(&c.StallLimit, time.Second)
+	defaults.Set(&c.HangLimit, 5*time.Second)
 	defaults.Set(&c.PrefetchBytes, 2<<20)
 	if c.ElectionTicks <= c.HeartbeatTicks {
 		return errors.New("multiraft: ElectionTicks must exceed HeartbeatTicks")

@@ -86,11 +86,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 	}
 	switch m.Type {
 	case raftpb.MsgTimeoutNow: // the leader transfers its leadership
-		if !r.lead.Accepts(r.observe(), m.From) {
-			r.reportEligibility(from)
-			return
-		}
-		r.step(m)
+		r.transferOffered(m, from)
 	case raftpb.MsgProp, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp, raftpb.MsgTransferLeader:
 		// No replica forwards these here. A peer that does runs different software.
 	case raftpb.MsgSnap:
@@ -314,6 +310,7 @@ func (r *Replica) updateView() {
 	r.lead.LeaderChanged(v.term, v.leader)
 	if v.leader != 0 {
 		r.caching.leaderKnown()
+		r.noteLeader(old, v)
 	}
 	if !v.isLeader && v.leaderNode >= 0 && r.ineligible {
 		// The leader must know of corruption before it counts on this replica in a membership
@@ -338,14 +335,13 @@ func (r *Replica) updateView() {
 	}
 }
 
-// tick advances the replica's clock by one raft tick. logStalled says that a write of the log takes
-// unusually long.
-func (r *Replica) tick(logStalled bool) {
+// tick advances the replica's clock by one raft tick.
+func (r *Replica) tick() {
 	r.tickCount++
 	r.expireOutcomes()
 	r.proposeGathered()
 	r.sendHeldNotices()
-	if r.leadershipTick(logStalled); r.sleep.asleep {
+	if r.leadershipTick(); r.sleep.asleep {
 		return
 	}
 	r.lagTick()

@@ -341,6 +341,18 @@ func (c *cluster) hangLog(id int32) {
 	c.propose(id, "during")
 	c.settle()
 	c.clock.Advance(2 * leadership.Leniency * time.Second)
+	c.outpace(id)
+}
+
+// outpace tells a node that all other running nodes are faster, as package health does when its disk is stalled.
+func (c *cluster) outpace(id int32) {
+	var faster []int32
+	for _, other := range c.others(id) {
+		if !c.nodes[other].down {
+			faster = append(faster, other)
+		}
+	}
+	c.nodes[id].svc.SetNodeHealth(nil, nil, faster)
 }
 
 // Two nodes are drained at once, and the disk of the leader on the third one hangs. It applies
@@ -432,6 +444,9 @@ func TestALeaderThatCannotProposeFindsOutThatItsDiskHangs(t *testing.T) {
 			c.noLog[l] = true
 			for range 300 {
 				c.clock.Advance(100 * time.Millisecond)
+				if c.nodes[l].log.Stalled() > time.Second {
+					c.outpace(l)
+				}
 				c.tick(1)
 			}
 			expectAnotherLeader(t, c, l, serves)

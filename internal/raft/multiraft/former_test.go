@@ -22,7 +22,7 @@ func (c *cluster) depose(old int32) int32 {
 	c.t.Helper()
 	healthy := slices.DeleteFunc(slices.Clone(c.order), func(id int32) bool { return id == old })
 	for _, id := range healthy {
-		c.replica(id).svc.SetNodeHealth([]int32{old}, healthy)
+		c.replica(id).svc.SetNodeHealth([]int32{old}, healthy, nil)
 	}
 	for range 15 {
 		c.tick(1)

@@ -58,6 +58,7 @@ func TestGatheredProposalsSurviveAHungDisk(t *testing.T) {
 		outcomes = append(outcomes, c.propose(old, fmt.Sprint(i)))
 		c.settle()
 	}
+	c.outpace(old)
 	for range 100 {
 		c.clock.Advance(100 * time.Millisecond)
 		c.tick(1)

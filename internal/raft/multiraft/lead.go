@@ -17,14 +17,17 @@ import (
 // TransferLeadership transfers the leadership to the replica on a node, or, if node is -1, to the
 // most advanced one that can be reached. It does nothing on a follower. Raft aborts a transfer that
 // takes longer than an election timeout.
-func (r *Replica) TransferLeadership(node int32) {
-	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node)) }})
+func (r *Replica) TransferLeadership(node int32) { r.TransferFor(leadership.Requested, node) }
+
+// TransferFor is TransferLeadership with the reason that the successor logs and counts.
+func (r *Replica) TransferFor(why leadership.Reason, node int32) {
+	r.shard.post(event{r: r, kind: evFunc, fn: func() { r.act(r.lead.TransferAsked(r.observe(), node, why)) }})
 }
 
-// TransferTo transfers the leadership to a replica, as TransferLeadership does to a node.
+// TransferTo transfers the leadership to a replica during a reassignment, as TransferLeadership does to a node.
 func (r *Replica) TransferTo(replica uint64) {
 	if node, ok := r.nodeOf(replica); ok {
-		r.TransferLeadership(node)
+		r.TransferFor(leadership.Reassignment, node)
 	}
 }
 
@@ -54,10 +57,10 @@ func (r *Replica) resign() {
 	}
 }
 
-// resignIfLogHangs makes a leader whose log hangs step down, once the other replicas have committed an entry without
+// resignIfLogHangs makes an outpaced leader whose log hangs step down, once the others have committed an entry without
 // it. The leader can't apply that entry, and a leadership transfer never chooses voters on ineligible nodes (rule 11).
 func (r *Replica) resignIfLogHangs() {
-	if !r.shard.logHangs || !r.view.Load().isLeader {
+	if !r.shard.logHangs || !r.view.Load().isLeader || !r.observe().Outpaced() {
 		return
 	}
 	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
@@ -142,8 +145,10 @@ func (r *Replica) health() leadership.Health {
 	switch {
 	case r.ineligible:
 		return leadership.Damaged
-	case r.svc.ineligible.Load(), r.shard.logHangs:
+	case r.svc.ineligible.Load():
 		return leadership.NodeIneligible
+	case r.shard.logHangs:
+		return leadership.LogHangs
 	}
 	return leadership.Eligible
 }
@@ -153,7 +158,7 @@ func (r *Replica) health() leadership.Health {
 func (r *Replica) reportEligibility(to Peer) {
 	ineligible := byte(0)
 	switch r.health() {
-	case leadership.NodeIneligible:
+	case leadership.NodeIneligible, leadership.LogHangs:
 		ineligible = 1
 	case leadership.Damaged:
 		ineligible = 2
@@ -179,16 +184,21 @@ func (r *Replica) replaceLeader(node int32) {
 		return
 	}
 	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
+		if r.succession.campaign == leadership.Timeout { // A transfer may have arrived just before.
+			r.succession.campaign = leadership.LeaderLost
+		}
 		r.act(d)
 		r.shard.activate(r)
 	}
 }
 
 // leadershipTick asks package leadership what to do at this tick, and does it. Usually that is to tick raft.
-func (r *Replica) leadershipTick(logStalled bool) {
+func (r *Replica) leadershipTick() {
 	o := r.observe()
 	last, settled := r.settled()
-	o.LastIndex, o.Busy, o.LogStalled = last, !settled || r.busy(), logStalled
+	o.LastIndex = last
+	o.Busy = !settled || r.busy()
+	o.WriteTicks = r.shard.writeTicks()
 	o.NeverSleeps = r.contacts != nil // the times of the followers' answers are recorded
 	d := r.lead.Tick(o)
 	if d.Do.Has(leadership.Campaign) {
@@ -198,9 +208,7 @@ func (r *Replica) leadershipTick(logStalled bool) {
 	if r.act(d); r.sleep.asleep {
 		return
 	}
-	o = r.observe()
-	o.LogStalled = logStalled
-	r.act(r.lead.AfterTick(o))
+	r.act(r.lead.AfterTick(r.observe()))
 }
 
 var roles = [...]leadership.Role{
@@ -264,12 +272,14 @@ func (r *Replica) act(d leadership.Decision) {
 		}
 	}
 	if d.Do.Has(leadership.Depose) {
+		r.succession.campaign = leadership.Degraded
 		// Package raft has no call for this. It is the message with which a leader transfers
 		// leadership.
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: o.Leader, To: r.id, Term: o.Term})
 	}
 	if d.Do.Has(leadership.Transfer) {
 		r.proposeGathered()
+		r.succession.transfer = d.Why
 		r.rn.TransferLeader(d.To)
 	}
 	if d.Do.Has(leadership.ReportIneligible) {

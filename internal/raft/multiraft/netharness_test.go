@@ -27,7 +27,6 @@ type netCluster struct {
 	t     *testing.T
 	nodes map[int32]*netNode
 	conf  raftpb.ConfState
-	stall time.Duration // Config.StallLimit
 }
 
 type netNode struct {
@@ -127,8 +126,7 @@ func (c *netCluster) start(id int32) {
 	tc.OnInbound = n.client.Wake
 	n.server, err = transport.NewServer(tc, n)
 	must(err)
-	svc, err := NewService(Config{NodeID: id, Log: n.log, Sender: n, Clock: clock.System{}, Logger: quiet, TickInterval: 80 * time.Millisecond,
-		StallLimit: c.stall})
+	svc, err := NewService(Config{NodeID: id, Log: n.log, Sender: n, Clock: clock.System{}, Logger: quiet, TickInterval: 80 * time.Millisecond})
 	must(err)
 	var members []Member
 	for other := range c.nodes {

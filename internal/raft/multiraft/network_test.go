@@ -106,7 +106,7 @@ func TestNetworkPartitionMinorityNeverAcks(t *testing.T) {
 // that disk, but callers at the old leader would wait for it.
 func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 	t.Parallel()
-	c := startNet(t, 3, func(c *netCluster) { c.stall = 300 * time.Millisecond })
+	c := startNet(t, 3)
 	c.propose(c.leader(), "before")
 	gate := make(chan struct{})
 	release := sync.OnceFunc(func() { close(gate) })
@@ -139,6 +139,7 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 			t.Fatal("a proposal is neither written nor answered")
 		}
 	}
+	c.nodes[old].svc.Load().SetNodeHealth(nil, nil, []int32{old%3 + 1, (old+1)%3 + 1})
 	var next int32
 	poll.Until(t, patience, "another node leads while the disk hangs", func() bool {
 		for id, n := range c.nodes {

@@ -12,6 +12,7 @@ import (
 
 // send sends one of raft's messages to another replica.
 func (r *Replica) send(m raftpb.Message) {
+	r.explainTransfer(&m)
 	if m.Type == raftpb.MsgSnap {
 		r.snapshotEnds[m.To] = r.tickCount + snapshotTimeout
 	}

@@ -20,6 +20,7 @@ type pulses struct {
 	mu     sync.Mutex
 	ticks  uint64
 	tickAt time.Time        // when the last tick was due
+	sent   uint64           // the tick at which the last pulse was sent
 	slow   uint64           // tick until which Service.overloaded holds
 	peers  map[int32]*pulse // connected
 	ticked []uint64         // the ticks of each shard when the last pulse was sent
@@ -112,16 +113,19 @@ func (s *Service) nextPulses() []int32 {
 	for i, sh := range s.shards {
 		s.pulses.ticked[i] = sh.ticked.Load()
 	}
+	s.pulses.sent = s.pulses.ticks
 	return slices.Sorted(maps.Keys(s.pulses.peers))
 }
 
 // longestSilence returns for how many ticks a node's pulses may be missing until it counts as
-// hanging. The load that overloads this node may overload the others too: after a late tick they
-// get more time.
+// hanging. The load that overloads this node may overload the others too: after a late tick, or
+// while a busy shard delays this node's own pulses, they get more time.
 func (s *Service) longestSilence() uint64 {
 	p, election := &s.pulses, uint64(s.cfg.ElectionTicks)
 	now := s.cfg.Clock.Now()
-	if late := now.Sub(p.tickAt); p.ticks > 1 && late >= s.cfg.TickInterval*time.Duration(election)/4 {
+	lateTick := p.ticks > 1 && now.Sub(p.tickAt) >= s.cfg.TickInterval*time.Duration(election)/4
+	latePulse := p.ticks-p.sent > uint64(s.cfg.HeartbeatTicks)+election/2
+	if lateTick || latePulse {
 		p.slow = p.ticks + 2*leadership.Leniency*election
 	}
 	p.tickAt = now.Add(s.cfg.TickInterval)

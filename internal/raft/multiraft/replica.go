@@ -96,6 +96,7 @@ type onShard struct {
 	proposing
 	reads      readQueue
 	lead       leadership.State
+	succession succession
 	ineligible bool // the replica should not lead, because its records or its log are corrupt
 	// quarantine is the corruption for which the replica will be fenced, at tick quarantineAt at
 	// the latest. Nil: there is none.
@@ -150,6 +151,7 @@ func newReplica(s *Service, sh *shard, a *applier, log *wal.Group, o RegisterOpt
 		Self: r.id, ElectionTicks: uint64(s.cfg.ElectionTicks), Spread: mix(r.id), Campaign: o.Campaign,
 	})
 	r.ineligible, r.notices.tellAtOnce = o.Ineligible, o.TellAtOnce
+	r.succession = succession{from: -1, campaign: leadership.Startup}
 	r.view.Store(&view{leaderNode: -1})
 	if p, ok := o.SM.(wal.Placer); ok {
 		log.SetPlacer(p)

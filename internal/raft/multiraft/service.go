@@ -29,6 +29,9 @@ type Service struct {
 	pulses     pulses
 	nodeHealth atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
+	changes  [leadership.Reasons]atomic.Uint64 // see LeaderChanges
+	stopping atomic.Bool                       // see BeginShutdown
+
 	mu          sync.RWMutex
 	byRaftGroup map[uint64]*Replica
 	byName      map[record.TopicPartition]*Replica

@@ -36,6 +36,8 @@ type shard struct {
 	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
 	// so they report that they are ineligible.
 	logHangs bool
+	// writeTime is how long the log's writes have recently taken.
+	writeTime time.Duration
 	// holds says that proposals wait; see Service.Hold.
 	holds bool
 }
@@ -238,10 +240,8 @@ func (sh *shard) tickAll() {
 	sh.ticks++
 	sh.ticked.Store(sh.ticks)
 	sh.notePause()
-	waited := sh.svc.cfg.Log.Stalled()
-	logStalled := waited > sh.svc.stallLimit()
-	sh.logHangs = logStalled && sh.svc.LogHangs()
-	sh.wakeSleepers(logStalled)
+	sh.watchLog()
+	sh.wakeSleepers()
 	awake := sh.awake[:0]
 	for _, r := range sh.awake {
 		if r.stopped || r.fenced.Load() || r.rn == nil || r.sleep.asleep {
@@ -250,7 +250,7 @@ func (sh *shard) tickAll() {
 		}
 		awake = append(awake, r)
 		r.guard(func() {
-			r.tick(logStalled)
+			r.tick()
 			if r.rn.HasReady() || len(r.queue) > 0 || len(r.reads.queued) > 0 {
 				sh.activate(r)
 			}
@@ -260,25 +260,13 @@ func (sh *shard) tickAll() {
 	sh.awake = awake
 }
 
-// stallLimit returns the age from which an unfinished write of the log counts as stalled.
-func (s *Service) stallLimit() time.Duration {
-	if s.overloaded.Load() {
-		return leadership.Leniency * s.cfg.StallLimit // the log's writer may be waiting for CPU time, not for the disk
-	}
-	return s.cfg.StallLimit
-}
-
-// LogHangs says whether the node's log has been stalled for long.
-func (s *Service) LogHangs() bool { return s.cfg.Log.Stalled() > leadership.Leniency*s.stallLimit() }
-
-// wakeSleepers wakes leaders that can't write their log, so that they transfer leadership, and
-// followers whose time is up.
-func (sh *shard) wakeSleepers(logStalled bool) {
-	if !logStalled && sh.ticks%wakeCheck != 0 {
+// wakeSleepers wakes the followers whose time is up.
+func (sh *shard) wakeSleepers() {
+	if sh.ticks%wakeCheck != 0 {
 		return
 	}
 	for _, r := range sh.replicas {
-		if leads := r.view.Load().isLeader; r.sleep.asleep && (leads && logStalled || !leads && sh.ticks >= r.sleep.until) {
+		if r.sleep.asleep && !r.view.Load().isLeader && sh.ticks >= r.sleep.until {
 			r.wake()
 		}
 	}

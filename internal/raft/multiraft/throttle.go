@@ -180,7 +180,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 		return true
 	}
 	last, _ := r.store.LastIndex()
-	keepsUp := map[uint64]bool{r.id: true}
+	keepsUp := map[uint64]bool{r.id: !r.shard.logHangs}
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
 		// Raft marks all followers as inactive once every election timeout, until they answer
 		// again. So a follower that has everything counts as keeping up even if it is not marked as

@@ -45,7 +45,12 @@ var GrayFailures = []GrayFailure{
 	{Name: "hot partition", Begin: hotPartition, Expect: Harmless},
 	{Name: "one pause", Begin: onePause, Expect: Harmless},
 	{Name: Distant, Begin: distant, Expect: Harmless},
+	{Name: EqualStalls, Begin: equalStalls, Expect: Harmless},
+	{Name: "all starved", Begin: allStarved, Expect: Harmless},
 }
+
+// EqualStalls names the gray failure in which all disks stall alike.
+const EqualStalls = "all disks stall"
 
 // These gray failures need special handling. Distant must be present from a node's start, and OneLinkDown can't be
 // injected into the first node.
@@ -97,6 +102,22 @@ func slowDisks(howMany func(nodes int) int) func(*engine.Cluster, *engine.Node, 
 		for _, n := range w.Nodes[:howMany(len(w.Nodes))] {
 			n.Process.Slowness = engine.Slowness{Sync: engine.Between(w.Rand, 150*ms, 300*ms), Until: until}
 		}
+	}
+}
+
+// equalStalls gives all disks the same slow syncs, as on shared storage. The stalls begin and end at slightly different
+// times, and early enough for the run to check their end too.
+func equalStalls(w *engine.Cluster, _ *engine.Node, until time.Time) {
+	sync := engine.Pick(w.Rand, 700*ms, 1500*ms, 3*time.Second, time.Hour)
+	for _, n := range w.Nodes {
+		end := until.Add(-engine.Between(w.Rand, 5*time.Second, 6*time.Second))
+		w.After(engine.Between(w.Rand, 0, 500*ms), func() { n.Process.Slowness = engine.Slowness{Sync: sync, Until: end} })
+	}
+}
+
+func allStarved(w *engine.Cluster, _ *engine.Node, until time.Time) {
+	for _, n := range w.Nodes {
+		starved(w, n, until)
 	}
 }
 

@@ -4,7 +4,11 @@ import "slices"
 
 // NodeHealth lists the nodes that the cluster considers degraded (gray failure) and healthy. A node
 // that is down is in neither list.
-type NodeHealth struct{ Degraded, Healthy []int32 }
+type NodeHealth struct {
+	Degraded, Healthy []int32
+	// Faster lists the nodes that are doing much better while this node's disk is stalled. Otherwise it is empty.
+	Faster []int32
+}
 
 // deposeInterval is the least time between two attempts of a follower to depose a degraded leader,
 // in election timeouts. A degraded replica is elected again if no other can be, and must then be
@@ -14,35 +18,34 @@ const deposeInterval = 30
 // sidelined says whether a replica is on a degraded node, and the voters on healthy nodes are a
 // majority without it.
 func (o *Observation) sidelined(replica uint64) bool {
-	if len(o.Degraded) == 0 {
-		return false
-	}
-	if node, _ := o.NodeOf(replica); !slices.Contains(o.Degraded, node) {
-		return false
-	}
-	healthy := 0
+	return len(o.Degraded) > 0 && o.isOn(replica, o.Degraded) && o.majorityOn(o.Healthy)
+}
+
+// majorityOn says whether a majority of the voters is on these nodes.
+func (o *Observation) majorityOn(nodes []int32) bool {
+	voters := 0
 	for _, id := range o.Voters {
-		if o.onHealthyNode(id) {
-			healthy++
+		if o.isOn(id, nodes) {
+			voters++
 		}
 	}
-	return healthy > len(o.Voters)/2
+	return voters > len(o.Voters)/2
 }
 
-func (o *Observation) onHealthyNode(replica uint64) bool {
+func (o *Observation) isOn(replica uint64, nodes []int32) bool {
 	node, _ := o.NodeOf(replica)
-	return slices.Contains(o.Healthy, node)
+	return slices.Contains(nodes, node)
 }
 
-// shouldNotLead says whether this replica is ineligible or sidelined.
+// shouldNotLead says whether this replica is ineligible, sidelined or outpaced.
 func (s *State) shouldNotLead(o *Observation) bool {
-	return o.Health != Eligible || o.sidelined(s.self)
+	return o.Health != Eligible || o.sidelined(s.self) || o.Outpaced()
 }
 
 // passesOver reports whether another replica is ineligible or sidelined, as far as this leader
-// knows.
+// knows. An outpaced leader also passes over those that are no faster.
 func (s *State) passesOver(o *Observation, replica uint64) bool {
-	return s.Ineligible(replica, o.Now) || o.sidelined(replica)
+	return s.Ineligible(replica, o.Now) || o.sidelined(replica) || o.Outpaced() && !o.isOn(replica, o.Faster)
 }
 
 // watchDegradedLeader counts the ticks for which the leader has been sidelined.
@@ -69,7 +72,7 @@ func (s *State) deposes(o *Observation) bool {
 	}
 	turn := s.election
 	for _, id := range o.Voters {
-		if id < s.self && o.onHealthyNode(id) {
+		if id < s.self && o.isOn(id, o.Healthy) {
 			turn += SuccessionTicks
 		}
 	}

@@ -19,7 +19,7 @@ func TestASickNodeLeadsOnlyWithoutASoundMajority(t *testing.T) {
 		{"it stays while another node is down", []change{leads, sick(2, 1)}, 15, "1-10 tick; 11 sleep"},
 		{"it does not campaign", []change{noLeader, sick(2, 1, 3)}, 29, "1-9 nothing; 10 forget the leader; 11-29 nothing"},
 		{"unless another node is down", []change{noLeader, sick(2, 1)}, 29, "1-29 tick"},
-		{"it gets no leadership", []change{leads, stalled, sick(1, 2, 3)}, 21, "1-20 tick; 21 tick, transfer to 3"},
+		{"it gets no leadership", []change{leads, fullDisk, sick(1, 2, 3)}, 21, "1-20 tick; 21 tick, transfer to 3"},
 		{"it keeps no group awake as a follower", []change{leads, sick(1, 2, 3)}, 15, "1-10 tick; 11 sleep"},
 		{"a follower deposes it, and seldom again", []change{noPulses, sick(1, 2, 3)}, 310, "1-9 tick; 10 tick, depose; 11-309 tick; 310 tick, depose"},
 		{"the second follower waits for the first", []change{ledBy3, sick(3, 1, 2)}, 13, "1-12 tick; 13 tick, depose"},

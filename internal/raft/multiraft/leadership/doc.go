@@ -19,7 +19,9 @@
 //     from ever having leaders. For Leniency election timeouts a follower waits for such a leader,
 //     and a leader counts such followers as active. A follower that waits still votes.
 //   - The followers of a leader on a dead node campaign at once, in the order of their ids (16).
-//   - A leader whose log is stalled transfers its leadership (11).
+//   - A leader whose disk is stalled is outpaced if the voters on faster nodes are a majority. It
+//     transfers its leadership to one of them (11).
+//   - An election gets more time while the disk is slow, because votes wait for it (28).
 //   - A replica on a degraded node is sidelined while the voters on healthy nodes are a majority
 //     (26). It acts as an ineligible one does. If it does not transfer leadership in time, a
 //     follower deposes it.

@@ -18,6 +18,8 @@ func (s *State) Start(o *Observation) Decision {
 func (s *State) Tick(o *Observation) Decision {
 	if s.silent++; o.Leads {
 		s.silent = 0
+	} else {
+		s.majorityAt = o.Now // A new leader has just had the votes of a majority.
 	}
 	s.watchDegradedLeader(o)
 	do := s.idle(o)
@@ -29,6 +31,7 @@ func (s *State) Tick(o *Observation) Decision {
 		do |= s.forgetSilentLeader(o)
 	case o.Leads:
 		do |= s.keepFollowers(o) | Tick
+	case s.waitsForVotes(o):
 	default:
 		do |= Tick
 	}

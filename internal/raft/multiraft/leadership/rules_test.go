@@ -31,7 +31,8 @@ func leads(r *replica) {
 func busy(r *replica)        { r.Busy = true }
 func damaged(r *replica)     { r.Health = Damaged }
 func fullDisk(r *replica)    { r.Health = NodeIneligible }
-func stalled(r *replica)     { r.LogStalled = true }
+func stalled(r *replica)     { r.Faster = []int32{1, 3} }
+func logHangs(r *replica)    { r.Health = LogHangs }
 func onlyVoter(r *replica)   { r.Voters = []uint64{2} }
 func leaves(r *replica)      { r.Voters, r.Joint = []uint64{1, 3}, true }
 func noLeader(r *replica)    { r.Leader, r.heardTerm = 0, 0 }
@@ -72,7 +73,7 @@ func (r *replica) play(ticks int) string {
 		d := r.Tick(&r.Observation)
 		if d.Do != Sleep {
 			after := r.AfterTick(&r.Observation)
-			d = Decision{d.Do | after.Do, after.To}
+			d = Decision{d.Do | after.Do, after.To, after.Why}
 		}
 		if d.text() != last {
 			end(i - 1)
@@ -128,7 +129,16 @@ func TestWhatEachTickDoes(t *testing.T) {
 			[]change{leads, damaged, match(0, 39)}, 42, "1-20 tick; 21 tick, transfer to 3; 22-41 tick; 42 tick, transfer to 3"},
 		{"a damaged leader stays if the others are unfit too",
 			[]change{leads, damaged, reports(1), reports(3)}, 60, "1-60 tick"},
-		{"a leader with a stalled log hands over", []change{leads, stalled}, 22, "1-20 tick; 21 tick, transfer to 1; 22 tick"},
+		{"a leader with a stalled log hands over", []change{leads, stalled}, 22, "1 tick, transfer to 1; 2-20 tick; 21 tick, transfer to 1; 22 tick"},
+		{"but not if no node is faster", []change{leads, logHangs}, 60, "1-60 tick"},
+		{"nor if the faster nodes are no majority", []change{leads, logHangs, func(r *replica) { r.Faster = []int32{1, 4} }}, 60, "1-60 tick"},
+		{"and only to a faster node", []change{leads, func(r *replica) {
+			r.Voters = []uint64{1, 2, 3, 4, 5}
+			r.Members = append(r.Members, Member{4, 4}, Member{5, 5})
+			r.Faster = []int32{3, 4, 5}
+		}}, 1, "1 tick, transfer to 3"},
+		{"an election has more time on a slow disk", []change{noLeader, func(r *replica) { r.WriteTicks = 15 }}, 10, "1-4 nothing; 5 tick; 6-9 nothing; 10 tick"},
+		{"heartbeats do not wait for a slow disk", []change{leads, busy, func(r *replica) { r.WriteTicks = 15 }}, 10, "1-10 tick"},
 
 		{"an idle leader sleeps", []change{leads}, 60, "1-10 tick; 11 sleep"},
 		{"it sleeps without a node that is down", []change{leads, node(3, Down), silent(1), match(1, 0)}, 60, "1-10 tick; 11 sleep"},
@@ -152,7 +162,7 @@ func TestWhatEventsDo(t *testing.T) {
 		return func(r *replica) Decision { return r.LeaderGone(&r.Observation, n) }
 	}
 	asked := func(n int32) func(*replica) Decision {
-		return func(r *replica) Decision { return r.TransferAsked(&r.Observation, n) }
+		return func(r *replica) Decision { return r.TransferAsked(&r.Observation, n, Requested) }
 	}
 	for _, c := range []struct {
 		name  string
@@ -188,7 +198,7 @@ func TestWhatEventsDo(t *testing.T) {
 func TestATransferWithoutASuccessorIsTriedForOneTimeout(t *testing.T) {
 	for wait, want := range map[int]string{9: "transfer to 3", 10: "nothing"} {
 		r := with([]change{leads, busy, silent(1)})
-		r.TransferAsked(&r.Observation, 3)
+		r.TransferAsked(&r.Observation, 3, Requested)
 		r.play(wait)
 		r.Now, r.Others[1].Active = r.Now+1, true
 		if got := r.AfterTick(&r.Observation).text(); got != want {
@@ -204,5 +214,15 @@ func TestAnUnfitReplicaAcceptsOnlyFromALeaderThatLeaves(t *testing.T) {
 	}
 	if r.Voters = []uint64{2, 3}; !r.Accepts(&r.Observation, 1) {
 		t.Error("it refuses a leader that leaves")
+	}
+}
+
+func TestANewLeaderWaitsForItsFirstResponses(t *testing.T) {
+	r := with([]change{noLeader, busy})
+	r.play(104)
+	leads(r)
+	r.Now++
+	if d := r.Tick(&r.Observation); !d.Do.Has(KeepFollowers) {
+		t.Errorf("got %s", d.text())
 	}
 }

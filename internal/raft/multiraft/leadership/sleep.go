@@ -6,7 +6,7 @@ func (s *State) idle(o *Observation) Action {
 	if o.NeverSleeps {
 		return Nothing
 	}
-	if o.LastIndex != s.lastIndex || o.Busy || o.LogStalled || o.Health != Eligible || s.NeedsTicks(o.Now) {
+	if o.LastIndex != s.lastIndex || o.Busy || o.Outpaced() || o.Health != Eligible || s.NeedsTicks(o.Now) {
 		s.lastIndex, s.idleSince = o.LastIndex, o.Now
 	}
 	switch {

@@ -62,6 +62,7 @@ type State struct {
 	reports    map[uint64]report // the reports of ineligible followers, by replica id
 
 	yieldedAt uint64 // the tick of the last attempt to transfer the leadership
+	leaveFrom uint64 // the tick from which an outpaced leader may begin its next transfer
 	wanted    wantedTransfer
 
 	// The replica was last busy at tick idleSince, with lastIndex as its log's last index.
@@ -71,6 +72,7 @@ type State struct {
 // wantedTransfer is a transfer that was asked for and has found no successor yet.
 type wantedTransfer struct {
 	node  int32
+	why   Reason
 	until uint64 // the tick until which it is tried; 0: there is none
 }
 

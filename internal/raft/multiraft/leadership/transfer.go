@@ -9,10 +9,10 @@ const anyNode int32 = -1
 //
 // If there is no suitable successor now, AfterTick retries for an election timeout. The lack may be brief: once in each
 // timeout raft marks all followers as inactive until they answer again, and a node may have just started.
-func (s *State) TransferAsked(o *Observation, node int32) Decision {
-	d := s.transfer(o, node)
+func (s *State) TransferAsked(o *Observation, node int32, why Reason) Decision {
+	d := s.transfer(o, node, why)
 	if o.Leads && d.Do == Nothing {
-		s.wanted = wantedTransfer{node: node, until: o.Now + s.election}
+		s.wanted = wantedTransfer{node: node, why: why, until: o.Now + s.election}
 	}
 	return d
 }
@@ -29,25 +29,34 @@ func (s *State) HealthChanged(o *Observation) Decision {
 
 // transferLeadership is AfterTick for a leader. A transfer that was asked for comes first.
 func (s *State) transferLeadership(o *Observation) (d Decision) {
-	if o.Now > s.yieldedAt+yieldInterval*s.election || s.degradedLeader == 1 {
-		switch {
-		case s.shouldNotLead(o):
-			d = s.yield(o)
-		case o.LogStalled:
-			s.yieldedAt, d = o.Now, s.transfer(o, anyNode)
-		}
+	switch {
+	case o.Outpaced():
+		d = s.leaveStalledDisk(o)
+	case o.Now > s.yieldedAt+yieldInterval*s.election || s.degradedLeader == 1:
+		d = s.yield(o)
 	}
 	if s.wanted.until > 0 {
-		if asked := s.transfer(o, s.wanted.node); asked.Do != Nothing {
+		if asked := s.transfer(o, s.wanted.node, s.wanted.why); asked.Do != Nothing {
 			s.wanted, d = wantedTransfer{}, asked
 		}
 	}
 	return d
 }
 
-// yield transfers the leadership if an eligible follower keeps up. Otherwise the replica goes on
-// leading, because a transfer that fails stops the group's writes for nothing.
+// yield transfers the leadership of an ineligible or sidelined replica if an eligible follower keeps up. Otherwise
+// the replica goes on leading, because a transfer that fails stops the group's writes for nothing.
 func (s *State) yield(o *Observation) Decision {
+	var why Reason
+	switch {
+	case o.Health == Damaged:
+		why = Corruption
+	case o.Health == NodeIneligible:
+		why = Ineligible
+	case o.sidelined(s.self):
+		why = Degraded
+	default:
+		return Decision{}
+	}
 	s.yieldedAt = o.Now
 	keepsUp := func(p Progress) bool {
 		return !p.Learner && o.stays(p.Replica) && p.Active && p.Replicating && !s.passesOver(o, p.Replica)
@@ -55,13 +64,13 @@ func (s *State) yield(o *Observation) Decision {
 	if !slices.ContainsFunc(o.Others, keepsUp) {
 		return Decision{}
 	}
-	return s.transfer(o, anyNode)
+	return s.transfer(o, anyNode, why)
 }
 
 // transfer chooses the successor: the active voter with the longest log on the given node, or on any node with anyNode.
 // The lowest id wins a tie. An ineligible or sidelined voter is chosen only if its node was named and this leader is
 // leaving the group.
-func (s *State) transfer(o *Observation, node int32) (d Decision) {
+func (s *State) transfer(o *Observation, node int32, why Reason) (d Decision) {
 	var match uint64
 	for _, p := range o.Others {
 		on, known := o.NodeOf(p.Replica)
@@ -70,7 +79,7 @@ func (s *State) transfer(o *Observation, node int32) (d Decision) {
 		case !known || node != anyNode && on != node:
 		case s.passesOver(o, p.Replica) && (on != node || o.stays(s.self)):
 		case d.Do == Nothing || p.Match > match:
-			d, match = Decision{Do: Transfer, To: p.Replica}, p.Match
+			d, match = Decision{Do: Transfer, To: p.Replica, Why: why}, p.Match
 		}
 	}
 	return d

@@ -27,6 +27,7 @@ const (
 	Eligible       Health = iota
 	NodeIneligible        // its node should lead nothing; it can serve all records
 	Damaged               // it can't serve all records
+	LogHangs              // it takes no leadership, but keeps the one that it has unless it is outpaced
 )
 
 // Role is a replica's state in the raft library.
@@ -68,10 +69,10 @@ type Observation struct {
 	Others  []Progress // by ascending id; empty unless Leads
 	NodeHealth
 
-	// Only Tick and AfterTick read the rest.
+	// Only Tick reads the rest.
 	LastIndex   uint64
-	Busy        bool // an entry is not applied yet, or other work needs ticks
-	LogStalled  bool // a write of the node's log takes unusually long
+	Busy        bool   // an entry is not applied yet, or other work needs ticks
+	WriteTicks  uint64 // how long the writes of the node's log have recently taken
 	NeverSleeps bool
 }
 
@@ -131,6 +132,7 @@ func (a Action) String() string {
 
 // Decision is the answer to an Observation.
 type Decision struct {
-	Do Action
-	To uint64 // the replica that a Transfer goes to
+	Do  Action
+	To  uint64 // the replica that a Transfer goes to
+	Why Reason // of a Transfer
 }
