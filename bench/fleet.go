@@ -45,13 +45,20 @@ func (s *straggler) take(ctx context.Context, fetches kgo.Fetches) {
 
 // runFleet measures the fleet at -rate records a second, or at full speed if that is 0.
 func (b *bench) runFleet(ctx context.Context) error {
-	f := &fleet{bench: b}
-	return f.assemble(ctx, func(ctx context.Context) error {
-		m, err := b.measure(func(d time.Duration, delays *distribution) (int64, error) { return f.run(ctx, d, delays) })
+	return b.withFleet(ctx, func(run load) error {
+		m, err := b.measure(run)
 		if err == nil {
-			f.describe(m)
+			(&fleet{bench: b}).describe(m)
 		}
 		return err
+	})
+}
+
+// withFleet assembles the fleet, and calls work with its load.
+func (b *bench) withFleet(ctx context.Context, work func(load) error) error {
+	f := &fleet{bench: b}
+	return f.assemble(ctx, func(ctx context.Context) error {
+		return work(func(d time.Duration, delays *distribution) (int64, error) { return f.run(ctx, d, delays) })
 	})
 }
 

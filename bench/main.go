@@ -63,7 +63,8 @@ var workloads = []struct {
 	{"produce", "throughput with acks=all, for -duration", (*bench).produce},
 	{"latency", "time until a record is acknowledged, at -rate records a second", (*bench).latency},
 	{"keyed", "-producers producers with keys, and -groups groups of -members that read along; -rate 0 is full speed", (*bench).runFleet},
-	{"endure", "the same while retention deletes and a group falls behind, with a line for each 30th of -duration", (*bench).endure},
+	{"beside-bulk", "time from produce to consume at -rate records a second, while one producer saturates another topic", (*bench).quiet},
+	{"endure", "keyed while retention deletes and a group falls behind, with a line for each 30th of -duration", (*bench).endure},
 	{"perf-test", "throughput of Kafka's kafka-producer-perf-test at its defaults; needs Java and Maven", (*bench).perfTest},
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
 	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
@@ -117,6 +118,7 @@ func main() {
 	flag.StringVar(&p.dir, "dir", "", "directory below which the nodes keep their data until the end; if empty, that for temporary files")
 	flag.IntVar(&p.nodes, "nodes", 3, "nodes to start")
 	flag.StringVar(&p.server, "server", "", "a chronik-server to start; if empty, build this checkout's")
+	flag.StringVar(&p.against, "against", "", "other chronik-servers, separated by commas: compare the cost of each record in short, alternating turns")
 	flag.StringVar(&p.serverFlags, "server-flags", "", "flags for every server, separated by spaces")
 	flag.StringVar(&p.rows, "rows", "", "rows of compare, separated by commas; if empty, all")
 	flag.StringVar(&p.plot, "plot", "", "an SVG file for the plot of growth")
@@ -172,6 +174,7 @@ func usage() {
 // program holds the flags that are not a workload's.
 type program struct {
 	brokers, pids, dir, server, serverFlags, rows, plot string
+	against                                             string
 	nodes                                               int
 	tls, oneAddress, caching, defaults                  bool
 	warmUp, limit                                       time.Duration
@@ -203,6 +206,9 @@ func (p *program) run(ctx context.Context, names []string) error {
 	}
 	if alone != "" && (len(names) > 1 || p.brokers != "") {
 		return fmt.Errorf("run %s alone, without workloads or -brokers", alone)
+	}
+	if p.against != "" && (alone != "" || p.brokers != "" || p.tls || p.oneAddress || p.caching) {
+		return errors.New("-against starts plain clusters of its own, and takes rows such as fleet-500")
 	}
 	b := &bench{printf: func(format string, args ...any) { fmt.Printf(format+"\n", args...) }}
 	if p.caching {
@@ -237,6 +243,9 @@ func (p *program) run(ctx context.Context, names []string) error {
 		return p.compare(ctx)
 	case "growth":
 		return p.growth(ctx)
+	}
+	if p.against != "" {
+		return p.paired(ctx, todo)
 	}
 	flags := strings.Fields(p.serverFlags)
 	front, err := harness.NewBalancer()
@@ -370,7 +379,7 @@ func (m measured) diskWrites() figure {
 }
 
 // measure has run work for -duration, after a short warm-up that does not count.
-func (b *bench) measure(run func(time.Duration, *distribution) (done int64, err error)) (m measured, err error) {
+func (b *bench) measure(run load) (m measured, err error) {
 	if _, err := run(min(b.duration/5, 3*time.Second), &distribution{}); err != nil {
 		return m, err
 	}
