@@ -43,6 +43,7 @@ type writer struct {
 
 	extents extentWriter
 	flusher flusher
+	latency syncLatency
 
 	// Slices that are reused.
 	unsynced []vfs.File // extents, written since the last sync
@@ -106,7 +107,7 @@ func (b *builder) add(r record, body []byte) (off int64, crc uint32) {
 
 func (b *builder) full() bool { return b.size >= b.lim.BlockBytes || len(b.head) >= b.lim.DirBytes }
 
-// Step carries out one group commit: it takes all queued writes, writes them, makes them durable
+// Step carries out one group commit: it takes the queued writes (postpone.go), writes them, makes them durable
 // with one fdatasync if any of them asks for that, and then calls each Done in order. It returns
 // true if there is more to do. It must not be called from a callback of the log.
 func (l *Log) Step() (more bool) {
@@ -167,16 +168,12 @@ func (l *Log) Step() (more bool) {
 	return more || len(l.queue) > 0
 }
 
-// take takes all items from the queue, and appends an item for each group that is to be carried
+// take takes items from the queue, and appends an item for each group that is to be carried
 // forward. Such an item has the group's state after all writes that were queued.
 func (l *Log) take(carry []carried) (items []*item, seal, idle bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	items, l.queue, l.wr.items = l.queue, l.wr.items, nil
-	if len(items) > 0 {
-		l.committingSince.Store(new(l.queueAt))
-	}
-	l.queued = 0
+	items = l.takeQueued(len(carry) > 0 || l.err != nil)
 	seal, idle = l.sealDue, l.idleDue
 	l.sealDue, l.idleDue, l.stepDue = false, false, false
 	for _, c := range carry {
@@ -218,6 +215,9 @@ func (l *Log) commit(items []*item) error {
 	sync = sync || w.flusher.cached(l, items)
 	if sync {
 		if err := l.syncActive(); err != nil {
+			return err
+		}
+		if err := l.sampleSync(); err != nil {
 			return err
 		}
 	}
@@ -419,6 +419,7 @@ func (l *Log) syncActive() error {
 	}
 	f := l.files.active()
 	begin := l.opt.Clock.Now()
+	small := len(w.unsynced) == 0 && w.end-w.durable <= smallSync
 	w.unsynced = append(w.unsynced, f.f)
 	if err := vfs.SyncAll(w.unsynced); err != nil {
 		return fmt.Errorf("fdatasync %s: %w", f.name, err)
@@ -426,7 +427,13 @@ func (l *Log) syncActive() error {
 	clear(w.unsynced)
 	w.unsynced = w.unsynced[:0]
 	l.stats.syncs.Add(1)
-	l.stats.lastSync.Store(uint64(l.opt.Clock.Now().Sub(begin)))
+	took := l.opt.Clock.Now().Sub(begin)
+	l.stats.lastSync.Store(uint64(took))
+	if small {
+		w.latency.add(took)
+	} else {
+		w.latency.noteLarge(begin.Add(took))
+	}
 	w.synced(l, w.end, w.firstStated)
 	return nil
 }

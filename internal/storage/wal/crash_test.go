@@ -329,7 +329,8 @@ func TestAckedWritesSurviveAnyPowerCut(t *testing.T) {
 // anyLimits returns limits small enough that each is reached within a few operations.
 func anyLimits(rng *rand.Rand) Limits {
 	return Limits{
-		BlockBytes: 1<<10 + rng.Int64N(20<<10), DirBytes: 200 + rng.IntN(2000), SmallBody: 1 + rng.IntN(300), Vector: 3 + rng.IntN(20),
+		CommitExtents: 1,
+		BlockBytes:    1<<10 + rng.Int64N(20<<10), DirBytes: 200 + rng.IntN(2000), SmallBody: 1 + rng.IntN(300), Vector: 3 + rng.IntN(20),
 		ExtentHistory: rng.Int64N(40<<10) + 1, History: 1 + rng.Uint64N(40),
 		SmallCarry: 1<<10 + rng.Int64N(16<<10), CarryBytes: 1<<10 + rng.Int64N(30<<10), CarryCount: 1 + rng.IntN(4),
 		CacheTicket: 1 + rng.Int64N(4<<10), CacheSteps: 1 + rng.IntN(5), CacheStale: 2 + rng.IntN(20),

@@ -1,7 +1,7 @@
 // Package wal is a node's write-ahead log. All Raft groups on the node share it, so that one fsync
 // makes the entries, hard states and checkpoints of many groups durable.
 //
-// A group commit takes all queued writes, writes them with one vectored write, and makes them
+// A group commit takes the queued writes, writes them with one vectored write, and makes them
 // durable with one fdatasync. The files are filled with zeros ahead of the writes, and recycled.
 // docs/internals/wal-format.md describes the bytes, and how recovery tells corruption from an
 // unfinished write.
@@ -15,8 +15,9 @@
 //
 //  1. Append adds it to the memory of its group, where readers find it at once, and queues it as an
 //     item (Group.stage).
-//  2. Step takes all queued items, and writes their records in one or more blocks (take, commit).
-//     Before, it writes the data of busy groups to files of their own (placeEntries, place.go).
+//  2. Step takes the queued items, and writes their records in one or more blocks (take, commit).
+//     Before, it writes the data of busy groups to files of their own (placeEntries, place.go). If there are
+//     many busy groups, some wait for the next Step (postpone.go).
 //  3. If one of the items asks for that, Step syncs the file (syncActive). Cached writes are synced
 //     later, by StepBackground (caching.go).
 //  4. Step records where the groups' entries are in the files (publish), and calls each Done.

@@ -58,8 +58,7 @@ type Log struct {
 // pending is the work for the next Step. Log.mu guards it.
 type pending struct {
 	queue   []*item
-	queued  int64     // payload bytes in queue
-	queueAt time.Time // when the first item of queue was added
+	queued  int64 // payload bytes in queue
 	delays  delays
 	idleDue bool   // Step is to end the extents of groups that write nothing (endIdleExtents)
 	sealDue bool   // Step is to write a block which states that the last writes are durable (armSeal)
@@ -97,6 +96,9 @@ type item struct {
 	within  time.Duration // Write.SyncWithin
 	done    func(error)
 	err     error
+
+	queuedAt time.Time
+	bytes    int64 // of the payload
 
 	hsPos, cpPos pos
 	places       []extent.Location // where its entries' data goes; nil: all of it into the log
@@ -277,9 +279,8 @@ func (l *Log) Remove(group uint64, done func(error)) {
 
 // enqueue adds an item to the writer's queue. mu must be held.
 func (l *Log) enqueue(it *item, bytes int64) {
-	if len(l.queue) == 0 {
-		l.queueAt = l.opt.Clock.Now()
-	}
+	it.queuedAt = l.opt.Clock.Now()
+	it.bytes = bytes
 	l.queue = append(l.queue, it)
 	l.queued += bytes
 	l.wake.Signal()
@@ -302,7 +303,7 @@ func (l *Log) Stalled() time.Duration {
 	if len(l.queue) == 0 {
 		return 0
 	}
-	return max(0, l.opt.Clock.Now().Sub(l.queueAt))
+	return max(0, l.opt.Clock.Now().Sub(l.queue[0].queuedAt))
 }
 
 // Stats returns the log's current statistics.

@@ -1,0 +1,46 @@
+package wal
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// smallSync is the most bytes in a sync whose time does not depend on the disk's throughput.
+const smallSync = 64 << 10
+
+// syncLatency measures the fixed cost of a sync. Only the writer changes it.
+type syncLatency struct {
+	least   atomic.Int64 // of samples
+	samples [3]time.Duration
+	due     time.Time // when the writer must take a sample, because all syncs since the last one were large
+}
+
+// SyncLatency returns how long the disk takes to sync a small write: the least of the last three times.
+func (l *Log) SyncLatency() time.Duration { return time.Duration(l.wr.latency.least.Load()) }
+
+// add takes a sample.
+func (s *syncLatency) add(took time.Duration) {
+	s.samples = [...]time.Duration{took, s.samples[0], s.samples[1]}
+	s.least.Store(int64(slices.Min(s.samples[:])))
+	s.due = time.Time{}
+}
+
+// noteLarge notes a large sync that has just ended. Samples take at most a twentieth of the disk's time.
+func (s *syncLatency) noteLarge(now time.Time) {
+	if s.due.IsZero() {
+		s.due = now.Add(max(time.Second/2, 20*time.Duration(s.least.Load())))
+	}
+}
+
+// sampleSync times a sync of the anchor if a sample is due. The errors are those of probeDisk.
+func (l *Log) sampleSync() error {
+	s := &l.wr.latency
+	if s.due.IsZero() || l.opt.Clock.Now().Before(s.due) {
+		return nil
+	}
+	began := l.opt.Clock.Now()
+	err := l.probeDisk()
+	s.add(l.opt.Clock.Now().Sub(began))
+	return err
+}
