@@ -11,6 +11,7 @@ type Waiter struct {
 
 	mu      sync.Mutex
 	entries map[*waitList]*waitNode
+	spare   []waitNode // allocated together, because most fetches wait for several partitions
 }
 
 // waitList is a ring of a partition's waiters.
@@ -52,7 +53,11 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	}
 	n := w.entries[l]
 	if n == nil {
-		n = &waitNode{w: w}
+		if len(w.spare) == 0 {
+			w.spare = make([]waitNode, 8)
+		}
+		n, w.spare = &w.spare[0], w.spare[1:]
+		n.w = w
 		w.entries[l] = n
 	}
 	w.mu.Unlock()
@@ -118,19 +123,15 @@ func (n *waitNode) unlink() {
 
 // wake fires the waiters that are due, and takes them off the list.
 func (l *waitList) wake(due func(n *waitNode) bool) {
-	var fired []*Waiter
 	l.mu.Lock()
+	defer l.mu.Unlock()
 	for n := l.ring.next; n != &l.ring; {
 		next := n.next
 		if due(n) {
 			n.unlink()
-			fired = append(fired, n.w)
+			n.w.fire()
 		}
 		n = next
-	}
-	l.mu.Unlock()
-	for _, w := range fired {
-		w.fire()
 	}
 }
 

@@ -53,18 +53,7 @@ func Select(c Clock, chans ...<-chan struct{}) (chosen int) {
 		panic("clock: Select of too many channels")
 	}
 	if s, ok := c.(Scheduler); ok {
-		s.WaitUntil(func() bool {
-			for i := range chans {
-				select {
-				case <-ch[i]:
-					chosen = i
-					return true
-				default:
-				}
-			}
-			return false
-		})
-		return chosen
+		return selectScheduled(s, ch)
 	}
 	select {
 	case <-ch[0]:
@@ -80,6 +69,22 @@ func Select(c Clock, chans ...<-chan struct{}) (chosen int) {
 	case <-ch[5]:
 		return 5
 	}
+}
+
+// selectScheduled is Select on a Scheduler. It is a function of its own so that Select allocates nothing.
+func selectScheduled(s Scheduler, chans [selectMax]<-chan struct{}) (chosen int) {
+	s.WaitUntil(func() bool {
+		for i := range chans {
+			select {
+			case <-chans[i]:
+				chosen = i
+				return true
+			default:
+			}
+		}
+		return false
+	})
+	return chosen
 }
 
 // After returns a channel that is closed after the duration d, and a function that stops the timer.

@@ -5,8 +5,10 @@
 package netlimit
 
 import (
+	"errors"
 	"net"
 	"sync"
+	"syscall"
 )
 
 // Config has the bounds of a listener. 0 means no bound.
@@ -113,6 +115,14 @@ func (c *conn) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(func() { c.l.closed(c.addr) })
 	return err
+}
+
+// SyscallConn implements syscall.Conn.
+func (c *conn) SyscallConn() (syscall.RawConn, error) {
+	if plain, ok := c.Conn.(syscall.Conn); ok {
+		return plain.SyscallConn()
+	}
+	return nil, errors.ErrUnsupported
 }
 
 func host(a net.Addr) string {

@@ -44,6 +44,7 @@ type fetchPart struct {
 	hw, logStart int64
 	// reported is the error in that answer, until the client changes its request for the partition.
 	reported reportedError
+	served   bool // the answer has records of it; only set within session.answered
 }
 
 func newFetchPart(k request.PartKey, p *kmsg.FetchRequestTopicPartition) fetchPart {
@@ -190,8 +191,8 @@ func (s *session) update(req *kmsg.FetchRequest, byID bool, limit int) (*plan, *
 			full = true
 			return
 		}
-		s.parts[k] = &part
-		s.order = append(s.order, &part)
+		s.parts[k] = new(part)
+		s.order = append(s.order, s.parts[k])
 	})
 	if full {
 		return nil, kerr.FetchSessionIDNotFound
@@ -250,7 +251,6 @@ func nextEpoch(e int32) int32 {
 func (s *session) answered(reads []fetchRead) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var withRecords map[request.PartKey]bool
 	for i := range reads {
 		r := &reads[i]
 		p := s.parts[r.part.PartKey]
@@ -262,28 +262,19 @@ func (s *session) answered(reads []fetchRead) {
 			continue
 		}
 		p.hw, p.logStart = r.res.HighWatermark, r.res.LogStart
-		if r.size() > 0 {
-			if withRecords == nil {
-				withRecords = map[request.PartKey]bool{}
-			}
-			withRecords[p.PartKey] = true
-		}
+		p.served = r.size() > 0
 	}
-	if len(withRecords) == 0 || len(withRecords) == len(s.order) {
-		return
-	}
-	order := make([]*fetchPart, 0, len(s.order))
+	var served []*fetchPart
+	others := s.order[:0]
 	for _, p := range s.order {
-		if !withRecords[p.PartKey] {
-			order = append(order, p)
+		if p.served {
+			served = append(served, p)
+		} else {
+			others = append(others, p)
 		}
+		p.served = false
 	}
-	for _, p := range s.order {
-		if withRecords[p.PartKey] {
-			order = append(order, p)
-		}
-	}
-	s.order = order
+	s.order = append(others, served...)
 }
 
 // create begins a session for a full request. It returns nil if the cache is full.

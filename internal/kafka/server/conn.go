@@ -288,7 +288,6 @@ func (c *conn) setDeadline(t time.Time) {
 
 // write is the writer goroutine. It finishes requests in order until none is left.
 func (c *conn) write() {
-	growStack(0)
 	for p, ok := c.inFlight.next(); ok; p, ok = c.inFlight.next() {
 		c.finish(p)
 	}
@@ -317,14 +316,4 @@ func (c *conn) finish(p pending) {
 		c.cancel()
 		c.close(err) // wakes up the reader
 	}
-}
-
-// growStack gives a new goroutine the stack that a fetch needs, while there are no stack frames to copy. Otherwise the
-// stack doubles several times deep inside each request. The argument and the result only keep the compiler from
-// removing the frame.
-//
-//go:noinline
-func growStack(i int) byte {
-	var frame [10 << 10]byte
-	return frame[i]
 }

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/chronik-go/chronik/internal/base/socket"
 )
 
 // ioBuffer is the size of a buffer for small requests and answers, each of which needs one system call. Larger requests
@@ -93,10 +95,7 @@ func (in *input) fill() error {
 // takeNow reads without waiting. It returns false if there is no data yet.
 func (in *input) takeNow(fd uintptr) bool {
 	buf := ioBuffers.Get().(*[ioBuffer]byte)
-	n, err := unix.Read(int(fd), buf[:])
-	for err == unix.EINTR {
-		n, err = unix.Read(int(fd), buf[:])
-	}
+	n, err := socket.Read(fd, buf[:])
 	if n > 0 {
 		in.buf, in.at, in.end, in.err = buf, 0, n, nil
 		return true

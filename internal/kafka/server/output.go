@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/chronik-go/chronik/internal/base/socket"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
@@ -220,11 +221,8 @@ func (o *output) try(b []byte) (int, error) {
 
 // putNow makes the system call of try.
 func (o *output) putNow(fd uintptr) bool {
-	n, err := unix.Write(int(fd), o.rest)
-	for err == unix.EINTR {
-		n, err = unix.Write(int(fd), o.rest)
-	}
-	o.n = max(n, 0)
+	n, err := socket.Write(fd, o.rest)
+	o.n = n
 	if err != nil && err != unix.EAGAIN {
 		o.err = &net.OpError{Op: "write", Net: "tcp", Source: o.nc.LocalAddr(), Addr: o.nc.RemoteAddr(), Err: err}
 	}

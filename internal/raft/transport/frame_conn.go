@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
 	grpcpeer "google.golang.org/grpc/peer"
+
+	"github.com/chronik-go/chronik/internal/base/socket"
 )
 
 // The frames of the control and bulk streams travel on connections of their own to the same port.
@@ -47,7 +49,7 @@ func (s *session) openFrames(stream grpc.ClientStream, name, ticket string) (grp
 			<-s.ctx.Done()
 			_ = conn.Close()
 		})
-		stream = frameStream{stream, bufio.NewWriterSize(conn, coalesceChunk), conn}
+		stream = frameStream{stream, bufio.NewWriterSize(socket.Wrap(conn), coalesceChunk), conn}
 	} else if s.ctx.Err() == nil {
 		s.peer.log.Info("a peer accepts no connection for frames, so they travel through gRPC, which is slower", "stream", name, "err", err)
 	}

@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/mem"
 	grpcpeer "google.golang.org/grpc/peer"
+
+	"github.com/chronik-go/chronik/internal/base/socket"
 )
 
 // frameCredentials runs the usual handshake on each incoming connection, and then diverts the dedicated frame
@@ -68,7 +70,7 @@ func (s *Server) acceptFrames(conn net.Conn, info credentials.AuthInfo) error {
 	}
 	s.streams.Go(func() {
 		defer conn.Close()
-		r := bufio.NewReaderSize(conn, frameBuffer)
+		r := bufio.NewReaderSize(socket.Wrap(conn), frameBuffer)
 		if _, err := r.Peek(1); err == nil { // Otherwise the client has given the connection up, and uses gRPC.
 			in.failed <- s.receiveFrames(in, r)
 		}
