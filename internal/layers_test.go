@@ -29,7 +29,7 @@ type folder struct {
 var folders = []folder{
 	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil}},
 	{"base", map[string][]string{
-		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil,
+		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil, "socket": nil,
 		"netlimit": nil, "probe": nil, "throttle": nil, "version": nil, "vfs": nil,
 	}},
 	{"config", map[string][]string{".": nil}},
@@ -56,7 +56,8 @@ var folders = []folder{
 		"transport/peerpb":     nil,
 		"transport":            {"transport/peerpb"},
 		"multiraft/leadership": nil,
-		"multiraft":            {"multiraft/leadership", "transport"},
+		"multiraft/admission":  nil,
+		"multiraft":            {"multiraft/admission", "multiraft/leadership", "transport"},
 	}},
 	{"auth", map[string][]string{
 		".":                 nil,

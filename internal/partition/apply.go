@@ -28,12 +28,14 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 	hw, stable, leading := p.hw.Load(), p.stable.Load(), p.leading.Load()
 	bytes, records := 0, 0
 	p.upkeep.olderEntries.note(p.mixedReleases())
-	for i := range entries {
-		e := &entries[i]
-		n, err := p.applyEntry(e)
+	for rest := entries; len(rest) > 0; {
+		run := rest[:p.runLength(rest)]
+		rest = rest[len(run):]
+		e := &run[0]
+		n, err := p.applyRun(run)
 		if err != nil {
 			if !errors.Is(err, multiraft.ErrStopped) {
-				p.fault.CompareAndSwap(nil, &err)
+				p.fault.CompareAndSwap(nil, new(err))
 				p.leading.Store(0)
 				p.wakeAll()
 			}
@@ -198,13 +200,12 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 		p.shares.priorTerm = st.term
 	}
 	st.index, st.term = e.Index, e.Term
-	markers := p.entryMarkers
 	for i := range batches {
 		h := &batches[i]
 		switch {
 		case h.IsControl():
-			st.producers.ObserveMarker(&markers[0], h, e.Index)
-			markers = markers[1:]
+			st.producers.ObserveMarker(&p.entryMarkers[0], h, e.Index)
+			p.entryMarkers = p.entryMarkers[1:]
 		case h.ProducerID >= 0:
 			st.producers.Observe(h, e.Index)
 		}

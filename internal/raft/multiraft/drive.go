@@ -27,6 +27,7 @@ func (r *Replica) handle(ev *event) {
 		r.stepAll(ev.local)
 		r.setRaftApplied(ev.index)
 		r.entriesApplied(ev.noop)
+		r.shard.admission.Applied(&r.flow, r.waiters.count(), r.shard.now)
 	case evInstalled:
 		r.installing = false
 		r.confs.reset(ev.index, r.store.log.Checkpoint().ConfState)
@@ -320,6 +321,7 @@ func (r *Replica) updateView() {
 	r.publish(v)
 	if old.isLeader && !(v.isLeader && v.term == old.term) {
 		r.sm.LeaderLost(old.term)
+		r.shard.admission.Abandon(&r.flow)
 		if v.term == old.term && !r.votes() {
 			r.announceStepDown() // a membership change has removed it
 		}

@@ -38,7 +38,7 @@ func (r *Replica) pipeline(term uint64) pipeline {
 	}
 }
 
-// proposeGathered ends the wait at a tick, and before a leadership transfer. If this node's disk
+// proposeGathered ends the wait at a tick. If this node's disk
 // hangs, the followers still get the proposals, which a producer with acks=0 would not send again.
 func (r *Replica) proposeGathered() {
 	if len(r.queue) > 0 {
@@ -46,6 +46,13 @@ func (r *Replica) proposeGathered() {
 		r.process()
 		r.overdue = false
 	}
+}
+
+// proposeAll also ends the wait for admission, before a leadership transfer.
+func (r *Replica) proposeAll() {
+	r.flushing = true
+	r.proposeGathered()
+	r.flushing = false
 }
 
 // noteWritten finds a leader's acknowledgement to itself among the responses to a write.

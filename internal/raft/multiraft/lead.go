@@ -278,7 +278,7 @@ func (r *Replica) act(d leadership.Decision) {
 		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: o.Leader, To: r.id, Term: o.Term})
 	}
 	if d.Do.Has(leadership.Transfer) {
-		r.proposeGathered()
+		r.proposeAll()
 		r.succession.transfer = d.Why
 		r.rn.TransferLeader(d.To)
 	}

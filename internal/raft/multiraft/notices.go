@@ -14,18 +14,7 @@ import (
 // Followers apply entries up to twice noticeInterval later, and so do consumers that read from
 // followers. No acknowledgement waits for a notice.
 //
-// Most followers have no consumers, and say so in their acknowledgements. Their notices wait for the
-// next tick, when those of all Raft groups share a frame.
-
-// ReaderAware is implemented by a StateMachine that need not be current on every follower.
-type ReaderAware interface {
-	// Unread says that nobody reads this replica while it follows. The shard calls it.
-	Unread() bool
-}
-
-// unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it, and so do
-// earlier releases.
-var unreadContext = []byte{1}
+// The notices for followers without consumers wait for the next tick, or are dropped (unread.go).
 
 // noticeInterval is how often a shard looks for notices to send.
 const noticeInterval = 5 * time.Millisecond
@@ -36,8 +25,8 @@ type notices struct {
 	round  uint64           // noticeRounds.round when the first of them was held back
 	listed bool             // the replica is in noticeRounds.holding
 
-	unread     []uint64 // the followers whose notices may wait for a tick
-	hurryUntil uint64   // before this tick, the notices of unread followers do not wait for a tick either
+	unread     []unreadFollower
+	hurryUntil uint64 // before this tick, no follower counts as unread
 
 	tellAtOnce bool // RegisterOptions.TellAtOnce
 }
@@ -49,36 +38,10 @@ type noticeRounds struct {
 	holding []*Replica // replicas with held notices
 }
 
-// tellUnread adds unreadContext to this follower's acknowledgements if no consumer reads from it.
-func (r *Replica) tellUnread(responses []raftpb.Message) {
-	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
-		return
-	}
-	for i := range responses {
-		if m := &responses[i]; m.Type == raftpb.MsgAppResp && !m.Reject && m.To != r.id {
-			m.Context = unreadContext
-		}
-	}
-}
-
-// heardReaders notes whether a follower's answer says that nobody reads it.
-func (r *Replica) heardReaders(m *raftpb.Message) {
-	n := &r.notices
-	if m.Type != raftpb.MsgAppResp {
-		return
-	}
-	n.unread = slices.DeleteFunc(n.unread, func(id uint64) bool { return id == m.From })
-	if slices.Equal(m.Context, unreadContext) {
-		n.unread = append(n.unread, m.From)
-	} else if len(n.held) > 0 { // Its notice may have been left for the tick.
-		r.listNotices()
-	}
-}
-
 // hurryNotices lets all followers learn soon that a membership change is committed. A new voter
 // can't take the leadership before it knows.
 func (r *Replica) hurryNotices() {
-	r.notices.unread = nil // Some of these followers may have left the group.
+	r.notices.unread = nil
 	r.notices.hurryUntil = r.tickCount + uint64(r.svc.cfg.ElectionTicks)
 	if len(r.notices.held) > 0 {
 		r.listNotices()
@@ -97,7 +60,7 @@ func (r *Replica) holdBack(m *raftpb.Message) bool {
 	}
 	r.supersede(m.To)
 	r.notices.held = append(r.notices.held, *m)
-	if r.tickCount < r.notices.hurryUntil || !slices.Contains(r.notices.unread, m.To) {
+	if r.notices.unreadFollower(m.To) == nil {
 		r.listNotices()
 	}
 	return true
@@ -152,6 +115,8 @@ func (r *Replica) sendHeldNotices() {
 		return // the next leader sends its own notices
 	}
 	for _, m := range held {
-		r.send(m)
+		if !r.notices.leaveToHeartbeat(&m) {
+			r.send(m)
+		}
 	}
 }

@@ -82,7 +82,7 @@ func TestNoticesAreKeptForEachFollower(t *testing.T) {
 	r.notices.held = nil
 }
 
-func TestNoticesForUnreadFollowersWaitForATick(t *testing.T) {
+func TestUnreadFollowersWaitForAHeartbeat(t *testing.T) {
 	c := newCluster(t, 3)
 	leader := c.leader()
 	follower := leader%3 + 1
@@ -98,11 +98,11 @@ func TestNoticesForUnreadFollowersWaitForATick(t *testing.T) {
 	}
 	c.propose(leader, "tells the leader")
 	c.settle()
-	c.tick(1)
+	c.tick(2)
 	c.propose(leader, "waits")
-	expect("before the tick", 1)
-	c.tick(1)
-	expect("after the tick", 2)
+	expect("before the heartbeat", 1)
+	c.tick(2)
+	expect("after the heartbeat", 2)
 
 	c.sm(follower).unread = false
 	c.propose(leader, "has a reader")

@@ -45,6 +45,7 @@ func (r *Replica) send(m raftpb.Message) {
 	if m.Type == raftpb.MsgApp {
 		r.supersede(m.To)
 	}
+	r.notices.withholdCommit(&m)
 	r.svc.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindRaft, Group: r.raftGroup, From: r.id, To: m.To, Raft: m})
 }
 
@@ -165,8 +166,9 @@ func (r *Replica) deliver(responses []raftpb.Message) {
 	}
 }
 
-// sendOthers sends the responses to other replicas, and returns those to this one.
+// sendOthers sends the responses to other replicas, and returns those to this one in the same array.
 func (r *Replica) sendOthers(responses []raftpb.Message) (own []raftpb.Message) {
+	own = responses[:0]
 	for _, m := range responses {
 		if m.To == r.id {
 			own = append(own, m)

@@ -17,18 +17,20 @@ import (
 // pulses tracks the pulses received from other nodes. Shards learn of changes by events, which are
 // posted under the lock, so that each shard gets them in order.
 type pulses struct {
-	mu     sync.Mutex
-	ticks  uint64
-	tickAt time.Time        // when the last tick was due
-	sent   uint64           // the tick at which the last pulse was sent
-	slow   uint64           // tick until which Service.overloaded holds
-	peers  map[int32]*pulse // connected
-	ticked []uint64         // the ticks of each shard when the last pulse was sent
+	mu      sync.Mutex
+	ticks   uint64
+	tickAt  time.Time // when the last tick was due
+	sent    uint64    // the tick at which the last pulse was sent
+	slow    uint64    // tick until which Service.overloaded holds
+	started time.Time
+	peers   map[int32]*pulse // connected
+	ticked  []uint64         // the ticks of each shard when the last pulse was sent
 }
 
 type pulse struct {
 	alive bool
 	heard uint64 // the tick at which the node's last pulse arrived
+	distance
 }
 
 // HandlePeerUp says that a node is connected. It may be called again.
@@ -60,7 +62,7 @@ func (s *Service) postAll(ev event) {
 }
 
 // pulseReceived records a pulse. It ignores the pulse if this node has not connected to the sender yet.
-func (s *Service) pulseReceived(from int32) {
+func (s *Service) pulseReceived(from int32, body []byte) {
 	s.pulses.mu.Lock()
 	defer s.pulses.mu.Unlock()
 	p := s.pulses.peers[from]
@@ -72,6 +74,7 @@ func (s *Service) pulseReceived(from int32) {
 		s.tellHang(from, false)
 	}
 	p.alive, p.heard = true, s.pulses.ticks
+	p.decode(s.uptime(), body)
 }
 
 func (s *Service) tellHang(node int32, hangs bool) {
@@ -84,7 +87,7 @@ func (s *Service) tellHang(node int32, hangs bool) {
 func (s *Service) pulseTick() {
 	for _, node := range s.nextPulses() {
 		if known := s.cfg.PeerVersion; known != nil && known(node) >= transport.SleepVersion {
-			s.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindPulse})
+			s.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindPulse, Body: s.pulseBody(node)})
 		}
 	}
 }

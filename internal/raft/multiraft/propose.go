@@ -137,7 +137,7 @@ func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) er
 // canPropose says whether raft would take a queued proposal now.
 func (r *Replica) canPropose() bool {
 	v := r.view.Load()
-	return len(r.queue) > 0 && v.ready && !r.held() && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
+	return len(r.queue) > 0 && v.ready && (r.flushing || !r.flow.Waits()) && !r.held() && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
 		!r.pipeline(v.term).gathers() && r.resigning == nil && r.rn.BasicStatus().LeadTransferee == raft.None
 }
 
@@ -153,7 +153,7 @@ func (r *Replica) propose() {
 		return
 	}
 	limit := r.svc.cfg.MaxUnappliedBytes - r.waiters.unapplied()
-	for len(r.queue) > 0 && limit > 0 && r.canPropose() {
+	for len(r.queue) > 0 && limit > 0 && r.canPropose() && r.admit() {
 		data, bound, taken := r.sm.Prepare(r.view.Load().term, r.queue, r.svc.cfg.MaxEntryBytes)
 		if len(data) > 0 {
 			if err := r.rn.Propose(data); err != nil {
@@ -165,9 +165,15 @@ func (r *Replica) propose() {
 			// bound may share the array of the queue, which dequeue overwrites.
 			r.prepared = append(r.prepared, prepared{bound: slices.Clone(bound), size: int64(len(data))})
 			limit -= int64(len(data))
+			r.shard.admission.Proposed(&r.flow, int64(len(data)), r.shard.now)
 		}
 		r.dequeue(taken, nil)
 	}
+}
+
+// admit says whether the next entry may be proposed now. If not, the shard processes the replica again when it is its turn.
+func (r *Replica) admit() bool {
+	return r.flushing || r.shard.admission.Admit(&r.flow, min(r.queuedBytes.Load(), int64(r.svc.cfg.MaxEntryBytes)))
 }
 
 // dequeue removes the first taken proposals from the queue, and puts keep back at its head.
@@ -180,10 +186,7 @@ func (r *Replica) dequeue(taken int, keep []Proposal) {
 		size -= int64(p.Size())
 	}
 	r.queuedBytes.Add(-size)
-	rest := r.queue[taken:]
-	n := copy(r.queue, append(append([]Proposal(nil), keep...), rest...))
-	clear(r.queue[n:])
-	r.queue = r.queue[:n]
+	r.queue = slices.Replace(r.queue, 0, taken, slices.Clone(keep)...)
 }
 
 // proposeConf proposes the next membership change. It waits until the term's no-op is applied, as
@@ -306,6 +309,7 @@ func (r *Replica) failAll(err error) {
 			r.sm.LeaderLost(v.term)
 		}
 	}
+	r.shard.admission.Abandon(&r.flow)
 	r.failQueue(err)
 	r.reads.fail(err)
 	r.failConfQueue(err)

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -124,6 +125,8 @@ type proposing struct {
 	former      formerTerm
 	written     uint64 // the last index that the log has written while this replica led
 	overdue     bool   // set during proposeGathered
+	flushing    bool   // set during proposeAll
+	flow        admission.Flow[*Replica]
 }
 
 // catchUp is the state of leader and follower while the follower catches up.
@@ -153,6 +156,7 @@ func newReplica(s *Service, sh *shard, a *applier, log *wal.Group, o RegisterOpt
 	r.ineligible, r.notices.tellAtOnce = o.Ineligible, o.TellAtOnce
 	r.succession = succession{from: -1, campaign: leadership.Startup}
 	r.view.Store(&view{leaderNode: -1})
+	r.flow = admission.Flow[*Replica]{Owner: r, Topic: o.Topic}
 	if p, ok := o.SM.(wal.Placer); ok {
 		log.SetPlacer(p)
 	}

@@ -53,7 +53,7 @@ func NewService(cfg Config) (*Service, error) {
 		byRaftGroup: make(map[uint64]*Replica),
 		byName:      make(map[record.TopicPartition]*Replica),
 		stop:        make(chan struct{}),
-		pulses:      pulses{peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
+		pulses:      pulses{started: cfg.Clock.Now(), peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
 	}
 	for i := range cfg.Shards {
 		s.appliers = append(s.appliers, newApplier())
@@ -278,7 +278,7 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 	for i := range envs {
 		env := &envs[i]
 		if env.Kind == transport.KindPulse {
-			s.pulseReceived(from)
+			s.pulseReceived(from, env.Body)
 			continue
 		}
 		r := s.byRaftGroup[env.Group]

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -24,6 +25,8 @@ type shard struct {
 	active     []*Replica // the replicas that have work for the next step
 	free       []*Replica // an empty slice, whose array the next active reuses
 	notices    noticeRounds
+	admission  admission.Queue[*Replica]
+	now        time.Time // when the current step began
 	nodeHealth leadership.NodeHealth
 	probe      stopwatch
 	observed   leadership.Observation // the last one of any replica; see Replica.observe
@@ -111,29 +114,37 @@ func (sh *shard) tick() { sh.inbox.postTick() }
 // Step does the pending work, and returns true if there is more.
 func (sh *shard) Step() (more bool) {
 	events, tick := sh.inbox.take()
+	sh.now = sh.svc.cfg.Clock.Now()
 	for i := range events {
 		sh.handle(&events[i])
 	}
 	sh.inbox.give(events)
 	if tick {
+		sh.admission.Tick(sh.now, sh.svc.baseLatency())
 		sh.tickAll()
 	}
 	active := sh.active
 	sh.active, sh.free = sh.free[:0], nil
 	for _, r := range active {
 		r.active = false
-		if r.stopped || r.fenced.Load() {
-			continue
-		}
-		r.guard(func() {
-			if r.process() {
-				sh.activate(r)
-			}
-		})
+		sh.process(r)
 	}
 	clear(active)
 	sh.free = active[:0]
+	sh.admission.Serve(sh.process)
 	return len(sh.active) > 0 || !sh.inbox.empty()
+}
+
+// process does the pending work of a replica.
+func (sh *shard) process(r *Replica) {
+	if r.stopped || r.fenced.Load() {
+		return
+	}
+	r.guard(func() {
+		if r.process() {
+			sh.activate(r)
+		}
+	})
 }
 
 // Ready says whether a step would have anything to do.

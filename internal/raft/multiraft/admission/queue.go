@@ -1,0 +1,193 @@
+// Package admission bounds the entries that the leaders of a shard have in flight, so that a bulk load does not delay
+// other topics.
+//
+// Once an entry is proposed, it passes through queues that all Raft groups share: the connections to the peers, the
+// write-ahead logs and the appliers. These are first in, first out. So the backlog must wait before it is proposed, in
+// the queue of its own partition, where it also grows into fewer and larger entries. When that queue is full, the node
+// stops reading the client's socket.
+//
+// A window limits the bytes in flight, and adapts to the queueing delay (window.go). While it is full, topics share it
+// equally, and the partitions of a topic take turns. Nothing is ever rejected.
+//
+// The package does no I/O, reads no clock, and is not safe for concurrent use.
+package admission
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// entryCost is added to the size of each entry, for the work that does not depend on the size.
+	entryCost = 8 << 10
+	// leastShare is how much a topic may have in flight without waiting, however many topics are active.
+	leastShare = 16 << 10
+	// bulkBytes is how much a topic has in flight before it counts as a bulk load.
+	bulkBytes = 64 << 10
+	// stuckAfter is the age at which an entry leaves the window. Its partition may lack a majority, and must not keep the
+	// others waiting.
+	stuckAfter = 300 * time.Millisecond
+)
+
+// Queue decides which partition proposes next. The zero value is ready for use.
+type Queue[T any] struct {
+	window   window
+	inFlight int64                // the cost of all entries in the window
+	topics   map[string]*topic[T] // those with an active flow
+	waiting  []*topic[T]          // those with a waiting flow, the one that has waited longest first
+	active   []*Flow[T]           // those that wait, have entries in flight, or had some since the last Tick
+}
+
+type topic[T any] struct {
+	inFlight int64
+	flows    int
+	waiting  []*Flow[T]
+}
+
+// Flow is the state of one partition's leader. Set Owner and Topic before use.
+type Flow[T any] struct {
+	Owner T
+	Topic string
+
+	topic   *topic[T] // nil unless the flow is active
+	waits   bool
+	hasTurn bool
+	entries []entry // in flight, oldest first
+}
+
+type entry struct {
+	cost     int64 // 0 once the entry is stuck
+	proposed time.Time
+	bulk     bool // its latency resizes the window
+}
+
+// Waits says whether the flow waits for its turn.
+func (f *Flow[T]) Waits() bool { return f.waits }
+
+// Admit says whether a flow may propose an entry of size bytes now. If not, the flow waits until Serve gives it a turn.
+func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
+	q.activate(f)
+	t := f.topic
+	share := max(q.window.limit()/int64(len(q.topics)), leastShare)
+	switch {
+	case f.waits:
+		return false
+	case f.hasTurn:
+		return true
+	case len(t.waiting) == 0 && t.inFlight+size+entryCost <= share:
+		return true
+	case len(t.waiting) == 0:
+		q.waiting = append(q.waiting, t)
+	}
+	t.waiting = append(t.waiting, f)
+	f.waits = true
+	return false
+}
+
+// Serve calls propose for waiting flows, in turn, until the window is full. During that call the flow is admitted once.
+func (q *Queue[T]) Serve(propose func(T)) {
+	for len(q.waiting) > 0 {
+		if q.inFlight >= q.window.limit() {
+			q.window.full = true
+			return
+		}
+		f := q.next()
+		f.hasTurn = true
+		propose(f.Owner)
+		f.hasTurn = false
+	}
+}
+
+// next removes and returns the first waiting flow of the topic that has the least in flight.
+func (q *Queue[T]) next() *Flow[T] {
+	best := 0
+	for i := 1; i < len(q.waiting) && q.waiting[best].inFlight > 0; i++ {
+		if q.waiting[i].inFlight < q.waiting[best].inFlight {
+			best = i
+		}
+	}
+	t := q.waiting[best]
+	f := t.waiting[0]
+	t.waiting[0] = nil
+	t.waiting = t.waiting[1:]
+	q.waiting = slices.Delete(q.waiting, best, best+1)
+	if len(t.waiting) > 0 {
+		q.waiting = append(q.waiting, t)
+	}
+	f.waits = false
+	return f
+}
+
+// Proposed records an entry of size bytes. The caller may also propose entries that were not admitted.
+func (q *Queue[T]) Proposed(f *Flow[T], size int64, now time.Time) {
+	q.activate(f)
+	e := entry{cost: size + entryCost, proposed: now, bulk: f.hasTurn || f.topic.inFlight+size > bulkBytes}
+	f.hasTurn = false
+	f.entries = append(f.entries, e)
+	q.charge(f, e.cost)
+}
+
+// Applied records that at most the newest remaining entries of a flow are still in flight.
+func (q *Queue[T]) Applied(f *Flow[T], remaining int, now time.Time) {
+	done := max(len(f.entries)-remaining, 0)
+	for _, e := range f.entries[:done] {
+		q.charge(f, -e.cost)
+		if e.bulk {
+			q.window.observe(e.proposed, now)
+		}
+	}
+	f.entries = slices.Delete(f.entries, 0, done)
+}
+
+// Abandon forgets the entries of a flow whose replica no longer leads. A waiting flow still gets its turn.
+func (q *Queue[T]) Abandon(f *Flow[T]) {
+	q.release(f)
+	f.entries = nil
+}
+
+// Tick takes stuck entries out of the window, and forgets idle flows and topics. base is the part of an entry's
+// latency that is not queueing delay.
+func (q *Queue[T]) Tick(now time.Time, base time.Duration) {
+	q.window.base = base
+	q.active = slices.DeleteFunc(q.active, func(f *Flow[T]) bool {
+		if len(f.entries) > 0 && now.Sub(f.entries[0].proposed) >= stuckAfter {
+			q.release(f)
+		}
+		if f.waits || len(f.entries) > 0 {
+			return false
+		}
+		if f.topic.flows--; f.topic.flows == 0 {
+			delete(q.topics, f.Topic)
+		}
+		f.topic = nil
+		return true
+	})
+}
+
+func (q *Queue[T]) activate(f *Flow[T]) {
+	if f.topic != nil {
+		return
+	}
+	if q.topics == nil {
+		q.topics = map[string]*topic[T]{}
+	}
+	if q.topics[f.Topic] == nil {
+		q.topics[f.Topic] = &topic[T]{}
+	}
+	f.topic = q.topics[f.Topic]
+	f.topic.flows++
+	q.active = append(q.active, f)
+}
+
+func (q *Queue[T]) charge(f *Flow[T], cost int64) {
+	q.inFlight += cost
+	f.topic.inFlight += cost
+}
+
+// release takes all entries of a flow out of the window.
+func (q *Queue[T]) release(f *Flow[T]) {
+	for i := range f.entries {
+		q.charge(f, -f.entries[i].cost)
+		f.entries[i].cost = 0
+	}
+}

@@ -1,0 +1,109 @@
+package admission
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// bench has flows that are named by their topic's letter and a number.
+type bench struct {
+	Queue[string]
+	now   time.Time
+	flows map[string]*Flow[string]
+	sizes map[string]int64
+}
+
+func newBench() *bench {
+	return &bench{now: time.Unix(1000, 0), flows: map[string]*Flow[string]{}, sizes: map[string]int64{}}
+}
+
+func (b *bench) offer(name string, size int64) (admitted bool) {
+	if b.flows[name] == nil {
+		b.flows[name] = &Flow[string]{Owner: name, Topic: name[:1]}
+	}
+	b.sizes[name] = size
+	if admitted = b.Admit(b.flows[name], size); admitted {
+		b.Proposed(b.flows[name], size, b.now)
+	}
+	return admitted
+}
+
+func (b *bench) expectTurns(t *testing.T, want string) {
+	t.Helper()
+	var turns []string
+	b.Serve(func(name string) {
+		if b.offer(name, b.sizes[name]) {
+			turns = append(turns, name)
+		}
+	})
+	if got := strings.Join(turns, " "); got != want {
+		t.Fatalf("the turns are %q, want %q", got, want)
+	}
+}
+
+// saturated has a1 in flight, while a2 and a3 wait.
+func saturated(t *testing.T) *bench {
+	b := newBench()
+	for _, name := range []string{"a1", "a2", "a3"} {
+		b.offer(name, mostWindow)
+	}
+	b.expectTurns(t, "a1")
+	return b
+}
+
+func TestAQuietTopicDoesNotWait(t *testing.T) {
+	if !saturated(t).offer("q1", 1000) {
+		t.Error("it waits")
+	}
+}
+
+func TestTopicsAndTheirPartitionsTakeTurns(t *testing.T) {
+	b := saturated(t)
+	b.offer("a1", mostWindow)
+	b.offer("b1", mostWindow)
+	last := "a1"
+	for _, next := range []string{"a2", "b1", "a3", "a1"} {
+		b.Applied(b.flows[last], 0, b.now)
+		b.expectTurns(t, next)
+		last = next
+	}
+}
+
+func TestAPartitionThatCommitsNothingBlocksNoOther(t *testing.T) {
+	b := saturated(t)
+	b.now = b.now.Add(stuckAfter)
+	b.Tick(b.now, 0)
+	b.expectTurns(t, "a2")
+	b.Abandon(b.flows["a2"])
+	b.expectTurns(t, "a3")
+	b.Applied(b.flows["a1"], 0, b.now)
+	b.Applied(b.flows["a3"], 0, b.now)
+	b.Tick(b.now, 0)
+	if b.inFlight != 0 || len(b.topics)+len(b.active)+len(b.waiting) != 0 {
+		t.Errorf("an idle queue keeps %+v", b.Queue)
+	}
+}
+
+func TestResize(t *testing.T) {
+	const size = 4 << 20
+	const target = 50 * ms
+	for _, c := range []struct {
+		name  string
+		size  int64
+		least time.Duration
+		full  bool
+		want  int64
+	}{
+		{"an unused window stays", size, ms, false, size},
+		{"a full one doubles at most", size, ms, true, 2*size + increment},
+		{"at the target it creeps up", size, target, true, size + increment},
+		{"a standing queue shrinks it", size, 2 * target, false, size*3/4 + increment},
+		{"it has a minimum", leastWindow, time.Hour, true, leastWindow},
+		{"and a maximum", mostWindow, ms, true, mostWindow},
+	} {
+		if got := resize(c.size, c.least, target, c.full); got != c.want {
+			t.Errorf("%s: %d, want %d", c.name, got, c.want)
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package multiraft
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+func TestABacklogWaitsBeforeItIsProposed(t *testing.T) {
+	for _, transfers := range []bool{false, true} {
+		c := newCluster(t, 3)
+		leader := c.leader()
+		r := c.replica(leader)
+		c.noApply[leader] = true
+		var values []string
+		for i := range 10 {
+			values = append(values, strings.Repeat(string(rune('a'+i)), 200<<10))
+			c.propose(leader, values[i])
+			c.settle()
+		}
+		if n := r.waiters.count(); n != 2 {
+			t.Errorf("%d entries are in flight", n)
+		}
+		if transfers { // The backlog must reach the next leader, because producers with acks=0 do not retry.
+			r.TransferLeadership(-1)
+			c.settle()
+		}
+		c.noApply[leader] = false
+		c.settle()
+		c.expect(values...)
+	}
+}
+
+func TestPulsesMeasureTheRoundTrip(t *testing.T) {
+	const ms = time.Millisecond
+	var here, there distance
+	there.decode(time.Hour+15*ms, here.encode(100*ms, 0))
+	here.decode(300*ms, there.encode(time.Hour+185*ms, 7*ms))
+	here.decode(400*ms, nil) // as from release 0.5.0
+	if len(there.roundTrips) != 0 || len(here.roundTrips) != 1 || here.roundTrips[0] != 30*ms || here.sync != 7*ms {
+		t.Errorf("here %+v, there %+v", here, there)
+	}
+}
+
+func TestWhichAppendsTellAnUnreadFollowerTheCommitIndex(t *testing.T) {
+	small := raftpb.Entry{Data: []byte("x")}
+	for name, c := range map[string]struct {
+		entries []raftpb.Entry
+		tells   bool
+	}{
+		"small entries":       {[]raftpb.Entry{small, small}, false},
+		"a large entry":       {[]raftpb.Entry{{Data: make([]byte, bulkApplyBytes)}}, true},
+		"a notice":            {nil, true},
+		"a confirmation":      {[]raftpb.Entry{small, {}}, true},
+		"a membership change": {[]raftpb.Entry{small, {Type: raftpb.EntryConfChangeV2, Data: []byte("x")}}, true},
+	} {
+		n := notices{unread: []unreadFollower{{id: 2}}}
+		m := raftpb.Message{Type: raftpb.MsgApp, To: 2, Commit: 5, Entries: c.entries}
+		if n.withholdCommit(&m); (m.Commit == 5) != c.tells {
+			t.Errorf("%s: the commit index is %d", name, m.Commit)
+		}
+	}
+}
+
+func TestAnUnreadFollowerNeedsNoNotices(t *testing.T) {
+	c := newCluster(t, 3)
+	leader := c.leader()
+	for _, id := range c.order {
+		c.sm(id).unread = true
+	}
+	c.mustPropose(leader, "a")
+	c.tick(2)
+	c.seen = func(_, _ int32, env *transport.Envelope) {
+		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp && len(env.Raft.Entries) == 0 {
+			t.Error("a notice was sent")
+		}
+	}
+	c.mustPropose(leader, "b")
+	c.tick(2)
+	c.expect("a", "b")
+}

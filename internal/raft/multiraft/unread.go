@@ -1,0 +1,106 @@
+package multiraft
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// Most followers have no consumers, and say so in their acknowledgements. Such a follower learns the commit index of
+// small entries only from the leader's heartbeats. It then applies many entries in one step, and writes them to its
+// segment in one piece. It still syncs and acknowledges each entry at once.
+
+// ReaderAware is implemented by a StateMachine that need not be current on every follower.
+type ReaderAware interface {
+	// Unread says that nobody reads this replica while it follows. The shard calls it.
+	Unread() bool
+}
+
+// unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it, and so do
+// earlier releases.
+var unreadContext = []byte{1}
+
+// bulkApplyBytes is how much an unread follower is sent before an append tells it the commit index. It bounds the
+// memory of the unapplied entries.
+const bulkApplyBytes = 64 << 10
+
+// unreadFollower is a leader's knowledge of a follower without consumers.
+type unreadFollower struct {
+	id       uint64
+	acked    uint64 // the index of its last acknowledgement, or 0 if that has already saved a notice
+	withheld int64  // the bytes that it was sent since it was last told the commit index
+}
+
+// tellUnread adds unreadContext to this follower's acknowledgements if no consumer reads from it.
+func (r *Replica) tellUnread(responses []raftpb.Message) {
+	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
+		return
+	}
+	for i := range responses {
+		if m := &responses[i]; m.Type == raftpb.MsgAppResp && !m.Reject && m.To != r.id {
+			m.Context = unreadContext
+		}
+	}
+}
+
+// heardReaders notes whether a follower's answer says that nobody reads it.
+func (r *Replica) heardReaders(m *raftpb.Message) {
+	n := &r.notices
+	if m.Type != raftpb.MsgAppResp {
+		return
+	}
+	if !slices.Equal(m.Context, unreadContext) || r.tickCount < n.hurryUntil {
+		n.unread = slices.DeleteFunc(n.unread, func(f unreadFollower) bool { return f.id == m.From })
+		if len(n.held) > 0 { // Its notice may have been left for the tick.
+			r.listNotices()
+		}
+		return
+	}
+	if n.unreadFollower(m.From) == nil {
+		n.unread = append(n.unread, unreadFollower{id: m.From})
+	}
+	n.unreadFollower(m.From).acked = m.Index
+}
+
+// unreadFollower returns nil unless the follower has said that nobody reads it.
+func (n *notices) unreadFollower(id uint64) *unreadFollower {
+	for i := range n.unread {
+		if n.unread[i].id == id {
+			return &n.unread[i]
+		}
+	}
+	return nil
+}
+
+// withholdCommit removes the commit index from an append to an unread follower, if the next heartbeat may bring it.
+func (n *notices) withholdCommit(m *raftpb.Message) {
+	f := n.unreadFollower(m.To)
+	if f == nil {
+		return
+	}
+	f.withheld += entryBytes(m.Entries)
+	if m.Type == raftpb.MsgApp && onlyData(m.Entries) && f.withheld < bulkApplyBytes {
+		m.Commit = 0
+	} else {
+		f.withheld = 0
+	}
+}
+
+// onlyData says whether there are entries, and all are the state machine's. A membership change or an empty entry must
+// reach the follower's disk together with the commit index (Replica.Confirm).
+func onlyData(entries []raftpb.Entry) bool {
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e raftpb.Entry) bool {
+		return e.Type != raftpb.EntryNormal || len(e.Data) == 0
+	})
+}
+
+// leaveToHeartbeat says whether a held notice can be dropped, because its follower has all entries. That is so only
+// once for each acknowledgement: raft also probes followers with empty appends, and repeats those.
+func (n *notices) leaveToHeartbeat(m *raftpb.Message) bool {
+	f := n.unreadFollower(m.To)
+	if f == nil || f.acked == 0 || f.acked != m.Index {
+		return false
+	}
+	f.acked = 0
+	return true
+}
