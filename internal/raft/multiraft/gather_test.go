@@ -59,7 +59,7 @@ func TestGatheredProposalsSurviveAHungDisk(t *testing.T) {
 		c.settle()
 	}
 	c.outpace(old)
-	for range 100 {
+	for range 6 { // Its clients do not wait for an election timeout.
 		c.clock.Advance(100 * time.Millisecond)
 		c.tick(1)
 	}

@@ -152,7 +152,7 @@ func TestStalledDiskHandsLeadershipOver(t *testing.T) {
 	})
 	c.propose(next, "after")
 	release()
-	// The outcome is unknown if the disk has hung for an election timeout after the hand-over (rule 27).
+	// The outcome is unknown if the disk still hangs a few ticks after the hand-over (rule 27).
 	if err := <-done; errors.Is(err, context.DeadlineExceeded) || err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome) {
 		t.Fatalf("the proposal that met the stall: %v", err)
 	}

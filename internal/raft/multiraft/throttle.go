@@ -180,7 +180,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 		return true
 	}
 	last, _ := r.store.LastIndex()
-	keepsUp := map[uint64]bool{r.id: !r.shard.logHangs}
+	keepsUp := map[uint64]bool{}
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
 		// Raft marks all followers as inactive once every election timeout, until they answer
 		// again. So a follower that has everything counts as keeping up even if it is not marked as
@@ -190,6 +190,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 			keepsUp[id] = true
 		}
 	})
+	keepsUp[r.id] = !r.shard.logHangs
 	for _, voters := range [][]uint64{cs.Voters, cs.VotersOutgoing} {
 		n := 0
 		for _, v := range voters {
