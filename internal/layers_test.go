@@ -29,8 +29,8 @@ type folder struct {
 var folders = []folder{
 	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil}},
 	{"base", map[string][]string{
-		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil, "socket": nil,
-		"netlimit": nil, "probe": nil, "throttle": nil, "version": nil, "vfs": nil,
+		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil,
+		"netlimit": nil, "partitioner": nil, "probe": nil, "socket": nil, "throttle": nil, "version": nil, "vfs": nil,
 	}},
 	{"config", map[string][]string{".": nil}},
 	{"storage", map[string][]string{
