@@ -281,6 +281,27 @@ groups:
           description: >-
             chronik group describe lists the affected partitions and the retention config that applies.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuelosesjobs
+      - alert: ChronikQueueDropsJobs
+        expr: increase(chronik_share_dropped_records_total[15m]) > 0
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.instance }} has dropped failed jobs of a share group'
+          description: >-
+            The jobs were rejected or used up their attempts, and their group has no dead-letter topic. chronik cluster
+            status and the node's log name the group.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuedropsjobs
+      - alert: ChronikQueueStalled
+        expr: max by (job, group, topic) (chronik_share_stalled_seconds) > 900
+        for: 0s
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Share group {{ $labels.group }} finishes none of the waiting jobs in a partition of {{ $labels.topic }}'
+          description: >-
+            Its workers are down, hung or failing. chronik group describe shows the members and the partitions.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuestalled
       - alert: ChronikDeadLettersWait
         expr: chronik_share_dead_letters_waiting > 0
         for: 10m

@@ -23,6 +23,28 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 8m
         exp_samples: []
+  - name: a share group drops one job
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_dropped_records_total{job="chronik", instance="h1"}', values: '0x5 1x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 7m
+        exp_samples: [{labels: '{alertname="ChronikQueueDropsJobs"}', value: 1}]
+  - name: a queue is stalled
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_stalled_seconds{job="chronik", instance="h1", group="g", topic="t"}', values: '0x4 300+60x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples: [{labels: '{alertname="ChronikQueueStalled"}', value: 1}]
   - name: a disk hangs
     interval: 1m
     input_series:

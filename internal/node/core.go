@@ -277,6 +277,7 @@ func (c *Core) Start() {
 	c.tasks.Go(c.endHanging)
 	c.tasks.Go(c.scrub)
 	c.tasks.Go(c.compact)
+	c.tasks.Go(func() { c.broker.Shares().WatchQueues(c.ctx, c.partitions.Partitions) })
 	c.tiers.start(c)
 	c.balancer.ImageChanged()
 	c.unwatch = c.metadata.Watch(func(*metadata.Image) {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,7 +18,8 @@ type queueStats struct {
 	lag, locks   int64
 	limited      map[share.Limit]int // how many partitions each limit blocks
 	waiting      share.Waiting
-	atRisk       int // partitions in which retention will soon delete unfinished records
+	atRisk       int           // partitions in which retention will soon delete unfinished records
+	stalled      time.Duration // the longest stall of a partition
 }
 
 // findQueues returns the statistics of all pairs of a share group and a topic, the longest queue first.
@@ -40,6 +42,7 @@ func (c *Core) findQueues() (all []*queueStats) {
 			waiting := p.Shares().Waiting(id)
 			f.waiting.Time += waiting.Time
 			f.waiting.Key += waiting.Key
+			f.stalled = max(f.stalled, c.broker.Shares().Stalled(p, id))
 			if p.Shares().Risk(id) != share.NoRisk {
 				f.atRisk++
 			}
@@ -107,7 +110,7 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		for _, f := range all[:min(len(all), maxLags)] {
 			if len(f.group) <= maxLabel && utf8.ValidString(f.group) {
 				emit([]string{f.group, f.topic}, float64(f.lag), float64(f.locks),
-					float64(f.waiting.Time), float64(f.waiting.Key), float64(f.atRisk))
+					float64(f.waiting.Time), float64(f.waiting.Key), float64(f.atRisk), f.stalled.Seconds())
 			}
 		}
 	}}
@@ -121,6 +124,8 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		"Unfinished records of a share group that are due, but blocked by an earlier record with the same key.", "group", "topic")
 	l.add(prometheus.GaugeValue, "share_expiring_partitions", "Partitions that this node leads in which retention will "+
 		"soon remove unfinished records of a share group that orders, delays or keeps them.", "group", "topic")
+	l.add(prometheus.GaugeValue, "share_stalled_seconds", "The longest time for which jobs have waited in a partition that this "+
+		"node leads while their share group finished none there. It is 0 below five minutes.", "group", "topic")
 	reg.MustRegister(l)
 	c.registerShareLimits(reg, queues)
 

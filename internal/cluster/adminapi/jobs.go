@@ -7,8 +7,10 @@ import "math"
 // locks.
 const NoShareSession = math.MinInt32
 
-// Jobs describes the unfinished records of a share group in one partition, if the group is configured to delay, order
-// or retain its records.
+// RequeuedSuffix ends the name of a share group without members that records which dead-letter records were requeued.
+const RequeuedSuffix = ".requeued"
+
+// Jobs describes the records of a share group in one partition that wait, are at risk, or were dropped.
 type Jobs struct {
 	// Scheduled counts the records that are not due yet, and Blocked the others that wait for an earlier record
 	// with the same key.
@@ -16,6 +18,11 @@ type Jobs struct {
 	Blocked   int64 `json:"blocked,omitempty"`
 	// Risk says why retention will soon delete unfinished records (share.Risk).
 	Risk string `json:"risk,omitempty"`
+	// Dropped counts the failed records that the leader's node has discarded for lack of a dead-letter topic. It
+	// returns to 0 a day after the latest.
+	Dropped int64 `json:"dropped,omitempty"`
+	// StalledSeconds says for how long records have waited while the group finished none. It is 0 below five minutes.
+	StalledSeconds int64 `json:"stalled_seconds,omitempty"`
 	// Finished encodes the finished offset ranges above the group's start offset (share.Finished).
 	Finished []byte `json:"finished,omitempty"`
 }

@@ -180,8 +180,8 @@ func (l *deadLetters) step(job deadLetterJob) (more bool, err error) {
 	for i := range op.Marks {
 		op.Marks[i].RecordState = share.RecordState{Status: share.Done}
 	}
-	if err = l.commit(ctx, job.from, op); err == nil {
-		l.dropped.Add(dropped)
+	if err = l.commit(ctx, job.from, op); err == nil && dropped > 0 {
+		l.reportDrops(job, dropped, op.Marks[0].First)
 	}
 	return true, err
 }

@@ -24,7 +24,8 @@
 // When a connection ends, its sessions end, and their records are released, unless the group is
 // ordered (jobs.go).
 //
-// Two kinds of work belong to no member's request. A coordinator changes a group's state in its
+// Three kinds of work belong to no member's request. A coordinator changes a group's state in its
 // partitions through their leaders (leaders.go). Records that were rejected or reached the delivery
 // limit are written to a dead-letter topic (dead_letters.go), if configs and ACLs allow it (route.go).
+// Dropped jobs and stalled queues are tracked for status reports (health.go).
 package sharefetch

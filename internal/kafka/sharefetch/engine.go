@@ -46,6 +46,7 @@ type Engine struct {
 	sessions shareSessions
 	refusals sessionRefusals
 	dlq      deadLetters
+	health   queueHealth
 }
 
 // New returns an Engine, which must be closed.

@@ -41,13 +41,16 @@ func Needs(set map[string]string, topic string) partition.ShareNeeds {
 
 // describeJobs returns the status of a group's jobs in a partition, or nil if there is nothing to
 // report.
-func describeJobs(s *partition.Shares, call *proxy.ShareCall) *adminapi.Jobs {
+func (e *Engine) describeJobs(p *partition.Partition, call *proxy.ShareCall) *adminapi.Jobs {
+	s := p.Shares()
 	waiting := s.Waiting(call.Group)
 	jobs := adminapi.Jobs{Scheduled: waiting.Time, Blocked: waiting.Key, Risk: string(s.Risk(call.Group))}
+	jobs.Dropped = e.health.dropped(queueID{p.Group(), call.Group})
+	jobs.StalledSeconds = int64(e.Stalled(p, call.Group).Seconds())
 	if call.WithFinished {
 		s.Read(func(st *share.State, _ uint64) { jobs.Finished = st.Finished(call.Group) })
 	}
-	if waiting == (share.Waiting{}) && jobs.Risk == "" && len(jobs.Finished) == 0 {
+	if waiting == (share.Waiting{}) && jobs.Risk == "" && len(jobs.Finished) == 0 && jobs.Dropped == 0 && jobs.StalledSeconds == 0 {
 		return nil
 	}
 	return &jobs

@@ -147,7 +147,7 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 			r.Start, r.Lag, r.Epoch = at.Start, at.Lag, p.LeaderEpoch()
 		}
 		r.Limit = e.Limit(p, call.Group)
-		r.Jobs = describeJobs(p.Shares(), call)
+		r.Jobs = e.describeJobs(p, call)
 		return nil
 	}
 	if it.Start < 0 {

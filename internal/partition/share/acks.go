@@ -65,6 +65,7 @@ func (q *Queue) Acknowledge(member string, via int64, acks []Ack, now time.Durat
 		if tally[r.v] += r.end - r.first; r.v == Renew {
 			h, _ := q.holds.at(r.first)
 			h.until = now + q.Settings.LockDuration
+			h.portable = h.portable || via == AnySession
 			if via != AnySession && !q.Settings.Ordered { // Relock needs the session that delivered the record.
 				h.via = via
 			}

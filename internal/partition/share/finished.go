@@ -1,5 +1,7 @@
 package share
 
+import "math"
+
 // Finished holds the offset ranges above a group's start offset that are done, encoded as the marks
 // of an operation. It is empty if there are none. A cluster link copies it because the start offset
 // is not enough: one job that is due next month holds the start offset back while weeks of later
@@ -18,6 +20,15 @@ func (s *State) Finished(id string) Finished {
 		}
 	}
 	return EncodeFinished(marks)
+}
+
+// CountFinished returns how many offsets a group will not be delivered again, including those below its start offset.
+func (s *State) CountFinished(id string) int64 {
+	p, err := s.Progress(id, 0, math.MaxInt64)
+	if err != nil {
+		return 0
+	}
+	return math.MaxInt64 - p.Lag
 }
 
 // EncodeFinished encodes the first maxRanges of some ascending marks.

@@ -58,7 +58,7 @@ type Handover struct {
 	Groups       []GroupHandover
 }
 
-// GroupHandover has a group's delays, and its locks if it is ordered.
+// GroupHandover has a group's delays and its portable locks, or all its locks if it is ordered.
 type GroupHandover struct {
 	Group string
 	// Settings has the settings that are needed to expire locks and delays. They apply until a
@@ -74,7 +74,7 @@ type GroupHandover struct {
 func (h *Handover) Add(q *Queue, now time.Duration) {
 	g := GroupHandover{Group: q.id, Settings: q.Settings, begun: q.group.begun}
 	for r := range q.holds.all() {
-		if r.v.why == locked && q.Settings.Ordered || r.v.why == settling && q.Settings.Delay > 0 {
+		if r.v.why == locked && (q.Settings.Ordered || r.v.portable) || r.v.why == settling && q.Settings.Delay > 0 {
 			r.v.until -= now
 			g.holds = append(g.holds, r)
 		}
@@ -163,7 +163,9 @@ func DecodeHandover(b []byte) (*Handover, error) {
 		for n := r.Varlong(); n > 0 && r.Ok(); n-- {
 			first := r.Varlong()
 			end := first + r.Varlong()
-			g.holds = append(g.holds, run[hold]{first, end, hold{reason(r.Varlong()), r.Bool(), r.Varlong(), r.VarintString(), duration()}})
+			held := hold{why: reason(r.Varlong()), relocked: r.Bool(), via: r.Varlong(), member: r.VarintString(), until: duration()}
+			held.portable = held.why == locked && !g.Settings.Ordered
+			g.holds = append(g.holds, run[hold]{first, end, held})
 		}
 		for n := r.Varlong(); n > 0 && r.Ok(); n-- {
 			first := r.Varlong()

@@ -27,6 +27,7 @@ const (
 type hold struct {
 	why      reason
 	relocked bool          // with locked: Relock created it, so only its own session can acknowledge it
+	portable bool          // with locked: it was renewed without a session, so its member can acknowledge it to the next leader
 	via      int64         // with locked: see Acquisition.Via
 	member   string        // with reading and locked
 	until    time.Duration // with locked

@@ -60,7 +60,8 @@ func consumeCommand() *cobra.Command {
 			"otherwise.\n\n" +
 			"With --exec it acts as a worker. It runs the shell command once per job, passes the job on standard input, " +
 			"and renews the job's acquisition lock while the command runs. Exit code 0 accepts the job, and any other " +
-			"releases it. The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe the job.\n\n" +
+			"releases it after a --backoff, unless it is a --reject-code. " +
+			"The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe the job.\n\n" +
 			"With --until-end, a compacted topic's output can miss keys that are overwritten after the offset at which " +
 			"the command stops. To prevent this, pause compaction with min.compaction.lag.ms=36500d. The value is that " +
 			"high because the lag is measured from record timestamps, which may be old.\n\n" +
@@ -80,6 +81,7 @@ func consumeCommand() *cobra.Command {
 	f.StringVar(&c.share.group, "share", "", "consume jobs as a member of this share group")
 	f.StringVar(&c.share.ack, "ack", "", "with --share, the acknowledgement type: accept (the default), release or reject")
 	f.StringVar(&c.share.command, "exec", "", "with --share, a shell command to run for each job")
+	c.share.worker.register(f)
 	f.StringVar(&c.from, "from", "", "the start position; default: start. With --group: start or end, for partitions "+
 		"without a committed offset")
 	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its current end offset")
@@ -136,7 +138,7 @@ func (c *consuming) groupOptions() ([]kgo.Opt, error) {
 }
 
 func (c *consuming) run(cmd *cobra.Command) error {
-	if err := c.readSelection(); err != nil {
+	if err := cmp.Or(c.readSelection(), c.share.worker.check(cmd.Flags())); err != nil {
 		return err
 	}
 	if cmd.Flags().Changed("exec") && strings.TrimSpace(c.share.command) == "" {
@@ -335,7 +337,7 @@ func (r *reader) loop(ctx context.Context) error {
 
 // interrupted returns the command's result after Ctrl-C.
 func (r *reader) interrupted() error {
-	if r.c.untilEnd || r.c.count > 0 {
+	if r.c.untilEnd || r.c.count > 0 || r.c.share.worker.untilEmpty {
 		return fmt.Errorf("stopped after %d records, before the requested end", r.printed)
 	}
 	return nil

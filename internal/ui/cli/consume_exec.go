@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -18,50 +19,120 @@ import (
 // stopTime is how long a command has to end after SIGTERM.
 const stopTime = 5 * time.Second
 
-// runJob runs the --exec command on a job, and returns the job's acknowledgement type. An error stops the worker.
-func (r *reader) runJob(ctx context.Context, job *heldJob) (kgo.AckStatus, error) {
-	var input bytes.Buffer
-	r.out.Reset(&input)
-	if err := errors.Join(r.print(ctx, job.Record), r.out.Flush()); err != nil {
-		return kgo.AckRelease, err
+// process runs a job and acknowledges it. ackErr means that the job may be delivered again, and err stops the worker.
+// ctx ends at the first Ctrl-C, and polling when the worker takes no further jobs.
+func (m *workerMember) process(ctx, polling context.Context, rec *kgo.Record) (ackErr, err error) {
+	m.running.Add(1)
+	defer m.running.Add(-1)
+	job := &heldJob{Record: rec, m: m}
+	locked, unlock := context.WithCancelCause(context.WithoutCancel(ctx))
+	var renewer sync.WaitGroup
+	renewer.Go(func() { unlock(job.keepLock(locked)) })
+
+	result, err := m.runCommand(ctx, locked, job)
+	status := kgo.AckRelease
+	var failure jobFailure
+	switch {
+	case err != nil:
+	case result.err == nil:
+		status = kgo.AckAccept
+		m.failures = 0
+	default:
+		failure = m.backOff(polling, locked, job, result)
+		if failure.rejected {
+			status = kgo.AckReject
+		}
 	}
-	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
-	cmd := shellCommand(running, r.c.share.command)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = &input, r.s.out, r.s.errs
+	lockLost := locked.Err() != nil
+	unlock(nil)
+	renewer.Wait()
+
+	ackErr = job.finish(ctx, status)
+	switch {
+	case ackErr == nil && failure.final():
+		fmt.Fprintf(m.s.errs, "%v %s\n", job, failure.consequence())
+	case ackErr != nil && lockLost && status == kgo.AckRelease:
+		ackErr = fmt.Errorf("%v has lost its lock, and is left to the group", job)
+	case ackErr != nil:
+		ackErr = fmt.Errorf("%v may be delivered again, because its acknowledgement failed: %w", job, ackErr)
+	}
+	return ackErr, err
+}
+
+// backOff reports a failed attempt, and waits until the job may be released. It returns early when either context ends.
+func (m *workerMember) backOff(polling, locked context.Context, job *heldJob, result commandResult) jobFailure {
+	fmt.Fprintf(m.s.errs, "%v, attempt %d: %v\n", job, job.DeliveryCount(), result.err)
+	m.anyFailed.Store(true)
+	failure := jobFailure{attempt: int(job.DeliveryCount()), rejected: slices.Contains(m.rejectCodes, result.code),
+		policy: m.policy.get(polling, m.s, m.c.share.group)}
+	if failure.rejected || locked.Err() != nil || polling.Err() != nil {
+		return failure
+	}
+	m.failures++
+	failure.inARow = m.failures
+	if pause := failure.backoff(m.backoff); pause > 0 {
+		fmt.Fprintf(m.s.errs, "%v is released after a backoff of %v\n", job, pause)
+		select {
+		case <-time.After(pause):
+		case <-polling.Done():
+		case <-locked.Done():
+		}
+	}
+	return failure
+}
+
+// commandResult is the outcome of a job's command. The zero value means success.
+type commandResult struct {
+	err  error
+	code int // the exit code, or -1 if the command was stopped
+}
+
+// input returns a job as the command reads it.
+func (w *worker) input(ctx context.Context, rec *kgo.Record) (*bytes.Buffer, error) {
+	w.formatting.Lock()
+	defer w.formatting.Unlock()
+	var input bytes.Buffer
+	w.out.Reset(&input)
+	return &input, errors.Join(w.print(ctx, rec), w.out.Flush())
+}
+
+// runCommand runs the command on a job. It stops the command when locked ends, at --job-timeout, or at the second
+// Ctrl-C. An error means that the command can't be run at all, so it would exhaust the attempts of every job.
+func (w *worker) runCommand(ctx, locked context.Context, job *heldJob) (commandResult, error) {
+	input, err := w.input(ctx, job.Record)
+	if err != nil {
+		return commandResult{}, err
+	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	running, stop := context.WithCancelCause(locked)
+	defer stop(nil)
+	watcher.Go(func() { stop(w.awaitSecondSignal(ctx, running)) })
+	if w.jobTimeout > 0 {
+		timer := time.AfterFunc(w.jobTimeout, func() { stop(fmt.Errorf("it has exceeded the --job-timeout of %v", w.jobTimeout)) })
+		defer timer.Stop()
+	}
+	cmd := shellCommand(running, w.c.share.command)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = input, w.s.out, w.s.errs
 	cmd.WaitDelay = stopTime
 	cmd.Env = append(os.Environ(), "JOB_TOPIC="+job.Topic, fmt.Sprint("JOB_PARTITION=", job.Partition),
 		fmt.Sprint("JOB_OFFSET=", job.Offset), fmt.Sprint("JOB_ATTEMPT=", job.DeliveryCount()))
 
-	var watchers sync.WaitGroup
-	watchers.Go(func() { stop(job.keepLock(running)) })
-	watchers.Go(func() { stop(r.awaitSecondSignal(ctx, running)) })
-	err := runWatched(cmd)
-	if running.Err() != nil {
+	err = runWatched(cmd)
+	switch {
+	case err == nil, errors.Is(err, exec.ErrWaitDelay): // It has succeeded, and may have left a process behind.
+		return commandResult{}, nil
+	case running.Err() != nil:
 		killChildren(cmd)
-		err = fmt.Errorf("the command was stopped: %w", context.Cause(running))
+		return commandResult{fmt.Errorf("the command was stopped: %w", context.Cause(running)), -1}, nil
+	case cmd.Process == nil || cannotRun(cmd.ProcessState.ExitCode()):
+		return commandResult{}, fmt.Errorf("--exec can't run its command, so no further job is taken: %w", err)
 	}
-	stop(nil)
-	watchers.Wait()
-
-	status, fatal := ackForExit(err, cmd.ProcessState.ExitCode(), cmd.Process != nil)
-	if fatal {
-		return status, fmt.Errorf("--exec can't run its command, so no further job is taken: %w", err)
-	}
-	if status == kgo.AckRelease {
-		fmt.Fprintf(r.s.errs, "%s-%d@%d, attempt %d: %v\n", job.Topic, job.Partition, job.Offset, job.DeliveryCount(), err)
-	}
-	return status, nil
+	return commandResult{err, cmd.ProcessState.ExitCode()}, nil
 }
 
-// ackForExit maps the outcome of a job's command to an acknowledgement type. fatal means that the command
-// can't be run at all, so it would exhaust the delivery attempts of every job. Shells report that with
-// exit codes 126 and 127.
-func ackForExit(err error, code int, started bool) (status kgo.AckStatus, fatal bool) {
-	if err == nil || errors.Is(err, exec.ErrWaitDelay) { // It has succeeded, and left a process behind.
-		return kgo.AckAccept, false
-	}
-	return kgo.AckRelease, !started || code == 126 || code == 127
-}
+// cannotRun reports whether an exit code is one with which shells say that they can't run a command.
+func cannotRun(code int) bool { return code == 126 || code == 127 }
 
 // awaitSecondSignal lets a job's command keep running after the first signal, which cancels the worker context. It
 // returns at the second signal, or when the running context ends.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,48 +14,84 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
-// heldJob is a job that a worker has acquired. In a share group with per-key ordering, the job's acquisition lock
-// survives the share session and a planned leader change, but the client then drops the job's acknowledgements. They
-// are then sent without a session.
+const (
+	// firstRenewal is the time after which a job's lock is first renewed. Quicker jobs cost no renewal.
+	firstRenewal = 50 * time.Millisecond
+	// renewalInterval is far shorter than a lock, because only a renewal tells a worker that its lock is gone.
+	renewalInterval = time.Second
+)
+
+var errRenewalsDisabled = errors.New("the group has " + config.ShareRenew + "=false")
+
+// heldJob is a job that a worker has acquired. Its acquisition lock can survive the share session, as in a planned
+// leader change, but the client then drops the job's acknowledgements. They are then sent without a session.
 type heldJob struct {
 	*kgo.Record
-	r           *reader
+	m           *workerMember
 	sessionLost bool
+	announced   bool // the cluster has responded to a renewal without a session
 }
 
-// keepLock renews the job's acquisition lock until ctx ends. If a renewal fails, keepLock returns the error shortly
-// before the lock expires, because the job is then delivered to another worker.
+func (j *heldJob) String() string { return fmt.Sprintf("%s-%d@%d", j.Topic, j.Partition, j.Offset) }
+
+// keepLock renews the job's acquisition lock until ctx ends. It returns an error as soon as the cluster rejects a
+// renewal for good, because another worker may have the job already. After any other failure the lock may still be
+// held, so the error is returned shortly before the lock expires.
 func (j *heldJob) keepLock(ctx context.Context) error {
 	until := j.AcquisitionDeadline()
 	lock := time.Until(until)
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-time.After(lock / 3):
-		}
+	interval := min(renewalInterval, lock/3)
+	var err error
+	for pause := min(firstRenewal, interval); err == nil && sleepUnlessDone(ctx, pause); pause = interval {
 		asked := time.Now()
 		held, cancel := context.WithDeadline(ctx, until.Add(-lock/6))
-		if err := j.answer(held, kgo.AckRenew); err != nil {
-			<-held.Done()
-			cancel()
-			return fmt.Errorf("its lock can't be renewed: %w", err)
-		}
+		err = j.renew(held, interval)
 		cancel()
-		until = asked.Add(lock)
+		if err == nil {
+			until = asked.Add(lock)
+		}
 	}
+	if err == nil || !errors.Is(err, kerr.InvalidRecordState) && !sleepUnlessDone(ctx, time.Until(until)-lock/6) {
+		return nil
+	}
+	return fmt.Errorf("its lock can't be renewed: %w", err)
+}
+
+// renew renews the lock once. The first renewal is sent without a session. That shows the leader that this member can
+// acknowledge the job anywhere, so it passes the lock to its successor. If that fails or takes longer than patience,
+// the session is used.
+func (j *heldJob) renew(ctx context.Context, patience time.Duration) error {
+	if !j.announced {
+		// The end of the job does not cancel the request, because that would close a connection that all members use.
+		limited, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		defer cancel()
+		err := j.answerWithoutSession(limited, kgo.AckRenew)
+		j.announced = err == nil || needsSession(err)
+		if err == nil || errors.Is(err, errRenewalsDisabled) || ctx.Err() != nil {
+			return err
+		}
+	}
+	return j.answer(ctx, kgo.AckRenew)
+}
+
+// needsSession reports whether an error comes from a broker that takes no acknowledgements without a session.
+func needsSession(err error) bool {
+	return errors.Is(err, kerr.ShareSessionNotFound) || errors.Is(err, kerr.InvalidShareSessionEpoch)
 }
 
 // finish sends the job's final acknowledgement, even after Ctrl-C.
 func (j *heldJob) finish(ctx context.Context, status kgo.AckStatus) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.r.c.timeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), j.m.c.timeout)
 	defer cancel()
 	err := j.answer(ctx, status)
 	if j.sessionLost { // The client would otherwise accept the job with its next poll.
 		j.Ack(status)
-		_ = j.r.flushAcks(ctx)
+		if inSession := j.m.acks.flush(ctx, j.m.client); needsSession(err) {
+			return inSession
+		}
 	}
 	return err
 }
@@ -63,7 +100,7 @@ func (j *heldJob) finish(ctx context.Context, status kgo.AckStatus) error {
 func (j *heldJob) answer(ctx context.Context, status kgo.AckStatus) error {
 	if !j.sessionLost {
 		j.Ack(status)
-		if err := j.r.flushAcks(ctx); err == nil || ctx.Err() != nil {
+		if err := j.m.acks.flush(ctx, j.m.client); err == nil || ctx.Err() != nil {
 			return err
 		}
 		j.sessionLost = true
@@ -71,21 +108,20 @@ func (j *heldJob) answer(ctx context.Context, status kgo.AckStatus) error {
 	for {
 		err := j.answerWithoutSession(ctx, status)
 		refusal, _ := errors.AsType[*kerr.Error](err)
-		unsupported := refusal == kerr.ShareSessionNotFound || refusal == kerr.InvalidShareSessionEpoch
-		if err == nil || unsupported || refusal != nil && !refusal.Retriable {
+		if err == nil || needsSession(err) || errors.Is(err, errRenewalsDisabled) || refusal != nil && !refusal.Retriable {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleepUnlessDone(ctx, 200*time.Millisecond) {
 			return err
-		case <-time.After(200 * time.Millisecond):
 		}
 	}
 }
 
+// answerWithoutSession does not use the member's own client. A canceled request closes its connection, which would end
+// the member's share session.
 func (j *heldJob) answerWithoutSession(ctx context.Context, status kgo.AckStatus) error {
-	cl, group := j.r.s.Client, j.r.c.share.group
-	member, err := j.r.memberID(ctx)
+	cl, group := j.m.s.Client, j.m.c.share.group
+	member, err := j.m.memberID(ctx)
 	if err != nil {
 		return err
 	}
@@ -107,6 +143,10 @@ func (j *heldJob) answerWithoutSession(ctx context.Context, status kgo.AckStatus
 	code := resp.ErrorCode
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
+			// Kafka's protocol has one error code for a lost lock and for disabled renewals.
+			if p.ErrorMessage != nil && strings.Contains(*p.ErrorMessage, config.ShareRenew) {
+				return errRenewalsDisabled
+			}
 			code = cmp.Or(code, p.ErrorCode)
 		}
 	}
@@ -115,19 +155,18 @@ func (j *heldJob) answerWithoutSession(ctx context.Context, status kgo.AckStatus
 
 // memberID returns the worker's member id. The client library does not expose that id, so the worker describes its
 // group and looks for its own client id.
-func (r *reader) memberID(ctx context.Context) (string, error) {
-	sh := &r.c.share
-	if sh.member != "" {
-		return sh.member, nil
+func (m *workerMember) memberID(ctx context.Context) (string, error) {
+	if m.id != "" {
+		return m.id, nil
 	}
-	resp, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{sh.group}}).RequestWith(ctx, r.s.Client)
+	resp, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{m.c.share.group}}).RequestWith(ctx, m.s.Client)
 	if err != nil {
 		return "", err
 	}
 	for _, g := range resp.Groups {
-		if i := slices.IndexFunc(g.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool { return m.ClientID == sh.client }); i >= 0 {
-			sh.member = g.Members[i].MemberID
-			return sh.member, nil
+		if i := slices.IndexFunc(g.Members, func(d kmsg.ShareGroupDescribeResponseGroupMember) bool { return d.ClientID == m.clientID }); i >= 0 {
+			m.id = g.Members[i].MemberID
+			return m.id, nil
 		}
 	}
 	return "", errors.New("the group does not list this worker")

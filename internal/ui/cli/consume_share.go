@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -22,8 +20,12 @@ import (
 type sharing struct {
 	group, ack, command string // the flags
 	status              kgo.AckStatus
-	// With --exec, client is a client id that is unique to this worker, and member caches the result of memberID.
-	client, member string
+	worker              workerFlags
+	acks                shareAcks // without --exec
+}
+
+// shareAcks collects the outcome of a client's acknowledgements.
+type shareAcks struct {
 	// failed is the error of an acknowledgement that the user has not heard of yet.
 	failed atomic.Pointer[error]
 }
@@ -42,7 +44,7 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		return nil, fmt.Errorf("--ack is accept, release or reject, not %q", sh.ack)
 	case c.group != "" || len(c.partitions) > 0 || c.untilEnd:
 		return nil, errors.New("--share can't be used with --group, --partition or --until-end: the share group " +
-			"decides who gets which record. To stop, use --count")
+			"decides who gets which record. To stop, use --count, or --until-empty with --exec")
 	case sh.status == kgo.AckRelease && c.count <= 0:
 		return nil, errors.New("--ack release needs --count: each delivery uses up one of a record's attempts. To look at the records, leave out --share")
 	case c.from != "":
@@ -52,42 +54,49 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter +
 			"share.isolation.level=read_committed")
 	}
-	// A record that is acquired but not printed uses up a delivery attempt, so nothing is prefetched. The client then
-	// fetches from one node at a time, and must not wait long on a node that has no records.
-	most := int32(500)
-	if c.count > 0 || sh.command != "" {
-		most = 1
-	}
-	sh.client = adminapi.CommandLineClient
 	if sh.command != "" {
 		if err := checkCommand(sh.command); err != nil {
 			return nil, fmt.Errorf("--exec can't run its command: %w", err)
 		}
-		sh.client += "-worker-" + rand.Text()[:10]
+		return nil, nil // The worker's members have clients of their own.
 	}
-	return []kgo.Opt{kgo.ClientID(sh.client),
-		kgo.ShareGroup(sh.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(),
+	if c.count > 0 {
+		return c.memberOptions(1, &sh.acks), nil
+	}
+	return c.memberOptions(500, &sh.acks), nil
+}
+
+// memberOptions configures a client that joins the share group, and acquires up to most records at once.
+func (c *consuming) memberOptions(most int32, acks *shareAcks) []kgo.Opt {
+	// A record that is acquired but not printed uses up a delivery attempt, so nothing is prefetched. The client then
+	// fetches from one node at a time, and must not wait long on a node that has no records.
+	return []kgo.Opt{
+		kgo.ShareGroup(c.share.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(),
 		kgo.FetchMaxWait(50 * time.Millisecond),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
-				sh.failed.Store(&err)
+				acks.failed.Store(&err)
 			}
-		})}, nil
+		})}
 }
 
-// checkQueue finds the mistakes after which the client would wait forever, and not say why.
-func (r *reader) checkQueue(ctx context.Context) error {
+// checkQueue finds the mistakes after which the client would wait forever, and not say why. It returns the number of
+// partitions of each topic.
+func (r *reader) checkQueue(ctx context.Context) (map[string]int, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
 	defer cancel()
+	partitions := map[string]int{}
 	for _, topic := range r.c.topics {
-		if _, err := r.s.Topic(ctx, topic); err != nil {
-			return err
+		t, err := r.s.Topic(ctx, topic)
+		if err != nil {
+			return nil, err
 		}
+		partitions[topic] = t.Partitions
 	}
 	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != client.ShareGroup {
-		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
+		return nil, fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
 	}
-	return nil
+	return partitions, nil
 }
 
 // noteAbsence prints a note if the group still does not exist after --timeout. The client keeps trying to join.
@@ -104,7 +113,11 @@ func (r *reader) noteAbsence(ctx context.Context) {
 
 // takeJobs prints records or gives them to a command, and then acknowledges them.
 func (r *reader) takeJobs(ctx context.Context) error {
-	if err := r.checkQueue(ctx); err != nil {
+	var output sync.Mutex
+	r.s.out = concurrentWriter(r.s.out, &output)
+	r.s.errs = concurrentWriter(r.s.errs, &output)
+	partitions, err := r.checkQueue(ctx)
+	if err != nil {
 		return err
 	}
 	if r.c.count <= 0 && r.c.share.ack == "" && r.c.share.command == "" {
@@ -114,58 +127,57 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	var watcher sync.WaitGroup
 	watcher.Go(func() { r.noteAbsence(watched) })
 	defer func() { stop(); watcher.Wait() }()
+	if r.c.share.command != "" {
+		return (&worker{reader: r, workerFlags: r.c.share.worker}).run(ctx, partitions)
+	}
 	for !r.finished() {
 		if ctx.Err() != nil {
 			return r.interrupted()
 		}
-		fetches, status, err := r.doJobs(ctx)
+		fetches, err := r.printJobs(ctx)
 		if err != nil {
 			return errors.Join(err, r.acknowledge(ctx, kgo.AckRelease))
 		}
-		if err := r.acknowledge(ctx, status); err != nil {
+		if err := r.acknowledge(ctx, r.c.share.status); err != nil {
 			if r.finished() || ctx.Err() != nil {
 				return err
 			}
 			r.s.note(err.Error())
 		}
-		for _, e := range fetches.Errors() {
-			switch {
-			case ctx.Err() != nil:
-			case comesBack(e.Err):
-				r.s.note("trying again: " + e.Err.Error())
-			default:
-				return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.c.share.group), e.Err)
-			}
+		if err := r.checkFetches(ctx, fetches); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// doJobs polls once, processes the jobs, and returns the acknowledgement type for them.
-func (r *reader) doJobs(ctx context.Context) (fetches kgo.Fetches, status kgo.AckStatus, err error) {
-	status = r.c.share.status
-	if r.c.share.command != "" {
-		fetches = r.source.PollRecords(ctx, 1)
-		for job := range fetches.RecordsAll() {
-			held := &heldJob{Record: job, r: r}
-			status, err = r.runJob(ctx, held)
-			if failed := held.finish(ctx, status); failed != nil {
-				r.c.share.failed.Store(&failed)
-			}
+// checkFetches returns the first error of a poll that the client can't recover from, and prints notes for the others.
+func (r *reader) checkFetches(ctx context.Context, fetches kgo.Fetches) error {
+	for _, e := range fetches.Errors() {
+		switch {
+		case ctx.Err() != nil:
+		case comesBack(e.Err):
+			r.s.note("trying again: " + e.Err.Error())
+		default:
+			return fmt.Errorf("%s: %w", cmp.Or(e.Topic, r.c.share.group), e.Err)
 		}
-		return fetches, status, err
 	}
+	return nil
+}
+
+// printJobs polls once, and prints the jobs.
+func (r *reader) printJobs(ctx context.Context) (fetches kgo.Fetches, err error) {
 	fetches = r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
 	for rec := range fetches.RecordsAll() {
 		err = cmp.Or(err, r.print(ctx, rec))
 	}
-	return fetches, status, cmp.Or(err, r.flush())
+	return fetches, cmp.Or(err, r.flush())
 }
 
-// flushAcks sends the pending acknowledgements, and returns an error if any has failed.
-func (r *reader) flushAcks(ctx context.Context) error {
-	err := r.source.FlushAcks(ctx)
-	if failed := r.c.share.failed.Swap(nil); failed != nil {
+// flush sends the pending acknowledgements, and returns an error if any has failed.
+func (a *shareAcks) flush(ctx context.Context, cl *kgo.Client) error {
+	err := cl.FlushAcks(ctx)
+	if failed := a.failed.Swap(nil); failed != nil {
 		return *failed
 	}
 	return err
@@ -176,7 +188,7 @@ func (r *reader) acknowledge(ctx context.Context, status kgo.AckStatus) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.timeout)
 	defer cancel()
 	r.source.MarkAcks(status)
-	if err := r.flushAcks(ctx); err != nil {
+	if err := r.c.share.acks.flush(ctx, r.source); err != nil {
 		return fmt.Errorf("the last records may be delivered again, because their acknowledgement failed: %w", err)
 	}
 	return nil

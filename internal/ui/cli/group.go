@@ -52,6 +52,7 @@ func groupDescribe(o *options) *cobra.Command {
 			if len(out) == 0 {
 				return err
 			}
+			s.AddKeyStatuses(ctx, out)
 			return errors.Join(err, s.print(out, func() {
 				for i, d := range out {
 					if i > 0 {

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -33,6 +34,7 @@ type producing struct {
 	topic          string
 	headers        []string
 	partition      int32
+	partitioner    string
 	compression    string
 	keepPartitions bool
 	schemas        encoder
@@ -83,6 +85,7 @@ func produceCommand() *cobra.Command {
 	f.StringVarP(&p.in.KeySeparator, "key-separator", "K", "", `the text between key and value in each line; \t is a tab, \n a newline, \xNN any byte`)
 	f.StringArrayVarP(&p.headers, "header", "H", nil, "a header of every record, name=value; may be repeated")
 	f.Int32VarP(&p.partition, "partition", "p", -1, "the partition to write to; -1 chooses it by key, and spreads records without a key")
+	f.StringVar(&p.partitioner, "partitioner", "", "how keys choose their partition: "+partitioner.Help+"; default: murmur2")
 	f.StringVarP(&p.compression, "compression", "z", "none", "compression: none, gzip, snappy, lz4 or zstd")
 	f.StringArrayVarP(&p.in.Files, "file", "f", nil, "read this file instead of standard input; may be repeated")
 	f.BoolVar(&p.in.Whole, "whole", false, "each file is one record")
@@ -108,6 +111,7 @@ func produceCommand() *cobra.Command {
 	f.BoolVar(&p.in.Raw, "raw", false, "keep a byte-order mark, and do not convert UTF-16")
 	p.schemas.flags(cmd, p.options)
 	_ = cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions(slices.Sorted(maps.Keys(codecs)), cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("partitioner", cobra.FixedCompletions([]string{"murmur2", "crc32", "fnv1a"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("encoding", cobra.FixedCompletions(importer.Encodings, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions([]string{importer.Lines, importer.CSV, importer.Objects,
 		importer.JSON}, cobra.ShellCompDirectiveNoFileComp))
@@ -128,6 +132,8 @@ func (p *producing) check() error {
 		return errors.New("--keep-partitions needs --input json: lines do not say where they came from")
 	case p.keepPartitions && p.partition >= 0:
 		return errors.New("give either --partition or --keep-partitions")
+	case p.partitioner != "" && (p.keepPartitions || p.partition >= 0):
+		return errors.New("--partitioner can't be used with --partition or --keep-partitions, which choose the partition themselves")
 	case p.time != "" && p.in.TimeColumn != "":
 		return errors.New("give either --time or --time-column")
 	case p.time != "":
@@ -145,9 +151,14 @@ func (p *producing) clientOptions() ([]kgo.Opt, error) {
 	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.AllowAutoTopicCreation(), kgo.MaxBufferedBytes(64 << 20),
 		kgo.BrokerMaxWriteBytes(config.LeastFrameBytes)} // a node with little memory rejects larger requests
 	if p.partition >= 0 || p.keepPartitions {
-		opts = append(opts, kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(p.choose)))
+		return append(opts, kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(p.choose))), nil
 	}
-	return opts, nil
+	byKey, err := partitioner.Parse(p.partitioner)
+	if err != nil {
+		return nil, fmt.Errorf("--partitioner: %w", err)
+	}
+	// Apart from the hash, this is the client's default.
+	return append(opts, kgo.RecordPartitioner(kgo.UniformBytesPartitioner(64<<10, true, true, byKey.Partition))), nil
 }
 
 func (p *producing) run(cmd *cobra.Command) error {

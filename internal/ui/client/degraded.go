@@ -98,7 +98,7 @@ const directWait = 2 * time.Second
 
 // Diagnose is like Overview, but also contacts nodes that appear to be down at their own addresses. If one
 // responds, either it or the node that described the cluster is network-partitioned. The result is the
-// view of the larger side.
+// view of the larger side. Diagnose also checks the share groups.
 func (s *Cluster) Diagnose(ctx context.Context) (*Overview, error) {
 	first := &Overview{}
 	if err := s.ListNodes(ctx, first); err != nil {
@@ -121,6 +121,9 @@ func (s *Cluster) Diagnose(ctx context.Context) (*Overview, error) {
 		// If one node supplied both views, a node that was up in the first has just stopped, and is not partitioned.
 		wasUp := through == s && slices.Contains(first.ids(true), n.ID)
 		n.CutOff = !n.Up && !wasUp && slices.Contains(running, n.ID)
+	}
+	if !o.headless {
+		o.queues = through.checkQueues(ctx)
 	}
 	return o, nil
 }

@@ -103,11 +103,13 @@ type PartitionLag struct {
 	Error     string `json:"error,omitempty"`
 	// Limit names the limit that is holding back delivery of the partition's records to a share group: see queueLimits.
 	Limit string `json:"limit,omitempty"`
-	// Scheduled, Blocked and Risk are those of adminapi.Jobs.
-	Scheduled int64  `json:"scheduled,omitempty"`
-	Blocked   int64  `json:"blocked,omitempty"`
-	Risk      string `json:"risk,omitempty"`
-	absent    bool   // the partition does not exist
+	// Scheduled, Blocked, Risk, Dropped and StalledSeconds are those of adminapi.Jobs.
+	Scheduled      int64  `json:"scheduled,omitempty"`
+	Blocked        int64  `json:"blocked,omitempty"`
+	Risk           string `json:"risk,omitempty"`
+	Dropped        int64  `json:"dropped,omitempty"`
+	StalledSeconds int64  `json:"stalled_seconds,omitempty"`
+	absent         bool   // the partition does not exist
 }
 
 // fail records why the lag is unknown.

@@ -64,6 +64,7 @@ type Overview struct {
 	health    adminapi.Health
 	bucket    *Bucket // nil if there is none, or it is unknown
 	links     []Link
+	queues    []Finding // the notes on share groups, which only Diagnose looks for
 	// Partial says that the cluster has topics that the user may not describe.
 	Partial bool
 	Paused  bool // automatic partition balancing is paused

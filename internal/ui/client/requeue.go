@@ -15,13 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 // RequeuedSuffix is appended to a group's name to name its bookmark. The bookmark is a share group without
 // members, whose start offsets record how far the dead-letter queue has been requeued. Unlike committed
 // offsets, they never expire.
-const RequeuedSuffix = ".requeued"
+const RequeuedSuffix = adminapi.RequeuedSuffix
 
 const (
 	// bookmarkEvery is the number of offsets between saves of the bookmark. If a run is killed, the next run requeues

@@ -120,6 +120,7 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 				Members: sharers[record.TopicPartition{Topic: topic, Partition: p}], Limit: limitOf(&o.UnknownTags)}
 			if jobs, err := adminapi.Get[adminapi.Jobs](&o.UnknownTags, adminapi.JobsTag); err == nil {
 				row.Scheduled, row.Blocked, row.Risk = jobs.Scheduled, jobs.Blocked, jobs.Risk
+				row.Dropped, row.StalledSeconds = jobs.Dropped, jobs.StalledSeconds
 			}
 			if err := kerr.ErrorForCode(o.ErrorCode); err != nil {
 				row.Committed, row.Lag, row.Error = -1, record.UnknownLag, err.Error()
@@ -132,7 +133,7 @@ func (g shareGroup) detail(topics []kmsg.DescribeShareGroupOffsetsResponseGroupT
 			}
 		}
 	}
-	d.Statuses = slices.Concat(d.Statuses, limitStatuses(d.Partitions), riskStatuses(d.Partitions))
+	d.Statuses = slices.Concat(d.Statuses, limitStatuses(d.Partitions), riskStatuses(d.Partitions), Queue(d.Partitions).Statuses(d.Group))
 	return d
 }
 

@@ -6,14 +6,24 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// assign gives each subscriber of a topic at least one of its partitions, and each partition at
-// least two subscribers if there are two. So one slow member stops no partition. Members keep
-// partitions of their previous target as far as that is fair.
+// seatBudget is the number of seats up to which a group's members get every partition. A seat is the assignment of one
+// partition to one member. Each costs memory, and work in every fetch of that member.
+const seatBudget = 1024
+
+// seatsFor returns the number of seats of a topic. As far as the budget allows, every member gets every partition, so
+// that a burst in one partition reaches all idle members. In any case each member gets a partition, and each partition
+// two members if there are two, so that one slow member stops no partition.
+func seatsFor(members, partitions, budget int) int {
+	return max(members, partitions*min(2, members), min(members*partitions, budget))
+}
+
+// assign spreads the seats of each topic evenly over its partitions and subscribers. Members keep partitions of their
+// previous target as far as that is fair.
 func assign(topics []Topic, subscribers map[string][]string, previous map[string]consumer.Assignment) map[string]consumer.Assignment {
 	target := map[string]consumer.Assignment{}
 	for _, t := range topics {
 		ids, partitions := subscribers[t.Name], int(t.Ready)
-		seats := max(len(ids), partitions*min(2, len(ids)))
+		seats := seatsFor(len(ids), partitions, seatBudget/len(topics))
 		holders, load := make([][]int, partitions), make([]int, len(ids))
 		free := func(p int) bool { return len(holders[p]) < (seats+partitions-1-p)/partitions }
 		give := func(p, m int) {

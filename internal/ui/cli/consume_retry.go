@@ -1,0 +1,87 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// maxBackoff is the pause from which the backoff no longer doubles.
+const maxBackoff = 30 * time.Second
+
+// jobFailure describes a failed attempt at a job.
+type jobFailure struct {
+	attempt  int // the job's delivery count
+	inARow   int // the member's consecutive failures, including this one
+	rejected bool
+	policy   client.RetryPolicy
+}
+
+// final reports whether the job is known to get no further attempt.
+func (f jobFailure) final() bool {
+	return f.rejected || f.policy.Attempts > 0 && f.attempt >= f.policy.Attempts
+}
+
+// backoff returns how long the member holds the job before it releases it. If it released the job first, idle workers
+// would use up the remaining attempts in an instant. For the same reason the pause grows with the job's attempts,
+// unless the group's redelivery delay does that.
+func (f jobFailure) backoff(first time.Duration) time.Duration {
+	if f.final() || first == 0 {
+		return 0
+	}
+	steps := f.inARow
+	if f.policy.Delay < first {
+		steps = max(steps, f.attempt)
+	}
+	pause := first
+	for ; steps > 1 && pause < maxBackoff; steps-- {
+		pause = min(2*pause, maxBackoff)
+	}
+	return pause
+}
+
+// consequence says what happens to a job after a final failure.
+func (f jobFailure) consequence() string {
+	cause := "has no attempts left"
+	if f.rejected {
+		cause = "is rejected"
+	}
+	switch {
+	case f.policy == client.RetryPolicy{}:
+		return cause + ", and is dropped unless the group has a dead-letter topic"
+	case f.policy.DeadLetterTopic == "":
+		return cause + ", and is dropped, because the group has no dead-letter topic"
+	}
+	return cause + ", and goes to " + f.policy.DeadLetterTopic
+}
+
+// policyAge is how long a retry policy is cached, and how long a request for it may take.
+const policyAge = 5 * time.Second
+
+// cachedPolicy has a group's retry policy, if the user may read it.
+type cachedPolicy struct {
+	mu     sync.Mutex
+	policy client.RetryPolicy
+	read   time.Time
+	denied bool // The request is not repeated, because the cluster logs each denial.
+}
+
+func (c *cachedPolicy) get(ctx context.Context, s *session, group string) client.RetryPolicy {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.denied || time.Since(c.read) < policyAge {
+		return c.policy
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), policyAge)
+	defer cancel()
+	policy, err := s.RetryPolicy(ctx, group)
+	c.policy = policy
+	c.read = time.Now()
+	c.denied = errors.Is(err, kerr.GroupAuthorizationFailed)
+	return policy
+}

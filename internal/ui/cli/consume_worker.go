@@ -1,0 +1,235 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+const (
+	// maxConcurrency is the default of group.share.max.size.
+	maxConcurrency = 200
+	// These say how often a worker asks whether its queue is empty, and whether it drops jobs or is stalled.
+	emptyInterval  = 500 * time.Millisecond
+	statusInterval = time.Minute
+	// statusTimeout bounds the latter request, which must not hold up the worker's exit for long.
+	statusTimeout = 2 * time.Second
+)
+
+// workerFlags are the flags that need --exec.
+type workerFlags struct {
+	concurrency int
+	jobTimeout  time.Duration
+	backoff     time.Duration
+	rejectCodes []int
+	untilEmpty  bool
+}
+
+func (w *workerFlags) register(f *pflag.FlagSet) {
+	f.IntVar(&w.concurrency, "concurrency", 1, "with --exec, how many jobs to run at once; each takes one member of the group")
+	config.DurationVar(f, &w.jobTimeout, "job-timeout", 0, "with --exec, stop a command after this time, which counts as a failed attempt")
+	config.DurationVar(f, &w.backoff, "backoff", time.Second, "with --exec, the pause after a failure, which doubles up to 30s; 0s turns it off")
+	f.IntSliceVar(&w.rejectCodes, "reject-code", nil, "with --exec, an exit code that rejects the job without retries; may be repeated")
+	f.BoolVar(&w.untilEmpty, "until-empty", false, "with --exec, exit once the group has finished all jobs that are due")
+}
+
+func (w *workerFlags) check(f *pflag.FlagSet) error {
+	for _, name := range []string{"concurrency", "job-timeout", "backoff", "reject-code", "until-empty"} {
+		if f.Changed(name) && !f.Changed("exec") {
+			return fmt.Errorf("--%s needs --share and --exec", name)
+		}
+	}
+	switch {
+	case w.concurrency < 1 || w.concurrency > maxConcurrency:
+		return fmt.Errorf("--concurrency is between 1 and %d, not %d", maxConcurrency, w.concurrency)
+	case w.jobTimeout < 0 || w.backoff < 0:
+		return errors.New("--job-timeout and --backoff can't be negative")
+	case slices.ContainsFunc(w.rejectCodes, func(code int) bool { return code < 1 || code > 255 || cannotRun(code) }):
+		return errors.New("--reject-code is between 1 and 255, except for 126 and 127, with which a shell reports that it can't run a command")
+	}
+	return nil
+}
+
+// worker runs the command of --exec for the jobs of a share group.
+type worker struct {
+	*reader
+	workerFlags
+	formatting sync.Mutex // guards the reader's output
+	policy     cachedPolicy
+	claimed    atomic.Int64 // the jobs that members have taken or are polling for
+	running    atomic.Int64
+	anyFailed  atomic.Bool
+	statuses   []string // the result of the last reportStatus
+}
+
+// workerMember is a member of the share group that runs one job at a time. Each has its own client, because a client
+// accepts all its unacknowledged jobs when it polls again.
+type workerMember struct {
+	*worker
+	acks     shareAcks
+	client   *kgo.Client
+	clientID string // unique to this member
+	id       string // caches the result of memberID
+	failures int    // consecutive ones
+}
+
+// run works until ctx ends, a member fails, or --count or --until-empty is reached. Running jobs are finished first.
+// partitions has the number of partitions of each topic.
+func (w *worker) run(ctx context.Context, partitions map[string]int) error {
+	polling, stop := context.WithCancel(ctx)
+	defer stop()
+	var members, watchers sync.WaitGroup
+	errs := make([]error, w.concurrency)
+	for i := range errs {
+		members.Go(func() {
+			if errs[i] = w.runMember(ctx, polling); errs[i] != nil {
+				stop()
+			}
+		})
+	}
+	watchers.Go(func() {
+		for again := true; again; again = sleepUnlessDone(polling, statusInterval) {
+			w.reportStatus(polling)
+		}
+	})
+	if w.untilEmpty {
+		watchers.Go(func() {
+			w.awaitEmpty(polling, partitions)
+			stop()
+		})
+	}
+	members.Wait()
+	stop()
+	watchers.Wait()
+	if w.anyFailed.Load() {
+		w.reportStatus(context.WithoutCancel(ctx))
+	}
+	if err := cmp.Or(errs...); err != nil || ctx.Err() == nil || w.finished() {
+		return err
+	}
+	return w.interrupted()
+}
+
+// claim reserves one of the jobs that --count allows. A member claims a job before it polls, because a job that is
+// acquired and not run loses an attempt.
+func (w *worker) claim() bool { return w.c.count <= 0 || w.claimed.Add(1) <= int64(w.c.count) }
+
+// runMember joins the group, and runs jobs until polling ends. ctx ends at the first Ctrl-C.
+func (w *worker) runMember(ctx, polling context.Context) (err error) {
+	if !w.claim() {
+		return nil
+	}
+	m := &workerMember{worker: w, clientID: adminapi.CommandLineClient + "-worker-" + rand.Text()[:10]}
+	m.client, err = kgo.NewClient(slices.Concat(w.s.Client.Opts(), w.c.memberOptions(1, &m.acks), []kgo.Opt{kgo.ClientID(m.clientID)})...)
+	if err != nil {
+		return err
+	}
+	defer m.client.Close()
+	for more := true; more && polling.Err() == nil; {
+		fetches := m.client.PollRecords(polling, 1)
+		for rec := range fetches.RecordsAll() {
+			if time.Now().After(rec.AcquisitionDeadline()) { // Another worker may have it by now.
+				rec.Ack(kgo.AckRelease)
+				_ = m.acks.flush(polling, m.client)
+				continue
+			}
+			ackErr, err := m.process(ctx, polling, rec)
+			more = w.claim()
+			if err != nil || ackErr != nil && (w.countReached() || ctx.Err() != nil) {
+				return errors.Join(err, ackErr)
+			}
+			if ackErr != nil {
+				fmt.Fprintln(w.s.errs, "note:", ackErr)
+			}
+		}
+		if err := w.checkFetches(polling, fetches); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *worker) countReached() bool {
+	w.formatting.Lock()
+	defer w.formatting.Unlock()
+	return w.finished()
+}
+
+// awaitEmpty returns when the queue is empty or ctx ends. An empty poll would prove nothing, because jobs may be waiting
+// for a retry, for a leader, or for another worker that is about to fail.
+func (w *worker) awaitEmpty(ctx context.Context, partitions map[string]int) {
+	for sleepUnlessDone(ctx, emptyInterval) {
+		if w.running.Load() > 0 {
+			continue
+		}
+		limited, cancel := context.WithTimeout(ctx, w.c.timeout)
+		queue, err := w.s.Queue(limited, w.c.share.group)
+		cancel()
+		if err == nil && queue.Empty(partitions) {
+			return
+		}
+		if err != nil && ctx.Err() == nil {
+			w.s.note("it is not known yet whether the queue is empty: " + err.Error())
+		}
+	}
+}
+
+// reportStatus prints what is new about the group's dropped jobs and stalls, whichever worker has caused them.
+func (w *worker) reportStatus(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	queue, err := w.s.Queue(ctx, w.c.share.group)
+	if err != nil {
+		return // The members report a cluster that fails.
+	}
+	statuses := queue.Statuses(w.c.share.group)
+	for _, status := range statuses {
+		if !slices.Contains(w.statuses, status) {
+			fmt.Fprintln(w.s.errs, "note:", status)
+		}
+	}
+	w.statuses = statuses
+}
+
+// sleepUnlessDone waits for d, and returns false if ctx ends first.
+func sleepUnlessDone(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// concurrentWriter makes a writer safe for concurrent use. A file stays as it is, so that commands inherit it.
+func concurrentWriter(w io.Writer, mu *sync.Mutex) io.Writer {
+	if _, ok := w.(*os.File); ok {
+		return w
+	}
+	return mutexWriter{w, mu}
+}
+
+type mutexWriter struct {
+	to io.Writer
+	mu *sync.Mutex
+}
+
+func (w mutexWriter) Write(b []byte) (int, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.to.Write(b)
+}

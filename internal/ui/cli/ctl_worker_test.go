@@ -1,0 +1,131 @@
+//go:build unix
+
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
+)
+
+const workOnJobs = "consume jobs --share w "
+
+// startQueue starts a node with jobs for the group w in the first of six partitions. Commands find an empty directory
+// in $SCRATCH.
+func startQueue(t *testing.T, jobs string) {
+	single(t, func(c *config.Node) {
+		c.Kafka["offsets.topic.num.partitions"] = "1"
+		c.Kafka["group.share.heartbeat.interval.ms"] = "200"
+		c.Kafka["group.share.record.lock.duration.ms"] = "600000"
+	})
+	t.Setenv("SCRATCH", t.TempDir())
+	printsWords(t, 0, "", "", "topic create jobs -p 6")
+	printsWords(t, 0, "", "", "config alter group:w --set share.auto.offset.reset=earliest")
+	printsWords(t, 0, "", jobs, "produce jobs -p 0")
+}
+
+func TestABurstRunsOnAllMembersAtOnce(t *testing.T) {
+	startQueue(t, strings.Repeat("job\n", 8))
+	meet := `cd "$SCRATCH"; touch $JOB_OFFSET; until [ $(ls | wc -l) -ge 6 ]; do sleep 0.1; done`
+	printsWords(t, 0, "", "", workOnJobs+"--concurrency 6 -n 7 --job-timeout 1m --exec", meet)
+	printsWords(t, 0, "0 members, lag 1 ", "", "group describe w")
+}
+
+func TestIdleMembersDoNotShortenTheBackoff(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	began := time.Now()
+	printsWords(t, 0, "done", "", workOnJobs+"--concurrency 5 --until-empty --backoff 200ms --exec", `[ $JOB_ATTEMPT = 5 ] && echo done`)
+	if took := time.Since(began); took < 3*time.Second {
+		t.Errorf("five attempts took only %v", took)
+	}
+}
+
+func TestDroppedJobsAreReported(t *testing.T) {
+	startQueue(t, "65\n1\n")
+	printsWords(t, 0, "jobs-0@0 is rejected, and is dropped", "", workOnJobs+"-n 1 --reject-code 64,65 --exec", "exit $(cat)")
+	printsWords(t, 0, "attempt 5: exit status 1 jobs-0@1 has no attempts left, and is dropped", "", workOnJobs+"-n 5 --backoff 0s --exec", "exit $(cat)")
+	printsWords(t, 0, `note: share group "w" has dropped`, "", workOnJobs+"--until-empty --exec cat")
+	printsWords(t, 0, `status: share group "w" has dropped 2 of the jobs in jobs-0`, "", "group describe w")
+	printsWords(t, 0, `note: share group "w" has dropped 2`, "", "cluster status")
+}
+
+func TestATimeoutFailsAJobWhateverItsExitCode(t *testing.T) {
+	startQueue(t, "job\n")
+	for _, code := range []string{"0", "65", "127"} {
+		printsWords(t, 0, "exceeded the --job-timeout", "", workOnJobs+"-n 1 --job-timeout 100ms --backoff 0s --reject-code 65 --exec",
+			"trap 'exit "+code+"' TERM; while :; do :; done")
+	}
+	printsWords(t, 0, "lag 1 ", "", "group describe w")
+}
+
+func TestAJobWithinItsLockNeedsNoRenewals(t *testing.T) {
+	startQueue(t, "job\n")
+	printsWords(t, 0, "", "", "config alter group:w --set share.renew.acknowledge.enable=false")
+	printsWords(t, 0, "done", "", workOnJobs+"-n 1 --exec", "sleep 0.5; echo done")
+}
+
+func TestARejectedRenewalStopsTheCommandAtOnce(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() {
+		args := append(strings.Fields(workOnJobs+"-n 1 --exec"), `touch "$SCRATCH/began"; exec sleep 100`)
+		if _, _, errs := chronik(t, "", args...); !strings.Contains(errs, "the command was stopped: its lock can't be renewed") {
+			t.Errorf("the worker says: %s", errs)
+		}
+	})
+	poll.NoError(t, bound, func() error {
+		_, err := os.Stat(filepath.Join(os.Getenv("SCRATCH"), "began"))
+		return err
+	})
+	cl, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	described, err := (&kmsg.ShareGroupDescribeRequest{GroupIDs: []string{"w"}}).RequestWith(t.Context(), cl)
+	if err != nil {
+		t.Fatal(err)
+	}
+	endSession := kmsg.ShareAcknowledgeRequest{GroupID: new("w"), MemberID: &described.Groups[0].Members[0].MemberID, ShareSessionEpoch: -1}
+	if _, err := endSession.RequestWith(t.Context(), cl.SeedBrokers()[0]); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestKeysInSeveralPartitionsAreReported(t *testing.T) {
+	startQueue(t, "keyless\n")
+	printsWords(t, 0, "", "", "config alter group:w --set share.order=key")
+	printsWords(t, 0, "", "", "group seek w --share --topic jobs --to start --execute")
+	const jobs = "ann:1\nbob:1\ncy:1\nann:2\n"
+	printsWords(t, 0, "", jobs, "produce jobs -K :")
+	printsWords(t, 0, "", jobs, "produce jobs -K : --partitioner murmur2_random")
+	printsWords(t, 0, "lag 9 TOPIC", "", "group describe w")
+	printsWords(t, 0, "", jobs, "produce jobs -K : --partitioner consistent_random")
+	printsWords(t, 0, "(crc32", "", "group describe w")
+}
+
+func TestWrongWorkerAndPartitionerFlags(t *testing.T) {
+	for line, want := range map[string]string{
+		workOnJobs + "--until-empty":                "needs --share and --exec",
+		workOnJobs + "--exec cat --concurrency 0":   "between 1 and 200",
+		workOnJobs + "--exec cat --reject-code 0":   "between 1 and 255",
+		workOnJobs + "--exec cat --reject-code 127": "except for 126 and 127",
+		"produce jobs --partitioner md5":            `not "md5"`,
+		"produce jobs --partitioner crc32 -p 1":     "can't be used with --partition",
+	} {
+		printsWords(t, 1, want, "", line)
+	}
+}

@@ -1,0 +1,149 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Queue is the state of a share group in its partitions.
+type Queue []PartitionLag
+
+// Queue returns the state of a share group with one request. It lacks the members and the end offsets.
+func (s *Cluster) Queue(ctx context.Context, group string) (Queue, error) {
+	starts, err := s.shareStarts(ctx, []string{group})
+	g := starts[group]
+	return queueOf(g), cmp.Or(err, Answer(g.ErrorCode, g.ErrorMessage))
+}
+
+func queueOf(g kmsg.DescribeShareGroupOffsetsResponseGroup) Queue {
+	return shareGroup{}.detail(g.Topics, nil).Partitions
+}
+
+// Empty reports whether the group is known to have finished all jobs in the topics, except for jobs that are scheduled
+// for later and those behind them. partitions has the number of partitions of each topic.
+func (q Queue) Empty(partitions map[string]int) bool {
+	empty := map[string]int{}
+	for _, p := range q {
+		if partitions[p.Topic] == 0 {
+			continue
+		}
+		if p.Lag < 0 || p.Lag > p.Scheduled+p.Blocked {
+			return false
+		}
+		empty[p.Topic]++
+	}
+	for topic, n := range partitions {
+		if empty[topic] < n {
+			return false
+		}
+	}
+	return true
+}
+
+// Findings returns notes on the dropped jobs and the stalled partitions of a group.
+func (q Queue) Findings(group string) []Finding {
+	var dropping, stalled Named
+	var dropped, seconds int64
+	for _, p := range q {
+		if p.Dropped > 0 {
+			dropping = append(dropping, PartitionName(p.Topic, p.Partition))
+			dropped += p.Dropped
+		}
+		if p.StalledSeconds > 0 {
+			stalled = append(stalled, PartitionName(p.Topic, p.Partition))
+			seconds = min(cmp.Or(seconds, p.StalledSeconds), p.StalledSeconds)
+		}
+	}
+	var j checker
+	if dropped > 0 {
+		j.note(suggestion{advice: "To keep such jobs, give the group a dead-letter topic (" + config.DeadLetterTopic + ")."},
+			"share group %q has dropped %d of the jobs in %s, after a rejection or their last attempt", group, dropped, dropping)
+	}
+	if len(stalled) > 0 {
+		j.note(suggestion{advice: "Check that its workers are running, and that they neither hang nor fail."},
+			"share group %q is stalled: jobs wait in %s, and none was finished there for %d minutes", group, stalled, seconds/60)
+	}
+	return j.found
+}
+
+// Statuses returns each of the Findings as one line.
+func (q Queue) Statuses(group string) (statuses []string) {
+	for _, f := range q.Findings(group) {
+		statuses = append(statuses, f.What+". "+f.Do)
+	}
+	return statuses
+}
+
+const (
+	// queueCheckTime bounds the time that share groups add to a diagnosis, which must work in a failing cluster too.
+	queueCheckTime = 2 * time.Second
+	maxQueueNotes  = 20
+)
+
+// checkQueues returns the Queue.Findings of the share groups that the user may describe.
+func (s *Cluster) checkQueues(ctx context.Context) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, queueCheckTime)
+	defer cancel()
+	groups, _ := s.Groups(ctx, nil, []string{ShareGroup}) // Other findings report nodes that fail.
+	var names []string
+	for _, g := range groups {
+		if g.Type == ShareGroup {
+			names = append(names, g.Group)
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	var j checker
+	starts, err := s.shareStarts(ctx, names)
+	for _, name := range slices.Sorted(maps.Keys(starts)) {
+		j.found = append(j.found, queueOf(starts[name]).Findings(name)...)
+	}
+	describe := suggestion{advice: "chronik group describe shows the status of a group."}
+	if more := len(j.found) - maxQueueNotes; more > 0 {
+		j.found = j.found[:maxQueueNotes]
+		j.note(describe, "further notes on share groups were left out: %d", more)
+	}
+	if err != nil {
+		j.note(describe, "some share groups were not checked for dropped jobs and stalls, because no response came within %v", queueCheckTime)
+	}
+	return j.found
+}
+
+// RetryPolicy has the configs that decide what happens to the failed jobs of a share group. The zero value means that
+// they are unknown.
+type RetryPolicy struct {
+	Attempts        int
+	Delay           time.Duration // before the first redelivery
+	DeadLetterTopic string
+}
+
+// RetryPolicy returns the policy of a share group. The user needs DescribeConfigs on the group.
+func (s *Cluster) RetryPolicy(ctx context.Context, group string) (p RetryPolicy, _ error) {
+	configs, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, nil, true)
+	for _, c := range configs {
+		if c.Value == nil {
+			continue
+		}
+		value := strings.TrimSpace(*c.Value)
+		number, _ := strconv.Atoi(value) // The broker has validated the numeric configs.
+		switch c.Name {
+		case config.ShareDeliveryLimit:
+			p.Attempts = number
+		case config.ShareRedeliveryDelay:
+			p.Delay = time.Duration(number) * time.Millisecond
+		case config.DeadLetterTopic:
+			p.DeadLetterTopic = value
+		}
+	}
+	return p, err
+}

@@ -1,0 +1,21 @@
+package client
+
+import "testing"
+
+func TestAQueueIsEmptyOnlyIfEveryPartitionSaysSo(t *testing.T) {
+	for name, c := range map[string]struct {
+		rest Queue
+		want bool
+	}{
+		"finished":               {Queue{{Topic: "t"}, {Topic: "other", Lag: 1}}, true},
+		"a partition is missing": {nil, false},
+		"unknown lag":            {Queue{{Topic: "t", Lag: -1}}, false},
+		"behind a due job":       {Queue{{Topic: "t", Lag: 3, Blocked: 2}}, false},
+		"behind a scheduled job": {Queue{{Topic: "t", Lag: 3, Scheduled: 1, Blocked: 2}}, true},
+		"a new partition":        {Queue{{Topic: "t"}, {Topic: "t", Lag: 1}}, false},
+	} {
+		if got := append(Queue{{Topic: "t"}}, c.rest...).Empty(map[string]int{"t": 2}); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
