@@ -110,7 +110,7 @@ func (s *Cluster) checkQueues(ctx context.Context) []Finding {
 	}
 	describe := suggestion{advice: "chronik group describe shows the status of a group."}
 	if more := len(j.found) - maxQueueNotes; more > 0 {
-		j.found = j.found[:maxQueueNotes]
+		j.found = slices.Delete(j.found, maxQueueNotes, len(j.found))
 		j.note(describe, "further notes on share groups were left out: %d", more)
 	}
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 
 // seatBudget is the number of seats up to which a group's members get every partition. A seat is the assignment of one
 // partition to one member. Each costs memory, and work in every fetch of that member.
-const seatBudget = 1024
+const seatBudget = 256
 
 // seatsFor returns the number of seats of a topic. As far as the budget allows, every member gets every partition, so
 // that a burst in one partition reaches all idle members. In any case each member gets a partition, and each partition
@@ -28,7 +28,6 @@ func assign(topics []Topic, subscribers map[string][]string, previous map[string
 		free := func(p int) bool { return len(holders[p]) < (seats+partitions-1-p)/partitions }
 		give := func(p, m int) {
 			holders[p], load[m] = append(holders[p], m), load[m]+1
-			target[ids[m]] = append(target[ids[m]], consumer.Partition{Topic: t.ID, Index: int32(p)})
 		}
 		// The first pass keeps one existing member on each partition, so that consumption continues
 		// until the others receive their new assignments.
@@ -44,13 +43,13 @@ func assign(topics []Topic, subscribers map[string][]string, previous map[string
 		}
 		for p := range partitions {
 			for free(p) {
-				least := -1
-				for m := range ids {
-					if (least < 0 || load[m] < load[least]) && !slices.Contains(holders[p], m) {
-						least = m
-					}
-				}
-				give(p, least)
+				give(p, leastLoaded(load, holders[p]))
+			}
+		}
+		level(holders, load)
+		for p, members := range holders {
+			for _, m := range members {
+				target[ids[m]] = append(target[ids[m]], consumer.Partition{Topic: t.ID, Index: int32(p)})
 			}
 		}
 	}
@@ -58,4 +57,34 @@ func assign(topics []Topic, subscribers map[string][]string, previous map[string
 		target[id] = consumer.NewAssignment(a)
 	}
 	return target
+}
+
+// level moves seats to members that have at least two fewer than the seat's holder. The seats that others give up for a
+// new member may all be in one partition, where it can take only one. A partition's first holder stays.
+func level(holders [][]int, load []int) {
+	for _, members := range holders {
+		lowest := slices.Min(load)
+		for i := len(members) - 1; i > 0; i-- {
+			if load[members[i]] <= lowest+1 {
+				continue
+			}
+			least := leastLoaded(load, members)
+			if least >= 0 && load[least]+1 < load[members[i]] {
+				load[members[i]]--
+				load[least]++
+				members[i] = least
+			}
+		}
+	}
+}
+
+// leastLoaded returns the member with the fewest seats that is not in except, or -1.
+func leastLoaded(load, except []int) int {
+	least := -1
+	for m := range load {
+		if (least < 0 || load[m] < load[least]) && !slices.Contains(except, m) {
+			least = m
+		}
+	}
+	return least
 }
