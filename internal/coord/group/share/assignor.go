@@ -10,11 +10,19 @@ import (
 // partition to one member. Each costs memory, and work in every fetch of that member.
 const seatBudget = 256
 
-// seatsFor returns the number of seats of a topic. As far as the budget allows, every member gets every partition, so
-// that a burst in one partition reaches all idle members. In any case each member gets a partition, and each partition
-// two members if there are two, so that one slow member stops no partition.
+// smallGroup is the number of subscribers up to which a topic uses its seatBudget. With 100 busy members, the further
+// seats cost the brokers a third more CPU time per record.
+const smallGroup = 32
+
+// seatsFor returns the number of seats of a topic. Each member gets a partition, and each partition two members if there
+// are two, so that one slow member stops no partition. In a small group every member gets every partition as far as the
+// budget allows, so that a burst in one partition reaches all idle members.
 func seatsFor(members, partitions, budget int) int {
-	return max(members, partitions*min(2, members), min(members*partitions, budget))
+	least := max(members, partitions*min(2, members))
+	if members > smallGroup {
+		return least
+	}
+	return max(least, min(members*partitions, budget))
 }
 
 // assign spreads the seats of each topic evenly over its partitions and subscribers. Members keep partitions of their

@@ -9,7 +9,7 @@ import (
 
 func TestPartitionsGoToAsManyMembersAsTheBudgetAllows(t *testing.T) {
 	for _, c := range []struct{ members, partitions, want int }{
-		{6, 6, 6}, {16, 16, 16}, {17, 16, 16}, {200, 1, 200}, {100, 32, 8}, {20, 1000, 2}, {1, 2000, 1},
+		{6, 6, 6}, {16, 16, 16}, {17, 16, 16}, {200, 1, 200}, {32, 32, 8}, {96, 24, 4}, {20, 1000, 2}, {1, 2000, 1},
 	} {
 		var ids []string
 		var target map[string]consumer.Assignment
