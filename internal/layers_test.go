@@ -32,7 +32,7 @@ var folders = []folder{
 		"clock": nil, "cow": nil, "crc": nil, "defaults": nil, "loglines": nil,
 		"netlimit": nil, "partitioner": nil, "probe": nil, "socket": nil, "throttle": nil, "version": nil, "vfs": nil,
 	}},
-	{"config", map[string][]string{".": nil}},
+	{"config", map[string][]string{".": nil, "charset": {"."}}},
 	{"storage", map[string][]string{
 		"record":              nil,
 		"batchgen":            nil,

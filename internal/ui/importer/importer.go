@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // MaxRecord is the size of the largest line, row or object, in bytes.
@@ -59,7 +61,7 @@ func (o *Options) Check() error {
 	switch {
 	case !slices.Contains([]string{Lines, CSV, JSON, Objects}, o.Format):
 		return fmt.Errorf("--input is lines, csv, objects or json, not %q", o.Format)
-	case o.Encoding != Auto && codePage(o.Encoding) == nil:
+	case o.Encoding != Auto && !charset.Known(o.Encoding):
 		return fmt.Errorf("--encoding %q is unknown: the usual ones are %s", o.Encoding, strings.Join(Encodings, ", "))
 	case o.Encoding != Auto && (o.Raw || o.Whole):
 		return errors.New("--encoding is for text: leave it out with --raw and --whole")

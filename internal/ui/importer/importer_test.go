@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 func lines(o *Options)   { o.Format = Lines }
@@ -60,7 +62,7 @@ func TestEncodings(t *testing.T) {
 		t.Error(err)
 	}
 	for _, name := range Encodings[1:] {
-		if codePage(name) == nil {
+		if !charset.Known(name) {
 			t.Errorf("%s is offered, and unknown", name)
 		}
 	}

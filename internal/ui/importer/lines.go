@@ -11,6 +11,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 func (w *Reader) lines(r io.Reader) error {
@@ -75,7 +77,7 @@ func (w *Reader) inspect(line []byte) error {
 	if w.Raw {
 		return nil
 	}
-	if halfNULs(line) {
+	if charset.LooksLikeUTF16(line) {
 		return errors.New("the input looks like UTF-16 without a byte-order mark: give --encoding utf-16le or " +
 			"utf-16be, or write its bytes as they are with --raw")
 	}
@@ -98,19 +100,4 @@ func (w *Reader) inspect(line []byte) error {
 		w.Note("each line is written as a value. To copy the output of chronik consume -o json, with keys, headers and times, give --input json")
 	}
 	return nil
-}
-
-// halfNULs reports whether every second byte of a text is NUL and no other is.
-func halfNULs(line []byte) bool {
-	const few = 4 // so short a line may be anything
-	if len(line) < few {
-		return false
-	}
-	first := line[0] == 0
-	for i, b := range line {
-		if (b == 0) != (first == (i%2 == 0)) {
-			return false
-		}
-	}
-	return true
 }

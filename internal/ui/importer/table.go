@@ -12,6 +12,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // table turns the rows of a table into records. Each value is a JSON object with the text of the
@@ -56,7 +58,7 @@ func (w *Reader) rows(r io.Reader) error {
 			return nil
 		}
 		switch {
-		case errors.As(err, new(encodingError)): // it names its line
+		case errors.As(err, new(charset.Error)): // it names its line
 			return err
 		case err != nil, filled(row) == 0:
 		case line == w.HeaderLine:

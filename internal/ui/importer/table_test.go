@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config/charset"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -144,7 +145,7 @@ func FuzzCellsAreReadAsWritten(f *testing.F) {
 }
 
 func TestALineWithABadByteIsNotWrittenInPart(t *testing.T) {
-	got, _, err := preview(t, "a\nb\xe4c\n", func(p *Options) { p.Format, p.Encoding = Lines, encodingUTF8 })
+	got, _, err := preview(t, "a\nb\xe4c\n", func(p *Options) { p.Format, p.Encoding = Lines, charset.UTF8 })
 	if err == nil || !strings.Contains(err.Error(), "line 2 is not utf-8") || len(got) != 1 {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -197,7 +198,7 @@ func TestSkippedRowsMayBeBad(t *testing.T) {
 
 func TestAnyTextBecomesUTF8(t *testing.T) {
 	for in, want := range map[string]string{"": "", "a": "a", "é€": "é€", "\xe9\x80": "é€", "x\x85\n": "x…\n", "\xc3": "Ã"} {
-		got, err := io.ReadAll(newDecoder(iotest.OneByteReader(strings.NewReader(in)), Auto, func(string) {}))
+		got, err := io.ReadAll(charset.NewReader(iotest.OneByteReader(strings.NewReader(in)), Auto, func(string) {}))
 		if string(got) != want || err != nil {
 			t.Errorf("%q: %q, %v", in, got, err)
 		}
