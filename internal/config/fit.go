@@ -211,6 +211,18 @@ func (n *Node) MostReplicas() int {
 	return int((n.mostGoal() - baseMemory) / idleReplicaMemory)
 }
 
+// PendingWrites returns the limits, in bytes, on batches that wait for their commit in one partition and on the whole
+// node. They leave room for all requests in flight, and a stalled partition leaves room for the others. Both are 0 if
+// the memory limit is unknown.
+func (n *Node) PendingWrites() (partition, node int64) {
+	l := &n.Limits
+	if l.MemoryLimit <= 0 {
+		return 0, 0
+	}
+	node = min(max(l.MemoryLimit/4, (l.RequestMemory+l.MaxFrameBytes)*4/3), 512<<20)
+	return min(node*3/4, 128<<20), node
+}
+
 func (n *Node) fitFiles(files int64) (notes []string) {
 	if files <= 0 {
 		return nil

@@ -149,3 +149,14 @@ func TestSpareDescriptorsAreForSegments(t *testing.T) {
 		t.Errorf("--max-open-files 100 became %d", n.Limits.MaxOpenFiles)
 	}
 }
+
+func TestPendingWritesFitTheMemoryLimit(t *testing.T) {
+	for _, c := range []struct{ limit, requests, partition, node int64 }{ // in MiB
+		{0, 48, 0, 0}, {256, 42, 48, 64}, {256, 60, 60, 80}, {1024, 133, 128, 256}, {8192, 148, 128, 512},
+	} {
+		n := &Node{Limits: Limits{MemoryLimit: c.limit << 20, RequestMemory: c.requests << 20}}
+		if partition, node := n.PendingWrites(); partition>>20 != c.partition || node>>20 != c.node {
+			t.Errorf("%+v: got %d and %d MiB", c, partition>>20, node>>20)
+		}
+	}
+}

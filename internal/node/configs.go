@@ -162,11 +162,12 @@ func (c *Core) partitionLimits() partition.Limits {
 	const least, most = time.Second, time.Minute
 	check := config.Milliseconds(c.configs.number(config.RetentionCheck))
 	interval := min(max(check, least), most)
+	partitionBytes, nodeBytes := c.cfg.PendingWrites()
 	// Retention runs in the first maintenance pass after its interval has elapsed. That interval is shortened by half
 	// a maintenance interval, so that a pass that comes slightly early does not delay retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
-		ScheduleBytes: c.cfg.Limits.MemoryLimit / 16,
+		ScheduleBytes: c.cfg.Limits.MemoryLimit / 16, PartitionBytes: partitionBytes, NodeBytes: nodeBytes,
 	}
 }
 
