@@ -16,11 +16,19 @@ import (
 var errTooComplex = errors.New("the value is too large or too complex to be fitted to the schema")
 
 func (t *avroType) encode(b, value []byte) ([]byte, error) {
+	return new(avroOutput).appendJSON(b, t, value)
+}
+
+func (t *avroType) encodeStandard(b, value []byte) ([]byte, error) {
+	return (&avroOutput{standard: true}).appendJSON(b, t, value)
+}
+
+func (o *avroOutput) appendJSON(b []byte, t *avroType, value []byte) ([]byte, error) {
 	v, err := parseTree(string(value))
 	if err != nil {
 		return nil, err
 	}
-	return new(avroOutput).append(b, t, v, 0)
+	return o.append(b, t, v, 0)
 }
 
 // avroOutput encodes JSON, in the form that avroInput produces, in Avro's binary encoding.
@@ -28,6 +36,8 @@ type avroOutput struct {
 	steps int
 	// inDefault is set inside a field's default, where each character of a string is one byte.
 	inDefault bool
+	// standard is set for the specification's JSON encoding, which has such strings everywhere, and names union branches.
+	standard bool
 }
 
 func appendSized[T string | []byte](b []byte, v T) []byte {
@@ -94,7 +104,7 @@ func (o *avroOutput) append(b []byte, t *avroType, v *tree, depth int) (_ []byte
 // JSON encoding: {"string": "x"}. If a value could fit several branches, the named branch is tried first.
 func (o *avroOutput) union(b []byte, t *avroType, v *tree, depth int) ([]byte, error) {
 	why := error(typeMismatch{t, v})
-	nameFirst := t.overlaps && !o.inDefault
+	nameFirst := (t.overlaps || o.standard) && !o.inDefault
 	for _, named := range []bool{nameFirst, !nameFirst} {
 		for i, branch := range t.branches {
 			inner := v
@@ -206,8 +216,11 @@ func (o *avroOutput) leaf(b []byte, t *avroType, v *tree) (_ []byte, ok bool) {
 
 func (o *avroOutput) bytes(t *avroType, v *tree) (raw []byte, ok bool) {
 	switch decimal := t.logical == "decimal" || t.logical == "big-decimal"; {
-	case o.inDefault && v.is('"'):
+	case (o.inDefault || o.standard) && v.is('"'):
 		for _, c := range v.text {
+			if c > math.MaxUint8 && !o.inDefault {
+				return nil, false
+			}
 			raw = append(raw, byte(c))
 		}
 		return raw, true

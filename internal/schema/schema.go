@@ -15,9 +15,12 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/google/uuid"
 )
 
 const (
@@ -157,14 +160,35 @@ func (s *Schema) Resolved() string {
 func (s *Schema) Describes(record string) bool { return s.format.describes(record) }
 
 // Encode is the reverse of Decode. It returns the value in a frame with the schema's id.
-func (s *Schema) Encode(id uint32, json []byte) (_ []byte, err error) {
+func (s *Schema) Encode(id uint32, json []byte) ([]byte, error) {
+	return encodeFramed(id, json, s.format.encode)
+}
+
+// EncodeStandard is like Encode, but reads an Avro value in the JSON encoding of Avro's specification. There, bytes and
+// decimals are strings with one character for each byte.
+func (s *Schema) EncodeStandard(id uint32, json []byte) ([]byte, error) {
+	if t, ok := s.format.(*avroType); ok {
+		return encodeFramed(id, json, t.encodeStandard)
+	}
+	return s.Encode(id, json)
+}
+
+// ValueMemory estimates the most bytes of memory that are in use while a value is encoded or decoded.
+func ValueMemory(value []byte) int {
+	if len(value) > maxValue {
+		return 0 // It is rejected.
+	}
+	return 100 * len(value)
+}
+
+func encodeFramed(id uint32, json []byte, encode func(b, json []byte) ([]byte, error)) (_ []byte, err error) {
 	defer refusePanic(&err)
 	if len(json) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not encoded", maxValue)
 	}
 	decoding.Lock()
 	defer decoding.Unlock()
-	return s.format.encode(binary.BigEndian.AppendUint32([]byte{0}, id), json)
+	return encode(binary.BigEndian.AppendUint32([]byte{0}, id), json)
 }
 
 // commentOrString matches the comments and string literals of a .proto file, whose braces are not syntax.
@@ -253,6 +277,15 @@ func Frame(value []byte) (id uint32, rest []byte, ok bool) {
 		return 0, value, false
 	}
 	return binary.BigEndian.Uint32(value[1:]), value[5:], true
+}
+
+// HeaderFrame reads a frame that a serializer has put into a record header: the byte 1, the schema's GUID, and any
+// message indexes. It returns the GUID, and a copy of the value in the form that Decode takes.
+func HeaderFrame(header, value []byte) (guid string, framed []byte, ok bool) {
+	if value == nil || len(header) <= 16 || header[0] != 1 {
+		return "", nil, false
+	}
+	return uuid.UUID(header[1:]).String(), slices.Concat(make([]byte, 5), header[17:], value), true
 }
 
 // messageIndex reads the path that identifies a value's message type in a Protobuf file. The path is encoded as its

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -119,8 +118,11 @@ func (s SchemaID) String() string {
 func (p Part) Framed(r *kgo.Record) (id SchemaID, framed []byte, ok bool) {
 	framed = *p.Of(r)
 	for _, h := range slices.Backward(r.Headers) {
-		if framed != nil && len(h.Value) > 16 && h.Value[0] == 1 && h.Key == "__"+string(p)+"_schema_id" {
-			return SchemaID{GUID: uuid.UUID(h.Value[1:]).String()}, slices.Concat(make([]byte, 5), h.Value[17:], framed), true
+		if h.Key != "__"+string(p)+"_schema_id" {
+			continue
+		}
+		if guid, whole, ok := schema.HeaderFrame(h.Value, framed); ok {
+			return SchemaID{GUID: guid}, whole, true
 		}
 	}
 	if number, _, ok := schema.Frame(framed); ok {
