@@ -182,6 +182,8 @@ type Node struct {
 	Registry API
 	// HTTP has the settings of the HTTP API for producing, consuming and job queues.
 	HTTP API
+	// HTTPOrigins lists the origins of the web pages that may use that API, separated by commas. See CORSOrigins.
+	HTTPOrigins string
 	// Remote has the object storage settings.
 	Remote Remote
 	// LinksDir is the directory with a file NAME.properties for each cluster link. If empty, the node can't connect to

@@ -106,6 +106,9 @@ func clusterSettings() []setting {
 		word("http-access", "who", "who may use --http-addr: everyone or users (authenticated); "+
 			"defaults to everyone if its clients can also reach an unauthenticated --kafka-addr, and otherwise to users",
 			func(n *Node) *string { return &n.HTTP.Access }),
+		word("http-cors-origins", "origins", "comma-separated origins of the web pages that may use --http-addr (CORS), "+
+			"such as https://app.example.com; none by default", func(n *Node) *string { return &n.HTTPOrigins }).
+			joined(func(n *Node, more string) string { return n.HTTPOrigins + "," + more }).checked("", checkOrigins),
 		text("data-dir", "dir", "the node's data directory", func(n *Node) *string { return &n.DataDir }),
 		text("bootstrap-user-file", "file",
 			"a file with the initial administrators, one NAME:PASSWORD per line; they are created only once per cluster",

@@ -41,6 +41,7 @@ func unusedFlags(n *Node) (lines []string) {
 		{"console-access", "--admin-addr", n.AdminAddr != "" || n.ConsoleAccess == ConsoleOff},
 		{"remote-memory", "--remote-url", n.Remote.URL != "" || n.Limits.RemoteMemory == Default().Limits.RemoteMemory},
 		{"schema-registry-access", "--schema-registry-addr", n.Registry.Addr != ""},
+		{"http-cors-origins", "--http-addr", n.HTTP.Addr != ""},
 		{"http-access", "--http-addr", n.HTTP.Addr != ""},
 		{"peer-tls", "--raft-addr", n.RaftAddr != "" || n.PeerTLS == PeerTLSOff},
 		{"peer-names", "--certs-dir", tls},

@@ -2,14 +2,18 @@ package node
 
 import (
 	"context"
+	"errors"
+	"net/http"
 	"sync/atomic"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/node/gateway"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/schema/guard"
+	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
 // gatewayPort is the part of a Node that serves records and jobs over HTTP.
@@ -27,8 +31,10 @@ func openGateway(n *Node, c *Core) error {
 	n.gateway = gateway.New(gateway.Config{
 		Broker: c.broker, Cluster: brokerView{c.view, c.configs, c.health}, LatestImage: c.controller.Read,
 		Topics: topicRules{c}, Registerer: n.reg, Clock: c.Clock(),
+		Ready: n.readiness, Registry: n.askRegistryForGateway, MemoryLimit: n.cfg.Limits.MemoryLimit,
 	})
 	cfg := apiConfig(n, c, n.cfg.HTTP)
+	cfg.Origins = n.cfg.CORSOrigins()
 	s, err := httpserver.StartGateway(cfg, n.gateway)
 	if err != nil {
 		n.gateway.Drain()
@@ -39,6 +45,20 @@ func openGateway(n *Node, c *Core) error {
 	registerListener(n.reg, "http", "the HTTP gateway", s)
 	n.log.Info("serving records over HTTP", "addr", s.Addr(), "access", n.cfg.HTTP.For(n.cfg), "tls", cfg.TLS != nil)
 	return nil
+}
+
+// askRegistryForGateway implements gateway.Config.Registry.
+func (n *Node) askRegistryForGateway(ctx context.Context, as auth.Connection, req registry.Request) (int, []byte, error) {
+	status, body, err := n.AskRegistry(ctx, as, req)
+	switch {
+	case err == nil:
+		return status, body, nil
+	case n.cfg.Registry.Addr == "":
+		return 0, nil, gateway.Refuse(http.StatusNotImplemented, "%v", err)
+	case errors.Is(err, errRegistryNeedsUser):
+		return 0, nil, gateway.Refuse(http.StatusForbidden, "the schema registry requires authentication: send credentials with this request")
+	}
+	return 0, nil, gateway.Refuse(http.StatusServiceUnavailable, "%v", err)
 }
 
 // closeGateway ends streams and long polls, and lets the other requests finish.

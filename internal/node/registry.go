@@ -93,7 +93,9 @@ type registryPort struct {
 	registryConfig atomic.Pointer[httpserver.RegistryConfig]
 }
 
-// AskRegistry serves a schema registry request for a console user. It fails if this node does not serve the
+var errRegistryNeedsUser = errors.New("the schema registry requires authentication: use chronik schema register --user")
+
+// AskRegistry serves a schema registry request for a console or gateway user. It fails if this node does not serve the
 // registry, or if the user is anonymous and the registry requires authentication.
 func (p *registryPort) AskRegistry(ctx context.Context, as auth.Connection, req registry.Request) (status int, body []byte, err error) {
 	cfg := p.registryConfig.Load()
@@ -104,7 +106,7 @@ func (p *registryPort) AskRegistry(ctx context.Context, as auth.Connection, req 
 	if name := cmp.Or(as.Certificate, as.User); name != "" {
 		may.Principal = auth.User(name)
 	} else if !cfg.Open {
-		return 0, nil, errors.New("the schema registry requires authentication: use chronik schema register --user")
+		return 0, nil, errRegistryNeedsUser
 	}
 	if may.Policy, err = cfg.Policy(ctx, as.User != ""); err != nil {
 		return 0, nil, err

@@ -111,3 +111,20 @@ func TestAForeignPageWritesNoRecord(t *testing.T) {
 		t.Errorf("the node's own page gets %v", own)
 	}
 }
+
+func TestAPageOfAListedOriginWritesAndStreams(t *testing.T) {
+	if !wanted() {
+		return
+	}
+	app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") }))
+	defer app.Close()
+	n := nodetest.Start(t, 1, nil, func(c *config.Node) { c.HTTP.Addr, c.HTTPOrigins = "127.0.0.1:0", app.URL })[0]
+	p := startBrowser(t).tab(t, 1440, false, true)
+	p.open(t, app.URL)
+	got := p.eval(t, fmt.Sprintf(`fetch(%q, {method: "POST", credentials: "include", headers: {"Content-Type": "application/json"}, body: "7"})
+		.then(r => new Promise(done => new EventSource(r.url + "?from=start").onmessage = e => done(e.data)), String)`,
+		"http://"+n.HTTPAddr()+"/topics/t/records"))
+	if !strings.Contains(got.(string), `"value":"7"`) {
+		t.Errorf("the page gets %v", got)
+	}
+}

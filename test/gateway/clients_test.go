@@ -40,7 +40,7 @@ func TestOtherPeoplesClients(t *testing.T) {
 	if !wantsClients() {
 		return
 	}
-	s := start(t, 1)
+	s := start(t, 1, withRegistry)
 	jars, err := harness.Jars(t.Context(), "kafka-streams", "4.4.0") // They include Jackson.
 	s.must(err)
 	producersAgreeOnPartitions(s, jars)
@@ -53,6 +53,7 @@ func producersAgreeOnPartitions(s site, jars string) {
 	s.run(s.command(dir, dir+"/bin/pip", "install", "--no-compile", "kafka-bridge-client==0.7.1"))
 	s.run(s.command(dir, "npm", "install", "--ignore-scripts", "--no-audit", "--prefix", dir, "kafka-rest@0.0.5"))
 	s.create("json", 7)
+	s.create("avro", 1)
 	s.create("binary", 7)
 	keys := []string{"ann", "zoë", "東京", "😀", `a/"b"<\`, "tab\t\x1f"}
 	for i := range 30 {
@@ -65,6 +66,7 @@ func producersAgreeOnPartitions(s site, jars string) {
 	} {
 		s.run(s.command(dir, append(program, keys...)...))
 	}
+	s.gets("GET /topics/avro/records?from=start&decode=true", `{"id":7}`, `{"id":8}`)
 	for _, key := range keys {
 		s.want("POST /topics/binary/records?key="+url.QueryEscape(key), "plain", 200)
 	}
@@ -128,7 +130,8 @@ func TestTheManualsCurlCommands(t *testing.T) {
 	if !wantsClients() {
 		return
 	}
-	s := start(t, 1)
+	s := start(t, 1, withRegistry)
+	s.register("orders-value", "AVRO", orderAvro)
 	s.queue("packers")
 	page, err := os.ReadFile("../../docs/http.md")
 	s.must(err)
@@ -138,7 +141,7 @@ func TestTheManualsCurlCommands(t *testing.T) {
 		script += strings.ReplaceAll(block[1], "localhost:8082", s.nodes[0].HTTPAddr())
 	}
 	out := s.run(s.command("", "bash", "-ec", script))
-	for _, want := range []string{`"key":"ann"`, "event: message", `"results":[{"receipt":`, `"error_code":null`} {
+	for _, want := range []string{`"key":"ann"`, "event: message", `"results":[{"receipt":`, `"error_code":null`, `"value":"{\"id\":7}"`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the output lacks %s:\n%s", want, out)
 		}

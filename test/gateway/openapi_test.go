@@ -37,6 +37,9 @@ func readDescription(s site) *description {
 
 // check returns an error unless an answer has a described content type, and fits its schema.
 func (d *description) check(resp *http.Response, body []byte) error {
+	if resp.Request.Method == "HEAD" || resp.StatusCode == 200 && resp.Request.URL.Path == "/readyz" {
+		return nil // These have no JSON.
+	}
 	escape := func(name string) string { return url.PathEscape(strings.ReplaceAll(name, "/", "~1")) }
 	split := func(path string) []string { return strings.FieldsFunc(path, func(c rune) bool { return c == '/' }) }
 	fits := func(pattern, given string) bool { return pattern == given || pattern[0] == '{' }

@@ -114,7 +114,8 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 	} {
 		s.want(c.call, c.body, c.status, c.says)
 	}
-	s.format("avro").want("POST /topics/t", "{}", 415, "binary")
+	s.format("xml").want("POST /topics/t", "{}", 415, "binary")
+	s.want("GET /topics/t/records?decode=true", "", 501, "--schema-registry-addr")
 	s.format("binary").want("POST /topics/t", `{"records":[{"value":"no base64"}]}`, 400, "base64")
 	s.with("Content-Encoding", "br").want("POST /topics/t/records", "x", 415, "gzip")
 	packed, whole := s.with("Content-Encoding", "gzip"), zipped("some text")

@@ -43,6 +43,7 @@ admin:
   secretName: ""
 
 # Produce and consume over HTTP, at port 8082 of the Service. settings.http-access controls access.
+# settings.http-cors-origins lists the web pages that may use it: [https://app.example.com]
 http:
   enabled: false
 

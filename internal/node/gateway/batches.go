@@ -2,8 +2,8 @@ package gateway
 
 import (
 	"encoding/binary"
-	"math"
 
+	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -16,35 +16,17 @@ type batch struct {
 	data    []byte
 }
 
-// assign chooses a partition for each record that has none. It hashes the key as Kafka's Java producer does. Records
-// without a key get the partition in the argument keyless.
-func assign(records []*notation.Message, partitions int, keyless int32) {
+// assign chooses a partition for each record that has none. Records without a key get the partition keyless.
+func assign(records []*notation.Message, hash partitioner.Partitioner, partitions int, keyless int32) {
 	for _, r := range records {
 		switch {
 		case r.Partition != anyPartition:
 		case r.Key == nil:
 			r.Partition = keyless
 		default:
-			r.Partition = int32(murmur2(r.Key)&math.MaxInt32) % int32(partitions)
+			r.Partition = int32(hash.Partition(r.Key, partitions))
 		}
 	}
-}
-
-// murmur2 is Austin Appleby's MurmurHash2 with the seed of Kafka's producers.
-func murmur2(key []byte) uint32 {
-	const seed, factor = 0x9747b28c, 0x5bd1e995
-	hash := seed ^ uint32(len(key))
-	for ; len(key) >= 4; key = key[4:] {
-		word := binary.LittleEndian.Uint32(key) * factor
-		hash = hash*factor ^ (word^word>>24)*factor
-	}
-	if len(key) > 0 {
-		var rest [4]byte
-		copy(rest[:], key)
-		hash = (hash ^ binary.LittleEndian.Uint32(rest[:])) * factor
-	}
-	hash = (hash ^ hash>>13) * factor
-	return hash ^ hash>>15
 }
 
 // split puts records into batches of up to limit bytes. Only a batch of one record can be larger. Round n has the nth

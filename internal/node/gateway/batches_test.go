@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -13,7 +14,7 @@ func TestKeysGoWhereKafkasClientsSendThem(t *testing.T) {
 	theirs := kgo.StickyKeyPartitioner(nil).ForTopic("")
 	for key := []byte{}; len(key) < 100; key = append(key, byte(37*len(key)+200)) {
 		m := &notation.Message{Key: key, Partition: anyPartition}
-		assign([]*notation.Message{m}, partitions, 0)
+		assign([]*notation.Message{m}, partitioner.Murmur2, partitions, 0)
 		if want := theirs.Partition(&kgo.Record{Key: key}, partitions); int(m.Partition) != want {
 			t.Errorf("key %x goes to %d, want %d", key, m.Partition, want)
 		}

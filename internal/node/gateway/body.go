@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzip"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 const (
@@ -18,15 +20,26 @@ const (
 	maxBody = 16 << 20
 	// bodyTimeout is how long a client may take to send a body.
 	bodyTimeout = time.Minute
-	// firstBuffer is how much memory a large body of unknown size reserves first, waiting if necessary. The
-	// reservation grows if the body is larger.
-	firstBuffer = 4 << 20
+	// readerBytes is about the memory of a decompressor or a charset decoder.
+	readerBytes = 128 << 10
+	// nameTheCharset is the advice for a text that is not UTF-8.
+	nameTheCharset = "name its encoding in the Content-Type, such as charset=iso-8859-1"
 )
 
-var errLargeBody = Refuse(http.StatusRequestEntityTooLarge, "the body exceeds %d MiB, before or after decompression: send several requests", maxBody>>20)
+var errLargeBody = Refuse(http.StatusRequestEntityTooLarge, "the body exceeds %d MiB, before or after decompression and conversion to UTF-8: send several requests", maxBody>>20)
 
-// body reads the whole body. The result is never nil.
+// body reads the whole body. The result is never nil, and is charged to the request's work memory.
 func (x *exchange) body() ([]byte, error) {
+	defer x.transfer.set(0)
+	body, err := x.upload()
+	if err != nil {
+		return nil, err
+	}
+	x.transfer.set(cap(body))
+	return body, x.work.add(x.ctx, cap(body))
+}
+
+func (x *exchange) upload() ([]byte, error) {
 	if x.r.ContentLength == 0 {
 		return []byte{}, nil
 	}
@@ -38,20 +51,24 @@ func (x *exchange) body() ([]byte, error) {
 	switch encoding := strings.ToLower(x.r.Header.Get("Content-Encoding")); encoding {
 	case "", "identity":
 	case "gzip", "x-gzip":
+		if err := x.transfer.add(x.ctx, readerBytes); err != nil {
+			return nil, err
+		}
 		inflated, err := gzip.NewReader(from)
 		if err != nil {
 			return nil, bodyError(err)
 		}
-		return x.readGrowing(inflated)
+		return x.readGrowing(inflated, &x.transfer)
 	default:
 		return nil, Refuse(http.StatusUnsupportedMediaType, "the Content-Encoding %.40q is unknown: use gzip or none", encoding)
 	}
 	if x.r.ContentLength < 0 {
-		return x.readGrowing(from)
+		return x.readGrowing(from, &x.transfer)
 	}
-	if err := x.memory.need(x.ctx, int(x.r.ContentLength)); err != nil {
+	if err := x.transfer.add(x.ctx, int(x.r.ContentLength)); err != nil {
 		return nil, err
 	}
+	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(bodyTimeout)) // The wait for memory does not count.
 	body := make([]byte, x.r.ContentLength)
 	if _, err := io.ReadFull(from, body); err != nil {
 		return nil, bodyError(err)
@@ -59,25 +76,35 @@ func (x *exchange) body() ([]byte, error) {
 	return body, nil
 }
 
-// readGrowing reads a body of unknown size.
-func (x *exchange) readGrowing(from io.Reader) ([]byte, error) {
-	body := bytes.NewBuffer([]byte{})
-	for _, size := range []int{freeBytes, firstBuffer, maxBody + 1} {
-		if err := x.memory.need(x.ctx, size); err != nil {
-			return nil, err
+// readGrowing reads a body of unknown size, and adds its capacity to a reservation.
+func (x *exchange) readGrowing(from io.Reader, memory *reservation) ([]byte, error) {
+	var body []byte
+	for {
+		if len(body) == cap(body) {
+			size := min(max(2*len(body), 4<<10+1), maxBody+1) // The odd start saves a last copy for one more byte.
+			if err := memory.add(x.ctx, size); err != nil {
+				return nil, err
+			}
+			memory.reuse(cap(body))
+			body = append(make([]byte, 0, size), body...)
 		}
-		if _, err := body.ReadFrom(io.LimitReader(from, int64(size-body.Len()))); err != nil {
+		n, err := from.Read(body[len(body):cap(body)])
+		body = body[:len(body)+n]
+		switch {
+		case len(body) > maxBody:
+			return nil, errLargeBody
+		case err == io.EOF:
+			return body, nil
+		case err != nil:
 			return nil, bodyError(err)
 		}
-		if body.Len() < size {
-			x.memory.set(body.Cap())
-			return body.Bytes(), nil
-		}
 	}
-	return nil, errLargeBody
 }
 
 func bodyError(err error) error {
+	if wrong, ok := errors.AsType[charset.Error](err); ok {
+		return malformed("line %d of the body is not %s: correct the charset in the Content-Type", wrong.Line, wrong.Encoding)
+	}
 	if _, large := errors.AsType[*http.MaxBytesError](err); large {
 		return errLargeBody
 	}
@@ -92,13 +119,17 @@ func (x *exchange) discardBody() {
 	}
 }
 
-// withoutBOM removes the byte order mark that Windows programs prepend.
-func withoutBOM(text []byte) []byte { return bytes.TrimPrefix(text, []byte("\ufeff")) }
+// reserveParser reserves the memory for parsing a JSON body: the decoder's buffer, which doubles as it grows, and the
+// value that is being read. The caller calls done afterwards.
+func (x *exchange) reserveParser(body []byte) (done func(), err error) {
+	size := 3 * len(body)
+	return func() { x.work.reuse(size) }, x.work.add(x.ctx, size)
+}
 
 // jsonDecoder returns a decoder that refuses unknown fields, because a misspelt "value" must not become a
 // tombstone.
 func jsonDecoder(body []byte) *json.Decoder {
-	in := json.NewDecoder(bytes.NewReader(withoutBOM(body)))
+	in := json.NewDecoder(bytes.NewReader(body))
 	in.DisallowUnknownFields()
 	return in
 }

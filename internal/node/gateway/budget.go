@@ -1,113 +1,75 @@
 package gateway
 
 import (
-	"context"
-	"net/http"
-	"sync"
+	"math"
+	"time"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 const (
-	// budgetBytes limits the memory of all request and response bodies, and clientBytes that of one user at one
-	// address, so that a stalled client can't starve the others.
-	budgetBytes = 64 << 20
-	clientBytes = budgetBytes * 3 / 4
-	// freeBytes is the size up to which a request or response body is not charged to the budget. The connection limit
-	// bounds the memory of such small bodies.
-	freeBytes = 16 << 10
+	// fullMemory is the node's memory limit at which all pools have their full size.
+	fullMemory = 2 << 30
+	// connectionBytes is about the memory of a busy connection, including what it uses without a reservation.
+	connectionBytes = 64 << 10
+	// memoryTimeout bounds a wait for memory. It exceeds pieceTimeout, so that the wait outlasts a stalled client.
+	memoryTimeout = pieceTimeout + 5*time.Second
 )
 
-var errBudgetExhausted = Refuse(http.StatusServiceUnavailable, "too many large requests are being served: try again later")
-
-// budget limits the memory of request and response bodies.
+// budget divides the gateway's memory into pools, so that one kind of request can't starve another. Uploads and pages
+// are held for as long as a client takes to transfer them, so they are separate from the memory for working on them.
+//
+// A request may wait for its work pool while it holds transfer memory, but never the other way round.
 type budget struct {
-	all *capacity.Limit
+	uploads *pool // request bodies, until their processing begins
+	writes  *pool // parsed records, their batches and their outcomes
+	fetches *pool // fetched batches, while they are turned into JSON
+	decodes *pool // the same for reads that may wait for the schema registry
+	pages   *pool // responses with records or metadata
+	jobs    *pool // fetched jobs, and the responses with them
 
-	mu      sync.Mutex
-	clients map[string]*clientBudget // the clients with requests in flight
+	schemaBytes int // bounds the cache of parsed schemas
+	connections int
 }
 
-type clientBudget struct {
-	*capacity.Limit
-	name     string
-	requests int // guarded by budget.mu
-}
-
-func newBudget() *budget {
-	return &budget{all: capacity.NewLimit(clock.System{}, budgetBytes), clients: map[string]*clientBudget{}}
-}
-
-// reservation is one request's share of the budget. The zero value tracks nothing.
-type reservation struct {
-	budget *budget
-	own    *clientBudget
-	held   int64
-}
-
-// enter returns an empty reservation for a client. The caller must release it with leave.
-func (r *budget) enter(name string) reservation {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	own := r.clients[name]
-	if own == nil {
-		own = &clientBudget{Limit: capacity.NewLimit(clock.System{}, clientBytes), name: name}
-		r.clients[name] = own
+// newBudget returns the budget for a node's memory limit in bytes, which is 0 if it is unknown. Waits for memory end
+// when stop is closed.
+func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
+	if memoryLimit <= 0 {
+		memoryLimit = fullMemory
 	}
-	own.requests++
-	return reservation{budget: r, own: own}
-}
-
-// need grows the reservation to size bytes. Only an empty reservation waits, because requests that wait while they
-// hold memory could deadlock.
-func (p *reservation) need(ctx context.Context, size int) error {
-	more := int64(min(size, clientBytes)) - p.held
-	if more <= 0 || size <= freeBytes {
-		return nil
+	part := func(divisor int64) int { return int(min(memoryLimit, fullMemory) / divisor) }
+	sized := func(divisor int64) *pool {
+		return &pool{
+			limit: part(divisor), largest: int(min(memoryLimit/2, math.MaxInt32)), stop: stop,
+			measuring: make(chan struct{}, max(memoryLimit>>29, 1)), clients: map[string]int{},
+		}
 	}
-	if !p.acquire(ctx, p.own.Limit, more) {
-		return errBudgetExhausted
-	}
-	if !p.acquire(ctx, p.budget.all, more) {
-		p.own.Release(more)
-		return errBudgetExhausted
-	}
-	p.held += more
-	return nil
-}
-
-func (p *reservation) acquire(ctx context.Context, from *capacity.Limit, n int64) bool {
-	if p.held == 0 {
-		return from.Acquire(ctx, n, retryTimeout, nil)
-	}
-	got := from.AcquireFree(n)
-	if got < n {
-		from.Release(got)
-	}
-	return got == n
-}
-
-// set resizes the reservation to the memory that is already in use, even beyond the limits.
-func (p *reservation) set(size int) {
-	if size <= freeBytes {
-		size = 0
-	}
-	if less := p.held - int64(size); less != 0 && p.budget != nil {
-		p.own.Release(less)
-		p.budget.all.Release(less)
-		p.held = int64(size)
+	return &budget{
+		uploads: sized(32), writes: sized(16), fetches: sized(32), decodes: sized(64), pages: sized(32), jobs: sized(32),
+		schemaBytes: part(64), connections: min(part(4)/connectionBytes, config.HTTPConnections),
 	}
 }
 
-func (p *reservation) leave() {
-	if p.budget == nil {
-		return
+// poolsFor returns the pools of a request.
+func (b *budget) poolsFor(r *route, decodes bool) (transfer, work *pool) {
+	switch {
+	case r.name == "take":
+		return b.uploads, b.jobs
+	case r.method == "POST":
+		return b.uploads, b.writes
+	case r.name != "read":
+		return b.uploads, b.pages
+	case decodes:
+		return b.pages, b.decodes
 	}
-	p.set(0)
-	p.budget.mu.Lock()
-	defer p.budget.mu.Unlock()
-	if p.own.requests--; p.own.requests == 0 {
-		delete(p.budget.clients, p.own.name)
+	return b.pages, b.fetches
+}
+
+// inUse returns the reserved bytes of all pools.
+func (b *budget) inUse() (bytes int64) {
+	for _, p := range []*pool{b.uploads, b.writes, b.fetches, b.decodes, b.pages, b.jobs} {
+		bytes += int64(p.inUse())
 	}
+	return bytes
 }

@@ -14,6 +14,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -23,7 +24,7 @@ import (
 // serveProduce handles a produce request of Confluent's API. It waits for the records to be committed even with
 // Strimzi's async=true, because status 200 guarantees that they were written.
 func serveProduce(x *exchange) error {
-	decode, err := formatOf(x.r.Header.Get("Content-Type"))
+	form, err := formatOf(x.r.Header.Get("Content-Type"))
 	if err != nil {
 		return err
 	}
@@ -33,18 +34,38 @@ func serveProduce(x *exchange) error {
 			return err
 		}
 	}
-	body, err := x.body()
+	body, err := x.text()
 	if err != nil {
 		return err
 	}
-	var in input
-	if err := in.readConfluent(body, decode, index); err != nil {
+	if form.text && !utf8.Valid(body) { // Package json would replace the bytes.
+		return malformed("the body is not UTF-8: %s", nameTheCharset)
+	}
+	in := input{x: x}
+	var key, value givenSchema
+	fields := map[json.Token]any{"key_schema": &key.text, "key_schema_id": &key.id, "value_schema": &value.text, "value_schema_id": &value.id}
+	if err := in.readConfluent(body, form, index, fields); err != nil {
+		return err
+	}
+	var ids struct {
+		Key   *int32 `json:"key_schema_id"`
+		Value *int32 `json:"value_schema_id"`
+	}
+	if ids.Key, err = in.encodeByGiven(keyPart, form.schema, key); err != nil {
+		return err
+	}
+	if ids.Value, err = in.encodeByGiven(valuePart, form.schema, value); err != nil {
 		return err
 	}
 	outcomes, err := x.write(&in)
 	if outcomes == nil {
 		return err
 	}
+	x.answerWrite(err, outcomes, confluentOffsets, ids)
+	return nil
+}
+
+func confluentOffsets(outcomes []outcome) any {
 	type offset struct {
 		Partition *int32  `json:"partition"`
 		Offset    *int64  `json:"offset"`
@@ -59,39 +80,47 @@ func serveProduce(x *exchange) error {
 			offsets[i] = offset{ErrorCode: &o.Code, Error: &o.Message}
 		}
 	}
-	x.answer(statusOf(err), marshal(struct {
-		*refusal
-		Offsets     []offset `json:"offsets"`
-		KeySchema   *int     `json:"key_schema_id"`
-		ValueSchema *int     `json:"value_schema_id"`
-	}{refusal: refusalOf(err), Offsets: offsets}))
-	return nil
+	return offsets
 }
 
-// A format reads the next record of a body.
-type format func(*json.Decoder) (*notation.Message, error)
+// format says how the records of a body are written.
+type format struct {
+	read   recordReader
+	text   bool        // the body must be valid UTF-8
+	schema schema.Type // empty if the records are not serialized with a schema
+}
+
+// A recordReader reads the next record of a body.
+type recordReader func(*json.Decoder) (*notation.Message, error)
+
+func schemaFormat(of schema.Type) format {
+	return format{read: embedded(jsonValue, jsonValue), text: true, schema: of}
+}
 
 // formatOf returns the format of a content type. Version 1 has the same bodies.
 func formatOf(contentType string) (format, error) {
 	media, _, _ := mime.ParseMediaType(contentType)
 	switch strings.Replace(strings.TrimPrefix(media, "application/"), ".v1+", ".v2+", 1) {
 	case "vnd.kafka.json.v2+json":
-		return embedded(jsonKey, jsonValue), nil
+		return format{read: embedded(jsonKey, jsonValue)}, nil
 	case "vnd.kafka.binary.v2+json", "vnd.kafka.v2+json", "vnd.kafka+json", "json", "octet-stream":
 		decoded := func(b []byte) []byte { return b }
-		return embedded(decoded, decoded), nil
+		return format{read: embedded(decoded, decoded)}, nil
 	case "vnd.kafka.text.v2+json":
-		return embedded(textValue, textValue), nil
-	case "vnd.kafka.avro.v2+json", "vnd.kafka.protobuf.v2+json", "vnd.kafka.jsonschema.v2+json":
-		return nil, Refuse(http.StatusUnsupportedMediaType, "the node does not serialize records by schemas: "+
-			"use a serializer for the schema registry, and send its bytes as application/vnd.kafka.binary.v2+json")
+		return format{read: embedded(textValue, textValue), text: true}, nil
+	case "vnd.kafka.avro.v2+json":
+		return schemaFormat(schema.Avro), nil
+	case "vnd.kafka.protobuf.v2+json":
+		return schemaFormat(schema.Protobuf), nil
+	case "vnd.kafka.jsonschema.v2+json":
+		return schemaFormat(schema.JSON), nil
 	}
-	return nil, Refuse(http.StatusUnsupportedMediaType, "the Content-Type must be application/vnd.kafka.json.v2+json or "+
-		"application/vnd.kafka.binary.v2+json: to write any body as one value, POST it to /topics/TOPIC/records")
+	return format{}, Refuse(http.StatusUnsupportedMediaType, "the Content-Type must be application/vnd.kafka.json.v2+json, or have binary, text, "+
+		"avro, protobuf or jsonschema in place of the first json: to write any body as one value, POST it to /topics/TOPIC/records")
 }
 
-// embedded returns the format whose keys and values are decoded as T, and then turned into bytes.
-func embedded[T any](key, value func(T) []byte) format {
+// embedded returns the reader of records whose keys and values are decoded as T, and then turned into bytes.
+func embedded[T any](key, value func(T) []byte) recordReader {
 	type header struct {
 		Key   string
 		Value []byte
@@ -175,24 +204,31 @@ func jsonKey(raw json.RawMessage) []byte {
 var errEnvelope = malformed(`the body must be JSON of the form {"records":[{"value":...}]}`)
 
 // readConfluent parses the body of a produce request. Unless index is anyPartition, all records are assigned to that
-// partition.
-func (in *input) readConfluent(body []byte, decode format, index int32) error {
+// partition. schemas has the destination of each field that names a schema.
+func (in *input) readConfluent(body []byte, form format, index int32, schemas map[json.Token]any) error {
+	done, err := in.x.reserveParser(body)
+	if err != nil {
+		return err
+	}
+	defer done()
 	from := jsonDecoder(body)
 	if !nextIs(from, '{') {
 		return errEnvelope
 	}
 	for from.More() {
-		switch name, _ := from.Token(); name {
-		case "records":
-			if err := in.readList(from, decode, index); err != nil {
+		switch name, _ := from.Token(); {
+		case name == "records":
+			if err := in.readList(from, form.read, index); err != nil {
 				return err
 			}
-		case "key_schema", "key_schema_id", "value_schema", "value_schema_id": // The supported formats ignore schemas.
+		case schemas[name] == nil:
+			return errEnvelope
+		case form.schema == "": // The other formats ignore schemas.
 			if from.Decode(new(json.RawMessage)) != nil {
 				return errEnvelope
 			}
-		default:
-			return errEnvelope
+		case from.Decode(schemas[name]) != nil:
+			return malformed("%s is malformed: give a schema as a JSON string, and an id as a number", name)
 		}
 	}
 	if !nextIs(from, '}') {
@@ -201,7 +237,7 @@ func (in *input) readConfluent(body []byte, decode format, index int32) error {
 	return expectEnd(from)
 }
 
-func (in *input) readList(from *json.Decoder, decode format, index int32) error {
+func (in *input) readList(from *json.Decoder, decode recordReader, index int32) error {
 	if !nextIs(from, '[') {
 		return errEnvelope
 	}

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"net/http"
 	"time"
 
@@ -91,6 +92,8 @@ func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (a
 	switch key := kmsg.Key(req.Key()); {
 	case err == nil:
 		return resp.(R), nil
+	case errors.As(err, new(*refusal)):
+		return answer, err
 	case key == kmsg.Produce, key == kmsg.ShareAcknowledge:
 		return answer, Refuse(http.StatusGatewayTimeout, "%v", err)
 	}
@@ -108,17 +111,22 @@ func frameBytes(req kmsg.Request) int {
 	return size
 }
 
-// decode copies a Kafka response out of the broker's buffers and files. If it has records, the request first reserves
-// memory for them and for their JSON.
+// decode copies a Kafka response out of the broker's buffers and files. If it has records or metadata, the request
+// first reserves memory for them.
 func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) {
 	size := 0
 	for i := range parts {
 		size += parts[i].Len()
 	}
-	if key := kmsg.Key(resp.Key()); size > freeBytes && (key == kmsg.Fetch || key == kmsg.ShareFetch) {
-		if err := x.memory.need(x.ctx, size+pageBytes); err != nil {
-			return err
-		}
+	switch kmsg.Key(resp.Key()) {
+	case kmsg.Fetch, kmsg.ShareFetch:
+		err = x.work.add(x.ctx, size)
+	case kmsg.Metadata:
+		const growth = 16 // from the wire format to structs and JSON
+		err = x.work.ensure(x.ctx, growth*size)
+	}
+	if err != nil {
+		return err
 	}
 	frame := make([]byte, 0, size)
 	for i := range parts {

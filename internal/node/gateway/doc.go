@@ -10,7 +10,8 @@
 //     enforces ACLs and quotas, and forwards to the leaders.
 //  4. Kafka errors are mapped to HTTP statuses (refusal.go).
 //
-// Request and response bodies share one memory budget (budget.go).
+// A request reserves memory before it allocates it (budget.go). Text is converted to UTF-8 (text.go), and on request
+// records are serialized with registered schemas (encode.go) or decoded with them (decode.go).
 //
 // Terms:
 //   - A cursor is an opaque token that holds a reader's offsets in a topic.

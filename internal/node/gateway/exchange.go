@@ -27,8 +27,11 @@ type exchange struct {
 
 	route     *route
 	query     url.Values
-	memory    reservation
+	decodes   bool // the client has asked for records that are decoded with their schemas
 	streaming bool // the stream's response headers have been sent
+	// transfer covers an upload or a page of records, and work all other memory. See budget.
+	transfer, work reservation
+	sending        bool // the write deadline has been set
 }
 
 var errStopping = Refuse(http.StatusServiceUnavailable, "this node is shutting down or degraded: retry on another node")
@@ -41,6 +44,9 @@ func (x *exchange) serve() error {
 	if x.g.running.Err() != nil {
 		return errStopping
 	}
+	if x.route.name == "getReadiness" { // Load balancers have no credentials.
+		return x.route.serve(x)
+	}
 	who, err := x.admit()
 	if err != nil {
 		return err
@@ -48,20 +54,42 @@ func (x *exchange) serve() error {
 	if x.query, err = x.route.parseQuery(x.r.URL.RawQuery); err != nil {
 		return err
 	}
-	x.memory = x.g.budget.enter(cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String())
+	if x.decodes, err = parseSwitch(x.query, "decode"); err != nil {
+		return err
+	}
+	x.enterBudget(who)
 	x.conn.open(&x.g.cfg, who)
 	if err := x.awaitQuota(maxWait); err != nil {
+		return err
+	}
+	if err := x.checkDecoding(); err != nil {
 		return err
 	}
 	return x.route.serve(x)
 }
 
+// enterBudget gives the request its empty reservations.
+func (x *exchange) enterBudget(who Client) {
+	empty := reservation{client: cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String(), timeout: memoryTimeout}
+	if x.wantsStream() {
+		empty.timeout = idleEvents
+	}
+	x.transfer, x.work = empty, empty
+	x.transfer.pool, x.work.pool = x.g.budget.poolsFor(x.route, x.decodes)
+}
+
+func (x *exchange) releaseMemory() {
+	x.transfer.set(0)
+	x.work.set(0)
+}
+
 // waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or becomes degraded.
 func (x *exchange) waiting(run func() error) error {
 	defer x.g.waiting.Add(-1)
-	if x.g.waiting.Add(1) > maxWaiting {
+	most := min(maxWaiting, x.g.budget.connections/2)
+	if x.g.waiting.Add(1) > int64(most) {
 		return Refuse(http.StatusServiceUnavailable,
-			"%d requests are already waiting on this node: retry later, or on another node", maxWaiting)
+			"%d requests are already waiting on this node: retry later, or on another node", most)
 	}
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
@@ -94,7 +122,7 @@ func (x *exchange) retrying(attempt func() error) error {
 		late = time.Now().Add(streamRetryTimeout)
 	}
 	for pause := leastPause; statusOf(err) == http.StatusServiceUnavailable; pause = min(2*pause, mostPause) {
-		if x.conn.broken || time.Until(late) < pause || !x.pause(pause) {
+		if x.conn.broken || err == errBudgetExhausted || time.Until(late) < pause || !x.pause(pause) {
 			break
 		}
 		err = attempt()
@@ -113,9 +141,18 @@ func marshal(v any) []byte {
 
 // answer sends a complete, non-streaming response.
 func (x *exchange) answer(status int, body []byte) {
-	x.w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	x.begin(status, x.route.answers)
+	x.work.set(cap(body))
+	x.beginSized(status, len(body))
 	_ = x.send(body) // The connection ends after an error.
+}
+
+func (x *exchange) beginSized(status, length int) {
+	x.w.Header().Set("Content-Length", strconv.Itoa(length))
+	contentType := x.route.answers
+	if contentType == plainText && status != http.StatusOK {
+		contentType = plainJSON
+	}
+	x.begin(status, contentType)
 }
 
 func (x *exchange) begin(status int, contentType string) {
@@ -127,34 +164,43 @@ func (x *exchange) begin(status int, contentType string) {
 	x.w.WriteHeader(status)
 }
 
-// A client must read each pieceBytes of a response within pieceTimeout, or it loses its connection.
+// A client must read each pieceBytes of a response within pieceTimeout, or it loses its connection. While its
+// response exceeds the budget and others wait, it must read all the rest in that time.
 const (
 	pieceBytes   = 256 << 10
 	pieceTimeout = 20 * time.Second
 )
 
-// send writes bytes to the client. During the write the request's memory reservation covers only b, and afterwards
-// the reservation is released.
+// send writes the last bytes of a response or of some events, and then releases the request's memory.
 func (x *exchange) send(b []byte) error {
-	x.memory.set(len(b))
-	defer x.memory.set(0)
-	control := http.NewResponseController(x.w)
+	defer x.releaseMemory()
+	if err := x.sendPart(b); err != nil {
+		return err
+	}
+	x.sending = false
+	return http.NewResponseController(x.w).Flush()
+}
+
+func (x *exchange) sendPart(b []byte) error {
 	for piece := range slices.Chunk(b, pieceBytes) {
-		_ = control.SetWriteDeadline(time.Now().Add(pieceTimeout))
+		if !x.sending || !x.transfer.blocksOthers() && !x.work.blocksOthers() {
+			_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(pieceTimeout))
+		}
+		x.sending = true
 		if _, err := x.w.Write(piece); err != nil {
 			return err
 		}
 	}
-	return control.Flush()
+	return nil
 }
 
 // refuse sends an error response. A client that asked for a stream gets a retriable error as an event instead.
 func (x *exchange) refuse(why *refusal) {
+	x.releaseMemory()
 	if x.wantsStream() && retriable(why.status) {
-		_ = x.sendRefusal(why, x.r.Header.Get(lastEventID))
+		_ = x.sendRefusal(why, x.lastEventID())
 		return
 	}
-	x.memory.set(0)
 	x.discardBody()
 	x.answer(why.status, marshal(why))
 }

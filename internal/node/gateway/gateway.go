@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
 const (
@@ -22,7 +23,7 @@ const (
 	maxWait = 30 * time.Second
 	// maxWaiting bounds the streams and long polls of a node.
 	maxWaiting = 1024
-	// retryTimeout is how long a request waits for a leader, a coordinator or memory.
+	// retryTimeout is how long a request waits for a leader, a coordinator or the schema registry.
 	retryTimeout = 5 * time.Second
 	// The pause between a request's attempts doubles from leastPause to mostPause.
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
@@ -38,6 +39,12 @@ type Config struct {
 	Registerer  prometheus.Registerer
 	// Clock gives records their timestamps, and resolves relative times.
 	Clock clock.Clock
+	// Ready returns nil while the node serves clients.
+	Ready func() error
+	// Registry serves a schema registry request with a client's permissions. Its errors are made by Refuse.
+	Registry func(context.Context, auth.Connection, registry.Request) (status int, body []byte, err error)
+	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
+	MemoryLimit int64
 }
 
 // Cluster is the part of request.Cluster that the gateway needs.
@@ -67,6 +74,7 @@ type Client struct {
 type Gateway struct {
 	cfg      Config
 	budget   *budget
+	schemas  schemaCache
 	waiting  atomic.Int64
 	requests *prometheus.CounterVec
 
@@ -79,8 +87,10 @@ type Gateway struct {
 
 // New returns a Gateway. Drain and Wait end it.
 func New(cfg Config) *Gateway {
-	g := &Gateway{cfg: cfg, budget: newBudget()}
+	g := &Gateway{cfg: cfg}
 	g.running, g.drain = context.WithCancel(context.Background())
+	g.budget = newBudget(cfg.MemoryLimit, g.running.Done())
+	g.schemas.limit = g.budget.schemaBytes
 	g.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "chronik_http_requests_total", Help: "HTTP gateway requests, by operation and status.",
 	}, []string{"operation", "status"})
@@ -89,11 +99,14 @@ func New(cfg Config) *Gateway {
 	}
 	cfg.Registerer.MustRegister(g.requests,
 		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
-		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.budget.all.InUse))
+		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.budget.inUse))
 	sendAway := g.renewStay()
 	g.watcher.Go(func() { g.watchHealth(sendAway) })
 	return g
 }
+
+// MaxConnections returns how many connections fit into the memory limit.
+func (g *Gateway) MaxConnections() int { return g.budget.connections }
 
 // renewStay replaces stay, the context that bounds streams and long polls, and returns the function that cancels the
 // new context.
@@ -132,7 +145,7 @@ func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, conn *Conn, admi
 	g.serving.RLock()
 	defer g.serving.RUnlock()
 	x := &exchange{g: g, w: w, r: r, ctx: r.Context(), conn: conn, admit: admit, route: &noRoute}
-	defer x.memory.leave()
+	defer x.releaseMemory()
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	if g.cfg.Cluster.Health().Unhealthy() { // The load balancer can then choose a healthy node.

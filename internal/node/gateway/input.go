@@ -19,6 +19,8 @@ import (
 const (
 	// maxRecords bounds the records of a request.
 	maxRecords = 100_000
+	// maxInput bounds the memory of those records, in bytes.
+	maxInput = 48 << 20
 	// anyPartition is the partition of a record whose client has chosen none.
 	anyPartition int32 = -1
 	// recordCost and headerCost are about the bytes of memory that a record and a header take besides
@@ -26,22 +28,29 @@ const (
 	recordCost, headerCost = 256, 48
 )
 
+var errLargeInput = Refuse(http.StatusRequestEntityTooLarge, "a request has at most %d records, and fewer if they are large or have many headers: "+
+	"send several requests", maxRecords)
+
 // input has the records of a write.
 type input struct {
+	x       *exchange
 	records []*notation.Message
 	size    int // the records' approximate memory use, in bytes
 }
 
 func (in *input) add(r *notation.Message) error {
-	in.records = append(in.records, r)
-	in.size += recordCost + len(r.Key) + len(r.Value)
+	size := recordCost + len(r.Key) + len(r.Value)
 	for _, h := range r.Headers {
-		in.size += headerCost + len(h.Key) + len(h.Value)
+		size += headerCost + len(h.Key) + len(h.Value)
 	}
-	if len(in.records) > maxRecords || in.size > clientBytes {
-		return Refuse(http.StatusRequestEntityTooLarge, "a request has at most %d records, and fewer if they have many headers: "+
-			"send several requests", maxRecords)
+	in.size += size
+	if len(in.records) == maxRecords || in.size > maxInput {
+		return errLargeInput
 	}
+	if err := in.x.work.add(in.x.ctx, size); err != nil {
+		return err
+	}
+	in.records = append(in.records, r)
 	return nil
 }
 
@@ -58,26 +67,34 @@ func serveWrite(x *exchange) error {
 	if err != nil {
 		return err
 	}
-	read := inputs[cmp.Or(x.query.Get("input"), "value")]
+	form := cmp.Or(x.query.Get("input"), "value")
+	read := inputs[form]
 	if read == nil {
 		return malformed("input=%.40s is unknown: write value, lines or json", x.query.Get("input"))
 	}
-	body, err := x.body()
+	receive := x.text
+	if form == "value" && !x.query.Has("subject") {
+		receive = x.body
+	}
+	body, err := receive()
 	if err != nil {
 		return err
 	}
-	var in input
+	in := input{x: x}
 	if err := read(&in, body, common); err != nil {
+		return err
+	}
+	if err := in.encodeBySubject(keyPart, "key_subject", "key_message"); err != nil {
+		return err
+	}
+	if err := in.encodeBySubject(valuePart, "subject", "message"); err != nil {
 		return err
 	}
 	outcomes, err := x.write(&in)
 	if outcomes == nil {
 		return err
 	}
-	x.answer(statusOf(err), marshal(struct {
-		*refusal
-		Offsets []outcome `json:"offsets"`
-	}{refusalOf(err), outcomes}))
+	x.answerWrite(err, outcomes, func(some []outcome) any { return some }, struct{}{})
 	return nil
 }
 
@@ -136,8 +153,8 @@ func (in *input) readValue(body []byte, common notation.Message) error {
 
 // readLines adds one record for each non-empty line, with the line as its value.
 func (in *input) readLines(body []byte, common notation.Message) error {
-	for line := range bytes.Lines(withoutBOM(body)) {
-		line = bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r"))
+	for line := range bytes.SplitSeq(body, lineEnd(body)) {
+		line = bytes.TrimSuffix(line, []byte("\r"))
 		if len(line) == 0 {
 			continue
 		}
@@ -152,8 +169,13 @@ func (in *input) readLines(body []byte, common notation.Message) error {
 // record is ignored.
 func (in *input) readJSON(body []byte, common notation.Message) error {
 	if !utf8.Valid(body) { // Package json would replace the bytes.
-		return malformed("the body is not UTF-8: give other bytes as key_base64 and value_base64")
+		return malformed("the body is not UTF-8: %s, or give other bytes as key_base64 and value_base64", nameTheCharset)
 	}
+	done, err := in.x.reserveParser(body)
+	if err != nil {
+		return err
+	}
+	defer done()
 	from := jsonDecoder(body)
 	for from.More() {
 		var given struct {

@@ -35,6 +35,15 @@ func parseMax(query url.Values, unset, most int) (int, error) {
 	return n, nil
 }
 
+// parseSwitch reads a parameter that is true or false. Its name alone means true.
+func parseSwitch(query url.Values, name string) (bool, error) {
+	on, err := strconv.ParseBool(cmp.Or(query.Get(name), "true"))
+	if err != nil {
+		return false, malformed("%s=%.40s is neither true nor false", name, query.Get(name))
+	}
+	return on && query.Has(name), nil
+}
+
 func parsePartition(text string) (int32, error) {
 	n, err := strconv.ParseUint(text, 10, 31)
 	if err != nil {

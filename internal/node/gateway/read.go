@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"cmp"
-	"context"
 	"net/http"
 	"slices"
 	"time"
@@ -21,38 +20,46 @@ type reader struct {
 	most   int    // the maximum number of records in a response
 	cursor *cursor
 	ends   map[int32]int64 // the last stable offset of each partition that the last fetch could read
+	events bool            // the responses are server-sent events
+	// lacking is the size of a record that the last fetch had no memory to return, or 0.
+	lacking int
 }
 
 func serveRead(x *exchange) (err error) {
-	r := &reader{x: x, name: x.r.PathValue("topic"), ends: map[int32]int64{}}
+	r := &reader{x: x, name: x.r.PathValue("topic"), ends: map[int32]int64{}, events: x.wantsStream()}
 	if r.most, err = parseMax(x.query, maxRecords, maxRecords); err != nil {
 		return err
 	}
 	if r.cursor, err = r.firstCursor(); err != nil {
 		return err
 	}
-	if x.wantsStream() {
+	if r.events {
 		return x.waiting(r.stream)
 	}
 	return x.polling(func(until time.Time) error {
 		answer, err := r.next(until)
 		if err == nil {
-			x.answer(http.StatusOK, answer)
+			x.beginSized(http.StatusOK, len(answer))
+			_ = x.send(answer) // The connection ends after an error.
 		}
 		return err
 	})
 }
 
-// next returns the body of the next response. If there are no records, it waits for some, at most until the given
+// next returns the body of the next response, or the next events. If there are no records, it waits for some, at most until the given
 // time. After an error the cursor has not advanced past any undelivered record.
 func (r *reader) next(until time.Time) ([]byte, error) {
 	x := r.x
-	out := &page{x: x, most: r.most, limit: pageBytes}
+	out := &page{opening: `{"records":[`}
+	if r.events {
+		out.opening = eventStart("message") + out.opening
+	}
+	defer func() { x.transfer.set(cap(out.text)) }()
 	before := slices.Clone(r.cursor.positions)
 	late := time.Now().Add(retryTimeout)
 	for {
 		err := x.retrying(func() error {
-			if err := r.fetch(out, until); out.count == 0 {
+			if err := r.fill(out, until); out.count == 0 {
 				return err
 			}
 			return nil // Deliver the records. Any error will recur on the next read.
@@ -71,7 +78,57 @@ func (r *reader) next(until time.Time) ([]byte, error) {
 		r.cursor.positions = before
 		return nil, err
 	}
-	return out.finish("records", r.progress()), nil
+	r.finish(out)
+	return out.text, nil
+}
+
+// fill is fetch, but waits if there is no memory for the first record. That wait depends on other clients, so the
+// fetched batches are dropped meanwhile, and fetched again.
+func (r *reader) fill(out *page, until time.Time) error {
+	r.x.transfer.set(0)
+	for {
+		r.lacking = 0
+		err := r.fetch(out, until)
+		r.x.work.set(0)
+		if r.lacking == 0 {
+			return err
+		}
+		if err := r.x.transfer.ensure(r.x.ctx, r.lacking); err != nil {
+			return err
+		}
+	}
+}
+
+// pageLimit returns how many bytes a page may have now. Pages shrink while slow readers hold memory, in the end to a
+// size that needs no reservation.
+func (r *reader) pageLimit() int { return min(max(r.x.transfer.pool.spare(), freeBytes), pageBytes) }
+
+// add adds a record to a page of up to limit bytes, or returns errFull. The cursor must still be before the record.
+func (r *reader) add(out *page, limit int, rec shown) error {
+	line := marshal(rec)
+	size := len(out.text) + len(line)
+	if out.count > 0 && size > limit {
+		return errFull
+	}
+	if !r.x.transfer.tryCover(size) {
+		if out.count == 0 {
+			r.lacking = size
+		}
+		return errFull
+	}
+	if r.events && out.open > 0 && out.open+len(line) > eventRoom(len(r.cursor.positions)) {
+		r.finish(out)
+	}
+	out.add(line)
+	return nil
+}
+
+// finish ends a response or an event at the present cursor.
+func (r *reader) finish(out *page) {
+	out.finish(r.progress())
+	if r.events {
+		out.text = append(out.text, eventEnd(r.cursor.String())...)
+	}
 }
 
 func (r *reader) caughtUp() bool {
@@ -102,14 +159,14 @@ func (r *reader) progress() any {
 // fetch asks the broker once, and adds its records to an empty page.
 func (r *reader) fetch(out *page, until time.Time) error {
 	x, c := r.x, r.cursor
-	x.memory.set(0)
 	if err := x.awaitQuota(max(time.Until(until), retryTimeout)); err != nil {
 		return err
 	}
 	if err := r.followTopic(); err != nil {
 		return err
 	}
-	resp, err := ask[*kmsg.FetchResponse](x.ctx, x, c.request(until))
+	x.work.set(0) // A long poll holds no memory.
+	resp, err := ask[*kmsg.FetchResponse](x.ctx, x, c.request(until, r.pageLimit()))
 	if err != nil {
 		return err
 	}
@@ -129,33 +186,51 @@ func (r *reader) fetch(out *page, until time.Time) error {
 			return err
 		}
 	}
+	return cmp.Or(r.collect(out, fetched), unread)
+}
+
+// collect adds fetched records to a page, and moves the cursor past them.
+func (r *reader) collect(out *page, fetched []kmsg.FetchResponseTopicPartition) (err error) {
+	x, c := r.x, r.cursor
+	limit := r.pageLimit()
+	schemas := x.newDecoder()
 	first := -1
 	for i := 0; i < len(fetched) && err == nil; i++ {
 		p := &c.positions[i]
-		err = p.advance(x.ctx, &fetched[i], func(offset int64, rec record.Record) error {
-			return out.add(shown(r.name, p.index, offset, rec))
+		err = p.advance(x, &fetched[i], func(offset int64, rec record.Record) error {
+			if out.count == r.most || schemas != nil && len(schemas.known) >= maxLookups {
+				return errFull
+			}
+			item, err := x.show(schemas, r.name, p.index, offset, rec)
+			if err != nil {
+				return err
+			}
+			if schemas != nil && schemas.outage != nil {
+				return schemas.outage
+			}
+			return r.add(out, limit, item)
 		})
 		if first < 0 && out.count > 0 {
 			first = i
 		}
 	}
 	c.positions = slices.Concat(c.positions[first+1:], c.positions[:first+1]) // Partitions take turns.
-	return cmp.Or(err, unread)
+	return err
 }
 
-func (c *cursor) request(until time.Time) *kmsg.FetchRequest {
+func (c *cursor) request(until time.Time, maxBytes int) *kmsg.FetchRequest {
 	from := kmsg.FetchRequestTopic{TopicID: c.topic}
 	for _, p := range c.positions {
 		part := kmsg.NewFetchRequestTopicPartition()
 		part.Partition, part.FetchOffset, part.LastFetchedEpoch = p.index, p.offset, p.epoch
-		part.PartitionMaxBytes = pageBytes
+		part.PartitionMaxBytes = int32(maxBytes)
 		from.Partitions = append(from.Partitions, part)
 	}
 	req := kmsg.NewPtrFetchRequest()
 	req.Version = 16
 	req.Topics = []kmsg.FetchRequestTopic{from}
 	req.IsolationLevel = request.ReadCommitted
-	req.MinBytes, req.MaxBytes = 1, pageBytes
+	req.MinBytes, req.MaxBytes = 1, int32(maxBytes)
 	req.MaxWaitMillis = millisUntil(until)
 	return req
 }
@@ -182,7 +257,7 @@ func gone(format string, args ...any) error {
 }
 
 // advance calls visit with the committed records of a fetch, and advances past those that visit accepts.
-func (p *partitionCursor) advance(ctx context.Context, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
+func (p *partitionCursor) advance(x *exchange, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
 	coming := got.AbortedTransactions
 	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
@@ -197,7 +272,7 @@ func (p *partitionCursor) advance(ctx context.Context, got *kmsg.FetchResponseTo
 			delete(aborted, h.ProducerID)
 		case h.IsTransactional() && aborted[h.ProducerID]:
 		default:
-			err = eachRecord(ctx, h, batch, p.offset, func(offset int64, r record.Record) error {
+			err = x.eachRecord(h, batch, p.offset, func(offset int64, r record.Record) error {
 				err := visit(offset, r)
 				if err == nil {
 					p.offset, p.epoch = offset+1, h.LeaderEpoch

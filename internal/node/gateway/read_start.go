@@ -13,7 +13,7 @@ import (
 // "from".
 func (r *reader) firstCursor() (*cursor, error) {
 	query := r.x.query
-	if token := cmp.Or(r.x.r.Header.Get(lastEventID), query.Get("cursor")); token != "" {
+	if token := cmp.Or(r.x.lastEventID(), query.Get("cursor")); token != "" {
 		return parseCursor(token)
 	}
 	from := "end"

@@ -21,6 +21,12 @@ const (
 	codeForbidden   = 40301
 	codeNoTopic     = 40401
 	codeNoPartition = 40402
+	codeNoSchema    = 40403
+
+	codeNoKeySchema   = 42201
+	codeNoValueSchema = 42202
+	codeMismatch      = 42203
+	codeBadSchema     = 42205
 )
 
 // Error implements error.

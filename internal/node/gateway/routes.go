@@ -15,6 +15,7 @@ import (
 const (
 	plainJSON     = "application/json"
 	confluentJSON = "application/vnd.kafka.v2+json"
+	plainText     = "text/plain; charset=utf-8"
 	eventStream   = "text/event-stream"
 )
 
@@ -27,15 +28,25 @@ type route struct {
 	serve        func(*exchange) error
 }
 
+var (
+	writeParams = []string{"key", "partition", "time", "header*", "keep*", "input", "partitioner", "subject", "message", "key_subject", "key_message"}
+	readParams  = []string{"from", "cursor", "partition*", "max", "wait", "decode"}
+	// eventIDParams are what polyfills of EventSource send in place of the header Last-Event-ID.
+	eventIDParams = []string{"lastEventId", "evs_last_event_id"}
+	// senderParams are added by senders whose users can't turn that off. Every route accepts them. docs/http.md has
+	// their sources.
+	senderParams = append([]string{"bodySHA256", "_", "evs_preamble", "evs_buffer_size_limit"}, eventIDParams...)
+)
+
 var routes = []route{
-	{"write", "POST", "/topics/{topic}/records", []string{"key", "partition", "time", "header*", "keep*", "input"}, plainJSON, serveWrite},
-	{"read", "GET", "/topics/{topic}/records", []string{"from", "cursor", "partition*", "max", "wait"}, plainJSON, serveRead},
-	{"take", "POST", "/groups/{group}/take", []string{"topic", "max", "wait"}, plainJSON, serveTake},
+	{"write", "POST", "/topics/{topic}/records", writeParams, plainJSON, serveWrite},
+	{"read", "GET", "/topics/{topic}/records", readParams, plainJSON, serveRead},
+	{"take", "POST", "/groups/{group}/take", []string{"topic", "max", "wait", "decode"}, plainJSON, serveTake},
 	{"accept", "POST", "/groups/{group}/accept", nil, plainJSON, settling(share.Accept)},
 	{"release", "POST", "/groups/{group}/release", nil, plainJSON, settling(share.Release)},
 	{"reject", "POST", "/groups/{group}/reject", nil, plainJSON, settling(share.Reject)},
 	{"renew", "POST", "/groups/{group}/renew", nil, plainJSON, settling(share.Renew)},
-	{"produce", "POST", "/topics/{topic}", []string{"async"}, confluentJSON, serveProduce},
+	{"produce", "POST", "/topics/{topic}", []string{"async", "partitioner"}, confluentJSON, serveProduce},
 	{"produceToPartition", "POST", "/topics/{topic}/partitions/{partition}", []string{"async"}, confluentJSON, serveProduce},
 	{"listTopics", "GET", "/topics", nil, confluentJSON, serveTopics},
 	{"getTopic", "GET", "/topics/{topic}", nil, confluentJSON, serveTopic},
@@ -43,11 +54,27 @@ var routes = []route{
 	{"getPartition", "GET", "/topics/{topic}/partitions/{partition}", nil, confluentJSON, servePartition},
 	{"getOffsets", "GET", "/topics/{topic}/partitions/{partition}/offsets", nil, confluentJSON, serveOffsets},
 	{"getOpenAPI", "GET", "/openapi.json", nil, plainJSON, constant(openAPI)},
+	{"getReadiness", "GET", "/readyz", nil, plainText, serveReadiness},
 	{"getRoot", "GET", "/", nil, plainJSON, constant(marshal(map[string]string{"openapi": "/openapi.json"}))},
 }
 
 // noRoute stands for the route of a request that has none.
 var noRoute = route{name: "unknown", answers: plainJSON}
+
+// checkRoute serves HEAD for the path of records. Webhook senders check their URL with it. Unlike GET it takes the
+// parameters of a write, and needs neither the permission to read nor a topic, which the first write may create.
+var checkRoute = route{name: "check", params: slices.Concat(writeParams, readParams), answers: plainJSON, serve: func(x *exchange) error {
+	x.begin(http.StatusOK, plainJSON)
+	return nil
+}}
+
+func serveReadiness(x *exchange) error {
+	if err := x.g.cfg.Ready(); err != nil {
+		return Refuse(http.StatusServiceUnavailable, "%v", err)
+	}
+	x.answer(http.StatusOK, []byte("ok\n"))
+	return nil
+}
 
 //go:embed openapi.json
 var openAPI []byte
@@ -73,11 +100,18 @@ func (x *exchange) findRoute() error {
 		if !slices.EqualFunc(pattern, given, func(p, g string) bool { return p == g || p[0] == '{' }) {
 			continue
 		}
-		if routes[i].method != x.r.Method {
-			allowed = append(allowed, routes[i].method)
+		methods := []string{routes[i].method}
+		if routes[i].method == http.MethodGet {
+			methods = append(methods, http.MethodHead)
+		}
+		if !slices.Contains(methods, x.r.Method) {
+			allowed = append(allowed, methods...)
 			continue
 		}
 		x.route = &routes[i]
+		if x.r.Method == http.MethodHead && x.route.name == "read" {
+			x.route = &checkRoute
+		}
 		for at, p := range pattern {
 			if p[0] == '{' {
 				value, _ := url.PathUnescape(given[at]) // EscapedPath is valid.
@@ -99,18 +133,24 @@ func (x *exchange) findRoute() error {
 	return Refuse(http.StatusNotFound, "there is no such path: GET /openapi.json lists all")
 }
 
-// parseQuery reads the parameters of a request, and refuses those that the route does not take.
+// parseQuery reads the parameters of a request, and refuses those that the route does not take. It first drops
+// senderParams, and those that the parameter ignore names.
 func (r *route) parseQuery(raw string) (url.Values, error) {
 	query, err := url.ParseQuery(raw)
 	if err != nil {
 		return nil, malformed("the parameters can't be read (%v): write %% as %%25, and ; as %%3B", err)
+	}
+	ignored := strings.Split(strings.Join(query["ignore"], ","), ",")
+	for _, name := range slices.Concat(ignored, senderParams, []string{"ignore"}) {
+		query.Del(name)
 	}
 	for name, values := range query {
 		switch {
 		case slices.Contains(r.params, name+"*"):
 		case !slices.Contains(r.params, name) || strings.HasSuffix(name, "*"):
 			known := strings.ReplaceAll(strings.Join(r.params, ", "), "*", "")
-			return nil, malformed("the parameter %.40q is unknown: this request takes %s", name, cmp.Or(known, "none"))
+			return nil, malformed("the parameter %.40q is unknown: this request takes %s (if your sender adds it, name it in ignore=)",
+				name, cmp.Or(known, "none"))
 		case len(values) > 1:
 			return nil, malformed("the parameter %s is given more than once", name)
 		}

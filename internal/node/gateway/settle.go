@@ -37,8 +37,11 @@ type settled struct {
 // settling returns the handler that acknowledges jobs with the given acknowledgement type.
 func settling(kind int8) func(*exchange) error {
 	return func(x *exchange) error {
-		body, err := x.body()
+		body, err := x.text()
 		if err != nil {
+			return err
+		}
+		if _, err := x.reserveParser(body); err != nil { // The results use this memory afterwards.
 			return err
 		}
 		receipts, err := parseReceipts(body)
@@ -74,7 +77,7 @@ func settling(kind int8) func(*exchange) error {
 
 func parseReceipts(body []byte) ([]receipt, error) {
 	var tokens short[string]
-	if err := json.Unmarshal(withoutBOM(body), &tokens); err != nil || tokens == nil {
+	if err := json.Unmarshal(body, &tokens); err != nil || tokens == nil {
 		return nil, malformed(`the body must be a JSON list of up to %d receipts: ["RECEIPT"]`, maxItems)
 	}
 	receipts := make([]receipt, len(tokens))

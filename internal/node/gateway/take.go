@@ -15,13 +15,12 @@ import (
 
 	"github.com/chronik-go/chronik/internal/kafka/sharefetch"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // job is a locked record.
 type job struct {
-	notation.Record
+	shown
 	Attempt int16  `json:"attempt"`
 	Receipt string `json:"receipt"`
 }
@@ -34,6 +33,8 @@ type taking struct {
 	// jobs collects the response. It may exceed pageBytes, because an acquired job that is left out loses a delivery
 	// attempt, and the broker acquires up to pageBytes of batches that may be compressed.
 	jobs       page
+	most       int      // the maximum number of jobs
+	schemas    *decoder // of the present fetch; may be nil
 	lockMillis int32
 	again      bool // the last fetch has no jobs, but does not prove that none are ready
 }
@@ -52,7 +53,7 @@ func serveTake(x *exchange) error {
 	}
 	t := &taking{
 		x: x, group: x.r.PathValue("group"), name: x.query.Get("topic"), worker: newWorker(),
-		jobs: page{x: x, most: most, limit: maxBody},
+		jobs: page{opening: `{"jobs":[`}, most: most,
 	}
 	return x.polling(t.run)
 }
@@ -72,14 +73,17 @@ func (t *taking) run(until time.Time) error {
 			break
 		}
 	}
-	t.x.answer(http.StatusOK, t.jobs.finish("jobs", map[string]int32{"lock_ms": t.lockMillis}))
+	t.jobs.finish(map[string]int32{"lock_ms": t.lockMillis})
+	t.schemas = nil
+	t.x.answer(http.StatusOK, t.jobs.text)
 	return nil
 }
 
 // fetch asks the broker for jobs once.
 func (t *taking) fetch(until time.Time) error {
 	x := t.x
-	x.memory.set(0)
+	t.schemas = x.newDecoder()
+	x.work.set(0)
 	if err := x.awaitQuota(max(time.Until(until), retryTimeout)); err != nil {
 		return err
 	}
@@ -89,10 +93,10 @@ func (t *taking) fetch(until time.Time) error {
 	}
 	// An acquired job loses a delivery attempt if there is no memory to return it. So the request waits for memory
 	// first, but holds none while it waits for jobs.
-	if err := x.memory.need(x.ctx, 2*pageBytes); err != nil {
+	if err := x.work.ensure(x.ctx, pageBytes); err != nil {
 		return err
 	}
-	x.memory.set(0)
+	x.work.set(0)
 	resp, err := ask[*kmsg.ShareFetchResponse](x.ctx, x, t.request(from, until))
 	if err != nil {
 		return err
@@ -126,7 +130,7 @@ func (t *taking) request(from topic, until time.Time) *kmsg.ShareFetchRequest {
 	const recordLimit = 1 // KIP-1206
 	return &kmsg.ShareFetchRequest{
 		Version: 2, GroupID: &t.group, MemberID: new(t.worker.member()), ShareSessionEpoch: sharefetch.NoSession,
-		MaxWaitMillis: millisUntil(until), MaxBytes: pageBytes, MaxRecords: int32(t.jobs.most), ShareAcquireMode: recordLimit,
+		MaxWaitMillis: millisUntil(until), MaxBytes: pageBytes, MaxRecords: int32(t.most), ShareAcquireMode: recordLimit,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: from.ID, Partitions: parts}},
 	}
 }
@@ -145,7 +149,7 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 		}
 	}
 	err := eachBatch(got.Records, func(h record.Header, batch []byte) error {
-		return eachRecord(t.x.ctx, h, batch, got.AcquiredRecords[0].FirstOffset, func(offset int64, r record.Record) error {
+		return t.x.eachRecord(h, batch, got.AcquiredRecords[0].FirstOffset, func(offset int64, r record.Record) error {
 			if len(attempts) == 0 {
 				return errFull
 			}
@@ -153,7 +157,7 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 			if !locked {
 				return nil
 			}
-			err := t.jobs.add(job{shown(t.name, by.Partition, offset, r), attempt, receipt{by, offset}.String()})
+			err := t.add(receipt{by, offset}, attempt, r)
 			if err == nil {
 				delete(attempts, offset)
 			}
@@ -169,6 +173,24 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 		rest.kind = share.Release
 	}
 	return cmp.Or(err, rest.acknowledge(by, slices.Sorted(maps.Keys(attempts))))
+}
+
+// add adds a job to the answer, or returns errFull. While the schema registry is unavailable, the job is delivered
+// undecoded, because releasing it and trying again would use up its attempts.
+func (t *taking) add(lock receipt, attempt int16, r record.Record) error {
+	item, err := t.x.show(t.schemas, t.name, lock.Holder.Partition, lock.Offset, r)
+	if err != nil {
+		return err
+	}
+	line := marshal(job{item, attempt, lock.String()})
+	if t.jobs.count == t.most || t.jobs.count > 0 && len(t.jobs.text)+len(line) > maxBody {
+		return errFull
+	}
+	if err := t.x.work.add(t.x.ctx, len(line)); err != nil {
+		return err
+	}
+	t.jobs.add(line)
+	return nil
 }
 
 // prepareGroup joins the group and leaves it, so that the coordinator initializes the group's state in the

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -30,6 +31,8 @@ type writing struct {
 	topic    topic
 	outcomes []outcome // of each record
 	failed   bool
+	// batchMemory is the memory of the batches and of their copies in Produce requests, in bytes.
+	batchMemory int
 }
 
 // write writes records to the topic in the path. The error is that of the whole request. The outcomes are nil if the
@@ -38,7 +41,10 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 	if len(in.records) == 0 {
 		return nil, Refuse(http.StatusUnprocessableEntity, "the body has no records")
 	}
-	x.memory.set(in.size)
+	hash, err := partitioner.Parse(x.query.Get("partitioner"))
+	if err != nil {
+		return nil, malformed("%.300v", err)
+	}
 	highest, now := anyPartition, x.g.cfg.Clock.Now()
 	for _, r := range in.records {
 		highest = max(highest, r.Partition)
@@ -51,7 +57,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 		return nil, err
 	}
 	w := &writing{x: x, topic: t, outcomes: make([]outcome, len(in.records))}
-	assign(in.records, len(t.Partitions), w.ledPartition())
+	assign(in.records, hash, len(t.Partitions), w.ledPartition())
 	for i, r := range in.records {
 		w.outcomes[i] = outcome{Partition: r.Partition, refusal: notSent}
 	}
@@ -60,6 +66,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 		return nil, err
 	}
 	in.records = nil // The batches have copies.
+	x.work.set(w.batchMemory + len(w.outcomes)*recordCost)
 	deadline := time.Now().Add(writeTimeout)
 	for i := 0; i < len(rounds) && !w.failed; i++ {
 		w.send(rounds[i], deadline)
@@ -87,6 +94,10 @@ func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 	limit := rules.MaxBatchBytes(w.topic.Topic)
 	rounds := split(records, limit)
 	for _, b := range slices.Concat(rounds...) {
+		w.batchMemory += 2 * b.size
+		if err := w.x.work.add(w.x.ctx, 2*b.size); err != nil {
+			return nil, err
+		}
 		if err := b.build(records); err != nil {
 			return nil, err
 		}

@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"context"
 	"slices"
 	"testing"
 	"time"
@@ -77,30 +76,5 @@ func TestAJSONKeyHasOneSpelling(t *testing.T) {
 		if got := string(jsonKey([]byte(given))); got != want {
 			t.Errorf("%s becomes %s", given, got)
 		}
-	}
-}
-
-func TestOneClientLeavesMemoryToOthers(t *testing.T) {
-	r := newBudget()
-	ended, cancel := context.WithCancel(t.Context())
-	cancel()
-	first, second, other := r.enter("a"), r.enter("a"), r.enter("b")
-	for i, c := range []struct {
-		by   *reservation
-		size int
-		want error
-	}{
-		{&first, budgetBytes, nil}, {&second, pageBytes, errBudgetExhausted}, {&second, freeBytes, nil},
-		{&other, maxBody, nil}, {&other, maxBody + 1, errBudgetExhausted},
-	} {
-		if err := c.by.need(ended, c.size); err != c.want {
-			t.Errorf("step %d: %v", i, err)
-		}
-	}
-	first.leave()
-	second.leave()
-	other.leave()
-	if r.all.InUse() != 0 || len(r.clients) != 0 {
-		t.Errorf("%d bytes and %d clients are left", r.all.InUse(), len(r.clients))
 	}
 }

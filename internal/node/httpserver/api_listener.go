@@ -29,6 +29,8 @@ type APIConfig struct {
 	Identities Identities
 	Audit      *auth.Audit
 	Hosts      []string
+	// Origins lists the origins of the web pages that may use the API from other sites.
+	Origins []string
 	// Open admits unauthenticated clients as auth.Anonymous.
 	Open bool
 	// Refuses returns the authentication methods that this API rejects.
@@ -82,7 +84,7 @@ func (v *Visitor) principal() auth.Principal {
 
 // admit authenticates a request. It returns the sender, and the ACLs in force.
 func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
-	if d.origins.Check(r) != nil {
+	if d.origins.Check(r) != nil && !d.trustsOrigin(r) {
 		return nil, nil, &refusal{http.StatusForbidden, "cross-origin requests may not change anything through " + d.title}
 	}
 	policy, err := d.Policy(r.Context(), r.Header.Get("Authorization") != "")
@@ -124,7 +126,7 @@ func (d *apiListener) identify(v *Visitor, r *http.Request) error {
 		return err
 	case !d.Open:
 		return errUnauthenticated
-	case fromPage(r) && !d.guard.knowsHost(r.Host): // see guard.rebindingRisk
+	case fromPage(r) && !d.guard.knowsHost(r.Host) && !d.trustsOrigin(r): // see guard.rebindingRisk
 		return errHost
 	}
 	return nil

@@ -18,7 +18,7 @@ type gatewayHandler struct {
 
 // StartGateway serves records and jobs until Close.
 func StartGateway(cfg APIConfig, g *gateway.Gateway) (*Server, error) {
-	d, err := listenAPI(cfg, config.HTTPPort, "HTTP gateway", config.HTTPConnections)
+	d, err := listenAPI(cfg, config.HTTPPort, "HTTP gateway", g.MaxConnections())
 	if err != nil {
 		return nil, err
 	}
@@ -40,8 +40,11 @@ func (h *gatewayHandler) follow(c net.Conn, state http.ConnState) {
 
 // ServeHTTP implements http.Handler.
 func (h *gatewayHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h.ln.Open() > config.HTTPConnections/2 { // Idle connections must not keep new clients out.
+	if h.ln.Open() > h.gateway.MaxConnections()/2 { // Idle connections must not keep new clients out.
 		w.Header().Set("Connection", "close")
+	}
+	if h.serveCORS(w, r) {
+		return
 	}
 	conn, _ := h.conns.Load(connOf(r))
 	h.gateway.Serve(w, r, conn.(*gateway.Conn), func() (gateway.Client, error) {

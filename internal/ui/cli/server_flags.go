@@ -31,7 +31,7 @@ var serverSections = []helpSection{
 	{"Node and Cluster", "node-id data-dir rack peers raft-addr advertised-raft-addr election-timeout heartbeat-interval"},
 	{"Listeners", "kafka-addr advertised-kafka-addr one-address admin-addr schema-registry-addr http-addr"},
 	{"TLS, Authentication and Authorization", "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file " +
-		"console-access metrics-access metrics-token-file schema-registry-access http-access trust-local"},
+		"console-access metrics-access metrics-token-file schema-registry-access http-access http-cors-origins trust-local"},
 	{"Topic Defaults and Broker Configs", "auto-create-topics num-partitions replication-factor kafka-config kafka-env"},
 	{"Tiered Storage, Backups and Cluster Links", "remote-url restore restore-from take-over links-dir"},
 	{"Logging", "log-level log-format audit-log"},

@@ -1,0 +1,187 @@
+package gateway
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"sync"
+
+	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/storage/notation"
+)
+
+// Every request looks its schemas and their imports up in the registry, with the client's identity, so that the
+// registry enforces the ACLs. Only the work of parsing is shared between requests.
+
+// askRegistry sends a request whose response has the fields of a schema version.
+func (x *exchange) askRegistry(req registry.Request) (*catalog.Version, error) {
+	const copies = 2 // the response, and the decoded version
+	if err := x.work.ensure(x.ctx, copies*max(len(req.Body), schema.MaxText/4)); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(x.ctx, retryTimeout)
+	defer cancel()
+	status, body, err := x.g.cfg.Registry(ctx, x.conn.who, req)
+	if err != nil {
+		return nil, err
+	}
+	if status != http.StatusOK {
+		return nil, fromRegistry(status, body)
+	}
+	if err := x.work.add(x.ctx, copies*len(body)); err != nil {
+		return nil, err
+	}
+	v := new(catalog.Version)
+	return v, json.Unmarshal(body, v)
+}
+
+// fromRegistry translates an error response of the registry.
+func fromRegistry(status int, body []byte) error {
+	var said registry.Refusal
+	_ = json.Unmarshal(body, &said) // The registry's errors all have this form.
+	code := codeBadSchema
+	switch {
+	case status == http.StatusForbidden:
+		code = codeForbidden
+	case status == http.StatusNotFound:
+		code = codeNoSchema
+	case status >= http.StatusInternalServerError:
+		code = http.StatusServiceUnavailable
+	}
+	return Refuse(code, "schema registry: %.2000s", said.Message)
+}
+
+func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
+
+// versionByID looks up a schema id. The subject selects the schema context.
+func (x *exchange) versionByID(id int32, subject string) (*catalog.Version, error) {
+	return x.askRegistry(registry.Request{Method: "GET", Path: fmt.Sprint("/schemas/ids/", id), Query: "subject=" + url.QueryEscape(subject)})
+}
+
+// versionByGUID looks up a schema's GUID.
+func (x *exchange) versionByGUID(guid, subject string) (*catalog.Version, error) {
+	v, err := x.askRegistry(registry.Request{Method: "GET", Path: "/schemas/guids/" + guid})
+	if err != nil || len(v.References) == 0 {
+		return v, err
+	}
+	// Only a lookup by id tells in which context the references are.
+	v, err = x.versionByID(v.ID, subject)
+	if err == nil && v.GUID != guid {
+		return nil, Refuse(codeNoSchema, "the schema %s has references, and is not in the context of the subject %s", guid, subject)
+	}
+	return v, err
+}
+
+// parseSchema returns the schema of a version. The request is charged for it even if it is cached, because the cache
+// may drop it while the request runs.
+func (x *exchange) parseSchema(v *catalog.Version) (*schema.Schema, error) {
+	var lookupErr error
+	imports, err := catalog.Imports(v, func(subject string, version int32) (found *catalog.Version, _ error) {
+		path := fmt.Sprint(subjectPath(subject), "/versions/", version)
+		found, lookupErr = x.askRegistry(registry.Request{Method: "GET", Path: path, Query: "deleted=true"})
+		return found, lookupErr
+	})
+	if lookupErr != nil {
+		return nil, lookupErr
+	}
+	if err != nil {
+		return nil, unusableSchema(v, err)
+	}
+	size := int(schema.Memory(v.Type(), v.Text, imports...))
+	if err := x.work.add(x.ctx, size); err != nil {
+		return nil, err
+	}
+	key := schemaKey(v, imports)
+	if parsed := x.g.schemas.get(key); parsed != nil {
+		return parsed, nil
+	}
+	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
+	if err != nil {
+		return nil, unusableSchema(v, err)
+	}
+	x.g.schemas.put(key, parsed, size)
+	return parsed, nil
+}
+
+func unusableSchema(v *catalog.Version, why error) error {
+	return Refuse(codeBadSchema, "the schema %d can't be used: %.1000v", v.ID, why)
+}
+
+// schemaKey returns a hash of everything that a parsed schema depends on.
+func schemaKey(v *catalog.Version, imports []schema.Import) string {
+	hash := sha256.New()
+	for _, part := range append([]schema.Import{{Name: string(v.Type()), Text: v.Text}}, imports...) {
+		fmt.Fprintf(hash, "%q %d %s", part.Name, len(part.Text), part.Text)
+	}
+	return string(hash.Sum(nil))
+}
+
+// schemaCache holds parsed schemas by their schemaKey. It is emptied as a whole when it is full.
+type schemaCache struct {
+	limit int // in bytes
+
+	mu     sync.Mutex
+	parsed map[string]*schema.Schema
+	bytes  int
+}
+
+func (c *schemaCache) get(key string) *schema.Schema {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.parsed[key]
+}
+
+func (c *schemaCache) put(key string, s *schema.Schema, size int) {
+	const overhead = 16 << 10 // schema.Memory leaves out the fixed costs of a parser.
+	size += overhead
+	if size > c.limit {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.parsed == nil || c.bytes+size > c.limit {
+		c.parsed = map[string]*schema.Schema{}
+		c.bytes = 0
+	}
+	c.parsed[key] = s
+	c.bytes += size
+}
+
+// convert encodes or decodes a value within the memory budget. invalid is the error of the conversion itself. The
+// capacity of the result stays reserved.
+func (x *exchange) convert(value []byte, by func([]byte) ([]byte, error)) (out []byte, invalid, err error) {
+	if x.ctx.Err() != nil {
+		return nil, nil, errStopping
+	}
+	if err := x.work.ensure(x.ctx, schema.ValueMemory(value)); err != nil {
+		return nil, nil, err
+	}
+	out, err = x.work.measure(x.ctx, func() (converted []byte) {
+		converted, invalid = by(value)
+		return converted
+	})
+	return out, invalid, err
+}
+
+// part is the key or the value of records.
+type part string
+
+const (
+	keyPart   part = "key"
+	valuePart part = "value"
+)
+
+func (p part) of(m *notation.Message) *[]byte {
+	if p == keyPart {
+		return &m.Key
+	}
+	return &m.Value
+}
+
+// subject returns the subject that serializers use by default.
+func (p part) subject(topic string) string { return topic + "-" + string(p) }

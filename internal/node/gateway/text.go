@@ -1,0 +1,65 @@
+package gateway
+
+import (
+	"bytes"
+	"mime"
+	"net/http"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
+)
+
+// text reads a body of lines or JSON, and returns it in UTF-8 and without a byte order mark. As in chronik produce, the
+// bytes are converted only if they have a mark or a declared charset, because lines may be binary.
+func (x *exchange) text() ([]byte, error) {
+	body, err := x.body()
+	if err != nil {
+		return nil, err
+	}
+	_, params, _ := mime.ParseMediaType(x.r.Header.Get("Content-Type"))
+	name, err := charsetOf(body, strings.ToLower(params["charset"]))
+	if err != nil || name == "" {
+		return bytes.TrimPrefix(body, utf8Mark), err
+	}
+	if err := x.work.add(x.ctx, readerBytes); err != nil {
+		return nil, err
+	}
+	defer x.work.reuse(readerBytes + cap(body))
+	return x.readGrowing(charset.NewReader(bytes.NewReader(body), name, nil), &x.work)
+}
+
+var utf8Mark = []byte("\ufeff")
+
+// charsetOf returns the encoding with which a text must be read, or "" if its bytes stay as they are.
+func charsetOf(body []byte, declared string) (string, error) {
+	firstLine, _, _ := bytes.Cut(body, []byte("\n"))
+	likeUTF8 := slices.Contains([]string{"", "utf-8", "utf8", "us-ascii", "ascii"}, declared)
+	switch {
+	case declared == "binary", bytes.HasPrefix(body, utf8Mark):
+		return "", nil
+	case bytes.HasPrefix(body, []byte("\xff\xfe\x00\x00")), bytes.HasPrefix(body, []byte("\x00\x00\xfe\xff")), strings.HasPrefix(declared, "utf-32"):
+		return "", Refuse(http.StatusUnsupportedMediaType, "UTF-32 is not supported: send UTF-8")
+	case bytes.HasPrefix(body, []byte("\xff\xfe")), bytes.HasPrefix(body, []byte("\xfe\xff")):
+		return charset.UTF8, nil // This reader follows the mark, and rejects incomplete characters.
+	case declared == "utf-16" && bytes.IndexByte(body, 0)%2 == 0:
+		return "utf-16be", nil
+	case !likeUTF8 && charset.Known(declared):
+		return declared, nil
+	case charset.LooksLikeUTF16(firstLine):
+		return "", malformed("the body looks like UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
+			"Content-Type, or charset=binary to keep its bytes")
+	case !likeUTF8 && !utf8.Valid(body):
+		return "", Refuse(http.StatusUnsupportedMediaType, "the charset %.40q is unknown: send UTF-8", declared)
+	}
+	return "", nil
+}
+
+// lineEnd returns the separator of a body's lines. A carriage return alone ends lines only in a text without newlines.
+func lineEnd(body []byte) []byte {
+	if bytes.IndexByte(body, '\n') < 0 && utf8.Valid(body) {
+		return []byte("\r")
+	}
+	return []byte("\n")
+}
