@@ -160,13 +160,15 @@ func (s *Schema) Resolved() string {
 func (s *Schema) Describes(record string) bool { return s.format.describes(record) }
 
 // Encode is the reverse of Decode. It returns the value in a frame with the schema's id.
-func (s *Schema) Encode(id uint32, json []byte) ([]byte, error) {
+func (s *Schema) Encode(id uint32, json []byte) (_ []byte, err error) {
+	defer refusePanic(&err)
 	return encodeFramed(id, json, s.format.encode)
 }
 
 // EncodeStandard is like Encode, but reads an Avro value in the JSON encoding of Avro's specification. There, bytes and
 // decimals are strings with one character for each byte.
-func (s *Schema) EncodeStandard(id uint32, json []byte) ([]byte, error) {
+func (s *Schema) EncodeStandard(id uint32, json []byte) (_ []byte, err error) {
+	defer refusePanic(&err)
 	if t, ok := s.format.(*avroType); ok {
 		return encodeFramed(id, json, t.encodeStandard)
 	}
@@ -181,8 +183,7 @@ func ValueMemory(value []byte) int {
 	return 100 * len(value)
 }
 
-func encodeFramed(id uint32, json []byte, encode func(b, json []byte) ([]byte, error)) (_ []byte, err error) {
-	defer refusePanic(&err)
+func encodeFramed(id uint32, json []byte, encode func(b, json []byte) ([]byte, error)) ([]byte, error) {
 	if len(json) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not encoded", maxValue)
 	}

@@ -26,7 +26,8 @@ const (
 	nameTheCharset = "name its encoding in the Content-Type, such as charset=iso-8859-1"
 )
 
-var errLargeBody = Refuse(http.StatusRequestEntityTooLarge, "the body exceeds %d MiB, before or after decompression and conversion to UTF-8: send several requests", maxBody>>20)
+var errLargeBody = Refuse(http.StatusRequestEntityTooLarge,
+	"the body exceeds %d MiB, before or after decompression and conversion to UTF-8: send several requests", maxBody>>20)
 
 // body reads the whole body. The result is never nil, and is charged to the request's work memory.
 func (x *exchange) body() ([]byte, error) {

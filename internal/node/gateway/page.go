@@ -1,8 +1,8 @@
 package gateway
 
 import (
-	"bytes"
 	"errors"
+	"slices"
 )
 
 // pageBytes limits the JSON size of the records in one response. A single record may exceed it.
@@ -19,15 +19,18 @@ type page struct {
 	open    int // the bytes of the items in the unfinished object
 }
 
-// add adds a line of JSON to the list.
-func (p *page) add(line []byte) {
+// add adds an item to the list.
+func (p *page) add(it item) {
+	if it.large != nil {
+		p.text = slices.Grow(p.text, it.size+freeBytes) // The extra room saves finish a copy.
+	}
 	if p.open == 0 {
 		p.text = append(p.text, p.opening...)
 	} else {
 		p.text = append(p.text, ',')
 	}
-	p.text = append(p.text, bytes.TrimSuffix(line, []byte("\n"))...)
-	p.open += len(line)
+	p.text = it.appendTo(p.text)
+	p.open += it.size + len(",")
 	p.count++
 }
 

@@ -105,8 +105,8 @@ func (r *reader) pageLimit() int { return min(max(r.x.transfer.pool.spare(), fre
 
 // add adds a record to a page of up to limit bytes, or returns errFull. The cursor must still be before the record.
 func (r *reader) add(out *page, limit int, rec shown) error {
-	line := marshal(rec)
-	size := len(out.text) + len(line)
+	it := newItem(rec, rec.large)
+	size := len(out.text) + it.size
 	if out.count > 0 && size > limit {
 		return errFull
 	}
@@ -116,10 +116,10 @@ func (r *reader) add(out *page, limit int, rec shown) error {
 		}
 		return errFull
 	}
-	if r.events && out.open > 0 && out.open+len(line) > eventRoom(len(r.cursor.positions)) {
+	if r.events && out.open > 0 && out.open+it.size > eventRoom(len(r.cursor.positions)) {
 		r.finish(out)
 	}
-	out.add(line)
+	out.add(it)
 	return nil
 }
 
@@ -201,14 +201,14 @@ func (r *reader) collect(out *page, fetched []kmsg.FetchResponseTopicPartition) 
 			if out.count == r.most || schemas != nil && len(schemas.known) >= maxLookups {
 				return errFull
 			}
-			item, err := x.show(schemas, r.name, p.index, offset, rec)
+			s, err := x.show(schemas, r.name, p.index, offset, rec)
 			if err != nil {
 				return err
 			}
 			if schemas != nil && schemas.outage != nil {
 				return schemas.outage
 			}
-			return r.add(out, limit, item)
+			return r.add(out, limit, s)
 		})
 		if first < 0 && out.count > 0 {
 			first = i

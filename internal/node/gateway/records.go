@@ -3,7 +3,6 @@ package gateway
 import (
 	"fmt"
 	"time"
-	"unicode/utf8"
 
 	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -78,9 +77,10 @@ type shown struct {
 	// KeyError and ValueError say why a part that names a schema was not decoded.
 	KeyError   string `json:"key_error,omitempty"`
 	ValueError string `json:"value_error,omitempty"`
+	large      []byte // the value, if Record has only its standIn
 }
 
-// show prepares a record for marshal, and reserves the memory for that. The result is valid as long as r. d may be nil.
+// show prepares a record for newItem, and reserves the memory for that. The result is valid as long as r. d may be nil.
 func (x *exchange) show(d *decoder, topic string, index int32, offset int64, r record.Record) (s shown, err error) {
 	headers := 0
 	for _, h := range r.Headers {
@@ -101,30 +101,13 @@ func (x *exchange) show(d *decoder, topic string, index int32, offset int64, r r
 			return s, err
 		}
 	}
-	if err := x.work.ensure(x.ctx, headers+jsonMemory(m.Key)+jsonMemory(m.Value)); err != nil {
+	if len(m.Value) > largeValue {
+		s.large = m.Value
+		m.Value = standIn(m.Value)
+	}
+	if err := x.work.ensure(x.ctx, headers+len(s.large)+jsonMemory(m.Key)+jsonMemory(m.Value)); err != nil {
 		return s, err
 	}
 	s.Record = notation.NewRecord(&m)
 	return s, nil
-}
-
-// jsonMemory estimates the memory for turning bytes into JSON: a string with them, and three copies of the result.
-func jsonMemory(b []byte) int {
-	const copies, longestEscape = 3, len(`\u0000`)
-	if len(b) <= freeBytes { // Assuming the worst saves reading the bytes.
-		return len(b) + copies*longestEscape*len(b)
-	}
-	if !utf8.Valid(b) {
-		return copies * len(b) * 4 / 3
-	}
-	size := len(b)
-	for _, c := range b {
-		switch {
-		case c == '"', c == '\\', c == '\n', c == '\r', c == '\t':
-			size++
-		case c < ' ':
-			size += longestEscape - 1
-		}
-	}
-	return len(b) + copies*size
 }

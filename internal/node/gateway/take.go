@@ -178,18 +178,18 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 // add adds a job to the answer, or returns errFull. While the schema registry is unavailable, the job is delivered
 // undecoded, because releasing it and trying again would use up its attempts.
 func (t *taking) add(lock receipt, attempt int16, r record.Record) error {
-	item, err := t.x.show(t.schemas, t.name, lock.Holder.Partition, lock.Offset, r)
+	s, err := t.x.show(t.schemas, t.name, lock.Holder.Partition, lock.Offset, r)
 	if err != nil {
 		return err
 	}
-	line := marshal(job{item, attempt, lock.String()})
-	if t.jobs.count == t.most || t.jobs.count > 0 && len(t.jobs.text)+len(line) > maxBody {
+	it := newItem(job{s, attempt, lock.String()}, s.large)
+	if t.jobs.count == t.most || t.jobs.count > 0 && len(t.jobs.text)+it.size > maxBody {
 		return errFull
 	}
-	if err := t.x.work.add(t.x.ctx, len(line)); err != nil {
+	if err := t.x.work.add(t.x.ctx, it.size); err != nil {
 		return err
 	}
-	t.jobs.add(line)
+	t.jobs.add(it)
 	return nil
 }
 
