@@ -144,6 +144,7 @@ var folders = []folder{
 	}},
 	{"ui", map[string][]string{
 		"search":      nil,
+		"serde":       nil,
 		"profile":     nil,
 		"pod":         nil,
 		"dataloss":    nil,
@@ -152,8 +153,8 @@ var folders = []folder{
 		"clusterfile": {"client", "dataloss"},
 		"kafkaenv":    nil,
 		"kafkatools":  {"client"},
-		"console":     {"client", "search"},
-		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search"},
+		"console":     {"client", "search", "serde"},
+		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search", "serde"},
 	}},
 }
 

@@ -197,6 +197,8 @@ type Node struct {
 	TrustLocal bool
 	// ConsoleAccess names the clients that may use the console. ConsoleFor resolves an empty value.
 	ConsoleAccess string
+	// ClusterName is the label that the console shows for the cluster. It may be empty.
+	ClusterName string
 	// DataDir is the directory that holds the node's data.
 	DataDir string
 	// Rack is the node's rack or zone, over which replicas are spread. It may be empty.

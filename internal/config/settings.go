@@ -95,6 +95,8 @@ func clusterSettings() []setting {
 		word("console-access", "who", "who may use the web console on --admin-addr: everyone, users (authenticated) "+
 			"or off; defaults to everyone if --admin-addr is local-only and a --kafka-addr has neither TLS nor "+
 			"authentication, and otherwise to users", func(n *Node) *string { return &n.ConsoleAccess }),
+		text("cluster-name", "name", "the name that the web console shows for the cluster, such as production; give every node the same one",
+			func(n *Node) *string { return &n.ClusterName }),
 		text("schema-registry-addr", "host:port",
 			"the HTTP listen address of the schema registry, such as localhost:8081; disabled by default",
 			func(n *Node) *string { return &n.Registry.Addr }),

@@ -86,6 +86,9 @@ type consoleData struct {
 	history history.Recorder
 }
 
+// ClusterName returns the value of --cluster-name.
+func (f *consoleData) ClusterName() string { return f.of.cfg.ClusterName }
+
 // ClientAddr returns the address that the node advertises on its first listener.
 func (f *consoleData) ClientAddr() string {
 	n := f.of

@@ -19,7 +19,8 @@ func everyPage(name string) []string {
 	pages := strings.Fields(`/ /topics /topic?name=NAME /topic/partitions?name=NAME /topic/groups?name=NAME /topic/settings?name=NAME /record?name=NAME&partition=0&offset=0
 		/topic/delete?name=NAME /topic/grow?name=NAME&partitions=50 /groups /group?name=NAME /group/offsets?name=NAME&to=end /nodes /node/drain?node=1 /moves /access
 		/access/mode?mode=trial /quotas /quota?user=ann /transactions?all=1 /settings /setting?of=brokers&config=log.retention.ms /nothing
-		/find?q=NAME /topic/traffic?name=NAME /topic?name=NAME&order=oldest&find=id%3E1 /topic/replicas?name=NAME`)
+		/find?q=NAME /topic/traffic?name=NAME /topic?name=NAME&order=oldest&find=id%3E1 /topic/replicas?name=NAME /backups /links
+		/record/produce?name=NAME&partition=0&offset=0 /group/delete-offsets?name=NAME&topic=NAME /access/grant?role=producer&who=ann&topic=NAME`)
 	for i := range pages {
 		pages[i] = strings.ReplaceAll(pages[i], "NAME", name)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
@@ -27,7 +28,7 @@ func wanted() bool { return os.Getenv("CHRONIK_CONSOLE") != "" }
 // nodes starts a cluster in this process. Its nodes keep their data in memory.
 func nodes(t *testing.T, n int) []*node.Node {
 	t.Helper()
-	return nodetest.Start(t, n, func(n *node.Node) node.Console { return console.New(n) })
+	return nodetest.Start(t, n, func(n *node.Node) node.Console { return console.New(n) }, func(c *config.Node) { c.ClusterName = "production" })
 }
 
 func client(t *testing.T, n *node.Node) *kgo.Client {
@@ -191,13 +192,13 @@ func TestPictures(t *testing.T) {
 		p.until(t, `document.querySelectorAll("#records tr").length > 10`)
 		p.eval(t, `document.querySelectorAll("#records details")[2].open = true`)
 		name := map[bool]string{false: "console-light.png", true: "console-dark.png"}[dark]
-		p.picture(t, filepath.Join(dir, name), 1280, 744)
+		p.picture(t, filepath.Join(dir, name), 1280, 774)
 	}
 	anHour(t, all)
 	for name, dark := range map[string]bool{"console-graphs-light.png": false, "console-graphs-dark.png": true} {
 		p := b.tab(t, 1280, dark, true)
 		p.open(t, "http://"+all[0].AdminAddr())
-		p.picture(t, filepath.Join(dir, name), 1280, 540)
+		p.picture(t, filepath.Join(dir, name), 1280, 570)
 	}
 }
 

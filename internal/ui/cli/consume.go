@@ -42,6 +42,7 @@ type consuming struct {
 	null       bool
 	layout     format // nil without --format
 	schemas    decoding
+	formats    deserializers
 	// uncommitted has, for each partition with an offset to commit, the last printed record or a transaction marker
 	// after it. The client's rebalance callbacks change the map only during polls.
 	uncommitted map[record.TopicPartition]*kgo.Record
@@ -96,6 +97,7 @@ func consumeCommand() *cobra.Command {
 	f.StringVarP(&c.format, "format", "f", "", `print each record with this kcat format string, for example '%k %v\n'`)
 	f.BoolVarP(&c.null, "null", "Z", false, "print NULL instead of an empty string for a null key or value")
 	c.schemas.flags(cmd, c.options)
+	c.formats.flags(f)
 	_ = cmd.RegisterFlagCompletionFunc("isolation", cobra.FixedCompletions([]string{"all", "committed"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -452,9 +454,7 @@ func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
 	if r.c.untilEnd {
 		r.next[tp] = rec.Offset + 1
 	}
-	if r.c.schemas.on {
-		r.c.schemas.decode(ctx, r.s, rec)
-	}
+	r.decode(ctx, rec)
 	if !r.wants(ctx, rec) {
 		return nil
 	}

@@ -67,8 +67,9 @@ func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
 	}
 	if !r.c.schemas.on {
 		rec = new(*rec)
-		r.c.schemas.decode(ctx, r.s, rec)
+		r.decodeBySchema(ctx, rec)
 	}
+	r.c.formats.observe(rec)
 	return r.c.wanted.Match(rec)
 }
 
@@ -80,6 +81,7 @@ func (r *reader) explainSearch() {
 	for _, text := range append([]string{r.c.wanted.Reading()}, r.c.wanted.Doubts()...) {
 		r.s.note("--where: " + text)
 	}
+	r.c.formats.suggest(r.s)
 	if r.c.group != "" {
 		r.s.note("the group also commits past the records that --where filters out")
 	}

@@ -18,7 +18,7 @@ import (
 func groupCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "group", Short: "Manage consumer, share and streams groups and their offsets"}, o)
-	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o))
+	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o), groupDeleteOffsets(o))
 	return cmd
 }
 

@@ -28,7 +28,7 @@ type serverFlags struct {
 
 // serverSections group the server's flags in --help.
 var serverSections = []helpSection{
-	{"Node and Cluster", "node-id data-dir rack peers raft-addr advertised-raft-addr election-timeout heartbeat-interval"},
+	{"Node and Cluster", "node-id cluster-name data-dir rack peers raft-addr advertised-raft-addr election-timeout heartbeat-interval"},
 	{"Listeners", "kafka-addr advertised-kafka-addr one-address admin-addr schema-registry-addr http-addr"},
 	{"TLS, Authentication and Authorization", "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file " +
 		"console-access metrics-access metrics-token-file schema-registry-access http-access http-cors-origins trust-local"},

@@ -103,6 +103,13 @@ func BucketProblems(u adminapi.BucketUsage) []string {
 // complete backup may be as old as two backup intervals plus lateBackup.
 const lateUploads, lateBackup = 15 * time.Minute, time.Hour
 
+// Findings returns what an operator should know about object storage and backups.
+func (b *Bucket) Findings() []Finding {
+	j := &checker{}
+	b.check(j)
+	return j.found
+}
+
 // check adds the findings about object storage. The receiver may be nil.
 func (b *Bucket) check(j *checker) {
 	if b == nil {

@@ -43,7 +43,7 @@ func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tai
 		n := len(r.Key) + len(r.Value)
 		searched, size, t.at = searched+1, size+int64(n), min(t.at, -r.Timestamp.UnixMilli())
 		if r = q.decoded(r); q.Match == nil || q.Match(r) {
-			c := ClipRecord(r, n, q.Clip)
+			c := q.clip(r, n)
 			c.at = t.at
 			found, t.kept = append(found, c), t.kept+1
 		}

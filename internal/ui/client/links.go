@@ -18,13 +18,14 @@ import (
 // Link is the state of a link.
 type Link struct{ adminapi.LinkStatus }
 
-var errNoLinks = errors.New("the cluster reports no link information: connect to the Chronik cluster that has the " +
+// ErrNoLinks is returned if the cluster's response has no information about links.
+var ErrNoLinks = errors.New("the cluster reports no link information: connect to the Chronik cluster that has the " +
 	"mirror topics, as a user who may describe it")
 
 // DescribeLinks describes the named link with its partitions. An empty name describes all links, without partitions.
 func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error) {
 	query := adminapi.LinkQuery{Name: name}
-	links, err := describeTagged[[]Link](ctx, s, adminapi.LinksTag, query, errNoLinks)
+	links, err := describeTagged[[]Link](ctx, s, adminapi.LinksTag, query, ErrNoLinks)
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error
 
 // ExecuteLinkCommand has the cluster check or execute a command.
 func (s *Cluster) ExecuteLinkCommand(ctx context.Context, cmd adminapi.LinkCommand) (*adminapi.LinkResult, error) {
-	result, err := executeTagged[adminapi.LinkResult](ctx, s, adminapi.LinksTag, cmd, errNoLinks)
+	result, err := executeTagged[adminapi.LinkResult](ctx, s, adminapi.LinksTag, cmd, ErrNoLinks)
 	if err == nil && result.Error != "" {
 		err = errors.New(result.Error)
 	}

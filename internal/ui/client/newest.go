@@ -45,6 +45,9 @@ type Newest struct {
 	Bytes  int64
 	// Clip is how many bytes of a key, a value and headers are kept; 0 keeps all.
 	Clip int
+	// Summarize, which may be nil, computes Clipped.Summary from a decoded record before it is truncated. It is called
+	// by several goroutines, and its result must not refer to the record's bytes.
+	Summarize func(*kgo.Record) any
 }
 
 // Found is the result of a search: the matching records, newest first, and how far the search got.
@@ -69,6 +72,8 @@ type Clipped struct {
 	Size int
 	// Cut means that the value is truncated. Partial means that the value, the key or the headers are truncated.
 	Cut, Partial bool
+	// Summary is the result of Newest.Summarize.
+	Summary any
 	// at is the sort key: the record's timestamp, or that of a later record in the partition if that is lower. Sorting
 	// by it therefore preserves the offset order of each partition.
 	at int64
@@ -278,7 +283,7 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 			n := len(r.Key) + len(r.Value)
 			size += int64(n)
 			if r = q.decoded(r); q.Match == nil || q.Match(r) {
-				found = append(found, ClipRecord(r, n, q.Clip))
+				found = append(found, q.clip(r, n))
 				// One more than a page is kept, because the next page begins with it.
 				found = found[max(len(found)-1-q.Most, 0):]
 			}
@@ -300,6 +305,15 @@ func (s *Cluster) window(ctx context.Context, q Newest, id kadm.TopicID, t *tail
 		t.window = max(min(t.window, most/max(size/searched, 1)), 1)
 	}
 	return found, searched, size, nil
+}
+
+// clip returns what a search keeps of a matching record.
+func (q *Newest) clip(r *kgo.Record, size int) Clipped {
+	c := ClipRecord(r, size, q.Clip)
+	if q.Summarize != nil {
+		c.Summary = q.Summarize(r)
+	}
+	return c
 }
 
 // ClipRecord copies a record with the beginnings of its key, value and headers, so that the batch

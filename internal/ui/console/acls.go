@@ -15,6 +15,17 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
+const trialNote = "ACLs are in trial mode, so denials are only logged."
+
+// typedResource reads the name of a resource as users type it, with a * at the end of a prefix.
+func typedResource(kind auth.ResourceType, name string) auth.Resource {
+	name = strings.TrimSpace(name)
+	if prefix, ok := strings.CutSuffix(name, "*"); ok && prefix != "" {
+		return auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}
+	}
+	return auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}
+}
+
 // aclOf reads an ACL from a form. In a form without a pattern, a name that ends in * is a prefix pattern.
 func aclOf(r *request) (auth.ACL, error) {
 	a := auth.ACL{Principal: auth.Principal(r.FormValue("who")), Host: cmp.Or(r.FormValue("host"), auth.Wildcard), Permission: auth.Allow,
@@ -26,10 +37,8 @@ func aclOf(r *request) (auth.ACL, error) {
 	case auth.Prefixed.String():
 		a.Resource.Pattern = auth.Prefixed
 	case "": // a user has typed the names
-		a.Principal, a.Resource.Name = client.Principal(strings.TrimSpace(string(a.Principal))), strings.TrimSpace(a.Resource.Name)
-		if prefix, ok := strings.CutSuffix(a.Resource.Name, "*"); ok && prefix != "" {
-			a.Resource.Name, a.Resource.Pattern = prefix, auth.Prefixed
-		}
+		a.Principal = client.Principal(strings.TrimSpace(string(a.Principal)))
+		a.Resource = typedResource(a.Resource.Type, a.Resource.Name)
 	}
 	if a.Resource.Type == auth.Cluster {
 		a.Resource.Name = auth.ClusterName
@@ -78,7 +87,7 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 		}
 	}
 	if values[config.AuthorizerMode] == config.AuthorizerTrial {
-		p.Notes = append(p.Notes, "ACLs are in trial mode, so denials are only logged.")
+		p.Notes = append(p.Notes, trialNote)
 	}
 	p.Fields = [][2]string{{"who", string(a.Principal)}, {"permission", a.Permission.String()}, {"op", a.Operation.String()},
 		{"kind", a.Resource.Type.String()}, {"name", a.Resource.Name}, {"pattern", a.Resource.Pattern.String()},

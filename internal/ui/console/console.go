@@ -45,6 +45,8 @@ import (
 type Node interface {
 	ID() int32
 	ClusterID() string
+	// ClusterName is the name that the operator has given the cluster. It may be empty.
+	ClusterName() string
 	// Clock is the node's trusted clock.
 	Clock() clock.Clock
 	// ConsoleBrokers is the address of this node in the form that the cluster's metadata have for
@@ -288,6 +290,7 @@ func zoneOf(r *http.Request) *time.Location {
 type frame struct {
 	view
 	Version, Host, User, Cluster string
+	ClusterName                  string // empty before the login
 	Path                         string // of the page, without parameters
 	Login                        bool   // the user has logged in and may log out
 	Invite                       bool   // the user may log in
@@ -318,6 +321,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		f.User = r.visitor.Certificate
 	}
 	if r.Cluster != nil {
+		f.ClusterName = c.node.ClusterName()
 		for _, m := range menu {
 			m.Here = m.Name == v.Nav
 			f.Menu = append(f.Menu, m)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"html/template"
 	"io"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/serde"
 )
 
 // Keys and values with a schema are shown as JSON. The schema is embedded in the value, referenced in the
@@ -92,29 +94,36 @@ func (c *givenSchemas) parse(packed string, g given) (*schema.Schema, error) {
 // decoder shows the values of a topic as JSON, as far as it finds their schemas. It is safe for
 // concurrent use.
 type decoder struct {
-	r     *request
-	ctx   context.Context
-	Given given
-	only  *schema.Schema // supplied by the user; nil if the values identify their schema
-	off   bool
+	display
+	r        *request
+	ctx      context.Context
+	Given    given
+	only     *schema.Schema // supplied by the user; nil if the values identify their schema
+	off      bool           // values are not decoded by schemas
+	guessers map[client.Part]*serde.Guesser
 
 	mu      sync.Mutex
 	updated bool // the registry was read for this request
 	found   map[client.SchemaID]*catalog.Version
-	unknown string // the first schema id in a value that the registry lacks
-	failed  int    // values that do not fit their schema
-	why     error  // the error of the first such value
+	unknown string      // the first schema id in a value that the registry lacks
+	failed  int         // values that do not fit their schema
+	why     error       // the error of the first such value
+	misfit  client.Part // has not fitted its format in some record
 }
 
 // decoder returns the decoder for a request, whose schema parameter holds a user-supplied schema. API
 // clients that supply none get raw values.
 func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	d := &decoder{r: r, ctx: ctx, found: map[client.SchemaID]*catalog.Version{}}
-	packed := r.FormValue("schema")
+	d.guessers = map[client.Part]*serde.Guesser{client.KeyPart: {}, client.ValuePart: {}}
+	var err error
+	if d.display, err = displayOf(r); err != nil {
+		return nil, err
+	}
+	packed := d.Schema
 	if d.off = packed == "" && wantsJSON(r.Request); packed == "" {
 		return d, nil
 	}
-	var err error
 	if d.Given, err = unpack(packed); err != nil {
 		return nil, err
 	}
@@ -137,17 +146,39 @@ func (r *request) decoder(ctx context.Context) (*decoder, error) {
 	return d, err
 }
 
-// record replaces the key and the value of a record by their JSON, if they have a schema. A key that does
-// not match is not an error, because binary numbers look like the schema wire format.
+// record replaces the key and the value of a record by their text, if they have a chosen format or a schema. A key that
+// does not match its schema is not an error, because binary numbers look like the schema wire format.
 func (d *decoder) record(r *kgo.Record) {
-	if d.off || d.ctx.Err() != nil {
+	if d.ctx.Err() != nil {
 		return
 	}
-	if !wantsJSON(d.r.Request) {
+	if d.KeyFormat.Chosen() {
+		d.byFormat(r, client.KeyPart)
+	} else if !wantsJSON(d.r.Request) {
 		if key, err := d.part(r, client.KeyPart, nil); key != nil && err == nil {
 			r.Key = key
 		}
 	}
+	if d.ValueFormat.Chosen() {
+		d.byFormat(r, client.ValuePart)
+	} else if !d.off {
+		d.valueBySchema(r)
+	}
+	d.guessers[client.KeyPart].Observe(r.Key)
+	d.guessers[client.ValuePart].Observe(r.Value)
+}
+
+func (d *decoder) byFormat(r *kgo.Record, part client.Part) {
+	text, ok := d.format(part).Decode(*part.Of(r))
+	*part.Of(r) = text
+	if !ok {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.misfit = part
+	}
+}
+
+func (d *decoder) valueBySchema(r *kgo.Record) {
 	value, contained, err := schema.Contained(r.Value)
 	if !contained {
 		value, err = d.part(r, client.ValuePart, d.only)
@@ -210,16 +241,42 @@ func (d *decoder) remark() string {
 	switch {
 	case d.failed > 0:
 		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
-	case d.unknown != "":
+	case d.misfit != "":
+		return fmt.Sprintf("Some %ss do not fit the format %s, and are shown as they are.", d.misfit, d.format(d.misfit))
+	case d.unknown != "" && d.unknown != "0": // No schema has the id 0, but small binary numbers seem to name it.
 		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster, or which you "+
 			"may not read. Decode takes its text.", d.unknown)
 	}
 	return ""
 }
 
-// decode handles the form in which a user supplies a schema. It redirects to the records, with the schema in the URL.
+// guess is a format that the keys or values of a page seem to have, with the URL that chooses it.
+type guess struct {
+	Part   client.Part
+	Format string
+	To     template.URL
+}
+
+func (d *decoder) guesses(p recordsPage) (all []guess) {
+	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+		decoded := p
+		if name := d.guessers[part].Guess(); name != "" && decoded.format(part).Set(name) == nil {
+			all = append(all, guess{part, name, decoded.First()})
+		}
+	}
+	return all
+}
+
+// decode handles the form in which a user supplies formats or a schema. It redirects to the records, with them in the URL.
 func decode(r *request) (string, error) {
-	packed, err := given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
-	return string(path("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition",
-		r.FormValue("partition"), "order", r.FormValue("order"), "schema", packed)), err
+	d, err := displayOf(r)
+	if err != nil {
+		return "", err
+	}
+	d.Schema, err = given{r.PostFormValue("text"), r.PostFormValue("message")}.pack()
+	if d.Schema != "" && d.ValueFormat.Chosen() {
+		return "", badRequest("values have either a format or a schema: remove one of them")
+	}
+	return string(d.Link("/topic", "name", r.FormValue("name"), "find", r.FormValue("find"), "partition",
+		r.FormValue("partition"), "order", r.FormValue("order"), "from", r.FormValue("from"))), err
 }

@@ -92,19 +92,22 @@ func TestRulesAreShownBeforeTheyChange(t *testing.T) {
 
 // The header names the cluster, and its field finds topics and groups. The login page has neither.
 func TestTheHeaderFindsTopicsAndGroups(t *testing.T) {
-	s := serve(t, func(c *config.Node) { c.ConsoleAccess = config.ForUsers })
+	s := serve(t, func(c *config.Node) {
+		c.ConsoleAccess = config.ForUsers
+		c.ClusterName = "shop <eu>"
+	})
 	s.topic("orders", 1)
 	s.topic("other", 1)
 	s.commit("Order-billing", "orders", 0)
 	header := func(body string) bool {
-		return strings.Contains(body, `action="/find"`) || strings.Contains(body, s.node.ClusterID())
+		return strings.Contains(body, `action="/find"`) || strings.Contains(body, s.node.ClusterID()) || strings.Contains(body, "shop")
 	}
 	if status, body := s.ask("GET", "/find?q=order", nil); status != http.StatusUnauthorized || header(body) {
 		t.Errorf("without a login: %d\n%s", status, body)
 	}
 	s.logIn("ann")
 	body := s.page("/find?q=order")
-	for _, want := range []string{`action="/find"`, s.node.ClusterID(), "/topic?name=orders", "/group?name=Order-billing"} {
+	for _, want := range []string{`action="/find"`, "shop &lt;eu&gt;</span>", "shop &lt;eu&gt;</title>", "/topic?name=orders", "/group?name=Order-billing"} {
 		if !strings.Contains(body, want) || strings.Contains(body, "name=other") {
 			t.Errorf("the page lacks %s, or has another topic:\n%s", want, body)
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
 const (
@@ -83,8 +84,12 @@ func (a *attachment) fill(ctx context.Context) error {
 	a.name, a.kind = s.topic.Name+"."+format, "application/x-ndjson"
 	write := func(rec *kgo.Record) error { return json.NewEncoder(out).Encode(client.NewRecord(rec)) }
 	if format == "csv" {
-		a.kind, write = "text/csv; charset=utf-8", func(rec *kgo.Record) error { return writeRow(out, rec) }
-		_, _ = out.WriteString("\ufefftime,partition,offset,key,value,headers\r\n") // Excel needs the byte-order mark
+		a.kind, write = "text/csv; charset=utf-8", func(rec *kgo.Record) error { return writeRow(out, rec, s.decoder.Columns) }
+		_, _ = out.WriteString("\ufefftime,partition,offset,key,value,headers") // Excel needs the byte-order mark
+		for _, f := range s.decoder.Columns {
+			_, _ = out.WriteString("," + cell([]byte(f.Name)))
+		}
+		_, _ = out.WriteString("\r\n")
 	} else if format != "jsonl" {
 		return badRequest("the format is jsonl or csv, not %q", visible(format))
 	}
@@ -101,13 +106,17 @@ func (a *attachment) fill(ctx context.Context) error {
 	return out.Flush()
 }
 
-func writeRow(w io.Writer, rec *kgo.Record) error {
+func writeRow(w io.Writer, rec *kgo.Record, columns []search.Field) error {
 	var headers []byte
 	if len(rec.Headers) > 0 {
 		headers, _ = json.Marshal(client.NewRecord(rec).Headers) // strings and bytes always marshal
 	}
-	_, err := fmt.Fprintf(w, "%s,%d,%d,%s,%s,%s\r\n", rec.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Partition,
-		rec.Offset, cell(rec.Key), cell(rec.Value), cell(headers))
+	cells := []string{cell(rec.Key), cell(rec.Value), cell(headers)}
+	for _, f := range columns {
+		cells = append(cells, cell(f.In(rec)))
+	}
+	_, err := fmt.Fprintf(w, "%s,%d,%d,%s\r\n", rec.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z"), rec.Partition,
+		rec.Offset, strings.Join(cells, ","))
 	return err
 }
 

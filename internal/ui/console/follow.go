@@ -43,6 +43,10 @@ func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
 
 // stream writes the response of follow. Once the response has begun, an error ends the stream and is not returned.
 func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) error {
+	shown, err := displayOf(r)
+	if err != nil {
+		return err
+	}
 	from := map[int32]kgo.Offset{}
 	only := r.FormValue("partition")
 	since, err := r.before(t.Name, r.FormValue("since"))
@@ -75,6 +79,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
 	w.Header().Set("X-Accel-Buffering", "no")
 	wanted, rows := search.Parse(r.FormValue("find")), c.templates.in(r.zone)["records"]
+	fields := shown.fields(wanted)
 	setSearchWarnings(w.Header(), wanted)
 	if _, err := w.Write([]byte("\n")); err != nil || out.Flush() != nil { // the browser learns at once that it follows the topic
 		return nil
@@ -105,7 +110,9 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 			if lines {
 				err = json.NewEncoder(w).Encode(client.NewRecord(rec))
 			} else {
-				err = rows.ExecuteTemplate(w, "row", newRow(client.ClipRecord(rec, size, clipped), r.FormValue("schema")))
+				kept := client.ClipRecord(rec, size, clipped)
+				kept.Summary = summarize(rec, fields, wanted)
+				err = rows.ExecuteTemplate(w, "row", newRow(kept, fields, shown))
 			}
 		}
 		if err == nil {

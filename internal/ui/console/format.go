@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/serde"
 )
 
 // functions returns the functions that templates can call. They format times in zone.
@@ -29,6 +30,7 @@ func functions(zone *time.Location, at Node) template.FuncMap {
 		"addressed": func(command string) string { return addressed(command, at.ClientAddr()) },
 		"size64":    func(n int) string { return size(int64(n)) },
 		"source":    sourceName, "missing": missing,
+		"parameters": parameters, "formats": serde.All, "levels": compatibilityLevels,
 		"lines": lines, "coloured": coloured, "lower": strings.ToLower, "state": state,
 		"number": func(head string) bool { return strings.HasSuffix(head, "#") },
 		"label":  func(head string) string { return strings.TrimSuffix(head, "#") },

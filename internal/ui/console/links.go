@@ -35,7 +35,7 @@ var (
 	// simpleCommand matches one command of a pipeline or a list, with its quoted arguments.
 	simpleCommand = regexp.MustCompile(`(?:'[^']*'|\\.|[^|&;'\\])+`)
 	// connects matches the commands that talk to a cluster.
-	connects = regexp.MustCompile(`^ *(?:kcat|chronik (?:acl|cluster|config|consume|group|produce|quota|reassign|schema|topic|txn|user)) `)
+	connects = regexp.MustCompile(`^ *(?:kcat|chronik (?:acl|backup|cluster|config|consume|group|link|produce|quota|reassign|schema|topic|txn|user)) `)
 )
 
 // addressed adds the address of a node to the commands of a line that users copy. Without it, they

@@ -46,6 +46,7 @@ const (
 )
 
 type recordsPage struct {
+	display
 	Topic      client.Topic
 	Tab        string
 	Find, From string
@@ -64,50 +65,10 @@ type recordsPage struct {
 	Doubts     []string
 	Unread     string
 	LongKeys   bool
-	Schema     string // the parameter schema, which links pass on
+	Fields     []search.Field // shown as columns
+	Guesses    []guess
 	Given      given
 }
-
-// row is a record in a list.
-type row struct {
-	client.Clipped
-	Topic    string
-	Text     string // of the value, on one line
-	Kind     string // text, hex or null
-	Schema   string // the parameter schema of the page
-	Withheld string // see client.Cluster.Withheld
-}
-
-func newRow(r client.Clipped, schema string) row {
-	out := row{Clipped: r, Topic: r.Record.Topic, Schema: schema}
-	out.Text, out.Kind = preview(r.Value, r.Cut)
-	return out
-}
-
-// KeyText returns the key for display.
-func (r row) KeyText() string {
-	if _, kind := preview(r.Key, len(r.Key) >= clipped); kind == "hex" {
-		return hex.EncodeToString(r.Key)
-	}
-	return string(unescapeUnicode(r.Key, len(r.Key) >= clipped))
-}
-
-// Opened returns the value as the opened row shows it.
-func (r row) Opened() template.HTML {
-	text, kind := whole(r.Value, r.Cut)
-	if kind == "JSON" && len(text) > 4*clipped { // it is mostly indentation
-		text, kind = string(unescapeUnicode(r.Value, r.Cut)), "text"
-	} else if r.Cut && kind == "text" && strings.HasPrefix(text, "{") {
-		kind = "JSON"
-	}
-	return coloured(text, kind)
-}
-
-// ShownHeaders returns the headers for display.
-func (r row) ShownHeaders() []header { return headersOf(r.Record) }
-
-// Short reports whether the record's own page shows more than the row.
-func (r row) Short() bool { return r.Partial || len(r.Headers) > maxHeaders }
 
 // preview returns the beginning of a value on one line.
 func preview(b []byte, cut bool) (text, kind string) {
@@ -134,8 +95,9 @@ func preview(b []byte, cut bool) (text, kind string) {
 }
 
 // oneTopic returns the topic that a request names.
-func (r *request) oneTopic() (client.Topic, error) {
-	name := r.FormValue("name")
+func (r *request) oneTopic() (client.Topic, error) { return r.topicNamed(r.FormValue("name")) }
+
+func (r *request) topicNamed(name string) (client.Topic, error) {
 	if name == "" {
 		return client.Topic{}, notFound("no topic is named")
 	}
@@ -168,11 +130,11 @@ func newSelection(ctx context.Context, r *request) (s selection, err error) {
 		s.query.Match = s.wanted.Match
 	}
 	if text := r.FormValue("partition"); text != "" {
-		n, err := strconv.ParseInt(text, 10, 32)
-		if err != nil || n < 0 || int(n) >= s.topic.Partitions {
-			return s, badRequest("%s has no partition %q", visible(s.topic.Name), visible(text))
+		n, err := partitionOf(s.topic, text)
+		if err != nil {
+			return s, err
 		}
-		s.query.Partitions = []int32{int32(n)}
+		s.query.Partitions = []int32{n}
 	}
 	if from := strings.TrimSpace(r.FormValue("from")); strings.HasPrefix(from, "<") {
 		s.query.Before, err = r.before(s.topic.Name, from)
@@ -198,6 +160,10 @@ func records(r *request) (view, error) {
 			return view{}, r.ctx.Err()
 		}
 	}
+	fields := s.decoder.fields(s.wanted)
+	if !wantsJSON(r.Request) {
+		s.query.Summarize = func(rec *kgo.Record) any { return summarize(rec, fields, s.wanted) }
+	}
 	found, err := r.Newest(r.ctx, s.query)
 	if err != nil {
 		return view{}, err
@@ -208,7 +174,7 @@ func records(r *request) (view, error) {
 	t := s.topic
 	p := recordsPage{Topic: t, Tab: "records", Find: strings.TrimSpace(r.FormValue("find")),
 		From: strings.TrimSpace(r.FormValue("from")), Partition: r.FormValue("partition"),
-		Help: search.Help, Schema: r.FormValue("schema"), Given: s.decoder.Given, Searched: found.Searched, Back: found.Back,
+		Help: search.Help, display: s.decoder.display, Fields: fields, Given: s.decoder.Given, Searched: found.Searched, Back: found.Back,
 		Spent: found.Spent, Unread: found.Unread.String()}
 	for i := range t.Partitions {
 		p.Partitions = append(p.Partitions, int32(i))
@@ -218,8 +184,10 @@ func records(r *request) (view, error) {
 	}
 	var shown []*kgo.Record
 	for _, rec := range found.Records {
-		p.Records, shown = append(p.Records, newRow(rec, p.Schema)), append(shown, rec.Record)
-		p.LongKeys = p.LongKeys || len(rec.Key) > shortKey
+		row := newRow(rec, fields, p.display)
+		p.Records = append(p.Records, row)
+		shown = append(shown, rec.Record)
+		p.LongKeys = p.LongKeys || len(row.KeyText()) > shortKey
 	}
 	withheld := r.withheld(shown...)
 	for i, rec := range shown {
@@ -229,12 +197,13 @@ func records(r *request) (view, error) {
 	if s.query.Forward {
 		p.Order = "oldest"
 	} else if p.From == "" {
-		p.Follow = string(path("/topic/follow", "name", t.Name, "id", t.ID, "find", p.Find, "partition", p.Partition, "schema", p.Schema))
+		p.Follow = string(p.Link("/topic/follow", "name", t.Name, "id", t.ID, "find", p.Find, "partition", p.Partition))
 		p.Since = strings.TrimPrefix(before(found.End), "<")
 	}
 	if strings.HasPrefix(p.From, "<") { // the form and exports begin where the first page did
 		p.From = r.FormValue("began")
 	}
+	p.Guesses = s.decoder.guesses(p)
 	if len(found.Before) > 0 {
 		p.Next = string(p.link("/topic", "from", before(found.Before), "began", p.From))
 	}
@@ -243,8 +212,11 @@ func records(r *request) (view, error) {
 
 // link returns a URL with the page's search and further parameters.
 func (p recordsPage) link(to string, more ...any) template.URL {
-	return path(to, append(more, "name", p.Topic.Name, "find", p.Find, "partition", p.Partition, "schema", p.Schema, "order", p.Order)...)
+	return p.Link(to, append(more, "name", p.Topic.Name, "find", p.Find, "partition", p.Partition, "order", p.Order)...)
 }
+
+// First returns the URL of the first page of the search.
+func (p recordsPage) First() template.URL { return p.link("/topic", "from", p.From) }
 
 // Export returns the URL of all matches as a file.
 func (p recordsPage) Export(format string) template.URL {
@@ -328,6 +300,7 @@ func (r *request) before(topic, from string) (map[int32]int64, error) {
 }
 
 type recordPage struct {
+	display
 	Topic             string
 	Record            client.Record
 	Value, Kind       string
@@ -338,7 +311,8 @@ type recordPage struct {
 	Headers           []header
 	Newer, Older, Raw string
 	Asked             int64
-	Schema, Withheld  string
+	Withheld          string
+	Copy              *kgo.Record // see producedCopy
 }
 
 type header struct{ Name, Value string }
@@ -372,7 +346,7 @@ func record(r *request) (view, error) {
 		return view{Data: client.NewRecord(rec)}, nil
 	}
 	p := recordPage{Topic: rec.Topic, Record: client.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset,
-		Cut: len(rec.Value) > maxShown, Schema: r.FormValue("schema")}
+		Cut: len(rec.Value) > maxShown, display: d.display, Copy: producedCopy(r)}
 	p.Withheld = r.withheld(rec)[rec]
 	p.Value, p.Kind = whole(rec.Value[:min(len(rec.Value), maxShown)], p.Cut)
 	if rec.Key != nil {
@@ -383,7 +357,7 @@ func record(r *request) (view, error) {
 		r.Note(fmt.Sprintf("These are the first %d of %s headers. chronik consume -o json prints all.", maxHeaders, count(len(rec.Headers))))
 	}
 	at := func(o int64) string {
-		return string(path("/record", "name", rec.Topic, "partition", partition, "offset", o, "schema", p.Schema))
+		return string(p.Link("/record", "name", rec.Topic, "partition", partition, "offset", o))
 	}
 	// The offset before this one may have no record, because of compaction or a transaction's
 	// marker.
@@ -441,64 +415,6 @@ func (c *Console) download(w http.ResponseWriter, hr *http.Request) {
 		w.Header().Set("Content-Length", strconv.Itoa(len(rec.Value)))
 		_, _ = w.Write(rec.Value)
 	})
-}
-
-// writeRecord writes a record.
-func writeRecord(r *request) (string, error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return "", err
-	}
-	rec := &kgo.Record{Topic: t.Name, Partition: -1, Timestamp: r.Clock.Now(), Value: []byte(r.FormValue("value"))}
-	if !wantsJSON(r.Request) { // browsers send each end of a line as CR LF
-		rec.Value = []byte(strings.ReplaceAll(r.FormValue("value"), "\r\n", "\n"))
-	}
-	if r.FormValue("null") != "" {
-		rec.Value = nil
-	}
-	if k := r.FormValue("key"); k != "" {
-		rec.Key = []byte(k)
-	}
-	for line := range strings.Lines(r.FormValue("headers")) {
-		if line = strings.TrimRight(line, "\r\n"); line == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(line, "=")
-		if !ok {
-			return "", badRequest("%q is not a header: write NAME=VALUE, one a line", visible(line))
-		}
-		rec.Headers = append(rec.Headers, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
-	}
-	if text := r.FormValue("partition"); text != "" {
-		n, err := strconv.ParseInt(text, 10, 32)
-		if err != nil || n < 0 || int(n) >= t.Partitions {
-			return "", badRequest("%s has no partition %q", visible(t.Name), visible(text))
-		}
-		rec.Partition = int32(n)
-	}
-	if r.FormValue("encode") != "" {
-		if err := r.encode(rec); err != nil {
-			return "", err
-		}
-	}
-	byKey := kgo.StickyKeyPartitioner(nil)
-	cl, err := r.console.pool.client(r.as(), kgo.RecordPartitioner(kgo.BasicConsistentPartitioner(func(topic string) func(*kgo.Record, int) int {
-		p := byKey.ForTopic(topic)
-		return func(rec *kgo.Record, n int) int {
-			if rec.Partition >= 0 {
-				return int(rec.Partition)
-			}
-			return p.Partition(rec, n)
-		}
-	})))
-	if err != nil {
-		return "", err
-	}
-	defer cl.Close()
-	if err := cl.ProduceSync(r.ctx, rec).FirstErr(); err != nil {
-		return "", fmt.Errorf("the record was not written: %w", err)
-	}
-	return string(path("/topic", "name", t.Name)), nil
 }
 
 // still reports whether the user behind a request is still logged in, or has a certificate that

@@ -43,6 +43,7 @@ var (
 		"/access/user": {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter,describe-configs"},
 		"/access/remove": {cluster: "alter,describe-configs"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
 		"/transaction/abort": {transaction: "write"}, "/topic/replicas": {cluster: "alter"},
+		"/record/produce": {topic: "read"}, "/group/delete-offsets": {topic: "read", group: "delete"}, "/access/grant": {cluster: "alter,describe-configs"},
 	}
 )
 
@@ -66,8 +67,13 @@ func (r *request) refusal(err error) problem {
 			what = "a " + noun
 		}
 	}
+	var write writeError
 	switch {
-	case errors.Is(err, kerr.TopicAuthorizationFailed), r.URL.Path == "/topic/write": // also for a producer id
+	case errors.As(err, &write): // also for a producer id
+		on("write", "topic", "topic", write.topic, "TOPIC")
+	case errors.Is(err, kerr.TopicAuthorizationFailed) && strings.HasPrefix(r.URL.Path, "/schema"):
+		on("read", "topic", "topic", client.SchemasTopic, "TOPIC")
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		on(n.topic, "topic", "topic", topic, "TOPIC")
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		on(n.group, "group", "group", group, "GROUP")

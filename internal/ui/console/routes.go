@@ -9,7 +9,8 @@ import (
 // menu has the pages that every page links to.
 var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topics"}, {Name: "Groups", Path: "/groups"},
 	{Name: "Schemas", Path: "/schemas"}, {Name: "Nodes", Path: "/nodes"},
-	{Name: "Moves", Path: "/moves"}, {Name: "Access", Path: "/access"}, {Name: "Transactions", Path: "/transactions"}, {Name: "Settings", Path: "/settings"}}
+	{Name: "Moves", Path: "/moves"}, {Name: "Backups", Path: "/backups"}, {Name: "Links", Path: "/links"},
+	{Name: "Access", Path: "/access"}, {Name: "Transactions", Path: "/transactions"}, {Name: "Settings", Path: "/settings"}}
 
 func (c *Console) routes() {
 	c.mux.HandleFunc("GET /ui/{file}", c.file)
@@ -34,15 +35,20 @@ func (c *Console) routes() {
 		{"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
 		{"/topic/traffic", "traffic", traffic}, {"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
+		{"/backups", "backups", backups}, {"/links", "links", clusterLinks}, {"/record/produce", "again", planProduceAgain},
 	} {
 		c.show(p.path, p.template, p.page)
+	}
+	for path, f := range map[string]schemaPlanner{"/schema/delete": schemaDeletion, "/schema/compatibility": compatibilityChange} {
+		c.show(path, "confirm", f.preview)
+		c.do(path, f.apply)
 	}
 	c.show("/schema/new", "version", newVersion)
 	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for a URL.
 	c.do("/schema/register", registerVersion)
 	for path, f := range map[string]change{
 		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves,
-		"/moves/throttle": throttle, "/access/user": createUser,
+		"/moves/throttle": throttle, "/access/user": createUser, "/record/produce": produceAgain,
 	} {
 		c.do(path, f)
 	}
@@ -57,6 +63,7 @@ func (c *Console) routes() {
 		{"/quota/change", planQuota, setQuota}, {"/group/offsets", planOffsets, moveOffsets}, {"/group/delete", planDeleteGroup, deleteGroup},
 		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode}, {"/topic/replicas", planReplicas, addReplicas},
 		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL}, {"/group/requeue", planRequeue, requeue},
+		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets}, {"/access/grant", planGrant, grant},
 	} {
 		c.show(x.path, "confirm", x.plan)
 		c.do(x.path, x.do)

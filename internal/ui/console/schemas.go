@@ -31,12 +31,14 @@ type subjectRow struct {
 }
 
 func newSubjectRow(g *client.Registry, v *catalog.Version) subjectRow {
-	return subjectRow{v, fmt.Sprint(g.InForce(catalog.Config, v.Subject)[catalog.LevelField])}
+	return subjectRow{v, levelOf(g, v.Subject)}
 }
 
 type subjectsPage struct {
 	pager
 	Subjects []subjectRow
+	Level    string // the global compatibility level
+	Deleted  int    // the soft-deleted subjects that are not listed
 }
 
 var subjectColumns = columns[subjectRow]{
@@ -50,10 +52,16 @@ var subjectColumns = columns[subjectRow]{
 // subjects lists the subjects with their latest versions.
 func subjects(r *request) (view, error) {
 	all := []subjectRow{}
+	var p subjectsPage
 	err := r.withSchemas(func(g *client.Registry) error {
+		p.Level = levelOf(g, "")
 		for _, name := range g.Subjects() {
 			if v := g.Latest(name); v != nil {
 				all = append(all, newSubjectRow(g, v))
+			} else if versions := g.Versions(name); len(versions) > 0 && r.FormValue("deleted") != "" {
+				all = append(all, newSubjectRow(g, versions[len(versions)-1]))
+			} else {
+				p.Deleted++
 			}
 		}
 		return nil
@@ -62,8 +70,8 @@ func subjects(r *request) (view, error) {
 		return view{Data: all}, err
 	}
 	subjectColumns.sort(r, all)
-	shown, pages := paged(r, all, func(s subjectRow) string { return s.Subject })
-	return view{Title: "Schemas", Nav: "Schemas", Data: subjectsPage{pages, shown}}, nil
+	p.Subjects, p.pager = paged(r, all, func(s subjectRow) string { return s.Subject })
+	return view{Title: "Schemas", Nav: "Schemas", Data: p}, nil
 }
 
 type subjectPage struct {
@@ -72,6 +80,9 @@ type subjectPage struct {
 	Against  *catalog.Version // nil for the first version
 	Lines    []diffLine
 }
+
+// Deleted reports whether all versions are soft-deleted.
+func (p subjectPage) Deleted() bool { return len(catalog.Live(p.Versions)) == 0 }
 
 // subject shows a version, with its differences from another one: by default the latest, and the
 // one before it.
@@ -158,11 +169,11 @@ func diff(before, after []string) (out []diffLine) {
 	return out
 }
 
-// encode serializes a record's JSON key and value with the latest schemas of the topic's subjects, if there are any.
+// encode serializes the JSON in some parts of a record with the latest schemas of the topic's subjects, if there are any.
 // The record stays unchanged if the user may not read the schemas.
-func (r *request) encode(rec *kgo.Record) error {
+func (r *request) encode(rec *kgo.Record, parts []client.Part) error {
 	err := r.withSchemas(func(g *client.Registry) error {
-		for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+		for _, part := range parts {
 			v, b := g.Latest(part.Subject(rec.Topic)), part.Of(rec)
 			if v == nil || *b == nil {
 				continue

@@ -18,18 +18,9 @@ import (
 
 func TestSubjectsAreShownAndEncodeWhatIsWritten(t *testing.T) {
 	s := serve(t)
-	want := func(path string, parts ...string) {
-		t.Helper()
-		body := html.UnescapeString(s.page(path))
-		for _, part := range parts {
-			if !strings.Contains(body, part) {
-				t.Errorf("%s lacks %q:\n%s", path, part, body)
-			}
-		}
-	}
 	s.topic("t", 1)
 	s.topic(client.SchemasTopic, 1)
-	want("/schemas", "No schema is registered")
+	s.has("/schemas", "No schema is registered")
 	guid := uuid.New()
 	for _, v := range []*catalog.Version{
 		{Subject: "t-value", Version: 1, ID: 1, Text: strings.Replace(personSchema, "long", "int", 1)},
@@ -40,8 +31,8 @@ func TestSubjectsAreShownAndEncodeWhatIsWritten(t *testing.T) {
 		r := catalog.Put(v)
 		s.write(&kgo.Record{Topic: client.SchemasTopic, Key: r.Key, Value: r.Value})
 	}
-	want("/schemas", "t-key", "BACKWARD")
-	want("/schema?name=t-value", `"type": "int"</del>`, `"type": "long"</ins>`, "t-key, version 1")
+	s.has("/schemas", "t-key", "BACKWARD")
+	s.has("/schema?name=t-value", `"type": "int"</del>`, `"type": "long"</ins>`, "t-key, version 1")
 	form := url.Values{"key": {"987654321"}, "value": {`{"name": "ann"}`}, "encode": {"1"}}
 	if status, body := s.ask("POST", "/topic/write?name=t", form); status != 400 || !strings.Contains(body, "id: the field is missing") {
 		t.Errorf("a value that does not fit: %d\n%s", status, body)
@@ -49,8 +40,8 @@ func TestSubjectsAreShownAndEncodeWhatIsWritten(t *testing.T) {
 	form.Set("value", `{"name": "ann", "id": 4711}`)
 	s.ask("POST", "/topic/write?name=t", form)
 	s.write(&kgo.Record{Topic: "t", Key: []byte{0x7f}, Headers: []kgo.RecordHeader{{Key: "__key_schema_id", Value: append([]byte{1}, guid[:]...)}}})
-	want("/record/value?name=t&partition=0&offset=0", "\x00\x00\x00\x00\x02"+string(annAvro))
-	want("/topic?name=t", `"key">987654321`, `"key">-64`, `{"id":4711,"name":"ann"}`)
+	s.has("/record/value?name=t&partition=0&offset=0", "\x00\x00\x00\x00\x02"+string(annAvro))
+	s.has("/topic?name=t", `"key">987654321`, `"key">-64`, `{"id":4711,"name":"ann"}`)
 }
 
 func TestDifferencesKeepCommonLines(t *testing.T) {

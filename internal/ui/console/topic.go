@@ -145,7 +145,7 @@ func planDeleteTopic(r *request) (view, error) {
 		plan{What: fmt.Sprintf("Topic %s is deleted with all its records: %s, %s. That can't be undone.", t.Name,
 			times(int(all.Records), "record", "records"), size(all.Bytes)),
 			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
-			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic/partitions", "name", t.Name))}), nil
+			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic", "name", t.Name))}), nil
 }
 
 func deleteTopic(r *request) (string, error) {

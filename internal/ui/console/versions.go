@@ -72,14 +72,21 @@ func (r *request) askRegistry(target string, posted *catalog.Version, result any
 		req.Method = "POST"
 		req.Body = catalog.Marshal(posted)
 	}
+	err := r.callRegistry(req, result)
+	if f, ok := errors.AsType[failure](err); ok && f.status == http.StatusNotFound {
+		return nil
+	}
+	return err
+}
+
+// callRegistry sends the schema registry a request as the user. A refusal is a failure with the registry's status.
+func (r *request) callRegistry(req registry.Request, result any) error {
 	status, body, err := r.console.node.AskRegistry(r.ctx, r.as(), req)
 	switch {
 	case err != nil:
 		return failure{http.StatusServiceUnavailable, err}
 	case status == http.StatusOK:
 		return json.Unmarshal(body, result)
-	case status == http.StatusNotFound:
-		return nil
 	}
 	refusal := new(registry.Refusal)
 	if err := json.Unmarshal(body, refusal); err != nil {

@@ -110,9 +110,7 @@ func (p *parser) unary() (term, error) {
 
 func (p *parser) comparison() (term, error) {
 	c := &comparison{field: p.take(fieldToken)}
-	for _, m := range step.FindAllStringSubmatch(c.field, -1) {
-		c.path = append(c.path, m[1]+m[2])
-	}
+	c.path = pathOf(c.field)
 	if len(c.path) == 0 {
 		return nil, p.missing("a field")
 	}

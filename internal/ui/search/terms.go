@@ -122,6 +122,7 @@ type comparison struct {
 	number          float64
 	part            *text // want, for contains
 	seen            atomic.Uint32
+	hiddenIn        atomic.Pointer[string] // the member of an envelope that has another field with this path
 }
 
 // The bits of comparison.seen record what the comparison has observed in at least one record. They determine its
@@ -156,10 +157,13 @@ func (c *comparison) String() string {
 
 func (c *comparison) match(r *kgo.Record) (ok bool) {
 	c.saw(tried)
-	if c.path[0] == "header" && len(c.path) > 1 {
-		name := strings.Join(c.path[1:], ".")
+	field := Field{c.field, c.path}
+	if name, isHeader := field.header(); isHeader {
 		ok = slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == name && c.holds(value{h.Value, words}) })
-	} else if v := c.of(r); v.kind != absent {
+	} else if v := field.of(r); v.kind != absent {
+		if !c.has(present) {
+			c.checkHidden(r)
+		}
 		ok = c.holds(v)
 	}
 	if ok {
@@ -168,20 +172,12 @@ func (c *comparison) match(r *kgo.Record) (ok bool) {
 	return ok
 }
 
-// of finds the field in a record. A path may begin with the record's part, as in value.id.
-func (c *comparison) of(r *kgo.Record) value {
-	if c.field == "key" {
-		return lookup(r.Key, nil)
+// checkHidden notes whether the field is both in the record's envelope and in the data that the envelope carries.
+func (c *comparison) checkHidden(r *kgo.Record) {
+	outer := Unwrap(r.Value).Payload
+	if inner, member := lookupInside(outer, c.path); inner.kind != absent && lookup(outer, c.path).kind != absent {
+		c.hiddenIn.Store(&member)
 	}
-	v := lookup(r.Value, c.path)
-	switch {
-	case v.kind != absent:
-	case c.path[0] == "key":
-		return lookup(r.Key, c.path[1:])
-	case c.path[0] == "value" || c.path[0] == "$":
-		return lookup(r.Value, c.path[1:])
-	}
-	return v
 }
 
 func (c *comparison) holds(v value) bool {
@@ -291,7 +287,9 @@ func number(s string) (float64, bool) {
 func (c *comparison) warning() string {
 	_, readable := number(c.want)
 	misspelt := !readable && strings.ContainsAny(c.want, digits) && c.has(figure) && !c.has(word)
-	switch {
+	switch member := c.hiddenIn.Load(); {
+	case member != nil && !c.has(matched):
+		return fmt.Sprintf("The field %s is that of the envelope. For the one inside it, write %s.%[1]s.", c.field, *member)
 	case strings.ContainsAny(c.op, "<>") && yearLast.MatchString(c.want):
 		return fmt.Sprintf("%q is compared as text, which orders only dates like 2026-01-31 by time.", c.want)
 	case c.has(otherDate):

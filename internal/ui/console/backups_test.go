@@ -1,0 +1,46 @@
+package console
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
+)
+
+func TestBackupsAndLinksAreShownToThoseWhoMayDescribeTheCluster(t *testing.T) {
+	long.Test(t)
+	source := serve(t)
+	source.has("/backups", "--remote-url")
+	source.has("/links", "There is no link yet")
+	source.topic("orders", 1)
+	source.write(&kgo.Record{Topic: "orders", Value: []byte("hello")})
+	dir := t.TempDir()
+	source.must(os.WriteFile(filepath.Join(dir, "east.properties"), []byte("bootstrap.servers="+source.node.KafkaAddr()), 0o600))
+	s := serve(t, enforced, func(c *config.Node) {
+		c.LinksDir = dir
+		c.Remote.URL = "file://" + filepath.Join(dir, "bucket")
+	})
+	poll.NoError(t, bound, func() error { return s.Execute(t.Context(), adminapi.BucketCommand{Create: "nightly"}) })
+	_, err := s.ExecuteLinkCommand(t.Context(), adminapi.LinkCommand{Verb: "create", Name: "east", Execute: true, Settings: metadata.LinkSettings{Topics: ".*"}})
+	s.must(err)
+	s.shows("/backups", "nightly", "<td>done")
+	s.shows("/links", ">east<", ">orders<", "<td>copying")
+	s.shows("/topic?name=orders", "hello")
+	if status, body := s.ask("POST", againPath, s.confirmation(againPath, "name=orders&partition=0&offset=0")); !strings.Contains(body, "mirror") {
+		t.Errorf("a copy into a read-only mirror: %d\n%s", status, body)
+	}
+	s.logIn("ann")
+	s.has("/backups", "you may not describe")
+	if status, body := s.ask("GET", "/links", nil); status != http.StatusForbidden {
+		t.Errorf("%d\n%s", status, body)
+	}
+}

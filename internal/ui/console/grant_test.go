@@ -1,0 +1,61 @@
+package console
+
+import (
+	"context"
+	"net/http"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+const grantPath = "/access/grant"
+
+func TestGrantedRolesAreEnoughForClients(t *testing.T) {
+	s := serve(t, enforced, func(c *config.Node) { c.Kafka["group.initial.rebalance.delay.ms"] = "0" })
+	s.topic("t-1", 1)
+	s.post(grantPath, s.confirmation(grantPath, "role=producer&who=ann&topic=t-*&transactional-id=x"), http.StatusOK, "")
+	s.post(grantPath, s.confirmation(grantPath, "role=consumer&who=bob&topic=t-1&group=g"), http.StatusOK, "")
+	ctx, cancel := context.WithTimeout(t.Context(), bound)
+	defer cancel()
+	if all, err := s.ACLs(ctx, ""); len(all) != 4 {
+		t.Errorf("%v, %v", all, err)
+	}
+	var pool clientPool
+	pool.start(s.node)
+	defer pool.close()
+	connect := func(user string, opts ...kgo.Opt) *kgo.Client {
+		s.must(s.SetPassword(ctx, user, "secret-"+user))
+		cl, err := pool.client(auth.Connection{User: user}, opts...)
+		s.must(err)
+		return cl
+	}
+	producer := connect("ann", kgo.TransactionalID("x"))
+	defer producer.Close()
+	s.must(producer.BeginTransaction())
+	s.must(producer.ProduceSync(ctx, &kgo.Record{Topic: "t-1"}).FirstErr())
+	s.must(producer.EndTransaction(ctx, kgo.TryCommit))
+	consumer := connect("bob", kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t-1"))
+	defer consumer.Close()
+	s.must(consumer.PollFetches(ctx).Err())
+	s.must(consumer.CommitUncommittedOffsets(ctx))
+	if err := consumer.ProduceSync(ctx, &kgo.Record{Topic: "t-1"}).FirstErr(); !refused(err) {
+		t.Errorf("the consumer produces: %v", err)
+	}
+}
+
+func TestAGrantIsPreviewedAndNeedsAnAdministrator(t *testing.T) {
+	s := serve(t, enforced)
+	const query = "role=consumer&who=ann&topic=t&group=g"
+	s.post(grantPath, s.confirmation(grantPath, query, "group", ""), http.StatusBadRequest, "consumer's group")
+	outdated := s.confirmation(grantPath, query)
+	s.permit(auth.Deny, auth.Read, auth.Topic, "t", "*")
+	s.post(grantPath, outdated, http.StatusConflict, "has changed")
+	s.has(grantPath+"?"+query, "stays denied", "&& chronik acl allow ann read --group g")
+	s.logIn("ann")
+	s.permit(auth.Allow, auth.Describe, auth.Cluster, auth.ClusterName, "*")
+	s.permit(auth.Allow, auth.DescribeConfigs, auth.Cluster, auth.ClusterName, "*")
+	s.post(grantPath, s.confirmation(grantPath, query), http.StatusForbidden, "allow ann alter")
+}

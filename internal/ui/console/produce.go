@@ -1,0 +1,116 @@
+package console
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// byKey is the partition of a record that the default partitioner places.
+const byKey = -1
+
+// writeRecord writes a record.
+func writeRecord(r *request) (string, error) {
+	t, err := r.oneTopic()
+	if err != nil {
+		return "", err
+	}
+	d, err := displayOf(r)
+	if err != nil {
+		return "", err
+	}
+	rec := &kgo.Record{Topic: t.Name, Value: []byte(r.textArea("value"))}
+	if r.FormValue("null") != "" {
+		rec.Value = nil
+	}
+	if k := r.FormValue("key"); k != "" {
+		rec.Key = []byte(k)
+	}
+	if rec.Headers, err = parseHeaders(r.FormValue("headers")); err != nil {
+		return "", err
+	}
+	if rec.Partition, err = partitionOf(t, r.FormValue("partition")); err != nil {
+		return "", err
+	}
+	var bySchema []client.Part
+	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+		b := part.Of(rec)
+		if f := d.format(part); !f.Chosen() {
+			bySchema = append(bySchema, part)
+		} else if *b, err = f.Encode(*b); err != nil {
+			return "", badRequest("the %s can't be encoded: %w", part, err)
+		}
+	}
+	if r.FormValue("encode") != "" {
+		if err := r.encode(rec, bySchema); err != nil {
+			return "", err
+		}
+	}
+	return string(d.Link("/topic", "name", t.Name)), r.produce(rec)
+}
+
+// textArea returns a form field as it was typed. Browsers send each end of a line as CR LF.
+func (r *request) textArea(name string) string {
+	if wantsJSON(r.Request) {
+		return r.FormValue(name)
+	}
+	return strings.ReplaceAll(r.FormValue(name), "\r\n", "\n")
+}
+
+func parseHeaders(text string) (all []kgo.RecordHeader, err error) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimRight(line, "\r\n"); line == "" {
+			continue
+		}
+		name, value, ok := strings.Cut(line, "=")
+		if !ok {
+			return nil, badRequest("%q is not a header: write NAME=VALUE, one a line", visible(line))
+		}
+		all = append(all, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
+	}
+	return all, nil
+}
+
+// partitionOf reads the number of one of a topic's partitions. An empty text stands for byKey.
+func partitionOf(t client.Topic, text string) (int32, error) {
+	if text == "" {
+		return byKey, nil
+	}
+	n, err := strconv.ParseUint(text, 10, 31)
+	if err != nil || int(n) >= t.Partitions {
+		return 0, badRequest("%s has no partition %q", visible(t.Name), visible(text))
+	}
+	return int32(n), nil
+}
+
+// writeError is the failure to produce to a topic.
+type writeError struct {
+	topic string
+	cause error
+}
+
+func (e writeError) Error() string { return fmt.Sprint("the record was not written: ", e.cause) }
+func (e writeError) Unwrap() error { return e.cause }
+
+// produce writes a record with the current time, and sets its partition and offset.
+func (r *request) produce(rec *kgo.Record) error {
+	partitioner := kgo.ManualPartitioner()
+	if rec.Partition == byKey {
+		partitioner = kgo.StickyKeyPartitioner(nil)
+	}
+	const overhead = 4 << 10 // of a request with one batch, in bytes
+	cl, err := r.console.pool.client(r.as(), kgo.RecordPartitioner(partitioner), kgo.ProducerBatchMaxBytes(maxRequest-overhead))
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
+	rec.Timestamp = r.Clock.Now()
+	if err := cl.ProduceSync(r.ctx, rec).FirstErr(); err != nil {
+		return writeError{rec.Topic, err}
+	}
+	return nil
+}
