@@ -20,7 +20,7 @@ func everyPage(name string) []string {
 		/topic/delete?name=NAME /topic/grow?name=NAME&partitions=50 /groups /group?name=NAME /group/offsets?name=NAME&to=end /nodes /node/drain?node=1 /moves /access
 		/access/mode?mode=trial /quotas /quota?user=ann /transactions?all=1 /settings /setting?of=brokers&config=log.retention.ms /nothing
 		/find?q=NAME /topic/traffic?name=NAME /topic?name=NAME&order=oldest&find=id%3E1 /topic/replicas?name=NAME /backups /links
-		/record/produce?name=NAME&partition=0&offset=0 /group/delete-offsets?name=NAME&topic=NAME /access/grant?role=producer&who=ann&topic=NAME`)
+		/record/produce?name=NAME&partition=0&offset=0 /group/delete-offsets?name=NAME&topic=NAME`)
 	for i := range pages {
 		pages[i] = strings.ReplaceAll(pages[i], "NAME", name)
 	}
@@ -46,7 +46,7 @@ func TestPagesAreAccessible(t *testing.T) {
 	for width, dark := range map[int]bool{1440: false, 360: true} {
 		p := b.tab(t, width, dark, true)
 		p.must(t, b.call(p.session, "Page.setBypassCSP", obj{"enabled": true}, nil)) // for axe-core alone
-		for _, path := range everyPage("orders") {
+		for _, path := range append(everyPage("orders"), "/access/grant?role=producer&who=ann&topic=orders") {
 			p.open(t, "http://"+n.AdminAddr()+path)
 			p.eval(t, string(script)+"\n;0")
 			found := p.eval(t, `document.querySelectorAll("details").forEach((d) => d.open = true),

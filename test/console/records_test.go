@@ -100,6 +100,8 @@ func TestEventsAreToldApartAndFieldsBecomeColumns(t *testing.T) {
 			narrow.open(t, p.eval(t, "location.href").(string))
 			narrow.until(t, fmt.Sprint(`document.documentElement.scrollWidth <= `, width))
 			narrow.look(t, fmt.Sprint(topic, "-", width))
+			narrow.eval(t, `document.querySelectorAll(".pop").forEach((d) => d.open = true)`)
+			narrow.until(t, `[...document.querySelectorAll(".pop > form")].every((f) => f.getBoundingClientRect().left >= 0)`)
 		}
 	}
 }

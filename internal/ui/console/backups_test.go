@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,10 +23,11 @@ func TestBackupsAndLinksAreShownToThoseWhoMayDescribeTheCluster(t *testing.T) {
 	source.topic("orders", 1)
 	source.write(&kgo.Record{Topic: "orders", Value: []byte("hello")})
 	dir := t.TempDir()
+	bucket := t.TempDir()
 	source.must(os.WriteFile(filepath.Join(dir, "east.properties"), []byte("bootstrap.servers="+source.node.KafkaAddr()), 0o600))
 	s := serve(t, enforced, func(c *config.Node) {
 		c.LinksDir = dir
-		c.Remote.URL = "file://" + filepath.Join(dir, "bucket")
+		c.Remote.URL = "file://" + bucket
 	})
 	poll.NoError(t, bound, func() error { return s.Execute(t.Context(), adminapi.BucketCommand{Create: "nightly"}) })
 	_, err := s.ExecuteLinkCommand(t.Context(), adminapi.LinkCommand{Verb: "create", Name: "east", Execute: true, Settings: metadata.LinkSettings{Topics: ".*"}})
@@ -35,9 +35,7 @@ func TestBackupsAndLinksAreShownToThoseWhoMayDescribeTheCluster(t *testing.T) {
 	s.shows("/backups", "nightly", "<td>done")
 	s.shows("/links", ">east<", ">orders<", "<td>copying")
 	s.shows("/topic?name=orders", "hello")
-	if status, body := s.ask("POST", againPath, s.confirmation(againPath, "name=orders&partition=0&offset=0")); !strings.Contains(body, "mirror") {
-		t.Errorf("a copy into a read-only mirror: %d\n%s", status, body)
-	}
+	s.post(againPath, s.confirmation(againPath, "name=orders&partition=0&offset=0"), http.StatusConflict, "read-only mirror")
 	s.logIn("ann")
 	s.has("/backups", "you may not describe")
 	if status, body := s.ask("GET", "/links", nil); status != http.StatusForbidden {

@@ -63,6 +63,8 @@ type Node interface {
 	Answer(ctx context.Context, node int32, as auth.Connection, request []byte) ([]byte, error)
 	// AskRegistry handles a schema registry API request on behalf of the user in as.
 	AskRegistry(ctx context.Context, as auth.Connection, req registry.Request) (status int, body []byte, err error)
+	// RegistryAddr is the listen address of the node's schema registry, or empty if it has none.
+	RegistryAddr() string
 	// Reaches returns an error if a node can't answer now.
 	Reaches(node int32) error
 	// ClientAddr is the address at which Kafka's clients reach this node.

@@ -1,10 +1,13 @@
 package console
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -109,7 +112,11 @@ func (r *request) produce(rec *kgo.Record) error {
 	}
 	defer cl.Close()
 	rec.Timestamp = r.Clock.Now()
-	if err := cl.ProduceSync(r.ctx, rec).FirstErr(); err != nil {
+	err = cl.ProduceSync(r.ctx, rec).FirstErr()
+	if errors.Is(err, kerr.PolicyViolation) { // The client drops the broker's explanation.
+		err = failure{http.StatusConflict, fmt.Errorf("%s is a read-only mirror: write to its source, or run chronik link promote", rec.Topic)}
+	}
+	if err != nil {
 		return writeError{rec.Topic, err}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -36,6 +37,10 @@ func (f schemaPlanner) current(r *request) (c schemaChange, err error) {
 func (f schemaPlanner) preview(r *request) (view, error) {
 	c, err := f.current(r)
 	c.Fields = append(c.Fields, [2]string{"seen", seen(c.plan)})
+	if _, port, _ := net.SplitHostPort(r.console.node.RegistryAddr()); port != "" && c.Command != "" {
+		host, _, _ := net.SplitHostPort(r.console.node.ClientAddr())
+		c.Command += " --registry " + quote(net.JoinHostPort(host, port)) // The default may be another cluster's registry.
+	}
 	return confirmView(c.title, "Schemas", c.plan), err
 }
 

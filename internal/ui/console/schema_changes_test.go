@@ -29,6 +29,7 @@ func TestSchemasAreDeletedInTwoSteps(t *testing.T) {
 	s := serveSubject(t)
 	const path = "/schema/delete"
 	s.post(path, s.confirmation(path, "name=a/b"), http.StatusBadRequest, "to confirm it")
+	s.has(path+"?name=a/b", "chronik schema delete a/b --registry "+s.node.RegistryAddr())
 	outdated := s.confirmation(path, "name=a/b", "typed", "a/b")
 	s.registry("POST", "/subjects/a%2Fb/versions", `{"schema":"\"long\""}`)
 	s.post(path, outdated, http.StatusConflict, "has changed")
@@ -70,5 +71,6 @@ func TestSchemaChangesObeyTheModeAndACLs(t *testing.T) {
 	s.logIn("ann")
 	both(http.StatusForbidden, "allow ann read --topic _schemas")
 	s.permit(auth.Allow, auth.Read, auth.Topic, client.SchemasTopic, "*")
+	s.shows("/schemas", "a/b") // The client caches the denied metadata for a moment.
 	both(http.StatusForbidden, "lacks the permission")
 }
