@@ -14,7 +14,7 @@ import (
 func main() {
 	name := filepath.Base(os.Args[0])
 	if kafkatools.Has(name) {
-		os.Exit(kafkatools.Main(name, os.Args[1:], os.Stdout, os.Stderr))
+		os.Exit(kafkatools.Main(name, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	if name == "chronik-server" {
 		os.Exit(cli.Server(os.Args[1:], os.Stdout, os.Stderr))

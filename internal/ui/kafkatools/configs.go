@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,42 +18,100 @@ var (
 	// assignment matches name=value at the start of --add-config. A value with commas is in brackets.
 	assignment = regexp.MustCompile(`^\s*([\w.-]+)=(?:\[([^\]]*)\]|([^,]*))(?:,|$)`)
 	credential = regexp.MustCompile(`^(?:iterations=(\d{1,6}),)?password=(.+?)(?:,iterations=(\d{1,6}))?$`)
-
-	errConfigs = errors.New("only --alter --add-config for a topic, or for a user's passwords, is supported: " +
-		"use chronik config, chronik quota or chronik apply for the rest")
 )
 
+// entityType has the resource type of an entity, and the source of the configs that are set on it.
+type entityType struct {
+	resource kmsg.ConfigResourceType
+	source   kmsg.ConfigSource
+}
+
+// entityTypes has zero values for users and clients, which have quotas and passwords instead of configs.
+var entityTypes = map[string]entityType{
+	"topics":  {kmsg.ConfigResourceTypeTopic, kmsg.ConfigSourceDynamicTopicConfig},
+	"brokers": {kmsg.ConfigResourceTypeBroker, kmsg.ConfigSourceDynamicBrokerConfig},
+	"groups":  {kmsg.ConfigResourceTypeGroupConfig, kmsg.ConfigSourceGroupConfig},
+	"users":   {},
+	"clients": {},
+}
+
+type configsTool struct {
+	*invocation
+	kind, name     string
+	isDefault, all bool
+	added          string
+	deleted        []string
+}
+
 func configs(in *invocation) func(context.Context) error {
-	alter := in.flags.Bool("alter", false, "change configs")
-	kind := in.flags.String("entity-type", "topics", "topics or users")
-	name := in.flags.String("entity-name", "", "the topic or the user")
-	in.flags.StringVar(name, "topic", "", "the topic")
-	added := in.flags.String("add-config", "", "name=value,... or SCRAM-SHA-512=[password=...]")
+	t := &configsTool{invocation: in}
+	f := in.flags
+	f.Bool("alter", false, "change a topic's configs, or a user's passwords")
+	f.Bool("describe", false, "show configs")
+	kinds := f.StringArray("entity-type", nil, "topics, brokers, groups, users or clients")
+	f.StringVar(&t.name, "entity-name", "", "the entity's name or id")
+	f.BoolVar(&t.isDefault, "entity-default", false, "the default of all brokers, users or clients")
+	for kind := range entityTypes {
+		f.Func(strings.TrimSuffix(kind, "s"), "short for --entity-type "+kind+" --entity-name", func(name string) error {
+			*kinds = append(*kinds, kind)
+			t.name = name
+			return nil
+		})
+	}
+	f.BoolVar(&t.all, "all", false, "with --describe, also show the configs that are not set")
+	f.StringVar(&t.added, "add-config", "", "name=value,... or SCRAM-SHA-512=[password=...]")
+	f.StringSliceVar(&t.deleted, "delete-config", nil, "the topic configs to remove")
 	// Testcontainers for Node creates its user through the ZooKeeper in the broker's container.
-	zookeeper := in.flags.String("zookeeper", "", "localhost:2181 stands for the broker at localhost:9092")
+	zookeeper := f.String("zookeeper", "", "localhost:2181 stands for the broker at localhost:9092")
 	return func(ctx context.Context) error {
 		if *zookeeper == "localhost:2181" && in.servers == "" {
 			in.servers = "localhost:9092"
 		}
-		ops := assignments(*added)
-		passwords := credentials(*name, ops)
-		if supported := *kind == "topics" || *kind == "users" && passwords != nil; !supported || !*alter || *name == "" || ops == nil {
-			return errConfigs
+		t.kind = cmp.Or(strings.Join(slices.Compact(*kinds), " with "), "topics")
+		_, badKind := choose("--entity-type", t.kind, entityTypes)
+		action, badAction := in.oneOf("alter", "describe")
+		switch err := cmp.Or(badKind, badAction); {
+		case err != nil:
+			return err
+		case t.isDefault && (t.name != "" || t.kind == "topics" || t.kind == "groups"):
+			return errors.New("--entity-default applies to brokers, users and clients, without a name")
+		case action == "alter":
+			return t.alter(ctx)
 		}
-		_, err := in.connect(ctx, 1)
-		if err != nil {
+		if _, err := in.connect(ctx, 1); err != nil {
 			return err
 		}
-		if *kind == "users" {
-			err = in.setCredentials(ctx, passwords)
-		} else {
-			err = in.Alter(ctx, kmsg.ConfigResourceTypeTopic, []string{*name}, ops...)
-		}
-		if err == nil {
-			fmt.Fprintf(in.out, "Completed updating config for %s %s.\n", strings.TrimSuffix(*kind, "s"), *name)
-		}
+		return t.describe(ctx)
+	}
+}
+
+func (t *configsTool) noun() string { return strings.TrimSuffix(t.kind, "s") }
+
+func (t *configsTool) alter(ctx context.Context) error {
+	ops := assignments(t.added)
+	passwords := credentials(t.name, ops)
+	if t.kind != "topics" && (t.kind != "users" || passwords == nil || t.deleted != nil) {
+		return fmt.Errorf("--alter for anything but topic configs and new passwords is %w", errUnsupported)
+	}
+	if t.name == "" || ops == nil && (t.added != "" || t.deleted == nil) {
+		return errors.New("--alter needs --entity-name, and --add-config name=value,... or --delete-config")
+	}
+	for _, name := range t.deleted {
+		ops = append(ops, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: strings.TrimSpace(name)})
+	}
+	_, err := t.connect(ctx, 1)
+	if err != nil {
 		return err
 	}
+	if t.kind == "users" {
+		err = t.setCredentials(ctx, passwords)
+	} else {
+		err = t.Alter(ctx, kmsg.ConfigResourceTypeTopic, []string{t.name}, ops...)
+	}
+	if err == nil {
+		fmt.Fprintf(t.out, "Completed updating config for %s %s.\n", t.noun(), t.name)
+	}
+	return err
 }
 
 // assignments reads --add-config. It returns nil unless it can read all of it.

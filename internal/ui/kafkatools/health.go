@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,11 +20,7 @@ func apiVersions(in *invocation) func(context.Context) error {
 		}
 		// As in Kafka, an unreachable broker is no failure: its advertised port often exists only on the host.
 		for _, b := range cluster.Brokers {
-			rack := "null"
-			if b.Rack != nil {
-				rack = *b.Rack
-			}
-			fmt.Fprintf(in.out, "%s:%d (id: %d rack: %s isFenced: false) -> ", b.Host, b.Port, b.NodeID, rack)
+			fmt.Fprintf(in.out, "%s:%d (id: %d rack: %s isFenced: false) -> ", b.Host, b.Port, b.NodeID, orNull(b.Rack))
 			req := kmsg.NewPtrApiVersionsRequest()
 			req.ClientSoftwareName = "chronik"
 			req.ClientSoftwareVersion = "1"
@@ -43,7 +40,7 @@ func apiVersions(in *invocation) func(context.Context) error {
 }
 
 func clusterID(in *invocation) func(context.Context) error {
-	in.flags.StringVar(&in.properties, "config", "", "the same as --command-config")
+	in.alias("config", "command-config")
 	return func(ctx context.Context) error {
 		if in.flags.Arg(0) != "cluster-id" {
 			return errors.New("only cluster-id is supported: use chronik cluster for the rest")
@@ -66,45 +63,31 @@ func quorum(in *invocation) func(context.Context) error {
 		if err != nil {
 			return err
 		}
-		req := kmsg.NewPtrDescribeQuorumRequest()
-		req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-		resp, err := req.RequestWith(ctx, in.Client)
-		if err != nil {
-			return err
-		}
-		for _, t := range resp.Topics {
-			for _, p := range t.Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					return err
-				}
-				fmt.Fprintf(in.out, "ClusterId:     %s\nLeaderId:      %d\nLeaderEpoch:   %d\nHighWatermark: %d\n",
-					cluster.Cluster, p.LeaderID, p.LeaderEpoch, p.HighWatermark)
-			}
-		}
-		return kerr.ErrorForCode(resp.ErrorCode)
-	}
-}
-
-func groups(in *invocation) func(context.Context) error {
-	list := in.flags.Bool("list", false, "list the groups")
-	return func(ctx context.Context) error {
-		if !*list {
-			return errors.New("only --list is supported: use chronik group for the rest")
-		}
-		if _, err := in.connect(ctx, 1); err != nil {
-			return err
-		}
-		all, err := in.Admin.ListGroups(ctx)
-		for _, g := range all.Sorted() {
-			fmt.Fprintln(in.out, g.Group)
+		q, err := in.describeQuorum(ctx)
+		if err == nil {
+			fmt.Fprintf(in.out, "ClusterId:     %s\nLeaderId:      %d\nLeaderEpoch:   %d\nHighWatermark: %d\n",
+				cluster.Cluster, q.LeaderID, q.LeaderEpoch, q.HighWatermark)
 		}
 		return err
 	}
 }
 
+func (in *invocation) describeQuorum(ctx context.Context) (q kmsg.DescribeQuorumResponseTopicPartition, _ error) {
+	req := kmsg.NewPtrDescribeQuorumRequest()
+	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+	resp, err := req.RequestWith(ctx, in.Client)
+	if err != nil {
+		return q, err
+	}
+	if len(resp.Topics) > 0 && len(resp.Topics[0].Partitions) > 0 {
+		q = resp.Topics[0].Partitions[0]
+	}
+	return q, kerr.ErrorForCode(cmp.Or(resp.ErrorCode, q.ErrorCode))
+}
+
 // kafkaReady is Confluent's cub kafka-ready, which has a timeout of its own.
 func kafkaReady(in *invocation) func(context.Context) error {
-	in.flags.StringVar(&in.properties, "config", "", "the same as --command-config")
+	in.alias("config", "command-config")
 	return func(ctx context.Context) error {
 		brokers, badBrokers := strconv.Atoi(in.flags.Arg(1))
 		seconds, badSeconds := strconv.Atoi(in.flags.Arg(2))

@@ -1,15 +1,20 @@
-// Package kafkatools emulates the Kafka command-line tools that containers use for health checks and topic
-// setup. The image chronik:VERSION-kafka links their names to chronik. An unsupported option is an error.
+// Package kafkatools emulates the Kafka command-line tools that containers use for health checks, topic setup and
+// Kafka's quickstart. The image chronik:VERSION-kafka links their names to chronik. An unsupported option is an error
+// that names the chronik command to use. testdata has the output of Kafka's own tools, which these must match.
 package kafkatools
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"os"
+	"os/signal"
 	"regexp"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -25,80 +30,135 @@ import (
 // apiTimeout is Kafka's default.api.timeout.ms. Scripts rely on the tools waiting this long for a broker.
 const apiTimeout = time.Minute
 
-// A tool defines its own flags, and returns the function that runs it.
-type tool func(*invocation) func(context.Context) error
-
-var tools = map[string]tool{
-	"kafka-topics":              topics,
-	"kafka-configs":             configs,
-	"kafka-broker-api-versions": apiVersions,
-	"kafka-cluster":             clusterID,
-	"kafka-metadata-quorum":     quorum,
-	"kafka-consumer-groups":     groups,
-	"cub":                       kafkaReady,
+type tool struct {
+	// define defines the tool's own flags, and returns the function that runs it.
+	define func(*invocation) func(context.Context) error
+	// instead names the commands for what the tool does not support.
+	instead string
 }
 
+var tools = map[string]tool{
+	"kafka-topics":              {topics, "chronik topic or chronik reassign"},
+	"kafka-configs":             {configs, "chronik config, chronik topic alter, chronik quota or chronik user"},
+	"kafka-console-producer":    {consoleProducer, "chronik produce"},
+	"kafka-console-consumer":    {consoleConsumer, "chronik consume"},
+	"kafka-consumer-groups":     {groups, "chronik group"},
+	"kafka-broker-api-versions": {apiVersions, "chronik cluster"},
+	"kafka-cluster":             {clusterID, "chronik cluster"},
+	"kafka-metadata-quorum":     {quorum, "chronik cluster"},
+	"cub":                       {kafkaReady, "chronik ready"},
+}
+
+// errUnsupported makes Main name the command to use instead.
+var errUnsupported = errors.New("not supported by Chronik's minimal version of the tool")
+
 // Has reports whether a program's name, with or without .sh, is that of a tool.
-func Has(name string) bool { return tools[strings.TrimSuffix(name, ".sh")] != nil }
+func Has(name string) bool { return tools[strings.TrimSuffix(name, ".sh")].define != nil }
 
 // invocation is one run of a tool. Cluster is set by connect.
 type invocation struct {
 	*client.Cluster
-	flags      *pflag.FlagSet
-	out        io.Writer
-	servers    string
-	properties string
+	flags     *pflag.FlagSet
+	input     io.Reader
+	out, errs io.Writer
+	servers   string
+	// settings has the client properties: those in the file configFile, and the pairs in overrides.
+	settings   properties
+	configFile string
+	overrides  []string
 }
 
 // Main runs a tool for which Has is true, and returns its exit code.
-func Main(name string, args []string, stdout, stderr io.Writer) int {
-	in := &invocation{flags: pflag.NewFlagSet(name, pflag.ContinueOnError), out: stdout}
-	in.flags.SetOutput(stderr)
-	in.flags.StringVarP(&in.servers, "bootstrap-server", "b", "", "the brokers, as host:port")
-	in.flags.StringVarP(&in.properties, "command-config", "c", "", "a client properties file, for TLS and SASL")
-	work := tools[strings.TrimSuffix(name, ".sh")](in)
-	err := in.flags.Parse(withTwoDashes(in.flags, args))
-	if err == nil {
-		ctx, cancel := context.WithTimeout(context.Background(), apiTimeout)
-		defer cancel()
-		err = work(ctx)
-	} else {
-		err = fmt.Errorf("%w: this is Chronik's minimal version of the tool, and --help lists its options", err)
-	}
+func Main(name string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	chosen := tools[strings.TrimSuffix(name, ".sh")]
+	in := &invocation{flags: pflag.NewFlagSet(name, pflag.ContinueOnError), input: stdin, out: stdout, errs: stderr}
+	err := in.run(chosen, args)
 	if in.Cluster != nil {
 		in.Client.Close()
 	}
-	if err != nil && !errors.Is(err, pflag.ErrHelp) {
-		fmt.Fprintf(stderr, "%s: %v\n", name, err)
-		return 1
+	if stopped, ok := errors.AsType[signalled](err); ok {
+		return 128 + int(stopped)
 	}
-	return 0
+	if err == nil || errors.Is(err, pflag.ErrHelp) {
+		return 0
+	}
+	if errors.Is(err, errUnsupported) {
+		err = fmt.Errorf("%w: use %s, or see --help", err, chosen.instead)
+	}
+	in.note(err.Error())
+	return 1
 }
 
-// withTwoDashes turns -list into --list, because Kafka's tools take both.
-func withTwoDashes(flags *pflag.FlagSet, args []string) (out []string) {
+func (in *invocation) run(chosen tool, args []string) error {
+	in.flags.SetOutput(in.errs)
+	in.flags.StringVarP(&in.servers, "bootstrap-server", "b", "", "the brokers, as host:port")
+	in.flags.StringVarP(&in.configFile, "command-config", "c", "", "a client properties file, for TLS and SASL")
+	work := chosen.define(in)
+	err := in.flags.Parse(normalized(in.flags, args))
+	if _, unknown := errors.AsType[*pflag.NotExistError](err); unknown {
+		return fmt.Errorf("%w; it is %w", err, errUnsupported)
+	}
+	if err != nil {
+		return err
+	}
+	if in.settings, err = readProperties(in.configFile, in.overrides); err != nil {
+		return fmt.Errorf("--command-config: %w", err)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), apiTimeout)
+	defer cancel()
+	return work(ctx)
+}
+
+// note prints a line to standard error.
+func (in *invocation) note(text string) { fmt.Fprintf(in.errs, "%s: %s\n", in.flags.Name(), text) }
+
+// signalled says that a signal has ended a tool in order. As for Java, the exit code is 128 plus its number.
+type signalled syscall.Signal
+
+func (s signalled) Error() string { return syscall.Signal(s).String() }
+
+// untilSignal runs work without a deadline. The first SIGINT or SIGTERM ends its context, and the second one the process.
+func untilSignal(work func(context.Context) error) error {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(signals)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- work(ctx) }()
+	select {
+	case err := <-done:
+		return err
+	case received := <-signals:
+		signal.Stop(signals)
+		cancel()
+		return cmp.Or(<-done, error(signalled(received.(syscall.Signal))))
+	}
+}
+
+// normalized rewrites two forms that only Kafka's parser takes: -list for --list, and an optional value in the next argument.
+func normalized(flags *pflag.FlagSet, args []string) (out []string) {
+	takesValue := false
 	for _, arg := range args {
 		if name, _, _ := strings.Cut(arg, "="); strings.HasPrefix(name, "-") && flags.Lookup(name[1:]) != nil {
 			arg = "-" + arg
 		}
-		out = append(out, arg)
+		if takesValue && !strings.HasPrefix(arg, "-") {
+			out[len(out)-1] += "=" + arg
+		} else {
+			out = append(out, arg)
+		}
+		name, isFlag := strings.CutPrefix(arg, "--")
+		flag := flags.Lookup(name)
+		takesValue = isFlag && flag != nil && flag.NoOptDefVal != "" && flag.Value.Type() != "bool"
 	}
 	return out
 }
 
 var listenerName = regexp.MustCompile(`[\w-]+://`)
 
-func (in *invocation) options() ([]kgo.Opt, error) {
-	values := map[string]string{}
-	if in.properties != "" {
-		raw, err := os.ReadFile(in.properties)
-		if err == nil {
-			values, err = config.ClientProperties(raw)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("--command-config: %w", err)
-		}
-	}
+// newClient returns a client that the caller closes. id is the default of client.id.
+func (in *invocation) newClient(id string, options ...kgo.Opt) (*kgo.Client, error) {
 	servers := config.SplitList(listenerName.ReplaceAllString(in.servers, ""))
 	if len(servers) == 0 {
 		return nil, errors.New("--bootstrap-server is missing")
@@ -108,13 +168,17 @@ func (in *invocation) options() ([]kgo.Opt, error) {
 			servers[i] = "localhost" + server
 		}
 	}
-	values["bootstrap.servers"] = strings.Join(servers, ",")
-	secure, login, err := dial.Security(values)
-	options := []kgo.Opt{kgo.SeedBrokers(servers...), kgo.DialTLSConfig(secure), kgo.MetadataMinAge(pause)}
+	in.settings["bootstrap.servers"] = strings.Join(servers, ",")
+	secure, login, err := dial.Security(in.settings)
+	if err != nil {
+		return nil, err
+	}
+	options = append(options, kgo.SeedBrokers(servers...), kgo.DialTLSConfig(secure), kgo.MetadataMinAge(pause),
+		kgo.ClientID(cmp.Or(in.settings["client.id"], id)), kgo.DisableClientMetrics())
 	if login != nil {
 		options = append(options, kgo.SASL(login))
 	}
-	return options, err
+	return kgo.NewClient(options...)
 }
 
 // pause is the time between two attempts to reach a broker.
@@ -122,27 +186,55 @@ const pause = 200 * time.Millisecond
 
 // connect waits until the cluster has the given number of brokers, and returns them.
 func (in *invocation) connect(ctx context.Context, brokers int) (kadm.Metadata, error) {
-	options, err := in.options()
-	if err != nil {
-		return kadm.Metadata{}, err
-	}
-	cl, err := kgo.NewClient(options...)
+	cl, err := in.newClient("adminclient-1")
 	if err != nil {
 		return kadm.Metadata{}, err
 	}
 	in.Cluster = &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: apiTimeout, Note: func(string) {}}
+	defer in.noteIfSlow("waiting for the brokers at " + in.servers)()
+	var reason error
 	for {
-		cluster, err := in.Admin.BrokerMetadata(ctx)
-		if err == nil && len(cluster.Brokers) < brokers {
-			err = fmt.Errorf("%d of %d brokers are up", len(cluster.Brokers), brokers)
-		}
-		if err == nil || errors.Is(err, kerr.SaslAuthenticationFailed) {
+		switch cluster, err := in.Admin.BrokerMetadata(ctx); {
+		case err == nil && len(cluster.Brokers) >= brokers, errors.Is(err, kerr.SaslAuthenticationFailed):
 			return cluster, err
+		case err == nil:
+			reason = fmt.Errorf("%d of %d brokers are up", len(cluster.Brokers), brokers)
+		case reason != nil && ctx.Err() != nil: // The earlier reason says more than the timeout.
+		case errors.Is(err, syscall.ECONNREFUSED), errors.As(err, new(*net.DNSError)):
+			reason = err
+		default:
+			reason = fmt.Errorf("%w (a listener with TLS or SASL needs --command-config)", err)
 		}
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
-			return cluster, fmt.Errorf("timed out waiting for %s: %w (a listener with TLS or SASL needs --command-config)", in.servers, err)
+			return kadm.Metadata{}, fmt.Errorf("timed out waiting for %s: %w", in.servers, reason)
 		}
 	}
+}
+
+// silentTime is how long a tool waits before it says what for.
+const silentTime = 3 * time.Second
+
+// noteIfSlow prints text after silentTime, unless done is called first.
+func (in *invocation) noteIfSlow(text string) (done func()) {
+	printed := make(chan struct{})
+	timer := time.AfterFunc(silentTime, func() {
+		in.note(text)
+		close(printed)
+	})
+	return func() {
+		if !timer.Stop() {
+			<-printed
+		}
+	}
+}
+
+// noteIfMissing warns of a topic that does not exist, which may be misspelt. It returns the partition count, or 0 if that is unknown.
+func (in *invocation) noteIfMissing(ctx context.Context, name string) (partitions int) {
+	topic, err := in.Topic(ctx, name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		in.note("topic " + name + " does not exist yet; unless the cluster creates topics automatically, the tool waits for it")
+	}
+	return topic.Partitions
 }

@@ -4,17 +4,32 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+	"time"
 
-	"github.com/chronik-go/chronik/internal/node/nodetest"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
+// step is a command line, with its exit code and a part of its output. Its standard input follows " <".
+type step struct {
+	line string
+	code int
+	want string
+}
+
+func follow(t *testing.T, addr string, steps []step) {
+	t.Helper()
+	for _, c := range steps {
+		var out bytes.Buffer
+		line, input, _ := strings.Cut(c.line, " <")
+		args := strings.Fields(line + " --bootstrap-server PLAINTEXT://" + addr)
+		if code := Main(args[0], args[1:], strings.NewReader(input), &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
+			t.Errorf("%s: code %d, want %q\n%.2000s", line, code, c.want, &out)
+		}
+	}
+}
+
 func TestTheLinesOfHealthChecksAndInitContainers(t *testing.T) {
-	addr := nodetest.Start(t, 1, nil)[0].KafkaAddr()
-	for _, c := range []struct {
-		line string
-		code int
-		want string
-	}{
+	follow(t, startNode(t), []step{
 		{"cub kafka-ready 1 60", 0, ""},
 		{"cub kafka-ready 2 0", 1, "timed out"},
 		{"kafka-broker-api-versions.sh", 0, "Produce(0): "},
@@ -37,11 +52,81 @@ func TestTheLinesOfHealthChecksAndInitContainers(t *testing.T) {
 		{"kafka-configs --alter --entity-type users --entity-name u --add-config " +
 			"SCRAM-SHA-256=[password=p],SCRAM-SHA-512=[iterations=8192,password=q]", 0, "for user u"},
 		{"kafka-configs --alter --entity-type users --entity-name u --add-config producer_byte_rate=1", 1, "chronik quota"},
-	} {
-		var out bytes.Buffer
-		args := strings.Fields(c.line + " --bootstrap-server PLAINTEXT://" + addr)
-		if code := Main(args[0], args[1:], &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
-			t.Errorf("%s: code %d\n%s", c.line, code, &out)
+		{"kafka-configs --describe --topic ab --all", 0, "  cleanup.policy=delete sensitive=false"},
+		{"kafka-configs --describe --entity-type brokers --all", 0, "All configs for broker 1 are:"},
+		{"kafka-configs --describe --entity-type brokers --entity-default", 0, "Default configs for brokers"},
+		{"kafka-configs --describe --group g", 0, "Dynamic configs for group g are:"},
+		{"kafka-configs --describe --user u --client c", 1, "chronik quota"},
+	})
+}
+
+func TestTooFewBrokersFailSoon(t *testing.T) {
+	long.Test(t)
+	addr := startNode(t)
+	began := time.Now()
+	follow(t, addr, []step{{"kafka-topics --create --topic a --replication-factor 3", 1, "larger than the number of brokers, 1"}})
+	if took := time.Since(began); took > apiTimeout/2 {
+		t.Errorf("it took %v", took)
+	}
+}
+
+const (
+	produce = "kafka-console-producer --topic t "
+	consume = "kafka-console-consumer --topic t "
+	reset   = "kafka-consumer-groups --reset-offsets --export --group g "
+)
+
+func TestAGroupResumesAfterTheLastPrintedRecord(t *testing.T) {
+	addr := startNode(t)
+	follow(t, addr, []step{
+		{"kafka-topics --create --topic t --partitions 1", 0, ""},
+		{produce + "<one\ntwo\nthree", 0, ""},
+		{consume + "--group g --from-beginning --max-messages 1", 0, "one\nProcessed"},
+		{consume + "--group g --max-messages 1 --consumer-property enable.auto.commit=false", 0, "two\n"},
+		{consume + "--group g --value-deserializer LongDeserializer", 1, "offset 1 of t-0"},
+		{consume + "--consumer-property group.id=g --from-beginning --max-messages 1", 0, "two\n"},
+		{reset + "--topic t --to-offset 99", 0, "t,0,3"},
+		{reset + "--topic t --shift-by -99", 0, "t,0,0"},
+		{reset + "--topic t --shift-by 9223372036854775807", 0, "t,0,3"},
+		{reset + "--topic t --to-datetime 2200-01-01T00:00:00.000+01:00", 0, "t,0,3"},
+		{reset + "--topic t --to-datetime 1970-01-01T00:00:00.000", 0, "t,0,0"},
+		{reset + "--all-topics --to-current", 0, "t,0,2"},
+	})
+	join(t, addr, "g", "t")
+	follow(t, addr, []step{
+		{reset + "--topic t --to-earliest --execute", 1, "the current state is Stable"},
+		{"kafka-consumer-groups --delete --group g", 1, "NON_EMPTY_GROUP"},
+	})
+}
+
+func TestMistakesAreNamed(t *testing.T) {
+	follow(t, startNode(t), []step{
+		{"kafka-topics --create --topic t --partitions 1 --config max.message.bytes=2000", 0, ""},
+		{produce + "<" + strings.Repeat("these need several batches\n", 500), 0, ""},
+		{produce + "<fits\n" + strings.Repeat("x", 3000), 1, "line 2 was not acknowledged"},
+		{produce + "--property parse.key=true <k\tkept\nbad", 1, "line number 2"},
+		{consume + "--partition 0 --offset 500 --max-messages 2", 0, "fits\nkept\n"},
+		{"kafka-console-producer --topic misspelt <a", 0, "misspelt does not exist"},
+		{produce + "--line-reader Mine", 1, "use chronik produce"},
+		{produce + "--producer-property partitioner.class=Mine", 1, "use chronik produce"},
+		{consume + "--formatter Mine", 1, "use chronik consume"},
+		{consume + "--partition 1", 1, "no partition 1"},
+		{consume + "--offset 1", 1, "needs --partition"},
+		{"kafka-console-consumer --include (", 1, "missing closing )"},
+		{"kafka-consumer-groups --describe --group nobody", 1, "nobody"},
+		{"kafka-consumer-groups --delete --group g --topic t", 1, "use chronik group"},
+		{reset + "--from-file f", 1, "use chronik group"},
+		{reset + "--topic t", 1, "--to-earliest"},
+		{reset + "--topic t:1 --to-latest", 1, "no partition 1"},
+		{reset + "--topic t --shift-by 1", 1, "no committed offset"},
+		{reset + "--topic t --by-duration 5m", 1, "PT30M"},
+	})
+}
+
+func TestFloatsArePrintedAsByJava(t *testing.T) {
+	for n, want := range map[float64]string{0: "0.0", 0.001: "0.001", -0.00025: "-2.5E-4", 1e7: "1.0E7", 10485760: "1.048576E7"} {
+		if got := javaFloat(n, 64); got != want {
+			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }

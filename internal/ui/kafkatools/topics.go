@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -38,11 +39,11 @@ func topics(in *invocation) func(context.Context) error {
 		f.Bool(action, false, action+" topics")
 	}
 	return func(ctx context.Context) error {
-		chosen := slices.DeleteFunc(actions, func(action string) bool { return !f.Changed(action) })
-		if len(chosen) != 1 {
-			return errors.New("give one of --create, --list, --describe, --alter and --delete")
+		action, err := in.oneOf(actions...)
+		if err != nil {
+			return err
 		}
-		return t.run(ctx, chosen[0])
+		return t.run(ctx, action)
 	}
 }
 
@@ -53,9 +54,7 @@ func (t *topicsTool) run(ctx context.Context, action string) error {
 	case action != "create" && (len(t.configs) > 0 || t.replicas != -1):
 		return errors.New("--config and --replication-factor need --create: use kafka-configs, or chronik reassign")
 	}
-	// Wait for enough brokers for the replication factor. They may still be starting, because this tool starts faster
-	// than Kafka's.
-	if _, err := t.connect(ctx, max(1, int(t.replicas))); err != nil {
+	if _, err := t.connect(ctx, 1); err != nil {
 		return err
 	}
 	if action == "create" {
@@ -84,6 +83,9 @@ func (t *topicsTool) create(ctx context.Context) error {
 		configs[strings.TrimSpace(name)] = &value
 	}
 	result, err := t.Admin.CreateTopic(ctx, t.partitions, t.replicas, configs, t.topic)
+	if errors.Is(err, kerr.InvalidReplicationFactor) && t.awaitBrokers(ctx) {
+		result, err = t.Admin.CreateTopic(ctx, t.partitions, t.replicas, configs, t.topic)
+	}
 	switch exists := errors.Is(err, kerr.TopicAlreadyExists); {
 	case exists && t.ifNotExists:
 		return nil
@@ -93,6 +95,25 @@ func (t *topicsTool) create(ctx context.Context) error {
 		fmt.Fprintf(t.out, "Created topic %s.\n", t.topic)
 	}
 	return client.Refusal(err, result.ErrMessage)
+}
+
+// javaStartTime is about how much longer Kafka's tool takes to start. Init containers rely on brokers joining meanwhile.
+const javaStartTime = 2 * time.Second
+
+// awaitBrokers reports whether enough brokers for the replication factor have come up. It waits beyond javaStartTime
+// only for nodes that already belong to the cluster.
+func (t *topicsTool) awaitBrokers(ctx context.Context) bool {
+	defer t.noteIfSlow(fmt.Sprintf("waiting for %d brokers", t.replicas))()
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(pause) {
+		if cluster, err := t.Admin.BrokerMetadata(ctx); err == nil && len(cluster.Brokers) >= int(t.replicas) {
+			return true
+		}
+		q, _ := t.describeQuorum(ctx) // After an error, no further nodes are known.
+		if len(q.CurrentVoters)+len(q.Observers) < int(t.replicas) && time.Since(began) > javaStartTime {
+			break
+		}
+	}
+	return false
 }
 
 func (t *topicsTool) matching(ctx context.Context) ([]client.Topic, error) {
