@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/ui/console"
+	"github.com/chronik-go/chronik/internal/ui/kafkaenv"
 )
 
 // drainTime is how long a node may take to stop: it transfers its leaderships, finishes requests and syncs
@@ -72,7 +73,7 @@ func Server(args []string, stdout, stderr io.Writer) int {
 	for _, line := range notes {
 		log.Info(line)
 	}
-	return serve(cfg, f.container.InitialUsers, log, stdout, stderr)
+	return serve(cfg, f.container, log, stdout, stderr)
 }
 
 // settingsCode returns the exit code for an invalid configuration: 2, or 78 (EX_CONFIG in sysexits.h)
@@ -95,14 +96,18 @@ func newLogger(w io.Writer, cfg *config.Node) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
-func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, stdout, stderr io.Writer) int {
+func serve(cfg *config.Node, container *kafkaenv.Container, log *slog.Logger, stdout, stderr io.Writer) int {
 	ctx, cancel := signal.NotifyContext(context.Background(), syscall.SIGTERM, syscall.SIGINT)
 	garbage := &collector{cfg: cfg}
 	garbage.adjust()
 	following := garbage.follow(ctx)
 	defer func() { cancel(); following() }()
-	n, err := node.Open(node.Options{Config: cfg, Logger: log, CleanerMemory: garbage.hold, InitialUsers: initialUsers,
-		Console: func(n *node.Node) node.Console { return console.New(n) }})
+	var n *node.Node
+	err := container.WithFreeAdminPort(cfg, log, func() (err error) {
+		n, err = node.Open(node.Options{Config: cfg, Logger: log, CleanerMemory: garbage.hold, InitialUsers: container.InitialUsers,
+			Console: func(n *node.Node) node.Console { return console.New(n) }})
+		return err
+	})
 	if err != nil {
 		fmt.Fprintf(stderr, "chronik-server: %v\n", err)
 		return 1
@@ -118,6 +123,7 @@ func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, s
 	select {
 	case <-n.Ready():
 		served = true
+		stopCreating := container.CreateTopics(ctx, n.CreateTopics, log)
 		started()
 		super.tell("READY=1", "STATUS=serving Kafka clients on "+n.KafkaAddr())
 		fmt.Fprintf(stdout, "chronik ready: kafka %s, data %s, node %d\n", n.KafkaAddr(), cfg.DataDir, cfg.ID())
@@ -131,6 +137,7 @@ func serve(cfg *config.Node, initialUsers map[string]string, log *slog.Logger, s
 		case <-ctx.Done():
 		case <-n.Failed():
 		}
+		stopCreating()
 	case <-ctx.Done():
 	case <-n.Failed():
 	}

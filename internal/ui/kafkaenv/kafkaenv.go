@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -31,7 +32,8 @@ type Container struct {
 	// InitialUsers is set by Configure. It has the passwords of kafka-storage format --add-scram.
 	InitialUsers map[string]string
 
-	temp string // It holds converted certificates.
+	topics []controller.NewTopic // They come from KAFKA_CREATE_TOPICS.
+	temp   string                // It holds converted certificates.
 }
 
 // Close removes the certificates that Configure has written. Call it when the node has stopped.
@@ -69,6 +71,7 @@ func (c *Container) Configure(n *config.Node) (warnings []string) {
 	t.admitUsers(listeners)
 	t.serve(listeners)
 	t.chooseDataDir()
+	t.readTopics()
 	t.checkRemaining(listeners)
 	return t.warnings
 }
@@ -147,7 +150,7 @@ var (
 	// noConfig matches the variables that an image's scripts read, and those that Kubernetes sets for a
 	// service named kafka.
 	noConfig = regexp.MustCompile(`^KAFKA_(OPTS|HOME|VERSION|PORT(_.*)?|SERVICE_.*|ENABLE_KRAFT|INITIAL_CONTROLLERS|` +
-		`TLS_(.*CLIENT_AUTH|TYPE|TRUSTSTORE_FILE)|CERTIFICATE_PASSWORD|CLIENT_LISTENER_NAME|` +
+		`TLS_(.*CLIENT_AUTH|TYPE|TRUSTSTORE_FILE)|CERTIFICATE_PASSWORD|CLIENT_LISTENER_NAME|CREATE_TOPICS(_SEPARATOR)?|` +
 		`(CLIENT|INTER_BROKER|CONTROLLER)_(USER|PASSWORD)S?)(_FILE)?$`)
 	// separators undoes the way in which the images spell a config's name.
 	separators = strings.NewReplacer("___", "-", "__", "_", "_", ".")
