@@ -132,9 +132,14 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserve
 	switch {
 	case c.node.Reaches(c.node.ID()) != nil:
 		l.Closed = "The node is still starting. Try again in a moment."
+	case !v.Secure && c.node.Users().Len() == 0:
+		l.Closed = "The console requires a login, which needs a user (chronik user create) and certificates (--certs-dir). For development, " +
+			"--console-access everyone admits every client that reaches this address. Start a container with these options, which publish " +
+			"the port to your machine only:"
+		l.Open = "-e CHRONIK_CONSOLE_ACCESS=everyone -p 127.0.0.1:9644:9644"
 	case !v.Secure:
-		l.Closed = "This page is not encrypted, so it does not accept passwords. Give the server certificates " +
-			"(--certs-dir), or open a tunnel to it:"
+		l.Closed = "This page is not encrypted, so it does not accept passwords. For development, --console-access everyone admits every " +
+			"client that reaches this address. Otherwise give the server certificates (--certs-dir), or open a tunnel to it:"
 		l.Open = "ssh -L 9644:localhost:9644 " + host
 	case v.NoPasswords:
 		l.Closed = "No Kafka listener of this node accepts a password alone from you, so neither does the console. To " +
