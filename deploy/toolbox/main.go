@@ -24,6 +24,7 @@ var commands = map[string]func(args []string) error{
 	"sh": shell, "bash": shell, "echo": builtin("echo"), "test": builtin("test"), "true": builtin("true"),
 	"cat": cat, "cut": cut, "grep": grep, "head": head, "sed": sed, "seq": seq, "tail": tail, "wc": wc,
 	"chmod": chmod, "env": env, "mkdir": mkdir, "sleep": sleep, "timeout": timeout, "touch": touch,
+	"awk": runAwk, "cp": copyPaths, "ls": list, "rm": remove,
 	"hostname": hostname, "nc": netcat,
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -35,13 +36,44 @@ func copyFiles(w io.Writer, paths []string) error {
 	return nil
 }
 
-// readLines reads its whole input, so the filters here suit no endless stream.
-func readLines(paths []string) (lines []string, err error) {
-	var text strings.Builder
-	err = copyFiles(&text, paths)
-	for line := range strings.Lines(text.String()) {
-		lines = append(lines, strings.TrimSuffix(line, "\n"))
+// scanLines calls more for each line of files, or of standard input if there are none, until it returns false.
+// It does not wait for the end of the input, so it suits a consumer's output.
+func scanLines(paths []string, more func(line string) bool) error {
+	var inputs []io.Reader
+	for _, path := range paths {
+		file, err := os.Open(path)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		inputs = append(inputs, file)
 	}
+	if len(paths) == 0 {
+		inputs = append(inputs, os.Stdin)
+	}
+	for _, input := range inputs {
+		for r := bufio.NewReader(input); ; {
+			line, err := r.ReadString('\n')
+			if line != "" && !more(strings.TrimSuffix(line, "\n")) {
+				return nil
+			}
+			if err == io.EOF {
+				break
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// readLines reads its whole input.
+func readLines(paths []string) (lines []string, err error) {
+	err = scanLines(paths, func(line string) bool {
+		lines = append(lines, line)
+		return true
+	})
 	return lines, err
 }
 
@@ -54,8 +86,7 @@ func cat(args []string) error { return copyFiles(os.Stdout, operands(args, 0)) }
 func cut(args []string) error {
 	delimiter := pflag.StringP("delimiter", "d", "\t", "what separates the fields")
 	field := pflag.IntP("fields", "f", 1, "the one field to print, from 1")
-	lines, err := readLines(operands(args, 0))
-	for _, line := range lines {
+	return scanLines(operands(args, 0), func(line string) bool {
 		switch fields := strings.Split(line, *delimiter); {
 		case len(fields) == 1:
 			fmt.Println(line)
@@ -64,32 +95,38 @@ func cut(args []string) error {
 		default:
 			fmt.Println()
 		}
-	}
-	return err
+		return true
+	})
 }
 
-// countedLines reads the arguments of head and tail. count is at most the number of lines.
-func countedLines(args []string) (lines []string, count int, err error) {
+// countAndPaths reads the arguments of head and tail.
+func countAndPaths(args []string) (count int, paths []string) {
 	if len(args) > 0 && regexp.MustCompile(`^-\d+$`).MatchString(args[0]) {
 		args[0] = "-n" + args[0][1:]
 	}
-	wanted := pflag.UintP("lines", "n", 10, "the number of lines")
-	lines, err = readLines(operands(args, 0))
-	return lines, int(min(*wanted, uint(len(lines)))), err
+	wanted := pflag.Uint32P("lines", "n", 10, "the number of lines")
+	paths = operands(args, 0)
+	return int(*wanted), paths
 }
 
+// head reads on after its last line. Otherwise the program before it would get SIGPIPE, and fail a script with pipefail.
 func head(args []string) error {
-	lines, count, err := countedLines(args)
-	fmt.Print(joinLines(lines[:count]))
-	return err
+	count, paths := countAndPaths(args)
+	return scanLines(paths, func(line string) bool {
+		if count--; count >= 0 {
+			fmt.Println(line)
+		}
+		return true
+	})
 }
 
 func tail(args []string) error {
 	if slices.Equal(args, []string{"-f", os.DevNull}) { // This keeps a container alive.
 		return sleep([]string{"infinity"})
 	}
-	lines, count, err := countedLines(args)
-	fmt.Print(joinLines(lines[len(lines)-count:]))
+	count, paths := countAndPaths(args)
+	lines, err := readLines(paths)
+	fmt.Print(joinLines(lines[max(0, len(lines)-count):]))
 	return err
 }
 
@@ -132,6 +169,7 @@ func grep(args []string) error {
 	whole := pflag.BoolP("line-regexp", "x", false, "match whole lines")
 	invert := pflag.BoolP("invert-match", "v", false, "select the other lines")
 	quiet := pflag.BoolP("quiet", "q", false, "print nothing")
+	most := pflag.IntP("max-count", "m", -1, "stop after this many selected lines")
 	count := pflag.BoolP("count", "c", false, "print the number of lines")
 	args = operands(args, 1)
 	text := args[0]
@@ -152,14 +190,20 @@ func grep(args []string) error {
 	if err != nil {
 		return err
 	}
-	lines, err := readLines(args[1:])
-	lines = slices.DeleteFunc(lines, func(line string) bool { return pattern.MatchString(line) == *invert })
+	selected := 0
+	err = scanLines(args[1:], func(line string) bool {
+		if pattern.MatchString(line) != *invert && *most != 0 {
+			selected++
+			if !*count && !*quiet {
+				fmt.Println(line)
+			}
+		}
+		return selected != *most
+	})
 	if *count {
-		fmt.Println(len(lines))
-	} else if !*quiet {
-		fmt.Print(joinLines(lines))
+		fmt.Println(selected)
 	}
-	if err == nil && len(lines) == 0 {
+	if err == nil && selected == 0 {
 		return interp.ExitStatus(1)
 	}
 	return err

@@ -1,0 +1,137 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"github.com/u-root/u-root/pkg/core/cp"
+	"github.com/u-root/u-root/pkg/core/ls"
+	"github.com/u-root/u-root/pkg/core/rm"
+)
+
+// These utilities are u-root's. They report success after some failures, and scripts depend on the exit code. So each
+// operand is checked here, and passed on by itself.
+
+// passedOn parses one-letter options without values. It returns those that are set, and the operands.
+func passedOn(args []string, letters string) (options, paths []string) {
+	for letter := range strings.SplitSeq(letters, "") {
+		pflag.BoolP(letter, letter, false, "see the utility's manual page")
+	}
+	paths = operands(args, 0)
+	pflag.Visit(func(f *pflag.Flag) {
+		if f.Name == f.Shorthand {
+			options = append(options, "-"+f.Name)
+		}
+	})
+	return slices.Clip(options), paths
+}
+
+// asOperand keeps a file name from being read as an option.
+func asOperand(path string) string {
+	if strings.HasPrefix(path, "-") {
+		return "./" + path
+	}
+	return path
+}
+
+func list(args []string) error {
+	pflag.BoolP("one-per-line", "1", true, "this is the default")
+	options, paths := passedOn(args, "adhlFRS")
+	if len(paths) == 0 {
+		paths = []string{"."}
+	}
+	return each(paths, func(path string) error {
+		if _, err := os.Lstat(path); err != nil {
+			return err
+		}
+		switch {
+		case isDirectory(path) && !slices.Contains(options, "-d"):
+			if _, err := os.ReadDir(path); err != nil {
+				return err
+			}
+			if len(paths) > 1 {
+				fmt.Println(path + ":")
+			}
+			path += "/" // This follows a link.
+		case !slices.Contains(options, "-l"): // Loops over $(ls DIR/*) need the whole path, which u-root omits.
+			fmt.Println(path)
+			return nil
+		}
+		return ls.New().Run(append(options, asOperand(path))...)
+	})
+}
+
+func isDirectory(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
+}
+
+func copyPaths(args []string) error {
+	options, paths := passedOn(args, "fvrRP")
+	if len(paths) < 2 {
+		return errors.New("give a source and a target")
+	}
+	target := paths[len(paths)-1]
+	if len(paths) > 2 && !isDirectory(target) {
+		return fmt.Errorf("%s is not a directory", target)
+	}
+	return each(paths[:len(paths)-1], func(source string) error {
+		copied := target
+		if isDirectory(target) {
+			copied = filepath.Join(target, filepath.Base(source))
+		}
+		if _, err := os.Stat(copied); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if contains(source, copied) {
+			return fmt.Errorf("%s can't be copied to itself", source)
+		}
+		if isDirectory(source) {
+			if !recursive(options) {
+				return fmt.Errorf("%s is a directory: add -r", source)
+			}
+			source += "/" // This follows a link.
+		}
+		return cp.New().Run(append(options, asOperand(source), asOperand(target))...)
+	})
+}
+
+// contains reports whether path is dir or lies below it.
+func contains(dir, path string) bool {
+	dir, badDir := filepath.Abs(dir)
+	path, badPath := filepath.Abs(path)
+	return badDir == nil && badPath == nil && strings.HasPrefix(path+"/", strings.TrimSuffix(dir, "/")+"/")
+}
+
+func recursive(options []string) bool {
+	return slices.Contains(options, "-r") || slices.Contains(options, "-R")
+}
+
+func remove(args []string) error {
+	force := pflag.BoolP("force", "f", false, "ignore missing files")
+	options, paths := passedOn(args, "vrR")
+	if len(paths) == 0 && !*force {
+		return errors.New("an argument is missing")
+	}
+	return each(paths, func(path string) error {
+		switch info, err := os.Lstat(path); {
+		case *force && errors.Is(err, fs.ErrNotExist):
+			return nil
+		case err != nil:
+			return err
+		case slices.Contains([]string{"/", ".", ".."}, filepath.Base(path)):
+			return fmt.Errorf("refusing to remove %s", path)
+		case info.IsDir() && !recursive(options):
+			return fmt.Errorf("%s is a directory: add -r", path)
+		}
+		return rm.New().Run(append(options, asOperand(path))...)
+	})
+}
