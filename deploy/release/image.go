@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -23,16 +24,35 @@ import (
 // Kubernetes sees that it is not root.
 const nobody = 65532
 
-// image writes an image for all platforms in one file: an OCI image layout in a tar, which podman,
-// skopeo and others read. suffix follows the version in its tag.
-func (r *release) image(programs []program, suffix string, build func(program) (v1.Image, error)) error {
+// images writes both images for programs, which are those for Linux.
+func (r *release) images(programs []program, tag string) error {
+	return errors.Join(r.image(programs, tag, "", r.platformImage), r.image(programs, tag, "-kafka", r.kafkaImage))
+}
+
+// image writes an image for all platforms in one file: an OCI image layout in a tar, with the manifest.json
+// that Docker's classic image store needs. suffix is appended to tag.
+func (r *release) image(programs []program, tag, suffix string, build func(program) (v1.Image, error)) error {
 	var index v1.ImageIndex = empty.Index
-	for _, p := range programs {
+	var classic tarball.Manifest
+	for i, p := range programs {
 		img, err := build(p)
 		if err != nil {
 			return err
 		}
 		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: p.os, Architecture: p.arch}}})
+		name := "chronik:" + tag + suffix
+		if i > 0 { // In the classic store, a tag has only one platform.
+			name += "-" + p.arch
+		}
+		entry, err := classicEntry(img, name)
+		if err != nil {
+			return err
+		}
+		classic = append(classic, entry)
+	}
+	manifest, err := json.Marshal(classic)
+	if err != nil {
+		return err
 	}
 	dir, err := os.MkdirTemp("", "chronik-image-")
 	if err != nil {
@@ -45,8 +65,8 @@ func (r *release) image(programs []program, suffix string, build func(program) (
 	}
 	// podman and skopeo take the first name, containerd and Docker the second.
 	if err := l.AppendIndex(index, layout.WithAnnotations(map[string]string{
-		"org.opencontainers.image.ref.name": r.version + suffix,
-		"io.containerd.image.name":          "docker.io/library/chronik:" + r.version + suffix,
+		"org.opencontainers.image.ref.name": tag + suffix,
+		"io.containerd.image.name":          "docker.io/library/chronik:" + tag + suffix,
 	})); err != nil {
 		return err
 	}
@@ -54,11 +74,26 @@ func (r *release) image(programs []program, suffix string, build func(program) (
 	if err != nil {
 		return err
 	}
+	files = append(files, file{name: "manifest.json", mode: 0o644, data: manifest})
 	var b bytes.Buffer
 	if err := writeTar(&b, r.time, files); err != nil {
 		return err
 	}
 	return r.write("chronik"+suffix+"-image.tar", b.Bytes())
+}
+
+// classicEntry returns an image's entry in manifest.json, which refers to the blobs of the OCI layout.
+func classicEntry(img v1.Image, name string) (tarball.Descriptor, error) {
+	manifest, err := img.Manifest()
+	if err != nil {
+		return tarball.Descriptor{}, err
+	}
+	blob := func(d v1.Descriptor) string { return "blobs/" + d.Digest.Algorithm + "/" + d.Digest.Hex }
+	entry := tarball.Descriptor{Config: blob(manifest.Config), RepoTags: []string{name}}
+	for _, layer := range manifest.Layers {
+		entry.Layers = append(entry.Layers, blob(layer))
+	}
+	return entry, nil
 }
 
 func (r *release) platformImage(p program) (v1.Image, error) {

@@ -28,15 +28,15 @@ var kafkaScripts = map[string][]string{
 	"kafka-storage":          toolPaths("kafka-storage"),
 	"kafka-server-start":     toolPaths("kafka-server-start"),
 	"zookeeper-server-start": toolPaths("zookeeper-server-start"),
-	"missing":                toolPaths("kafka-console-producer", "kafka-console-consumer", "kafka-acls"),
+	"missing":                toolPaths("kafka-acls"),
 }
 
 // kafkaTools are the names under which chronik stands in for a tool of Kafka's (internal/ui/kafkatools).
 var kafkaTools = toolPaths("kafka-topics", "kafka-configs", "kafka-broker-api-versions", "kafka-cluster",
-	"kafka-metadata-quorum", "kafka-consumer-groups", "cub")
+	"kafka-metadata-quorum", "kafka-consumer-groups", "kafka-console-producer", "kafka-console-consumer", "cub")
 
 // writableDirs are open to any user that a Compose file names. A new volume takes over their mode.
-var writableDirs = []string{"bitnami", "bitnami/kafka", "bitnami/kafka/data", "var/lib/kafka", "var/lib/kafka/data",
+var writableDirs = []string{"data", "bitnami", "bitnami/kafka", "bitnami/kafka/data", "var/lib/kafka", "var/lib/kafka/data",
 	"tmp/kraft-combined-logs", "tmp/kafka-logs", "etc/kafka", "etc/kafka/secrets", "opt/kafka/config", "opt/bitnami/kafka/config", "home/appuser"}
 
 func toolPaths(names ...string) (paths []string) {

@@ -46,14 +46,15 @@ func (p program) buildEnv() []string {
 func main() {
 	out := flag.String("o", "dist", "the `directory` for the files")
 	only := flag.String("platforms", strings.Join(platforms, ","), "build for these only")
+	imageTag := flag.String("images", "", "build only the container images, with this `tag`")
 	flag.Parse()
-	if err := run(*out, strings.Split(*only, ",")); err != nil {
+	if err := run(*out, strings.Split(*only, ","), *imageTag); err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
 }
 
-func run(out string, wanted []string) error {
+func run(out string, wanted []string, imageTag string) error {
 	for _, p := range wanted {
 		if !slices.Contains(platforms, p) {
 			return fmt.Errorf("no release for %q; there are %s", p, strings.Join(platforms, ", "))
@@ -79,20 +80,22 @@ func run(out string, wanted []string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	var linux []program
+	linux := slices.DeleteFunc(slices.Clone(programs), func(p program) bool { return p.os != "linux" })
+	if imageTag != "" {
+		return r.images(linux, imageTag)
+	}
 	for _, p := range programs {
 		if err := r.archive(p); err != nil {
 			return err
 		}
 		if p.os == "linux" {
-			linux = append(linux, p)
 			if err := r.packages(p); err != nil {
 				return fmt.Errorf("packages: %w", err)
 			}
 		}
 	}
 	if len(linux) > 0 {
-		if err := errors.Join(r.image(linux, "", r.platformImage), r.image(linux, "-kafka", r.kafkaImage)); err != nil {
+		if err := r.images(linux, r.version); err != nil {
 			return fmt.Errorf("image: %w", err)
 		}
 	}
