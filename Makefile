@@ -28,6 +28,12 @@ build: ## static binaries in bin/
 release: ## all packages, for all systems, in dist/
 	cd deploy && $(GO) run ./release -o $(CURDIR)/dist
 
+ENGINE ?= $(if $(shell command -v docker),docker,podman)
+image: ## build the images chronik:local and chronik:local-kafka, and load them; ENGINE=docker or podman
+	cd deploy && $(GO) run ./release -o $(CURDIR)/bin -platforms linux/$$($(GO) env GOARCH) -images local
+	$(ENGINE) load -i bin/chronik-image.tar
+	$(ENGINE) load -i bin/chronik-kafka-image.tar
+
 docs: ## regenerate the generated pages in docs/
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
 
@@ -146,6 +152,10 @@ manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node o
 conformance: ## record Kafka's responses again and compare Chronik's with them (needs Java and Maven)
 	bash test/conformance/run.sh
 
+kafka-tools: ## record the output of Kafka's command-line tools again and compare ours with it (needs Java and Maven)
+	KAFKA_NODES=1 bash test/kafka/kafka.sh with $(GO) test -vet=off ./internal/ui/kafkatools -run TestOutputIsKafkas -count=1 -v -timeout 30m -rewrite
+	$(GO) test -vet=off ./internal/ui/kafkatools -run TestOutputIsKafkas -count=1
+
 sequences: ## random request sequences on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
 	bash test/conformance/sequences.sh
 
@@ -197,6 +207,9 @@ monitoring: ## alert rules and dashboard with a real Prometheus: each alert must
 
 kubernetes: ## the Helm chart on a real control plane; ONLY=pattern runs some tests (needs Linux, root, and micromamba or conda)
 	GO="$(GO)" bash test/kubernetes/run.sh $(if $(ONLY),-test.run '$(ONLY)')
+
+containers: ## Kafka's quickstart, the manual's Compose files and Testcontainers in podman (needs Debian and root)
+	GO="$(GO)" bash test/containers/run.sh
 
 release-check: release release-check-prepare ## install, start and upgrade the packages in dist/
 	bash test/release/run.sh
