@@ -38,6 +38,6 @@ for cgroup in $(findmnt -rno TARGET -t cgroup) /sys/fs/cgroup; do mount -o remou
 
 podman load -q -i bin/chronik-image.tar
 podman load -q -i bin/chronik-kafka-image.tar
-podman system service -t 0 "$DOCKER_HOST" &
+podman system service -t 0 "$DOCKER_HOST" 2> >(grep -vE "systemd connection|syslog" >&2) &
 timeout 60 sh -c 'until [ -S "$WORK/podman.sock" ]; do sleep 0.1; done'
 "$@"

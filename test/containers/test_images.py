@@ -10,7 +10,7 @@ from pathlib import Path
 import pexpect
 import pytest
 from confluent_kafka import Consumer, Producer
-from testcontainers.kafka import KafkaContainer
+from testcontainers.community.kafka import KafkaContainer
 
 ROOT = Path(__file__).resolve().parents[2]
 IMAGE = "chronik:local-kafka"

@@ -77,6 +77,7 @@ const (
 )
 
 func TestAGroupResumesAfterTheLastPrintedRecord(t *testing.T) {
+	t.Parallel()
 	addr := startNode(t)
 	follow(t, addr, []step{
 		{"kafka-topics --create --topic t --partitions 1", 0, ""},
@@ -112,7 +113,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		{consume + "--formatter Mine", 1, "use chronik consume"},
 		{consume + "--partition 1", 1, "no partition 1"},
 		{consume + "--offset 1", 1, "needs --partition"},
-		{"kafka-console-consumer --include (", 1, "missing closing )"},
+		{"kafka-console-consumer --include (", 1, "invalid regular expression"},
 		{"kafka-consumer-groups --describe --group nobody", 1, "nobody"},
 		{"kafka-consumer-groups --delete --group g --topic t", 1, "use chronik group"},
 		{reset + "--from-file f", 1, "use chronik group"},

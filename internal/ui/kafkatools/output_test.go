@@ -52,6 +52,7 @@ var (
 // does not count, and with "unpadded" the width of columns does not. Of a failure, only the exit code counts. The directive "join"
 // takes a group and a topic, and adds a member for the rest of the file.
 func TestOutputIsKafkas(t *testing.T) {
+	t.Parallel()
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		run := kafkasMain
 		addr := os.Getenv("KAFKA_BROKERS")
