@@ -179,7 +179,7 @@ var upwardTests = map[string]string{
 }
 
 // free are the folders outside of internal/ that may import anything.
-var free = []string{"cmd", "test", "bench"}
+var free = []string{"cmd", "test", "bench", "deploy"}
 
 const listIt = "list it in folders, internal/layers_test.go"
 
