@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,10 +19,19 @@ import (
 
 // applying has the flags of chronik apply.
 type applying struct {
-	files                 []string
+	files, prefixes       []string
 	execute, check, prune bool
 	loseData, moveKeys    bool
+	detailedCode          bool
 }
+
+// driftCode is the exit code for errDrift. It is not 2, because the Go runtime exits with 2 on a crash.
+const driftCode = 3
+
+const driftText = "the cluster differs from the file"
+
+// errDrift is the error for a difference with --detailed-exit-code.
+var errDrift = errors.New(driftText)
 
 func applyCommand() *cobra.Command {
 	o := &options{}
@@ -30,37 +40,78 @@ func applyCommand() *cobra.Command {
 		Long: "Compare the cluster's topics, configs, users, ACLs and quotas with a YAML file, and apply the " +
 			"differences with --execute. Topics are never deleted. Use chronik export to generate the file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.checkPrefixes(); err != nil {
+				return err
+			}
 			file, err := a.parse(cmd.InOrStdin())
 			if err != nil {
 				return unchanged(err)
 			}
+			bar := newProgressBar(cmd.ErrOrStderr())
+			defer bar.close()
+			cmd.SetErr(bar)
 			s, ctx, done, err := o.open(cmd, true)
 			if err != nil {
 				return err
 			}
 			defer done()
-			return a.run(ctx, s, file)
+			return a.run(ctx, s, file, bar)
 		}}, o)
 	f := cmd.Flags()
-	f.StringArrayVarP(&a.files, "file", "f", nil, "the file, or - for standard input; may be repeated")
+	f.StringArrayVarP(&a.files, "file", "f", nil, "a file, a directory of YAML and JSON files, or - for standard input; may be repeated")
 	f.BoolVar(&a.execute, "execute", false, "apply the changes")
 	f.BoolVar(&a.check, "check", false, "exit with an error if the cluster differs from the file")
 	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that are missing from the file's sections")
+	f.StringArrayVar(&a.prefixes, "prune-prefix", nil, "limit --prune to names with this prefix, and to the ACLs on such resources; may be repeated")
+	f.BoolVar(&a.detailedCode, "detailed-exit-code", false, "like --check, but exit with 3 if the cluster differs, and with 1 only on an error")
 	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
 		"allow changes that lose data, such as a shorter retention, and let --prune remove a group's delivery delay "+
 			"and key ordering")
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false,
 		"allow adding partitions, which changes the partition that a key maps to")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
+	cmd.MarkFlagsMutuallyExclusive("execute", "detailed-exit-code")
 	_ = cmd.MarkFlagRequired("file") // The flag exists.
 	return cmd
 }
 
 func unchanged(err error) error { return fmt.Errorf("nothing was changed:\n%w", err) }
 
-func (a *applying) parse(stdin io.Reader) (*clusterfile.File, error) {
-	var sources []clusterfile.Source
+func (a *applying) checkPrefixes() error {
+	for _, prefix := range a.prefixes {
+		switch {
+		case !a.prune:
+			return errors.New("--prune-prefix needs --prune")
+		case prefix == "": // An unset variable in a script must not prune all teams.
+			return errors.New("--prune-prefix is empty: give a prefix, or leave the flag out to prune everything")
+		case strings.ContainsAny(prefix, "*,"):
+			return fmt.Errorf("--prune-prefix %s: write one prefix without *, and repeat the flag for more", prefix)
+		}
+	}
+	return nil
+}
+
+// paths returns the values of --file, with each directory replaced by its files.
+func (a *applying) paths() (all []string, err error) {
 	for _, path := range a.files {
+		found := []string{path}
+		if info, err := os.Stat(path); path != "-" && err == nil && info.IsDir() {
+			if found, err = clusterfile.FilesIn(path); err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, found...)
+	}
+	return all, nil
+}
+
+func (a *applying) parse(stdin io.Reader) (*clusterfile.File, error) {
+	paths, err := a.paths()
+	if err != nil {
+		return nil, err
+	}
+	var sources []clusterfile.Source
+	for _, path := range paths {
 		text, err := readInput(path, stdin)
 		if err != nil {
 			return nil, err
@@ -84,13 +135,13 @@ func (a *applying) allowed() (risks []clusterfile.Risk) {
 	return risks
 }
 
-func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) error {
-	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.ownName(), PlanReplicas: s.planReplicas}
+func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File, bar *progressBar) error {
+	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.ownName(), PlanReplicas: s.planReplicas, Progress: bar.show}
 	state, err := cluster.Read(ctx, file)
 	if err != nil {
 		return unchanged(err)
 	}
-	plan, err := clusterfile.Diff(file, state, clusterfile.Options{Prune: a.prune, AllowDataLoss: a.loseData})
+	plan, err := clusterfile.Diff(file, state, clusterfile.Options{Prune: a.prune, Scope: a.prefixes, AllowDataLoss: a.loseData})
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)
 	}
@@ -102,8 +153,10 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File) 
 	case count == 0:
 		fmt.Fprintln(s.errs, "the cluster matches the file")
 		return nil
+	case a.detailedCode:
+		return errDrift
 	case a.check:
-		return errors.New("the cluster differs from the file")
+		return errors.New(driftText)
 	case !a.execute:
 		fmt.Fprintln(s.errs, "nothing was changed: --execute makes these changes")
 		return nil

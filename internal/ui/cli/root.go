@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -26,6 +27,9 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	root.SetErr(stderr)
 	if err := root.Execute(); err != nil {
 		fmt.Fprintf(stderr, "chronik: %v\n", err)
+		if errors.Is(err, errDrift) {
+			return driftCode
+		}
 		return 1
 	}
 	return code

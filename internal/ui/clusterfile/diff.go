@@ -21,6 +21,8 @@ import (
 type Options struct {
 	// Prune removes what the file lacks.
 	Prune bool
+	// Scope limits Prune.
+	Scope Scope
 	// AllowDataLoss lets Prune also remove a group's delivery delay and key ordering.
 	AllowDataLoss bool
 }
@@ -85,14 +87,14 @@ func managedElsewhere(name string) bool {
 var protecting = []string{config.AuthorizerMode, config.SuperUsers, config.SASLMechanisms, config.AllowWithoutACL}
 
 // after returns the configs that a resource will have.
-func (d *differ) after(have, want map[string]string) map[string]string {
+func (d *differ) after(have map[string]string, want configured) map[string]string {
 	next := map[string]string{}
 	for name, value := range have {
-		if !d.Prune || !prunable(name) {
+		if !d.Prune || !d.Scope.covers(want.name) || !prunable(name) {
 			next[name] = value
 		}
 	}
-	maps.Copy(next, want)
+	maps.Copy(next, want.configs)
 	return next
 }
 
@@ -157,7 +159,7 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 			c.Detail = fmt.Sprintf("%s (default) -> %s", name, o.typed(name, to))
 		case wanted && !o.same(name, from, to):
 			c.Detail = fmt.Sprintf("%s %s -> %s", name, o.typed(name, from), o.typed(name, to))
-		case !wanted && prunable(name) && d.prunes(name+" of "+c.subject()):
+		case !wanted && prunable(name) && d.Scope.covers(want.name) && d.prunes(name+" of "+c.subject()):
 			c.Detail = fmt.Sprintf("%s %s -> (default)", name, o.typed(name, from))
 			op = kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
 		default:
@@ -191,7 +193,7 @@ func keysOf[A, B any](a map[string]A, b map[string]B) []string {
 
 func (d *differ) diffCluster() {
 	if d.file.has(clusterSection) {
-		d.next.Cluster = d.after(d.state.cluster, d.file.cluster.configs)
+		d.next.Cluster = d.after(d.state.cluster, d.file.cluster)
 		losses := d.lossesByDefaults()
 		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, losses)
 		d.warnOfOtherBrokers(losses)
@@ -216,7 +218,8 @@ func (d *differ) diffGroups() {
 }
 
 func (d *differ) configureGroup(g configured, have map[string]string) {
-	next := d.after(have, g.configs)
+	next := d.after(have, g)
+	d.checkDeadLetterTopic(g, next[config.DeadLetterTopic])
 	losses := dataloss.Group(have, next)
 	if len(dataloss.KeptLonger(next, have)) > 0 {
 		// The config that retains unfinished jobs is changed in an earlier phase, because the same file may lower the

@@ -56,6 +56,7 @@ func (d *differ) diffUsers() {
 			d.note("%s: the password of %s is neither compared nor changed: that needs the right to change it, and release 0.5.0", u.at, u.name)
 		}
 	}
+	maps.DeleteFunc(unlisted, func(name string, _ client.PasswordMatch) bool { return !d.Scope.covers(name) })
 	coming := auth.ParseSuperUsers(d.file.cluster.configs[config.SuperUsers])
 	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
 		if name == d.state.self || d.state.super[auth.User(name)] || coming[auth.User(name)] || !d.prunes("user "+name) {
@@ -95,7 +96,7 @@ func (d *differ) diffACLs() {
 		wanted[a.ACL] = true
 	}
 	for _, a := range d.state.acls {
-		if !wanted[a] && d.prunes("acl "+a.String()) {
+		if !wanted[a] && d.Scope.coversACL(a) && d.prunes("acl "+a.String()) {
 			surplus = append(surplus, a)
 		}
 	}
@@ -123,12 +124,15 @@ func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
 		return
 	}
 	changes := []Change{{Action: remove, Kind: "acl", Detail: "any that the cluster has kept while ACLs were off, and the file lacks"}}
+	if len(d.Scope) > 0 {
+		changes[0].Detail += ", within --prune-prefix"
+	}
 	d.administer(revoking, d.file.sections[aclsSection], changes, func(ctx context.Context, c *Cluster) error {
 		stored, err := c.StoredACLs(ctx, "")
 		if err != nil {
 			return err
 		}
-		surplus := slices.DeleteFunc(stored, func(a auth.ACL) bool { return wanted[a] })
+		surplus := slices.DeleteFunc(stored, func(a auth.ACL) bool { return wanted[a] || !d.Scope.coversACL(a) })
 		for acls := range slices.Chunk(surplus, perRequest) {
 			if err := c.DeleteACLs(ctx, acls); err != nil {
 				return err
@@ -222,7 +226,7 @@ func (d *differ) diffLimits(q quota, have map[string]float64) {
 			c.Action = change
 			c.Detail = fmt.Sprintf("%s %s -> %s", kind.Name, kind.Format(from), kind.Format(to))
 			values[kind.Key] = &to
-		case !wanted && had && d.prunes(kind.Name+" "+c.subject()):
+		case !wanted && had && d.Scope.coversQuota(q.Who) && d.prunes(kind.Name+" "+c.subject()):
 			c.Action = remove
 			c.Detail = kind.Name + " " + kind.Format(from)
 			values[kind.Key] = nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
@@ -14,11 +13,12 @@ import (
 
 func (d *differ) diffTopics() {
 	unlisted := maps.Clone(d.state.topics)
+	var missing []topic
 	for _, t := range d.file.topics {
 		delete(unlisted, t.name)
 		switch have, exists := d.state.topics[t.name]; {
 		case !exists:
-			d.createTopic(t)
+			missing = append(missing, t)
 		case have.own:
 			d.fail(t.at, "%s is an internal topic: remove it from the file", t.name)
 		case have.configs == nil:
@@ -29,38 +29,15 @@ func (d *differ) diffTopics() {
 			d.replicateTopic(t, have)
 		}
 	}
-	maps.DeleteFunc(unlisted, func(_ string, t topicState) bool { return t.own })
+	d.createTopics(missing)
+	maps.DeleteFunc(unlisted, func(name string, t topicState) bool { return t.own || !d.Scope.covers(name) })
 	if len(unlisted) > 0 && d.file.has(topicsSection) {
 		d.note("topics that are not in the file stay as they are: %s", dataloss.Some(slices.Sorted(maps.Keys(unlisted))))
 	}
 }
 
-func (d *differ) createTopic(t topic) {
-	var details []string
-	if t.partitions > 0 {
-		details = append(details, fmt.Sprint("partitions ", t.partitions))
-	}
-	if t.replicas > 0 {
-		details = append(details, fmt.Sprint("replicas ", t.replicas))
-	}
-	configs := map[string]*string{}
-	for _, name := range slices.Sorted(maps.Keys(t.configs)) {
-		configs[name] = new(t.configs[name])
-		details = append(details, name+" "+topicOwner.typed(name, t.configs[name]))
-	}
-	changes := []Change{{Action: add, Kind: "topic", Name: t.name, Detail: strings.Join(details, ", ")}}
-	d.add(step{inheriting, t.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		create := c.Admin.CreateTopics
-		if dry {
-			create = c.Admin.ValidateCreateTopics
-		}
-		results, err := create(ctx, int32(cmp.Or(t.partitions, -1)), int16(cmp.Or(t.replicas, -1)), configs, t.name)
-		return cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
-	}})
-}
-
 func (d *differ) configureTopic(t topic, have topicState) {
-	p := d.passage(have.configs, d.after(have.configs, t.configs))
+	p := d.passage(have.configs, d.after(have.configs, t.configured))
 	d.alter(p.when, topicOwner, t.configured, have.configs, p.byOwn)
 }
 

@@ -57,7 +57,7 @@ func (d *differ) lossesByDefaults() dataloss.Losses {
 	}
 	for _, t := range d.file.topics {
 		if have := next[t.name]; have != nil {
-			next[t.name] = d.after(have, t.configs)
+			next[t.name] = d.after(have, t.configured)
 		}
 	}
 	if d.state.hidden > 0 {

@@ -112,7 +112,7 @@ func (p *parser) topic(n *yaml.Node) {
 	if !topicName.MatchString(name) {
 		p.fail(n, "%q is not a valid topic name: use up to 249 ASCII letters, digits, dots, _ and -", name)
 	}
-	// The cluster validates each new topic alone, and so would find this collision too late.
+	// The cluster validates each batch of new topics alone, and so could find this collision too late.
 	if plain := strings.ReplaceAll(name, ".", "_"); p.seen["topic "+name] == p.at(n) {
 		p.once(n, "a topic that differs from "+plain+" only in . and _")
 	}

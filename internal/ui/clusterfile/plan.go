@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 // Risk is the name of the flag that allows a change.
@@ -79,20 +82,48 @@ type step struct {
 	run     func(ctx context.Context, c *Cluster, dry bool) error
 }
 
-func (s step) send(ctx context.Context, c *Cluster, dry bool) error {
+// rejections is the error of a step whose changes succeed or fail separately. It has an error with a location for each
+// failed change.
+type rejections []error
+
+func (r rejections) Error() string { return errors.Join(r...).Error() }
+
+// errThrottled says that a step has changed nothing, and can be repeated after Cluster.throttledUntil.
+var errThrottled = errors.New("a quota is exhausted")
+
+// send returns how many of the step's changes were accepted, and the errors of the others.
+func (s step) send(ctx context.Context, c *Cluster, dry bool) (accepted int, errs []error) {
+	err := s.attempt(ctx, c, dry)
+	for errors.Is(err, errThrottled) {
+		err = s.attempt(ctx, c, dry)
+	}
+	if rejected, ok := errors.AsType[rejections](err); ok {
+		return len(s.changes) - len(rejected), rejected
+	}
+	if err != nil {
+		return 0, []error{s.at.errorf("%s: %w", s.changes[0].subject(), err)}
+	}
+	return len(s.changes), nil
+}
+
+// attempt sends the request once. A quota's pause does not count towards the timeout, because one batch can cause a long one.
+func (s step) attempt(ctx context.Context, c *Cluster, dry bool) error {
+	if pause := time.Until(c.throttledUntil); pause > 0 {
+		c.Note("waiting for a quota that limits how fast this client creates partitions")
+		if err := clock.Sleep(ctx, clock.System{}, pause); err != nil {
+			return err
+		}
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	if err := s.run(ctx, c, dry); err != nil {
-		return s.at.errorf("%s: %w", s.changes[0].subject(), err)
-	}
-	return nil
+	return s.run(ctx, c, dry)
 }
 
 // Plan has the steps that make a cluster match a file.
 type Plan struct {
 	// Notes are informational messages that do not describe a change.
 	Notes []string
-	// Warnings name the losses of changes that need no flag.
+	// Warnings name the losses of changes that need no flag, and missing dead-letter topics.
 	Warnings []string
 	steps    []step
 }
@@ -123,14 +154,20 @@ func (p *Plan) Refuse(allowed ...Risk) error {
 // missing permission is no error, so that a user that may only read can compare.
 func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
 	var errs []error
+	total := len(p.Changes())
+	done := 0
 	for _, s := range p.steps {
-		err := s.send(ctx, c, true)
-		if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
-			return err
+		_, failures := s.send(ctx, c, true)
+		for _, err := range failures {
+			if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
+				return err
+			}
+			if toExecute || !forbidden(err) {
+				errs = append(errs, err)
+			}
 		}
-		if toExecute || !forbidden(err) {
-			errs = append(errs, err)
-		}
+		done += len(s.changes)
+		c.Progress(done, total, "changes validated")
 	}
 	return errors.Join(errs...)
 }
@@ -142,11 +179,14 @@ func forbidden(err error) bool {
 
 // Execute makes the changes until one fails, and returns how many it has made.
 func (p *Plan) Execute(ctx context.Context, c *Cluster) (made int, err error) {
+	total := len(p.Changes())
 	for _, s := range p.steps {
-		if err := s.send(ctx, c, false); err != nil {
-			return made, err
+		accepted, errs := s.send(ctx, c, false)
+		made += accepted
+		if len(errs) > 0 {
+			return made, errors.Join(errs...)
 		}
-		made += len(s.changes)
+		c.Progress(made, total, "changes made")
 	}
 	return made, nil
 }

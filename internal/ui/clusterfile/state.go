@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -23,6 +24,11 @@ type Cluster struct {
 	User string
 	// PlanReplicas returns the moves that give each partition of a topic the given number of replicas.
 	PlanReplicas func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error)
+	// Progress is called after each step of Validate and Execute, which need it. units says what the numbers count.
+	Progress func(done, total int, units string)
+
+	// throttledUntil is the end of the pause that a quota has imposed on this client.
+	throttledUntil time.Time
 }
 
 // State is the part of a cluster that files describe. Configs are those set at run time.
@@ -40,6 +46,8 @@ type State struct {
 	acls     []auth.ACL
 	aclsOff  bool
 	quotas   []client.Quota
+
+	deadLetters deadLetterState
 }
 
 type topicState struct {
@@ -61,6 +69,7 @@ func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
 		{"topics", f.has(topicsSection) || f.has(clusterSection), c.readTopics},
 		{"the cluster's configs", f.has(clusterSection), c.readCluster},
 		{"groups' configs", f.has(groupsSection), c.readGroups},
+		{"dead-letter topics", f.has(groupsSection), c.readDeadLetterTopics},
 		{"users", f.has(usersSection), c.readUsers},
 		{"super users", f.has(usersSection) || f.has(aclsSection), c.readSuperUsers},
 		{"ACLs", f.has(aclsSection), c.readACLs},

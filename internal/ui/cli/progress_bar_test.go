@@ -1,0 +1,24 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestProgressIsABarOnlyOnATerminal(t *testing.T) {
+	const half = "[===============               ] 1 of 2 done"
+	for terminal, want := range map[bool]string{
+		false: "1 of 2 done\nnote\n",
+		true:  half + "\r" + strings.Repeat(" ", len(half)) + "\rnote\n",
+	} {
+		var out strings.Builder
+		bar := &progressBar{out: &out, terminal: terminal}
+		bar.show(1, 2, "done")
+		fmt.Fprintln(bar, "note")
+		bar.show(2, 2, "done")
+		if out.String() != want {
+			t.Errorf("terminal %t: %q", terminal, &out)
+		}
+	}
+}
