@@ -128,10 +128,12 @@ var folders = []folder{
 		"broker":     {"access", "capacity", "fetch", "payload", "produce", "proxy", "request", "sharefetch", "wire"},
 	}},
 	{"node", map[string][]string{
+		"diagnostics": nil,
+
 		"history":    nil,
 		"gateway":    nil,
 		"httpserver": {"gateway"},
-		".":          {"gateway", "history", "httpserver"},
+		".":          {"diagnostics", "gateway", "history", "httpserver"},
 		"nodetest":   {"."},
 	}},
 	{"sim", map[string][]string{
@@ -151,10 +153,11 @@ var folders = []folder{
 		"client":      {"dataloss"},
 		"importer":    {"client"},
 		"clusterfile": {"client", "dataloss"},
+		"bundle":      {"client", "clusterfile"},
 		"kafkaenv":    nil,
 		"kafkatools":  {"client"},
 		"console":     {"client", "search", "serde"},
-		"cli":         {"client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search", "serde"},
+		"cli":         {"bundle", "client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search", "serde"},
 	}},
 }
 

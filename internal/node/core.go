@@ -86,6 +86,8 @@ type CoreConfig struct {
 	CleanerMemory func(bytes int64)
 	// Usage returns the resource usage of the node's process. It must not block.
 	Usage func() health.Usage
+	// Diagnostics fetches the files of a debug bundle.
+	Diagnostics broker.Diagnostics
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.
 	Older func(member func(node int32) bool) bool

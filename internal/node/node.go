@@ -47,6 +47,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/node/diagnostics"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -92,6 +93,8 @@ type Node struct {
 	reg *prometheus.Registry
 	// flushLog writes the lines that log holds back.
 	flushLog func()
+	// diagnostics produces the files for a debug bundle.
+	diagnostics *diagnostics.Collector
 
 	clock  clock.Clock
 	tune   *Tuning
@@ -142,12 +145,15 @@ func Open(o Options) (*Node, error) {
 	if o.Clock == nil {
 		o.Clock = clock.System{}
 	}
+	recent := &diagnostics.RecentLog{}
+	o.Logger = recent.Tee(o.Logger)
 	log, flushLog := loglines.Sum(o.Logger)
 	n := &Node{cfg: o.Config, log: log, flushLog: flushLog, fs: o.FS, clock: o.Clock, tune: o.Tune,
 		cleanerMemory: o.CleanerMemory, reg: prometheus.NewRegistry(),
 		audit:  auth.NewAudit(o.Logger, o.Clock),
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.diagnostics = &diagnostics.Collector{Settings: n.cfg.Given, Metrics: n.reg, Log: recent}
 	n.consoleData.of = n
 	n.initialUsers = o.InitialUsers
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
@@ -406,6 +412,7 @@ func (n *Node) run() error {
 		core.Tokens = n.tokens.Check
 	}
 	core.Usage = n.usage
+	core.Diagnostics = n.diagnosticsEndpoint().Call
 	c, err := OpenCore(n.ctx, core)
 	if err != nil {
 		return err

@@ -33,6 +33,9 @@ const (
 	// each partition whose replica is known to be corrupt.
 	DamagedTag uint32 = 0x63_6864
 
+	// DiagnosticsTag has a DiagnosticsQuery in DescribeCluster, and a Diagnostics in the response.
+	DiagnosticsTag uint32 = 0x63_6867
+
 	// HealthTag is empty in DescribeCluster, and has a Health in the response.
 	HealthTag uint32 = 0x63_6868
 

@@ -55,6 +55,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	}
 	b.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeadLetters(rc, &req.UnknownTags, &resp.UnknownTags)
+	b.describeDiagnostics(ctx, rc, &req.UnknownTags, &resp.UnknownTags)
 	if rc.Mode.OneAddress {
 		front := kmsg.NewDescribeClusterResponseBroker()
 		front.NodeID, front.Host, front.Port = frontID(img), rc.Mode.Host, rc.Mode.Port

@@ -68,6 +68,8 @@ type Config struct {
 	Quorum func() Quorum
 	// Clocks describes the clocks of the nodes. It may be nil.
 	Clocks func() []adminapi.Clock
+	// Diagnostics may be nil.
+	Diagnostics Diagnostics
 	// Undecided lists the metadata changes in this node's log that it does not know to be
 	// committed. May be nil.
 	Undecided func() []string

@@ -57,6 +57,8 @@ const (
 	MethodSurvivingMetadata uint16 = 0x0d01
 	// MethodHistory carries a history.Query, for the charts of the console.
 	MethodHistory uint16 = 0x0e40
+	// MethodDiagnostics carries an adminapi.DiagnosticsQuery. The answer is the content of the file.
+	MethodDiagnostics uint16 = 0x0e41
 	// MethodTier carries a tier.Request.
 	MethodTier uint16 = 0x1200
 	// MethodBackup carries a backup.Request.

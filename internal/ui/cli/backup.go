@@ -79,6 +79,7 @@ func backupCreate(o *options) *cobra.Command {
 					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
 					return true, nil
 				}
+				s.waits.set("the backup " + args[0] + " to complete")
 				return backupEnded(ctx, s, args[0])
 			})
 		}}
@@ -134,6 +135,7 @@ func (o *options) inBucket(cmd *cobra.Command, address string, work func(context
 	}
 	client := &objstore.Client{Store: store, Clock: clock.System{}, Timeout: max(o.timeout, time.Second)}
 	defer client.Close()
+	defer announce(cmd.ErrOrStderr(), always("downloads from object storage"))()
 	return work(cmp.Or(cmd.Context(), context.Background()), &session{options: o, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr()}, client)
 }
 
@@ -276,6 +278,7 @@ func topicRestore(o *options) *cobra.Command {
 					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
 					return true, nil
 				}
+				s.waits.set("the partitions of " + name + " to be restored")
 				return topicRestored(ctx, s, name)
 			})
 		}}

@@ -323,6 +323,7 @@ func clusterExplain(o *options) *cobra.Command {
 			}
 			lines := placement.Explain(view.BalanceState(), args[0], int32(index))
 			if lines == nil {
+				s.noteMissingTopics(ctx, args[0])
 				return fmt.Errorf("there is no partition %s", client.PartitionName(args[0], int32(index)))
 			}
 			return s.print(lines, func() {

@@ -117,7 +117,9 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 		}
 		wg.Go(func() { c.keep(ctx) })
 	}
+	quiet := announce(errs, always("the nodes to become ready; their logs are in "+o.dir))
 	err = awaitReady(ctx, o)
+	quiet()
 	if err == nil {
 		fmt.Fprintf(out, "chronik cluster ready: bootstrap servers %s, data and logs in %s (Ctrl-C stops it)\n", strings.Join(kafka, ","), o.dir)
 		if registries != nil {

@@ -34,6 +34,9 @@ func configShow(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if of.Table == config.Groups {
+				s.noteSimilar(ctx, groupKind, of.Name)
+			}
 			rows, err := s.Configs(ctx, of, args[1:], all)
 			if err != nil {
 				return err
@@ -65,6 +68,9 @@ func configAlter(o *options) *cobra.Command {
 			of, err := s.Owner(ctx, args[0])
 			if err != nil {
 				return err
+			}
+			if of.Table == config.Groups {
+				s.noteSimilar(ctx, groupKind, of.Name)
 			}
 			changes, err := e.list(s, of.Table)
 			if err != nil {

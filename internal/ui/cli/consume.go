@@ -164,11 +164,16 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	case c.isolation != "all":
 		return fmt.Errorf("--isolation is all or committed, not %q", c.isolation)
 	}
+	if err := c.noteSimilarGroup(cmd, cmp.Or(c.group, c.share.group)); err != nil {
+		return err
+	}
 	s, ctx, done, err := c.open(cmd, true, opts...)
 	if err != nil {
 		return err
 	}
 	defer done()
+	s.noteMissingTopics(ctx, c.topics...)
+	s.waits.follow(func() string { return c.awaited(s.waits) })
 	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.out, 64<<10), checked: map[record.TopicPartition]int64{}}
 	if c.share.group != "" {
 		return r.takeJobs(ctx)

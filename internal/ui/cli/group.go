@@ -127,6 +127,9 @@ func groupOffsets(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if len(all) == 0 {
+				s.noteMissing(ctx, groupKind, args[0])
+			}
 			rows := []committedRow{}
 			var errs []error
 			for _, r := range all.Sorted() {
@@ -167,6 +170,9 @@ func groupSeek(o *options) *cobra.Command {
 			g, err := s.Seeker(ctx, args[0], share)
 			if err != nil {
 				return err
+			}
+			if len(g.Offsets) == 0 {
+				s.noteSimilar(ctx, groupKind, g.Group)
 			}
 			var rows []client.Seek
 			given, err := givenOffsets(ctx, s, other, file)
@@ -218,6 +224,7 @@ func givenOffsets(ctx context.Context, s *session, group, file string) (all kadm
 	case group != "":
 		committed, _, err := s.GroupOffsets(ctx, group)
 		if err = cmp.Or(err, committed.Error()); err != nil || len(committed) == 0 {
+			s.noteSimilar(ctx, groupKind, group)
 			return nil, fmt.Errorf("group %s: %w", group, cmp.Or(err, errors.New("it has no offsets: chronik group list shows all groups")))
 		}
 		return committed.Offsets(), nil

@@ -29,7 +29,9 @@ func groupRequeue(o *options) *cobra.Command {
 			if execute {
 				producer = s.Client
 			}
+			s.waits.set("the dead-letter records of " + args[0])
 			counts, err := s.Requeue(ctx, args[0], producer)
+			s.noteMisspelt(ctx, cmd, err)
 			if err != nil && len(counts.Jobs) == 0 {
 				return err
 			}

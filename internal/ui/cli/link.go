@@ -44,6 +44,7 @@ func (o *options) linkAction(what *adminapi.LinkCommand, work func(context.Conte
 			return err
 		}
 		defer end()
+		s.waits.set("the link " + what.Name + " and its source cluster")
 		return work(ctx, s)
 	}
 }

@@ -81,6 +81,7 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 	underWay := func(m adminapi.MirrorStatus) bool {
 		return m.Version < versions[m.Name] || m.Stage == metadata.Draining || m.Stage == metadata.Promoting
 	}
+	s.waits.set("the mirrors to catch up and become writable")
 	for began := time.Now(); ; {
 		l, err := insist(ctx, s, func() (client.Link, error) { return describeLink(ctx, s, what.Name, names) })
 		if err != nil {

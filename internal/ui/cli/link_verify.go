@@ -53,6 +53,7 @@ func linkVerify(o *options) *cobra.Command {
 			}
 			all := []comparedTopic{}
 			for _, m := range l.Mirrors {
+				s.waits.set("the nodes to compare " + m.Name + " with its source")
 				t, err := compareTopic(ctx, s, what, m)
 				if err != nil {
 					return err

@@ -195,6 +195,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	defer done()
 	waiting, ctx, cancel := newStall(ctx, max(p.timeout, time.Second), p.topic)
 	defer cancel()
+	s.waits.follow(waiting.awaited)
 	w := &writer{p: p, s: s, headers: headers, takes: takes, waiting: waiting, progress: progress{first: p.in.Skip}}
 	began := time.Now()
 	ended := make(chan error, 1)
@@ -259,6 +260,9 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 			configs[c.Key] = c.MaybeValue()
 		}
 	}
+	if takes.absent {
+		s.noteSimilar(ctx, topicKind, p.topic)
+	}
 	if n, err := strconv.ParseInt(configs["max.message.bytes"], 10, 32); err == nil {
 		limit = n
 	}
@@ -305,7 +309,7 @@ type writer struct {
 // inputs sends the records of the files, or of standard input if there are none.
 func (w *writer) inputs(ctx context.Context, stdin io.Reader) error {
 	in := importer.Reader{Options: w.p.in, Note: w.s.note, Send: func(r *kgo.Record) error { return w.send(ctx, r) }}
-	return in.ReadAll(stdin)
+	return in.ReadAll(prompted(stdin))
 }
 
 func (w *writer) failure() error {

@@ -31,6 +31,7 @@ func readyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
+			defer announce(cmd.ErrOrStderr(), always(addr+" to respond"))()
 			return askReady(ctx, addr)
 		},
 	}

@@ -240,6 +240,7 @@ func reassignStart(o *options) *cobra.Command {
 				req.Assign(e.Topic, e.Partition, e.Replicas)
 				set.Add(e.Topic, e.Partition)
 			}
+			s.noteMissingTopics(ctx, set.Topics()...)
 			if throttle != "" {
 				rate, err := s.ParseRate(throttle)
 				if err != nil {
@@ -408,6 +409,7 @@ func reassignCancel(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			s.noteMissingTopics(ctx, topics...)
 			var req kadm.AlterPartitionAssignmentsReq
 			n := 0
 			for _, r := range rows {

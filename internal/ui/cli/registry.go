@@ -112,6 +112,7 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 		}
 		req.SetBasicAuth(c.user, c.password)
 	}
+	defer announce(c.stderr(), always("the schema registry at "+req.URL.Host))()
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
+	stderr = concurrent(stderr)
 	root.SetErr(stderr)
 	if err := root.Execute(); err != nil {
 		fmt.Fprintf(stderr, "chronik: %v\n", err)

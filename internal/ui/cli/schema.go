@@ -119,7 +119,7 @@ func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 		defer file.Close()
 		in = file
 	}
-	text, err := io.ReadAll(io.LimitReader(config.Unmark(in), schema.MaxText+1))
+	text, err := io.ReadAll(io.LimitReader(config.Unmark(prompted(in)), schema.MaxText+1))
 	if len(text) > schema.MaxText {
 		return nil, fmt.Errorf("%s is too large: a schema may have %s", name, client.Size(schema.MaxText))
 	}

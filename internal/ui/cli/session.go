@@ -54,7 +54,7 @@ func Commands() []*cobra.Command {
 	for _, c := range all {
 		completing(c)
 	}
-	return append(all, applyCommand(), exportCommand(), profileCommand())
+	return append(all, applyCommand(), exportCommand(), debugCommand(), profileCommand())
 }
 
 // options are the flags that every command has.
@@ -68,6 +68,7 @@ type options struct {
 	plain    bool   // PLAIN is allowed without TLS
 	output   string
 	timeout  time.Duration
+	stderr   func() io.Writer
 }
 
 // connected adds the flags in options to cmd and its subcommands.
@@ -76,6 +77,7 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	if brokers == "" {
 		brokers = defaultBrokers
 	}
+	o.stderr = cmd.ErrOrStderr
 	f := cmd.PersistentFlags()
 	f.StringVarP(&o.brokers, "brokers", "b", brokers, "bootstrap servers, host:port separated by commas; "+BrokersVariable+" sets the default")
 	f.StringVar(&o.certs, "certs-dir", os.Getenv(certsVariable),
@@ -98,6 +100,7 @@ type session struct {
 	*client.Cluster
 	*options
 	dialer *dialer
+	waits  *waits
 	in     io.Reader
 	out    io.Writer
 	errs   io.Writer
@@ -161,17 +164,20 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 	}
 	opts = append([]kgo.Opt{kgo.Dialer(dialled.dial), kgo.SeedBrokers(seeds...), kgo.ClientID(adminapi.CommandLineClient),
 		kgo.RetryTimeout(o.timeout), kgo.MetadataMinAge(100 * time.Millisecond)}, opts...)
+	waits := newWaits(!endless)
+	opts = append(opts, kgo.WithHooks(waits))
 	cl, err := o.logIn(ctx, dialled, cmd.ErrOrStderr(), opts)
 	if err != nil {
 		cancel()
 		return nil, nil, nil, err
 	}
 	s := &session{Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl), Timeout: o.timeout}, options: o,
-		dialer: dialled, in: cmd.InOrStdin(), out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(),
+		dialer: dialled, waits: waits, in: cmd.InOrStdin(), out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(),
 		typed: typedByHand(cmd.InOrStdin())}
 	s.Note = s.note
 	s.Admin.SetTimeoutMillis(int32(o.timeout / time.Millisecond))
-	return s, ctx, func() { cl.Close(); cancel() }, nil
+	quiet := announce(s.errs, waits.awaited)
+	return s, ctx, func() { quiet(); cl.Close(); cancel() }, nil
 }
 
 // connect returns a client that knows the cluster's brokers. d is the dialer in opts.
@@ -253,6 +259,7 @@ func (o *options) run(work func(ctx context.Context, s *session, args []string) 
 		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return o.unreachable(s.dialer.String())
 		}
+		s.noteMisspelt(ctx, cmd, err)
 		return s.withFullDisks(ctx, err)
 	}
 }

@@ -11,9 +11,11 @@ import (
 // timeout counts from a record's timestamp, so it would fail every old record that is being copied.
 type stall struct {
 	limit time.Duration
+	topic string
 
 	mu      sync.Mutex
 	pending int
+	answers int // counts the answers since awaited was last called
 	timer   *time.Timer
 }
 
@@ -31,7 +33,7 @@ func (e stallError) Error() string {
 // newStall returns a context that the stall ends. The caller must call cancel.
 func newStall(parent context.Context, limit time.Duration, topic string) (s *stall, ctx context.Context, cancel context.CancelFunc) {
 	ctx, end := context.WithCancelCause(parent)
-	s = &stall{limit: limit}
+	s = &stall{limit: limit, topic: topic}
 	s.timer = time.AfterFunc(limit, func() { end(stallError{limit, topic}) })
 	s.timer.Stop()
 	return s, ctx, func() { s.timer.Stop(); end(nil) }
@@ -50,9 +52,22 @@ func (s *stall) sent() {
 func (s *stall) answered() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.answers++
 	if s.pending--; s.pending > 0 {
 		s.timer.Reset(s.limit)
 	} else {
 		s.timer.Stop()
 	}
+}
+
+// awaited is the argument of waits.follow.
+func (s *stall) awaited() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	stalled := s.pending > 0 && s.answers == 0
+	s.answers = 0
+	if !stalled {
+		return ""
+	}
+	return "the partition leaders of " + s.topic + " to acknowledge records"
 }

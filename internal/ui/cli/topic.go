@@ -80,7 +80,7 @@ func topicCreate(o *options) *cobra.Command {
 				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
 					fmt.Fprintf(s.errs, "%s exists, and stays as it is\n", r.Topic)
 				case r.Err != nil:
-					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
+					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.CreateRefusal(r.Err, r.ErrMessage)))
 				case dry:
 					fmt.Fprintf(s.errs, "%s could be created\n", r.Topic)
 				default:

@@ -149,6 +149,7 @@ func txnFindHanging(o *options) *cobra.Command {
 			"describe are listed too.",
 		Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			s.noteMissingTopics(ctx, topics...)
 			rows, err := s.Hanging(ctx, topics, longer)
 			if err != nil {
 				return err

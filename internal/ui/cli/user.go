@@ -71,7 +71,7 @@ func userDelete(o *options) *cobra.Command {
 // readInput returns the content of a file, or of standard input for - if stdin is given.
 func readInput(path string, stdin io.Reader) ([]byte, error) {
 	if path == "-" && stdin != nil {
-		return io.ReadAll(stdin)
+		return io.ReadAll(prompted(stdin))
 	}
 	return os.ReadFile(path)
 }

@@ -1,0 +1,54 @@
+package broker
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// Diagnostics returns a file of any node for a debug bundle. It checks no permission.
+type Diagnostics func(ctx context.Context, node int32, q adminapi.DiagnosticsQuery) ([]byte, error)
+
+// describeDiagnostics answers the query in the tags of a request, if there is one.
+func (b *Broker) describeDiagnostics(ctx context.Context, rc *request.Context, from, to *kmsg.Tags) {
+	q, err := adminapi.Get[adminapi.DiagnosticsQuery](from, adminapi.DiagnosticsTag)
+	if err != nil || b.cfg.Diagnostics == nil {
+		return
+	}
+	if err := b.mayDiagnose(rc); err != nil {
+		adminapi.Put(to, adminapi.DiagnosticsTag, adminapi.Diagnostics{Error: *request.MessageOf(err), Denied: true})
+		return
+	}
+	result := adminapi.Diagnostics{Nodes: slices.Sorted(maps.Keys(b.image().Nodes))}
+	if q.File != "" {
+		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout+adminapi.MaxCPUProfile)
+		defer cancel()
+		if result.Content, err = b.cfg.Diagnostics(ctx, q.Node, q); err != nil {
+			result.Error = err.Error()
+		} else {
+			log := changeLog{b: b, rc: rc}
+			log.Info("a file was collected for a debug bundle", "node", q.Node, "file", q.File)
+		}
+	}
+	adminapi.Put(to, adminapi.DiagnosticsTag, result)
+}
+
+// mayDiagnose admits only super users, even while ACLs are off, because the log shows what all clients do. In a cluster
+// without super users, the administrators are those who may alter the cluster.
+func (b *Broker) mayDiagnose(rc *request.Context) error {
+	super := b.guard.Settings(b.image()).SuperUsers()
+	switch {
+	case len(super) == 0:
+		return b.mayCluster(rc, auth.Alter)
+	case !super[rc.Who.Principal]:
+		return b.denyByRule(rc, auth.Describe, "Only a super user may collect a debug bundle.")
+	}
+	return nil
+}

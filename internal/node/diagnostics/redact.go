@@ -1,0 +1,29 @@
+package diagnostics
+
+import "regexp"
+
+const (
+	// urlCharacter matches one character of a URL, which may be within a string of JSON or of the log.
+	urlCharacter = `(?:[^\s"\\]|\\u)`
+	// logValue matches the value of a log field.
+	logValue = `(?:"(?:[^"\\]|\\.)*"|\S*)`
+)
+
+var redactions = []struct {
+	pattern *regexp.Regexp
+	with    string
+}{
+	// A URL may have a password before its host, and a token or signature in its query.
+	{regexp.MustCompile(`://[^\s"/]*@`), "://REDACTED@"},
+	{regexp.MustCompile(`(https?://` + urlCharacter + `*?\?)` + urlCharacter + `+`), "${1}REDACTED"},
+	// People type their password in place of their name, and the reason may quote what a client has sent.
+	{regexp.MustCompile(`(msg="a login was refused" principal=)` + logValue + `(.*? reason=).*`), "${1}REDACTED${2}REDACTED"},
+}
+
+// Redact returns a copy of text without the secrets that can be part of otherwise harmless values. JSON stays valid.
+func Redact(text []byte) []byte {
+	for _, r := range redactions {
+		text = r.pattern.ReplaceAll(text, []byte(r.with))
+	}
+	return text
+}

@@ -1,0 +1,46 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestClosest(t *testing.T) {
+	known := []string{"a", "orders", "payments-eu", "payments-us", "worker-1"}
+	for name, want := range map[string]string{
+		"ordres": "orders", "order": "orders", "ORDERS": "orders", "oxders": "orders", "payments_us": "payments-us",
+		"payments-u": "payments-eu", "payment-us": "payments-us", "b": "", "offers": "", "worker-2": "", "": "",
+	} {
+		if got := closest(name, known); got != want {
+			t.Errorf("%q: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestAMisspeltTopicOrGroupIsNamed(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "x\n", "produce", "orders")
+	must(t, "", "topic", "create", "old")
+	must(t, "", "group", "seek", "billing", "-t", "orders", "--to", "start", "--execute")
+	for want, lines := range map[string][]string{
+		`there is no topic "ordres": did you mean "orders"?`: {
+			"topic describe ordres", "topic alter ordres --set retention.ms=9d", "topic grow ordres -p 4", "topic trim ordres --before end",
+			"topic delete old ordres", "consume ordres", "consume ordres --share s", "consume orders ordres -g g --from start -n 1",
+			"cluster elect ordres", "cluster explain ordres 0", "reassign plan ordres", "reassign cancel -t ordres",
+			"txn find-hanging -t ordres", "group seek billing -t ordres --to start", "produce ordres",
+		},
+		`there is no group "biling": did you mean "billing"?`: {
+			"group describe biling", "group offsets biling", "group lag biling", "group delete biling", "group requeue biling",
+			"group seek biling --to start", "group seek billing --to-group biling", "config show group:biling",
+			"config alter group:biling --set consumer.session.timeout.ms=50s", "consume orders -g biling --from start -n 1",
+		},
+		`there is no group "other": chronik group list shows all`: {"group offsets other"},
+	} {
+		for _, line := range lines {
+			if _, _, errs := chronik(t, "", strings.Fields(line)...); !strings.Contains(errs, want) || strings.Count(errs, "note: there is no") != 1 {
+				t.Errorf("%s:\n%s", line, errs)
+			}
+		}
+	}
+}

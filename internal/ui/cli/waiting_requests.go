@@ -1,0 +1,134 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+const (
+	// slowResponse is the age from which an unanswered request counts as a wait.
+	slowResponse = time.Second
+	// retryGap is longer than the client's first backoffs, and shorter than sayWaiting.
+	retryGap = 1500 * time.Millisecond
+)
+
+// waits finds out what a session is waiting for. It is a hook of the Kafka client, so it covers every command. It is
+// safe for concurrent use.
+type waits struct {
+	// brief says that the command normally ends at once, so that continuing requests are retries.
+	brief bool
+	// fetched says that records have arrived.
+	fetched atomic.Bool
+
+	mu      sync.Mutex
+	own     func() string             // the command's own account, which takes precedence; may be nil
+	pending map[sentRequest]time.Time // since when each kind of request has had no response
+	step    string                    // what the newest request or connection attempt was for
+	active  time.Time                 // when that was
+}
+
+type sentRequest struct {
+	address string
+	key     kmsg.Key
+}
+
+func brokerAddress(b kgo.BrokerMetadata) string { return net.JoinHostPort(b.Host, fmt.Sprint(b.Port)) }
+
+// set names what the command waits for from now on.
+func (w *waits) set(text string) { w.follow(always(text)) }
+
+// follow is set for a text that changes, and is empty while the command makes progress. Another goroutine calls awaited.
+func (w *waits) follow(awaited func() string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.own = awaited
+}
+
+// OnBrokerWrite implements kgo.HookBrokerWrite.
+func (w *waits) OnBrokerWrite(b kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.active = time.Now()
+	req := sentRequest{brokerAddress(b), kmsg.Key(key)}
+	switch req.key {
+	case kmsg.Fetch, kmsg.ShareFetch: // A broker holds these until there are records.
+		return
+	case kmsg.Metadata, kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate: // These only prepare other requests.
+	case kmsg.FindCoordinator:
+		w.step = "the group or transaction coordinator"
+	default:
+		w.step = "the cluster to complete " + req.key.Name()
+	}
+	if _, waiting := w.pending[req]; !waiting {
+		w.pending[req] = w.active
+	}
+}
+
+// OnBrokerE2E implements kgo.HookBrokerE2E. The client calls it for failed requests too.
+func (w *waits) OnBrokerE2E(b kgo.BrokerMetadata, key int16, _ kgo.BrokerE2E) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.pending, sentRequest{brokerAddress(b), kmsg.Key(key)})
+}
+
+// OnBrokerConnect implements kgo.HookBrokerConnect.
+func (w *waits) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	if err == nil {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.active = time.Now()
+	w.step = fmt.Sprintf("a connection to %s (%s)", brokerAddress(b), reason(err))
+}
+
+// OnFetchBatchRead implements kgo.HookFetchBatchRead.
+func (w *waits) OnFetchBatchRead(kgo.BrokerMetadata, string, int32, kgo.FetchBatchMetrics) {
+	w.fetched.Store(true)
+}
+
+// awaited is the argument of announce.
+func (w *waits) awaited() string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.own != nil {
+		if text := w.own(); text != "" {
+			return text
+		}
+	}
+	text := ""
+	oldest := time.Now().Add(-slowResponse)
+	for req, since := range w.pending {
+		if since.Before(oldest) {
+			oldest = since
+			text = fmt.Sprintf("%s to respond to %s", req.address, req.key.Name())
+		}
+	}
+	if text == "" && w.brief && time.Since(w.active) < retryGap {
+		return w.step
+	}
+	return text
+}
+
+// newWaits begins with the step that the client retries on Metadata requests alone.
+func newWaits(brief bool) *waits {
+	return &waits{brief: brief, pending: map[sentRequest]time.Time{}, step: "partition leaders (see chronik cluster status)"}
+}
+
+// awaited says what a consumer waits for, until its first records arrive.
+func (c *consuming) awaited(w *waits) string {
+	switch {
+	case w.fetched.Load():
+		return ""
+	case c.group != "" && !c.member.Load():
+		return "the group " + c.group + " to assign partitions"
+	}
+	return "records in " + strings.Join(c.topics, ", ")
+}
