@@ -164,7 +164,7 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 	}
 	opts = append([]kgo.Opt{kgo.Dialer(dialled.dial), kgo.SeedBrokers(seeds...), kgo.ClientID(adminapi.CommandLineClient),
 		kgo.RetryTimeout(o.timeout), kgo.MetadataMinAge(100 * time.Millisecond)}, opts...)
-	waits := newWaits(!endless)
+	waits := newWaits()
 	opts = append(opts, kgo.WithHooks(waits))
 	cl, err := o.logIn(ctx, dialled, cmd.ErrOrStderr(), opts)
 	if err != nil {
@@ -176,6 +176,9 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 		typed: typedByHand(cmd.InOrStdin())}
 	s.Note = s.note
 	s.Admin.SetTimeoutMillis(int32(o.timeout / time.Millisecond))
+	if !endless {
+		waits.expectBrief()
+	}
 	quiet := announce(s.errs, waits.awaited)
 	return s, ctx, func() { quiet(); cl.Close(); cancel() }, nil
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"strings"
@@ -12,18 +13,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-const (
-	// slowResponse is the age from which an unanswered request counts as a wait.
-	slowResponse = time.Second
-	// retryGap is longer than the client's first backoffs, and shorter than sayWaiting.
-	retryGap = 1500 * time.Millisecond
-)
+// slowResponse is the age from which an unanswered request, or a command that should be brief, counts as waiting.
+const slowResponse = time.Second
 
 // waits finds out what a session is waiting for. It is a hook of the Kafka client, so it covers every command. It is
 // safe for concurrent use.
 type waits struct {
-	// brief says that the command normally ends at once, so that continuing requests are retries.
-	brief bool
 	// fetched says that records have arrived.
 	fetched atomic.Bool
 
@@ -31,7 +26,8 @@ type waits struct {
 	own     func() string             // the command's own account, which takes precedence; may be nil
 	pending map[sentRequest]time.Time // since when each kind of request has had no response
 	step    string                    // what the newest request or connection attempt was for
-	active  time.Time                 // when that was
+	due     time.Time                 // when a brief command should have ended; zero for other commands
+	retried string                    // the first step after due; it stays, because retries alternate between steps
 }
 
 type sentRequest struct {
@@ -40,6 +36,16 @@ type sentRequest struct {
 }
 
 func brokerAddress(b kgo.BrokerMetadata) string { return net.JoinHostPort(b.Host, fmt.Sprint(b.Port)) }
+
+func newWaits() *waits { return &waits{pending: map[sentRequest]time.Time{}} }
+
+// expectBrief says that the command is connected and normally ends at once, so that late requests are retries.
+func (w *waits) expectBrief() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.due = time.Now().Add(slowResponse)
+	w.step = "partition leaders" // For these the client repeats only Metadata requests.
+}
 
 // set names what the command waits for from now on.
 func (w *waits) set(text string) { w.follow(always(text)) }
@@ -55,7 +61,6 @@ func (w *waits) follow(awaited func() string) {
 func (w *waits) OnBrokerWrite(b kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, _ error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.active = time.Now()
 	req := sentRequest{brokerAddress(b), kmsg.Key(key)}
 	switch req.key {
 	case kmsg.Fetch, kmsg.ShareFetch: // A broker holds these until there are records.
@@ -67,8 +72,9 @@ func (w *waits) OnBrokerWrite(b kgo.BrokerMetadata, key int16, _ int, _, _ time.
 		w.step = "the cluster to complete " + req.key.Name()
 	}
 	if _, waiting := w.pending[req]; !waiting {
-		w.pending[req] = w.active
+		w.pending[req] = time.Now()
 	}
+	w.noteRetry()
 }
 
 // OnBrokerE2E implements kgo.HookBrokerE2E. The client calls it for failed requests too.
@@ -85,8 +91,15 @@ func (w *waits) OnBrokerConnect(b kgo.BrokerMetadata, _ time.Duration, _ net.Con
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.active = time.Now()
 	w.step = fmt.Sprintf("a connection to %s (%s)", brokerAddress(b), reason(err))
+	w.noteRetry()
+}
+
+// noteRetry is called with mu held.
+func (w *waits) noteRetry() {
+	if w.retried == "" && !w.due.IsZero() && time.Now().After(w.due) {
+		w.retried = w.step
+	}
 }
 
 // OnFetchBatchRead implements kgo.HookFetchBatchRead.
@@ -111,15 +124,7 @@ func (w *waits) awaited() string {
 			text = fmt.Sprintf("%s to respond to %s", req.address, req.key.Name())
 		}
 	}
-	if text == "" && w.brief && time.Since(w.active) < retryGap {
-		return w.step
-	}
-	return text
-}
-
-// newWaits begins with the step that the client retries on Metadata requests alone.
-func newWaits(brief bool) *waits {
-	return &waits{brief: brief, pending: map[sentRequest]time.Time{}, step: "partition leaders (see chronik cluster status)"}
+	return cmp.Or(text, w.retried)
 }
 
 // awaited says what a consumer waits for, until its first records arrive.

@@ -33,7 +33,10 @@ func TestOnlyLastingWaitsAreAnnounced(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var out strings.Builder
-			w := newWaits(c.brief)
+			w := newWaits()
+			if c.brief {
+				w.expectBrief()
+			}
 			stop := announce(&out, w.awaited)
 			broker := kgo.BrokerMetadata{Host: "h", Port: 1}
 			for range c.count {
