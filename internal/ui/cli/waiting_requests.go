@@ -124,7 +124,7 @@ func (w *waits) awaited() string {
 			text = fmt.Sprintf("%s to respond to %s", req.address, req.key.Name())
 		}
 	}
-	return cmp.Or(text, w.retried)
+	return cmp.Or(w.retried, text)
 }
 
 // awaited says what a consumer waits for, until its first records arrive.

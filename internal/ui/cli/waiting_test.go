@@ -27,6 +27,7 @@ func TestOnlyLastingWaitsAreAnnounced(t *testing.T) {
 	}{
 		"an unanswered request":  {false, kmsg.CreateTopics, 1, time.Minute, "waiting for h:1 to respond to CreateTopics\n"},
 		"retries":                {true, kmsg.FindCoordinator, 100, 100 * time.Millisecond, "waiting for the group or transaction coordinator\n"},
+		"slow retries":           {true, kmsg.FindCoordinator, 4, 2 * time.Second, "waiting for the group or transaction coordinator\n"},
 		"steady work":            {false, kmsg.Produce, 100, 100 * time.Millisecond, ""},
 		"a long poll":            {false, kmsg.Fetch, 1, time.Minute, ""},
 		"output held by a pager": {true, kmsg.ListOffsets, 1, time.Millisecond, ""},
