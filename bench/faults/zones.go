@@ -58,6 +58,9 @@ func zonesTable() table {
 			zonesRow("syncs", "and syncs take 2 ms more", layout{apart: betweenZones, sync: 2 * time.Millisecond}, idle),
 			zonesRow("far", "a follower is 30 ms away", regions, idle),
 			zonesRow("far-needed", "and the other follower is down", layout{apart: betweenZones, away: betweenRegions, oneLost: true}, idle),
+			zonesRow("bulk-syncs", "a bulk load on 100 other partitions, and syncs take 10 ms more", layout{sync: 10 * time.Millisecond}, bulkLoad),
+			zonesRow("bulk-far", "a bulk load, and a follower is 30 ms away", layout{away: betweenRegions}, bulkLoad),
+			zonesRow("bulk-far-needed", "and the other follower is down", layout{away: betweenRegions, oneLost: true}, bulkLoad),
 			zonesRow("catchup-log", "a follower 30 ms away catches up from the write-ahead log", regions, catchUp),
 			zonesRow("catchup", "a follower 1 ms away catches up from segments", zones, catchUpLate),
 			zonesRow("catchup-narrow", "the same through 200 Mbit/s", layout{apart: betweenZones, narrow: true}, catchUpLate),
@@ -89,12 +92,12 @@ func (l *lab) measureZones(ctx context.Context, title string, at layout, prepare
 	if err := c.createTopic(ctx, cfg.topic, probePartitions, leading); err != nil {
 		return err
 	}
-	if at.oneLost {
-		c.Node(2).Kill()
-	}
 	measured, err := prepare(ctx, l, c)
 	if err != nil {
 		return err
+	}
+	if at.oneLost {
+		c.Node(2).Kill()
 	}
 	p, err := l.startProbe(ctx, franz(kgo.ProducerLinger(0)), cfg)
 	if err != nil {
@@ -146,6 +149,16 @@ func (l *lab) startLayout(ctx context.Context, at layout) (*cluster, error) {
 
 func idle(ctx context.Context, l *lab, _ *cluster) (func() (string, error), error) {
 	return func() (string, error) { return "", sleep(ctx, l.duration) }, nil
+}
+
+// bulkLoad writes the backlog at full speed to 100 partitions, which node 1 leads.
+func bulkLoad(ctx context.Context, _ *lab, c *cluster) (func() (string, error), error) {
+	measured := func() (string, error) {
+		began := time.Now()
+		err := fill(ctx, c.Brokers()[0], backlog)
+		return rate(backlog, time.Since(began)), err
+	}
+	return measured, c.createTopic(ctx, bulkTopic, 100, leaders[:1])
 }
 
 // catchUp has the follower miss the backlog of one partition, and return.
