@@ -11,7 +11,7 @@ type Waiter struct {
 
 	mu      sync.Mutex
 	entries map[*waitList]*waitNode
-	spare   []waitNode // allocated together, because most fetches wait for several partitions
+	nodes   []waitNode // allocated together, because most fetches wait for several partitions
 }
 
 // waitList is a ring of a partition's waiters.
@@ -53,11 +53,11 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	}
 	n := w.entries[l]
 	if n == nil {
-		if len(w.spare) == 0 {
-			w.spare = make([]waitNode, 8)
+		if len(w.nodes) == cap(w.nodes) {
+			w.nodes = make([]waitNode, 0, 8)
 		}
-		n, w.spare = &w.spare[0], w.spare[1:]
-		n.w = w
+		w.nodes = append(w.nodes, waitNode{w: w})
+		n = &w.nodes[len(w.nodes)-1]
 		w.entries[l] = n
 	}
 	w.mu.Unlock()
