@@ -170,3 +170,18 @@ func TestAStampedBatchMayComeAgain(t *testing.T) {
 		}
 	}
 }
+
+// The limits on pending writes and on the log's cache count the length of a batch.
+func TestARecompressedBatchKeepsNoSpareCapacity(t *testing.T) {
+	c := newCluster(t, 1, func(c *cluster) { c.cfg.Recompress, c.cfg.Compression = true, record.Zstd })
+	c.elect(0, false)
+	in := record.NewBuilder()
+	in.Add(1_700_000_000_000, nil, make([]byte, 500_000))
+	plain, err := in.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if b, _, err := c.leader.p.admit(plain, &c.cfg, nil, nil); err != nil || cap(b) > 2*len(b) {
+		t.Errorf("%d bytes keep %d: %v", len(b), cap(b), err)
+	}
+}

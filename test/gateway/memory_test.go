@@ -94,3 +94,28 @@ func TestConcurrentWritesOfManyRecordsTakeTurns(t *testing.T) {
 	all.Wait()
 	poll.Until(t, bound, "all memory is free", func() bool { return s.reserved() == 0 })
 }
+
+func TestTakesBehindAStalledWorkerLeaveFetchMemoryToReaders(t *testing.T) {
+	long.Test(t)
+	s := start(t, 1, leastMemory, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
+	s.oneJob()
+	s.create("large", 1, "max.message.bytes=10000000")
+	for range 3 {
+		s.want("POST /topics/large/records", strings.Repeat("x", 9<<20), 200)
+	}
+	const take = "POST /groups/g/take?topic=large&wait=20s"
+	defer s.stall(take, "\r\n").Close()
+	for range 2 {
+		defer s.raw(take, "\r\n").Close()
+		s.gets("GET /topics/t/records?wait=1s") // No metric shows that the take waits for memory.
+	}
+	s.gets("GET /topics/t/records?from=start", "job")
+}
+
+func TestALargeValueIsNotMistakenForAHeader(t *testing.T) {
+	s := start(t, 1)
+	s.create("t", 1)
+	large := strings.Repeat("é\"\x01", 30_000)
+	s.want("POST /topics/t/records?key=k&header=a:b&header=c:", large, 200)
+	s.gets("GET /topics/t/records?from=start", large)
+}

@@ -39,7 +39,8 @@ func TestTextIsStoredAsItWasMeant(t *testing.T) {
 	}{
 		{lines, "", "\xff\xfe\xfc\x00\r\x00\n\x00b\x00", 200, "ü|b"},
 		{lines, plain + "utf-8", "\xfe\xff\x00\xfc", 200, "ü"},
-		{lines, plain + "UTF-16", "\x00a\x00\n\x00b", 200, "a|b"},
+		{lines, plain + "UTF-16", "\xfe\xff\x00a\x00\n\x00b", 200, "a|b"},
+		{lines, plain + "UTF-16", "\x00\x4ea\x00", 400, ""}, // This is a text in either byte order.
 		{lines, plain + "utf-16le", "a\x00b\x00", 200, "ab"},
 		{lines, plain + "ISO-8859-1", "M\xfcller", 200, "Müller"},
 		{lines, plain + "us-ascii", "ü", 200, "ü"},

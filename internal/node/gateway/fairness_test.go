@@ -1,0 +1,109 @@
+package gateway
+
+import (
+	"context"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// smallGateway returns a gateway with the least memory, and without a broker.
+func smallGateway(t *testing.T) *Gateway {
+	g := &Gateway{budget: newBudget(256*mib, nil), running: t.Context()}
+	g.stay.Store(&g.running)
+	return g
+}
+
+// admitted returns a user's request for the path of records, as its route gets it.
+func admitted(t *testing.T, g *Gateway, user, method string) *exchange {
+	x := &exchange{g: g, r: httptest.NewRequest(method, "/topics/t/records", nil), ctx: t.Context(), conn: new(Conn), query: url.Values{}}
+	if err := x.findRoute(); err != nil {
+		t.Fatal(err)
+	}
+	x.enterBudget(Client{Connection: auth.Connection{User: user}})
+	return x
+}
+
+func TestOneClientLeavesStreamsToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := smallGateway(t)
+		for range 2 { // The second round finds the places of the first free again.
+			ctx, leave := context.WithCancel(t.Context())
+			for _, c := range []struct {
+				user string
+				open int64
+			}{{"ann", 1024}, {"bob", 1280}, {"cy", 1280}} {
+				for range 1100 {
+					x := admitted(t, g, c.user, "GET")
+					go func() { _ = x.waiting(func() error { <-ctx.Done(); return nil }) }()
+				}
+				synctest.Wait()
+				if open := g.waiting.Load(); open != c.open {
+					t.Errorf("after %s, %d streams are open, want %d", c.user, open, c.open)
+				}
+			}
+			leave()
+			synctest.Wait()
+		}
+		if perAddress := g.MaxConnections() * 3 / 4; perAddress <= 1280 {
+			t.Errorf("streams can take all %d connections of a proxy", perAddress)
+		}
+	})
+}
+
+// slowSender is a connection with a read deadline, over which a body takes some time to arrive.
+type slowSender struct {
+	http.ResponseWriter
+	body     *strings.Reader
+	perByte  time.Duration
+	deadline time.Time
+}
+
+func (s *slowSender) Close() error { return nil }
+
+func (s *slowSender) SetReadDeadline(t time.Time) error {
+	s.deadline = t
+	return nil
+}
+
+func (s *slowSender) Read(b []byte) (int, error) {
+	n, err := s.body.Read(b[:min(len(b), 64<<10)])
+	time.Sleep(min(time.Duration(n)*s.perByte, time.Until(s.deadline)))
+	if !time.Now().Before(s.deadline) {
+		return 0, os.ErrDeadlineExceeded
+	}
+	return n, err
+}
+
+func TestAnUploadOutlastsASlowOne(t *testing.T) {
+	body := strings.Repeat("x", 7*mib)
+	for _, c := range []struct {
+		name   string
+		length int64
+		other  time.Duration
+	}{{"stalled", 7 * mib, time.Hour}, {"chunked", -1, 40 * time.Second}} {
+		synctest.Test(t, func(t *testing.T) {
+			g := smallGateway(t)
+			upload := func(user string, length int64, takes time.Duration) {
+				x := admitted(t, g, user, "POST")
+				defer x.releaseMemory()
+				from := &slowSender{body: strings.NewReader(body), perByte: takes / time.Duration(len(body))}
+				x.w, x.r.Body, x.r.ContentLength = from, from, length
+				if _, err := x.body(); (err == nil) != (takes < bodyTimeout) {
+					t.Errorf("%s: an upload of %v: %d %v", c.name, takes, statusOf(err), err)
+				}
+			}
+			go upload("ann", 7*mib, c.other)
+			synctest.Wait()
+			upload("bob", c.length, 55*time.Second)
+			time.Sleep(bodyTimeout)
+		})
+	}
+}
