@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -41,7 +42,7 @@ func (p *Partition) admit(b []byte, cfg *TopicConfig, t *Transaction, surveyed *
 		codec = cfg.Compression
 		var out []byte
 		if out, found, err = record.Recompress(b, codec, cfg.Levels, record.MaxInflated, cfg.MaxMessageBytes, &rules); out != nil {
-			b = out
+			b = bytes.Clone(out) // The log's cache keeps the batch, and out has the capacity of the original.
 		}
 	} else if known, ok := surveyed.Under(&rules); ok {
 		found = known
@@ -53,6 +54,7 @@ func (p *Partition) admit(b []byte, cfg *TopicConfig, t *Transaction, surveyed *
 	}
 	if err == nil && found.Scattered { // the offsets of the records are not consecutive
 		b, err = record.Renumber(b, codec, cfg.Levels, record.MaxInflated, cfg.MaxMessageBytes)
+		b = bytes.Clone(b)
 	}
 	if err != nil {
 		return nil, h, batchError(err)
