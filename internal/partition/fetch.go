@@ -30,6 +30,8 @@ type FetchRequest struct {
 	Buf []byte
 	// Span allows an answer with a part of a file instead of records.
 	Span bool
+	// Reserve is as in segment.Request.
+	Reserve func(bytes int) bool
 }
 
 // FetchResult is a partition's answer.
@@ -140,7 +142,9 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	if req.Span {
 		span = new(segment.Span) // A pointer into res would move res to the heap, even for idle partitions.
 	}
-	records, next, err := p.health.Read(segment.Request{Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact, Buf: req.Buf, Span: span})
+	records, next, err := p.health.Read(segment.Request{
+		Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact, Buf: req.Buf, Span: span, Reserve: req.Reserve,
+	})
 	if span != nil {
 		res.Span = *span
 	}

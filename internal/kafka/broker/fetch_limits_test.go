@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -161,6 +162,23 @@ func TestFetchHoldsBoundedMemory(t *testing.T) {
 		t.Errorf("after the memory was released: %d", got)
 	}
 	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
+}
+
+func TestALargeFirstBatchWaitsWhileAnotherExceedsTheMemory(t *testing.T) {
+	const limit = 12 << 20
+	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
+	topic := f.topic("t", 1)
+	fillPart(t, f, topic, 0, 1, 4<<20)
+	held := f.nodes[1].b.fetchHeld
+	f.part("t", 0).beforeLarge = sync.OnceFunc(func() { held.Add(limit) })
+	c, req := f.nodes[1].dial(t), fetchReq(topic, 0, 0)
+	corr := c.send(12, req)
+	poll.Until(t, time.Minute, "it waits without memory", func() bool { return held.Waiting() == 1 && held.InUse() == limit })
+	held.Release(request.MinFetchBytes)
+	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[0] < 4<<20 {
+		t.Errorf("after some memory was released: %d", got)
+	}
+	poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
 }
 
 // fetchHolding returns the answer to a fetch of maxBytes, which still holds its memory, and the size

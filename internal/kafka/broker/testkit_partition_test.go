@@ -37,6 +37,8 @@ type partData struct {
 	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any
 	// time.
 	intercept func(h record.Header, reject func(error)) bool
+
+	beforeLarge func() // is called before a batch beyond MaxBytes is read; may be nil
 }
 
 // fire wakes the polls that are due. mu must be held.
@@ -191,6 +193,13 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 			continue
 		}
 		if (len(out) > 0 || req.Exact) && len(out)+len(b) > req.MaxBytes {
+			next = h.BaseOffset
+			break
+		}
+		if len(b) > req.MaxBytes && d.beforeLarge != nil {
+			d.beforeLarge()
+		}
+		if len(b) > req.MaxBytes && req.Reserve != nil && !req.Reserve(len(b)) {
 			next = h.BaseOffset
 			break
 		}

@@ -54,7 +54,10 @@ type fetchOp struct {
 	committed bool
 	spent     bool // the client has used up its quota
 
+	reserved int64 // the bytes of Config.Memory that the present read may fill
+
 	// Results of the last read.
+	denied  bool // there was no memory for a large batch
 	bytes   int
 	buffers int  // the number of buffers taken from fetchBuffers
 	starved bool // there was no memory for records
@@ -186,11 +189,25 @@ func (op *fetchOp) idle(r *fetchRead) bool {
 // readExcept is like read, but keeps the previous result of each partition for which skip returns true. Skipped
 // partitions must have no records.
 func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
+	op.readOnce(ctx, skip)
+	if !op.denied {
+		return
+	}
+	// Another fetch has exceeded the memory limit first, so the next read waits for memory.
+	late := op.e.env.Clock.Now().Add(request.FetchMemoryTimeout)
+	for op.denied && op.bytes == 0 && !op.holdsRemote() {
+		op.starved = op.e.env.Clock.Now().After(late)
+		op.readOnce(ctx, skip)
+	}
+}
+
+func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 	op.free(false)
 	op.checkAgain(ctx)
-	op.bytes, op.buffers, op.more = 0, 0, false
+	op.bytes, op.buffers, op.more, op.denied = 0, 0, false, false
 	// This memory is reserved during the read only. The records that were read are counted by hold.
-	defer op.e.cfg.Memory.Release(op.reserve(ctx))
+	op.reserved = op.reserve(ctx)
+	defer func() { op.e.cfg.Memory.Release(op.reserved) }()
 	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
 	for i := range op.reads {
@@ -227,6 +244,21 @@ func (op *fetchOp) reserve(ctx context.Context) int64 {
 	return request.MinFetchBytes + extra
 }
 
+// reserveBlock reserves the memory for reading a block with a large batch. It may exceed the limit while any memory is
+// free, so that such a batch never has to wait for all other fetches.
+func (op *fetchOp) reserveBlock(bytes int) bool {
+	if bytes <= request.MinFetchBytes {
+		return true
+	}
+	need := 2 * int64(bytes) // The batch is copied out of its block.
+	if !op.e.cfg.Memory.Overdraw(op.reserved, need) {
+		op.denied = true
+		return false
+	}
+	op.reserved += need
+	return true
+}
+
 // partsBytes returns how much the client wants at most from all partitions together.
 func (op *fetchOp) partsBytes() (n int64) {
 	for i := range op.reads {
@@ -255,6 +287,7 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	case end > r.part.offset:
 		r.buf = fetchBuffers.Get().(*[]byte)
 		req.Buf = (*r.buf)[:0]
+		req.Reserve = op.reserveBlock
 	}
 	res, err := r.local.Fetch(req)
 	if coming, ok := errors.AsType[*objformat.Pending](err); ok {

@@ -17,13 +17,16 @@ type Request struct {
 	// Span, if it is not nil, lets Read return a range of the segment file for a zero-copy send, instead of the
 	// batches. The caller releases the Span.
 	Span *files.Span
+	// Reserve, if it is not nil, is called with the size of each block that MaxBytes may not cover, before that block is
+	// read. If it returns false, the response ends there, perhaps without a batch. It must not wait.
+	Reserve func(bytes int) bool
 }
 
 // Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
 // corrupt block, and fails only if it has no batch by then.
 //
 // next is the offset for the next read: after the last batch, or after a gap that follows it. If nothing is left below
-// q.Limit, next is q.Limit. If q.Exact has excluded the first batch, next is q.Offset.
+// q.Limit, next is q.Limit. If q.Exact or q.Reserve has excluded the first batch, next is q.Offset.
 //
 // Errors are *OffsetError, *files.DamageError, *files.IOError and ErrClosed.
 func (l *Log) Read(q Request) (batches []byte, next int64, err error) {
@@ -131,6 +134,10 @@ func (f *fetch) blocks() error {
 		f.out, err = r.read(f.out, budget, f.Limit)
 		return err
 	case f.tooLarge(f.peekSize(to)):
+		return nil
+	}
+	if f.Reserve != nil && !f.Reserve(int(to.Pos-r.at.Pos)) {
+		f.next, f.ended = f.Offset, true
 		return nil
 	}
 	return f.part()

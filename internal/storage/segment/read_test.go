@@ -129,7 +129,11 @@ func TestTheFirstBatchMayBeLargerThanAskedFor(t *testing.T) {
 		if b, next, err := r.Read(q); err != nil || !bytes.Equal(b, large) || next != 2 {
 			t.Errorf("%d bytes up to %d: %v", len(b), next, err)
 		}
-		q.Exact = true
+		q.Reserve = func(bytes int) bool { return bytes < len(large) }
+		if b, next, err := r.Read(q); err != nil || len(b) > 0 || next != offset {
+			t.Errorf("without memory: %d bytes up to %d: %v", len(b), next, err)
+		}
+		q.Exact, q.Reserve = true, nil
 		if b, next, err := r.Read(q); err != nil || len(b) > 0 || next != offset {
 			t.Errorf("exact: %d bytes up to %d: %v", len(b), next, err)
 		}
