@@ -43,11 +43,9 @@ func charsetOf(body []byte, declared string) (string, error) {
 		return "", Refuse(http.StatusUnsupportedMediaType, "UTF-32 is not supported: send UTF-8")
 	case bytes.HasPrefix(body, []byte("\xff\xfe")), bytes.HasPrefix(body, []byte("\xfe\xff")):
 		return charset.UTF8, nil // This reader follows the mark, and rejects incomplete characters.
-	case declared == "utf-16" && bytes.IndexByte(body, 0)%2 == 0:
-		return "utf-16be", nil
-	case !likeUTF8 && charset.Known(declared):
+	case !likeUTF8 && declared != "utf-16" && charset.Known(declared):
 		return declared, nil
-	case charset.LooksLikeUTF16(firstLine):
+	case declared == "utf-16", charset.LooksLikeUTF16(firstLine): // Senders disagree on the default byte order.
 		return "", malformed("the body looks like UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
 			"Content-Type, or charset=binary to keep its bytes")
 	case !likeUTF8 && !utf8.Valid(body):
