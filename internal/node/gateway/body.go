@@ -33,6 +33,9 @@ var errLargeBody = Refuse(http.StatusRequestEntityTooLarge,
 func (x *exchange) body() ([]byte, error) {
 	defer x.transfer.set(0)
 	body, err := x.upload()
+	if err == errBudgetExhausted { // The wait has used up the time for discardBody.
+		_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(bodyTimeout))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -47,8 +50,8 @@ func (x *exchange) upload() ([]byte, error) {
 	if x.r.ContentLength > maxBody {
 		return nil, errLargeBody
 	}
-	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(bodyTimeout))
-	from := http.MaxBytesReader(nil, x.r.Body, maxBody)
+	x.transfer.timeout = bodyTimeout + retryTimeout // The wait must outlast a stalled upload.
+	from := http.MaxBytesReader(nil, &timedBody{x.r.Body, http.NewResponseController(x.w), bodyTimeout}, maxBody)
 	switch encoding := strings.ToLower(x.r.Header.Get("Content-Encoding")); encoding {
 	case "", "identity":
 	case "gzip", "x-gzip":
@@ -69,12 +72,28 @@ func (x *exchange) upload() ([]byte, error) {
 	if err := x.transfer.add(x.ctx, int(x.r.ContentLength)); err != nil {
 		return nil, err
 	}
-	_ = http.NewResponseController(x.w).SetReadDeadline(time.Now().Add(bodyTimeout)) // The wait for memory does not count.
 	body := make([]byte, x.r.ContentLength)
 	if _, err := io.ReadFull(from, body); err != nil {
 		return nil, bodyError(err)
 	}
 	return body, nil
+}
+
+// timedBody limits the time that is spent in Read, so that waits for memory do not count against the client.
+type timedBody struct {
+	io.ReadCloser
+	conn *http.ResponseController
+	left time.Duration
+}
+
+// Read implements io.Reader. It must not be called after the end of the body, which http.MaxBytesReader ensures,
+// because a deadline would then cancel the request.
+func (b *timedBody) Read(p []byte) (int, error) {
+	deadline := time.Now().Add(b.left)
+	_ = b.conn.SetReadDeadline(deadline)
+	n, err := b.ReadCloser.Read(p)
+	b.left = time.Until(deadline)
+	return n, err
 }
 
 // readGrowing reads a body of unknown size, and adds its capacity to a reservation.
