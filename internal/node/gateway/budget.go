@@ -47,7 +47,7 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	}
 	return &budget{
 		uploads: sized(32), writes: sized(16), fetches: sized(32), decodes: sized(64), pages: sized(32), jobs: sized(32),
-		schemaBytes: part(64), connections: min(part(4)/connectionBytes, config.HTTPConnections),
+		schemaBytes: part(64), connections: min(part(2)/connectionBytes, config.HTTPConnections),
 	}
 }
 

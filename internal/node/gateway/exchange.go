@@ -85,12 +85,10 @@ func (x *exchange) releaseMemory() {
 
 // waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or becomes degraded.
 func (x *exchange) waiting(run func() error) error {
-	defer x.g.waiting.Add(-1)
-	most := min(maxWaiting, x.g.budget.connections/2)
-	if x.g.waiting.Add(1) > int64(most) {
-		return Refuse(http.StatusServiceUnavailable,
-			"%d requests are already waiting on this node: retry later, or on another node", most)
+	if err := x.g.waiting.enter(x.work.client); err != nil {
+		return err
 	}
+	defer x.g.waiting.leave(x.work.client)
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
 	defer context.AfterFunc(*x.g.stay.Load(), cancel)()

@@ -45,7 +45,7 @@ func TestOneClientLeavesStreamsToOthers(t *testing.T) {
 					go func() { _ = x.waiting(func() error { <-ctx.Done(); return nil }) }()
 				}
 				synctest.Wait()
-				if open := g.waiting.Load(); open != c.open {
+				if open := g.waiting.count(); open != c.open {
 					t.Errorf("after %s, %d streams are open, want %d", c.user, open, c.open)
 				}
 			}

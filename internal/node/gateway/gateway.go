@@ -21,8 +21,6 @@ import (
 const (
 	// maxWait bounds a long poll, and the wait for a quota.
 	maxWait = 30 * time.Second
-	// maxWaiting bounds the streams and long polls of a node.
-	maxWaiting = 1024
 	// retryTimeout is how long a request waits for a leader, a coordinator or the schema registry.
 	retryTimeout = 5 * time.Second
 	// The pause between a request's attempts doubles from leastPause to mostPause.
@@ -75,7 +73,7 @@ type Gateway struct {
 	cfg      Config
 	budget   *budget
 	schemas  schemaCache
-	waiting  atomic.Int64
+	waiting  waiters
 	requests *prometheus.CounterVec
 
 	running context.Context // ends with Drain
@@ -98,7 +96,7 @@ func New(cfg Config) *Gateway {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
 	}
 	cfg.Registerer.MustRegister(g.requests,
-		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.Load),
+		gauge("chronik_http_waiting_requests", "Streams and long polls of the HTTP gateway.", g.waiting.count),
 		gauge("chronik_http_memory_bytes", "Memory used by request and response bodies in the HTTP gateway.", g.budget.inUse))
 	sendAway := g.renewStay()
 	g.watcher.Go(func() { g.watchHealth(sendAway) })
