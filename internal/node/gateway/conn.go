@@ -69,7 +69,7 @@ func (x *exchange) awaitQuota(limit time.Duration) error {
 	return nil
 }
 
-// ask sends a flexible-version Kafka request to the broker. Every error is a *refusal.
+// ask sends a flexible-version Kafka request to the broker. Every error has a *refusal.
 func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (answer R, err error) {
 	// The frame is never reused, because partitions keep the batches in it.
 	frame := make([]byte, 0, frameBytes(req))
@@ -100,6 +100,31 @@ func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (a
 	return answer, Refuse(http.StatusServiceUnavailable, "%v", err)
 }
 
+// uncovered is the error for a fetch response of size bytes that was dropped for lack of memory.
+type uncovered struct {
+	error
+	size int
+}
+
+// Unwrap returns the refusal.
+func (u *uncovered) Unwrap() error { return u.error }
+
+// askFetch is ask for a Fetch request. The memory for decoding may be taken for as long as the schema registry hangs.
+// So a request waits for it without the broker's response, whose memory all consumers share, and then asks again.
+func (x *exchange) askFetch(req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	for {
+		resp, err := ask[*kmsg.FetchResponse](x.ctx, x, req)
+		dropped, ok := errors.AsType[*uncovered](err)
+		if !ok {
+			return resp, err
+		}
+		if err := x.work.ensure(x.ctx, dropped.size); err != nil {
+			return nil, err
+		}
+		req.MaxWaitMillis = min(req.MaxWaitMillis, 1) // With 0, only leaders would answer.
+	}
+}
+
 // frameBytes estimates the size of a request, so that its batches are copied only once.
 func frameBytes(req kmsg.Request) int {
 	size := 128
@@ -118,10 +143,12 @@ func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) 
 	for i := range parts {
 		size += parts[i].Len()
 	}
-	switch kmsg.Key(resp.Key()) {
-	case kmsg.Fetch, kmsg.ShareFetch:
+	switch key := kmsg.Key(resp.Key()); {
+	case key == kmsg.Fetch && x.decodes && !x.work.tryCover(x.work.used+size):
+		err = &uncovered{errBudgetExhausted, size}
+	case key == kmsg.Fetch, key == kmsg.ShareFetch:
 		err = x.work.add(x.ctx, size)
-	case kmsg.Metadata:
+	case key == kmsg.Metadata:
 		const growth = 16 // from the wire format to structs and JSON
 		err = x.work.ensure(x.ctx, growth*size)
 	}

@@ -96,7 +96,7 @@ func TestReadersWaitForTheRegistryWithoutTheBrokersMemory(t *testing.T) {
 			r.x.conn.begin = func(context.Context, int16, int16, []byte) (server.Finish, bool, error) { return finish, false, nil }
 			all.Go(func() {
 				defer r.x.releaseMemory()
-				got, err := ask[*kmsg.FetchResponse](r.x.ctx, r.x, r.cursor.request(time.Now(), pageBytes))
+				got, err := r.x.askFetch(r.cursor.request(time.Now(), pageBytes))
 				if err == nil {
 					err = r.collect(new(page), got.Topics[0].Partitions)
 				}

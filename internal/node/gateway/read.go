@@ -166,7 +166,7 @@ func (r *reader) fetch(out *page, until time.Time) error {
 		return err
 	}
 	x.work.set(0) // A long poll holds no memory.
-	resp, err := ask[*kmsg.FetchResponse](x.ctx, x, c.request(until, r.pageLimit()))
+	resp, err := x.askFetch(c.request(until, r.pageLimit()))
 	if err != nil {
 		return err
 	}
