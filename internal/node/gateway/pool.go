@@ -112,6 +112,18 @@ func (p *pool) spare() int {
 	return max(p.limit/2-p.used, 0) / 4
 }
 
+// largestClaim returns the most bytes that a request of a client is waiting for, or 0.
+func (p *pool) largestClaim(client string) (size int) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.waiting {
+		if c.by.client == client {
+			size = max(size, c.size)
+		}
+	}
+	return min(size, p.largest)
+}
+
 // overdrawnBy reports whether a reservation has the overdraft, and whether others wait for it to end.
 func (p *pool) overdrawnBy(r *reservation) (has, contended bool) {
 	p.mu.Lock()

@@ -92,8 +92,9 @@ func (t *taking) fetch(until time.Time) error {
 		return err
 	}
 	// An acquired job loses a delivery attempt if there is no memory to return it. So the request waits for memory
-	// first, but holds none while it waits for jobs.
-	if err := x.work.ensure(x.ctx, pageBytes); err != nil {
+	// first, but holds none while it waits for jobs. It also queues behind its client's other requests, because each one
+	// that waits with acquired jobs holds fetch memory of the broker, which all consumers share.
+	if err := x.work.ensure(x.ctx, max(pageBytes, x.work.pool.largestClaim(x.work.client))); err != nil {
 		return err
 	}
 	x.work.set(0)
