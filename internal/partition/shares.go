@@ -353,6 +353,8 @@ type ShareMember struct {
 	// Strict rejects acks for records that the member has not locked, even below the group's start
 	// offset.
 	Strict bool
+	// Reserve is as in FetchRequest, for the reads of Lock.
+	Reserve func(bytes int) bool
 }
 
 // Acknowledge carries out acks that have passed share.CheckAcks. With release it then ends the

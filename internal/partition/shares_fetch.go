@@ -56,7 +56,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 		return Delivery{}, err
 	}
 	if m.Settings.Any() {
-		return s.lockJobs(q, t, maxBytes, w)
+		return s.lockJobs(q, t, maxBytes, w, m.Reserve)
 	}
 	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(m.Settings.Committed)
 	q.divide(t, end, w)
@@ -69,6 +69,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 		req := FetchRequest{
 			Offset: at.First, MaxBytes: int(min(int64(maxBytes-len(d.Records)), (at.End-at.First)*q.recordBytes+q.batchBytes)),
 			Exact: t.Taken > 0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: m.Settings.Committed,
+			Reserve: m.Reserve,
 		}
 		s.unlock()
 		var res FetchResult

@@ -25,13 +25,13 @@ const (
 
 // lockJobs is Lock for a group with a delivery schedule. The caller holds Partition.mu, which lockJobs releases while
 // it reads records.
-func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *Waiter) (Delivery, error) {
+func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *Waiter, reserve func(int) bool) (Delivery, error) {
 	d := Delivery{member: t.Member, queue: q}
 	takenBefore := t.Taken
 	settings := q.Settings
 	end := s.p.Readable(settings.Committed)
 	q.Skip(0, s.p.st.start) // A group may have been set to an offset below the log start.
-	aheadErr := s.readAhead(q, t, end)
+	aheadErr := s.readAhead(q, t, end, reserve)
 	if !s.serves(q) {
 		return Delivery{}, multiraft.ErrNotLeader
 	}
@@ -56,7 +56,7 @@ func (s *Shares) lockJobs(q *shareQueue, t *share.Acquisition, maxBytes int, w *
 	d.unsent.marks = marks
 	q.unsent = append(q.unsent, d.unsent)
 
-	reader := jobReader{p: s.p, left: slices.Clone(marks), maxBytes: maxBytes, exact: takenBefore > 0, recordBytes: q.recordBytes}
+	reader := jobReader{p: s.p, left: slices.Clone(marks), maxBytes: maxBytes, exact: takenBefore > 0, recordBytes: q.recordBytes, reserve: reserve}
 	s.unlock()
 	err := reader.run()
 	s.lock()
@@ -100,7 +100,7 @@ func (q *shareQueue) awaits(err error) error {
 
 // readAhead fills the delivery schedule until it has enough jobs for t. Once any job is ready, it
 // stops after jobReadBytes. It also stops when the settings change, because end depends on them.
-func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64) error {
+func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64, reserve func(int) bool) error {
 	settings := q.Settings
 	for spent := 0; spent < jobReadBytes || spent < jobStepBytes && q.Ready(end, 1) == 0; {
 		r := q.BeginReading(t, end)
@@ -110,6 +110,7 @@ func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64) error
 		req := FetchRequest{
 			Offset: r.First, MaxBytes: int(min(min(r.End-r.First, int64(r.Most))*q.recordBytes+q.batchBytes, jobReadBytes)),
 			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: q.Settings.Committed,
+			Reserve: reserve,
 		}
 		s.unlock()
 		res, err := s.p.Fetch(req)
@@ -127,6 +128,9 @@ func (s *Shares) readAhead(q *shareQueue, t *share.Acquisition, end int64) error
 		s.advance(q)
 		if q.EndReading(r); err != nil || q.Settings != settings {
 			return err
+		}
+		if len(res.Records) == 0 && res.More { // There is no memory for the next batch.
+			break
 		}
 	}
 	return nil
@@ -185,6 +189,7 @@ type jobReader struct {
 	maxBytes    int
 	exact       bool  // not even the first batch may exceed maxBytes
 	recordBytes int64 // an estimate
+	reserve     func(bytes int) bool
 
 	// Each job moves from left to found, or to missing if compaction has removed it.
 	left, found, missing []share.Mark
@@ -199,10 +204,13 @@ func (r *jobReader) run() error {
 		next := r.left[0]
 		res, err := r.p.Fetch(FetchRequest{
 			Offset: next.First, MaxBytes: int(min((next.End-next.First)*r.recordBytes, jobReadBytes)),
-			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Buf: buf[:0],
+			CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Buf: buf[:0], Reserve: r.reserve,
 		})
 		if err != nil {
 			return err
+		}
+		if len(res.Records) == 0 && res.More { // There is no memory for the next batch.
+			break
 		}
 		if buf = res.Records; len(buf) == 0 && !res.More {
 			r.pass(res.HighWatermark, &r.missing)

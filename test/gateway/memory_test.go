@@ -119,3 +119,27 @@ func TestALargeValueIsNotMistakenForAHeader(t *testing.T) {
 	s.want("POST /topics/t/records?key=k&header=a:b&header=c:", large, 200)
 	s.gets("GET /topics/t/records?from=start", large)
 }
+
+// These fetches may find the memory taken between their reservation and their read.
+func TestLargeJobsTakeTurnsWithoutLosingAnAttempt(t *testing.T) {
+	long.Test(t)
+	s := start(t, 1, func(c *config.Node) { c.Limits.FetchMemory = 8 << 20 })
+	s.spec = nil
+	s.create("t", 1, "max.message.bytes=10000000")
+	s.queue("plain")
+	s.queue("scheduled", "share.redelivery.delay.ms=5000")
+	const jobs = 6
+	for range jobs {
+		s.want("POST /topics/t/records", strings.Repeat("x", 5<<20), 200)
+	}
+	var all sync.WaitGroup
+	for i := range 2 * jobs {
+		all.Go(func() {
+			group := []string{"plain", "scheduled"}[i%2]
+			if a := s.ask("POST /groups/"+group+"/take?topic=t&wait=30s", ""); len(a.Jobs) != 1 || a.Jobs[0].Attempt != 1 {
+				t.Errorf("%s: %d %.200s", group, a.status, a.text)
+			}
+		})
+	}
+	all.Wait()
+}

@@ -123,18 +123,6 @@ func (l *Limit) AcquireFree(n int64) int64 {
 	return n
 }
 
-// Overdraw takes n more bytes for a caller that holds own bytes, even beyond the limit. It takes none, and returns
-// false, if the others alone have reached the limit.
-func (l *Limit) Overdraw(own, n int64) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.used-own >= l.limit {
-		return false
-	}
-	l.used += n
-	return true
-}
-
 // Waiting returns how many claims wait.
 func (l *Limit) Waiting() int {
 	l.mu.Lock()

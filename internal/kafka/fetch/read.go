@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -54,10 +55,9 @@ type fetchOp struct {
 	committed bool
 	spent     bool // the client has used up its quota
 
-	reserved int64 // the bytes of Config.Memory that the present read may fill
+	memory capacity.Read // of the present or the last read
 
 	// Results of the last read.
-	denied  bool // there was no memory for a large batch
 	bytes   int
 	buffers int  // the number of buffers taken from fetchBuffers
 	starved bool // there was no memory for records
@@ -190,12 +190,12 @@ func (op *fetchOp) idle(r *fetchRead) bool {
 // partitions must have no records.
 func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
 	op.readOnce(ctx, skip)
-	if !op.denied {
+	if !op.memory.Denied {
 		return
 	}
 	// Another fetch has exceeded the memory limit first, so the next read waits for memory.
 	late := op.e.env.Clock.Now().Add(request.FetchMemoryTimeout)
-	for op.denied && op.bytes == 0 && !op.holdsRemote() {
+	for op.memory.Denied && op.bytes == 0 && !op.holdsRemote() {
 		op.starved = op.e.env.Clock.Now().After(late)
 		op.readOnce(ctx, skip)
 	}
@@ -204,10 +204,10 @@ func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
 func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 	op.free(false)
 	op.checkAgain(ctx)
-	op.bytes, op.buffers, op.more, op.denied = 0, 0, false, false
+	op.bytes, op.buffers, op.more = 0, 0, false
 	// This memory is reserved during the read only. The records that were read are counted by hold.
-	op.reserved = op.reserve(ctx)
-	defer func() { op.e.cfg.Memory.Release(op.reserved) }()
+	op.memory = capacity.Read{Limit: op.e.cfg.Memory, Held: op.reserve(ctx), Usual: request.MinFetchBytes}
+	defer op.memory.Release()
 	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
 	for i := range op.reads {
@@ -244,21 +244,6 @@ func (op *fetchOp) reserve(ctx context.Context) int64 {
 	return request.MinFetchBytes + extra
 }
 
-// reserveBlock reserves the memory for reading a block with a large batch. It may exceed the limit while any memory is
-// free, so that such a batch never has to wait for all other fetches.
-func (op *fetchOp) reserveBlock(bytes int) bool {
-	if bytes <= request.MinFetchBytes {
-		return true
-	}
-	need := 2 * int64(bytes) // The batch is copied out of its block.
-	if !op.e.cfg.Memory.Overdraw(op.reserved, need) {
-		op.denied = true
-		return false
-	}
-	op.reserved += need
-	return true
-}
-
 // partsBytes returns how much the client wants at most from all partitions together.
 func (op *fetchOp) partsBytes() (n int64) {
 	for i := range op.reads {
@@ -287,7 +272,7 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	case end > r.part.offset:
 		r.buf = fetchBuffers.Get().(*[]byte)
 		req.Buf = (*r.buf)[:0]
-		req.Reserve = op.reserveBlock
+		req.Reserve = op.memory.Reserve
 	}
 	res, err := r.local.Fetch(req)
 	if coming, ok := errors.AsType[*objformat.Pending](err); ok {

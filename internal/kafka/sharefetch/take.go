@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
@@ -123,28 +124,43 @@ func (t *shareTake) allowed(ctx context.Context) bool {
 
 // takeAny takes records from the first node that has any. It returns false for lack of memory.
 func (t *shareTake) takeAny(ctx context.Context) bool {
-	memory := t.e.cfg.Memory
 	for _, parts := range byNode(t.wanted) {
-		if !memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.e.env.Draining) {
+		if !t.takeFrom(ctx, parts) {
 			return false
-		}
-		reserved := request.MinFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-request.MinFetchBytes)
-		most, local := min(t.maxBytes, int(reserved)), parts[0].node < 0
-		var got []localDelivery
-		if local {
-			got = t.lockHere(parts, most)
-		}
-		// Nothing stays reserved during a wait: two nodes could wait for each other's memory.
-		if memory.Release(reserved); local {
-			t.confirm(ctx, got)
-		} else {
-			t.takeRemote(ctx, parts, min(most, request.MinFetchBytes))
 		}
 		if t.bytes > 0 {
 			break
 		}
 	}
 	return true
+}
+
+// takeFrom is takeAny for the partitions of one node.
+func (t *shareTake) takeFrom(ctx context.Context, parts []*sharePart) bool {
+	memory, clk := t.e.cfg.Memory, t.e.env.Clock
+	late := clk.Now().Add(request.FetchMemoryTimeout)
+	for memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.e.env.Draining) {
+		reserved := request.MinFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-request.MinFetchBytes)
+		read := capacity.Read{Limit: memory, Held: reserved, Usual: request.MinFetchBytes}
+		most, local := min(t.maxBytes, int(reserved)), parts[0].node < 0
+		var got []localDelivery
+		if local {
+			got = t.lockHere(parts, most, &read)
+		}
+		// Nothing stays reserved during a wait: two nodes could wait for each other's memory.
+		if read.Release(); local {
+			t.confirm(ctx, got)
+		} else {
+			t.takeRemote(ctx, parts, min(most, request.MinFetchBytes))
+		}
+		if len(got) > 0 || !read.Denied {
+			return true
+		}
+		if clk.Now().After(late) {
+			break
+		}
+	}
+	return false
 }
 
 func (t *shareTake) hold(n int) {
@@ -160,13 +176,15 @@ type localDelivery struct {
 
 // lockHere locks records in the partitions that this node leads, and starts to confirm the leadership. It undoes the
 // locks and returns nil if the records are too few for minBytes.
-func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
+func (t *shareTake) lockHere(parts []*sharePart, maxBytes int, read *capacity.Read) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
 	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	member := t.member
+	member.Reserve = read.Reserve
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
 		var d partition.Delivery
-		if d, p.err = p.local.Lock(&t.member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
+		if d, p.err = p.local.Lock(&member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
 			continue
 		}
 		got, lacking = append(got, localDelivery{&d, p, &pendingResult{}}), lacking-len(d.Records)
