@@ -126,6 +126,7 @@ func (f *fetch) span() bool {
 func (f *fetch) blocks() error {
 	r, budget := &f.r, int64(f.MaxBytes-len(f.out))
 	_, to, err := r.block(r.at.Offset)
+	first := 0 // the size of the next batch, if it is known
 	switch {
 	case err != nil:
 		return err
@@ -133,12 +134,20 @@ func (f *fetch) blocks() error {
 	case to.Pos-r.at.Pos <= budget:
 		f.out, err = r.read(f.out, budget, f.Limit)
 		return err
-	case f.tooLarge(f.peekSize(to)):
+	default:
+		first = f.peekSize(to)
+	}
+	if f.tooLarge(first) {
 		return nil
 	}
-	if f.Reserve != nil && !f.Reserve(int(to.Pos-r.at.Pos)) {
+	size := int(to.Pos - r.at.Pos)
+	if f.Reserve != nil && !f.Reserve(size) {
 		f.next, f.ended = f.Offset, true
 		return nil
+	}
+	if first == size {
+		f.out, err = r.read(f.out, -1, f.Limit)
+		return err
 	}
 	return f.part()
 }
