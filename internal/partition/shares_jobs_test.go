@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // jobWorker is the member of a share group that begins at offset 0.
@@ -83,4 +84,24 @@ func TestAJobForLaterThatWasCompactedFreesItsKey(t *testing.T) {
 	c.leader.p.Shares().Acknowledge(&w.ShareMember, []share.Ack{{First: 2, Last: 2, Types: []int8{share.Accept}}}, false, nil)
 	c.flow()
 	w.takes(1, 3)
+}
+
+func TestAReadWithoutMemorySkipsNoJob(t *testing.T) {
+	for _, rules := range []share.Rules{{}, {Ordered: true}} {
+		c := newCluster(t, 1, nil)
+		c.elect(0, false)
+		w := newJobWorker(c, rules)
+		large := record.NewBuilder()
+		large.Add(1_700_000_000_000, nil, make([]byte, 500_000))
+		batch, err := large.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.leader.p.Produce(batch, nil)
+		c.flow()
+		w.Reserve = func(int) bool { return false }
+		w.takes()
+		w.Reserve = nil
+		w.takes(0)
+	}
 }

@@ -127,7 +127,7 @@ func TestLargeJobsTakeTurnsWithoutLosingAnAttempt(t *testing.T) {
 	s.spec = nil
 	s.create("t", 1, "max.message.bytes=10000000")
 	s.queue("plain")
-	s.queue("scheduled", "share.redelivery.delay.ms=5000")
+	s.queue("scheduled", "share.order=key")
 	const jobs = 6
 	for range jobs {
 		s.want("POST /topics/t/records", strings.Repeat("x", 5<<20), 200)
