@@ -41,7 +41,7 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	part := func(divisor int64) int { return int(min(memoryLimit, fullMemory) / divisor) }
 	sized := func(divisor int64) *pool {
 		return &pool{
-			limit: part(divisor), largest: int(min(memoryLimit/2, math.MaxInt32)), stop: stop,
+			limit: part(divisor), largest: int(min(memoryLimit/2, math.MaxInt32)), huge: int(min(memoryLimit/32, math.MaxInt32)), stop: stop,
 			measuring: make(chan struct{}, max(memoryLimit>>29, 1)), clients: map[string]int{},
 		}
 	}

@@ -11,8 +11,11 @@ import (
 // request at a time has the overdraft: its memory does not count against the limit, and it never waits. Requests that
 // fit pass those that wait, and the overdraft ensures that large ones get their turn.
 type pool struct {
-	limit     int // in bytes
-	largest   int // the most bytes that one request may reserve
+	limit   int // in bytes
+	largest int // the most bytes that one request may reserve
+	// huge is the size in bytes above which garbage is collected before an allocation. The collector's goal is only a tenth
+	// below the memory limit, and a few such allocations would cross that gap before a concurrent collection ends.
+	huge      int
 	stop      <-chan struct{}
 	measuring chan struct{} // a semaphore; see reservation.measure
 

@@ -3,10 +3,12 @@ package gateway
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 )
 
 const mib = 1 << 20
@@ -91,4 +93,13 @@ func TestGrowingRequestsAllFinishWithinTheLimit(t *testing.T) {
 			t.Errorf("%d bytes and %d clients are left", p.inUse(), len(p.clients))
 		}
 	})
+}
+
+func TestGarbageIsFreedBeforeAHugeAllocation(t *testing.T) {
+	_, enter := smallPool()
+	runtime.GC()
+	garbage := weak.Make(new([1024]byte))
+	if err := enter("a").add(t.Context(), 15*mib); err != nil || garbage.Value() != nil {
+		t.Errorf("the garbage is still there: %v", err)
+	}
 }

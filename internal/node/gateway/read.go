@@ -119,6 +119,7 @@ func (r *reader) add(out *page, limit int, rec shown) error {
 	if r.events && out.open > 0 && out.open+it.size > eventRoom(len(r.cursor.positions)) {
 		r.finish(out)
 	}
+	r.x.transfer.makeRoom(it.size)
 	out.add(it)
 	return nil
 }

@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/notation"
@@ -61,6 +63,9 @@ func (x *exchange) excerpt(h record.Header, batch []byte, from int64, left *int)
 	if h.Codec() == record.None {
 		if err = x.work.add(x.ctx, len(batch)); err == nil {
 			excerpt = cut()
+		}
+		if bytes.Equal(excerpt, batch) { // The copy can then be collected before the page is allocated.
+			excerpt = slices.Clip(batch)
 		}
 	} else if err = x.work.ensure(x.ctx, len(batch)+pageBytes*3/2); err == nil { // Only a large record needs more.
 		excerpt, err = x.work.measure(x.ctx, cut)

@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"net/http"
+	"runtime"
 	"time"
 )
 
@@ -24,11 +25,19 @@ type reservation struct {
 
 // add reserves n more bytes for memory that the request keeps. It waits for them if necessary.
 func (r *reservation) add(ctx context.Context, n int) error {
-	err := r.ensure(ctx, n)
-	if err == nil {
-		r.used += n
+	if err := r.ensure(ctx, n); err != nil {
+		return err
 	}
-	return err
+	r.used += n
+	r.makeRoom(n)
+	return nil
+}
+
+// makeRoom collects garbage if an allocation of n bytes is huge for this node.
+func (r *reservation) makeRoom(n int) {
+	if n > freeBytes && n > r.pool.huge {
+		runtime.GC()
+	}
 }
 
 // ensure is like add for temporary memory, which later calls use again.
