@@ -35,6 +35,31 @@ func TestABacklogWaitsBeforeItIsProposed(t *testing.T) {
 	}
 }
 
+// No transfer chooses a voter on an ineligible node, so a corrupt leader steps down instead.
+func TestABacklogSurvivesAStepDown(t *testing.T) {
+	c := newCluster(t, 3)
+	leader := c.leader()
+	for _, id := range c.order {
+		c.nodes[id].svc.SetIneligible(id != leader)
+	}
+	c.tick(30)
+	c.mustPropose(leader, "first")
+	c.noApply[leader] = true
+	for range 10 {
+		c.propose(leader, strings.Repeat("x", 200<<10))
+		c.settle()
+	}
+	c.replica(leader).SetIneligible(true)
+	c.replica(leader).StepDown()
+	c.settle()
+	c.noApply[leader] = false
+	c.tick(200)
+	next := c.leader()
+	if stored := len(c.sm(next).list()); next == leader || stored != 11 {
+		t.Errorf("node %d leads after node %d, and has %d of 11 proposals", next, leader, stored)
+	}
+}
+
 func TestPulsesMeasureTheRoundTrip(t *testing.T) {
 	const ms = time.Millisecond
 	var here, there distance

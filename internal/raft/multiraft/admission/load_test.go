@@ -29,6 +29,7 @@ type partition struct {
 	queue    *Queue[*partition]
 	backlog  int64
 	inFlight int
+	applied  int // entries
 }
 
 type model struct {
@@ -62,6 +63,7 @@ func (m *model) propose(p *partition) {
 	p.queue.Proposed(&p.flow, size, m.now)
 	m.queued = append(m.queued, write{size: size, done: func() {
 		p.inFlight--
+		p.applied++
 		p.queue.Applied(&p.flow, p.inFlight, m.now)
 		p.backlog += size
 		m.bytes += size
@@ -140,5 +142,47 @@ func TestABulkLoadKeepsItsThroughputAndBuildsNoLongQueue(t *testing.T) {
 				t.Errorf("the latency is above %v", most)
 			}
 		})
+	}
+}
+
+// addTopic adds partitions whose clients each send size bytes, and wait for the response.
+func (m *model) addTopic(partitions int, size int64) (added []*partition) {
+	for i := range partitions {
+		p := &partition{queue: &m.queues[i%3], backlog: size}
+		p.flow = Flow[*partition]{Owner: p, Topic: "other"}
+		added = append(added, p)
+	}
+	m.bulk = append(m.bulk, added...)
+	return added
+}
+
+// Without admission control each latency is 200 ms.
+func TestABulkLoadOnManyTopicsStarvesNoOther(t *testing.T) {
+	const d = 20 * time.Second
+	for _, c := range []struct {
+		name       string
+		partitions int
+		size       int64
+		most       time.Duration
+	}{
+		{"offset commits", 50, 200, 150 * ms},
+		{"small batches", 12, 20_000, 150 * ms},
+		{"the largest batches", 1, 1 << 20, 500 * ms},
+	} {
+		for _, topics := range []int{1, 10, 99} {
+			t.Run(fmt.Sprint(c.name, " beside ", topics), func(t *testing.T) {
+				m := newModel(conditions{100_000, 0, ms, topics}, true)
+				m.run(5 * time.Second)
+				other := m.addTopic(c.partitions, c.size)
+				bytes, _ := m.run(d)
+				slowest := slices.MinFunc(other, func(a, b *partition) int { return a.applied - b.applied })
+				latency := d / time.Duration(max(slowest.applied, 1))
+				percent := 100 * bytes / (m.bytesPerMs * d.Milliseconds())
+				t.Logf("a latency of %v, at %d %% of the disk's throughput", latency, percent)
+				if latency > c.most || percent < 90 {
+					t.Errorf("want at most %v, and at least 90 %%", c.most)
+				}
+			})
+		}
 	}
 }
