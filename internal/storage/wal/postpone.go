@@ -3,7 +3,11 @@ package wal
 import (
 	"slices"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/probe"
 )
+
+var probePostponed = probe.New("a write was postponed to a later group commit")
 
 // A group commit ends when its last extent is synced, and small writes would wait for all of them. So one commit
 // writes to only a few extents, and the other busy groups wait for the next ones. Writes of different groups may thus
@@ -52,6 +56,7 @@ func (l *Log) takeQueued(all bool) []*item {
 	}
 	items, later := postpone(items, l.extentsPerCommit())
 	for _, it := range later {
+		probePostponed.Reached()
 		l.queue = append(l.queue, it)
 		l.queued += it.bytes
 	}

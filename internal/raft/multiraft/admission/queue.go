@@ -15,7 +15,11 @@ package admission
 import (
 	"slices"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/probe"
 )
+
+var probeFull = probe.New("proposals waited for admission")
 
 const (
 	// entryCost is added to the size of each entry, for the work that does not depend on the size.
@@ -88,6 +92,7 @@ func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
 func (q *Queue[T]) Serve(propose func(T)) {
 	for len(q.waiting) > 0 {
 		if q.inFlight >= q.window.limit() {
+			probeFull.Reached()
 			q.window.full = true
 			return
 		}
