@@ -48,7 +48,7 @@ func (r *Replica) proposeGathered() {
 	}
 }
 
-// proposeAll also ends the wait for admission, before a leadership transfer.
+// proposeAll also ends the wait for admission, before the leader transfers its leadership or steps down.
 func (r *Replica) proposeAll() {
 	r.flushing = true
 	r.proposeGathered()

@@ -50,6 +50,7 @@ func (r *Replica) resign() {
 	}
 	for _, p := range r.progress() {
 		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+			r.proposeAll()
 			r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
 			r.resigning.advance(r)
 			return
