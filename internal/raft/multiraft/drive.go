@@ -241,7 +241,8 @@ func (r *Replica) process() (more bool) {
 	r.releaseBacklog()
 	raftHasWork := !r.installing && r.rn.HasReady()
 	confChangeDue := len(r.confQueue) > 0 && r.view.Load().ready
-	return raftHasWork || r.canPropose() || confChangeDue
+	proposalDue := !r.flow.Waits() && r.canPropose()
+	return raftHasWork || proposalDue || confChangeDue
 }
 
 // ready carries out one Ready of raft: it sends messages, and gives entries to the log and to the

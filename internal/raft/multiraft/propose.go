@@ -137,7 +137,7 @@ func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) er
 // canPropose says whether raft would take a queued proposal now.
 func (r *Replica) canPropose() bool {
 	v := r.view.Load()
-	return len(r.queue) > 0 && v.ready && (r.flushing || !r.flow.Waits()) && !r.held() && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
+	return len(r.queue) > 0 && v.ready && !r.held() && r.waiters.unapplied() < r.svc.cfg.MaxUnappliedBytes &&
 		!r.pipeline(v.term).gathers() && r.resigning == nil && r.rn.BasicStatus().LeadTransferee == raft.None
 }
 

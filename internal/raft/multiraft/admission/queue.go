@@ -7,7 +7,7 @@
 // stops reading the client's socket.
 //
 // A window limits the bytes in flight, and adapts to the queueing delay (window.go). While it is full, topics share it
-// equally, and the partitions of a topic take turns. Nothing is ever rejected.
+// equally, small entries go first, and the partitions of a topic take turns. Nothing is ever rejected.
 //
 // The package does no I/O, reads no clock, and is not safe for concurrent use.
 package admission
@@ -46,7 +46,14 @@ type topic[T any] struct {
 	inFlight int64
 	flows    int
 	waiting  []*Flow[T]
+	credit   int64 // bytes that it has earned by waiting since its last turn
 }
+
+// nextCost returns the cost of a waiting topic's next entry. All large entries count the same.
+func (t *topic[T]) nextCost() int64 { return min(t.waiting[0].size+entryCost, leastWindow) }
+
+// rank returns what a waiting topic would have in flight after a turn, less its credit.
+func (t *topic[T]) rank() int64 { return t.inFlight + t.nextCost() - t.credit }
 
 // Flow is the state of one partition's leader. Set Owner and Topic before use.
 type Flow[T any] struct {
@@ -54,6 +61,7 @@ type Flow[T any] struct {
 	Topic string
 
 	topic   *topic[T] // nil unless the flow is active
+	size    int64     // of its next entry
 	waits   bool
 	hasTurn bool
 	entries []entry // in flight, oldest first
@@ -69,8 +77,10 @@ type entry struct {
 func (f *Flow[T]) Waits() bool { return f.waits }
 
 // Admit says whether a flow may propose an entry of size bytes now. If not, the flow waits until Serve gives it a turn.
+// The caller asks again when the entry grows.
 func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
 	q.activate(f)
+	f.size = size
 	t := f.topic
 	share := max(q.window.limit()/int64(len(q.topics)), leastShare)
 	switch {
@@ -103,15 +113,23 @@ func (q *Queue[T]) Serve(propose func(T)) {
 	}
 }
 
-// next removes and returns the first waiting flow of the topic that has the least in flight.
+// next removes and returns the first waiting flow of the topic that has the lowest rank.
+//
+// The credit keeps small entries from starving large ones. It grows by only half an entry in each round of turns, so that
+// a topic with much smaller entries than the others does not wait for a round.
 func (q *Queue[T]) next() *Flow[T] {
 	best := 0
-	for i := 1; i < len(q.waiting) && q.waiting[best].inFlight > 0; i++ {
-		if q.waiting[i].inFlight < q.waiting[best].inFlight {
+	for i, t := range q.waiting {
+		if t.rank() < q.waiting[best].rank() {
 			best = i
 		}
 	}
 	t := q.waiting[best]
+	earned := 1 + t.nextCost()/int64(2*len(q.waiting))
+	for _, other := range q.waiting {
+		other.credit += earned
+	}
+	t.credit = 0
 	f := t.waiting[0]
 	t.waiting[0] = nil
 	t.waiting = t.waiting[1:]

@@ -1,6 +1,8 @@
 package admission
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -67,6 +69,22 @@ func TestTopicsAndTheirPartitionsTakeTurns(t *testing.T) {
 		b.Applied(b.flows[last], 0, b.now)
 		b.expectTurns(t, next)
 		last = next
+	}
+}
+
+func TestSmallEntriesGoFirstButStarveNoLargeOne(t *testing.T) {
+	b := newBench()
+	b.offer("a1", mostWindow)
+	for i := range 200 {
+		b.offer(fmt.Sprint("s", i), 100)
+	}
+	for _, f := range b.flows {
+		b.Applied(f, 0, b.now)
+	}
+	var turns []string
+	b.Serve(func(name string) { turns = append(turns, name) })
+	if at := slices.Index(turns, "a1"); at <= 0 || at == len(turns)-1 {
+		t.Errorf("the large entry has turn %d of %d", at, len(turns))
 	}
 }
 
