@@ -81,6 +81,7 @@ func (s *settings) tuneGroups(c *multiraft.Config) {
 	c.Shards, c.TickInterval, c.ElectionTicks, c.HeartbeatTicks = s.shards, s.tick, 10, s.beat
 	c.MaxEntryBytes, c.MaxUnappliedBytes, c.MaxQueuedBytes = s.maxEntry, s.maxUnapplied, 64<<10
 	c.MaxInflightBytes, c.MaxAppendBacklog, c.PrefetchBytes = s.maxInflight, s.backlog, 4<<10
+	c.MaxWindowBytes = s.maxUnapplied
 	c.HangLimit = 75 * s.tick
 }
 

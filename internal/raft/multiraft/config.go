@@ -36,6 +36,8 @@ type Config struct {
 	// MaxUnappliedBytes bounds the bytes that the leader of a Raft group has proposed and not
 	// applied yet. Default 32 MiB.
 	MaxUnappliedBytes int64
+	// MaxWindowBytes bounds the window of each shard's admission control. Default 64 MiB.
+	MaxWindowBytes int64
 	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not
 	// in an entry yet. A proposal beyond it ends with ErrOverloaded. Default 128 MiB.
 	MaxQueuedBytes int64

@@ -83,6 +83,7 @@ type event struct {
 func newShard(s *Service, index int) *shard {
 	sh := &shard{svc: s, index: index, peers: map[int32]leadership.NodeState{}}
 	sh.inbox.init()
+	sh.admission.LimitWindow(s.cfg.MaxWindowBytes)
 	return sh
 }
 

@@ -76,6 +76,9 @@ type entry struct {
 // Waits says whether the flow waits for its turn.
 func (f *Flow[T]) Waits() bool { return f.waits }
 
+// LimitWindow lowers the largest size of the window, in bytes. 0 keeps the default.
+func (q *Queue[T]) LimitWindow(most int64) { q.window.most = most }
+
 // Admit says whether a flow may propose an entry of size bytes now. If not, the flow waits until Serve gives it a turn.
 // The caller asks again when the entry grows.
 func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {

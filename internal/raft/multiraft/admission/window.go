@@ -1,6 +1,9 @@
 package admission
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// queueingDelay is how long a bulk load's entries may wait in queues. With less, the disk and the network take turns
@@ -23,6 +26,7 @@ const (
 // finds the queues empty.
 type window struct {
 	size int64 // in bytes; 0 stands for leastWindow
+	most int64 // see Queue.LimitWindow; 0 stands for mostWindow
 	base time.Duration
 
 	roundBegan time.Time     // the round ends when an entry that was proposed since then is applied
@@ -30,7 +34,7 @@ type window struct {
 	full       bool          // a flow had to wait in this round
 }
 
-func (w *window) limit() int64 { return max(w.size, leastWindow) }
+func (w *window) limit() int64 { return min(max(w.size, leastWindow), cmp.Or(w.most, mostWindow)) }
 
 // observe takes the latency of an entry of a bulk load. Other entries do not count, because they overtake those in the
 // write-ahead log.
