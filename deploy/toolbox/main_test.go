@@ -31,6 +31,10 @@ func TestScripts(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	ln, err := exec.LookPath("ln")
+	if err != nil {
+		t.Fatal(err)
+	}
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -43,6 +47,11 @@ func TestScripts(t *testing.T) {
 		{`mkdir -p a/b; touch a/b/s; echo 'echo $X' >>a/b/s; chmod +x a/b/s; X=1 a/b/s; env X=2 sh a/b/s`, "1 2"},
 		{`mkdir a b; echo 1 >a/f; cp a/f g; cp -r a g b; n=$(ls -la b | wc -l); ls -1 b; ls b/a/*; cat b/a/f; echo $n`, "a g b/a/f 1 3"},
 		{`mkdir a; touch f; ls x || cp x f a || cp a b || cp -r a a || cp f f/x || rm a || rm -r x || rm -rf a/.. || ls a`, "f"},
+		{`mkdir -p a/v1; echo 1 >a/v1/f; $LN -s v1 a/now; cp -r a b && cp -r a/. b && cat b/now/f`, "1"},
+		{`mkdir -p a/b c/d; touch a/f; cp -r a/b/.. c/d; ls c/d`, "b f"},
+		{`mkdir a b; echo 1 >a/f; $LN -s f b/f; cp -r a/. b || echo failed`, "failed"},
+		{`echo 1 >f; $LN -s f l; cp f l || cp -P l f || cat f; cp l g; rm f; cat g`, "1 1"},
+		{`mkdir a; touch a/f; $LN -s a l; rm -r l/ || ls l; rm l; ls`, "f a"},
 		{`mkdir -p a/b; touch f ./-g h; rm -rf a x "" && rm -- f -g && ls`, "h"},
 		{`(echo a:b; until test -f seen; do sleep 0.01; done) | grep a | cut -d: -f2 | head -1 | (grep -m1 b; touch seen)`, "b"},
 		{`echo a=b | awk -F= -v x=1 '{ system("echo " $2 x); exit 3 }'; echo $?`, "b1 3"},
@@ -56,7 +65,7 @@ func TestScripts(t *testing.T) {
 	} {
 		cmd := exec.Command(filepath.Join(bin, "sh"), "-c", c[0])
 		cmd.Dir = t.TempDir()
-		cmd.Env = []string{"PATH=" + bin, fmt.Sprint("PORT=", listener.Addr().(*net.TCPAddr).Port)}
+		cmd.Env = []string{"PATH=" + bin, "LN=" + ln, fmt.Sprint("PORT=", listener.Addr().(*net.TCPAddr).Port)}
 		out, err := cmd.Output()
 		if got := strings.Join(strings.Fields(string(out)), " "); err != nil || got != c[1] {
 			t.Errorf("%s: got %q, want %q: %v", c[0], got, c[1], err)

@@ -14,6 +14,10 @@ func TestRedact(t *testing.T) {
 
 		`msg="a login was refused" principal="User:a \" reason=b" host=h reason="c d"` + "\nnext": `msg="a login was refused" ` +
 			"principal=REDACTED host=h reason=REDACTED\nnext",
+		`msg="a new schema was not compared with all versions of its subject" subject=s reason="bad {\"type\""`: `msg="a new schema ` +
+			`was not compared with all versions of its subject" subject=s reason=REDACTED`,
+		`error="the response is 301, to \"/keys/?key=k\": no"`: `error="the response is 301, to \"/keys/?REDACTED\": no"`,
+		`HTTPS://idp/keys?key=k`:                               `HTTPS://idp/keys?REDACTED`,
 	} {
 		if got := string(Redact([]byte(text))); got != want {
 			t.Errorf("%s\n got %s\nwant %s", text, got, want)

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path"
 	"path/filepath"
@@ -147,14 +148,45 @@ func TestADebugBundleHasNoRecordsOrSecrets(t *testing.T) {
 		}
 		return nil
 	})
-	keyLine := strings.Split(string(key), "\n")[2]
+	checkNoSecrets(t, files, strings.Split(string(key), "\n")[2])
+}
+
+// checkNoSecrets looks for planted in its usual encodings, and for further secrets.
+func checkNoSecrets(t *testing.T, files map[string]string, secrets ...string) {
+	t.Helper()
+	secrets = append(secrets, planted, base64.StdEncoding.EncodeToString([]byte(planted)), hex.EncodeToString([]byte(planted)))
 	for name, content := range files {
-		for _, secret := range []string{planted, base64.StdEncoding.EncodeToString([]byte(planted)), hex.EncodeToString([]byte(planted)), keyLine} {
+		for _, secret := range secrets {
 			if at := strings.Index(content, secret); at >= 0 {
 				t.Errorf("%s has a secret: %.300q", name, content[max(at-200, 0):])
 			}
 		}
 	}
+}
+
+func TestADebugBundleHasNoSecretsThatTheStoreRepeats(t *testing.T) {
+	long.Test(t)
+	t.Setenv("AWS_ACCESS_KEY_ID", planted+"/swapped")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", planted+"secret")
+	t.Setenv("AWS_SESSION_TOKEN", planted+strings.Repeat("token", 100))
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprintf(w, "<Error><Code>InvalidAccessKeyId</Code><Message>No key %s with the token %s</Message></Error>",
+			os.Getenv("AWS_ACCESS_KEY_ID"), r.Header.Get("X-Amz-Security-Token"))
+	}))
+	t.Cleanup(service.Close)
+	single(t, func(cfg *config.Node) {
+		cfg.Remote.URL = "s3://bucket/prefix?endpoint=" + service.URL
+	})
+	var files map[string]string
+	poll.NoError(t, bound, func() error {
+		files = bundled(t, "0")
+		if log := files["node-1/log.txt"]; !strings.Contains(log, "InvalidAccessKeyId") {
+			return fmt.Errorf("the log lacks the error:\n%s", log)
+		}
+		return nil
+	})
+	checkNoSecrets(t, files)
 }
 
 func TestADebugBundleNeedsAnAdministrator(t *testing.T) {

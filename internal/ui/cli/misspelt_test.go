@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 )
@@ -42,5 +44,21 @@ func TestAMisspeltTopicOrGroupIsNamed(t *testing.T) {
 				t.Errorf("%s:\n%s", line, errs)
 			}
 		}
+	}
+}
+
+func TestCommandsWithTwoSessionsTakeAPasswordFromAPipe(t *testing.T) {
+	asDeployer(t)
+	logInAs(t, "admin", "sesame")
+	must(t, "x\n", "produce", "t")
+	for _, line := range []string{"consume t -g g --from start -n 1", "produce t"} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer r.Close()
+		fmt.Fprintln(w, "sesame")
+		w.Close()
+		must(t, "", strings.Fields(fmt.Sprint(line, " --password-file /dev/fd/", r.Fd()))...)
 	}
 }

@@ -65,3 +65,19 @@ func TestFieldsOfTheDataAreListedFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestAMissingFieldOfAnEnvelopeIsNotTakenFromItsData(t *testing.T) {
+	for query, value := range map[string]string{
+		"subject = test":     `{"specversion":"1.0","id":"e1","type":"mail","data":{"subject":"test"}}`,
+		"transaction.id = 7": `{"after":{"transaction":{"id":7}},"source":{},"op":"c","transaction":null}`,
+	} {
+		r := &kgo.Record{Value: []byte(value)}
+		if Parse(query).Match(r) || !Parse("not "+query).Match(r) {
+			t.Errorf("%s matches %s", query, value)
+		}
+		field, _, _ := strings.Cut(query, " ")
+		if names := FieldNames(r); !strings.HasSuffix(names[0], "."+field) {
+			t.Errorf("%s: the fields are %q", value, names)
+		}
+	}
+}
