@@ -34,6 +34,7 @@ func podCommand() *cobra.Command {
 // conclusiveView fetches the cluster's state, and fails if that does not show which nodes the quorums
 // depend on. It reconnects each time, because pod addresses change.
 func (o *options) conclusiveView(cmd *cobra.Command) (*client.Overview, error) {
+	o.filePassword = "" // Kubernetes may have updated the mounted Secret.
 	s, ctx, done, err := o.open(cmd, false)
 	if err != nil {
 		return nil, err

@@ -69,6 +69,8 @@ type options struct {
 	output   string
 	timeout  time.Duration
 	stderr   func() io.Writer
+	// filePassword is the password that was read from secret. A command may open several sessions, and the file may be a pipe.
+	filePassword string
 }
 
 // connected adds the flags in options to cmd and its subcommands.
@@ -208,8 +210,10 @@ func (o *options) readLogin() (password string, err error) {
 		return o.password, nil
 	case o.user == "" || o.secret == "":
 		return "", errors.New("--user and --password-file must be used together")
+	case o.filePassword == "":
+		o.filePassword, err = readPassword(o.secret, nil)
 	}
-	return readPassword(o.secret, nil)
+	return o.filePassword, err
 }
 
 // mechanisms returns the SASL mechanisms in order of preference, and none without --user. PLAIN without
