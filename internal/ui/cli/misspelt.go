@@ -91,7 +91,7 @@ func (o *options) noteSimilarGroup(cmd *cobra.Command, group string) error {
 	}
 	defer done()
 	s.noteSimilar(ctx, groupKind, group)
-	return nil
+	return context.Cause(ctx) // The next session would not see a signal that this one has caught.
 }
 
 // noteMissingTopics is noteMissing for topics that probably exist. It lists all topics only if one of them does not.
