@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -177,7 +178,7 @@ const maxSkew = 10 * time.Minute
 func explain(resp *http.Response) error {
 	var e struct{ Code, Message, Region string }
 	_ = xml.NewDecoder(io.LimitReader(resp.Body, 64<<10)).Decode(&e) // The status is enough.
-	message, _, _ := strings.Cut(e.Message, "\n")
+	message, _, _ := strings.Cut(withoutCredentials(e.Message, resp.Request.Header), "\n")
 	said := strings.TrimSpace(fmt.Sprintf("%d %.60s %.200s", resp.StatusCode, cmp.Or(e.Code, http.StatusText(resp.StatusCode)), message))
 	theirs, noDate := http.ParseTime(resp.Header.Get("Date"))
 	suggestion := "check the URL"
@@ -209,4 +210,19 @@ func explain(resp *http.Response) error {
 		}
 	}
 	return fmt.Errorf("%w (%s): %s", ErrRefused, said, suggestion)
+}
+
+// accessKeyID finds the access key id in an Authorization header of S3.
+var accessKeyID = regexp.MustCompile(`Credential=(.+)/\d{8}/`)
+
+// withoutCredentials removes a request's access key id and session token from the store's message, which reaches the log and
+// the status. An id that the store does not know may be the secret key, if the operator has swapped the two.
+func withoutCredentials(message string, sent http.Header) string {
+	if token := sent.Get("X-Amz-Security-Token"); token != "" {
+		message = strings.ReplaceAll(message, token, "REDACTED")
+	}
+	if m := accessKeyID.FindStringSubmatch(sent.Get("Authorization")); m != nil {
+		message = strings.ReplaceAll(message, m[1], "REDACTED")
+	}
+	return message
 }
