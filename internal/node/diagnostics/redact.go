@@ -13,9 +13,9 @@ var redactions = []struct {
 	pattern *regexp.Regexp
 	with    string
 }{
-	// A URL may have a password before its host, and a token or signature in its query.
+	// A URL may have a password before its host, and a token or signature in its query. Errors quote relative URLs.
 	{regexp.MustCompile(`://[^\s"/]*@`), "://REDACTED@"},
-	{regexp.MustCompile(`(https?://` + urlCharacter + `*?\?)` + urlCharacter + `+`), "${1}REDACTED"},
+	{regexp.MustCompile(`((?i:https?://|\\")` + urlCharacter + `*?\?)` + urlCharacter + `+`), "${1}REDACTED"},
 	// People type their password in place of their name, and the reason may quote what a client has sent.
 	{regexp.MustCompile(`(msg="a login was refused" principal=)` + logValue + `(.*? reason=).*`), "${1}REDACTED${2}REDACTED"},
 }
