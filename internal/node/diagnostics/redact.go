@@ -18,6 +18,8 @@ var redactions = []struct {
 	{regexp.MustCompile(`((?i:https?://|\\")` + urlCharacter + `*?\?)` + urlCharacter + `+`), "${1}REDACTED"},
 	// People type their password in place of their name, and the reason may quote what a client has sent.
 	{regexp.MustCompile(`(msg="a login was refused" principal=)` + logValue + `(.*? reason=).*`), "${1}REDACTED${2}REDACTED"},
+	// A parser's error may quote the schema.
+	{regexp.MustCompile(`(msg="a new schema was not compared .*? reason=).*`), "${1}REDACTED"},
 }
 
 // Redact returns a copy of text without the secrets that can be part of otherwise harmless values. JSON stays valid.
