@@ -69,7 +69,7 @@ func (f Field) of(r *kgo.Record) value {
 	case f.path[0] == "value" || f.path[0] == "$":
 		v = lookupAnywhere(r.Value, f.path[1:])
 	default:
-		v, _ = lookupInside(r.Value, f.path)
+		v = lookupInside(r.Value, f.path)
 	}
 	return v
 }
@@ -77,7 +77,7 @@ func (f Field) of(r *kgo.Record) value {
 func lookupAnywhere(b []byte, path []string) value {
 	v := lookup(b, path)
 	if v.kind == absent {
-		v, _ = lookupInside(b, path)
+		v = lookupInside(b, path)
 	}
 	return v
 }
@@ -122,6 +122,7 @@ func FieldNames(r *kgo.Record) []string {
 				ofEnvelopes = append(ofEnvelopes, leaves(child("", string(name)), raw, 1)...)
 			}
 		}
+		hidden = append(hidden, e.optional...)
 		data = e.content
 		prefix = e.member
 	}

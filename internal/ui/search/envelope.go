@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"iter"
+	"slices"
 )
 
 // Unwrapped is a key or a value without its envelopes. An envelope is a JSON object of Kafka Connect's JsonConverter, of
@@ -35,6 +36,8 @@ type envelope struct {
 	member  string // the name of the member that has the content
 	content []byte // without quotes if it is a string, because that may hold JSON too
 	event   string
+	// optional has the members that only some envelopes of this kind have. A path that begins with one never means the content.
+	optional []string
 }
 
 // maxEnvelopes allows for a change event with Connect's schema inside a CloudEvent.
@@ -56,6 +59,11 @@ func envelopes(b []byte) iter.Seq2[int, envelope] {
 // operations names the values of op in Debezium's change events.
 var operations = map[string]string{"c": "create", "u": "update", "d": "delete", "r": "snapshot", "t": "truncate"}
 
+var (
+	optionalInChanges     = []string{"before", "after", "transaction"}
+	optionalInCloudEvents = []string{"subject", "time", "dataschema", "datacontenttype"}
+)
+
 // open recognizes an envelope by its members.
 func open(b []byte) (e envelope, ok bool) {
 	raw := map[string][]byte{}
@@ -73,9 +81,11 @@ func open(b []byte) (e envelope, ok bool) {
 		return envelope{member: "payload", content: decode(raw["payload"]).text}, true
 	case operation != "" && decode(raw["source"]).kind == nested && raw["after"] != nil:
 		e.event = operation
+		e.optional = optionalInChanges
 		carriers = []string{"after", "before", "source"}
 	case raw["specversion"] != nil && raw["type"] != nil:
 		e.event = string(decode(raw["type"]).text)
+		e.optional = optionalInCloudEvents
 		carriers = []string{"data", "data_base64", "subject", "id"}
 	}
 	for _, name := range carriers {
@@ -114,12 +124,15 @@ func members(b []byte) iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// lookupInside finds a field in the content of b's envelopes. It also returns the name of the member that has it.
-func lookupInside(b []byte, path []string) (v value, member string) {
+// lookupInside finds a field in the content of b's envelopes.
+func lookupInside(b []byte, path []string) value {
 	for _, e := range envelopes(b) {
+		if len(path) > 0 && slices.Contains(e.optional, path[0]) {
+			break
+		}
 		if v := lookup(e.content, path); v.kind != absent {
-			return v, e.member
+			return v
 		}
 	}
-	return value{}, ""
+	return value{}
 }

@@ -175,8 +175,11 @@ func (c *comparison) match(r *kgo.Record) (ok bool) {
 // checkHidden notes whether the field is both in the record's envelope and in the data that the envelope carries.
 func (c *comparison) checkHidden(r *kgo.Record) {
 	outer := Unwrap(r.Value).Payload
-	if inner, member := lookupInside(outer, c.path); inner.kind != absent && lookup(outer, c.path).kind != absent {
-		c.hiddenIn.Store(&member)
+	for _, e := range envelopes(outer) {
+		if lookup(e.content, c.path).kind != absent && lookup(outer, c.path).kind != absent {
+			c.hiddenIn.Store(&e.member)
+			return
+		}
 	}
 }
 
