@@ -83,25 +83,42 @@ func copyPaths(args []string) error {
 	if len(paths) > 2 && !isDirectory(target) {
 		return fmt.Errorf("%s is not a directory", target)
 	}
+	// A recursive copy keeps links. If it followed them, u-root would turn a link to a directory into an empty directory.
+	copier := cp.Options{NoFollowSymlinks: recursive(options) || slices.Contains(options, "-P"), PreCallback: prepareTarget}
+	if slices.Contains(options, "-v") {
+		copier.PostCallback = func(source, copied string) { fmt.Printf("'%s' -> '%s'\n", source, copied) }
+	}
 	return each(paths[:len(paths)-1], func(source string) error {
 		copied := target
-		if isDirectory(target) {
-			copied = filepath.Join(target, filepath.Base(source))
+		if name := filepath.Base(source); isDirectory(target) && name != ".." {
+			copied = filepath.Join(target, name)
 		}
-		if _, err := os.Stat(copied); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		if contains(source, copied) {
+		switch {
+		case contains(source, copied):
 			return fmt.Errorf("%s can't be copied to itself", source)
+		case !isDirectory(source):
+			return copier.Copy(source, copied)
+		case !recursive(options):
+			return fmt.Errorf("%s is a directory: add -r", source)
 		}
-		if isDirectory(source) {
-			if !recursive(options) {
-				return fmt.Errorf("%s is a directory: add -r", source)
-			}
-			source += "/" // This follows a link.
-		}
-		return cp.New().Run(append(options, asOperand(source), asOperand(target))...)
+		return copier.CopyTree(source, copied)
 	})
+}
+
+// prepareTarget refuses to copy a file onto itself, which would empty it. It lets a link replace another link.
+func prepareTarget(source, target string, info fs.FileInfo) error {
+	if old, err := os.Stat(target); err == nil && os.SameFile(info, old) {
+		return fmt.Errorf("%s and %s are the same file", source, target)
+	}
+	if old, err := os.Lstat(target); err == nil && isLink(target) && info.Mode().Type() == fs.ModeSymlink && !os.SameFile(info, old) {
+		return os.Remove(target)
+	}
+	return nil
+}
+
+func isLink(path string) bool {
+	_, err := os.Readlink(path)
+	return err == nil
 }
 
 // contains reports whether path is dir or lies below it.
