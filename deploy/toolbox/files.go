@@ -146,6 +146,8 @@ func remove(args []string) error {
 			return err
 		case slices.Contains([]string{"/", ".", ".."}, filepath.Base(path)):
 			return fmt.Errorf("refusing to remove %s", path)
+		case info.IsDir() && isLink(strings.TrimRight(path, "/")):
+			return fmt.Errorf("%s is a link: omit the slash to remove it, or add * to remove the files behind it", path)
 		case info.IsDir() && !recursive(options):
 			return fmt.Errorf("%s is a directory: add -r", path)
 		}
