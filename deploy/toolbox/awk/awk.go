@@ -130,12 +130,25 @@ func (p *Program) field(index value) value {
 func (p *Program) split(line string) []string {
 	switch separator := p.get("FS").text; {
 	case separator == " " || line == "":
-		return strings.Fields(line)
-	case len(separator) == 1:
+		return strings.FieldsFunc(line, func(r rune) bool { return r == ' ' || r == '\t' })
+	case len(separator) <= 1:
 		return strings.Split(line, separator)
 	default:
-		return p.pattern(separator).Split(line, -1)
+		return splitAt(p.pattern(separator), line)
 	}
+}
+
+// splitAt differs from Regexp.Split in that an empty match separates nothing.
+func splitAt(separator *regexp.Regexp, line string) (fields []string) {
+	separator.Longest()
+	start := 0
+	for _, at := range separator.FindAllStringIndex(line, -1) {
+		if at[0] < at[1] {
+			fields = append(fields, line[start:at[0]])
+			start = at[1]
+		}
+	}
+	return append(fields, line[start:])
 }
 
 func (p *Program) pattern(text string) *regexp.Regexp {
