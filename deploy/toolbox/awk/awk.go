@@ -10,11 +10,13 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"math/big"
 	"os"
 	"os/exec"
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // value is a string, a number, or both: an unset variable, or input that looks like a number.
@@ -82,7 +84,20 @@ func (p *Program) Set(name, text string) {
 	p.variables[name] = ofInput(unescape(text))
 }
 
-var unescape = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\/`, `/`, `\n`, "\n", `\r`, "\r", `\t`, "\t", `\047`, `'`).Replace
+var escape = regexp.MustCompile(`\\(?:[\\"/abfnrtv]|[0-3]?[0-7]{1,2}|x[[:xdigit:]]{2})`)
+
+// unescape replaces the escape sequences of a string. Other backslashes stay, because it may be a regular expression.
+func unescape(text string) string {
+	return escape.ReplaceAllStringFunc(text, func(sequence string) string {
+		if code, err := strconv.ParseUint(sequence[1:], 8, 8); err == nil {
+			return string([]byte{byte(code)})
+		}
+		if character, err := strconv.Unquote(`"` + sequence + `"`); err == nil {
+			return character
+		}
+		return sequence[1:]
+	})
+}
 
 // Run runs the program once, and returns its exit code. scan calls its argument for each line of input, until that returns false.
 func (p *Program) Run(out io.Writer, scan func(more func(line string) bool) error) (int, error) {
@@ -180,8 +195,23 @@ func (p *Program) sprintf(format string, args []value) string {
 		}
 		arg := args[0]
 		args = args[1:]
-		return fmt.Sprintf(verb, map[string]any{"s": arg.text, "d": int64(arg.number), "f": arg.number}[letter])
+		switch letter {
+		case "d":
+			return fmt.Sprintf(verb, p.integer(arg.number))
+		case "f":
+			return fmt.Sprintf(verb, arg.number)
+		}
+		return fmt.Sprintf(verb, arg.text)
 	})
+}
+
+// integer truncates a number of any size.
+func (p *Program) integer(number float64) *big.Int {
+	whole, finite := new(big.Int).SetString(fmt.Sprintf("%.0f", math.Trunc(number)), 10)
+	if !finite {
+		p.fail(fmt.Errorf("printf: %v is not an integer", number))
+	}
+	return whole
 }
 
 // functions has the least and the most arguments of each function.
@@ -190,20 +220,31 @@ var functions = map[string]struct {
 	call        func(*Program, []value) value
 }{
 	"length":  {1, 1, func(_ *Program, args []value) value { return ofNumber(len([]rune(args[0].text))) }},
-	"tolower": {1, 1, func(_ *Program, args []value) value { return ofText(strings.ToLower(args[0].text)) }},
-	"toupper": {1, 1, func(_ *Program, args []value) value { return ofText(strings.ToUpper(args[0].text)) }},
+	"tolower": {1, 1, func(_ *Program, args []value) value { return changeCase(args[0], strings.ToLower) }},
+	"toupper": {1, 1, func(_ *Program, args []value) value { return changeCase(args[0], strings.ToUpper) }},
 	"substr":  {2, 3, substr},
 	"system":  {1, 1, system},
 }
 
+// changeCase keeps the bytes that are not UTF-8.
+func changeCase(v value, change func(string) string) value {
+	characters := strings.Split(v.text, "")
+	for i, c := range characters {
+		if utf8.ValidString(c) {
+			characters[i] = change(c)
+		}
+	}
+	return ofText(strings.Join(characters, ""))
+}
+
 func substr(_ *Program, args []value) value {
-	text := []rune(args[0].text)
+	text := strings.Split(args[0].text, "")
 	start := int(args[1].number) - 1
 	end := len(text)
 	if len(args) == 3 {
 		end = min(max(start+int(args[2].number), 0), end)
 	}
-	return ofText(string(text[min(max(start, 0), end):end]))
+	return ofText(strings.Join(text[min(max(start, 0), end):end], ""))
 }
 
 func system(p *Program, args []value) value {
