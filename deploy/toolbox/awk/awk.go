@@ -136,7 +136,10 @@ func (p *Program) get(name string) value {
 }
 
 func (p *Program) field(index value) value {
-	if i := int(index.number); i >= 0 && i < len(p.fields) {
+	switch i := int(index.number); {
+	case i < 0:
+		p.fail(fmt.Errorf("there is no field $%s", index.text))
+	case i < len(p.fields):
 		return ofInput(p.fields[i])
 	}
 	return value{}
@@ -166,7 +169,13 @@ func splitAt(separator *regexp.Regexp, line string) (fields []string) {
 	return append(fields, line[start:])
 }
 
+// foreignEscape matches the escape sequences that mean something else to Go than to awk.
+var foreignEscape = regexp.MustCompile(`\\[<>AbBdDpPQz]`)
+
 func (p *Program) pattern(text string) *regexp.Regexp {
+	if sequence := foreignEscape.FindString(strings.ReplaceAll(text, `\\`, "")); sequence != "" {
+		p.fail(fmt.Errorf("%s in a regular expression is not supported by this reduced awk", sequence))
+	}
 	pattern, err := regexp.Compile(text)
 	if err != nil {
 		p.fail(err)

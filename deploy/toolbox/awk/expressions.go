@@ -22,7 +22,8 @@ var levels = []string{`\|\|\s*`, `&&\s*`, `!?~`, `[<>=!]=|[<>]`, concatenation, 
 
 // reserved has the names that mean something in AWK, and so must not be mistaken for unset variables.
 var reserved = strings.Fields(`break continue delete do else exit for func function getline if in next nextfile print printf return while
-	close gsub index int match split sprintf sub ARGC ARGV CONVFMT ENVIRON FILENAME FNR IGNORECASE OFMT RS`)
+	atan2 close cos exp fflush gensub gsub index int log match rand sin split sprintf sqrt srand strftime sub systime
+	ARGC ARGIND ARGV BEGINFILE CONVFMT ENDFILE ENVIRON FIELDWIDTHS FILENAME FNR FPAT IGNORECASE OFMT RS RT SUBSEP`)
 
 func (p *Program) checkVariable(name string) {
 	if slices.Contains(reserved, name) {
