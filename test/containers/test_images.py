@@ -141,6 +141,7 @@ def test_two_brokers_on_the_host_network():
     for port in (9644, 9645):
         eventually(f"podman exec k1 chronik ready --admin-addr localhost:{port}")
     assert "ReplicationFactor: 2" in eventually("podman exec k1 kafka-topics --bootstrap-server localhost:29092 --describe --topic wide")
+    assert sum("0.0.0.0:9645" in sh(f"podman exec k{i} chronik ready --help") for i in (1, 2)) == 1
 
 
 def test_the_kafka_module_of_testcontainers():

@@ -39,3 +39,6 @@ func refuse(w io.Writer, command string) int {
 		"The commands that talk to a cluster work here (chronik --help)\n", command, runtime.GOOS)
 	return 1
 }
+
+// localAdminAddr returns the configured address, because no node runs on this system.
+func localAdminAddr(configured string) string { return configured }

@@ -21,7 +21,7 @@ import (
 func readyCommand() *cobra.Command {
 	addr := "localhost:9644"
 	if set := os.Getenv("CHRONIK_ADMIN_ADDR"); set != "" {
-		addr = set
+		addr = localAdminAddr(set)
 	}
 	timeout := 5 * time.Second
 	cmd := &cobra.Command{

@@ -193,3 +193,6 @@ func reloadOnHangup(ctx context.Context, n *node.Node) (stop func()) {
 	}()
 	return func() { signal.Stop(hangup); <-done }
 }
+
+// localAdminAddr returns the admin address of the local node. In a container, it may have moved from the configured one.
+func localAdminAddr(configured string) string { return new(kafkaenv.Container).AdminAddr(configured) }

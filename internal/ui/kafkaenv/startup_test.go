@@ -62,8 +62,10 @@ func TestOnlyTopicsThatLackBrokersAreRetried(t *testing.T) {
 
 func TestOnlyTheImagesDefaultAdminPortMoves(t *testing.T) {
 	image := t.TempDir()
-	if err := os.MkdirAll(filepath.Join(image, "etc/chronik/launch"), 0o700); err != nil {
-		t.Fatal(err)
+	for _, dir := range []string{"etc/chronik/launch", "dev/shm"} {
+		if err := os.MkdirAll(filepath.Join(image, dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
 	}
 	for _, c := range []struct {
 		root, addr string
@@ -85,6 +87,9 @@ func TestOnlyTheImagesDefaultAdminPortMoves(t *testing.T) {
 		})
 		if moved := c.want != c.addr; n.AdminAddr != c.want || moved != (err == nil) {
 			t.Errorf("%+v: got %s, %v", c, n.AdminAddr, err)
+		}
+		if got := (&Container{Root: c.root}).AdminAddr(c.addr); got != c.want {
+			t.Errorf("%+v: chronik ready would ask %s", c, got)
 		}
 	}
 }
