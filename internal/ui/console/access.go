@@ -92,11 +92,11 @@ func planMode(r *request) (view, error) {
 	p := plan{Back: "/access", Fields: [][2]string{{"mode", mode}, {"seen", now}}, Command: "chronik acl mode " + mode}
 	switch mode {
 	case config.AuthorizerOff:
-		p.What, p.Button = "Every client that reaches the cluster may do everything, regardless of the ACLs.", "Disable ACLs"
+		p.What, p.Button = "Every client that reaches the cluster will be able to do everything, regardless of the ACLs.", "Disable ACLs"
 	case config.AuthorizerTrial:
-		p.What, p.Button = "All requests are allowed, and each node logs those that the ACLs would deny.", "Switch to trial mode"
+		p.What, p.Button = "All requests will be allowed, and each node will log those that the ACLs would deny.", "Switch to trial mode"
 	case config.AuthorizerEnforce:
-		p.What, p.Button = "Clients need an ACL for every operation. This also applies to open connections.", "Enforce ACLs"
+		p.What, p.Button = "Clients will need an ACL for every operation. This also applies to open connections.", "Enforce ACLs"
 		var super []string
 		for who := range auth.ParseSuperUsers(values[config.SuperUsers]) {
 			super = append(super, visible(who.Name()))
@@ -232,8 +232,8 @@ func createUser(r *request) (string, error) {
 
 func planDeleteUser(r *request) (view, error) {
 	user := r.FormValue("user")
-	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " can no longer authenticate, " +
-		"and the user's open connections are closed.", Type: user, Button: "Delete the user",
+	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " will no longer be able to authenticate, " +
+		"and the user's open connections will be closed.", Type: user, Button: "Delete the user",
 		Notes:  []string{"The user's ACLs are kept, and apply to any new user with the same name."},
 		Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user), Back: "/access"}), nil
 }

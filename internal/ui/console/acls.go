@@ -70,9 +70,9 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 	before := parsedACLs(listed)
 	after := slices.DeleteFunc(slices.Clone(before), func(b auth.ACL) bool { return b == a })
 	exists := len(after) < len(before)
-	p := plan{What: "This ACL is removed: " + a.String() + ".", Button: "Remove the ACL", Back: "/access"}
+	p := plan{What: "This ACL will be removed: " + a.String() + ".", Button: "Remove the ACL", Back: "/access"}
 	if add {
-		p.What, p.Button, after = "This ACL is added: "+a.String()+".", "Add the ACL", append(after, a)
+		p.What, p.Button, after = "This ACL will be added: "+a.String()+".", "Add the ACL", append(after, a)
 	}
 	switch {
 	case add && exists:

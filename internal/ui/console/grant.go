@@ -1,10 +1,13 @@
 package console
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -61,7 +64,7 @@ func grantChange(r *request) (added []auth.ACL, p plan, err error) {
 	before := policyOf(existing, values)
 	after := policyOf(slices.Concat(existing, wanted), values)
 	p = plan{
-		What: fmt.Sprintf("%s gets the ACLs of a %s.", wanted[0].Principal, r.FormValue("role")),
+		What: fmt.Sprintf("%s will get the ACLs of a %s.", wanted[0].Principal, r.FormValue("role")),
 		Head: []string{"Resource", "User", "Operation", "Effect"}, Button: "Add the ACLs", Back: "/access",
 	}
 	var commands []string
@@ -99,9 +102,23 @@ func (p *plan) addEffects(a auth.ACL, before, after auth.Policy) {
 	}
 }
 
+// unknownTopics warns of the topics in ACLs that do not exist, because their names may be misspelt.
+func unknownTopics(r *request, acls []auth.ACL) (notes []string) {
+	for _, a := range acls {
+		if a.Resource.Type != auth.Topic || a.Resource.Pattern != auth.Literal || a.Resource.Name == auth.Wildcard {
+			continue
+		}
+		if _, err := r.Topic(r.ctx, a.Resource.Name); errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException) {
+			notes = append(notes, fmt.Sprintf("There is no topic %q. Check the spelling, unless it will be created later.", a.Resource.Name))
+		}
+	}
+	return notes
+}
+
 func planGrant(r *request) (view, error) {
-	_, p, err := grantChange(r)
+	added, p, err := grantChange(r)
 	p.Fields = [][2]string{{"seen", seen(p)}}
+	p.Notes = append(p.Notes, unknownTopics(r, added)...) // The form stays valid if the topic is created meanwhile.
 	for _, name := range []string{"who", "role", "topic", "group", "transactional-id"} {
 		p.Fields = append(p.Fields, [2]string{name, r.FormValue(name)})
 	}

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -58,4 +59,15 @@ func TestAGrantIsPreviewedAndNeedsAnAdministrator(t *testing.T) {
 	s.permit(auth.Allow, auth.Describe, auth.Cluster, auth.ClusterName, "*")
 	s.permit(auth.Allow, auth.DescribeConfigs, auth.Cluster, auth.ClusterName, "*")
 	s.post(grantPath, s.confirmation(grantPath, query), http.StatusForbidden, "allow ann alter")
+}
+
+func TestAGrantWarnsOfAnUnknownTopic(t *testing.T) {
+	s := serve(t, enforced)
+	s.topic("orders", 1)
+	for topic, want := range map[string]bool{"ordrs": true, "a,b": true, "orders": false, "ord*": false, "*": false} {
+		if strings.Contains(s.page(grantPath+"?role=producer&who=ann&topic="+topic), "There is no topic") != want {
+			t.Errorf("%s: want a warning: %v", topic, want)
+		}
+	}
+	s.post(grantPath, s.confirmation(grantPath, "role=producer&who=ann&topic=later"), http.StatusOK, "later")
 }

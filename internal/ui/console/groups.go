@@ -203,7 +203,7 @@ func planOffsets(r *request) (view, error) {
 		}
 		p.Rows = append(p.Rows, []string{s.Topic, fmt.Sprint(s.Partition), count(s.From), count(s.To), effect})
 	}
-	p.What = fmt.Sprintf("Group %s moves %s.", visible(g.Group), times(len(move.Rows), "offset", "offsets"))
+	p.What = fmt.Sprintf("Group %s will move %s.", visible(g.Group), times(len(move.Rows), "offset", "offsets"))
 	if move.IDs, err = r.topicIDs(names); err != nil {
 		return view{}, err
 	}
@@ -284,7 +284,7 @@ func planDeleteGroup(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s are deleted. When it comes back, it has no committed offsets.",
+	p := plan{What: fmt.Sprintf("Group %s and its offsets in %s will be deleted. When it comes back, it has no committed offsets.",
 		visible(g.Group), times(len(g.Partitions), "partition", "partitions")),
 		Fields: [][2]string{{"name", g.Group}}, Type: g.Group, Button: "Delete the group", Command: "chronik group delete " + quote(g.Group) + " --execute",
 		Back: string(path("/group", "name", g.Group))}

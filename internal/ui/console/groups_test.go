@@ -58,7 +58,7 @@ func TestEveryPageOfGroupsKnowsEveryTypeOfGroup(t *testing.T) {
 			{"/group?name=NAME", "KIND group · " + state("Empty") + " · 2 records behind"},
 			{"/topic/groups?name=t", "NAME " + state("Empty") + " 1 2"},
 			{"/group/offsets?name=NAME&to=start", "reads 1 record again"},
-			{"/group/delete?name=NAME", "its offsets in 1 partition are deleted"},
+			{"/group/delete?name=NAME", "its offsets in 1 partition will be deleted"},
 		})
 		if status, body := s.ask("POST", "/group/delete", url.Values{"name": {name}, "typed": {name}}); status != http.StatusOK {
 			t.Fatalf("%s is not deleted: %d\n%s", name, status, body)

@@ -72,7 +72,7 @@ func planCancel(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: "These partitions return to their original replicas.", Head: []string{"Topic", "Partition#",
+	p := plan{What: "These partitions will return to their original replicas.", Head: []string{"Topic", "Partition#",
 		"Cancelled replicas"}, Button: "Cancel " + times(len(rows), "move", "moves"),
 		Command: "chronik reassign cancel", Back: "/moves", Fields: [][2]string{{"seen", seen(moveNames(rows))}}}
 	for _, m := range rows[:min(len(rows), perPage)] {
@@ -138,7 +138,7 @@ func planReplicas(r *request) (view, error) {
 			p.Rows = append(p.Rows, []string{count(m.Partition), client.List(m.From), client.List(m.To)})
 		}
 	}
-	p.What = fmt.Sprintf("Topic %s gets more replicas for %s. That copies %s to other nodes.", name, times(len(rows), "partition", "partitions"), size(bytes))
+	p.What = fmt.Sprintf("Topic %s will get more replicas for %s. That copies %s to other nodes.", name, times(len(rows), "partition", "partitions"), size(bytes))
 	if len(rows) == 0 {
 		p.Blocked = "Each partition has three replicas, is moving, or has no other node to go to."
 	}

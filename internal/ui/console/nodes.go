@@ -86,8 +86,8 @@ func planDrain(r *request) (view, error) {
 		return view{}, err
 	}
 	return confirmView("Drain a node", "Nodes", plan{
-		What: fmt.Sprintf("Node %d transfers leadership of %s, and its %s are reassigned to other nodes. Nothing new "+
-			"is assigned to it until you cancel the drain.", n.ID, times(n.Leads, "partition", "partitions"), times(n.Replicas, "replica", "replicas")),
+		What: fmt.Sprintf("Node %d will transfer leadership of %s, and its %s will be reassigned to other nodes. Nothing new "+
+			"will be assigned to it until you cancel the drain.", n.ID, times(n.Leads, "partition", "partitions"), times(n.Replicas, "replica", "replicas")),
 		Notes: []string{"Once it is drained, it can be stopped and removed."}, Fields: [][2]string{{"node", fmt.Sprint(n.ID)}},
 		Button:  fmt.Sprintf("Drain node %d", n.ID),
 		Command: fmt.Sprintf("chronik cluster drain %d --wait", n.ID), Back: "/nodes"}), nil
@@ -116,7 +116,7 @@ func planRemove(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("Node %d (%s) is permanently removed. The cluster rejects its data directory afterwards.", n.ID, n.Address),
+	p := plan{What: fmt.Sprintf("Node %d (%s) will be permanently removed. The cluster rejects its data directory afterwards.", n.ID, n.Address),
 		Fields: [][2]string{{"node", fmt.Sprint(n.ID)}}, Type: fmt.Sprint(n.ID), Button: fmt.Sprintf("Remove node %d", n.ID),
 		Command: fmt.Sprintf("chronik cluster remove %d --execute", n.ID), Back: "/nodes"}
 	switch {

@@ -30,7 +30,7 @@ func planDeleteOffsets(r *request) (view, error) {
 		return view{}, err
 	}
 	p := plan{
-		What:   fmt.Sprintf("The offsets of group %s in topic %s are deleted. Its other topics are not affected.", g.Group, found.Topic),
+		What:   fmt.Sprintf("The offsets of group %s in topic %s will be deleted. Its other topics are not affected.", g.Group, found.Topic),
 		Notes:  []string{"If the group reads the topic again, its offset reset policy decides where it begins."},
 		Head:   []string{"Partition#", "Offset#"},
 		Fields: [][2]string{{"name", g.Group}, {"topic", found.Topic}, {"seen", seen(found)}},

@@ -153,7 +153,7 @@ func planQuota(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: "The quotas of " + visible(entityName(now.Who)) + " on each node change.",
+	p := plan{What: "The quotas of " + visible(entityName(now.Who)) + " on each node will change.",
 		Head: []string{"Quota", "Now", "Then"}, Button: "Change it", Back: "/quotas",
 		Command: "chronik quota set " + quote(now.Who.String())}
 	change := map[string]*float64{}

@@ -16,7 +16,7 @@ func planRequeue(r *request) (view, error) {
 		return view{}, failure{400, err}
 	}
 	p := plan{
-		What:   fmt.Sprintf("The dead-lettered jobs of group %s in %s are requeued.", visible(name), counts.Letters),
+		What:   fmt.Sprintf("The dead-lettered jobs of group %s in %s will be requeued.", visible(name), counts.Letters),
 		Notes:  []string{"Every group that consumes their topics receives them. Records that were already requeued are skipped."},
 		Head:   []string{"Topic", "Jobs#"},
 		Fields: [][2]string{{"name", name}}, Button: "Requeue the jobs",

@@ -89,3 +89,10 @@ func TestBinaryNumbersAreSuggestedDecodedSearchedAndWritten(t *testing.T) {
 		t.Errorf("a program gets %s", body)
 	}
 }
+
+func TestARecordsKeyAndHeadersKeepTheirLines(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	s.write(&kgo.Record{Topic: "t", Key: []byte(`{"id":7}`), Headers: []kgo.RecordHeader{{Key: "h", Value: []byte(`{"n":1}`)}}})
+	s.has("/record?name=t&partition=0&offset=0", "{\n  \"id\": 7\n}", "{\n  \"n\": 1\n}")
+}

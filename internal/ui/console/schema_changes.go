@@ -37,11 +37,20 @@ func (f schemaPlanner) current(r *request) (c schemaChange, err error) {
 func (f schemaPlanner) preview(r *request) (view, error) {
 	c, err := f.current(r)
 	c.Fields = append(c.Fields, [2]string{"seen", seen(c.plan)})
-	if _, port, _ := net.SplitHostPort(r.console.node.RegistryAddr()); port != "" && c.Command != "" {
-		host, _, _ := net.SplitHostPort(r.console.node.ClientAddr())
-		c.Command += " --registry " + quote(net.JoinHostPort(host, port)) // The default may be another cluster's registry.
+	if c.Command != "" {
+		c.Command += r.registryFlag()
 	}
 	return confirmView(c.title, "Schemas", c.plan), err
+}
+
+// registryFlag names this node's registry, if it has one, at the end of a command. The default may be another cluster's registry.
+func (r *request) registryFlag() string {
+	_, port, _ := net.SplitHostPort(r.console.node.RegistryAddr())
+	if port == "" {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(r.console.node.ClientAddr())
+	return " --registry " + quote(net.JoinHostPort(host, port))
 }
 
 // apply makes the change if it still has the preview that the user has seen.
@@ -80,11 +89,14 @@ func schemaDeletion(g *client.Registry, form func(string) string) (schemaChange,
 	}
 	if live := catalog.Live(versions); len(live) > 0 {
 		versions = live
-		c.What = what + " is soft-deleted. Records that use it stay readable."
+		c.What = what + " will be soft-deleted. Records that use it stay readable."
 		c.Button = "Delete"
 		c.next = c.Back
+		if len(live) == len(catalog.Live(g.Versions(name))) {
+			c.Notes = lostSettings(g, name)
+		}
 	} else {
-		c.What = what + " is deleted permanently. Records that use it may become unreadable. That can't be undone."
+		c.What = what + " will be deleted permanently. Records that use it may become unreadable. That can't be undone."
 		c.Button = "Delete permanently"
 		c.Command += " --permanent --execute"
 		c.request.Query = "permanent=true"
@@ -94,6 +106,18 @@ func schemaDeletion(g *client.Registry, form func(string) string) (schemaChange,
 		c.Rows = append(c.Rows, []string{fmt.Sprint(v.Version), fmt.Sprint(v.ID)})
 	}
 	return c, nil
+}
+
+// lostSettings describes what the registry removes together with a subject's last live version.
+func lostSettings(g *client.Registry, subject string) (notes []string) {
+	if g.Settings(catalog.Config, subject) != nil {
+		notes = append(notes, fmt.Sprintf("The subject's own config will be removed, so its compatibility will be reset from %s to the default, %s.",
+			levelOf(g, subject), levelOf(g, catalog.ContextOf(subject))))
+	}
+	if g.Settings(catalog.Mode, subject) != nil {
+		notes = append(notes, "The subject's mode will be reset to the default.")
+	}
+	return notes
 }
 
 // levelRules explains the compatibility levels.
@@ -134,7 +158,7 @@ func compatibilityChange(g *client.Registry, form func(string) string) (schemaCh
 		level = levelOf(g, catalog.ContextOf(name))
 		c.request = registry.Request{Method: "DELETE", Path: c.request.Path}
 		c.Command = ""
-		c.Notes = []string{"The subject's own config is removed, so it follows the default from now on."}
+		c.Notes = []string{"The subject's own config will be removed, so it will follow the default."}
 		if g.Settings(catalog.Config, name) == nil {
 			c.Blocked = "The subject already follows the default."
 		}
@@ -142,7 +166,7 @@ func compatibilityChange(g *client.Registry, form func(string) string) (schemaCh
 	if levelRules[level] == "" {
 		return c, badRequest("the level must be one of %s", strings.Join(compatibilityLevels(), ", "))
 	}
-	c.What = fmt.Sprintf("The compatibility of %s changes from %s to %s.", cmp.Or(name, "all subjects without a level of their own"), levelOf(g, name), level)
+	c.What = fmt.Sprintf("The compatibility of %s will change from %s to %s.", cmp.Or(name, "all subjects without a level of their own"), levelOf(g, name), level)
 	c.Notes = append(c.Notes, levelRules[level], "Existing versions are not checked again.")
 	c.Back = c.next
 	return c, nil

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -41,7 +42,8 @@ func TestSchemasAreDeletedInTwoSteps(t *testing.T) {
 	s.post(path, s.confirmation(path, "name=a/b", "typed", "a/b"), http.StatusOK, "Delete the subject permanently")
 	s.has("/schemas", "Include 1 deleted subject")
 	s.has("/schemas?deleted=1", ">a/b<")
-	s.post(path, s.confirmation(path, "name=a/b", "typed", "a/b"), http.StatusOK, "No schema is registered")
+	s.post(path, s.confirmation(path, "name=a/b", "typed", "a/b"), http.StatusOK, "No schema is registered yet. Register the first")
+	s.has("/schemas", "order.avsc --registry "+s.node.RegistryAddr())
 }
 
 func TestCompatibilityIsSetForASubjectOrForAll(t *testing.T) {
@@ -73,4 +75,16 @@ func TestSchemaChangesObeyTheModeAndACLs(t *testing.T) {
 	s.permit(auth.Allow, auth.Read, auth.Topic, client.SchemasTopic, "*")
 	s.shows("/schemas", "a/b") // The client caches the denied metadata for a moment.
 	both(http.StatusForbidden, "lacks the permission")
+}
+
+func TestADeletionAnnouncesThatItResetsTheCompatibility(t *testing.T) {
+	s := serveSubject(t)
+	const preview, reset = "/schema/delete?name=a/b", "reset from NONE to the default, BACKWARD"
+	s.registry("PUT", "/config/a%2Fb", `{"compatibility":"NONE"}`)
+	s.has(preview+"&version=1", reset)
+	s.registry("POST", "/subjects/a%2Fb/versions", `{"schema":"\"long\""}`)
+	s.has(preview, "will be soft-deleted", reset)
+	if strings.Contains(s.page(preview+"&version=1"), reset) {
+		t.Error("a reset is announced, although a version remains")
+	}
 }

@@ -39,6 +39,8 @@ type subjectsPage struct {
 	Subjects []subjectRow
 	Level    string // the global compatibility level
 	Deleted  int    // the soft-deleted subjects that are not listed
+	Enabled  bool   // the node serves the registry
+	Register string // a command that registers a first schema
 }
 
 var subjectColumns = columns[subjectRow]{
@@ -52,7 +54,7 @@ var subjectColumns = columns[subjectRow]{
 // subjects lists the subjects with their latest versions.
 func subjects(r *request) (view, error) {
 	all := []subjectRow{}
-	var p subjectsPage
+	p := subjectsPage{Enabled: r.console.node.RegistryAddr() != "", Register: "chronik schema register orders-value order.avsc" + r.registryFlag()}
 	err := r.withSchemas(func(g *client.Registry) error {
 		p.Level = levelOf(g, "")
 		for _, name := range g.Subjects() {

@@ -260,7 +260,7 @@ func planSet(r *request) (view, error) {
 		}
 		return *v
 	}
-	p := plan{What: fmt.Sprintf("%s changes on %s.", name, ownerName(of)), Head: []string{"Setting", "Now", "Then"}, Back: back, Button: "Change it",
+	p := plan{What: fmt.Sprintf("%s will change on %s.", name, ownerName(of)), Head: []string{"Setting", "Now", "Then"}, Back: back, Button: "Change it",
 		Fields:  [][2]string{{"of", of}, {"config", name}, {"seen", seen(now)}, {"then", word(rows[0].To)}},
 		Command: "chronik config alter " + quote(of) + command}
 	if topic, ok := strings.CutPrefix(of, "topic:"); ok {

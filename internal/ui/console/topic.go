@@ -102,7 +102,7 @@ func planGrow(r *request) (view, error) {
 		return view{}, badRequest("%s has %d partitions: give a higher number", t.Name, t.Partitions)
 	}
 	return confirmView("Add partitions", "Topics",
-		plan{What: fmt.Sprintf("Topic %s grows from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
+		plan{What: fmt.Sprintf("Topic %s will grow from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
 			Notes: append(r.OrderWarnings(r.ctx, t.Name),
 				"Keys then map to other partitions, so the order of a key's records is not kept across the change."),
 			Fields:  [][2]string{{"name", t.Name}, {"partitions", fmt.Sprint(to)}, {"seen", seen(t)}},
@@ -142,7 +142,7 @@ func planDeleteTopic(r *request) (view, error) {
 	}
 	all := r.Totals(r.ctx, []string{t.Name})[t.Name]
 	return confirmView("Delete a topic", "Topics",
-		plan{What: fmt.Sprintf("Topic %s is deleted with all its records: %s, %s. That can't be undone.", t.Name,
+		plan{What: fmt.Sprintf("Topic %s will be deleted with all its records: %s, %s. That can't be undone.", t.Name,
 			times(int(all.Records), "record", "records"), size(all.Bytes)),
 			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
 			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic", "name", t.Name))}), nil
@@ -179,7 +179,7 @@ func planTrim(r *request) (view, error) {
 		p.Rows = append(p.Rows, []string{fmt.Sprint(x.Partition), count(x.Log.Start), count(x.At), count(x.At - x.Log.Start)})
 		at = append(at, fmt.Sprintf("%d:%d", x.Partition, x.At))
 	}
-	p.What = fmt.Sprintf("The oldest %s of topic %s are deleted. That can't be undone.", times(int(n), "record", "records"), t.Name)
+	p.What = fmt.Sprintf("The oldest %s of topic %s will be deleted. That can't be undone.", times(int(n), "record", "records"), t.Name)
 	p.Fields = [][2]string{{"name", t.Name}, {"seen", seen(t)}, {"at", "<" + strings.Join(at, ",")}}
 	if n == 0 {
 		p.Blocked = "No record is older than that."

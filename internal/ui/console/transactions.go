@@ -91,7 +91,7 @@ func planAbort(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := plan{What: fmt.Sprintf("The open transaction of %s is aborted. Its producer can't write any more until "+
+	p := plan{What: fmt.Sprintf("The open transaction of %s will be aborted. Its producer can't write any more until "+
 		"it starts again.", visible(id)), Button: "Abort it",
 		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id), Back: "/transactions",
 		Head: []string{"Topic", "Partition#"}}
