@@ -38,6 +38,8 @@ type envelope struct {
 	event   string
 	// optional has the members that only some envelopes of this kind have. A path that begins with one never means the content.
 	optional []string
+	// operationField names the member that has Debezium's operation, if there is one.
+	operationField string
 }
 
 // maxEnvelopes allows for a change event with Connect's schema inside a CloudEvent.
@@ -46,12 +48,14 @@ const maxEnvelopes = 3
 // envelopes yields the envelopes of b with their depths, the outermost first.
 func envelopes(b []byte) iter.Seq2[int, envelope] {
 	return func(yield func(int, envelope) bool) {
+		inChange := false
 		for depth := range maxEnvelopes {
-			e, ok := open(b)
+			e, ok := open(b, inChange)
 			if !ok || !yield(depth, e) {
 				return
 			}
 			b = e.content
+			inChange = e.operationField == cloudOperation || inChange && e.member == "payload"
 		}
 	}
 }
@@ -64,27 +68,39 @@ var (
 	optionalInCloudEvents = []string{"subject", "time", "dataschema", "datacontenttype"}
 )
 
-// open recognizes an envelope by its members.
-func open(b []byte) (e envelope, ok bool) {
+// cloudOperation replaces op in Debezium's CloudEvents format, whose data has only before and after.
+const cloudOperation = "iodebeziumop"
+
+// open recognizes an envelope by its members. inChange says that b is the data of a CloudEvent from Debezium.
+func open(b []byte, inChange bool) (e envelope, ok bool) {
 	raw := map[string][]byte{}
 	count := 0
 	for name, content := range members(b) {
 		count++
 		switch string(name) {
-		case "schema", "payload", "op", "source", "before", "after", "specversion", "type", "data", "data_base64", "subject", "id":
+		case "schema", "payload", "op", "source", "before", "after", "specversion", "type", "data", "data_base64", "subject", "id", cloudOperation:
 			raw[string(name)] = content
 		}
 	}
+	hasRow := raw["after"] != nil || raw["before"] != nil
 	var carriers []string // The first of these members that is not null has the content.
 	switch operation := operations[string(decode(raw["op"]).text)]; {
 	case count == 2 && raw["schema"] != nil && raw["payload"] != nil:
 		return envelope{member: "payload", content: decode(raw["payload"]).text}, true
-	case operation != "" && decode(raw["source"]).kind == nested && raw["after"] != nil:
+	case operation != "" && decode(raw["source"]).kind == nested && (hasRow || operation == "truncate"):
+		e.operationField = "op"
 		e.event = operation
 		e.optional = optionalInChanges
 		carriers = []string{"after", "before", "source"}
+	case inChange && hasRow:
+		e.optional = []string{"before", "after"}
+		carriers = []string{"after", "before"}
 	case raw["specversion"] != nil && raw["type"] != nil:
 		e.event = string(decode(raw["type"]).text)
+		if name := operations[string(decode(raw[cloudOperation]).text)]; name != "" {
+			e.event = name
+			e.operationField = cloudOperation
+		}
 		e.optional = optionalInCloudEvents
 		carriers = []string{"data", "data_base64", "subject", "id"}
 	}

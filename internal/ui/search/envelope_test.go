@@ -10,6 +10,7 @@ import (
 const (
 	changeEvent = `{"before":{"n":1},"after":{"n":2},"source":{"table":"t"},"op":"u"}`
 	withSchema  = `{"schema":{"type":"struct"},"payload":` + changeEvent + `}`
+	cloudChange = `{"specversion":"1.0","id":"e1","type":"DataChangeEvent","iodebeziumop":"d","data":`
 	cloudEvent  = `{"specversion":"1.0","id":"e1","type":"paid","data":{"id":7,"first name":"Ann"}}`
 )
 
@@ -21,6 +22,11 @@ func TestEnvelopesAreRemoved(t *testing.T) {
 		`{ "payload": "hello", "schema": null }`:                ` hello`,
 		`{"specversion":"1.0","type":"a","data_base64":"aGk="}`: `a hi`,
 		`{"specversion":"1.0","type":"a","id":"e1"}`:            `a e1`,
+
+		cloudChange + `{"before":{"n":1},"after":null}}`:            `delete {"n":1}`,
+		cloudChange + `{"schema":{},"payload":{"before":{"n":1}}}}`: `delete {"n":1}`,
+		`{"specversion":"1.0","type":"a","data":{"after":1}}`:       `a {"after":1}`,
+		`{"source":{"table":"t"},"op":"t"}`:                         `truncate {"table":"t"}`,
 	} {
 		if u := Unwrap([]byte(value)); u.Event+" "+string(u.Data) != want {
 			t.Errorf("%s: %q, want %s", value, u, want)

@@ -123,6 +123,7 @@ type comparison struct {
 	part            *text // want, for contains
 	seen            atomic.Uint32
 	hiddenIn        atomic.Pointer[string] // the member of an envelope that has another field with this path
+	hint            atomic.Pointer[string] // see suggest
 }
 
 // The bits of comparison.seen record what the comparison has observed in at least one record. They determine its
@@ -168,6 +169,10 @@ func (c *comparison) match(r *kgo.Record) (ok bool) {
 	}
 	if ok {
 		c.saw(matched)
+	} else if c.hint.Load() == nil && !c.has(matched) {
+		if hint := c.suggest(r); hint != "" {
+			c.hint.Store(new(hint))
+		}
 	}
 	return ok
 }
@@ -293,6 +298,8 @@ func (c *comparison) warning() string {
 	switch member := c.hiddenIn.Load(); {
 	case member != nil && !c.has(matched):
 		return fmt.Sprintf("The field %s is that of the envelope. For the one inside it, write %s.%[1]s.", c.field, *member)
+	case c.hint.Load() != nil && !c.has(matched):
+		return *c.hint.Load()
 	case strings.ContainsAny(c.op, "<>") && yearLast.MatchString(c.want):
 		return fmt.Sprintf("%q is compared as text, which orders only dates like 2026-01-31 by time.", c.want)
 	case c.has(otherDate):
