@@ -249,7 +249,9 @@ func (r *reader) assign(ctx context.Context) error {
 	}
 	r.ends, r.next = map[record.TopicPartition]int64{}, map[record.TopicPartition]int64{}
 	assigned := map[string]map[int32]kgo.Offset{}
+	defer s.waits.follow(func() string { return c.awaited(s.waits) })
 	for _, topic := range c.topics {
+		s.waits.set("the partition leaders of " + topic)
 		found, err := s.Lookup(limited, topic, from, c.partitions)
 		if err == nil {
 			err = found.Check(func(client.PartitionPosition) bool { return true }) // reading deletes nothing, so it is enough if one partition has the position

@@ -141,3 +141,12 @@ func TestConsumeNotesResponsesThatLackThePartition(t *testing.T) {
 		t.Errorf("code %d, %q, %q", code, &out, errs.String())
 	}
 }
+
+func TestConsumeSaysThatItWaitsForLeaders(t *testing.T) {
+	long.Test(t)
+	singleBehindFilter(t, kmsg.ListOffsets, func([]byte) bool { return false })
+	must(t, "", "topic", "create", "t", "-p", "1")
+	if !saysWhileRunning(t.Context(), "consume t --timeout "+bound.String(), "waiting for the partition leaders of t") {
+		t.Error("consume does not name the leaders")
+	}
+}

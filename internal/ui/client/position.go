@@ -35,6 +35,9 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 			op, ok := errors.AsType[*net.OpError](err)
 			passes = ok && op.Op == "dial" || errors.Is(err, kerr.LeaderNotAvailable) || errors.Is(err, kerr.NotLeaderForPartition)
 		}
+		if errors.Is(err, kerr.LeaderNotAvailable) {
+			err = leaderless{err}
+		}
 		if !passes || time.Since(began) > wait {
 			return listed, err
 		}
@@ -44,4 +47,13 @@ func settled(ctx context.Context, patience time.Duration, list func() (kadm.List
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
+}
+
+// leaderless replaces the Kafka client's message for a request that it could not send to any leader.
+type leaderless struct{ cause error }
+
+func (e leaderless) Unwrap() error { return e.cause }
+
+func (leaderless) Error() string {
+	return "some partitions have no leader (LEADER_NOT_AVAILABLE): each needs a majority of its replicas, and chronik cluster status shows which are down"
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"net"
 	"strings"
 	"syscall"
@@ -161,5 +162,14 @@ func TestALookupWaitsForAnElection(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+func TestALookupSaysThatPartitionsHaveNoLeader(t *testing.T) {
+	_, err := settled(t.Context(), 0, func() (kadm.ListedOffsets, error) {
+		return nil, &kadm.ShardErrors{Name: "ListOffsets", Errs: []kadm.ShardError{{Err: kerr.LeaderNotAvailable}}}
+	})
+	if !errors.Is(err, kerr.LeaderNotAvailable) || !strings.HasPrefix(err.Error(), "some partitions have no leader") {
+		t.Error(err)
 	}
 }
