@@ -28,7 +28,8 @@ var kafkaScripts = map[string][]string{
 	"kafka-storage":          toolPaths("kafka-storage"),
 	"kafka-server-start":     toolPaths("kafka-server-start"),
 	"zookeeper-server-start": toolPaths("zookeeper-server-start"),
-	"missing":                toolPaths("kafka-acls"),
+	"missing": toolPaths("kafka-acls", "kafka-get-offsets", "kafka-delete-records", "kafka-reassign-partitions", "kafka-leader-election",
+		"kafka-transactions", "kafka-dump-log", "kafka-share-groups", "kafka-streams-groups", "kafka-groups"),
 }
 
 // kafkaTools are the names under which chronik stands in for a tool of Kafka's (internal/ui/kafkatools).

@@ -81,7 +81,8 @@ func consoleConsumer(in *invocation) func(context.Context) error {
 
 func (t *consumerTool) run(ctx context.Context) error {
 	t.group = cmp.Or(t.group, t.settings["group.id"])
-	options, err := t.options()
+	creates := t.settings.takeBool("allow.auto.create.topics", true)
+	options, err := t.options(creates)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (t *consumerTool) run(ctx context.Context) error {
 		return err
 	}
 	if t.topic != "" {
-		if partitions := t.noteIfMissing(ctx, t.topic); partitions > 0 && int(t.partition) >= partitions {
+		if partitions := t.noteIfMissing(ctx, t.topic, creates); partitions > 0 && int(t.partition) >= partitions {
 			return fmt.Errorf("topic %s has no partition %d", t.topic, t.partition)
 		}
 	}
@@ -117,7 +118,7 @@ func (t *consumerTool) check() error {
 	return nil
 }
 
-func (t *consumerTool) options() ([]kgo.Opt, error) {
+func (t *consumerTool) options(creates bool) ([]kgo.Opt, error) {
 	policy := cmp.Or(t.settings["auto.offset.reset"], "latest")
 	if t.fromBeginning {
 		policy = "earliest"
@@ -130,7 +131,7 @@ func (t *consumerTool) options() ([]kgo.Opt, error) {
 		kgo.FetchMaxWait(500 * time.Millisecond)}
 	if t.include != "" {
 		options = append(options, kgo.ConsumeRegex())
-	} else if t.settings.takeBool("allow.auto.create.topics", true) {
+	} else if creates {
 		options = append(options, kgo.AllowAutoTopicCreation())
 	}
 	if t.group != "" {

@@ -231,10 +231,38 @@ func (in *invocation) noteIfSlow(text string) (done func()) {
 }
 
 // noteIfMissing warns of a topic that does not exist, which may be misspelt. It returns the partition count, or 0 if that is unknown.
-func (in *invocation) noteIfMissing(ctx context.Context, name string) (partitions int) {
+// creates says whether the tool asks the cluster to create missing topics.
+func (in *invocation) noteIfMissing(ctx context.Context, name string, creates bool) (partitions int) {
 	topic, err := in.Topic(ctx, name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		in.note("topic " + name + " does not exist yet; unless the cluster creates topics automatically, the tool waits for it")
+		in.note("topic " + name + " does not exist yet; " + in.withoutTopic(ctx, creates))
 	}
 	return topic.Partitions
+}
+
+// withoutTopic says what happens about a missing topic. The user may lack the permission to find that out.
+func (in *invocation) withoutTopic(ctx context.Context, creates bool) string {
+	const waits = "it will not be created automatically, so the tool waits for it"
+	const unknown = "unless the cluster creates topics automatically, the tool waits for it"
+	if !creates {
+		return waits
+	}
+	brokers, err := in.Admin.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return unknown
+	}
+	described, err := in.Admin.DescribeBrokerConfigs(ctx, brokers[0].NodeID)
+	if err != nil || len(described) == 0 {
+		return unknown
+	}
+	for _, c := range described[0].Configs {
+		switch {
+		case c.Key != "auto.create.topics.enable":
+		case c.MaybeValue() == "true":
+			return "it will be created with the cluster's defaults"
+		default:
+			return waits
+		}
+	}
+	return unknown
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -130,4 +132,13 @@ func TestFloatsArePrintedAsByJava(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+}
+
+func TestTheConsumerSaysWhetherAMissingTopicIsCreated(t *testing.T) {
+	follow(t, startNode(t), []step{
+		{consume + "--timeout-ms 1 --consumer-property allow.auto.create.topics=false", 0, "it will not be created"},
+		{consume + "--timeout-ms 1", 0, "it will be created"},
+	})
+	strict := nodetest.Start(t, 1, nil, func(n *config.Node) { n.AutoCreateTopics = false })[0]
+	follow(t, strict.KafkaAddr(), []step{{consume + "--timeout-ms 1", 0, "it will not be created"}})
 }

@@ -90,7 +90,7 @@ func (t *producerTool) open(ctx context.Context) (*kgo.Client, error) {
 	if acks != kgo.AllISRAcks() || !t.settings.takeBool("enable.idempotence", true) {
 		idempotence = kgo.DisableIdempotentWrite()
 	}
-	t.noteIfMissing(ctx, t.topic)
+	t.noteIfMissing(ctx, t.topic, true)
 	return t.newClient("console-producer", kgo.DefaultProduceTopic(t.topic), kgo.AllowAutoTopicCreation(), kgo.UnknownTopicRetries(-1),
 		kgo.ProducerBatchCompression(codec), kgo.RequiredAcks(acks), idempotence, kgo.RecordDeliveryTimeout(apiTimeout),
 		kgo.MaxBufferedBytes(bufferBytes), kgo.ProducerBatchMaxBytes(t.batchBytes(ctx)), kgo.BrokerMaxWriteBytes(config.LeastFrameBytes))
