@@ -10,10 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/spf13/pflag"
 	"github.com/u-root/u-root/pkg/core/cp"
-	"github.com/u-root/u-root/pkg/core/ls"
 	"github.com/u-root/u-root/pkg/core/rm"
 )
 
@@ -42,40 +43,13 @@ func asOperand(path string) string {
 	return path
 }
 
-func list(args []string) error {
-	pflag.BoolP("one-per-line", "1", true, "this is the default")
-	options, paths := passedOn(args, "adhlFRS")
-	if len(paths) == 0 {
-		paths = []string{"."}
-	}
-	return each(paths, func(path string) error {
-		if _, err := os.Lstat(path); err != nil {
-			return err
-		}
-		switch {
-		case isDirectory(path) && !slices.Contains(options, "-d"):
-			if _, err := os.ReadDir(path); err != nil {
-				return err
-			}
-			if len(paths) > 1 {
-				fmt.Println(path + ":")
-			}
-			path += "/" // This follows a link.
-		case !slices.Contains(options, "-l"): // Loops over $(ls DIR/*) need the whole path, which u-root omits.
-			fmt.Println(path)
-			return nil
-		}
-		return ls.New().Run(append(options, asOperand(path))...)
-	})
-}
-
 func isDirectory(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
 }
 
 func copyPaths(args []string) error {
-	options, paths := passedOn(args, "fvrRP")
+	options, paths := passedOn(args, "afpvrRP")
 	if len(paths) < 2 {
 		return errors.New("give a source and a target")
 	}
@@ -83,26 +57,58 @@ func copyPaths(args []string) error {
 	if len(paths) > 2 && !isDirectory(target) {
 		return fmt.Errorf("%s is not a directory", target)
 	}
+	if slices.Contains(options, "-a") {
+		options = append(options, "-r", "-p")
+	}
+	return each(paths[:len(paths)-1], func(source string) error { return copyPath(source, destination(source, target), options) })
+}
+
+// destination returns the path that cp and mv give to source.
+func destination(source, target string) string {
+	if name := filepath.Base(source); isDirectory(target) && name != ".." {
+		return filepath.Join(target, name)
+	}
+	return target
+}
+
+func copyPath(source, target string, options []string) (err error) {
 	// A recursive copy keeps links. If it followed them, u-root would turn a link to a directory into an empty directory.
 	copier := cp.Options{NoFollowSymlinks: recursive(options) || slices.Contains(options, "-P"), PreCallback: prepareTarget}
-	if slices.Contains(options, "-v") {
-		copier.PostCallback = func(source, copied string) { fmt.Printf("'%s' -> '%s'\n", source, copied) }
+	var copies [][2]string
+	copier.PostCallback = func(source, copied string) { copies = append(copies, [2]string{source, copied}) }
+	switch {
+	case contains(source, target):
+		return fmt.Errorf("%s can't be copied to itself", source)
+	case !isDirectory(source):
+		err = copier.Copy(source, target)
+	case !recursive(options):
+		return fmt.Errorf("%s is a directory: add -r", source)
+	default:
+		err = copier.CopyTree(source, target)
 	}
-	return each(paths[:len(paths)-1], func(source string) error {
-		copied := target
-		if name := filepath.Base(source); isDirectory(target) && name != ".." {
-			copied = filepath.Join(target, name)
+	for _, c := range copies { // This comes last, because each new file changes its directory's time.
+		if slices.Contains(options, "-v") {
+			fmt.Printf("'%s' -> '%s'\n", c[0], c[1])
 		}
-		switch {
-		case contains(source, copied):
-			return fmt.Errorf("%s can't be copied to itself", source)
-		case !isDirectory(source):
-			return copier.Copy(source, copied)
-		case !recursive(options):
-			return fmt.Errorf("%s is a directory: add -r", source)
+		if slices.Contains(options, "-p") && !isLink(c[1]) {
+			err = errors.Join(err, preserve(c[0], c[1]))
 		}
-		return copier.CopyTree(source, copied)
-	})
+	}
+	return err
+}
+
+// preserve copies a file's permissions and modification time, and its owner if that is permitted.
+func preserve(source, copied string) error {
+	info, err := os.Stat(source)
+	if err != nil {
+		return err
+	}
+	owner := info.Sys().(*syscall.Stat_t)
+	mode := info.Mode()
+	if os.Chown(copied, int(owner.Uid), int(owner.Gid)) != nil {
+		mode &^= fs.ModeSetuid | fs.ModeSetgid
+	}
+	return errors.Join(os.Chmod(copied, mode), os.Chtimes(copied, time.Time{}, info.ModTime()))
 }
 
 // prepareTarget refuses to copy a file onto itself, which would empty it. It lets a link replace another link.

@@ -25,6 +25,7 @@ var commands = map[string]func(args []string) error{
 	"cat": cat, "cut": cut, "grep": grep, "head": head, "sed": sed, "seq": seq, "tail": tail, "wc": wc,
 	"chmod": chmod, "env": env, "mkdir": mkdir, "sleep": sleep, "timeout": timeout, "touch": touch,
 	"awk": runAwk, "cp": copyPaths, "ls": list, "rm": remove,
+	"basename": basename, "date": date, "dirname": dirname, "mv": move, "sort": sortLines, "tee": tee, "tr": translate, "xargs": xargs,
 	"hostname": hostname, "nc": netcat,
 }
 

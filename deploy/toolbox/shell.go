@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"golang.org/x/term"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
 	"mvdan.cc/sh/v3/syntax"
@@ -50,15 +51,28 @@ func shell(args []string) error {
 		defer file.Close()
 		source = file
 	default:
-		if info, err := os.Stdin.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
+		if term.IsTerminal(syscall.Stdin) {
 			return prompt()
 		}
 	}
-	script, err := syntax.NewParser().Parse(source, name)
+	text, err := io.ReadAll(source)
+	if err != nil {
+		return err
+	}
+	script, err := parse(string(text), name)
 	if err != nil {
 		return err
 	}
 	return runScript(script, slices.Concat(options, []string{"--"}, args))
+}
+
+// parse reads a script, and adapts it to the interpreter.
+func parse(text, name string) (*syntax.File, error) {
+	script, err := syntax.NewParser().Parse(strings.NewReader(adaptSeconds(text)), name)
+	if err == nil {
+		syntax.Walk(script, adaptRedirects)
+	}
+	return script, err
 }
 
 // shellOptions returns the leading options that set takes too, and whether -c was among them.
@@ -101,7 +115,6 @@ func runScript(script *syntax.File, params []string) error {
 		stop()
 		return err
 	}
-	syntax.Walk(script, adaptRedirects)
 	err = runner.Run(ctx, script)
 	if ctx.Err() == nil {
 		return err // Programs in the background go on.
@@ -134,7 +147,11 @@ func adaptCalls(final syntax.Pos) interp.CallHandlerFunc {
 	return func(ctx context.Context, args []string) ([]string, error) {
 		call := interp.HandlerCtx(ctx)
 		redirected := call.Stdin != os.Stdin || call.Stdout != os.Stdout || call.Stderr != os.Stderr
+		syscall.Umask(maskOf(call.Env))
+		args = adaptSecondsInCall(call.Dir, args)
 		switch {
+		case args[0] == "umask":
+			return umask(call, args[1:]), nil
 		case args[0] == "exec" && len(args) > 1 && call.Pos == final && !redirected:
 			replace(call, args[1:])
 		case args[0] == "trap" && len(args) > 2:
@@ -179,11 +196,20 @@ func adaptRedirects(node syntax.Node) bool {
 	return true
 }
 
-// open knows Bash's /dev/tcp/HOST/PORT.
-func open(ctx context.Context, path string, flag int, mode os.FileMode) (io.ReadWriteCloser, error) {
+// open knows Bash's /dev/tcp/HOST/PORT, and the files that provide SECONDS.
+func open(ctx context.Context, path string, flag int, _ os.FileMode) (io.ReadWriteCloser, error) {
+	if path == clockPath {
+		return textFile(fmt.Sprint(int(time.Since(started).Seconds()))), nil
+	}
+	if script, ok := strings.CutPrefix(path, adaptedPath); ok {
+		text, err := os.ReadFile(script)
+		return textFile(adaptSeconds(string(text))), err
+	}
 	addr, ok := strings.CutPrefix(path, "/dev/tcp/")
 	if !ok {
-		return interp.DefaultOpenHandler()(ctx, path, flag, mode)
+		mask := maskOf(interp.HandlerCtx(ctx).Env)
+		syscall.Umask(mask)
+		return interp.DefaultOpenHandler()(ctx, path, flag, os.FileMode(0o666&^mask))
 	}
 	host, port, _ := strings.Cut(addr, "/")
 	conn, err := (&net.Dialer{Timeout: dialTime}).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
@@ -191,31 +217,4 @@ func open(ctx context.Context, path string, flag int, mode os.FileMode) (io.Read
 		return nil, &os.PathError{Op: "connect", Path: path, Err: err}
 	}
 	return conn, nil
-}
-
-// prompt reads commands from a terminal.
-func prompt() error {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGINT) // Ctrl-C ends only the running program.
-	runner, err := interp.New(interp.Interactive(true), interp.StdIO(os.Stdin, os.Stdout, os.Stderr), interp.OpenHandler(open))
-	if err != nil {
-		return err
-	}
-	parser := syntax.NewParser()
-	fmt.Print("$ ")
-	for statements, err := range parser.InteractiveSeq(os.Stdin) {
-		if err != nil {
-			return err
-		}
-		if parser.Incomplete() {
-			fmt.Print("> ")
-			continue
-		}
-		for _, statement := range statements {
-			if err := runner.Run(context.Background(), statement); runner.Exited() {
-				return err
-			}
-		}
-		fmt.Print("$ ")
-	}
-	return nil
 }

@@ -83,6 +83,24 @@ func joinLines(lines []string) string {
 
 func cat(args []string) error { return copyFiles(os.Stdout, operands(args, 0)) }
 
+func tee(args []string) error {
+	appends := pflag.BoolP("append", "a", false, "append to the files")
+	paths := operands(args, 0)
+	mode := os.O_TRUNC
+	if *appends {
+		mode = os.O_APPEND
+	}
+	outputs := []io.Writer{os.Stdout}
+	unopened := each(paths, func(path string) error {
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|mode, 0o666) // It stays open until the process ends.
+		if err == nil {
+			outputs = append(outputs, file)
+		}
+		return err
+	})
+	return errors.Join(unopened, copyFiles(io.MultiWriter(outputs...), nil))
+}
+
 func cut(args []string) error {
 	delimiter := pflag.StringP("delimiter", "d", "\t", "what separates the fields")
 	field := pflag.IntP("fields", "f", 1, "the one field to print, from 1")
@@ -99,19 +117,25 @@ func cut(args []string) error {
 	})
 }
 
-// countAndPaths reads the arguments of head and tail.
-func countAndPaths(args []string) (count int, paths []string) {
+// countAndPaths reads the arguments of head and tail. fromStart says that the count has a plus sign.
+func countAndPaths(args []string) (count int, fromStart bool, paths []string, err error) {
 	if len(args) > 0 && regexp.MustCompile(`^-\d+$`).MatchString(args[0]) {
 		args[0] = "-n" + args[0][1:]
 	}
-	wanted := pflag.Uint32P("lines", "n", 10, "the number of lines")
+	wanted := pflag.StringP("lines", "n", "10", "the number of lines")
 	paths = operands(args, 0)
-	return int(*wanted), paths
+	if count, err = strconv.Atoi(*wanted); err != nil || count < 0 {
+		return 0, false, nil, fmt.Errorf("-n supports only N and +N, not %q", *wanted)
+	}
+	return count, strings.HasPrefix(*wanted, "+"), paths, nil
 }
 
 // head reads on after its last line. Otherwise the program before it would get SIGPIPE, and fail a script with pipefail.
 func head(args []string) error {
-	count, paths := countAndPaths(args)
+	count, _, paths, err := countAndPaths(args)
+	if err != nil {
+		return err
+	}
 	return scanLines(paths, func(line string) bool {
 		if count--; count >= 0 {
 			fmt.Println(line)
@@ -124,7 +148,18 @@ func tail(args []string) error {
 	if slices.Equal(args, []string{"-f", os.DevNull}) { // This keeps a container alive.
 		return sleep([]string{"infinity"})
 	}
-	count, paths := countAndPaths(args)
+	count, fromStart, paths, err := countAndPaths(args)
+	if err != nil {
+		return err
+	}
+	if fromStart {
+		return scanLines(paths, func(line string) bool {
+			if count--; count <= 0 {
+				fmt.Println(line)
+			}
+			return true
+		})
+	}
 	lines, err := readLines(paths)
 	fmt.Print(joinLines(lines[max(0, len(lines)-count):]))
 	return err
@@ -171,7 +206,11 @@ func grep(args []string) error {
 	quiet := pflag.BoolP("quiet", "q", false, "print nothing")
 	most := pflag.IntP("max-count", "m", -1, "stop after this many selected lines")
 	count := pflag.BoolP("count", "c", false, "print the number of lines")
+	only := pflag.BoolP("only-matching", "o", false, "print each match on its own line")
 	args = operands(args, 1)
+	if *only && *word {
+		return errors.New(`-o with -w is not supported: put \b around the pattern`)
+	}
 	text := args[0]
 	if *fixed {
 		text = regexp.QuoteMeta(text)
@@ -190,11 +229,16 @@ func grep(args []string) error {
 	if err != nil {
 		return err
 	}
+	pattern.Longest()
 	selected := 0
 	err = scanLines(args[1:], func(line string) bool {
 		if pattern.MatchString(line) != *invert && *most != 0 {
 			selected++
-			if !*count && !*quiet {
+			switch {
+			case *count || *quiet:
+			case *only:
+				fmt.Print(joinLines(slices.DeleteFunc(pattern.FindAllString(line, -1), func(match string) bool { return match == "" })))
+			default:
 				fmt.Println(line)
 			}
 		}
@@ -207,52 +251,4 @@ func grep(args []string) error {
 		return interp.ExitStatus(1)
 	}
 	return err
-}
-
-func sed(args []string) error {
-	inPlace := pflag.BoolP("in-place", "i", false, "change the file")
-	args = operands(args, 1)
-	if *inPlace && len(args) != 2 {
-		return errors.New("-i needs one file")
-	}
-	lines, err := readLines(args[1:])
-	if err != nil {
-		return err
-	}
-	if lines, err = edit(lines, args[0]); err != nil {
-		return err
-	}
-	if *inPlace {
-		return os.WriteFile(args[1], []byte(joinLines(lines)), 0)
-	}
-	fmt.Print(joinLines(lines))
-	return nil
-}
-
-// edit carries out one command of sed.
-func edit(lines []string, command string) ([]string, error) {
-	parts := strings.Split(command, "/")
-	if len(command) > 1 && command[0] == 's' {
-		parts = strings.Split(command, command[1:2])
-	}
-	deletes := len(parts) == 3 && parts[0] == "" && parts[2] == "d"
-	replaces := len(parts) == 4 && parts[0] == "s" && !strings.ContainsAny(parts[2], `\&`) && (parts[3] == "" || parts[3] == "g")
-	if !deletes && !replaces {
-		return nil, errors.New("only /PATTERN/d and s/PATTERN/TEXT/[g] are supported")
-	}
-	pattern, err := regexp.Compile(fromBasic(parts[1]))
-	if err != nil {
-		return nil, err
-	}
-	if deletes {
-		return slices.DeleteFunc(lines, pattern.MatchString), nil
-	}
-	for i, line := range lines {
-		if parts[3] == "g" {
-			lines[i] = pattern.ReplaceAllLiteralString(line, parts[2])
-		} else if at := pattern.FindStringIndex(line); at != nil {
-			lines[i] = line[:at[0]] + parts[2] + line[at[1]:]
-		}
-	}
-	return lines, nil
 }

@@ -1,0 +1,138 @@
+//go:build unix
+
+package main
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/pflag"
+)
+
+func sed(args []string) error {
+	inPlace := pflag.BoolP("in-place", "i", false, "change the file")
+	quiet := pflag.BoolP("quiet", "n", false, "print only with p")
+	extended := pflag.BoolP("regexp-extended", "E", false, "patterns are extended regular expressions")
+	args = operands(args, 1)
+	if *inPlace && len(args) != 2 {
+		return errors.New("-i needs one file")
+	}
+	command, err := parseEdit(args[0], *extended)
+	if err != nil {
+		return err
+	}
+	lines, err := readLines(args[1:])
+	if err != nil {
+		return err
+	}
+	text := joinLines(command.apply(lines, *quiet))
+	if *inPlace {
+		return os.WriteFile(args[1], []byte(text), 0)
+	}
+	_, err = fmt.Print(text)
+	return err
+}
+
+// edit is one command of sed.
+type edit struct {
+	first, last string         // line numbers or $; empty for all lines
+	selects     *regexp.Regexp // matches every line if the address is no pattern
+	pattern     *regexp.Regexp // nil unless the command is s
+	template    string         // the replacement, for Regexp.Expand
+	flags       string         // d, p, or the flags of s
+}
+
+var (
+	sedCommand = regexp.MustCompile(`(?s)^(?:([1-9]\d*|\$)(?:,(\d+|\$))?|/((?:\\.|[^\\/])+)/)? *([dp]|s[[:punct:]].*)$`)
+	errEdit    = errors.New("only one command p, d or s/PATTERN/TEXT/[gp] is supported, optionally after N, N,M, $ or /PATTERN/")
+)
+
+func parseEdit(text string, extended bool) (e edit, err error) {
+	compile := func(pattern string) (*regexp.Regexp, error) {
+		if !extended {
+			pattern = fromBasic(pattern)
+		}
+		return regexp.Compile(pattern)
+	}
+	m := sedCommand.FindStringSubmatch(text)
+	if m == nil {
+		return e, errEdit
+	}
+	command := m[4]
+	e = edit{first: m[1], last: cmp.Or(m[2], m[1]), flags: command}
+	if e.selects, err = compile(m[3]); err != nil || command[0] != 's' {
+		return e, err
+	}
+	delimiter := `\` + command[1:2]
+	part := `((?:\\.|[^\\` + delimiter + `])*)` + delimiter
+	parts := regexp.MustCompile(`^` + part + part + `([gp]*)$`).FindStringSubmatch(command[2:])
+	if parts == nil || parts[1] == "" && m[3] == "" {
+		return e, errEdit
+	}
+	e.flags = parts[3]
+	if e.pattern, err = compile(cmp.Or(strings.ReplaceAll(parts[1], delimiter, command[1:2]), m[3])); err != nil {
+		return e, err
+	}
+	e.template, err = templateOf(parts[2], e.pattern.NumSubexp())
+	return e, err
+}
+
+// templateOf translates the replacement for a pattern with some groups.
+func templateOf(replacement string, groups int) (template string, err error) {
+	known := map[string]string{"&": "${0}", "$": "$$", `\$`: "$$", `\n`: "\n", `\t`: "\t"}
+	for i := range groups + 1 {
+		known[fmt.Sprintf(`\%d`, i)] = fmt.Sprintf("${%d}", i)
+	}
+	template = regexp.MustCompile(`\\.|[&$]`).ReplaceAllStringFunc(replacement, func(special string) string {
+		if known[special] == "" && unicode.In(rune(special[1]), unicode.Letter, unicode.Digit) {
+			err = fmt.Errorf("%s is not supported in this replacement", special)
+		}
+		return cmp.Or(known[special], special[1:])
+	})
+	return template, err
+}
+
+func (e edit) apply(lines []string, quiet bool) (out []string) {
+	number := func(address string) int {
+		if address == "$" {
+			return len(lines)
+		}
+		n, _ := strconv.Atoi(address) // An overflow gives the largest number.
+		return n
+	}
+	first := number(cmp.Or(e.first, "1"))
+	last := max(first, number(cmp.Or(e.last, "$")))
+	for i, line := range lines {
+		selected := first <= i+1 && i < last && e.selects.MatchString(line)
+		if selected && e.pattern != nil {
+			line, selected = e.substitute(line)
+		}
+		if selected && e.flags == "d" {
+			continue
+		}
+		if selected && strings.Contains(e.flags, "p") {
+			out = append(out, line)
+		}
+		if !quiet {
+			out = append(out, line)
+		}
+	}
+	return out
+}
+
+func (e edit) substitute(line string) (_ string, matched bool) {
+	at := e.pattern.FindStringSubmatchIndex(line)
+	switch {
+	case at == nil:
+		return line, false
+	case strings.Contains(e.flags, "g"):
+		return e.pattern.ReplaceAllString(line, e.template), true
+	}
+	return line[:at[0]] + string(e.pattern.ExpandString(nil, e.template, line, at)) + line[at[1]:], true
+}
