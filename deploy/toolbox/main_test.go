@@ -64,7 +64,8 @@ end=$((SECONDS+1)); { while ((SECONDS < end)); do sleep 0.1; done; echo a; } | c
 		{`echo "a 'b c' ''" | xargs -n2 sh -c 'echo $#' -; echo ' a b' | xargs -I{} echo -{}-; xargs -r echo no; xargs test; echo $?`, "2 1 -a b- 123"},
 		{`mkdir d; echo 1 >a; echo 2 >b; mv -n b a; mv -f a c; mv b c d; mv x y || cat d/*; ls`, "2 1 d"},
 		{`basename /a/b.sh .sh; basename a/; basename a-value -value; dirname ./a/b/ a /a /`, "b a a ./a . / /"},
-		{`mkdir a; >a/f; chmod 777 a/f; until [ n -nt a ]; do touch n; done; cp -a a b; cp -p a/f g; ls -td b g n | head -1; ls -l g | cut -d' ' -f1`, "n -rwxrwxrwx"},
+		{`mkdir a; >a/f; chmod 777 a/f; until [ n -nt a ]; do touch n; done; cp -a a b; cp -p a/f g
+			ls -td b g n | head -1; ls -l g | cut -d' ' -f1`, "n -rwxrwxrwx"},
 		{`ls -A; touch .h a; until [ b -nt a ]; do touch b; done; ls -A; ls -t; ls -tr; ls -r; mkdir d; >d/f; ls -RF`, ".h a b b a a b b a ./a ./b ./d/ ./d/f"},
 		{`echo a1b22 | grep -o '[0-9]*'; seq 2 | tail -n +1; seq 3 | tail -n+3`, "1 22 1 2 3"},
 		{`seq 4 >f; sed -n '3,$p' f; sed -n /2/p f; sed 1,3d f; sed -n 's/\(1\)/\1\/&$x/p' f; sed 's/1/\1/' f || echo refused`, "3 4 2 4 1/1$x refused"},

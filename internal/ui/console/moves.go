@@ -138,7 +138,8 @@ func planReplicas(r *request) (view, error) {
 			p.Rows = append(p.Rows, []string{count(m.Partition), client.List(m.From), client.List(m.To)})
 		}
 	}
-	p.What = fmt.Sprintf("Topic %s will get more replicas for %s. That copies %s to other nodes.", name, times(len(rows), "partition", "partitions"), size(bytes))
+	p.What = fmt.Sprintf("Topic %s will get more replicas for %s. That copies %s to other nodes.",
+		name, times(len(rows), "partition", "partitions"), size(bytes))
 	if len(rows) == 0 {
 		p.Blocked = "Each partition has three replicas, is moving, or has no other node to go to."
 	}

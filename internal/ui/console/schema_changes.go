@@ -166,7 +166,8 @@ func compatibilityChange(g *client.Registry, form func(string) string) (schemaCh
 	if levelRules[level] == "" {
 		return c, badRequest("the level must be one of %s", strings.Join(compatibilityLevels(), ", "))
 	}
-	c.What = fmt.Sprintf("The compatibility of %s will change from %s to %s.", cmp.Or(name, "all subjects without a level of their own"), levelOf(g, name), level)
+	c.What = fmt.Sprintf("The compatibility of %s will change from %s to %s.",
+		cmp.Or(name, "all subjects without a level of their own"), levelOf(g, name), level)
 	c.Notes = append(c.Notes, levelRules[level], "Existing versions are not checked again.")
 	c.Back = c.next
 	return c, nil
