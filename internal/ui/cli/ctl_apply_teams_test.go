@@ -93,3 +93,14 @@ func TestAQuotaDelaysBatchesBeyondTheTimeout(t *testing.T) {
 	applied(t, file, "--execute --timeout 5s", 0, "waiting for a quota")
 	applied(t, file, "--check", 0, "matches")
 }
+
+func TestApplyWarnsOfAnACLThatAnotherTeamWouldPrune(t *testing.T) {
+	asDeployer(t)
+	logInAs(t, "admin", "sesame")
+	for topic, want := range map[string]bool{"shop-orders": true, "bank-loans": false, `"*"`: false} {
+		code, _, errs := chronik(t, "acls: [{principal: bank-u, allow: read, topic: "+topic+"}]", "apply", "-f", "-", "--prune", "--prune-prefix", "bank-")
+		if code != 0 || strings.Contains(errs, "outside --prune-prefix") != want {
+			t.Errorf("%s: code %d\n%s", topic, code, errs)
+		}
+	}
+}

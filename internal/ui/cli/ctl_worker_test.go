@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const workOnJobs = "consume jobs --share w "
@@ -127,5 +129,104 @@ func TestWrongWorkerAndPartitionerFlags(t *testing.T) {
 		"produce jobs --partitioner crc32 -p 1":     "can't be used with --partition",
 	} {
 		printsWords(t, 1, want, "", line)
+	}
+}
+
+// A deployment can make a program unavailable for a moment.
+func TestACommandThatCannotRunCostsOneAttemptAndABackoff(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	printsWords(t, 1, "jobs-0@0 is released after a backoff of 1s", "", workOnJobs+"--concurrency 8 --exec", "[ $JOB_ATTEMPT = 1 ] && sleep 1; exit 127")
+	printsWords(t, 0, "attempt 2", "", workOnJobs+"--until-empty --exec", "echo attempt $JOB_ATTEMPT")
+}
+
+func TestACommandThatCannotRunReportsTheJobThatItDrops(t *testing.T) {
+	startQueue(t, "job\n")
+	printsWords(t, 0, "", "", workOnJobs+"-n 4 --backoff 0s --exec false")
+	printsWords(t, 1, "jobs-0@0 has no attempts left, and is dropped", "", workOnJobs+"--exec", "exit 126")
+}
+
+// holdingJob runs a worker in the background, and returns once it has begun a job. Its commands wait until finish is
+// called, and then print their jobs. finish returns the worker's output.
+func holdingJob(t *testing.T, flags string) (finish func() string) {
+	var running sync.WaitGroup
+	var out, errs string
+	running.Go(func() {
+		const hold = `cd "$SCRATCH"; [ -e began ] || touch began held; while [ -e held ]; do sleep 0.1; done; cat`
+		_, out, errs = chronik(t, "", append(strings.Fields(workOnJobs+flags), "--exec", hold)...)
+	})
+	held := filepath.Join(os.Getenv("SCRATCH"), "held")
+	poll.NoError(t, bound, func() error {
+		_, err := os.Stat(held)
+		return err
+	})
+	return func() string {
+		if err := os.Remove(held); err != nil {
+			t.Fatal(err)
+		}
+		running.Wait()
+		return out + errs
+	}
+}
+
+func TestUntilEmptyWaitsForPartitionsThatWereAdded(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "first\n")
+	printsWords(t, 0, "", "", "config alter group:w --set share.heartbeat.interval.ms=5000")
+	finish := holdingJob(t, "--until-empty")
+	printsWords(t, 0, "", "", "topic grow jobs -p 7")
+	printsWords(t, 0, "", "second\n", "produce jobs -p 6")
+	if out := finish(); !strings.Contains(out, "second") {
+		t.Errorf("the worker has left a job: %s", out)
+	}
+}
+
+func TestAQueueNeverLooksEmptyWhileJobsPileUpBehindAKey(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "")
+	printsWords(t, 0, "", "", "config alter group:w --set share.order=key")
+	cl := clientOf(t, os.Getenv(BrokersVariable), kgo.ProducerLinger(0))
+	send := func() {
+		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Key: []byte("ann")}).FirstErr(); err != nil {
+			t.Error(err)
+		}
+	}
+	send()
+	defer holdingJob(t, "--concurrency 2 -n 2")()
+	ctx, stop := context.WithCancel(t.Context())
+	var watchers sync.WaitGroup
+	for range 8 {
+		cluster := &client.Cluster{Client: clientOf(t, os.Getenv(BrokersVariable))}
+		watchers.Go(func() {
+			for ctx.Err() == nil {
+				if queue, _ := cluster.Queue(ctx, "w"); queue.Empty(map[string]int{"jobs": 6}) {
+					t.Errorf("the queue looks empty: %+v", queue)
+					return
+				}
+			}
+		})
+	}
+	for range 3000 {
+		send()
+	}
+	stop()
+	watchers.Wait()
+}
+
+func TestABusyWorkerDoesNotSayThatItWaitsForRecords(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	_, _, errs := chronik(t, "", append(strings.Fields(workOnJobs+"-n 1 --exec"), "echo began >&2; sleep 3")...)
+	if _, after, began := strings.Cut(errs, "began"); !began || strings.Contains(after, "waiting for records") {
+		t.Errorf("the worker says: %s", errs)
+	}
+}
+
+func TestAStoppedCommandAndItsChildrenShareOneGracePeriod(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	printsWords(t, 0, "was stopped", "", workOnJobs+"-n 1 --job-timeout 500ms --backoff 0s --exec", `trap '' TERM; (sleep 9; touch "$SCRATCH/alive") & wait`)
+	if _, err := os.Stat(filepath.Join(os.Getenv("SCRATCH"), "alive")); err == nil {
+		t.Errorf("a child has outlived SIGTERM by far more than %v", stopTime)
 	}
 }
