@@ -449,6 +449,20 @@ func (s *Shares) Limit(group string) share.Limit {
 func (s *Shares) Waiting(group string) share.Waiting {
 	s.p.mu.Lock()
 	defer s.p.mu.Unlock()
+	return s.countWaiting(group)
+}
+
+// Backlog returns a group's progress and its waiting jobs at the same instant, so that the lag minus the waiting jobs
+// is the number of jobs that can run. The error is share.ErrNoState.
+func (s *Shares) Backlog(group string) (share.Progress, share.Waiting, error) {
+	s.p.mu.Lock()
+	defer s.p.mu.Unlock()
+	at, err := s.p.st.shares.Progress(group, s.p.st.start, s.p.st.end)
+	return at, s.countWaiting(group), err
+}
+
+// countWaiting is called with Partition.mu held.
+func (s *Shares) countWaiting(group string) share.Waiting {
 	if s.lead == nil || s.lead.queues[group] == nil {
 		return share.Waiting{}
 	}

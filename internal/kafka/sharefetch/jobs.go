@@ -41,9 +41,8 @@ func Needs(set map[string]string, topic string) partition.ShareNeeds {
 
 // describeJobs returns the status of a group's jobs in a partition, or nil if there is nothing to
 // report.
-func (e *Engine) describeJobs(p *partition.Partition, call *proxy.ShareCall) *adminapi.Jobs {
+func (e *Engine) describeJobs(p *partition.Partition, call *proxy.ShareCall, waiting share.Waiting) *adminapi.Jobs {
 	s := p.Shares()
-	waiting := s.Waiting(call.Group)
 	jobs := adminapi.Jobs{Scheduled: waiting.Time, Blocked: waiting.Key, Risk: string(s.Risk(call.Group))}
 	jobs.Dropped = e.health.dropped(queueID{p.Group(), call.Group})
 	jobs.StalledSeconds = int64(e.Stalled(p, call.Group).Seconds())

@@ -143,11 +143,12 @@ func (e *Engine) answerItem(ctx context.Context, call *proxy.ShareCall, it proxy
 		if err := p.Confirm(ctx); err != nil {
 			return err
 		}
-		if at, _, err := p.Shares().Progress(call.Group); err == nil {
+		at, waiting, err := p.Shares().Backlog(call.Group)
+		if err == nil {
 			r.Start, r.Lag, r.Epoch = at.Start, at.Lag, p.LeaderEpoch()
 		}
 		r.Limit = e.Limit(p, call.Group)
-		r.Jobs = e.describeJobs(p, call)
+		r.Jobs = e.describeJobs(p, call, waiting)
 		return nil
 	}
 	if it.Start < 0 {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -199,7 +200,8 @@ func TestAQueueNeverLooksEmptyWhileJobsPileUpBehindAKey(t *testing.T) {
 		cluster := &client.Cluster{Client: clientOf(t, os.Getenv(BrokersVariable))}
 		watchers.Go(func() {
 			for ctx.Err() == nil {
-				if queue, _ := cluster.Queue(ctx, "w"); queue.Empty(map[string]int{"jobs": 6}) {
+				queue, _ := cluster.Queue(ctx, "w")
+				if slices.ContainsFunc(queue, func(p client.PartitionLag) bool { return p.Lag > 0 && p.Blocked >= p.Lag }) {
 					t.Errorf("the queue looks empty: %+v", queue)
 					return
 				}

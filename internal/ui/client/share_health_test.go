@@ -19,3 +19,9 @@ func TestAQueueIsEmptyOnlyIfEveryPartitionSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestBlockedJobsWithoutAScheduledOneAreNoEmptyQueue(t *testing.T) {
+	if (Queue{{Topic: "t", Lag: 5, Blocked: 5}}).Empty(map[string]int{"t": 1}) {
+		t.Error("the queue counts as empty")
+	}
+}
