@@ -20,8 +20,8 @@ import (
 const stopTime = 5 * time.Second
 
 // process runs a job and acknowledges it. ackErr means that the job may be delivered again, and err stops the worker.
-// ctx ends at the first Ctrl-C, and polling when the worker takes no further jobs.
-func (m *workerMember) process(ctx, polling context.Context, rec *kgo.Record) (ackErr, err error) {
+// ctx ends at the first Ctrl-C.
+func (m *workerMember) process(ctx context.Context, rec *kgo.Record) (ackErr, err error) {
 	m.running.Add(1)
 	defer m.running.Add(-1)
 	job := &heldJob{Record: rec, m: m}
@@ -30,15 +30,17 @@ func (m *workerMember) process(ctx, polling context.Context, rec *kgo.Record) (a
 	renewer.Go(func() { unlock(job.keepLock(locked)) })
 
 	result, err := m.runCommand(ctx, locked, job)
+	if err != nil {
+		m.stopPolling()
+		result.err = err
+	}
 	status := kgo.AckRelease
 	var failure jobFailure
-	switch {
-	case err != nil:
-	case result.err == nil:
+	if result.err == nil {
 		status = kgo.AckAccept
 		m.failures = 0
-	default:
-		failure = m.backOff(polling, locked, job, result)
+	} else {
+		failure = m.backOff(ctx, locked, job, result)
 		if failure.rejected {
 			status = kgo.AckReject
 		}
@@ -60,12 +62,12 @@ func (m *workerMember) process(ctx, polling context.Context, rec *kgo.Record) (a
 }
 
 // backOff reports a failed attempt, and waits until the job may be released. It returns early when either context ends.
-func (m *workerMember) backOff(polling, locked context.Context, job *heldJob, result commandResult) jobFailure {
+func (m *workerMember) backOff(ctx, locked context.Context, job *heldJob, result commandResult) jobFailure {
 	fmt.Fprintf(m.s.errs, "%v, attempt %d: %v\n", job, job.DeliveryCount(), result.err)
 	m.anyFailed.Store(true)
 	failure := jobFailure{attempt: int(job.DeliveryCount()), rejected: slices.Contains(m.rejectCodes, result.code),
-		policy: m.policy.get(polling, m.s, m.c.share.group)}
-	if failure.rejected || locked.Err() != nil || polling.Err() != nil {
+		policy: m.policy.get(ctx, m.s, m.c.share.group)}
+	if failure.rejected || locked.Err() != nil || ctx.Err() != nil {
 		return failure
 	}
 	m.failures++
@@ -74,7 +76,7 @@ func (m *workerMember) backOff(polling, locked context.Context, job *heldJob, re
 		fmt.Fprintf(m.s.errs, "%v is released after a backoff of %v\n", job, pause)
 		select {
 		case <-time.After(pause):
-		case <-polling.Done():
+		case <-ctx.Done():
 		case <-locked.Done():
 		}
 	}

@@ -68,12 +68,13 @@ func (w *workerFlags) check(f *pflag.FlagSet) error {
 type worker struct {
 	*reader
 	workerFlags
-	formatting sync.Mutex // guards the reader's output
-	policy     cachedPolicy
-	claimed    atomic.Int64 // the jobs that members have taken or are polling for
-	running    atomic.Int64
-	anyFailed  atomic.Bool
-	statuses   []string // the result of the last reportStatus
+	formatting  sync.Mutex // guards the reader's output
+	policy      cachedPolicy
+	stopPolling context.CancelFunc // makes all members take no further jobs
+	claimed     atomic.Int64       // the jobs that members have taken or are polling for
+	running     atomic.Int64
+	anyFailed   atomic.Bool
+	statuses    []string // the result of the last reportStatus
 }
 
 // workerMember is a member of the share group that runs one job at a time. Each has its own client, because a client
@@ -92,6 +93,7 @@ type workerMember struct {
 func (w *worker) run(ctx context.Context, partitions map[string]int) error {
 	polling, stop := context.WithCancel(ctx)
 	defer stop()
+	w.stopPolling = stop
 	var members, watchers sync.WaitGroup
 	errs := make([]error, w.concurrency)
 	for i := range errs {
@@ -147,7 +149,7 @@ func (w *worker) runMember(ctx, polling context.Context) (err error) {
 				_ = m.acks.flush(polling, m.client)
 				continue
 			}
-			ackErr, err := m.process(ctx, polling, rec)
+			ackErr, err := m.process(ctx, rec)
 			more = w.claim()
 			if err != nil || ackErr != nil && (w.countReached() || ctx.Err() != nil) {
 				return errors.Join(err, ackErr)
