@@ -109,7 +109,11 @@ func (w *worker) runCommand(ctx, locked context.Context, job *heldJob) (commandR
 	defer watcher.Wait()
 	running, stop := context.WithCancelCause(locked)
 	defer stop(nil)
-	watcher.Go(func() { stop(w.awaitSecondSignal(ctx, running)) })
+	var stopped time.Time
+	watcher.Go(func() {
+		stop(w.awaitSecondSignal(ctx, running))
+		stopped = time.Now()
+	})
 	if w.jobTimeout > 0 {
 		timer := time.AfterFunc(w.jobTimeout, func() { stop(fmt.Errorf("it has exceeded the --job-timeout of %v", w.jobTimeout)) })
 		defer timer.Stop()
@@ -125,7 +129,8 @@ func (w *worker) runCommand(ctx, locked context.Context, job *heldJob) (commandR
 	case err == nil, errors.Is(err, exec.ErrWaitDelay): // It has succeeded, and may have left a process behind.
 		return commandResult{}, nil
 	case running.Err() != nil:
-		killChildren(cmd)
+		watcher.Wait()
+		killChildren(cmd, stopped.Add(stopTime))
 		return commandResult{fmt.Errorf("the command was stopped: %w", context.Cause(running)), -1}, nil
 	case cmd.Process == nil || cannotRun(cmd.ProcessState.ExitCode()):
 		return commandResult{}, fmt.Errorf("--exec can't run its command, so no further job is taken: %w", err)

@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"os/exec"
+	"time"
 )
 
 // shellCommand returns a command that runs a line in the shell. It is killed when ctx ends.
@@ -13,7 +14,7 @@ func shellCommand(ctx context.Context, line string) *exec.Cmd {
 }
 
 // killChildren does nothing, because there are no process groups here.
-func killChildren(*exec.Cmd) {}
+func killChildren(*exec.Cmd, time.Time) {}
 
 // checkCommand finds no mistake, because this shell can't read a line without running it.
 func checkCommand(string) error { return nil }

@@ -21,13 +21,13 @@ func shellCommand(ctx context.Context, line string) *exec.Cmd {
 	return cmd
 }
 
-// killChildren waits up to stopTime for the remaining processes of a shellCommand to exit, and then kills them.
-func killChildren(cmd *exec.Cmd) {
+// killChildren waits until the deadline for the remaining processes of a shellCommand to exit, and then kills them.
+func killChildren(cmd *exec.Cmd, deadline time.Time) {
 	if cmd.Process == nil {
 		return
 	}
-	for late := time.Now().Add(stopTime); syscall.Kill(-cmd.Process.Pid, 0) == nil; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(late) {
+	for ; syscall.Kill(-cmd.Process.Pid, 0) == nil; time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
 			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // They may just have ended.
 			return
 		}
