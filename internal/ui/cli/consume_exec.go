@@ -22,6 +22,7 @@ const stopTime = 5 * time.Second
 // process runs a job and acknowledges it. ackErr means that the job may be delivered again, and err stops the worker.
 // ctx ends at the first Ctrl-C.
 func (m *workerMember) process(ctx context.Context, rec *kgo.Record) (ackErr, err error) {
+	m.s.waits.fetched.Store(true)
 	m.running.Add(1)
 	defer m.running.Add(-1)
 	job := &heldJob{Record: rec, m: m}

@@ -169,6 +169,7 @@ func (r *reader) checkFetches(ctx context.Context, fetches kgo.Fetches) error {
 func (r *reader) printJobs(ctx context.Context) (fetches kgo.Fetches, err error) {
 	fetches = r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
 	for rec := range fetches.RecordsAll() {
+		r.s.waits.fetched.Store(true)
 		err = cmp.Or(err, r.print(ctx, rec))
 	}
 	return fetches, cmp.Or(err, r.flush())

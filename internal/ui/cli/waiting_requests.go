@@ -19,7 +19,8 @@ const slowResponse = time.Second
 // waits finds out what a session is waiting for. It is a hook of the Kafka client, so it covers every command. It is
 // safe for concurrent use.
 type waits struct {
-	// fetched says that records have arrived.
+	// fetched says that records have arrived. Members of share groups set it themselves, because OnFetchBatchRead
+	// is not called for them.
 	fetched atomic.Bool
 
 	mu      sync.Mutex
