@@ -93,6 +93,10 @@ func (d *differ) diffACLs() {
 		if !have[a.ACL] && !wanted[a.ACL] {
 			missing = append(missing, a.ACL)
 		}
+		if d.Scope.foreignACL(a.ACL) {
+			d.warn(fmt.Sprintf("%s: acl %s", a.at, a.ACL),
+				"its resource is outside --prune-prefix, so the team that owns the resource prunes it: list it in that team's files")
+		}
 		wanted[a.ACL] = true
 	}
 	for _, a := range d.state.acls {

@@ -123,7 +123,7 @@ func (s step) attempt(ctx context.Context, c *Cluster, dry bool) error {
 type Plan struct {
 	// Notes are informational messages that do not describe a change.
 	Notes []string
-	// Warnings name the losses of changes that need no flag, and missing dead-letter topics.
+	// Warnings name the losses of changes that need no flag, missing dead-letter topics, and ACLs of other teams.
 	Warnings []string
 	steps    []step
 }

@@ -28,6 +28,11 @@ func (s Scope) coversACL(a auth.ACL) bool {
 	return s.covers(a.Resource.Name)
 }
 
+// foreignACL reports whether an ACL is outside this scope, and could be in another team's.
+func (s Scope) foreignACL(a auth.ACL) bool {
+	return !s.coversACL(a) && a.Resource.Type != auth.Cluster && a.Resource.Name != auth.Wildcard
+}
+
 // coversQuota goes by the user, or by the client id of a quota that applies regardless of the user.
 func (s Scope) coversQuota(who client.Entity) bool {
 	name, forUser := who["user"]
