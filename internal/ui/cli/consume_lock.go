@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -45,7 +46,7 @@ func (j *heldJob) keepLock(ctx context.Context) error {
 	lock := time.Until(until)
 	interval := min(renewalInterval, lock/3)
 	var err error
-	for pause := min(firstRenewal, interval); err == nil && sleepUnlessDone(ctx, pause); pause = interval {
+	for pause := min(firstRenewal, interval); err == nil && clock.Sleep(ctx, clock.System{}, pause) == nil; pause = interval {
 		asked := time.Now()
 		held, cancel := context.WithDeadline(ctx, until.Add(-lock/6))
 		err = j.renew(held, interval)
@@ -54,7 +55,7 @@ func (j *heldJob) keepLock(ctx context.Context) error {
 			until = asked.Add(lock)
 		}
 	}
-	if err == nil || !errors.Is(err, kerr.InvalidRecordState) && !sleepUnlessDone(ctx, time.Until(until)-lock/6) {
+	if err == nil || !errors.Is(err, kerr.InvalidRecordState) && clock.Sleep(ctx, clock.System{}, time.Until(until)-lock/6) != nil {
 		return nil
 	}
 	return fmt.Errorf("its lock can't be renewed: %w", err)
@@ -111,7 +112,7 @@ func (j *heldJob) answer(ctx context.Context, status kgo.AckStatus) error {
 		if err == nil || needsSession(err) || errors.Is(err, errRenewalsDisabled) || refusal != nil && !refusal.Retriable {
 			return err
 		}
-		if !sleepUnlessDone(ctx, 200*time.Millisecond) {
+		if clock.Sleep(ctx, clock.System{}, 200*time.Millisecond) != nil {
 			return err
 		}
 	}

@@ -113,9 +113,7 @@ func (r *reader) noteAbsence(ctx context.Context) {
 
 // takeJobs prints records or gives them to a command, and then acknowledges them.
 func (r *reader) takeJobs(ctx context.Context) error {
-	var output sync.Mutex
-	r.s.out = concurrentWriter(r.s.out, &output)
-	r.s.errs = concurrentWriter(r.s.errs, &output)
+	r.s.out = concurrent(r.s.out) // execute has done this for standard error.
 	partitions, err := r.checkQueue(ctx)
 	if err != nil {
 		return err

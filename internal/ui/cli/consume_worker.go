@@ -6,8 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -104,7 +103,8 @@ func (w *worker) run(ctx context.Context, partitions map[string]int) error {
 		})
 	}
 	watchers.Go(func() {
-		for again := true; again; again = sleepUnlessDone(polling, statusInterval) {
+		w.reportStatus(polling)
+		for clock.Sleep(polling, clock.System{}, statusInterval) == nil {
 			w.reportStatus(polling)
 		}
 	})
@@ -174,7 +174,7 @@ func (w *worker) countReached() bool {
 // awaitEmpty returns when the queue is empty or ctx ends. An empty poll would prove nothing, because jobs may be waiting
 // for a retry, for a leader, or for another worker that is about to fail.
 func (w *worker) awaitEmpty(ctx context.Context, partitions map[string]int) {
-	for sleepUnlessDone(ctx, emptyInterval) {
+	for clock.Sleep(ctx, clock.System{}, emptyInterval) == nil {
 		if w.running.Load() > 0 {
 			continue
 		}
@@ -205,33 +205,4 @@ func (w *worker) reportStatus(ctx context.Context) {
 		}
 	}
 	w.statuses = statuses
-}
-
-// sleepUnlessDone waits for d, and returns false if ctx ends first.
-func sleepUnlessDone(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}
-
-// concurrentWriter makes a writer safe for concurrent use. A file stays as it is, so that commands inherit it.
-func concurrentWriter(w io.Writer, mu *sync.Mutex) io.Writer {
-	if _, ok := w.(*os.File); ok {
-		return w
-	}
-	return mutexWriter{w, mu}
-}
-
-type mutexWriter struct {
-	to io.Writer
-	mu *sync.Mutex
-}
-
-func (w mutexWriter) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.to.Write(b)
 }
