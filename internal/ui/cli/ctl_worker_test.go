@@ -25,11 +25,14 @@ const workOnJobs = "consume jobs --share w "
 
 // startQueue starts a node with jobs for the group w in the first of six partitions. Commands find an empty directory
 // in $SCRATCH.
-func startQueue(t *testing.T, jobs string) {
+func startQueue(t *testing.T, jobs string, edit ...func(*config.Node)) {
 	single(t, func(c *config.Node) {
 		c.Kafka["offsets.topic.num.partitions"] = "1"
 		c.Kafka["group.share.heartbeat.interval.ms"] = "200"
 		c.Kafka["group.share.record.lock.duration.ms"] = "600000"
+		for _, e := range edit {
+			e(c)
+		}
 	})
 	t.Setenv("SCRATCH", t.TempDir())
 	printsWords(t, 0, "", "", "topic create jobs -p 6")
@@ -172,8 +175,7 @@ func holdingJob(t *testing.T, flags string) (finish func() string) {
 
 func TestUntilEmptyWaitsForPartitionsThatWereAdded(t *testing.T) {
 	long.Test(t)
-	startQueue(t, "first\n")
-	printsWords(t, 0, "", "", "config alter group:w --set share.heartbeat.interval.ms=5000")
+	startQueue(t, "first\n", func(c *config.Node) { delete(c.Kafka, "group.share.heartbeat.interval.ms") })
 	finish := holdingJob(t, "--until-empty")
 	printsWords(t, 0, "", "", "topic grow jobs -p 7")
 	printsWords(t, 0, "", "second\n", "produce jobs -p 6")
@@ -231,4 +233,31 @@ func TestAStoppedCommandAndItsChildrenShareOneGracePeriod(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(os.Getenv("SCRATCH"), "alive")); err == nil {
 		t.Errorf("a child has outlived SIGTERM by far more than %v", stopTime)
 	}
+}
+
+// interrupter cancels a context when a text is written to it.
+type interrupter struct {
+	at     string
+	cancel context.CancelFunc
+}
+
+func (i interrupter) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), i.at) {
+		i.cancel()
+	}
+	return len(b), nil
+}
+
+func TestTheIdleMembersOfAStoppingWorkerUseUpNoAttempts(t *testing.T) {
+	long.Test(t)
+	startQueue(t, "job\n")
+	ctx, cancel := context.WithTimeout(t.Context(), bound)
+	defer cancel()
+	root := rootCommand(new(0))
+	root.SetArgs(append(strings.Fields(workOnJobs+"--concurrency 30 --exec"), "sleep 2; false"))
+	root.SetErr(interrupter{"after a backoff", cancel})
+	if err := root.ExecuteContext(ctx); err != nil {
+		t.Fatal(err)
+	}
+	printsWords(t, 0, "attempt 2", "", workOnJobs+"--until-empty --exec", "echo attempt $JOB_ATTEMPT")
 }
