@@ -80,11 +80,8 @@ func (c *consuming) memberOptions(most int32, acks *shareAcks) []kgo.Opt {
 		})}
 }
 
-// checkQueue finds the mistakes after which the client would wait forever, and not say why. It returns the number of
-// partitions of each topic.
-func (r *reader) checkQueue(ctx context.Context) (map[string]int, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
-	defer cancel()
+// countPartitions returns the number of partitions of each topic.
+func (r *reader) countPartitions(ctx context.Context) (map[string]int, error) {
 	partitions := map[string]int{}
 	for _, topic := range r.c.topics {
 		t, err := r.s.Topic(ctx, topic)
@@ -93,10 +90,20 @@ func (r *reader) checkQueue(ctx context.Context) (map[string]int, error) {
 		}
 		partitions[topic] = t.Partitions
 	}
-	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != client.ShareGroup {
-		return nil, fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
-	}
 	return partitions, nil
+}
+
+// checkQueue finds the mistakes after which the client would wait forever, and not say why.
+func (r *reader) checkQueue(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.c.timeout)
+	defer cancel()
+	if _, err := r.countPartitions(ctx); err != nil {
+		return err
+	}
+	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != client.ShareGroup {
+		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
+	}
+	return nil
 }
 
 // noteAbsence prints a note if the group still does not exist after --timeout. The client keeps trying to join.
@@ -114,8 +121,7 @@ func (r *reader) noteAbsence(ctx context.Context) {
 // takeJobs prints records or gives them to a command, and then acknowledges them.
 func (r *reader) takeJobs(ctx context.Context) error {
 	r.s.out = concurrent(r.s.out) // execute has done this for standard error.
-	partitions, err := r.checkQueue(ctx)
-	if err != nil {
+	if err := r.checkQueue(ctx); err != nil {
 		return err
 	}
 	if r.c.count <= 0 && r.c.share.ack == "" && r.c.share.command == "" {
@@ -126,7 +132,7 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	watcher.Go(func() { r.noteAbsence(watched) })
 	defer func() { stop(); watcher.Wait() }()
 	if r.c.share.command != "" {
-		return (&worker{reader: r, workerFlags: r.c.share.worker}).run(ctx, partitions)
+		return (&worker{reader: r, workerFlags: r.c.share.worker}).run(ctx)
 	}
 	for !r.finished() {
 		if ctx.Err() != nil {

@@ -88,8 +88,7 @@ type workerMember struct {
 }
 
 // run works until ctx ends, a member fails, or --count or --until-empty is reached. Running jobs are finished first.
-// partitions has the number of partitions of each topic.
-func (w *worker) run(ctx context.Context, partitions map[string]int) error {
+func (w *worker) run(ctx context.Context) error {
 	polling, stop := context.WithCancel(ctx)
 	defer stop()
 	w.stopPolling = stop
@@ -110,7 +109,7 @@ func (w *worker) run(ctx context.Context, partitions map[string]int) error {
 	})
 	if w.untilEmpty {
 		watchers.Go(func() {
-			w.awaitEmpty(polling, partitions)
+			w.awaitEmpty(polling)
 			stop()
 		})
 	}
@@ -173,14 +172,16 @@ func (w *worker) countReached() bool {
 
 // awaitEmpty returns when the queue is empty or ctx ends. An empty poll would prove nothing, because jobs may be waiting
 // for a retry, for a leader, or for another worker that is about to fail.
-func (w *worker) awaitEmpty(ctx context.Context, partitions map[string]int) {
+func (w *worker) awaitEmpty(ctx context.Context) {
 	for clock.Sleep(ctx, clock.System{}, emptyInterval) == nil {
 		if w.running.Load() > 0 {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, w.c.timeout)
+		partitions, topicErr := w.countPartitions(limited) // The group learns of added partitions only with a delay.
 		queue, err := w.s.Queue(limited, w.c.share.group)
 		cancel()
+		err = cmp.Or(topicErr, err)
 		if err == nil && queue.Empty(partitions) {
 			return
 		}
