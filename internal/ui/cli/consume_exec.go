@@ -46,6 +46,9 @@ func (m *workerMember) process(ctx context.Context, rec *kgo.Record) (ackErr, er
 			status = kgo.AckReject
 		}
 	}
+	if status == kgo.AckRelease && (err != nil || ctx.Err() != nil) {
+		letFetchesExpire()
+	}
 	lockLost := locked.Err() != nil
 	unlock(nil)
 	renewer.Wait()

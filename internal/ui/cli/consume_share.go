@@ -66,13 +66,16 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	return c.memberOptions(500, &sh.acks), nil
 }
 
+// shareFetchWait is how long a broker holds a member's fetch if it has no records.
+const shareFetchWait = 50 * time.Millisecond
+
 // memberOptions configures a client that joins the share group, and acquires up to most records at once.
 func (c *consuming) memberOptions(most int32, acks *shareAcks) []kgo.Opt {
 	// A record that is acquired but not printed uses up a delivery attempt, so nothing is prefetched. The client then
 	// fetches from one node at a time, and must not wait long on a node that has no records.
 	return []kgo.Opt{
 		kgo.ShareGroup(c.share.group), kgo.ConsumeTopics(c.topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(),
-		kgo.FetchMaxWait(50 * time.Millisecond),
+		kgo.FetchMaxWait(shareFetchWait),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				acks.failed.Store(&err)

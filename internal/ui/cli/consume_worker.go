@@ -161,8 +161,15 @@ func (w *worker) runMember(ctx, polling context.Context) (err error) {
 			return err
 		}
 	}
+	if polling.Err() != nil {
+		letFetchesExpire() // Closing the client releases a job that its last fetch has acquired.
+	}
 	return nil
 }
+
+// letFetchesExpire is called before a stopping worker releases a job. The fetches of its idle members outlive their
+// polls, so one after the other would acquire the job and release it, until it has no attempts left.
+func letFetchesExpire() { time.Sleep(5 * shareFetchWait) }
 
 func (w *worker) countReached() bool {
 	w.formatting.Lock()
