@@ -74,7 +74,9 @@ func (m *workerMember) backOff(ctx, locked context.Context, job *heldJob, result
 	if failure.rejected || locked.Err() != nil || ctx.Err() != nil {
 		return failure
 	}
-	m.failures++
+	if failure.attempt == 1 {
+		m.failures++
+	}
 	failure.inARow = m.failures
 	if pause := failure.backoff(m.backoff); pause > 0 {
 		fmt.Fprintf(m.s.errs, "%v is released after a backoff of %v\n", job, pause)

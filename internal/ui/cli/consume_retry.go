@@ -17,7 +17,7 @@ const maxBackoff = 30 * time.Second
 // jobFailure describes a failed attempt at a job.
 type jobFailure struct {
 	attempt  int // the job's delivery count
-	inARow   int // the member's consecutive failures, including this one
+	inARow   int // the member's failed first attempts since its last success
 	rejected bool
 	policy   client.RetryPolicy
 }
@@ -29,14 +29,18 @@ func (f jobFailure) final() bool {
 
 // backoff returns how long the member holds the job before it releases it. If it released the job first, idle workers
 // would use up the remaining attempts in an instant. For the same reason the pause grows with the job's attempts,
-// unless the group's redelivery delay does that.
+// unless the group's redelivery delay does that. It also grows with each new job that fails, which suggests an outage.
+// Retries do not add to that, or a few bad jobs would take all of the member's time.
 func (f jobFailure) backoff(first time.Duration) time.Duration {
 	if f.final() || first == 0 {
 		return 0
 	}
-	steps := f.inARow
-	if f.policy.Delay < first {
-		steps = max(steps, f.attempt)
+	steps := 1
+	switch {
+	case f.attempt == 1:
+		steps = f.inARow
+	case f.policy.Delay < first:
+		steps = f.attempt
 	}
 	pause := first
 	for ; steps > 1 && pause < maxBackoff; steps-- {

@@ -16,6 +16,7 @@ func TestBackoffAfterAFailedJob(t *testing.T) {
 		"other jobs have failed":   {jobFailure{attempt: 1, inARow: 3}, 1, 4},
 		"other workers have tried": {jobFailure{attempt: 4, inARow: 1}, 1, 8},
 		"the group delays retries": {jobFailure{attempt: 4, inARow: 1, policy: client.RetryPolicy{Attempts: 5, Delay: time.Minute}}, 1, 1},
+		"a few bad jobs":           {jobFailure{attempt: 2, inARow: 4, policy: client.RetryPolicy{Attempts: 5, Delay: time.Minute}}, 1, 1},
 		"a long outage":            {jobFailure{attempt: 1, inARow: 1000}, 1, 30},
 		"a long first pause":       {jobFailure{attempt: 2, inARow: 2}, 60, 60},
 		"turned off":               {jobFailure{attempt: 2, inARow: 2}, 0, 0},

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -103,10 +104,24 @@ func (r *reader) checkQueue(ctx context.Context) error {
 	if _, err := r.countPartitions(ctx); err != nil {
 		return err
 	}
-	if found, _ := r.s.DescribeGroups(ctx, []string{r.c.share.group}); len(found) > 0 && found[0].Type != client.ShareGroup {
+	found, err := r.s.DescribeGroups(ctx, []string{r.c.share.group})
+	if len(found) > 0 && found[0].Type != client.ShareGroup {
 		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
 	}
+	if r.c.share.worker.untilEmpty && errors.Is(err, kerr.GroupIDNotFound) {
+		return r.checkStart(ctx)
+	}
 	return nil
+}
+
+// checkStart refuses to create a group that starts at the end of its topics, which --until-empty would report as success.
+func (r *reader) checkStart(ctx context.Context) error {
+	start, err := r.s.GroupConfig(ctx, r.c.share.group, config.ShareOffsetReset)
+	if err != nil || !strings.EqualFold(cmp.Or(start, "latest"), "latest") {
+		return nil // This includes a user who may not read the config.
+	}
+	return fmt.Errorf("the group is new and would skip all existing jobs, so --until-empty would do nothing: first run "+
+		"chronik config alter %s --set %s=earliest", client.Quoted("group:"+r.c.share.group), config.ShareOffsetReset)
 }
 
 // noteAbsence prints a note if the group still does not exist after --timeout. The client keeps trying to join.

@@ -84,7 +84,7 @@ type workerMember struct {
 	client   *kgo.Client
 	clientID string // unique to this member
 	id       string // caches the result of memberID
-	failures int    // consecutive ones
+	failures int    // failed first attempts since the last success
 }
 
 // run works until ctx ends, a member fails, or --count or --until-empty is reached. Running jobs are finished first.

@@ -67,6 +67,9 @@ func TestApplyWarnsOfAMissingDeadLetterTopic(t *testing.T) {
 	warns("groups: [{name: g}]", true)
 	warns(group+"topics: [{name: dlq.g}]", false)
 	warns(group, false)
+	if _, _, errs := chronik(t, group+"topics: [{name: dlq.g}]", "apply", "-f", "-"); !strings.Contains(errs, "need "+config.DeadLetterEnable) {
+		t.Errorf("a topic that takes no dead letters:\n%s", errs)
+	}
 	single(t, func(cfg *config.Node) { cfg.Kafka[config.DeadLetterAutoCreate] = "true" })
 	warns(group, false)
 }

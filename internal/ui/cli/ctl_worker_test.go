@@ -47,6 +47,11 @@ func TestABurstRunsOnAllMembersAtOnce(t *testing.T) {
 	printsWords(t, 0, "0 members, lag 1 ", "", "group describe w")
 }
 
+func TestUntilEmptyDoesNotSkipTheBacklogOfANewGroup(t *testing.T) {
+	startQueue(t, "job\n")
+	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume jobs --share new --until-empty --exec cat")
+}
+
 func TestIdleMembersDoNotShortenTheBackoff(t *testing.T) {
 	long.Test(t)
 	startQueue(t, "job\n")

@@ -50,7 +50,8 @@ func (c *Cluster) readDeadLetterTopics(ctx context.Context, f *File, s *State) e
 	return nil
 }
 
-// checkDeadLetterTopic warns if the dead-letter topic that a group will have is neither in the cluster nor in the file.
+// checkDeadLetterTopic warns if the dead-letter topic that a group will have is neither in the cluster nor in the file,
+// or if the file lists it without letting it take dead letters.
 func (d *differ) checkDeadLetterTopic(g configured, name string) {
 	autoCreated := d.state.deadLetters.autoCreated
 	if value, set := d.file.cluster.configs[config.DeadLetterAutoCreate]; set {
@@ -59,5 +60,11 @@ func (d *differ) checkDeadLetterTopic(g configured, name string) {
 	if d.state.deadLetters.missing[name] && !autoCreated {
 		d.warn(fmt.Sprintf("%s: group %s", g.at, g.name),
 			fmt.Sprintf("its dead-letter topic %s does not exist: add it to topics, with %s: true", name, config.DeadLetterEnable))
+	}
+	for _, t := range d.file.topics {
+		if t.name == name && !isTrue(t.configs[config.DeadLetterEnable]) {
+			d.warn(fmt.Sprintf("%s: topic %s", t.at, name),
+				fmt.Sprintf("it is the dead-letter topic of group %s, so its configs need %s: true", g.name, config.DeadLetterEnable))
+		}
 	}
 }
