@@ -45,8 +45,10 @@ func TestABacklogSurvivesAStepDown(t *testing.T) {
 	c.tick(30)
 	c.mustPropose(leader, "first")
 	c.noApply[leader] = true
-	for range 10 {
-		c.propose(leader, strings.Repeat("x", 200<<10))
+	values := []string{"first"}
+	for i := range 10 {
+		values = append(values, strings.Repeat(string(rune('a'+i)), 200<<10))
+		c.propose(leader, values[i+1])
 		c.settle()
 	}
 	c.replica(leader).SetIneligible(true)
@@ -58,6 +60,7 @@ func TestABacklogSurvivesAStepDown(t *testing.T) {
 	if stored := len(c.sm(next).list()); next == leader || stored != 11 {
 		t.Errorf("node %d leads after node %d, and has %d of 11 proposals", next, leader, stored)
 	}
+	c.expect(values...)
 }
 
 func TestPulsesMeasureTheRoundTrip(t *testing.T) {

@@ -186,3 +186,23 @@ func TestABulkLoadOnManyTopicsStarvesNoOther(t *testing.T) {
 		}
 	}
 }
+
+// Quiet topics never wait, and together these have more than a window in flight at all times.
+func TestManyQuietTopicsStarveNoBulkLoad(t *testing.T) {
+	entries := func(admits bool) int {
+		m := newModel(conditions{100_000, 0, 10 * ms, 1}, admits)
+		m.bulk = nil
+		for i := range 300 {
+			m.addTopic(1, 100)[0].flow.Topic = fmt.Sprint(i)
+			if i%10 == 0 {
+				m.run(23 * ms)
+			}
+		}
+		bulk := m.addTopic(1, 100_000)[0]
+		m.run(5 * time.Second)
+		return bulk.applied
+	}
+	if got, unlimited := entries(true), entries(false); got < unlimited*9/10 {
+		t.Errorf("%d entries were applied, and %d without admission control", got, unlimited)
+	}
+}

@@ -13,6 +13,7 @@
 package admission
 
 import (
+	"container/heap"
 	"slices"
 	"time"
 
@@ -37,8 +38,9 @@ const (
 type Queue[T any] struct {
 	window   window
 	inFlight int64                // the cost of all entries in the window
+	bulk     int64                // the part of inFlight that is due to bulk loads
 	topics   map[string]*topic[T] // those with an active flow
-	waiting  []*topic[T]          // those with a waiting flow, the one that has waited longest first
+	waiting  turns[T]             // those with a waiting flow
 	active   []*Flow[T]           // those that wait, have entries in flight, or had some since the last Tick
 }
 
@@ -46,14 +48,8 @@ type topic[T any] struct {
 	inFlight int64
 	flows    int
 	waiting  []*Flow[T]
-	credit   int64 // bytes that it has earned by waiting since its last turn
+	place    // valid while a flow waits
 }
-
-// nextCost returns the cost of a waiting topic's next entry. All large entries count the same.
-func (t *topic[T]) nextCost() int64 { return min(t.waiting[0].size+entryCost, leastWindow) }
-
-// rank returns what a waiting topic would have in flight after a turn, less its credit.
-func (t *topic[T]) rank() int64 { return t.inFlight + t.nextCost() - t.credit }
 
 // Flow is the state of one partition's leader. Set Owner and Topic before use.
 type Flow[T any] struct {
@@ -88,23 +84,25 @@ func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
 	share := max(q.window.limit()/int64(len(q.topics)), leastShare)
 	switch {
 	case f.waits:
+		q.waiting.update(t)
 		return false
 	case f.hasTurn:
 		return true
 	case len(t.waiting) == 0 && t.inFlight+size+entryCost <= share:
 		return true
-	case len(t.waiting) == 0:
-		q.waiting = append(q.waiting, t)
 	}
 	t.waiting = append(t.waiting, f)
+	if len(t.waiting) == 1 {
+		heap.Push(&q.waiting, t)
+	}
 	f.waits = true
 	return false
 }
 
 // Serve calls propose for waiting flows, in turn, until the window is full. During that call the flow is admitted once.
 func (q *Queue[T]) Serve(propose func(T)) {
-	for len(q.waiting) > 0 {
-		if q.inFlight >= q.window.limit() {
+	for q.waiting.Len() > 0 {
+		if q.full() {
 			probeFull.Reached()
 			q.window.full = true
 			return
@@ -116,29 +114,21 @@ func (q *Queue[T]) Serve(propose func(T)) {
 	}
 }
 
+// full says whether waiting flows must go on waiting. Half of the window is reserved for bulk loads, because quiet
+// topics do not wait, and enough of them would keep it full forever.
+func (q *Queue[T]) full() bool {
+	limit := q.window.limit()
+	return q.inFlight >= limit && 2*q.bulk >= limit
+}
+
 // next removes and returns the first waiting flow of the topic that has the lowest rank.
-//
-// The credit keeps small entries from starving large ones. It grows by only half an entry in each round of turns, so that
-// a topic with much smaller entries than the others does not wait for a round.
 func (q *Queue[T]) next() *Flow[T] {
-	best := 0
-	for i, t := range q.waiting {
-		if t.rank() < q.waiting[best].rank() {
-			best = i
-		}
-	}
-	t := q.waiting[best]
-	earned := 1 + t.nextCost()/int64(2*len(q.waiting))
-	for _, other := range q.waiting {
-		other.credit += earned
-	}
-	t.credit = 0
+	t := q.waiting.take()
 	f := t.waiting[0]
 	t.waiting[0] = nil
 	t.waiting = t.waiting[1:]
-	q.waiting = slices.Delete(q.waiting, best, best+1)
 	if len(t.waiting) > 0 {
-		q.waiting = append(q.waiting, t)
+		heap.Push(&q.waiting, t)
 	}
 	f.waits = false
 	return f
@@ -150,14 +140,14 @@ func (q *Queue[T]) Proposed(f *Flow[T], size int64, now time.Time) {
 	e := entry{cost: size + entryCost, proposed: now, bulk: f.hasTurn || f.topic.inFlight+size > bulkBytes}
 	f.hasTurn = false
 	f.entries = append(f.entries, e)
-	q.charge(f, e.cost)
+	q.charge(f, e.cost, e.bulk)
 }
 
 // Applied records that at most the newest remaining entries of a flow are still in flight.
 func (q *Queue[T]) Applied(f *Flow[T], remaining int, now time.Time) {
 	done := max(len(f.entries)-remaining, 0)
 	for _, e := range f.entries[:done] {
-		q.charge(f, -e.cost)
+		q.charge(f, -e.cost, e.bulk)
 		if e.bulk {
 			q.window.observe(e.proposed, now)
 		}
@@ -205,15 +195,19 @@ func (q *Queue[T]) activate(f *Flow[T]) {
 	q.active = append(q.active, f)
 }
 
-func (q *Queue[T]) charge(f *Flow[T], cost int64) {
+func (q *Queue[T]) charge(f *Flow[T], cost int64, bulk bool) {
 	q.inFlight += cost
+	if bulk {
+		q.bulk += cost
+	}
 	f.topic.inFlight += cost
+	q.waiting.update(f.topic)
 }
 
 // release takes all entries of a flow out of the window.
 func (q *Queue[T]) release(f *Flow[T]) {
 	for i := range f.entries {
-		q.charge(f, -f.entries[i].cost)
+		q.charge(f, -f.entries[i].cost, f.entries[i].bulk)
 		f.entries[i].cost = 0
 	}
 }

@@ -98,7 +98,7 @@ func TestAPartitionThatCommitsNothingBlocksNoOther(t *testing.T) {
 	b.Applied(b.flows["a1"], 0, b.now)
 	b.Applied(b.flows["a3"], 0, b.now)
 	b.Tick(b.now, 0)
-	if b.inFlight != 0 || len(b.topics)+len(b.active)+len(b.waiting) != 0 {
+	if b.inFlight != 0 || b.bulk != 0 || len(b.topics)+len(b.active)+b.waiting.Len() != 0 {
 		t.Errorf("an idle queue keeps %+v", b.Queue)
 	}
 }
@@ -124,4 +124,40 @@ func TestResize(t *testing.T) {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
 	}
+}
+
+// turnTime returns the least time of 100 turns while so many topics wait.
+func turnTime(topics int) time.Duration {
+	var q Queue[int]
+	flows := make([]Flow[int], topics)
+	for i := range flows {
+		flows[i] = Flow[int]{Owner: i, Topic: fmt.Sprint(i)}
+		q.Admit(&flows[i], mostWindow)
+	}
+	least := time.Hour
+	for range 20 {
+		began := time.Now()
+		for range 100 {
+			q.Admit(q.next(), mostWindow)
+		}
+		least = min(least, time.Since(began))
+	}
+	return least
+}
+
+func TestATurnStaysCheapWithManyTopics(t *testing.T) {
+	few, many := turnTime(30), turnTime(10_000)
+	t.Logf("a turn takes %v with 30 topics, and %v with 10,000", few/100, many/100)
+	if many > 30*max(few, 10*time.Microsecond) {
+		t.Error("its cost grows with the number of topics")
+	}
+}
+
+func TestTheOrderFollowsChangesWhileTopicsWait(t *testing.T) {
+	b := saturated(t)
+	b.offer("b1", 200<<10)
+	b.offer("c1", 210<<10)
+	b.offer("b1", mostWindow)
+	b.Applied(b.flows["a1"], 0, b.now)
+	b.expectTurns(t, "c1 a2")
 }
