@@ -114,13 +114,19 @@ func (c *comparison) estimate() time.Duration {
 		}
 	}
 	for _, r := range c.rows {
-		if r.once {
+		if c.runsOnce(r) {
 			total += c.expected(r)
 		} else {
 			total += c.expected(r) * time.Duration(c.rounds)
 		}
 	}
 	return min(total, c.limit)
+}
+
+// runsOnce says whether a row is measured only in the first round. With -duration, a sustained row is as short as any other.
+func (c *comparison) runsOnce(r row) bool {
+	shortened := c.set["duration"] != "" && slices.Contains(r.arguments, "-duration")
+	return r.once && !shortened
 }
 
 // warms says whether systems are warmed: rows with clusters for themselves measure cold ones.
@@ -190,7 +196,7 @@ func (c *comparison) measure(ctx context.Context) error {
 	}
 	for round := range c.rounds {
 		for _, r := range c.rows {
-			if r.once && round > 0 {
+			if c.runsOnce(r) && round > 0 {
 				continue
 			}
 			began := time.Now()
