@@ -54,13 +54,29 @@ func copyPaths(args []string) error {
 		return errors.New("give a source and a target")
 	}
 	target := paths[len(paths)-1]
-	if len(paths) > 2 && !isDirectory(target) {
-		return fmt.Errorf("%s is not a directory", target)
+	if err := checkTarget(paths[:len(paths)-1], target); err != nil {
+		return err
 	}
 	if slices.Contains(options, "-a") {
 		options = append(options, "-r", "-p")
 	}
 	return each(paths[:len(paths)-1], func(source string) error { return copyPath(source, destination(source, target), options) })
+}
+
+// checkTarget fails if one source would overwrite another. Directories are merged by cp, and never replaced by mv.
+func checkTarget(sources []string, target string) error {
+	if len(sources) > 1 && !isDirectory(target) {
+		return fmt.Errorf("%s is not a directory", target)
+	}
+	origins := map[string]string{}
+	for _, source := range sources {
+		path := destination(source, target)
+		if other, taken := origins[path]; taken && other != source && !isDirectory(source) {
+			return fmt.Errorf("%s and %s would both become %s", other, source, path)
+		}
+		origins[path] = source
+	}
+	return nil
 }
 
 // destination returns the path that cp and mv give to source.

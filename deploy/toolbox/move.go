@@ -20,16 +20,21 @@ func move(args []string) error {
 	keep := pflag.BoolP("no-clobber", "n", false, "do not replace a file")
 	paths := operands(args, 2)
 	target := paths[len(paths)-1]
-	if len(paths) > 2 && !isDirectory(target) {
-		return fmt.Errorf("%s is not a directory", target)
+	if err := checkTarget(paths[:len(paths)-1], target); err != nil {
+		return err
 	}
 	return each(paths[:len(paths)-1], func(source string) error {
 		if slices.Contains([]string{"/", ".", ".."}, filepath.Base(source)) {
 			return fmt.Errorf("refusing to move %q", source)
 		}
 		moved := destination(source, target)
-		if _, err := os.Lstat(moved); err == nil && *keep {
-			return nil
+		if old, err := os.Lstat(moved); err == nil {
+			if *keep {
+				return nil
+			}
+			if info, err := os.Stat(source); err == nil && os.SameFile(info, old) { // A link would replace its own file.
+				return fmt.Errorf("%s and %s are the same file", source, moved)
+			}
 		}
 		if err := os.Rename(source, moved); !errors.Is(err, syscall.EXDEV) {
 			return err
