@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -15,10 +16,16 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// backupSuffix matches options such as -in. Read as -i -n, that would empty the file.
+var backupSuffix = regexp.MustCompile(`^-[nE]*i.`)
+
 func sed(args []string) error {
 	inPlace := pflag.BoolP("in-place", "i", false, "change the file")
 	quiet := pflag.BoolP("quiet", "n", false, "print only with p")
 	extended := pflag.BoolP("regexp-extended", "E", false, "patterns are extended regular expressions")
+	if slices.ContainsFunc(args, backupSuffix.MatchString) {
+		return errors.New("a backup suffix after -i is not supported: write -i by itself")
+	}
 	args = operands(args, 1)
 	if *inPlace && len(args) != 2 {
 		return errors.New("-i needs one file")
@@ -33,10 +40,33 @@ func sed(args []string) error {
 	}
 	text := joinLines(command.apply(lines, *quiet))
 	if *inPlace {
-		return os.WriteFile(args[1], []byte(text), 0)
+		return overwrite(args[1], []byte(text))
 	}
 	_, err = fmt.Print(text)
 	return err
+}
+
+// overwrite writes the part that extends the file first, so that a full disk leaves the old content. It can't rename a new file
+// into place, because the old one may be a mount.
+func overwrite(path string, content []byte) (err error) {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, file.Close()) }()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	size := int64(len(content))
+	reused := min(info.Size(), size)
+	if _, err := file.WriteAt(content[reused:], reused); err != nil {
+		return errors.Join(err, file.Truncate(info.Size()))
+	}
+	if _, err := file.Write(content[:reused]); err != nil {
+		return err
+	}
+	return file.Truncate(size)
 }
 
 // edit is one command of sed.
