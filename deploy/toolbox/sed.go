@@ -79,7 +79,7 @@ type edit struct {
 }
 
 var (
-	sedCommand = regexp.MustCompile(`(?s)^(?:([1-9]\d*|\$)(?:,(\d+|\$))?|/((?:\\.|[^\\/])+)/)? *([dp]|s[[:punct:]].*)$`)
+	sedCommand = regexp.MustCompile(`(?s)^(?:([1-9]\d*|\$)(?:,(\d+|\$))?|/((?:\\.|[^\\/])+)/)? *([dp]|s[[:ascii:]].*)$`)
 	errEdit    = errors.New("only one command p, d or s/PATTERN/TEXT/[gp] is supported, optionally after N, N,M, $ or /PATTERN/")
 )
 
@@ -99,14 +99,14 @@ func parseEdit(text string, extended bool) (e edit, err error) {
 	if e.selects, err = compile(m[3]); err != nil || command[0] != 's' {
 		return e, err
 	}
-	delimiter := `\` + command[1:2]
+	delimiter := fmt.Sprintf(`\x%02x`, command[1])
 	part := `((?:\\.|[^\\` + delimiter + `])*)` + delimiter
 	parts := regexp.MustCompile(`^` + part + part + `([gp]*)$`).FindStringSubmatch(command[2:])
 	if parts == nil || parts[1] == "" && m[3] == "" {
 		return e, errEdit
 	}
 	e.flags = parts[3]
-	if e.pattern, err = compile(cmp.Or(strings.ReplaceAll(parts[1], delimiter, command[1:2]), m[3])); err != nil {
+	if e.pattern, err = compile(cmp.Or(strings.ReplaceAll(parts[1], `\`+command[1:2], command[1:2]), m[3])); err != nil {
 		return e, err
 	}
 	e.template, err = templateOf(parts[2], e.pattern.NumSubexp())
