@@ -37,13 +37,14 @@ func copyFiles(w io.Writer, paths []string) error {
 }
 
 // scanLines calls more for each line of files, or of standard input if there are none, until it returns false.
-// It does not wait for the end of the input, so it suits a consumer's output.
-func scanLines(paths []string, more func(line string) bool) error {
+// It does not wait for the end of the input, so it suits a consumer's output. A missing file does not hide the others.
+func scanLines(paths []string, more func(line string) bool) (unopened error) {
 	var inputs []io.Reader
 	for _, path := range paths {
 		file, err := os.Open(path)
 		if err != nil {
-			return err
+			unopened = errors.Join(unopened, err)
+			continue
 		}
 		defer file.Close()
 		inputs = append(inputs, file)
@@ -55,7 +56,7 @@ func scanLines(paths []string, more func(line string) bool) error {
 		for r := bufio.NewReader(input); ; {
 			line, err := r.ReadString('\n')
 			if line != "" && !more(strings.TrimSuffix(line, "\n")) {
-				return nil
+				return unopened
 			}
 			if err == io.EOF {
 				break
@@ -65,7 +66,7 @@ func scanLines(paths []string, more func(line string) bool) error {
 			}
 		}
 	}
-	return nil
+	return unopened
 }
 
 // readLines reads its whole input.
