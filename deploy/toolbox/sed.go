@@ -88,7 +88,7 @@ func parseEdit(text string, extended bool) (e edit, err error) {
 		if !extended {
 			pattern = fromBasic(pattern)
 		}
-		return regexp.Compile(pattern)
+		return compileExtended(pattern)
 	}
 	m := sedCommand.FindStringSubmatch(text)
 	if m == nil {

@@ -193,10 +193,6 @@ func seq(args []string) error {
 	return nil
 }
 
-// fromBasic turns a basic regular expression, whose operators need a backslash, into an extended one.
-var fromBasic = strings.NewReplacer(`\\`, `\\`, `\(`, `(`, `\)`, `)`, `\|`, `|`, `\+`, `+`, `\?`, `?`, `\{`, `{`, `\}`, `}`,
-	`(`, `\(`, `)`, `\)`, `|`, `\|`, `+`, `\+`, `?`, `\?`, `{`, `\{`, `}`, `\}`).Replace
-
 func grep(args []string) error {
 	extended := pflag.BoolP("extended-regexp", "E", false, "the pattern is an extended regular expression")
 	fixed := pflag.BoolP("fixed-strings", "F", false, "the pattern is plain text")
@@ -212,12 +208,15 @@ func grep(args []string) error {
 	if *only && *word {
 		return errors.New(`-o with -w is not supported: put \b around the pattern`)
 	}
-	text := args[0]
-	if *fixed {
-		text = regexp.QuoteMeta(text)
-	} else if !*extended {
-		text = fromBasic(text)
+	alternatives := strings.Split(args[0], "\n")
+	for i, text := range alternatives {
+		if *fixed {
+			alternatives[i] = regexp.QuoteMeta(text)
+		} else if !*extended {
+			alternatives[i] = fromBasic(text)
+		}
 	}
+	text := strings.Join(alternatives, "|")
 	if *whole {
 		text = "^(?:" + text + ")$"
 	} else if *word {
@@ -226,11 +225,10 @@ func grep(args []string) error {
 	if *anyCase {
 		text = "(?i)" + text
 	}
-	pattern, err := regexp.Compile(text)
+	pattern, err := compileExtended(text)
 	if err != nil {
 		return err
 	}
-	pattern.Longest()
 	selected := 0
 	err = scanLines(args[1:], func(line string) bool {
 		if pattern.MatchString(line) != *invert && *most != 0 {
