@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -25,16 +26,20 @@ const (
 
 var started = time.Now()
 
+// secondsAsVariable matches assignments that no timer gets, such as SECONDS=0.5, SECONDS=5s and SECONDS*=2.
+var secondsAsVariable = regexp.MustCompile(`\bSECONDS(=["']?(\d*\.\d|\d+[a-z])| *[*/%]=)`)
+
 // splice replaces a part of a script.
 type splice struct {
 	from, to syntax.Pos
 	text     string
 }
 
-// adaptSeconds rewrites the uses of SECONDS. It returns a script with syntax errors unchanged.
+// adaptSeconds rewrites the uses of SECONDS. It returns a script with syntax errors unchanged, and also one that uses
+// SECONDS as an ordinary variable, as scripts for other shells may.
 func adaptSeconds(text string) string {
 	script, err := syntax.NewParser().Parse(strings.NewReader(text), "")
-	if err != nil {
+	if err != nil || secondsAsVariable.MatchString(text) {
 		return text
 	}
 	var all []splice
