@@ -88,11 +88,11 @@ func TestAJobForLaterThatWasCompactedFreesItsKey(t *testing.T) {
 
 func TestAReadWithoutMemorySkipsNoJob(t *testing.T) {
 	for _, rules := range []share.Rules{{}, {Ordered: true}} {
-		c := newCluster(t, 1, nil)
+		c := newCluster(t, 1, func(c *cluster) { c.cfg.MaxMessageBytes = 2 * jobReadBytes })
 		c.elect(0, false)
 		w := newJobWorker(c, rules)
 		large := record.NewBuilder()
-		large.Add(1_700_000_000_000, nil, make([]byte, 500_000))
+		large.Add(1_700_000_000_000, nil, make([]byte, jobReadBytes))
 		batch, err := large.Build()
 		if err != nil {
 			t.Fatal(err)
@@ -101,6 +101,11 @@ func TestAReadWithoutMemorySkipsNoJob(t *testing.T) {
 		c.flow()
 		w.Reserve = func(int) bool { return false }
 		w.takes()
+		if rules.Ordered { // The job is locked after the first read, and the second read is denied.
+			reads := 0
+			w.Reserve = func(int) bool { reads++; return reads == 1 }
+			w.takes()
+		}
 		w.Reserve = nil
 		w.takes(0)
 	}

@@ -181,6 +181,24 @@ func TestALargeFirstBatchWaitsWhileAnotherExceedsTheMemory(t *testing.T) {
 	poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
 }
 
+// Otherwise all waiting fetches would race for the memory again, and the same ones could lose every time.
+func TestALargeFirstBatchLosesItsTurnOnlyOnce(t *testing.T) {
+	const limit = 12 << 20
+	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
+	topic := f.topic("t", 1)
+	fillPart(t, f, topic, 0, 1, 4<<20)
+	held := f.nodes[1].b.fetchHeld
+	f.part("t", 0).beforeLarge = func() { held.Add(limit) }
+	c, req := f.nodes[1].dial(t), fetchReq(topic, 0, 0)
+	corr := c.send(12, req)
+	poll.Until(t, time.Minute, "it waits", func() bool { return held.Waiting() == 1 })
+	held.Release(limit)
+	defer held.Release(limit)
+	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[0] < 4<<20 {
+		t.Errorf("in its turn: %d", got)
+	}
+}
+
 // fetchHolding returns the answer to a fetch of maxBytes, which still holds its memory, and the size
 // of its records.
 func fetchHolding(t *testing.T, b *Broker, req *kmsg.FetchRequest, maxBytes int32) (resp request.HeldResponse, size int) {

@@ -27,6 +27,7 @@ type Limit struct {
 
 type claim struct {
 	n       int64
+	beyond  int64         // further bytes that are granted with n, even if they exceed the limit
 	granted chan struct{} // closed with mu held
 }
 
@@ -66,7 +67,7 @@ func (l *Limit) grantLocked() {
 		if l.used > 0 && l.used+c.n > l.limit {
 			return
 		}
-		l.used += c.n
+		l.used += c.n + c.beyond
 		l.queue.Remove(e)
 		close(c.granted)
 	}
@@ -75,7 +76,11 @@ func (l *Limit) grantLocked() {
 // Acquire takes n bytes. It waits for them until the timeout, the end of ctx or the closing of
 // stop, and returns false if it did not get them.
 func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, stop <-chan struct{}) bool {
-	c := &claim{n: n, granted: make(chan struct{})}
+	return l.acquire(ctx, n, 0, timeout, stop)
+}
+
+func (l *Limit) acquire(ctx context.Context, n, beyond int64, timeout time.Duration, stop <-chan struct{}) bool {
+	c := &claim{n: n, beyond: beyond, granted: make(chan struct{})}
 	l.mu.Lock()
 	e := l.queue.PushBack(c)
 	l.grantLocked()

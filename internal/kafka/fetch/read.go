@@ -189,13 +189,14 @@ func (op *fetchOp) idle(r *fetchRead) bool {
 // readExcept is like read, but keeps the previous result of each partition for which skip returns true. Skipped
 // partitions must have no records.
 func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
+	op.resetMemory()
 	op.readOnce(ctx, skip)
-	if !op.memory.Denied {
+	if !op.memory.Denied() {
 		return
 	}
 	// Another fetch has exceeded the memory limit first, so the next read waits for memory.
 	late := op.e.env.Clock.Now().Add(request.FetchMemoryTimeout)
-	for op.memory.Denied && op.bytes == 0 && !op.holdsRemote() {
+	for op.memory.Denied() && !op.starved && op.bytes == 0 && !op.holdsRemote() {
 		op.starved = op.e.env.Clock.Now().After(late)
 		op.readOnce(ctx, skip)
 	}
@@ -206,7 +207,7 @@ func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 	op.checkAgain(ctx)
 	op.bytes, op.buffers, op.more = 0, 0, false
 	// This memory is reserved during the read only. The records that were read are counted by hold.
-	op.memory = capacity.Read{Limit: op.e.cfg.Memory, Held: op.reserve(ctx), Usual: request.MinFetchBytes}
+	op.reserve(ctx)
 	defer op.memory.Release()
 	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
@@ -228,20 +229,26 @@ func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 	op.classifyRead()
 }
 
-// reserve waits for memory, sets maxBytes or starved, and returns the bytes to release. A fetch
+// resetMemory prepares op.memory for a read that has not been denied yet.
+func (op *fetchOp) resetMemory() {
+	op.memory = capacity.Read{Limit: op.e.cfg.Memory, Usual: request.MinFetchBytes}
+}
+
+// reserve waits for memory, adds it to op.memory, and sets maxBytes or starved. A fetch
 // that holds records of other nodes does not wait, because such fetches would wait for each other.
-func (op *fetchOp) reserve(ctx context.Context) int64 {
+func (op *fetchOp) reserve(ctx context.Context) {
 	held := op.e.cfg.Memory
 	switch {
 	case op.holdsRemote():
 		held.Add(request.MinFetchBytes)
-	case op.starved, op.spent, !held.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, op.e.env.Draining):
+		op.memory.Held += request.MinFetchBytes
+	case op.starved, op.spent, !op.memory.Acquire(ctx, request.FetchMemoryTimeout, op.e.env.Draining):
 		op.starved = true
-		return 0
+		return
 	}
 	extra := held.AcquireUpTo(min(int64(op.wanted), op.partsBytes()) - request.MinFetchBytes)
 	op.maxBytes = min(op.wanted, request.MinFetchBytes+int(extra))
-	return request.MinFetchBytes + extra
+	op.memory.Held += extra
 }
 
 // partsBytes returns how much the client wants at most from all partitions together.

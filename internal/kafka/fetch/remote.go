@@ -128,7 +128,9 @@ func (rf *remoteFetch) add(node int32, i int) {
 func (rf *remoteFetch) askAll(ctx context.Context) {
 	// The free memory decides how much is asked for. It does not stay reserved: a node that hangs
 	// would stop all fetches, and two nodes could wait for each other's memory.
-	rf.op.e.cfg.Memory.Release(rf.op.reserve(ctx))
+	rf.op.resetMemory()
+	rf.op.reserve(ctx)
+	rf.op.memory.Release()
 	if node, first := rf.collect(ctx, rf.nodes); first < rf.firstHeld() {
 		rf.collect(ctx, []int32{node}) // The late nodes had no records before those of this node.
 	}

@@ -139,10 +139,11 @@ func (t *shareTake) takeAny(ctx context.Context) bool {
 func (t *shareTake) takeFrom(ctx context.Context, parts []*sharePart) bool {
 	memory, clk := t.e.cfg.Memory, t.e.env.Clock
 	late := clk.Now().Add(request.FetchMemoryTimeout)
-	for memory.Acquire(ctx, request.MinFetchBytes, request.FetchMemoryTimeout, t.e.env.Draining) {
-		reserved := request.MinFetchBytes + memory.AcquireUpTo(int64(t.maxBytes)-request.MinFetchBytes)
-		read := capacity.Read{Limit: memory, Held: reserved, Usual: request.MinFetchBytes}
-		most, local := min(t.maxBytes, int(reserved)), parts[0].node < 0
+	read := capacity.Read{Limit: memory, Usual: request.MinFetchBytes}
+	for read.Acquire(ctx, request.FetchMemoryTimeout, t.e.env.Draining) {
+		extra := memory.AcquireUpTo(int64(t.maxBytes) - request.MinFetchBytes)
+		read.Held += extra
+		most, local := min(t.maxBytes, request.MinFetchBytes+int(extra)), parts[0].node < 0
 		var got []localDelivery
 		if local {
 			got = t.lockHere(parts, most, &read)
@@ -153,7 +154,7 @@ func (t *shareTake) takeFrom(ctx context.Context, parts []*sharePart) bool {
 		} else {
 			t.takeRemote(ctx, parts, min(most, request.MinFetchBytes))
 		}
-		if len(got) > 0 || !read.Denied {
+		if len(got) > 0 || !read.Denied() {
 			return true
 		}
 		if clk.Now().After(late) {
