@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -138,6 +139,35 @@ func TestLargeJobsTakeTurnsWithoutLosingAnAttempt(t *testing.T) {
 			group := []string{"plain", "scheduled"}[i%2]
 			if a := s.ask("POST /groups/"+group+"/take?topic=t&wait=30s", ""); len(a.Jobs) != 1 || a.Jobs[0].Attempt != 1 {
 				t.Errorf("%s: %d %.200s", group, a.status, a.text)
+			}
+		})
+	}
+	all.Wait()
+}
+
+func TestLongPollsOfStalledWorkersLeaveFetchMemoryToReaders(t *testing.T) {
+	long.Test(t)
+	s := start(t, 1, leastMemory, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
+	s.oneJob()
+	s.create("large", 1, "max.message.bytes=10000000")
+	s.gets("POST /groups/g/take?topic=large")
+	var workers []net.Conn
+	for range 3 {
+		conn := s.raw("POST /groups/g/take?topic=large&wait=30s", "Connection: close\r\n\r\n")
+		defer conn.Close()
+		s.must(conn.SetReadDeadline(time.Now().Add(bound)))
+		workers = append(workers, conn)
+	}
+	for range 3 {
+		s.want("POST /topics/large/records", strings.Repeat("x", 9<<20), 200)
+	}
+	s.gets("GET /topics/t/records?wait=1s") // No metric shows that the takes wait for memory.
+	s.gets("GET /topics/t/records?from=start", "job")
+	var all sync.WaitGroup
+	for _, conn := range workers {
+		all.Go(func() {
+			if got, err := io.ReadAll(conn); len(got) < 9<<20 || !strings.Contains(string(got), `"attempt":1,`) {
+				t.Errorf("a worker that reads on: %.400s, %v", got, err)
 			}
 		})
 	}

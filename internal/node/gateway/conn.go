@@ -109,8 +109,9 @@ type uncovered struct {
 // Unwrap returns the refusal.
 func (u *uncovered) Unwrap() error { return u.error }
 
-// askFetch is ask for a Fetch request. The memory for decoding may be taken for as long as the schema registry hangs.
-// So a request waits for it without the broker's response, whose memory all consumers share, and then asks again.
+// askFetch is ask for a Fetch request. The memory for decoding may be taken for as long as the schema registry hangs,
+// and that for jobs as long as a worker stalls. So a request waits for it without the broker's response, whose memory
+// all consumers share, and then asks again.
 func (x *exchange) askFetch(req *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
 	for {
 		resp, err := ask[*kmsg.FetchResponse](x.ctx, x, req)
@@ -144,9 +145,11 @@ func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) 
 		size += parts[i].Len()
 	}
 	switch key := kmsg.Key(resp.Key()); {
-	case key == kmsg.Fetch && x.decodes && !x.work.tryCover(x.work.used+size):
+	case key == kmsg.Fetch && (x.decodes || x.route.name == "take") && !x.work.tryCover(x.work.used+size):
 		err = &uncovered{errBudgetExhausted, size}
-	case key == kmsg.Fetch, key == kmsg.ShareFetch:
+	case key == kmsg.ShareFetch:
+		return x.decodeJobs(parts, size, resp.(*kmsg.ShareFetchResponse))
+	case key == kmsg.Fetch:
 		err = x.work.add(x.ctx, size)
 	case key == kmsg.Metadata:
 		const growth = 16 // from the wire format to structs and JSON
@@ -155,6 +158,11 @@ func (x *exchange) decode(parts []payload.Part, resp kmsg.Response) (err error) 
 	if err != nil {
 		return err
 	}
+	return parseResponse(parts, size, resp)
+}
+
+// parseResponse parses a copy of a response of size bytes.
+func parseResponse(parts []payload.Part, size int, resp kmsg.Response) (err error) {
 	frame := make([]byte, 0, size)
 	for i := range parts {
 		if frame, err = parts[i].AppendTo(frame); err != nil {

@@ -92,8 +92,8 @@ func (t *taking) fetch(until time.Time) error {
 		return err
 	}
 	// An acquired job loses a delivery attempt if there is no memory to return it. So the request waits for memory
-	// first, but holds none while it waits for jobs. It also queues behind its client's other requests, because each one
-	// that waits with acquired jobs holds fetch memory of the broker, which all consumers share.
+	// first, but holds none while it waits for jobs. It also queues behind its client's other requests, so that a client
+	// whose jobs wait for memory locks no more of them.
 	if err := x.work.ensure(x.ctx, max(pageBytes, x.work.pool.largestClaim(x.work.client))); err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (t *taking) collect(by holder, got *kmsg.ShareFetchResponseTopicPartition) 
 			attempts[offset] = a.DeliveryCount
 		}
 	}
-	err := eachBatch(got.Records, func(h record.Header, batch []byte) error {
+	err := t.eachLockedBatch(by, got, func(h record.Header, batch []byte) error {
 		return t.x.eachRecord(h, batch, got.AcquiredRecords[0].FirstOffset, func(offset int64, r record.Record) error {
 			if len(attempts) == 0 {
 				return errFull
