@@ -49,6 +49,13 @@ func TestTextIsStoredAsItWasMeant(t *testing.T) {
 		{lines, "", "a\rb\nc", 200, "a\rb|c"},
 		{lines, "", "\xfc\r\xfc", 200, "\xfc\r\xfc"},
 		{lines, "", "a\x00b\x00\n\x00", 400, ""},
+		{lines, "text/plain", "c\x00\n\x00d\x00\n\x00", 400, ""},
+		{lines, "", "\x00\n\x00c", 400, ""},
+		{lines, "", "\x34\x04\x30\x04\n\x00", 400, ""}, // These three are "да".
+		{lines, "", "\x34\x04\x30\x04", 400, ""},
+		{lines, "", "\x04\x34\x04\x30", 400, ""},
+		{lines, "", "\x2d\x4e\n\x00", 400, ""},
+		{lines, "", "a\tb\nc\x01d\n", 200, "a\tb|c\x01d"},
 		{lines, "", "\xff\xfea\x00b", 400, ""},
 		{lines, "", "\xff\xfe\x00\x00a\x00\x00\x00", 415, ""},
 		{lines, plain + "shift_jis", "a\n\x81", 400, ""},

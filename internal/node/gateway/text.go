@@ -34,7 +34,6 @@ var utf8Mark = []byte("\ufeff")
 
 // charsetOf returns the encoding with which a text must be read, or "" if its bytes stay as they are.
 func charsetOf(body []byte, declared string) (string, error) {
-	firstLine, _, _ := bytes.Cut(body, []byte("\n"))
 	likeUTF8 := slices.Contains([]string{"", "utf-8", "utf8", "us-ascii", "ascii"}, declared)
 	switch {
 	case declared == "binary", bytes.HasPrefix(body, utf8Mark):
@@ -45,13 +44,27 @@ func charsetOf(body []byte, declared string) (string, error) {
 		return charset.UTF8, nil // This reader follows the mark, and rejects incomplete characters.
 	case !likeUTF8 && declared != "utf-16" && charset.Known(declared):
 		return declared, nil
-	case declared == "utf-16", charset.LooksLikeUTF16(firstLine): // Senders disagree on the default byte order.
-		return "", malformed("the body looks like UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
+	case declared == "utf-16", mayBeUTF16(body): // Senders disagree on the default byte order.
+		return "", malformed("the body looks like binary data, or UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
 			"Content-Type, or charset=binary to keep its bytes")
 	case !likeUTF8 && !utf8.Valid(body):
 		return "", Refuse(http.StatusUnsupportedMediaType, "the charset %.40q is unknown: send UTF-8", declared)
 	}
 	return "", nil
+}
+
+// mayBeUTF16 reports whether a body has a NUL, as every ASCII character and line end has in UTF-16. It also recognizes
+// a single word of an alphabet such as Greek, Cyrillic or Arabic, in which every second byte is a control character.
+func mayBeUTF16(body []byte) bool {
+	controlsFrom := func(first int) bool {
+		for i := first; i < len(body); i += 2 {
+			if c := body[i]; c >= ' ' || c == '\t' || c == '\n' || c == '\r' {
+				return false
+			}
+		}
+		return true
+	}
+	return bytes.IndexByte(body, 0) >= 0 || len(body) > 0 && len(body)%2 == 0 && (controlsFrom(0) || controlsFrom(1))
 }
 
 // lineEnd returns the separator of a body's lines. A carriage return alone ends lines only in a text without newlines.
