@@ -94,7 +94,7 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 			rebound.with("User-Agent", "Mozilla/5.0").want(c.line, "", 421)
 			continue
 		}
-		s.with("Origin", "http://foreign.example").want(c.line, c.body, 403, "cross-origin")
+		s.with("Origin", "http://foreign.example").want(c.line, c.body, 403, "cross-origin", "--http-cors-origins")
 		s.with("Sec-Fetch-Site", "same-site").want(c.line, c.body, 403, "cross-origin")
 		rebound.with("Origin", "http://foreign.example").want(c.line, c.body, 421)
 	}

@@ -122,3 +122,24 @@ func TestAnOpenGatewayDoesNotOpenTheRegistry(t *testing.T) {
 	s.want("POST /topics/t/records?subject=t-value", "1", 403, "requires authentication")
 	s.want("POST /groups/g/take?topic=t&decode=true", "", 403, "requires authentication")
 }
+
+func TestAValidatedTopicSaysHowToNameASchema(t *testing.T) {
+	s := start(t, 1, withRegistry)
+	s.create("t", 1, "confluent.value.schema.validation=true", "confluent.key.schema.validation=true")
+	s.want("POST /topics/t/records", "1", 422, " subject=t-value")
+	s.want("POST /topics/t/records?key=k", "1", 422, "key_subject=t-key")
+	s.format("json").want("POST /topics/t", `{"records":[{"value":1}]}`, 422, "value_schema")
+}
+
+func TestARejectedWriteRegistersNoSchemaSilently(t *testing.T) {
+	s := start(t, 1, withRegistry)
+	s.create("t", 1, "cleanup.policy=compact")
+	const key, value = `"key_schema":"\"int\"",`, `"value_schema":"\"long\"",`
+	for _, schemas := range []string{key, key + value} {
+		s.format("avro").want("POST /topics/t", "{"+schemas+`"records":[{"key":1,"value":1},{"key":1,"value":"x"}]}`, 422)
+		s.want("POST /topics/t/records?subject=t-key", "1", 404)
+		s.want("POST /topics/t/records?subject=t-value", "1", 404)
+	}
+	s.format("avro").want("POST /topics/t", "{"+value+`"records":[{"value":1}]}`, 422, "needs keys", "registered under t-value")
+	s.format("avro").want("POST /topics/t", "{"+key+`"value_schema":"\"string\"","records":[{}]}`, 422, "incompatible", "registered under t-key")
+}

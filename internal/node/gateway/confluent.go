@@ -41,23 +41,18 @@ func serveProduce(x *exchange) error {
 	if form.text && !utf8.Valid(body) { // Package json would replace the bytes.
 		return malformed("the body is not UTF-8: %s", nameTheCharset)
 	}
-	in := input{x: x}
-	var key, value givenSchema
+	in := input{x: x, confluent: true}
+	key, value := givenSchema{part: keyPart}, givenSchema{part: valuePart}
 	fields := map[json.Token]any{"key_schema": &key.text, "key_schema_id": &key.id, "value_schema": &value.text, "value_schema_id": &value.id}
 	if err := in.readConfluent(body, form, index, fields); err != nil {
 		return err
 	}
-	var ids struct {
-		Key   *int32 `json:"key_schema_id"`
-		Value *int32 `json:"value_schema_id"`
+	if err := in.encodeByGiven(form.schema, &key, &value); err != nil {
+		return in.noteRegistered(err)
 	}
-	if ids.Key, err = in.encodeByGiven(keyPart, form.schema, key); err != nil {
-		return err
-	}
-	if ids.Value, err = in.encodeByGiven(valuePart, form.schema, value); err != nil {
-		return err
-	}
+	ids := map[string]*int32{"key_schema_id": key.id, "value_schema_id": value.id}
 	outcomes, err := x.write(&in)
+	err = in.noteRegistered(err)
 	if outcomes == nil {
 		return err
 	}

@@ -1,8 +1,11 @@
 package gateway
 
 import (
+	"encoding/binary"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/chronik-go/chronik/internal/schema"
@@ -38,24 +41,50 @@ func (in *input) encodeBySubject(p part, subjectParam, messageParam string) erro
 
 // givenSchema is how a request of Confluent's API names the schema of a part. The id takes precedence.
 type givenSchema struct {
-	id   *int32
-	text string
+	part  part
+	id    *int32
+	text  string
+	isNew bool // the subject does not have the text yet
 }
 
-// encodeByGiven serializes a part of all records as Confluent's REST Proxy does. It returns the schema's id, or nil if
-// the part has no schema.
-func (in *input) encodeByGiven(p part, of schema.Type, given givenSchema) (*int32, error) {
+// request returns the registry request that posts the text to a path.
+func (g *givenSchema) request(path string, of schema.Type) registry.Request {
+	return registry.Request{Method: "POST", Path: path, Body: marshal(map[string]any{"schemaType": of, "schema": g.text})}
+}
+
+// encodeByGiven serializes all records as Confluent's REST Proxy does, and sets the ids of the schemas. It registers new
+// schemas only if all keys and values match.
+func (in *input) encodeByGiven(of schema.Type, schemas ...*givenSchema) (err error) {
 	if of == "" || len(in.records) == 0 {
-		return nil, nil
+		return nil
 	}
-	if given == (givenSchema{}) {
+	for _, given := range schemas {
+		if given.id, err = in.encodePart(of, given); err != nil {
+			return err
+		}
+	}
+	for _, given := range schemas {
+		if !given.isNew {
+			continue
+		}
+		if err := in.register(of, given); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// encodePart serializes a part of all records. It returns the schema's id, or nil if the part has no schema.
+func (in *input) encodePart(of schema.Type, given *givenSchema) (*int32, error) {
+	p := given.part
+	if given.id == nil && given.text == "" {
 		if slices.ContainsFunc(in.records, func(r *notation.Message) bool { return *p.of(r) != nil }) {
 			code := map[part]int{keyPart: codeNoKeySchema, valuePart: codeNoValueSchema}[p]
 			return nil, Refuse(code, "the records have %ss, so the body needs %[1]s_schema or %[1]s_schema_id", p)
 		}
 		return nil, nil
 	}
-	v, err := in.x.resolve(p, of, given)
+	v, err := in.x.resolve(of, given)
 	if err != nil {
 		return nil, err
 	}
@@ -69,29 +98,65 @@ func (in *input) encodeByGiven(p part, of schema.Type, given givenSchema) (*int3
 	return new(v.ID), in.encode(p, v.ID, parsed.EncodeStandard)
 }
 
-// resolve returns the registry's version of a given schema. It registers a text that the subject does not have yet.
-func (x *exchange) resolve(p part, of schema.Type, given givenSchema) (*catalog.Version, error) {
+// resolve returns the registry's version of a given schema. For a new text it sets isNew, and the id is 0.
+func (x *exchange) resolve(of schema.Type, given *givenSchema) (*catalog.Version, error) {
 	name := x.r.PathValue("topic")
-	subject := p.subject(name)
+	subject := given.part.subject(name)
 	if given.id != nil {
 		return x.versionByID(*given.id, subject)
 	}
 	if err := schema.Check(of, given.text, nil); err != nil {
-		return nil, Refuse(codeBadSchema, "%s_schema: %v", p, err)
+		return nil, Refuse(codeBadSchema, "%s_schema: %v", given.part, err)
 	}
 	if _, err := x.topic(name, true); err != nil { // A misspelt topic must not leave a subject behind.
 		return nil, err
 	}
-	req := registry.Request{Method: "POST", Path: subjectPath(subject), Body: marshal(map[string]any{"schemaType": of, "schema": given.text})}
-	v, err := x.askRegistry(req)
+	v, err := x.askRegistry(given.request(subjectPath(subject), of))
 	if statusOf(err) != http.StatusNotFound {
 		return v, err
 	}
-	req.Path += "/versions"
-	if v, err = x.askRegistry(req); err != nil {
-		return nil, err
+	given.isNew = true
+	return &catalog.Version{SchemaType: of, Text: given.text}, nil
+}
+
+// register registers a new schema, and puts its id into the records that were serialized with it.
+func (in *input) register(of schema.Type, given *givenSchema) error {
+	subject := given.part.subject(in.x.r.PathValue("topic"))
+	v, err := in.x.askRegistry(given.request(subjectPath(subject)+"/versions", of))
+	if err != nil {
+		return err
 	}
-	return x.versionByID(v.ID, subject)
+	in.registered = append(in.registered, subject)
+	given.id = new(v.ID)
+	for _, r := range in.records {
+		if framed := *given.part.of(r); framed != nil {
+			binary.BigEndian.PutUint32(framed[1:], uint32(v.ID)) // The id follows the magic byte.
+		}
+	}
+	return nil
+}
+
+// noteRegistered adds to the error of a write which subjects it has changed. It returns nil for nil.
+func (in *input) noteRegistered(err error) error {
+	if err == nil || len(in.registered) == 0 {
+		return err
+	}
+	return Refuse(refusalOf(err).Code, "%v (but a new schema was registered under %s)", err, strings.Join(in.registered, " and "))
+}
+
+// advise replaces the broker's advice for a record without a schema id, which is meant for Kafka clients.
+func (in *input) advise(fault string) string {
+	for p, param := range map[part]string{keyPart: "key_subject", valuePart: "subject"} {
+		problem := "the " + string(p) + " has no schema id"
+		if !strings.HasPrefix(fault, problem) {
+			continue
+		}
+		if in.confluent {
+			return fmt.Sprintf("%s: use the format avro, protobuf or jsonschema, and give %s_schema or %[2]s_schema_id", problem, p)
+		}
+		return fmt.Sprintf("%s: send it as JSON, and add a parameter such as %s=%s", problem, param, p.subject(in.x.r.PathValue("topic")))
+	}
+	return fault
 }
 
 // encode replaces the JSON in a part of all records by its serialized form. Null stays null.
@@ -109,7 +174,7 @@ func (in *input) encode(p part, id int32, serialize func(id uint32, json []byte)
 			return err
 		}
 		if invalid != nil {
-			return Refuse(codeMismatch, "nothing was written: record %d: the %s does not match the schema %d: %.1000v", i+1, p, id, invalid)
+			return Refuse(codeMismatch, "nothing was written: record %d: the %s does not match %s: %.1000v", i+1, p, schemaName(id), invalid)
 		}
 		*p.of(r) = encoded
 		in.size += len(encoded) - len(text)

@@ -36,6 +36,9 @@ type input struct {
 	x       *exchange
 	records []*notation.Message
 	size    int // the records' approximate memory use, in bytes
+
+	confluent  bool     // the request uses Confluent's API
+	registered []string // the subjects to which the request has added a schema
 }
 
 func (in *input) add(r *notation.Message) error {

@@ -109,7 +109,15 @@ func (x *exchange) parseSchema(v *catalog.Version) (*schema.Schema, error) {
 }
 
 func unusableSchema(v *catalog.Version, why error) error {
-	return Refuse(codeBadSchema, "the schema %d can't be used: %.1000v", v.ID, why)
+	return Refuse(codeBadSchema, "%s can't be used: %.1000v", schemaName(v.ID), why)
+}
+
+// schemaName names a schema in a message. The id is 0 if the schema is not registered yet.
+func schemaName(id int32) string {
+	if id == 0 {
+		return "the schema"
+	}
+	return fmt.Sprint("the schema ", id)
 }
 
 // schemaKey returns a hash of everything that a parsed schema depends on.

@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/partitioner"
-	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // writeTimeout bounds the time in which the batches of a request are sent and committed.
@@ -61,7 +60,7 @@ func (x *exchange) write(in *input) ([]outcome, error) {
 	for i, r := range in.records {
 		w.outcomes[i] = outcome{Partition: r.Partition, refusal: notSent}
 	}
-	rounds, err := w.prepare(in.records)
+	rounds, err := w.prepare(in)
 	if err != nil {
 		return nil, err
 	}
@@ -89,16 +88,16 @@ func (w *writing) ledPartition() int32 {
 
 // prepare builds the batches, and fails the records that the topic would refuse. Otherwise a client that repeats a
 // request with one bad record would write its records for the other partitions again and again.
-func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
+func (w *writing) prepare(in *input) ([][]*batch, error) {
 	rules := w.x.g.cfg.Topics
 	limit := rules.MaxBatchBytes(w.topic.Topic)
-	rounds := split(records, limit)
+	rounds := split(in.records, limit)
 	for _, b := range slices.Concat(rounds...) {
 		w.batchMemory += 2 * b.size
 		if err := w.x.work.add(w.x.ctx, 2*b.size); err != nil {
 			return nil, err
 		}
-		if err := b.build(records); err != nil {
+		if err := b.build(in.records); err != nil {
 			return nil, err
 		}
 		if !w.topic.writable {
@@ -113,7 +112,7 @@ func (w *writing) prepare(records []*notation.Message) ([][]*batch, error) {
 			return nil, Refuse(http.StatusServiceUnavailable, "the topic has schema validation enabled, but the schema registry is unavailable: %v", err)
 		}
 		for _, f := range faults {
-			w.fail(b.members[f.Index:f.Index+1], Refuse(http.StatusUnprocessableEntity, "%s", f.Message))
+			w.fail(b.members[f.Index:f.Index+1], Refuse(http.StatusUnprocessableEntity, "%s", in.advise(f.Message)))
 		}
 	}
 	return rounds, nil

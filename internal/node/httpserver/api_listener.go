@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/netlimit"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // maxLogins is how many checked passwords are remembered.
@@ -85,7 +86,11 @@ func (v *Visitor) principal() auth.Principal {
 // admit authenticates a request. It returns the sender, and the ACLs in force.
 func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 	if d.origins.Check(r) != nil && !d.trustsOrigin(r) {
-		return nil, nil, &refusal{http.StatusForbidden, "cross-origin requests may not change anything through " + d.title}
+		why := "cross-origin requests may not change anything through " + d.title
+		if d.port == config.HTTPPort {
+			why += ": to allow a web page, add its origin to --http-cors-origins"
+		}
+		return nil, nil, &refusal{http.StatusForbidden, why}
 	}
 	policy, err := d.Policy(r.Context(), r.Header.Get("Authorization") != "")
 	if err != nil {
