@@ -74,6 +74,19 @@ func TestApplyWarnsOfAMissingDeadLetterTopic(t *testing.T) {
 	warns(group, false)
 }
 
+func TestApplyKnowsThatADeadLetterTopicStaysEnabled(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "dlq.g", "--config", config.DeadLetterEnable+"=true")
+	const file = "groups: [{name: g, configs: {" + config.DeadLetterTopic + ": dlq.g}}]\ntopics: [{name: dlq.g}]"
+	for _, prune := range []bool{false, true} {
+		_, _, errs := chronik(t, file, "apply", "-f", "-", fmt.Sprint("--prune=", prune))
+		if strings.Contains(errs, "need "+config.DeadLetterEnable) != prune {
+			t.Errorf("with --prune=%v:\n%s", prune, errs)
+		}
+	}
+}
+
 func TestEachTopicOfABatchHasItsOwnError(t *testing.T) {
 	asDeployer(t)
 	const file = "topics:\n- {name: other}\n- {name: ci-a, replicas: 2}\n- {name: ci-b}"

@@ -52,6 +52,30 @@ func TestUntilEmptyDoesNotSkipTheBacklogOfANewGroup(t *testing.T) {
 	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume jobs --share new --until-empty --exec cat")
 }
 
+func TestUntilEmptyDoesNotSkipTheBacklogOfANewTopic(t *testing.T) {
+	startQueue(t, "job\n")
+	printsWords(t, 0, "", "", "group seek old --share --topic jobs --to start --execute")
+	printsWords(t, 0, "job done", "", "consume jobs --share old --until-empty --exec", "cat; echo done")
+	printsWords(t, 0, "", "", "topic create more -p 1")
+	printsWords(t, 0, "", "job\n", "produce more")
+	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume more --share old --until-empty --exec cat")
+}
+
+func TestAWorkerSaysThatItsDeadLettersCannotBeWritten(t *testing.T) {
+	startQueue(t, "one\ntwo\n")
+	printsWords(t, 0, "", "", "config alter group:w --set "+config.DeadLetterTopic+"=dlq.none")
+	reject := func(blocked bool) {
+		t.Helper()
+		_, _, errs := chronik(t, "", strings.Fields(workOnJobs+"-n 1 --reject-code 1 --exec false")...)
+		if !strings.Contains(errs, "is queued for dlq.none") || strings.Contains(errs, `can't be written: topic "dlq.none" must exist`) != blocked {
+			t.Errorf("blocked is %v, and the worker says: %s", blocked, errs)
+		}
+	}
+	reject(true)
+	printsWords(t, 0, "", "", "topic create dlq.none -p 1 --config "+config.DeadLetterEnable+"=true")
+	reject(false)
+}
+
 func TestIdleMembersDoNotShortenTheBackoff(t *testing.T) {
 	long.Test(t)
 	startQueue(t, "job\n")
