@@ -61,7 +61,7 @@ func (f jobFailure) consequence() string {
 	case f.policy.DeadLetterTopic == "":
 		return cause + ", and is dropped, because the group has no dead-letter topic"
 	}
-	return cause + ", and goes to " + f.policy.DeadLetterTopic
+	return cause + ", and is queued for " + f.policy.DeadLetterTopic
 }
 
 // policyAge is how long a retry policy is cached, and how long a request for it may take.

@@ -198,7 +198,7 @@ func (w *worker) awaitEmpty(ctx context.Context) {
 	}
 }
 
-// reportStatus prints what is new about the group's dropped jobs and stalls, whichever worker has caused them.
+// reportStatus prints what is new about the group's dropped jobs, stalls and blocked dead letters, whichever worker has caused them.
 func (w *worker) reportStatus(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -206,7 +206,8 @@ func (w *worker) reportStatus(ctx context.Context) {
 	if err != nil {
 		return // The members report a cluster that fails.
 	}
-	statuses := queue.Statuses(w.c.share.group)
+	blocked, _ := w.s.BlockedDeadLetters(ctx, w.c.share.group, w.c.topics) // Kafka and older nodes do not report them.
+	statuses := append(queue.Statuses(w.c.share.group), blocked...)
 	for _, status := range statuses {
 		if !slices.Contains(w.statuses, status) {
 			fmt.Fprintln(w.s.errs, "note:", status)

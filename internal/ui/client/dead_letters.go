@@ -38,11 +38,24 @@ func (s *Cluster) addDeadLetterStatuses(ctx context.Context, groups []GroupDetai
 	}
 	for i := range groups {
 		g := &groups[i]
-		refused := status.Refused[g.Group]
-		for _, topic := range slices.Sorted(maps.Keys(refused)) {
-			g.Statuses = append(g.Statuses, fmt.Sprintf("the dead letters of %s can't be written: %s", topic, refused[topic]))
-		}
+		g.Statuses = append(g.Statuses, refusalStatuses(status.Refused[g.Group])...)
 	}
+}
+
+// BlockedDeadLetters returns a line for each of the topics whose dead letters a share group can't write.
+func (s *Cluster) BlockedDeadLetters(ctx context.Context, group string, topics []string) ([]string, error) {
+	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: map[string][]string{group: topics}})
+	if err != nil {
+		return nil, err
+	}
+	return refusalStatuses(status.Refused[group]), nil
+}
+
+func refusalStatuses(refused map[string]string) (statuses []string) {
+	for _, topic := range slices.Sorted(maps.Keys(refused)) {
+		statuses = append(statuses, fmt.Sprintf("the dead letters of %s can't be written: %s", topic, refused[topic]))
+	}
+	return statuses
 }
 
 // deadLetters reports the groups whose dead-letter writes are not subject to ACLs.
