@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -108,20 +109,25 @@ func (r *reader) checkQueue(ctx context.Context) error {
 	if len(found) > 0 && found[0].Type != client.ShareGroup {
 		return fmt.Errorf("%s is a group of another type: choose another name, use --group, or remove it with chronik group delete", r.c.share.group)
 	}
-	if r.c.share.worker.untilEmpty && errors.Is(err, kerr.GroupIDNotFound) {
-		return r.checkStart(ctx)
+	if !r.c.share.worker.untilEmpty || err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil
+	}
+	for _, topic := range r.c.topics {
+		if len(found) == 0 || !slices.ContainsFunc(found[0].Partitions, func(p client.PartitionLag) bool { return p.Topic == topic }) {
+			return r.checkStart(ctx, topic)
+		}
 	}
 	return nil
 }
 
-// checkStart refuses to create a group that starts at the end of its topics, which --until-empty would report as success.
-func (r *reader) checkStart(ctx context.Context) error {
+// checkStart refuses to start the group at the end of a topic that is new to it, which --until-empty would report as success.
+func (r *reader) checkStart(ctx context.Context, topic string) error {
 	start, err := r.s.GroupConfig(ctx, r.c.share.group, config.ShareOffsetReset)
 	if err != nil || !strings.EqualFold(cmp.Or(start, "latest"), "latest") {
 		return nil // This includes a user who may not read the config.
 	}
-	return fmt.Errorf("the group is new and would skip all existing jobs, so --until-empty would do nothing: first run "+
-		"chronik config alter %s --set %s=earliest", client.Quoted("group:"+r.c.share.group), config.ShareOffsetReset)
+	return fmt.Errorf("the group has never read %s, so --until-empty would skip all its existing jobs: first run "+
+		"chronik config alter %s --set %s=earliest", topic, client.Quoted("group:"+r.c.share.group), config.ShareOffsetReset)
 }
 
 // noteAbsence prints a note if the group still does not exist after --timeout. The client keeps trying to join.
