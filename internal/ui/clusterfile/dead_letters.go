@@ -62,7 +62,7 @@ func (d *differ) checkDeadLetterTopic(g configured, name string) {
 			fmt.Sprintf("its dead-letter topic %s does not exist: add it to topics, with %s: true", name, config.DeadLetterEnable))
 	}
 	for _, t := range d.file.topics {
-		if t.name == name && !isTrue(t.configs[config.DeadLetterEnable]) {
+		if t.name == name && !isTrue(d.after(d.state.topics[name].configs, t.configured)[config.DeadLetterEnable]) {
 			d.warn(fmt.Sprintf("%s: topic %s", t.at, name),
 				fmt.Sprintf("it is the dead-letter topic of group %s, so its configs need %s: true", g.name, config.DeadLetterEnable))
 		}
