@@ -206,6 +206,9 @@ func TestUntilEmptyWaitsForPartitionsThatWereAdded(t *testing.T) {
 	long.Test(t)
 	startQueue(t, "first\n", func(c *config.Node) { delete(c.Kafka, "group.share.heartbeat.interval.ms") })
 	finish := holdingJob(t, "--until-empty")
+	// Any request for the group makes it notice added partitions, so nothing can be polled here. The worker's first
+	// renewal describes the group, and must be over before the topic grows.
+	time.Sleep(10 * firstRenewal)
 	printsWords(t, 0, "", "", "topic grow jobs -p 7")
 	printsWords(t, 0, "", "second\n", "produce jobs -p 6")
 	if out := finish(); !strings.Contains(out, "second") {
