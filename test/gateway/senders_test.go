@@ -55,6 +55,7 @@ func TestTextIsStoredAsItWasMeant(t *testing.T) {
 		{lines, "", "\x34\x04\x30\x04", 400, ""},
 		{lines, "", "\x04\x34\x04\x30", 400, ""},
 		{lines, "", "\x2d\x4e\n\x00", 400, ""},
+		{lines, "", "ab\x00c\n\x00\x00de\n", 200, "ab\x00c|\x00\x00de"},
 		{lines, "", "a\tb\nc\x01d\n", 200, "a\tb|c\x01d"},
 		{lines, "", "\xff\xfea\x00b", 400, ""},
 		{lines, "", "\xff\xfe\x00\x00a\x00\x00\x00", 415, ""},

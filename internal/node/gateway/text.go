@@ -45,7 +45,7 @@ func charsetOf(body []byte, declared string) (string, error) {
 	case !likeUTF8 && declared != "utf-16" && charset.Known(declared):
 		return declared, nil
 	case declared == "utf-16", mayBeUTF16(body): // Senders disagree on the default byte order.
-		return "", malformed("the body looks like binary data, or UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
+		return "", malformed("the body looks like UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
 			"Content-Type, or charset=binary to keep its bytes")
 	case !likeUTF8 && !utf8.Valid(body):
 		return "", Refuse(http.StatusUnsupportedMediaType, "the charset %.40q is unknown: send UTF-8", declared)
@@ -53,9 +53,16 @@ func charsetOf(body []byte, declared string) (string, error) {
 	return "", nil
 }
 
-// mayBeUTF16 reports whether a body has a NUL, as every ASCII character and line end has in UTF-16. It also recognizes
-// a single word of an alphabet such as Greek, Cyrillic or Arabic, in which every second byte is a control character.
+// mayBeUTF16 recognizes UTF-16 by a first line of ASCII characters, or by its line ends. It also recognizes a single word
+// of an alphabet such as Greek, Cyrillic or Arabic, in which every second byte is a control character. A stray NUL is
+// not enough, because log files have them.
 func mayBeUTF16(body []byte) bool {
+	if firstLine, _, _ := bytes.Cut(body, []byte("\n")); charset.LooksLikeUTF16(firstLine) {
+		return true
+	}
+	if len(body) == 0 || len(body)%2 == 1 {
+		return false
+	}
 	controlsFrom := func(first int) bool {
 		for i := first; i < len(body); i += 2 {
 			if c := body[i]; c >= ' ' || c == '\t' || c == '\n' || c == '\r' {
@@ -64,7 +71,21 @@ func mayBeUTF16(body []byte) bool {
 		}
 		return true
 	}
-	return bytes.IndexByte(body, 0) >= 0 || len(body) > 0 && len(body)%2 == 0 && (controlsFrom(0) || controlsFrom(1))
+	return hasWideLineEnds(body) || controlsFrom(0) || controlsFrom(1)
+}
+
+// hasWideLineEnds reports whether most LF bytes in a body of even length share their code unit with a NUL.
+func hasWideLineEnds(body []byte) bool {
+	if bytes.IndexByte(body, 0) < 0 {
+		return false
+	}
+	wide := 0
+	for unit := range slices.Chunk(body, 2) {
+		if string(unit) == "\n\x00" || string(unit) == "\x00\n" {
+			wide++
+		}
+	}
+	return 2*wide > bytes.Count(body, []byte("\n"))
 }
 
 // lineEnd returns the separator of a body's lines. A carriage return alone ends lines only in a text without newlines.
