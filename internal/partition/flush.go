@@ -209,7 +209,7 @@ func (u *upkeep) maintain() {
 		u.askCleaned(now)
 	}
 	p.aging.noteQuiet()
-	u.polls.age()
+	u.polls.age(now)
 	p.server.Tidy(now)
 	if p.leading.Load() != 0 && !p.health.Diverged() { // The timestamps of a diverged replica can't be trusted.
 		if due := u.retentionAt.Add(p.m.cfg.Limits.RetentionInterval); !now.Before(due) {

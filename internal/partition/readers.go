@@ -2,6 +2,7 @@ package partition
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -11,10 +12,22 @@ var _ multiraft.ReaderAware = (*Partition)(nil)
 // Unread implements multiraft.ReaderAware. The cluster's own topics always count as read.
 func (p *Partition) Unread() bool { return !p.internal && !p.upkeep.polls.recent() }
 
-// followerPolls remembers whether consumers have asked a follower for records since the maintenance
-// before the last one.
-type followerPolls struct{ current, previous atomic.Bool }
+// pollMemory is the least time for which a follower counts as read after a fetch.
+const pollMemory = 5 * time.Second
+
+// followerPolls remembers whether consumers have recently asked a follower for records.
+type followerPolls struct {
+	current, previous atomic.Bool
+	aged              time.Time // Only maintenance uses it.
+}
 
 func (f *followerPolls) note()        { f.current.Store(true) }
-func (f *followerPolls) age()         { f.previous.Store(f.current.Swap(false)) }
 func (f *followerPolls) recent() bool { return f.current.Load() || f.previous.Load() }
+
+// age forgets old fetches. It goes by the time, because maintenance can run twice between two fetches.
+func (f *followerPolls) age(now time.Time) {
+	if now.Sub(f.aged).Abs() >= pollMemory {
+		f.aged = now
+		f.previous.Store(f.current.Swap(false))
+	}
+}
