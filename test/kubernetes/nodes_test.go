@@ -55,11 +55,12 @@ func TestLargerAndLostVolumes(t *testing.T) {
 
 func TestNodesLearnTheirZones(t *testing.T) {
 	r := newRelease(t)
-	r.must(install + `--set zones.fromNodes=true --set 'kafkaConfig.log\.retention\.hours=7d'`)
+	r.must(install + `--set zones.fromNodes=true,zones.followerFetching=true --set 'kafkaConfig.log\.retention\.hours=7d'`)
 	r.ready()
 	for _, id := range []string{"1", "2", "3"} {
 		machine := r.must("kubectl get pod orders-chronik-" + id + " -o jsonpath={.spec.nodeName}")
 		zone := r.must("kubectl get node " + machine + ` -o 'jsonpath={.metadata.labels.topology\.kubernetes\.io/zone}'`)
 		r.must("("+inPod+"cluster status --timeout 2m || true) | grep '^"+id+" '", "zone-", zone)
 	}
+	r.must(inPod+"config describe broker:1", "RackAwareReplicaSelector")
 }

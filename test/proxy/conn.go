@@ -87,6 +87,7 @@ func (c *conn) take(d direction, b []byte, pieces chan<- piece) bool {
 			c.reset() // the rule has ended, and there are bytes missing
 			return false
 		}
+		c.net.count(d, func(s *Counts) { s.Passed += len(b) })
 		if r.Delay > 0 {
 			c.net.count(d, func(s *Counts) { s.Delayed++ })
 		}

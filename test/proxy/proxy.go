@@ -39,6 +39,7 @@ type Counts struct {
 	Delayed     int // pieces
 	Throttled   int // pieces
 	Reset       int // connections
+	Passed      int // bytes
 }
 
 type direction struct{ from, to string }
@@ -145,7 +146,7 @@ func (n *Network) Counts(a, b string) Counts {
 	defer n.mu.Unlock()
 	s, o := n.counts[direction{a, b}], n.counts[direction{b, a}]
 	return Counts{s.Connections + o.Connections, s.Refused + o.Refused, s.Stalled + o.Stalled, s.Swallowed + o.Swallowed,
-		s.Delayed + o.Delayed, s.Throttled + o.Throttled, s.Reset + o.Reset}
+		s.Delayed + o.Delayed, s.Throttled + o.Throttled, s.Reset + o.Reset, s.Passed + o.Passed}
 }
 
 func (n *Network) count(d direction, f func(*Counts)) {

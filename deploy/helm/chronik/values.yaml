@@ -109,6 +109,9 @@ antiAffinity: soft
 zones:
   # Lets nodes learn their zones before Kubernetes 1.35 too. This adds a ClusterRole that may read Node objects.
   fromNodes: false
+  # Lets consumers that set client.rack read from a replica in their own zone, which saves cross-zone traffic.
+  # Consumers with franz-go need 1.22.4 or later. A replica.selector.class in kafkaConfig takes precedence.
+  followerFetching: false
 
 # Lets only the nodes of this release reach the inter-node port. clients and monitoring list the sources that may reach
 # the Kafka and metrics ports, as in a NetworkPolicy ("from"). An empty list allows all sources.

@@ -38,15 +38,17 @@ type Engine struct {
 	sessions *sessionCache
 	refusals refusals
 	sizes    fetchSizes
+	byRack   *localityBytes
 }
 
 // New returns an Engine, and registers its metrics.
 func New(env *request.Env, cfg Config) (*Engine, error) {
 	sessions := newSessionCache(env.Clock, cfg.Sessions, cfg.SessionPartitions)
-	if err := env.Register(sessions.sessionsGauge, sessions.partsGauge); err != nil {
+	byRack := newLocalityBytes()
+	if err := env.Register(sessions.sessionsGauge, sessions.partsGauge, byRack); err != nil {
 		return nil, err
 	}
-	return &Engine{env: env, cfg: cfg, sessions: sessions}, nil
+	return &Engine{env: env, cfg: cfg, sessions: sessions, byRack: byRack}, nil
 }
 
 // Fetch answers a request of a client or of another node. It may wait for as long as the request
@@ -64,7 +66,7 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 	op.wanted, op.spent = rc.Quota.FetchAllowance(op.wanted)
 	op.maxBytes = op.wanted
 	op.minBytes = min(int(req.MinBytes), op.maxBytes)
-	op.nearby = e.inRack(req.Rack)
+	op.locality = e.locate(req.Rack)
 	op.run(ctx)
 	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
 	op.respond(resp)

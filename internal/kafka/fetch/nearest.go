@@ -75,20 +75,11 @@ func (f *refusals) add(k refusalKey, now time.Time) {
 	f.m[k] = now.Add(refusalLife)
 }
 
-// inRack says whether this node is in a client's rack.
-func (e *Engine) inRack(rack string) bool {
-	if rack == "" {
-		return false
-	}
-	n := e.env.Cluster.Image().Nodes[e.env.Cluster.NodeID()]
-	return n != nil && n.Rack == rack
-}
-
 // findNearest finds for each partition that this node leads the follower that the client should
 // read from.
 func (op *fetchOp) findNearest(ctx context.Context) {
 	e := op.e
-	if !e.cfg.RackAware || op.req.Rack == "" || op.nearby || op.rc.Mode.OneAddress || op.rc.FromPeer {
+	if !e.cfg.RackAware || op.req.Rack == "" || op.locality == sameRack || op.rc.Mode.OneAddress || op.rc.FromPeer {
 		return
 	}
 	img, now := e.env.Cluster.Image(), e.env.Clock.Now()
@@ -173,7 +164,7 @@ func (op *fetchOp) askReadable(ctx context.Context, node int32, reads []int) {
 // metadata. So redirectToLeader never returns this node, and requires the client to name the leader's
 // epoch.
 func (op *fetchOp) redirectToLeader(r *fetchRead) int32 {
-	if !op.nearby {
+	if op.locality != sameRack {
 		return -1
 	}
 	damaged := r.err == kerr.KafkaStorageError && r.local != nil && !canServe(r.local)

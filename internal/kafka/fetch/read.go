@@ -49,7 +49,7 @@ type fetchOp struct {
 	wanted   int          // the most bytes that the client and the configuration allow
 	maxBytes int          // the same, or less if memory is short
 	minBytes int
-	nearby   bool // the client names this node's rack
+	locality locality
 	// committed is true if the client's isolation.level is read_committed. Such a client gets the records up to the
 	// last stable offset and the list of aborted transactions, and filters out the aborted records itself.
 	committed bool
@@ -355,7 +355,7 @@ func (op *fetchOp) mayFollow(raftGroup uint64) bool {
 	if !op.rc.Mode.OneAddress && fallsBehind(cluster, raftGroup) {
 		return false
 	}
-	return op.rc.Mode.OneAddress || op.nearby && keepsUp(cluster, raftGroup) || !op.e.env.LeaderChanges.Old(raftGroup, epoch)
+	return op.rc.Mode.OneAddress || op.locality == sameRack && keepsUp(cluster, raftGroup) || !op.e.env.LeaderChanges.Old(raftGroup, epoch)
 }
 
 // currentLeader is like request.Env.OtherLeader, but also returns this node if it is the leader. A client that gets

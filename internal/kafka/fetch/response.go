@@ -242,6 +242,9 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 		op.plan.session.answered(op.reads)
 	}
 	op.e.cfg.Fetched.Add(float64(fetched))
+	if !op.rc.FromPeer {
+		op.e.byRack.counters[op.locality].Add(float64(fetched))
+	}
 }
 
 // abortedBytes is the size of an aborted transaction in an answer.

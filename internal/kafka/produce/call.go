@@ -155,6 +155,7 @@ func (c *produceCall) enqueue(ctx context.Context, i int, rt *kmsg.ProduceReques
 		return
 	}
 	c.e.metrics.produced.Add(float64(len(records)))
+	c.e.metrics.byCodec.count(records)
 	s := &c.slots[i]
 	s.topic, s.part, s.records, s.sequence = t, p, records, proxy.SequenceOf(records)
 	copy(s.header[:], records)
@@ -198,7 +199,7 @@ func (c *produceCall) check(t *metadata.Topic, records []byte) *kerr.Error {
 		return kerr.InvalidRecord
 	case len(records) > config.MaxBatchBytes: // above any topic's limit, and perhaps too large to forward
 		return kerr.MessageTooLarge
-	case c.rc.Version < 7 && len(records) > attributesAt && record.Codec(records[attributesAt]&7) == record.Zstd:
+	case c.rc.Version < 7 && codecOf(records) == record.Zstd:
 		return kerr.UnsupportedCompressionType // consumers that are as old as this producer can't read zstd
 	}
 	return nil

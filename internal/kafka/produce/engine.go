@@ -59,7 +59,10 @@ type Engine struct {
 	forwarded    *proxy.Receiver
 }
 
-type metrics struct{ produced, forwarded, resent prometheus.Counter }
+type metrics struct {
+	produced, forwarded, resent prometheus.Counter
+	byCodec                     *codecBytes
+}
 
 // New returns an Engine, which must be closed, and registers its metrics.
 func New(env *request.Env, cfg Config) (*Engine, error) {
@@ -76,12 +79,13 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 		},
 		metrics: metrics{
 			produced: counter("produced_bytes_total", "Bytes of record batches received from clients."),
+			byCodec:  newCodecBytes(),
 			forwarded: counter("forwarded_batches_total", "Batches forwarded to their leader's node: "+
 				"from clients with stale metadata, or behind a single endpoint (proxy mode)."),
 			resent: counter("resent_batches_total", "Batches sent again because their leader had changed, or had no capacity."),
 		},
 	}
-	if err := env.Register(e.metrics.produced, e.metrics.forwarded, e.metrics.resent); err != nil {
+	if err := env.Register(e.metrics.produced, e.metrics.byCodec, e.metrics.forwarded, e.metrics.resent); err != nil {
 		return nil, err
 	}
 	var seed [8]byte

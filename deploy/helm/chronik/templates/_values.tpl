@@ -72,7 +72,7 @@
   podMonitor: {enabled, labels, tokenSecretName},
   resources: {requests, limits, claims},
   tls: {secretName, certManager: {enabled, issuerRef} },
-  zones: {fromNodes},
+  zones: {fromNodes, followerFetching},
   antiAffinity, clusterDomain, extraEnv, extraVolumeMounts, extraVolumes, global, imagePullSecrets, kafkaConfig,
   linksSecretName, nodeSelector, nodes, podAnnotations, podLabels, priorityClassName, repair, serviceAccountName,
   settings, stopWaitSeconds, terminationGracePeriodSeconds, tolerations

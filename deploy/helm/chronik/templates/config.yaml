@@ -10,6 +10,9 @@ data:
     {{- end }}
 
     [kafka-config]
+    {{- if and (.Values.zones).followerFetching (not (hasKey (.Values.kafkaConfig | default dict) "replica.selector.class")) }}
+    "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+    {{- end }}
     {{- range $name, $value := .Values.kafkaConfig }}
     {{ toJson $name }} = {{ include "chronik.value" $value }}
     {{- end }}
