@@ -52,7 +52,7 @@ func accessDefs() []*Def {
 			OneOf: []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer},
 			Doc: "The authentication mechanisms enabled on SASL listeners. PLAIN and " + OAuthBearer +
 				" send credentials in cleartext, so without TLS they are enabled only if you list them here " +
-				"explicitly. " + OAuthBearer + " requires " + OAuthKeys + "."},
+				"explicitly. " + OAuthBearer + " requires --oidc-issuer or " + OAuthKeys + "."},
 		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true,
 			Doc: "The maximum session lifetime before a client must re-authenticate, in milliseconds. " +
 				"0 means no limit. Some clients need at least 30000 to re-authenticate in time."},

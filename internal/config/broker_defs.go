@@ -54,7 +54,7 @@ const (
 // brokerDefs returns all broker configs. A broker config that gives a topic config its default has
 // that config's type, limits and default.
 func brokerDefs() []*Def {
-	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), balanceDefs(), remoteDefs())
+	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), oidcDefs(), balanceDefs(), remoteDefs())
 	for _, t := range topicDefs() {
 		for i, s := range t.Synonyms {
 			d := *t

@@ -197,6 +197,8 @@ type Node struct {
 	TrustLocal bool
 	// ConsoleAccess names the clients that may use the console. ConsoleFor resolves an empty value.
 	ConsoleAccess string
+	// OIDC has the settings of single sign-on.
+	OIDC OIDC
 	// ClusterName is the label that the console shows for the cluster. It may be empty.
 	ClusterName string
 	// DataDir is the directory that holds the node's data.
@@ -344,6 +346,7 @@ func (n *Node) Static() map[string]string {
 	for k, v := range n.Kafka {
 		m[k] = v
 	}
+	n.OIDC.report(m)
 	if delete(m, RemoteSystem); n.Remote.URL != "" {
 		m[RemoteSystem] = "true"
 	}

@@ -60,6 +60,9 @@ var claim = &rule{accepts: "the name of a claim", holds: func(value string) bool
 // oauth reports an incomplete setup of OAUTHBEARER: a token must never be accepted without a check
 // of its issuer and audience.
 func (v *validator) oauth() {
+	if v.n.OIDC.Issuer != "" {
+		return // Discovery supplies the keys, and validator.oidc requires an audience.
+	}
 	l := Layers{Static: v.n.Kafka}
 	var missing []string
 	for _, name := range []string{OAuthKeys, OAuthIssuer, OAuthAudience} {
@@ -75,4 +78,6 @@ func (v *validator) oauth() {
 
 // TakesTokens reports whether clients can authenticate with OAUTHBEARER on this node. The configuration has
 // been validated.
-func (n *Node) TakesTokens() bool { return strings.TrimSpace(n.Kafka[OAuthKeys]) != "" }
+func (n *Node) TakesTokens() bool {
+	return n.OIDC.Issuer != "" || strings.TrimSpace(n.Kafka[OAuthKeys]) != ""
+}

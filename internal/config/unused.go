@@ -43,6 +43,7 @@ func unusedFlags(n *Node) (lines []string) {
 		{"schema-registry-access", "--schema-registry-addr", n.Registry.Addr != ""},
 		{"http-cors-origins", "--http-addr", n.HTTP.Addr != ""},
 		{"http-access", "--http-addr", n.HTTP.Addr != ""},
+		{"console-url", "--oidc-client-id", n.OIDC.ClientID != ""},
 		{"peer-tls", "--raft-addr", n.RaftAddr != "" || n.PeerTLS == PeerTLSOff},
 		{"peer-names", "--certs-dir", tls},
 		{"certificate-names", "--certs-dir", tls},
@@ -51,7 +52,7 @@ func unusedFlags(n *Node) (lines []string) {
 			lines = append(lines, fmt.Sprintf("--%s is not used without %s", c.flag, c.needs))
 		}
 	}
-	return lines
+	return append(lines, n.OIDC.notes()...)
 }
 
 // unusedConfigs returns a line for each of a node's broker configs that is not used as given.

@@ -54,7 +54,7 @@ func (t *translation) admitUsers(all listeners) {
 	t.node.Users = t.checkedUsers(users, t.bitnamiUsers())
 	t.InitialUsers = t.checkedUsers(t.scramUsers())
 	otherWayIn := all.any(func(p config.Protocol) bool { return !p.SASL() })
-	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && t.get(config.OAuthKeys) == "" && (!otherWayIn || t.bitnami) {
+	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && !t.node.TakesTokens() && (!otherWayIn || t.bitnami) {
 		t.reject("the listener %s requires authentication, but there is no user: set KAFKA_CLIENT_USERS and "+
 			"KAFKA_CLIENT_PASSWORDS, or CHRONIK_BOOTSTRAP_USER_FILE", first)
 	}
