@@ -63,8 +63,9 @@ var folders = []folder{
 		".":                 nil,
 		"certs":             nil,
 		"certs/certstest":   {"certs"},
-		"tokens":            {"."},
-		"tokens/tokenstest": {"tokens"},
+		"oidc":              nil,
+		"tokens":            {".", "oidc"},
+		"tokens/tokenstest": {"oidc", "tokens"},
 		"quota":             nil,
 	}},
 	{"cluster", map[string][]string{

@@ -12,7 +12,6 @@ import (
 	"crypto/rsa"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -81,7 +80,7 @@ func (v *Verifier) verify(ctx context.Context, signed *jose.JSONWebSignature) ([
 	case failure != nil:
 		return nil, refuse("it was signed with the key %.64q, and the keys could not be loaded: %w", header.KeyID, failure)
 	default:
-		return nil, refuse("it was signed with the key %.64q by %s, and %s has no such key", header.KeyID, header.Algorithm, v.cfg.URL)
+		return nil, refuse("it was signed with the key %.64q by %s, and %s has no such key", header.KeyID, header.Algorithm, v.source())
 	}
 }
 
@@ -120,6 +119,8 @@ type claims struct {
 	IssuedAt  *jwt.NumericDate `json:"iat"`
 	Expiry    *jwt.NumericDate `json:"exp"`
 	NotBefore *jwt.NumericDate `json:"nbf"`
+	// AuthorizedParty is the client that an ID token was issued to. Other tokens may have any value here.
+	AuthorizedParty any `json:"azp"`
 	// Amazon Cognito's access tokens have no audience. They name the client that they were issued
 	// to.
 	TokenUse string `json:"token_use"`
@@ -138,8 +139,6 @@ func (v *Verifier) checkClaims(c *claims, now time.Time) error {
 	switch {
 	case c.Issuer != v.cfg.Issuer:
 		return refuse("its issuer is %.200q, and %s is %q", c.Issuer, config.OAuthIssuer, v.cfg.Issuer)
-	case !slices.ContainsFunc(v.cfg.Audience, c.audience().Contains):
-		return refuse("it is for %.200q, and %s is %q", strings.Join(c.audience(), ","), config.OAuthAudience, strings.Join(v.cfg.Audience, ","))
 	case c.Expiry == nil || c.IssuedAt == nil:
 		return refuse("it does not say when it was issued (iat) and when it expires (exp)")
 	case !now.Before(c.Expiry.Time().Add(v.cfg.Skew)):
@@ -149,7 +148,7 @@ func (v *Verifier) checkClaims(c *claims, now time.Time) error {
 	case c.NotBefore != nil && now.Add(v.cfg.Skew).Before(c.NotBefore.Time()):
 		return refuse("it is not valid before %s", at(c.NotBefore))
 	}
-	return nil
+	return v.checkAudience(c)
 }
 
 func at(d *jwt.NumericDate) string { return d.Time().UTC().Format(time.DateTime) }

@@ -1,9 +1,9 @@
 package tokens
 
 import (
+	"cmp"
 	"context"
 	"crypto/rsa"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -17,15 +17,21 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/json"
+
+	"github.com/chronik-go/chronik/internal/auth/oidc"
 )
 
 // Config configures a Verifier. It has been validated by package config.
 type Config struct {
-	// URL has the provider's keys: file:///path or https://host/path.
+	// URL has the provider's keys: file:///path or https://host/path. If it is empty, the discovery document of Issuer names it.
 	URL string
 	// Issuer must match a token's issuer, and one of Audience must be among the token's audiences.
 	Issuer   string
 	Audience []string
+	// Clients are the single sign-on clients. Their ID tokens are accepted too, while AdmitLogins returns nil.
+	// AdmitLogins may be nil if there are no Clients.
+	Clients     []string
+	AdmitLogins func() error
 	// UserClaim is the name of the claim that has the user's name.
 	UserClaim string
 	// Skew is how far the clocks of the node and the provider may differ.
@@ -39,8 +45,6 @@ type Config struct {
 }
 
 const (
-	// loadTimeout bounds one loading.
-	loadTimeout = 10 * time.Second
 	// maxDocument bounds the document with the keys, in bytes, and maxKeys the keys that are taken
 	// from it.
 	maxDocument = 1 << 20
@@ -83,12 +87,7 @@ func Open(cfg Config) (*Verifier, error) {
 		v.cfg.Refresh = min(cfg.Refresh, fileInterval)
 		return v, v.reload(context.Background(), 0)
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: cfg.Roots}
-	transport.DisableKeepAlives = true
-	v.client = &http.Client{Transport: transport, Timeout: loadTimeout, CheckRedirect: func(*http.Request, []*http.Request) error {
-		return http.ErrUseLastResponse
-	}}
+	v.client = oidc.HTTPClient(cfg.Roots)
 	return v, nil
 }
 
@@ -128,7 +127,7 @@ func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	}
 	keys, err := v.load(ctx)
 	if err != nil {
-		err = fmt.Errorf("%s: %w", v.cfg.URL, err)
+		err = fmt.Errorf("%s: %w", v.source(), err)
 	} else {
 		v.keys.Store(keys)
 	}
@@ -144,6 +143,9 @@ func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	}
 	return err
 }
+
+// source names the origin of the keys, for errors.
+func (v *Verifier) source() string { return cmp.Or(v.cfg.URL, v.cfg.Issuer) }
 
 func (v *Verifier) load(ctx context.Context) (*keySet, error) {
 	from, err := v.open(ctx)
@@ -165,7 +167,15 @@ func (v *Verifier) open(ctx context.Context) (io.ReadCloser, error) {
 	if v.path != "" {
 		return os.Open(v.path)
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, v.cfg.URL, nil)
+	at := v.cfg.URL
+	if at == "" {
+		provider, err := oidc.Discover(ctx, v.client, v.cfg.Issuer)
+		if err != nil {
+			return nil, err
+		}
+		at = provider.KeysURL
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, at, nil)
 	if err != nil {
 		return nil, err
 	}

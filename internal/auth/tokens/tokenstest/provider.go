@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -34,9 +35,12 @@ const (
 type Provider struct {
 	// Asked counts how often the keys were read over HTTPS.
 	Asked atomic.Int32
+	// Refreshes counts the requests with a refresh token.
+	Refreshes atomic.Int32
 
 	t      testing.TB
 	server *httptest.Server
+	logins logins
 	mu     sync.Mutex
 	keys   int // the number of keys made so far, which is also in the current key's id
 	key    *ecdsa.PrivateKey
@@ -46,8 +50,12 @@ type Provider struct {
 // New starts a provider, which ends with the test.
 func New(t testing.TB) *Provider {
 	p := &Provider{t: t}
+	p.logins = logins{claims: map[string]map[string]any{}, codes: map[string]*grant{}, devices: map[string]*grant{}, refresh: map[string]*grant{}}
 	p.Rotate()
 	p.server = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if p.serveLogins(w, r) {
+			return
+		}
 		p.Asked.Add(1)
 		p.mu.Lock()
 		answer := p.answer
@@ -61,6 +69,22 @@ func New(t testing.TB) *Provider {
 	p.server.StartTLS()
 	t.Cleanup(p.server.Close)
 	return p
+}
+
+// URL returns the issuer of the tokens that logins get. It has a discovery document, unlike Issuer.
+func (p *Provider) URL() string { return p.server.URL }
+
+// Client returns an HTTP client that trusts the provider's certificate.
+func (p *Provider) Client() *http.Client { return p.server.Client() }
+
+// CAFile writes the provider's certificate into a file, and returns its path.
+func (p *Provider) CAFile() string {
+	p.t.Helper()
+	path := filepath.Join(p.t.TempDir(), "ca.crt")
+	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.server.Certificate().Raw}), 0o600); err != nil {
+		p.t.Fatal(err)
+	}
+	return path
 }
 
 // Rotate gives the provider a new key in place of the one that it had.
