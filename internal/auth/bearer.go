@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// maxBearer bounds a message of OAUTHBEARER. Tokens that list many groups have some kilobytes.
-const maxBearer = 64 << 10
+// maxBearer bounds a message of OAUTHBEARER. It has room for MaxGroups names of 90 bytes.
+const maxBearer = 128 << 10
 
 // errBearer refuses a message that does not conform to RFC 7628.
 var errBearer = errors.New("malformed OAUTHBEARER message: it begins with n,, and has a field auth=Bearer TOKEN")

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"net"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -17,11 +18,32 @@ type Connection struct {
 	Certificate string
 	// User is the user logged in to the console. On other connections users authenticate with SASL requests.
 	User string
+	// Token is the token that a client of an HTTP port has presented, or nil.
+	Token *Token
 	// Local and Remote are the addresses of the two ends. Behind a load balancer, Remote is the
 	// balancer's.
 	Local, Remote net.Addr
 	// Socket is nil for a connection without a socket.
 	Socket Socket
+}
+
+// Name returns the name of the client's user, or "" if the connection does not identify one.
+func (c Connection) Name() string {
+	if c.Token != nil {
+		return c.Token.Principal.Name()
+	}
+	return cmp.Or(c.Certificate, c.User)
+}
+
+// Identity returns the client as the ACLs see it.
+func (c Connection) Identity() Identity {
+	switch {
+	case c.Token != nil:
+		return c.Token.Identity
+	case c.Name() != "":
+		return User(c.Name()).Alone()
+	}
+	return Anonymous.Alone()
 }
 
 // Socket is the server's end of a Connection. Only the first stage of a request may call Linger and

@@ -257,27 +257,59 @@ func newRun(acls []ACL) *run {
 	return r
 }
 
-// of returns the combined effect of the rules for a principal at a host.
-func (r rules) of(p Principal, host netip.Addr) aclEffect {
-	var v aclEffect
-	for _, who := range [...]Principal{p, Everyone} {
-		g, ok := r.runOf(who).by[who]
-		if !ok {
-			continue
+// matching calls fn with each principal that stands for an identity, and with the run that has its ACLs if there are any.
+func (r rules) matching(who Identity, fn func(Principal, *run)) {
+	// The groups and the ACLs are both sorted, and each skips ahead in the other. So the shorter list decides the cost.
+	for groups := who.Groups; len(groups) > 0; {
+		next, in := r.firstFrom(groups[0])
+		if in == nil {
+			break
 		}
-		v = v.and(g.everywhere)
-		if g.from != nil {
-			v = v.and(g.from[host])
+		at, member := slices.BinarySearch(groups, next)
+		if member {
+			fn(next, in)
+			at++
 		}
+		groups = groups[at:]
 	}
+	for _, p := range [...]Principal{min(who.Principal, Everyone), max(who.Principal, Everyone)} {
+		fn(p, r.runOf(p))
+	}
+}
+
+// firstFrom returns the first principal with ACLs that does not sort before p, and its run. The run is nil if there is none.
+func (r rules) firstFrom(p Principal) (Principal, *run) {
+	i := sort.Search(len(r), func(i int) bool { return r[i].acls[len(r[i].acls)-1].Principal >= p })
+	if i == len(r) {
+		return "", nil
+	}
+	acls := r[i].acls
+	k := sort.Search(len(acls), func(k int) bool { return acls[k].Principal >= p })
+	return acls[k].Principal, r[i]
+}
+
+// of returns the combined effect of the rules for an identity at a host.
+func (r rules) of(who Identity, host netip.Addr) aclEffect {
+	var v aclEffect
+	r.matching(who, func(p Principal, in *run) {
+		g := in.by[p]
+		effect := g.everywhere
+		if g.from != nil {
+			effect = effect.and(g.from[host])
+		}
+		if !who.inherits(p) {
+			effect.allow = 0
+		}
+		v = v.and(effect)
+	})
 	return v
 }
 
 // find returns the combined effect of all ACLs on a resource, and whether an ACL for any principal
 // covers it.
-func (s *ACLs) find(p Principal, host netip.Addr, kind ResourceType, name string) (v aclEffect, covered bool) {
+func (s *ACLs) find(who Identity, host netip.Addr, kind ResourceType, name string) (v aclEffect, covered bool) {
 	s.each(kind, name, func(r rules) {
-		v, covered = v.and(r.of(p, host)), true
+		v, covered = v.and(r.of(who, host)), true
 	})
 	return v, covered
 }

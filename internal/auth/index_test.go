@@ -78,8 +78,8 @@ func TestManyACLsOfOneResource(t *testing.T) {
 		for _, a := range some(100) {
 			who, op := a.Principal, a.Operation
 			if p.ACLs.Has(a) != has[a] ||
-				p.Allowed(who, host, Topic, "t").Has(op) != naive(p, want, who, host, op, Topic, "t") ||
-				p.AllowedOnAny(who, host, op, Topic) != naiveOnAny(p, want, who, host, op, Topic) {
+				p.Allowed(who.Alone(), host, Topic, "t").Has(op) != naive(p, want, who.Alone(), host, op, Topic, "t") ||
+				p.AllowedOnAny(who.Alone(), host, op, Topic) != naiveOnAny(p, want, who.Alone(), host, op, Topic) {
 				t.Fatalf("round %d: a wrong answer about %v", round, a)
 			}
 		}

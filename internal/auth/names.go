@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Principal names the sender of a request, as TYPE:NAME. The type is User for every principal that
-// Chronik knows.
+// Principal names the sender of a request, as TYPE:NAME. The type is User for every client. ACLs and
+// super.users may also name the type Group.
 type Principal string
 
 const (

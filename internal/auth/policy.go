@@ -16,7 +16,20 @@ type Policy struct {
 	AllowUncovered bool
 	// Trial says that denials are logged but not enforced.
 	Trial bool
+	// IgnoreGroups says that groups are not enabled, so that Group principals match nobody.
+	IgnoreGroups bool
 }
+
+// counted returns the part of an identity that the policy looks at.
+func (p *Policy) counted(who Identity) Identity {
+	if p.IgnoreGroups {
+		return who.Principal.Alone()
+	}
+	return who
+}
+
+// IsSuper says whether a user, or one of its groups, is a super user.
+func (p *Policy) IsSuper(who Identity) bool { return p.counted(who).In(p.Super) }
 
 // ParseSuperUsers reads Kafka's super.users: principals with semicolons between them, because the
 // names of certificates have commas.
@@ -33,13 +46,13 @@ func ParseSuperUsers(list string) map[Principal]bool {
 // Allowed returns the operations that a principal at a host may perform on a resource:
 //
 //   - all of them if it is a super user,
-//   - otherwise those that an ACL allows and none denies,
+//   - otherwise those that an ACL allows and none denies, be it for the user or for one of its groups,
 //   - or, if no ACL covers the resource at all, its openOperations if AllowUncovered is set.
-func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name string) Operations {
-	if p.Super[who] {
+func (p *Policy) Allowed(who Identity, host netip.Addr, kind ResourceType, name string) Operations {
+	if p.IsSuper(who) {
 		return allOperations
 	}
-	v, covered := p.ACLs.find(who, host, kind, name)
+	v, covered := p.ACLs.find(p.counted(who), host, kind, name)
 	if !covered && p.AllowUncovered {
 		return openOperations(kind, name)
 	}
@@ -47,19 +60,19 @@ func (p *Policy) Allowed(who Principal, host netip.Addr, kind ResourceType, name
 }
 
 // Denied returns the operations that ACLs deny a principal on a resource: none for a super user.
-func (p *Policy) Denied(who Principal, host netip.Addr, kind ResourceType, name string) Operations {
-	if p.Super[who] {
+func (p *Policy) Denied(who Identity, host netip.Addr, kind ResourceType, name string) Operations {
+	if p.IsSuper(who) {
 		return 0
 	}
-	v, _ := p.ACLs.find(who, host, kind, name)
+	v, _ := p.ACLs.find(p.counted(who), host, kind, name)
 	return v.deny
 }
 
 // Granted says whether a principal may do something to a resource because it is a super user or an
 // ACL allows it, and not for the lack of ACLs (AllowUncovered).
-func (p *Policy) Granted(who Principal, host netip.Addr, op Operation, kind ResourceType, name string) bool {
-	v, _ := p.ACLs.find(who, host, kind, name)
-	return p.Super[who] || (v.allow &^ v.deny).Has(op)
+func (p *Policy) Granted(who Identity, host netip.Addr, op Operation, kind ResourceType, name string) bool {
+	v, _ := p.ACLs.find(p.counted(who), host, kind, name)
+	return p.IsSuper(who) || (v.allow &^ v.deny).Has(op)
 }
 
 // anyName stands for a resource that no ACL names. It is the name that Kafka uses for the same check.
@@ -72,13 +85,14 @@ const anyName = "hardcode"
 //   - A denial for all names takes precedence.
 //   - A permission for one name counts unless that name, or a prefix of it, is denied.
 //   - A permission for a prefix counts unless the prefix, or a shorter one, is denied.
-func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind ResourceType) bool {
+func (p *Policy) AllowedOnAny(who Identity, host netip.Addr, op Operation, kind ResourceType) bool {
 	if p.Allowed(who, host, kind, anyName).Has(op) {
 		return true // by a rule for all names, or as a super user
 	}
 	if p.ACLs == nil {
 		return false
 	}
+	who = p.counted(who)
 	if r, ok := p.ACLs.rules.Get(Resource{kind, Wildcard, Literal}); ok && r.of(who, host).deny.Has(op) {
 		return false
 	}
@@ -92,9 +106,14 @@ func (p *Policy) AllowedOnAny(who Principal, host netip.Addr, op Operation, kind
 
 // explicit says whether an ACL names the operation, or all operations, with this permission: an
 // operation that is only implied by another does not count.
-func (r rules) explicit(who Principal, host netip.Addr, op Operation, permission Permission) bool {
-	return r.runOf(who).explicit(who, host, op, permission) ||
-		r.runOf(Everyone).explicit(Everyone, host, op, permission)
+func (r rules) explicit(who Identity, host netip.Addr, op Operation, permission Permission) bool {
+	found := false
+	r.matching(who, func(p Principal, in *run) {
+		if permission == Deny || who.inherits(p) {
+			found = found || in.explicit(p, host, op, permission)
+		}
+	})
+	return found
 }
 
 // explicit is rules.explicit for the ACLs of exactly one principal.
@@ -112,7 +131,7 @@ func (r *run) explicit(who Principal, host netip.Addr, op Operation, permission 
 }
 
 // dominated says whether a Deny ACL covers everything that an Allow ACL for a pattern covers.
-func (s *ACLs) dominated(pattern Resource, who Principal, host netip.Addr, op Operation) bool {
+func (s *ACLs) dominated(pattern Resource, who Identity, host netip.Addr, op Operation) bool {
 	if pattern.Name == Wildcard && pattern.Pattern == Literal {
 		return false
 	}
@@ -131,22 +150,26 @@ func (s *ACLs) dominated(pattern Resource, who Principal, host netip.Addr, op Op
 
 // Rule says which rule decides whether a principal may do something to a resource, for the log. It
 // is slower than Allowed.
-func (p *Policy) Rule(who Principal, host netip.Addr, op Operation, kind ResourceType, name string) string {
-	if p.Super[who] {
+func (p *Policy) Rule(who Identity, host netip.Addr, op Operation, kind ResourceType, name string) string {
+	who = p.counted(who)
+	switch super := who.entryIn(p.Super); {
+	case super.IsGroup():
+		return string(super) + " is in super.users, and may do everything"
+	case super != "":
 		return "a super user may do everything"
 	}
 	covered := false
 	var found [Allow + 1]*ACL
 	p.ACLs.each(kind, name, func(r rules) {
 		covered = true
-		for _, p := range [...]Principal{min(who, Everyone), max(who, Everyone)} {
-			acls := r.runOf(p).acls
-			for i, a := range acls {
-				if a.Principal == p && a.granted().Has(op) && (a.Host == Wildcard || a.addr() == host) {
-					found[a.Permission] = &acls[i]
+		r.matching(who, func(p Principal, in *run) {
+			for i, a := range in.acls {
+				applies := a.Principal == p && (a.Permission == Deny || who.inherits(p))
+				if applies && a.granted().Has(op) && (a.Host == Wildcard || a.addr() == host) {
+					found[a.Permission] = &in.acls[i]
 				}
 			}
-		}
+		})
 	})
 	switch {
 	case found[Deny] != nil:

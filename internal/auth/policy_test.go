@@ -9,9 +9,18 @@ import (
 	"testing"
 )
 
+// binds says whether the principal of an ACL stands for an identity.
+func binds(p *Policy, a ACL, who Identity) bool {
+	if slices.Contains(who.Groups, a.Principal) {
+		return !p.IgnoreGroups && (a.Permission == Deny || !who.DenialsOnly)
+	}
+	return a.Principal == who.Principal || a.Principal == "User:*"
+}
+
 // naive decides as Kafka's StandardAuthorizerData does: it looks at every ACL.
-func naive(p *Policy, acls []ACL, who Principal, host netip.Addr, op Operation, kind ResourceType, name string) bool {
-	if p.Super[who] {
+func naive(p *Policy, acls []ACL, who Identity, host netip.Addr, op Operation, kind ResourceType, name string) bool {
+	superGroup := slices.ContainsFunc(who.Groups, func(g Principal) bool { return p.Super[g] })
+	if p.Super[who.Principal] || superGroup && !p.IgnoreGroups && !who.DenialsOnly {
 		return true
 	}
 	covered, allowed, denied := false, false, false
@@ -19,7 +28,7 @@ func naive(p *Policy, acls []ACL, who Principal, host netip.Addr, op Operation, 
 		r := a.Resource
 		applies := r.Type == kind && (r.Pattern == Literal && (r.Name == name || r.Name == "*") || r.Pattern == Prefixed && strings.HasPrefix(name, r.Name))
 		covered = covered || applies
-		if !applies || a.Principal != who && a.Principal != "User:*" || a.Host != "*" && netip.MustParseAddr(a.Host) != host {
+		if !applies || !binds(p, a, who) || a.Host != "*" && netip.MustParseAddr(a.Host) != host {
 			continue
 		}
 		implied := a.Permission == Allow && (op == Describe && slices.Contains([]Operation{Read, Write, Delete, Alter}, a.Operation) ||
@@ -36,14 +45,14 @@ func naive(p *Policy, acls []ACL, who Principal, host netip.Addr, op Operation, 
 }
 
 // naiveOnAny follows Kafka's Authorizer.authorizeByResourceType.
-func naiveOnAny(p *Policy, acls []ACL, who Principal, host netip.Addr, op Operation, kind ResourceType) bool {
+func naiveOnAny(p *Policy, acls []ACL, who Identity, host netip.Addr, op Operation, kind ResourceType) bool {
 	if naive(p, acls, who, host, op, kind, "hardcode") {
 		return true
 	}
 	var allow, deny []Resource
 	for _, a := range acls {
 		if a.Resource.Type == kind && (a.Host == "*" || netip.MustParseAddr(a.Host) == host) &&
-			(a.Principal == who || a.Principal == "User:*") && (a.Operation == op || a.Operation == All) {
+			binds(p, a, who) && (a.Operation == op || a.Operation == All) {
 			if a.Permission == Deny {
 				deny = append(deny, a.Resource)
 			} else {
@@ -70,7 +79,8 @@ func pick[T any](r *rand.Rand, of ...T) T { return of[r.IntN(len(of))] }
 func randomACL(r *rand.Rand) ACL {
 	a := ACL{
 		Resource:  Resource{pick(r, Topic, Topic, Group, TransactionalID), pick(r, "*", "a", "ab", "abc", "b", "ba", "abcd"), pick(r, Literal, Prefixed)},
-		Principal: pick(r, Everyone, User("x"), User("y"), User("z")), Host: pick(r, "*", "*", "10.0.0.1", "2001:db8::1", "2001:db8:0:0:0:0:0:1"),
+		Principal: pick(r, Everyone, User("x"), User("y"), User("z"), "Group:x", "Group:b", "Group:d"),
+		Host:      pick(r, "*", "*", "10.0.0.1", "2001:db8::1", "2001:db8:0:0:0:0:0:1"),
 		Operation: All + Operation(r.IntN(14)), Permission: pick(r, Allow, Allow, Deny),
 	}
 	return a
@@ -116,15 +126,18 @@ func TestIndexDecidesAsKafkaDoesByLookingAtEveryACL(t *testing.T) {
 		if listed := index.List(Everything); !slices.Equal(listed, acls) || index.Len() != len(acls) {
 			t.Fatalf("seed %d: the index lists %v, want %v", seed, listed, acls)
 		}
-		p := &Policy{ACLs: index, Super: ParseSuperUsers("User:z; User:CN=a,OU=b"), AllowUncovered: r.IntN(2) == 0}
+		p := &Policy{ACLs: index, Super: ParseSuperUsers("User:z; Group:s; User:CN=a,OU=b"), AllowUncovered: r.IntN(2) == 0, IgnoreGroups: r.IntN(4) == 0}
 		for range 100 {
-			who, host := pick(r, User("x"), User("y"), User("w"), User("z")), netip.MustParseAddr(pick(r, "10.0.0.1", "10.0.0.2", "2001:db8::1"))
+			who := pick(r, User("x"), User("y"), User("w"), User("z")).Alone()
+			who.Groups = GroupsOf(pick(r, "", "x", "b"), pick(r, "", "a", "c", "d", "s", "z"))
+			who.DenialsOnly = r.IntN(4) == 0
+			host := netip.MustParseAddr(pick(r, "10.0.0.1", "10.0.0.2", "2001:db8::1"))
 			kind, name := pick(r, Topic, Group, TransactionalID), pick(r, "a", "ab", "abc", "abcde", "b", "c", "*", "hardcode")
 			ops := p.Allowed(who, host, kind, name)
 			for op := Read; op <= TwoPhaseCommit; op++ {
 				want := naive(p, acls, who, host, op, kind, name)
 				if ops.Has(op) != want {
-					t.Fatalf("seed %d: %s %s %s %s from %s: %v, want %v, with %v", seed, who, op, kind, name, host, !want, want, acls)
+					t.Fatalf("seed %d: %v %s %s %s from %s: %v, want %v, with %v", seed, who, op, kind, name, host, !want, want, acls)
 				}
 				if want {
 					allowed++
@@ -132,7 +145,7 @@ func TestIndexDecidesAsKafkaDoesByLookingAtEveryACL(t *testing.T) {
 					refused++
 				}
 				if got, want := p.AllowedOnAny(who, host, op, kind), naiveOnAny(p, acls, who, host, op, kind); got != want {
-					t.Fatalf("seed %d: %s %s any %s from %s: %v, want %v, with %v", seed, who, op, kind, host, got, want, acls)
+					t.Fatalf("seed %d: %v %s any %s from %s: %v, want %v, with %v", seed, who, op, kind, host, got, want, acls)
 				}
 			}
 		}
@@ -177,19 +190,19 @@ func TestReasonNamesTheDenial(t *testing.T) {
 		{"User:a", Topic, "Deny User:* to Read on Topic pay* from 10.0.0.1"},
 		{"User:a", Group, "no ACL covers the resource"},
 	} {
-		if got := p.Rule(c.who, at, Read, c.kind, "payments"); got != c.want {
+		if got := p.Rule(c.who.Alone(), at, Read, c.kind, "payments"); got != c.want {
 			t.Errorf("%q, want %q", got, c.want)
 		}
 	}
-	if got := p.Rule("User:b", netip.MustParseAddr("10.0.0.2"), Read, Topic, "payments"); got != "no ACL allows it" {
+	if got := p.Rule(User("b").Alone(), netip.MustParseAddr("10.0.0.2"), Read, Topic, "payments"); got != "no ACL allows it" {
 		t.Errorf("%q", got)
 	}
 	p.Super = map[Principal]bool{"User:root": true}
-	if got := p.Rule("User:root", at, Read, Topic, "payments"); got != "a super user may do everything" {
+	if got := p.Rule(User("root").Alone(), at, Read, Topic, "payments"); got != "a super user may do everything" {
 		t.Errorf("%q", got)
 	}
 	p.AllowUncovered = true
-	if got := p.Rule("User:b", at, Read, Group, "g"); got != "no ACL covers the resource, and everyone may use such resources" {
+	if got := p.Rule(User("b").Alone(), at, Read, Group, "g"); got != "no ACL covers the resource, and everyone may use such resources" {
 		t.Errorf("%q", got)
 	}
 }
@@ -252,7 +265,7 @@ func BenchmarkAllowedWith10000ACLs(b *testing.B) {
 	p := &Policy{ACLs: tenThousand()}
 	host := netip.MustParseAddr("10.0.0.1")
 	for b.Loop() {
-		if !p.Allowed("User:user-77", host, Topic, "team-77.topic-3").Has(Read) {
+		if !p.Allowed(User("user-77").Alone(), host, Topic, "team-77.topic-3").Has(Read) {
 			b.Fatal("refused")
 		}
 	}

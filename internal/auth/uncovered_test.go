@@ -18,11 +18,11 @@ func TestWhatEveryoneMayDoWithoutAnACL(t *testing.T) {
 		{Topic, "_schemas/orders-value", []Operation{Read, Write, Delete, AlterConfigs}, nil},
 		{Group, "_schemas", []Operation{Read, Delete, AlterConfigs}, nil},
 	} {
-		if got := p.Allowed("User:a", netip.Addr{}, c.kind, c.name); got&setOf(c.open...) != setOf(c.open...) || got&setOf(c.closed...) != 0 {
+		if got := p.Allowed(User("a").Alone(), netip.Addr{}, c.kind, c.name); got&setOf(c.open...) != setOf(c.open...) || got&setOf(c.closed...) != 0 {
 			t.Errorf("%s %s: %b, want %v and not %v", c.kind, c.name, got, c.open, c.closed)
 		}
 		for _, op := range c.closed {
-			if rule := p.Rule("User:a", netip.Addr{}, op, c.kind, c.name); !strings.Contains(rule, "needs an ACL") {
+			if rule := p.Rule(User("a").Alone(), netip.Addr{}, op, c.kind, c.name); !strings.Contains(rule, "needs an ACL") {
 				t.Errorf("%s on %s %s is refused with %q", op, c.kind, c.name, rule)
 			}
 		}

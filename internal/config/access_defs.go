@@ -14,6 +14,8 @@ const (
 	AllowWithoutACL    = "allow.everyone.if.no.acl.found"
 	SASLMechanisms     = "sasl.enabled.mechanisms"
 	MaxReauthenticated = "connections.max.reauth.ms"
+	// AuthorizerGroups records in the metadata that Group principals count. Kafka does not have it.
+	AuthorizerGroups = "authorizer.groups.enable"
 	// NodePorts reports the node's ports to clients and other nodes. It is derived from the node's flags (Node.Ports).
 	NodePorts = "node.ports"
 )
@@ -45,6 +47,9 @@ func accessDefs() []*Def {
 		{Name: AllowWithoutACL, Type: Boolean, Default: "false", ForAll: true,
 			Doc: "Whether to allow access to resources that have no ACL. The first ACL on a resource then denies " +
 				"access to all users that it does not name. Cluster changes and internal topics always require an ACL."},
+		{Name: AuthorizerGroups, Type: Boolean, NullDefault: true, ForAll: true, Extra: true,
+			Doc: "Whether Group: principals in ACLs and super.users apply to the groups in tokens. While it is unset, the cluster sets " +
+				"it to true once all nodes have the same --oidc-groups-claim. While it is true, a node without that flag rejects tokens."},
 		{Name: NodePorts, Type: List, NullDefault: true, ReadOnly: true,
 			Doc: "The node's ports, each with its name, address, access level and TLS status. It is derived from the " +
 				"node's flags, and can't be set."},
@@ -56,6 +61,18 @@ func accessDefs() []*Def {
 		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true,
 			Doc: "The maximum session lifetime before a client must re-authenticate, in milliseconds. " +
 				"0 means no limit. Some clients need at least 30000 to re-authenticate in time."},
+	}
+}
+
+// EnablesGroups says whether the cluster-wide broker configs enable Group principals.
+func EnablesGroups(forAll map[string]string) bool {
+	return strings.EqualFold(strings.TrimSpace(forAll[AuthorizerGroups]), "true")
+}
+
+// groups refuses AuthorizerGroups among a node's own configs, because all nodes must agree on it.
+func (v *validator) groups() {
+	if _, set := v.n.Kafka[AuthorizerGroups]; set {
+		v.bad("kafka-config", "%s can only be set for the running cluster: start the nodes with --oidc-groups-claim instead", AuthorizerGroups)
 	}
 }
 

@@ -15,6 +15,12 @@ const (
 	HTTPPort = "http"
 	// HTTPConnections bounds the connections to that HTTP API.
 	HTTPConnections = 4096
+
+	// LargeHeaderBytes bounds the header of an HTTP request where tokens have groups. A token with 1,000 groups that
+	// are named by UUIDs has 53 KB.
+	LargeHeaderBytes = 80 << 10
+	// LargeHeaderMemory is about what a connection holds for such a header and its groups, in bytes.
+	LargeHeaderMemory = 192 << 10
 )
 
 // API holds the settings of an HTTP API's listener.

@@ -52,7 +52,8 @@ func apiConfig(n *Node, c *Core, api config.API) httpserver.APIConfig {
 	cfg := httpserver.APIConfig{
 		Addr: api.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(),
 		Open: api.For(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(api.AsConsole(n.cfg)),
-		Users: n.Users, Policy: c.broker.Guard().CurrentPolicy,
+		Users: n.Users, Policy: c.broker.Guard().CurrentPolicy, LargeHeaders: n.readsGroups(),
+		HasCredentials: func() bool { return n.tokens != nil || c.metadata.Image().Users.Len() > 0 },
 	}
 	if n.cfg.CertsDir != "" {
 		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
@@ -105,13 +106,12 @@ func (i identities) ByPassword(ctx context.Context, user, password string) error
 }
 
 // ByToken implements httpserver.Identities.
-func (i identities) ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error) {
+func (i identities) ByToken(ctx context.Context, token string) (*auth.Token, error) {
 	b := i.broker()
 	if b == nil {
-		return "", time.Time{}, httpserver.ErrNotReady
+		return nil, httpserver.ErrNotReady
 	}
-	user, ends, err := b.Guard().CheckToken(ctx, token)
-	return auth.User(user), ends, err
+	return b.Guard().CheckToken(ctx, token)
 }
 
 // refusedBy returns a function that lists the authentication methods which the console rejects under cfg.

@@ -74,8 +74,8 @@ type CoreConfig struct {
 	Restored bool
 	// Stores are the object stores that Config.Remote names.
 	Stores Stores
-	// Tokens verifies an OAUTHBEARER token, and returns its user and expiry (broker.Config.Tokens).
-	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
+	// Tokens verifies an OAUTHBEARER token, and returns its content (broker.Config.Tokens).
+	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
 	// Fail stops the node. It must not block, and must not be nil.
 	Fail func(error)
 	// Stage is called during the start with a description of each wait.

@@ -443,6 +443,7 @@ func (n *Node) run() error {
 	if err := n.serve(c, checked); err != nil {
 		return err
 	}
+	n.watchGroups(c)
 	if err := openRegistry(n, c); err != nil {
 		return err
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -76,7 +75,7 @@ func openRegistry(n *Node, c *Core) error {
 	if n.cfg.Registry.Addr == "" {
 		return nil
 	}
-	cfg := httpserver.RegistryConfig{APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry}
+	cfg := httpserver.RegistryConfig{APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit}
 	s, err := httpserver.StartRegistry(cfg)
 	if err != nil {
 		return err
@@ -102,10 +101,8 @@ func (p *registryPort) AskRegistry(ctx context.Context, as auth.Connection, req 
 	if cfg == nil {
 		return 0, nil, errors.New("this node serves no schema registry: start it with --schema-registry-addr")
 	}
-	may := registry.Permissions{Principal: auth.Anonymous, Host: auth.HostOf(as.Remote), Audit: cfg.Audit}
-	if name := cmp.Or(as.Certificate, as.User); name != "" {
-		may.Principal = auth.User(name)
-	} else if !cfg.Open {
+	may := registry.Permissions{Identity: as.Identity(), Host: auth.HostOf(as.Remote), Audit: cfg.Audit}
+	if as.Name() == "" && !cfg.Open {
 		return 0, nil, errRegistryNeedsUser
 	}
 	if may.Policy, err = cfg.Policy(ctx, as.User != ""); err != nil {

@@ -34,35 +34,50 @@ var algorithms = []jose.SignatureAlgorithm{
 // ErrToken matches the error for every token that is refused.
 var ErrToken = errors.New("the token is refused")
 
+// ErrExpired also matches the error for a token of the right issuer and audience that has expired.
+var ErrExpired = errors.New("it expired")
+
 func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", ErrToken, fmt.Errorf(format, args...))
 }
 
-// Check validates a token as of the time now, and returns its user and its expiry. If none of the known keys has signed
+// Check validates a token as of the time now, and returns its user, groups and expiry. If none of the known keys has signed
 // it, Check waits until the keys are loaded again, unless that has just been done: the provider may have a new key,
 // also under the id of an old one.
-func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error) {
+func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*auth.Token, error) {
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
-		return "", time.Time{}, refuse("it is not a JSON Web Token signed with one of the algorithms %s: %w", names(algorithms), err)
+		return nil, refuse("it is not a JSON Web Token signed with one of the algorithms %s: %w", names(algorithms), err)
 	}
 	payload, err := v.verify(ctx, signed)
 	if err != nil {
-		return "", time.Time{}, err
+		return nil, err
 	}
 	var claims claims
 	var all map[string]any
 	if err := errors.Join(json.Unmarshal(payload, &claims), json.Unmarshal(payload, &all)); err != nil {
-		return "", time.Time{}, refuse("its claims can't be read: %w", err)
+		return nil, refuse("its claims can't be read: %w", err)
 	}
-	user, _ = all[v.cfg.UserClaim].(string)
+	user, _ := all[v.cfg.UserClaim].(string)
 	if err := v.checkClaims(&claims, now); err != nil {
-		return "", time.Time{}, fmt.Errorf("%w (user %.100q)", err, user)
+		return nil, fmt.Errorf("%w (user %.100q)", err, user)
 	}
 	if err := auth.CheckUserName(user); err != nil {
-		return "", time.Time{}, refuse("its claim %q (%s): %w", v.cfg.UserClaim, config.OAuthUserClaim, err)
+		return nil, refuse("its claim %q (%s): %w", v.cfg.UserClaim, config.OAuthUserClaim, err)
 	}
-	return user, claims.Expiry.Time(), nil
+	// Amazon Cognito writes this claim as a string.
+	if verified := all["email_verified"]; v.cfg.UserClaim == "email" && (verified == false || verified == "false") {
+		return nil, refuse("the identity provider has not verified the address %.100q (email_verified)", user)
+	}
+	groups, missing, err := readGroups(all, v.cfg.GroupsClaim)
+	if err != nil {
+		return nil, refuse("%w (user %.100q)", err, user)
+	}
+	expires := claims.Expiry.Time()
+	return &auth.Token{
+		Identity: auth.Identity{Principal: auth.User(user), Groups: groups},
+		Expires:  expires, Until: expires.Add(v.cfg.Skew), GroupsClaim: v.cfg.GroupsClaim, ClaimMissing: missing,
+	}, nil
 }
 
 // verify returns the token's payload if the provider has signed it.
@@ -142,7 +157,7 @@ func (v *Verifier) checkClaims(c *claims, now time.Time) error {
 	case c.Expiry == nil || c.IssuedAt == nil:
 		return refuse("it does not say when it was issued (iat) and when it expires (exp)")
 	case !now.Before(c.Expiry.Time().Add(v.cfg.Skew)):
-		return refuse("it expired at %s", at(c.Expiry))
+		return refuse("%w at %s", ErrExpired, at(c.Expiry))
 	case now.Add(v.cfg.Skew).Before(c.IssuedAt.Time()):
 		return refuse("it was issued at %s, which is in the future: set the clocks of this node and of the identity provider", at(c.IssuedAt))
 	case c.NotBefore != nil && now.Add(v.cfg.Skew).Before(c.NotBefore.Time()):

@@ -37,7 +37,7 @@ func keySet(t *testing.T, keys ...jose.JSONWebKey) []byte {
 func checkToken(t *testing.T, v *tokens.Verifier, alg jose.SignatureAlgorithm, key crypto.Signer, id string) error {
 	t.Helper()
 	with := jose.SigningKey{Algorithm: alg, Key: jose.JSONWebKey{Key: key, KeyID: id}}
-	_, _, err := v.Check(t.Context(), tokenstest.Sign(t, with, tokenstest.Claims("alice", now, time.Hour)), now)
+	_, err := v.Check(t.Context(), tokenstest.Sign(t, with, tokenstest.Claims("alice", now, time.Hour)), now)
 	return err
 }
 
@@ -120,7 +120,7 @@ func TestEd25519HasTwoNames(t *testing.T) {
 			signed + "." + base64.RawURLEncoding.EncodeToString(signature):                    true,
 			signed + "." + base64.RawURLEncoding.EncodeToString(make([]byte, len(signature))): false,
 		} {
-			if _, _, err := v.Check(t.Context(), token, now); (err == nil) != valid {
+			if _, err := v.Check(t.Context(), token, now); (err == nil) != valid {
 				t.Errorf("Ed25519 with a key for %q, valid %v: %v", ofKey, valid, err)
 			}
 		}
@@ -141,7 +141,7 @@ func TestTokensOfCognitoNameTheirClient(t *testing.T) {
 		claims := tokenstest.Claims("alice", now, time.Hour)
 		delete(claims, "aud")
 		claims["client_id"], claims["token_use"] = c.client, c.use
-		if _, _, err := v.Check(t.Context(), p.Token(claims), now); (err == nil) != c.accepted {
+		if _, err := v.Check(t.Context(), p.Token(claims), now); (err == nil) != c.accepted {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}

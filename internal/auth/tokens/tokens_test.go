@@ -23,6 +23,7 @@ import (
 
 	"github.com/go-jose/go-jose/v4"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/tokens"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
@@ -98,8 +99,8 @@ func TestTokensOfEachSignature(t *testing.T) {
 	for alg, key := range private {
 		for _, id := range []string{string(alg), ""} {
 			token := tokenstest.Sign(t, jose.SigningKey{Algorithm: alg, Key: jose.JSONWebKey{Key: key, KeyID: id}}, tokenstest.Claims("alice", now, time.Hour))
-			if user, expires, err := v.Check(t.Context(), token, now); user != "alice" || !expires.Equal(now.Add(time.Hour)) || err != nil {
-				t.Errorf("%s, key id %q: %q, %s, %v", alg, id, user, expires, err)
+			if got, err := v.Check(t.Context(), token, now); err != nil || got.Principal != "User:alice" || !got.Expires.Equal(now.Add(time.Hour)) {
+				t.Errorf("%v: %v: %+v, %v", alg, id, got, err)
 			}
 		}
 	}
@@ -160,7 +161,7 @@ func TestBadTokensAreRefusedWithAReason(t *testing.T) {
 		"nothing":              {"", "not a JSON Web Token"},
 		"the JSON form of JWS": {fmt.Sprintf(`{"protected":%q,"payload":%q,"signature":%q}`, parts[0], parts[1], parts[2]), "not a JSON Web Token"},
 	} {
-		user, _, err := v.Check(t.Context(), c.token, now)
+		user, err := userOf(v.Check(t.Context(), c.token, now))
 		if user != "" || !errors.Is(err, tokens.ErrToken) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %q, %v; want %q", what, user, err, c.want)
 		}
@@ -180,7 +181,7 @@ func TestClocksMayDifferALittle(t *testing.T) {
 		-31 * time.Second: false, -30 * time.Second: true, 0: true, time.Minute + 29*time.Second: true,
 		time.Minute + 30*time.Second: false,
 	} {
-		if _, _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Minute)), now.Add(at)); (err == nil) != ok {
+		if _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Minute)), now.Add(at)); (err == nil) != ok {
 			t.Errorf("%s after it was issued for a minute: %v", at, err)
 		}
 	}
@@ -194,7 +195,7 @@ func TestAnotherClaimHasTheUser(t *testing.T) {
 	}
 	claims := tokenstest.Claims("0b1f", now, time.Minute)
 	claims["azp"] = "billing"
-	if user, _, err := v.Check(t.Context(), p.Token(claims), now); user != "billing" || err != nil {
+	if user, err := userOf(v.Check(t.Context(), p.Token(claims), now)); user != "billing" || err != nil {
 		t.Errorf("%q, %v", user, err)
 	}
 }
@@ -223,11 +224,11 @@ func TestProviderMayFail(t *testing.T) {
 	cfg.Refresh = 5 * time.Millisecond
 	v := running(t, cfg)
 	poll.Until(t, time.Minute, "it tries again", func() bool { return p.Asked.Load() > 3 })
-	if _, _, err := v.Check(t.Context(), token, now); !errors.Is(err, tokens.ErrToken) ||
+	if _, err := v.Check(t.Context(), token, now); !errors.Is(err, tokens.ErrToken) ||
 		!strings.Contains(err.Error(), "the keys could not be loaded: "+cfg.URL+": the response is 502 Bad Gateway") {
 		t.Errorf("%v", err)
 	}
-	accepted := func() bool { _, _, err := v.Check(t.Context(), token, now); return err == nil }
+	accepted := func() bool { _, err := v.Check(t.Context(), token, now); return err == nil }
 	p.Answer(nil)
 	poll.Until(t, time.Minute, "the provider is back", accepted)
 	for what, answer := range map[string]http.HandlerFunc{
@@ -261,7 +262,7 @@ func TestNewKeysAreLoadedWhenTheyAreNeeded(t *testing.T) {
 	v := running(t, p.Config())
 	v.SetPause(0)
 	check := func() error {
-		_, _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Hour)), now)
+		_, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Hour)), now)
 		return err
 	}
 	for range 3 {
@@ -296,7 +297,7 @@ func TestOnlyTheProviderIsBelieved(t *testing.T) {
 	cfg.Roots = nil // those of the machine do not know it
 	v := running(t, cfg)
 	poll.Until(t, time.Minute, "the certificate is refused", func() bool {
-		_, _, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Hour)), now)
+		_, err := v.Check(t.Context(), p.Token(tokenstest.Claims("alice", now, time.Hour)), now)
 		return err != nil && strings.Contains(err.Error(), "failed to verify certificate")
 	})
 	if p.Asked.Load() > 0 {
@@ -342,7 +343,7 @@ func FuzzCheck(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, token string) {
-		user, _, err := v.Check(context.Background(), token, now)
+		user, err := userOf(v.Check(context.Background(), token, now))
 		if (err == nil) != (user != "") || err != nil && !errors.Is(err, tokens.ErrToken) {
 			t.Fatalf("%q, %v", user, err)
 		}
@@ -370,8 +371,16 @@ func FuzzKeys(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if user, _, err := v.Check(context.Background(), token, now); err == nil && (user != "alice" || len(text) < len(document)/2) {
+		if user, err := userOf(v.Check(context.Background(), token, now)); err == nil && (user != "alice" || len(text) < len(document)/2) {
 			t.Fatalf("%q lets %q in", text, user)
 		}
 	})
+}
+
+// userOf reduces the result of Verifier.Check to the user's name.
+func userOf(token *auth.Token, err error) (string, error) {
+	if token == nil {
+		return "", err
+	}
+	return token.Principal.Name(), err
 }

@@ -174,6 +174,9 @@ func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, v
 	for i, ch := range changes {
 		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly,
 			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host}
+		for _, group := range ch.Director.Groups {
+			p.DirectorGroups = append(p.DirectorGroups, string(group))
+		}
 		for _, op := range ch.Ops {
 			p.Ops = append(p.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
 		}

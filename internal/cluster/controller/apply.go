@@ -299,7 +299,7 @@ func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (refusal,
 			continue
 		}
 		if len(u.Topic) == 0 {
-			b.PutBrokerConfigs(u.Node, updated(b.BrokerConfigs(u.Node), u))
+			applyBrokerConfigs(b, u.Node, updated(b.BrokerConfigs(u.Node), u))
 			continue
 		}
 		t := *b.TopicByID(uuid.UUID(u.Topic))

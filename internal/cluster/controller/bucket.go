@@ -38,7 +38,7 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 		b.PutUsers(old.Users, old.HasFirstUsers)
 		b.PutACLs(old.ACLs)
 		b.PutQuotas(old.Quotas)
-		b.PutBrokerConfigs(-1, old.BrokerConfigs[-1])
+		applyBrokerConfigs(b, -1, old.BrokerConfigs[-1])
 		for group, configs := range old.GroupConfigs.All() {
 			applyGroupConfigs(b, group, configs)
 		}

@@ -121,8 +121,13 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		}
 		free = max(free, freeBrokerConfigBytes)
 	}
-	if configBytes(want) > free {
+	if configBytes(want) > free || len(ch.DirectorGroups) > 0 {
 		if err := r.checkImageSize(); err != nil {
+			return nil, err
+		}
+	}
+	if res.Type == ResourceBroker && config.EnablesGroups(want) {
+		if err := refuseOlderThan(r, transport.TokenGroupsVersion); err != nil {
 			return nil, err
 		}
 	}

@@ -17,12 +17,16 @@ import (
 func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Change, configs map[string]string) metadata.Director {
 	topic := strings.TrimSpace(configs[config.DeadLetterTopic])
 	asking := auth.Principal(ch.DirectorPrincipal) // It is empty unless the change configures dead-lettering.
+	var groups []auth.Principal
+	for _, group := range ch.DirectorGroups {
+		groups = append(groups, auth.Principal(group))
+	}
 
 	var after metadata.Director
 	switch {
 	case topic == "":
 	case asking != "":
-		after = metadata.Director{Principal: asking, Host: ch.DirectorHost, Topic: topic}
+		after = metadata.Director{Principal: asking, Groups: groups, Host: ch.DirectorHost, Topic: topic}
 	case before.Topic == topic:
 		after = before
 	}
@@ -34,7 +38,7 @@ func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Ch
 	case !strings.EqualFold(strings.TrimSpace(configs[config.DeadLetterCopy]), "true"):
 		after.Copier = metadata.Copier{}
 	case asking != "" && setsCopies:
-		after.Copier = metadata.Copier{Principal: asking, Host: ch.DirectorHost}
+		after.Copier = metadata.Copier{Principal: asking, Groups: groups, Host: ch.DirectorHost}
 	default:
 		after.Copier = before.Copier
 	}
@@ -49,7 +53,7 @@ func (r *round) updateDirector(directors *controllerpb.ConfigUpdate, ch *control
 	name := metadata.DirectorPrefix + u.Group
 	after := directorAfter(metadata.StoredDirector(forAll, u.Group), ch, updated(r.b.GroupConfigs(u.Group), u))
 	want := ""
-	if after != (metadata.Director{}) {
+	if after.Principal != "" || after.Copier.Principal != "" {
 		want = after.Encode()
 	}
 	switch want {

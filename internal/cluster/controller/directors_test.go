@@ -87,7 +87,7 @@ func TestDirectorIsRestoredWithItsCluster(t *testing.T) {
 	wantErr(t, "saving", err, nil)
 	restored := metadata.NewBuilder(testImage(3))
 	wantErr(t, "restoring", applyUseBucket(restored, &controllerpb.UseBucket{Image: saved}), nil)
-	if got, _ := metadata.DirectorOf(restored.BrokerConfigs(-1), "g", "dlq.a"); got != want {
+	if got, _ := metadata.DirectorOf(restored.BrokerConfigs(-1), "g", "dlq.a"); got.Encode() != want.Encode() {
 		t.Errorf("the director is %+v, want %+v", got, want)
 	}
 }

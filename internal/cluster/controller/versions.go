@@ -95,3 +95,12 @@ func applyGroupConfigs(b *metadata.Builder, group string, configs map[string]str
 	}
 	b.PutGroupConfigs(group, configs)
 }
+
+// applyBrokerConfigs stores the configs of a node, or of all nodes. If they enable groups, it raises the cluster's
+// minimum protocol version to exclude the nodes that would miss a group's denial.
+func applyBrokerConfigs(b *metadata.Builder, node int32, configs map[string]string) {
+	if config.EnablesGroups(configs) {
+		b.RequireVersion(transport.TokenGroupsVersion)
+	}
+	b.PutBrokerConfigs(node, configs)
+}

@@ -10,6 +10,8 @@ import (
 // that user's current ACLs.
 type Director struct {
 	Principal auth.Principal `json:"principal"`
+	// Groups are those of the user's token. A Director outlives the token, so only their denials apply.
+	Groups []auth.Principal `json:"groups,omitempty"`
 	// Host is the IP address that the user came from, for ACLs that name one.
 	Host string `json:"host"`
 	// Topic is the dead-letter topic. The Director is valid only for this topic, because a controller of release
@@ -23,8 +25,19 @@ type Director struct {
 // Copier is the user who enabled copying the original records into a group's dead-letter records. That user also
 // needs Read on the source topics, or a later Director could expose the records to that user unknowingly.
 type Copier struct {
-	Principal auth.Principal `json:"principal"`
-	Host      string         `json:"host"`
+	Principal auth.Principal   `json:"principal"`
+	Groups    []auth.Principal `json:"groups,omitempty"`
+	Host      string           `json:"host"`
+}
+
+// Identity returns the director as the ACLs see it.
+func (d Director) Identity() auth.Identity {
+	return auth.Identity{Principal: d.Principal, Groups: d.Groups, DenialsOnly: true}
+}
+
+// Identity returns the copier as the ACLs see it.
+func (c Copier) Identity() auth.Identity {
+	return auth.Identity{Principal: c.Principal, Groups: c.Groups, DenialsOnly: true}
 }
 
 // DirectorPrefix followed by a group id is the key under which the group's Director is stored, as JSON, in the

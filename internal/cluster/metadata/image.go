@@ -232,6 +232,9 @@ func (img *Image) Secured() bool {
 	return img.Users != nil || img.ACLs != nil || img.Quotas != nil || img.HasFirstUsers || img.BrokerConfigs[-1][config.AuthorizerMode] != ""
 }
 
+// GroupsEnabled reports whether ACLs and super.users apply to the groups in tokens.
+func (img *Image) GroupsEnabled() bool { return config.EnablesGroups(img.BrokerConfigs[-1]) }
+
 // Source returns the current image, which is never nil.
 type Source interface {
 	Image() *Image

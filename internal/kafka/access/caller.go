@@ -3,6 +3,7 @@ package access
 import (
 	"net/netip"
 	"sync"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
@@ -10,14 +11,17 @@ import (
 
 // Caller is the client that makes the requests of a connection.
 type Caller struct {
-	Principal auth.Principal
-	Host      netip.Addr
+	auth.Identity
+	Host netip.Addr
 
 	// user is the cluster user that the client authenticated as with a password, or empty.
 	user string
 	// account is the account of that user. It is nil if the web console makes a request for a user that was not in this
 	// node's metadata yet. Such a Caller is used for only one request.
 	account *auth.Account
+	// token is nil unless the client has authenticated with one. Its permissions end at until, unless that is zero.
+	token *auth.Token
+	until time.Time
 
 	mu     sync.Mutex
 	policy *auth.Policy // the policy that the cache below is valid for
@@ -25,11 +29,14 @@ type Caller struct {
 	kept map[resource]auth.Operations
 }
 
-// NewCaller returns the caller with a principal, whose requests come from an IP address.
-func NewCaller(p auth.Principal, host string) *Caller {
+// NewCaller returns the caller with an identity, whose requests come from an IP address.
+func NewCaller(who auth.Identity, host string) *Caller {
 	addr, _ := netip.ParseAddr(host)
-	return &Caller{Principal: p, Host: addr.Unmap().WithZone("")}
+	return &Caller{Identity: who, Host: addr.Unmap().WithZone("")}
 }
+
+// Token returns the token that the caller has authenticated with, or nil.
+func (c *Caller) Token() *auth.Token { return c.token }
 
 // HasAccount says whether the caller has authenticated as one of the cluster's users, which may be
 // deleted at any time.
@@ -65,7 +72,7 @@ func (c *Caller) operations(p *auth.Policy, kind auth.ResourceType, name string)
 	k := resource{kind, name}
 	ops, ok := c.kept[k]
 	if !ok {
-		ops = p.Allowed(c.Principal, c.Host, kind, name)
+		ops = p.Allowed(c.Identity, c.Host, kind, name)
 		if len(c.kept) < maxKept && len(name) <= capacity.MaxKeptName {
 			c.kept[k] = ops
 		}

@@ -11,7 +11,7 @@ import (
 
 // A client needs no permission to be refused, and the answers last as long as its connection.
 func TestAConnectionKeepsNoOverlongNamesOfResources(t *testing.T) {
-	who, policy, before := NewCaller("User:a", "127.0.0.1"), &auth.Policy{}, liveHeap()
+	who, policy, before := NewCaller(auth.User("a").Alone(), "127.0.0.1"), &auth.Policy{}, liveHeap()
 	for i := range maxKept {
 		if who.operations(policy, auth.Topic, fmt.Sprintf("%0*d", wire.MaxString, i)).Has(auth.Describe) {
 			t.Fatal("allowed")
@@ -43,7 +43,7 @@ func TestADenialForAnAddressWithAZoneApplies(t *testing.T) {
 		allow.Host, allow.Permission = auth.Wildcard, auth.Allow
 		p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow, deny}, nil)}
 		for from, want := range map[string]bool{"fe80::1%eth0": false, "fe80::2%eth0": true} {
-			if got := NewCaller("User:a", from).operations(p, auth.Topic, "t").Has(auth.Read); got != want {
+			if got := NewCaller(auth.User("a").Alone(), from).operations(p, auth.Topic, "t").Has(auth.Read); got != want {
 				t.Errorf("%s: a client at %s may read: %v", deny, from, got)
 			}
 		}
@@ -56,9 +56,9 @@ func TestAPermissionForOneLinkDoesNotApplyOnAnother(t *testing.T) {
 	allow := auth.ACL{Resource: topic, Principal: "User:a", Host: "fe80::1%eth0", Operation: auth.Write, Permission: auth.Allow}
 	p := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{allow}, nil)}
 	for _, from := range []string{"fe80::1%eth1", ""} {
-		c := NewCaller("User:a", from)
-		if c.operations(p, auth.Topic, "t").Has(auth.Write) || p.AllowedOnAny(c.Principal, c.Host, auth.Write, auth.Topic) {
-			t.Errorf("a client at %q may write: %s", from, p.Rule(c.Principal, c.Host, auth.Write, auth.Topic, "t"))
+		c := NewCaller(auth.User("a").Alone(), from)
+		if c.operations(p, auth.Topic, "t").Has(auth.Write) || p.AllowedOnAny(c.Identity, c.Host, auth.Write, auth.Topic) {
+			t.Errorf("a client at %q may write: %s", from, p.Rule(c.Identity, c.Host, auth.Write, auth.Topic, "t"))
 		}
 	}
 }

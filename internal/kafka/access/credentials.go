@@ -2,10 +2,8 @@ package access
 
 import (
 	"context"
-	"errors"
 	"runtime"
 	"slices"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -26,15 +24,6 @@ func (g *Guard) Mechanisms(p config.Protocol) []string {
 // a different password.
 func (g *Guard) CheckPassword(ctx context.Context, user, password string) error {
 	return g.withPasswordSlot(ctx, func(users *auth.Users) error { return auth.CheckPassword(user, password, users) })
-}
-
-// CheckToken validates an OAuth token, and returns its user and expiry. It fails if OAUTHBEARER is not enabled for
-// SASL_SSL listeners.
-func (g *Guard) CheckToken(ctx context.Context, token string) (user string, ends time.Time, err error) {
-	if !slices.Contains(g.Mechanisms(config.SASLSSL), auth.OAuthBearer) {
-		return "", time.Time{}, errors.New("this node does not accept OAuth tokens")
-	}
-	return g.cfg.Tokens(ctx, token, clock.Likely(g.cfg.Clock))
 }
 
 // withPasswordSlot runs a password check. Concurrency is limited, because each check takes milliseconds

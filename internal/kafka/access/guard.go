@@ -23,9 +23,9 @@ type Config struct {
 	// to the given metadata.
 	Image        func() *metadata.Image
 	ConfigLayers func(*metadata.Image) config.Layers
-	// Tokens validates an OAUTHBEARER token at the time now, and returns its user and expiry. Nil disables
+	// Tokens validates an OAUTHBEARER token at the time now, and returns its content. Nil disables
 	// the mechanism.
-	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
+	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
 	// Confirm returns nil once this node's metadata includes every change committed before the call. If
 	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error

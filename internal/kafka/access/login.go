@@ -115,7 +115,8 @@ func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequ
 		return resp, false, err
 	}
 	if in && !l.session.expires.IsZero() {
-		resp.SessionLifetimeMillis = l.session.expires.Sub(clock.Likely(l.session.guard.cfg.Clock)).Milliseconds()
+		left := l.session.expires.Sub(clock.Likely(l.session.guard.cfg.Clock))
+		resp.SessionLifetimeMillis = max(left.Milliseconds(), 1) // 0 would mean no limit
 	}
 	return resp, in, nil
 }
@@ -126,19 +127,21 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 	g := l.session.guard
 	began := g.cfg.Clock.Now()
 	var user string
-	var expires time.Time
+	var bearer *auth.Token
 	switch {
 	case l.scram != nil:
 		answer, user, err = l.scram.Step(token)
 		l.claimed = l.scram.User()
 	case l.mechanism == auth.OAuthBearer:
-		answer, user, expires, err = l.bearer(ctx, token)
+		if answer, bearer, err = l.bearer(ctx, token); bearer != nil {
+			user = bearer.Principal.Name()
+		}
 	default:
 		l.claimed = auth.PlainUser(token)
 		user, err = l.checkPlain(ctx, token)
 	}
 	if err == nil && user != "" {
-		err = l.session.loggedIn(user, l.users.Account(user), l.mechanism, expires)
+		err = l.session.loggedIn(user, l.users.Account(user), l.mechanism, bearer)
 	}
 	if err != nil {
 		_ = clock.Sleep(ctx, g.cfg.Clock, loginDelay-g.cfg.Clock.Now().Sub(began))
@@ -157,28 +160,28 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 // for every fault of the token.
 const invalidToken = `{"status":"invalid_token"}`
 
-// bearer handles an OAUTHBEARER message, and returns the token's user and expiry. An invalid token is rejected in two
+// bearer handles an OAUTHBEARER message, and returns the token's content. An invalid token is rejected in two
 // steps: the server first responds with invalidToken, and fails the authentication when the client acknowledges that
 // response with the byte 0x01.
-func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, user string, expires time.Time, err error) {
+func (l *Login) bearer(ctx context.Context, message []byte) (answer []byte, token *auth.Token, err error) {
 	if l.badToken {
-		return nil, "", time.Time{}, errBadToken
+		return nil, nil, errBadToken
 	}
-	token, as, err := auth.ParseBearer(message)
+	text, as, err := auth.ParseBearer(message)
 	if err != nil {
-		return nil, "", time.Time{}, err
+		return nil, nil, err
 	}
-	user, expires, err = l.session.guard.cfg.Tokens(ctx, token, clock.Likely(l.session.guard.cfg.Clock))
-	if err == nil && as != "" && as != user {
-		l.claimed, err = as, fmt.Errorf("the token is that of the user %q", user)
+	token, err = l.session.guard.verifyToken(ctx, text)
+	if err == nil && as != "" && as != token.Principal.Name() {
+		l.claimed, err = as, fmt.Errorf("the token is that of the user %q", token.Principal.Name())
 	}
 	if err != nil {
 		l.badToken = true
 		l.session.logRefusal(ctx, l.claimed, fmt.Errorf("%s: %w", l.mechanism, err))
-		return []byte(invalidToken), "", time.Time{}, nil
+		return []byte(invalidToken), nil, nil
 	}
-	l.claimed = user
-	return nil, user, expires, nil
+	l.claimed = token.Principal.Name()
+	return nil, token, nil
 }
 
 // errBadToken ends an authentication whose token was refused, which is in the log already.

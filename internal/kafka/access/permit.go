@@ -48,7 +48,7 @@ func (g *Guard) May(s Subject, op auth.Operation, kind auth.ResourceType, name s
 func (g *Guard) logDecision(s Subject, allowed bool, op auth.Operation, kind auth.ResourceType, name string) {
 	p, who := s.Policy, s.Who
 	what := auth.Attempt{Principal: who.Principal, Host: who.Host, Operation: op.String(), Resource: kind.String(), Name: name}
-	rule := func() string { return p.Rule(who.Principal, who.Host, op, kind, name) }
+	rule := func() string { return p.Rule(who.Identity, who.Host, op, kind, name) }
 	if allowed {
 		g.cfg.Audit.Allowed(what, rule)
 	} else {
@@ -72,7 +72,7 @@ func (g *Guard) TopicsSeenBy(s Subject) func(topic string) bool {
 		return nil
 	}
 	return func(topic string) bool {
-		return p.Allowed(s.Who.Principal, s.Who.Host, auth.Topic, topic).Has(auth.Describe)
+		return p.Allowed(s.Who.Identity, s.Who.Host, auth.Topic, topic).Has(auth.Describe)
 	}
 }
 
@@ -80,7 +80,7 @@ func (g *Guard) TopicsSeenBy(s Subject) func(topic string) bool {
 // topic is enough (KIP-679).
 func (g *Guard) MayProduceIdempotently(s Subject) bool {
 	p := s.Policy
-	return p == nil || g.Sees(s, auth.IdempotentWrite, auth.Cluster, auth.ClusterName) || p.AllowedOnAny(s.Who.Principal, s.Who.Host, auth.Write, auth.Topic) ||
+	return p == nil || g.Sees(s, auth.IdempotentWrite, auth.Cluster, auth.ClusterName) || p.AllowedOnAny(s.Who.Identity, s.Who.Host, auth.Write, auth.Topic) ||
 		g.May(s, auth.IdempotentWrite, auth.Cluster, auth.ClusterName)
 }
 

@@ -20,6 +20,8 @@ type Settings struct {
 	// super and static are super.users from the cluster-wide configs and from this node's startup configs. uncovered is
 	// allow.everyone.if.no.acl.found.
 	super, static, uncovered string
+	// groups says that groups are enabled.
+	groups bool
 }
 
 // Policy returns the policy in force, nil while ACLs are off.
@@ -38,6 +40,7 @@ func (g *Guard) Policy() *auth.Policy {
 		next.policy = &auth.Policy{
 			ACLs: img.ACLs, Super: next.settings.SuperUsers(),
 			AllowUncovered: next.settings.uncovered == "true", Trial: next.settings.Mode == config.AuthorizerTrial,
+			IgnoreGroups: !next.settings.groups,
 		}
 	}
 	g.inForce.Store(next)
@@ -47,6 +50,12 @@ func (g *Guard) Policy() *auth.Policy {
 // SuperUsers returns the super users of the cluster and of this node.
 func (s Settings) SuperUsers() map[auth.Principal]bool {
 	return auth.ParseSuperUsers(s.super + ";" + s.static)
+}
+
+// IsSuper says whether a user, or one of its groups, is among the SuperUsers.
+func (s Settings) IsSuper(who auth.Identity) bool {
+	p := auth.Policy{Super: s.SuperUsers(), IgnoreGroups: !s.groups}
+	return p.IsSuper(who)
 }
 
 // Super says whether a principal is a super user, of the cluster or on this node. It does not
@@ -60,7 +69,7 @@ func (g *Guard) Settings(img *metadata.Image) Settings {
 	l := g.cfg.ConfigLayers(img)
 	s := Settings{
 		Mode: l.BrokerValue(config.AuthorizerMode), super: l.Cluster[config.SuperUsers], static: l.Static[config.SuperUsers],
-		uncovered: l.BrokerValue(config.AllowWithoutACL),
+		uncovered: l.BrokerValue(config.AllowWithoutACL), groups: img.GroupsEnabled(),
 	}
 	if s.Mode == "" {
 		s.Mode = config.AuthorizerOff

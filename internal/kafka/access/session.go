@@ -36,16 +36,17 @@ type Session struct {
 }
 
 // Connect returns the session of a new connection. Its caller is anonymous, unless the client has
-// shown a certificate or has logged in to the console.
+// shown a certificate or has authenticated at an HTTP port.
 func (g *Guard) Connect(client auth.Connection) *Session {
 	s := &Session{guard: g, conn: client}
-	s.who = NewCaller(auth.Anonymous, s.host())
+	s.who = NewCaller(client.Identity(), s.host())
 	if client.User != "" {
-		s.user, s.who = client.User, NewCaller(auth.User(client.User), s.host())
+		s.user = client.User
 		s.who.user, s.who.account = client.User, g.cfg.Image().Users.Account(client.User)
 	}
-	if client.Certificate != "" {
-		s.who.Principal = auth.User(client.Certificate)
+	if client.Token != nil {
+		s.who.token = client.Token
+		s.who.until = client.Token.Until
 	}
 	s.isNew = g.cfg.Image().Quotas.ForIP(s.who.Host)
 	return s
@@ -96,8 +97,8 @@ func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 }
 
 // loggedIn sets the session's authenticated user. A client that re-authenticates must be the same user.
-// account is nil for a token. expires is zero for credentials that do not expire.
-func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, expires time.Time) error {
+// token is nil for a password. A token's groups replace those of the token before it.
+func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, token *auth.Token) error {
 	now := clock.Likely(s.guard.cfg.Clock)
 	if s.user != "" && (s.user != user || s.mechanism != mechanism) {
 		return errors.New("re-authentication must use the same user and mechanism")
@@ -106,15 +107,20 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 	if ms := s.guard.cfg.ConfigLayers(s.guard.cfg.Image()).BrokerNumber(config.MaxReauthenticated); ms > 0 {
 		s.expires = now.Add(config.Milliseconds(ms))
 	}
-	if least := now.Add(minSession); !expires.IsZero() && expires.Before(least) {
-		expires = least
-	}
-	if s.expires.IsZero() || !expires.IsZero() && expires.Before(s.expires) {
-		s.expires = expires
-	}
-	s.who = NewCaller(auth.User(user), s.host())
-	if mechanism != auth.OAuthBearer {
+	s.who = NewCaller(auth.User(user).Alone(), s.host())
+	if token == nil {
 		s.who.user, s.who.account = user, account
+		return nil
+	}
+	end := sessionEnd(token, now)
+	if s.expires.IsZero() || end.Before(s.expires) {
+		s.expires = end
+	}
+	s.who.Identity = token.Identity
+	s.who.token = token
+	s.who.until = end
+	if token.Until.After(end) { // Requests that are under way may finish.
+		s.who.until = token.Until
 	}
 	return nil
 }
@@ -122,12 +128,12 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 // Check returns an error if the client must re-authenticate before this request, or if its user was
 // deleted.
 func (s *Session) Check(ctx context.Context, key int16) error {
-	if s.user == "" || s.refused != nil {
+	if s.user == "" && s.who.token == nil || s.refused != nil {
 		return s.refused
 	}
 	err := s.sessionEnded(key)
 	if err != nil {
-		s.logRefusal(ctx, s.user, err)
+		s.logRefusal(ctx, s.who.Principal.Name(), err)
 	}
 	return err
 }
@@ -136,10 +142,13 @@ func (s *Session) sessionEnded(key int16) error {
 	if s.who.deleted(s.guard.cfg.Image().Users) {
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, s.user)
 	}
-	if !s.expires.IsZero() && key != int16(kmsg.SASLHandshake) && key != int16(kmsg.SASLAuthenticate) && !clock.Likely(s.guard.cfg.Clock).Before(s.expires) {
+	if key == int16(kmsg.SASLHandshake) || key == int16(kmsg.SASLAuthenticate) {
+		return nil
+	}
+	if !s.expires.IsZero() && !clock.Likely(s.guard.cfg.Clock).Before(s.expires) {
 		return fmt.Errorf("%w: the user %q did not re-authenticate before the session expired", ErrLogin, s.user)
 	}
-	return nil
+	return s.guard.CheckExpiry(s.who)
 }
 
 // LoggedOut says whether a caller, which may be nil, has authenticated as a user that was deleted
@@ -148,10 +157,11 @@ func (g *Guard) LoggedOut(who *Caller) bool {
 	return who != nil && who.deleted(g.cfg.Image().Users)
 }
 
-// CheckAccount returns an error that closes the caller's connection if the caller's user was deleted (see LoggedOut).
+// CheckAccount returns an error that closes the caller's connection if the caller's user was deleted (see LoggedOut),
+// or if its token has ended.
 func (g *Guard) CheckAccount(who *Caller) error {
 	if g.LoggedOut(who) {
 		return fmt.Errorf("%w: the user %q was deleted", ErrLogin, who.user)
 	}
-	return nil
+	return g.CheckExpiry(who)
 }

@@ -141,7 +141,7 @@ func (b *Broker) refuseMetadata(rc *request.Context, img *metadata.Image, req *k
 func (b *Broker) mayCreate(rc *request.Context, name string) bool {
 	anyTopic := b.guard.Sees(rc.Subject, auth.Create, auth.Cluster, auth.ClusterName)
 	if access.Enforced(rc.Policy) && auth.ServersTopic(name) {
-		anyTopic = rc.Policy.Granted(rc.Who.Principal, rc.Who.Host, auth.Create, auth.Cluster, auth.ClusterName)
+		anyTopic = rc.Policy.Granted(rc.Who.Identity, rc.Who.Host, auth.Create, auth.Cluster, auth.ClusterName)
 	}
 	return anyTopic || b.guard.May(rc.Subject, auth.Create, auth.Topic, name)
 }

@@ -139,7 +139,7 @@ func TestDeleteTopicsOnANodeThatIsBehind(t *testing.T) {
 		b.env.Cluster = lateNode{c, c.Image()}
 		c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 1); c.addTopic(img, offsets, 1, 1).Internal = true })
 		req := &kmsg.DeleteTopicsRequest{Version: 6, Topics: []kmsg.DeleteTopicsRequestTopic{test.topic}}
-		rc := &request.Context{Key: req.Key(), Version: 6, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: test.policy}}
+		rc := &request.Context{Key: req.Key(), Version: 6, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous.Alone(), "127.0.0.1"), Policy: test.policy}}
 		resp, err := handleDeleteTopics(b, t.Context(), rc, req)
 		if err != nil {
 			t.Fatal(err)

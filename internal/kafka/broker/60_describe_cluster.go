@@ -53,6 +53,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
+	b.describeCaller(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeadLetters(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDiagnostics(ctx, rc, &req.UnknownTags, &resp.UnknownTags)

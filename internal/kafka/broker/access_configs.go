@@ -30,12 +30,12 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings
 }
 
 // accessConfigs are the authorization configs.
-var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL}
+var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL, config.AuthorizerGroups}
 
 // keepingAccessConfigs converts a full replacement (AlterConfigs) of the cluster-wide broker configs into incremental
 // edits that preserve the accessConfigs. Kafka's clients do not know these configs, and would turn ACLs off by omitting
 // them. If the request does set one of the accessConfigs, omitting the others is taken to revoke access, and only the
-// authorizer mode is preserved.
+// authorizer mode and config.AuthorizerGroups are preserved.
 //
 // The result's keepOnly field makes the controller also remove configs that are set while the request is in flight. The
 // edits still delete the existing configs by name, because a metadata leader of an earlier release ignores keepOnly.
@@ -89,12 +89,12 @@ func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a altera
 	if !slices.ContainsFunc(accessConfigs, func(name string) bool { return set[name] != img.BrokerConfigs[-1][name] }) {
 		return nil
 	}
-	if p := rc.Policy; p != nil && !p.Trial && !p.Super[rc.Who.Principal] {
+	if p := rc.Policy; p != nil && !p.Trial && !p.IsSuper(rc.Who.Identity) {
 		return superOnly{b.denyByRule(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
 	}
 	if s, err := b.accessAfter(img, a); err != nil {
 		return err
-	} else if s.Mode == config.AuthorizerEnforce && !s.SuperUsers()[rc.Who.Principal] {
+	} else if s.Mode == config.AuthorizerEnforce && !s.IsSuper(rc.Who.Identity) {
 		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would not be one. "+
 			"Authenticate as a user in super.users, or add this one.", rc.Who.Principal))
 	}

@@ -219,7 +219,7 @@ func BenchmarkPermissionOfAConnection(b *testing.B) {
 	})
 	br := f.nodes[1].b
 	for _, policy := range []*auth.Policy{nil, br.guard.Policy()} {
-		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:a", "127.0.0.1"), Policy: policy}}
+		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller(auth.User("a").Alone(), "127.0.0.1"), Policy: policy}}
 		b.Run(fmt.Sprint("enforced=", policy != nil), func(b *testing.B) {
 			for b.Loop() {
 				if !br.guard.May(rc.Subject, auth.Write, auth.Topic, "topic-77") {

@@ -55,7 +55,7 @@ func (b *Broker) mayChangeUsers(ctx context.Context, rc *request.Context) func(u
 		return func(string) error { return err }
 	}
 	p := rc.Policy
-	if p == nil || p.Trial || p.Super[rc.Who.Principal] {
+	if p == nil || p.Trial || p.IsSuper(rc.Who.Identity) {
 		return func(string) error { return nil }
 	}
 	super := map[auth.Principal]bool{}

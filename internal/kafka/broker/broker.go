@@ -48,9 +48,9 @@ type Config struct {
 	Logger     *slog.Logger
 	// Audit logs denied requests and authentication failures; by default it writes to Logger.
 	Audit *auth.Audit
-	// Tokens validates an OAUTHBEARER token at the time now, and returns its user and expiry. Nil disables
+	// Tokens validates an OAUTHBEARER token at the time now, and returns its content. Nil disables
 	// the mechanism.
-	Tokens func(ctx context.Context, token string, now time.Time) (user string, expires time.Time, err error)
+	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
 	// Registerer registers the metrics; nil disables that.
 	Registerer prometheus.Registerer
 	Storage

@@ -135,7 +135,7 @@ func (b *Broker) alterConfigs(ctx context.Context, rc *request.Context, changes 
 			errs[i] = err
 			continue
 		}
-		if access.Enforced(rc.Policy) && !rc.Policy.Super[rc.Who.Principal] {
+		if access.Enforced(rc.Policy) && !rc.Policy.IsSuper(rc.Who.Identity) {
 			a = a.withoutAccessConfigs()
 		}
 		ask = append(ask, controller.ConfigChange{

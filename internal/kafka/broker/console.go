@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
@@ -34,7 +33,7 @@ func (b *Broker) listenerMode(name string) request.ListenerConfig {
 }
 
 // AnswerConsole runs a console request on a node, with the identity in as: an authenticated user, a
-// certificate's subject, or anonymous. Request and response are Kafka protocol frames without the size
+// token, a certificate's subject, or anonymous. Request and response are Kafka protocol frames without the size
 // prefix.
 func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connection, frame []byte) ([]byte, error) {
 	as.Listener = request.ConsoleListener
@@ -44,7 +43,8 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 	if err := b.ConsoleReaches(node); err != nil {
 		return nil, err
 	}
-	if b.env.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
+	version := b.env.Forwarder.PeerVersion(node)
+	if version < transport.ConsoleVersion {
 		if len(frame) > 1 && !slices.Contains(localAPIs, kmsg.Key(binary.BigEndian.Uint16(frame))) {
 			as.Listener = request.OlderListener
 		}
@@ -55,8 +55,18 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 			return nil, err
 		}
 	}
-	return b.env.Forwarder.Call(ctx, node, rpc.MethodConsole,
-		proxy.AppendPerson(nil, proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}, frame))
+	person := proxy.Person{User: as.User, Certificate: as.Certificate, Host: auth.HostOf(as.Remote).String()}
+	if as.Token != nil {
+		if err := b.guard.CheckExpiry(b.guard.Connect(as).Caller()); err != nil {
+			return nil, err
+		}
+		person.Certificate = as.Name()
+		if version >= transport.TokenGroupsVersion { // A cluster with an older node has not enabled groups.
+			person.Groups = as.Token.Groups
+		}
+	}
+	method, body := person.Call(frame)
+	return b.env.Forwarder.Call(ctx, node, method, body)
 }
 
 // ConsoleReaches returns an error if a node can't answer requests of this node's console now.
@@ -71,12 +81,15 @@ func (b *Broker) ConsoleReaches(node int32) error {
 }
 
 // handleConsole answers a request that another node's console has made.
-func (b *Broker) handleConsole(ctx context.Context, body []byte) ([]byte, error) {
-	p, frame, err := proxy.TakePerson(body)
+func (b *Broker) handleConsole(ctx context.Context, method uint16, body []byte) ([]byte, error) {
+	p, frame, err := proxy.TakePerson(method, body)
 	if err != nil {
 		return nil, err
 	}
 	as := auth.Connection{Listener: request.ConsoleListener, User: p.User, Certificate: p.Certificate}
+	if len(p.Groups) > 0 {
+		as.Token = &auth.Token{Identity: auth.Identity{Principal: auth.User(p.Certificate), Groups: p.Groups}}
+	}
 	as.Remote = &net.TCPAddr{IP: net.ParseIP(p.Host)}
 	return b.answerConsole(ctx, as, frame)
 }

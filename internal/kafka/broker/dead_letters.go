@@ -51,15 +51,16 @@ func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *me
 	if !configuresDLQ(a.edits, after) {
 		return metadata.Director{}, nil
 	}
-	dlq := after.String(config.DeadLetterTopic)
-	if dlq != "" || after.Bool(config.DeadLetterCopy) {
-		if err := b.mayConfigureDLQ(ctx, rc, a.name, dlq); err != nil {
-			return metadata.Director{}, err
-		}
-	}
-	d := metadata.Director{Principal: rc.Who.Principal}
+	d := metadata.Director{Principal: rc.Who.Principal, Groups: rc.Who.Groups}
 	if rc.Who.Host.IsValid() {
 		d.Host = rc.Who.Host.String()
+	}
+	director := access.Subject{Who: access.NewCaller(d.Identity(), d.Host), Policy: rc.Policy}
+	dlq := after.String(config.DeadLetterTopic)
+	if dlq != "" || after.Bool(config.DeadLetterCopy) {
+		if err := b.mayConfigureDLQ(ctx, director, a.name, dlq); err != nil {
+			return metadata.Director{}, err
+		}
 	}
 	return d, nil
 }
@@ -67,17 +68,22 @@ func (b *Broker) checkDirector(ctx context.Context, rc *request.Context, img *me
 // mayConfigureDLQ returns an error if the client may not send a group's dead-letter records to the
 // topic dlq. dlq is empty if the client enables record copying before the group has a dead-letter
 // topic.
-func (b *Broker) mayConfigureDLQ(ctx context.Context, rc *request.Context, group, dlq string) error {
-	if rc.Policy == nil || rc.Policy.Super[rc.Who.Principal] {
+func (b *Broker) mayConfigureDLQ(ctx context.Context, director access.Subject, group, dlq string) error {
+	if director.Policy == nil || director.Policy.IsSuper(director.Who.Identity) {
 		return nil
 	}
-	if dlq != "" && !b.guard.May(rc.Subject, auth.Write, auth.Topic, dlq) {
+	hint := ""
+	if len(director.Who.Groups) > 0 {
+		hint = fmt.Sprintf(" A dead-letter queue outlives your token, so the ACL must name %s, and not one of your groups.", director.Who.Principal)
+	}
+	if dlq != "" && !b.guard.May(director, auth.Write, auth.Topic, dlq) {
 		return request.Coded(kerr.TopicAuthorizationFailed,
-			fmt.Sprintf("Using %s as a dead-letter topic needs the permission Write on that topic.", request.ShortName(dlq)))
+			fmt.Sprintf("Using %s as a dead-letter topic needs the permission Write on that topic.", request.ShortName(dlq))+hint)
 	}
 	for _, jobs := range b.topicsOfJobs(ctx, group) {
-		if !b.guard.May(rc.Subject, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
-			return request.Coded(kerr.TopicAuthorizationFailed, "Configuring a dead-letter queue needs the permission Read on all topics that the group consumes.")
+		if !b.guard.May(director, auth.Read, auth.Topic, jobs) { // The client may not know the topic's name either.
+			return request.Coded(kerr.TopicAuthorizationFailed,
+				"Configuring a dead-letter queue needs the permission Read on all topics that the group consumes."+hint)
 		}
 	}
 	return nil

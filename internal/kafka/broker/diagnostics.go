@@ -43,11 +43,11 @@ func (b *Broker) describeDiagnostics(ctx context.Context, rc *request.Context, f
 // mayDiagnose admits only super users, even while ACLs are off, because the log shows what all clients do. In a cluster
 // without super users, the administrators are those who may alter the cluster.
 func (b *Broker) mayDiagnose(rc *request.Context) error {
-	super := b.guard.Settings(b.image()).SuperUsers()
+	settings := b.guard.Settings(b.image())
 	switch {
-	case len(super) == 0:
+	case len(settings.SuperUsers()) == 0:
 		return b.mayCluster(rc, auth.Alter)
-	case !super[rc.Who.Principal]:
+	case !settings.IsSuper(rc.Who.Identity):
 		return b.denyByRule(rc, auth.Describe, "Only a super user may collect a debug bundle.")
 	}
 	return nil

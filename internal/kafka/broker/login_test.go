@@ -311,8 +311,8 @@ func FuzzLogin(f *testing.F) {
 	handshake.Mechanism, token.SASLAuthBytes = auth.OAuthBearer, []byte("n,,\x01auth=Bearer a.b.c\x01\x01")
 	f.Add(frame(1, handshake), frame(2, token), frame(2, token))
 	fl := newDryFleet(f, 1, stoppedClock, func(_ int32, c *Config) {
-		c.Tokens = func(context.Context, string, time.Time) (string, time.Time, error) {
-			return "", time.Time{}, errors.New("refused")
+		c.Tokens = func(context.Context, string, time.Time) (*auth.Token, error) {
+			return nil, errors.New("refused")
 		}
 	})
 	fl.addUser("alice", "x")

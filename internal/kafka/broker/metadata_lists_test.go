@@ -47,7 +47,7 @@ func TestListsOfTheMetadataCount(t *testing.T) {
 			moving.Partitions = append(moving.Partitions, p)
 		}
 	})
-	b, admin := f.nodes[1].b, access.NewCaller(auth.User("admin"), "")
+	b, admin := f.nodes[1].b, access.NewCaller(auth.User("admin").Alone(), "")
 	policy := &auth.Policy{Super: map[auth.Principal]bool{admin.Principal: true}}
 	for _, req := range []kmsg.Request{
 		&kmsg.DescribeACLsRequest{Version: 1, ResourceType: 1, ResourcePatternType: 1, Operation: 1, PermissionType: 1}, // any

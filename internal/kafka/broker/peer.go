@@ -26,9 +26,9 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 		return nil, err
 	}
 	switch method {
-	case rpc.MethodRequest, rpc.MethodRequestAs, rpc.MethodRequestFor:
-	case rpc.MethodConsole:
-		answer, err := b.handleConsole(ctx, body)
+	case rpc.MethodRequest, rpc.MethodRequestAs, rpc.MethodRequestFor, rpc.MethodRequestGroups:
+	case rpc.MethodConsole, rpc.MethodConsoleGroups:
+		answer, err := b.handleConsole(ctx, method, body)
 		return holdUntilSent(ctx, b.env.Answers, answer), err
 	case rpc.MethodReadable:
 		return b.fetches.AnswerReadable(ctx, body)
@@ -64,7 +64,8 @@ func (b *Broker) HandleCall(ctx context.Context, from int32, method uint16, body
 			if err := b.guard.AwaitCurrent(ctx); err != nil {
 				return nil, err
 			}
-			rc.Who = access.NewCaller(auth.Principal(c.Principal), strings.TrimPrefix(c.Host, "/"))
+			who := auth.Identity{Principal: auth.Principal(c.Principal), Groups: c.Groups}
+			rc.Who = access.NewCaller(who, strings.TrimPrefix(c.Host, "/"))
 		}
 	}
 	defer b.env.ReleaseAbove(rc, 0)

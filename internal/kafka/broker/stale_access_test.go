@@ -84,7 +84,7 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 		for _, name := range []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL} {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: kmsg.StringPtr(known[name])})
 		}
-		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:operator", "127.0.0.1"), Policy: b.guard.Policy()}}
+		rc := &request.Context{Subject: access.Subject{Who: access.NewCaller(auth.User("operator").Alone(), "127.0.0.1"), Policy: b.guard.Policy()}}
 		if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestMetadataOnANodeThatCatchesUp(t *testing.T) {
 	req := &kmsg.MetadataRequest{Version: 12, AllowAutoTopicCreation: true}
 	req.Topics = []kmsg.MetadataRequestTopic{{TopicID: c.Image().Topics.At("secret").ID}, {Topic: kmsg.StringPtr("deleted")}}
 	policy := &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{describe}, nil)}
-	rc := &request.Context{Key: req.Key(), Version: 12, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous, "127.0.0.1"), Policy: policy}}
+	rc := &request.Context{Key: req.Key(), Version: 12, Subject: access.Subject{Who: access.NewCaller(auth.Anonymous.Alone(), "127.0.0.1"), Policy: policy}}
 	resp, err := handleMetadata(b, t.Context(), rc, req)
 	if err != nil {
 		t.Fatal(err)
@@ -156,7 +156,7 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
+			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller(auth.User("root").Alone(), "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}
@@ -188,7 +188,7 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 			for name, value := range set {
 				a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: name, Value: &value})
 			}
-			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller("User:root", "127.0.0.1"), Policy: b.guard.Policy()}}
+			rc := &request.Context{Subject: access.Subject{Who: access.NewCaller(auth.User("root").Alone(), "127.0.0.1"), Policy: b.guard.Policy()}}
 			if err := b.alterConfigs(t.Context(), rc, []alteration{a}, false)[0]; err != nil {
 				t.Fatal(err)
 			}

@@ -163,6 +163,9 @@ func (op *fetchOp) checkAgain(ctx context.Context) {
 	case op.e.env.Guard.LoggedOut(op.rc.Who):
 		excludeAll(kerr.TopicAuthorizationFailed) // the next request ends the connection
 		return
+	case op.e.env.Guard.CheckExpiry(op.rc.Who) != nil:
+		excludeAll(kerr.NotLeaderForPartition) // The client retries this, with its next token.
+		return
 	}
 	if p := op.e.env.Guard.Policy(); p != op.rc.Policy {
 		op.rc.Policy = p

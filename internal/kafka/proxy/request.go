@@ -25,6 +25,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 )
@@ -45,7 +46,8 @@ type Forwarder interface {
 // Client is the client that a request is sent for.
 type Client struct {
 	ID, Host  string
-	Principal string // empty if it does not matter
+	Principal string           // empty if it does not matter
+	Groups    []auth.Principal // of the principal's token
 }
 
 // Ask sends req to a node and returns the response, which it validates against shape, the response's wire layout.
@@ -56,6 +58,9 @@ func Ask(ctx context.Context, to Forwarder, node int32, client *Client, req kmsg
 		method, body = rpc.MethodRequestAs, appendText(appendText(nil, client.ID), client.Host)
 		if client.Principal != "" {
 			method, body = rpc.MethodRequestFor, appendText(body, client.Principal)
+		}
+		if len(client.Groups) > 0 {
+			method, body = rpc.MethodRequestGroups, appendGroups(body, client.Groups)
 		}
 	}
 	body = binary.BigEndian.AppendUint16(body, uint16(req.Key()))
@@ -90,7 +95,7 @@ type Asked struct {
 
 // DecodeAsked decodes a request that came by one of the rpc.MethodRequest methods, up to its body.
 func DecodeAsked(method uint16, body []byte) (a Asked, err error) {
-	if method == rpc.MethodRequestAs || method == rpc.MethodRequestFor {
+	if method == rpc.MethodRequestAs || method == rpc.MethodRequestFor || method == rpc.MethodRequestGroups {
 		a.Client = &Client{}
 		if a.Client.ID, body, err = takeText(body); err != nil {
 			return a, err
@@ -98,8 +103,13 @@ func DecodeAsked(method uint16, body []byte) (a Asked, err error) {
 		if a.Client.Host, body, err = takeText(body); err != nil {
 			return a, err
 		}
-		if method == rpc.MethodRequestFor {
+		if method == rpc.MethodRequestFor || method == rpc.MethodRequestGroups {
 			if a.Client.Principal, body, err = takeText(body); err != nil {
+				return a, err
+			}
+		}
+		if method == rpc.MethodRequestGroups {
+			if a.Client.Groups, body, err = takeGroups(body); err != nil {
 				return a, err
 			}
 		}

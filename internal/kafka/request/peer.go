@@ -56,6 +56,9 @@ func (e *Env) AskPeerAs(ctx context.Context, rc *Context, may access.Permit, nod
 	decides := creates || req.Key() == int16(kmsg.ConsumerGroupHeartbeat) && e.Cluster.Image().Secured()
 	if rc.Who != nil && (decides && e.Guard.HidesTopics() || creates && rc.Quota.Budget(quota.MutationRate).Limited()) {
 		client.Principal = string(rc.Who.Principal)
+		if e.Cluster.Image().GroupsEnabled() { // Until then, the other node may be too old for them.
+			client.Groups = rc.Who.Groups
+		}
 	}
 	return e.ask(ctx, may, node, client, req)
 }

@@ -62,7 +62,7 @@ func (r deadLetterRoute) refusal(img *metadata.Image, layers config.Layers, poli
 // missingPermission says which permission the users who have configured the route lack, or returns nil.
 func (r deadLetterRoute) missingPermission(d metadata.Director, policy *auth.Policy, may decider) error {
 	group := request.ShortName(r.group)
-	as := access.Subject{Who: access.NewCaller(d.Principal, d.Host), Policy: policy}
+	as := access.Subject{Who: access.NewCaller(d.Identity(), d.Host), Policy: policy}
 	const lacks = "%s configured the dead-letter queue of group %q, and lacks the permission %s on topic %q"
 	if !may(as, auth.Write, auth.Topic, r.dlqTopic) {
 		return fmt.Errorf(lacks, d.Principal, group, auth.Write, request.ShortName(r.dlqTopic))
@@ -73,7 +73,7 @@ func (r deadLetterRoute) missingPermission(d metadata.Director, policy *auth.Pol
 	if !r.copies || d.Copier.Principal == "" {
 		return nil
 	}
-	copier := access.Subject{Who: access.NewCaller(d.Copier.Principal, d.Copier.Host), Policy: policy}
+	copier := access.Subject{Who: access.NewCaller(d.Copier.Identity(), d.Copier.Host), Policy: policy}
 	if !may(copier, auth.Read, auth.Topic, r.jobs) {
 		return fmt.Errorf("%s enabled record copying for the dead-letter queue of group %q, and lacks the permission %s on topic %q",
 			d.Copier.Principal, group, auth.Read, r.jobs)

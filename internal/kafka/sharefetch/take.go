@@ -119,7 +119,7 @@ func (t *shareTake) allowed(ctx context.Context) bool {
 	case (access.Enforced(rc.Policy) || rc.Who.HasAccount()) && e.env.Guard.AwaitCurrent(ctx) != nil:
 		return false
 	}
-	return e.env.Guard.Policy() == rc.Policy && !e.env.Guard.LoggedOut(rc.Who)
+	return e.env.Guard.Policy() == rc.Policy && e.env.Guard.CheckAccount(rc.Who) == nil
 }
 
 // takeAny takes records from the first node that has any. It returns false for lack of memory.

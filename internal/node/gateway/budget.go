@@ -28,8 +28,8 @@ type budget struct {
 	pages   *pool // responses with records or metadata
 	jobs    *pool // fetched jobs, and the responses with them
 
-	schemaBytes int // bounds the cache of parsed schemas
-	connections int
+	schemaBytes      int // bounds the cache of parsed schemas
+	connectionMemory int // for all connections, in bytes
 }
 
 // newBudget returns the budget for a node's memory limit in bytes, which is 0 if it is unknown. Waits for memory end
@@ -47,8 +47,17 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	}
 	return &budget{
 		uploads: sized(32), writes: sized(16), fetches: sized(32), decodes: sized(64), pages: sized(32), jobs: sized(32),
-		schemaBytes: part(64), connections: min(part(2)/connectionBytes, config.HTTPConnections),
+		schemaBytes: part(64), connectionMemory: part(2),
 	}
+}
+
+// maxConnections returns how many connections fit into their memory.
+func (b *budget) maxConnections(largeHeaders bool) int {
+	each := connectionBytes
+	if largeHeaders {
+		each += config.LargeHeaderMemory
+	}
+	return min(b.connectionMemory/each, config.HTTPConnections)
 }
 
 // poolsFor returns the pools of a request.

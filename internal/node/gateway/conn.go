@@ -41,7 +41,7 @@ func (c *Conn) Close() {
 // open connects to the broker, or reuses the previous connection if the client is the same. A degraded node
 // always reconnects, because its broker closes long-lived connections.
 func (c *Conn) open(cfg *Config, who Client) {
-	same := c.who.User == who.User && c.who.Certificate == who.Certificate
+	same := c.who.User == who.User && c.who.Certificate == who.Certificate && c.who.Token.Equal(who.Token)
 	if c.closed != nil && same && !c.broken && !cfg.Cluster.Health().Unhealthy() {
 		return
 	}
@@ -79,6 +79,11 @@ func ask[R kmsg.Response](ctx context.Context, x *exchange, req kmsg.Request) (a
 	finish, _, err := x.conn.begin(ctx, req.Key(), req.GetVersion(), req.AppendTo(frame))
 	if err != nil {
 		x.conn.broken = true
+		if x.conn.who.Token != nil {
+			if _, refused := x.admit(); refused != nil { // The token has expired during a wait.
+				return answer, refused
+			}
+		}
 		return answer, Refuse(http.StatusServiceUnavailable, "%v", err)
 	}
 	resp := req.ResponseKind()

@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -70,7 +69,7 @@ func (x *exchange) serve() error {
 
 // enterBudget gives the request its empty reservations.
 func (x *exchange) enterBudget(who Client) {
-	empty := reservation{client: cmp.Or(who.User, who.Certificate) + "@" + auth.HostOf(who.Remote).String(), timeout: memoryTimeout}
+	empty := reservation{client: who.Name() + "@" + auth.HostOf(who.Remote).String(), timeout: memoryTimeout}
 	if x.wantsStream() {
 		empty.timeout = idleEvents
 	}

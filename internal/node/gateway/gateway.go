@@ -43,6 +43,8 @@ type Config struct {
 	Registry func(context.Context, auth.Connection, registry.Request) (status int, body []byte, err error)
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
 	MemoryLimit int64
+	// LargeHeaders says that each connection may hold config.LargeHeaderMemory more, so that fewer of them fit.
+	LargeHeaders bool
 }
 
 // Cluster is the part of request.Cluster that the gateway needs.
@@ -104,7 +106,7 @@ func New(cfg Config) *Gateway {
 }
 
 // MaxConnections returns how many connections fit into the memory limit.
-func (g *Gateway) MaxConnections() int { return g.budget.connections }
+func (g *Gateway) MaxConnections() int { return g.budget.maxConnections(g.cfg.LargeHeaders) }
 
 // renewStay replaces stay, the context that bounds streams and long polls, and returns the function that cancels the
 // new context.

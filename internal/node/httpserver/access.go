@@ -44,8 +44,8 @@ type Identities interface {
 	// ByPassword checks a user's password. The error matches auth.ErrCredentials if the user does not exist or has
 	// another password, and is ErrNotReady while the users are not known.
 	ByPassword(ctx context.Context, user, password string) error
-	// ByToken returns the principal of an identity provider's token, and the token's expiry.
-	ByToken(ctx context.Context, token string) (auth.Principal, time.Time, error)
+	// ByToken returns the content of an identity provider's token, if it is valid.
+	ByToken(ctx context.Context, token string) (*auth.Token, error)
 	// Now returns the time against which a token's expiry is checked.
 	Now() time.Time
 	// Super says whether a principal is a super user.

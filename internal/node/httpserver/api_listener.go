@@ -24,16 +24,19 @@ const maxLogins = 4096
 // APIConfig configures the listener of an HTTP API: the schema registry or the gateway. Fields without a
 // comment are as in Config.
 type APIConfig struct {
-	Addr       string
-	Logger     *slog.Logger
-	TLS        *tls.Config
-	Identities Identities
-	Audit      *auth.Audit
-	Hosts      []string
+	Addr         string
+	Logger       *slog.Logger
+	TLS          *tls.Config
+	Identities   Identities
+	Audit        *auth.Audit
+	Hosts        []string
+	LargeHeaders bool
 	// Origins lists the origins of the web pages that may use the API from other sites.
 	Origins []string
 	// Open admits unauthenticated clients as auth.Anonymous.
 	Open bool
+	// HasCredentials says whether the cluster has users, or the node an issuer of tokens.
+	HasCredentials func() bool
 	// Refuses returns the authentication methods that this API rejects.
 	Refuses func() AuthMethods
 	// Users returns the users of the cluster.
@@ -64,23 +67,12 @@ func listenAPI(cfg APIConfig, port, title string, connections int) (*apiListener
 	if err != nil {
 		return nil, fmt.Errorf("%s address %s: %w (another --%s-addr, or none)", title, cfg.Addr, err, port)
 	}
-	server := &Config{Logger: cfg.Logger, TLS: cfg.TLS, Identities: cfg.Identities, Audit: cfg.Audit, Hosts: cfg.Hosts}
+	server := &Config{Logger: cfg.Logger, TLS: cfg.TLS, Identities: cfg.Identities, Audit: cfg.Audit, Hosts: cfg.Hosts, LargeHeaders: cfg.LargeHeaders}
 	return &apiListener{
 		APIConfig: cfg, port: port, title: "the " + title, server: server, guard: newGuard(server),
 		ln:   netlimit.New(inner, netlimit.Config{Total: connections, PerAddr: connections * 3 / 4}),
 		salt: rand.Text(), logins: map[[sha256.Size]byte][]byte{},
 	}, nil
-}
-
-// principal returns the visitor's name in ACLs.
-func (v *Visitor) principal() auth.Principal {
-	switch {
-	case v.User != "":
-		return auth.User(v.User)
-	case v.Certificate != "":
-		return auth.User(v.Certificate)
-	}
-	return auth.Anonymous
 }
 
 // admit authenticates a request. It returns the sender, and the ACLs in force.
@@ -100,7 +92,7 @@ func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 	if err := d.identify(v, r); err != nil {
 		var claimed auth.Principal
 		if v.User != "" {
-			claimed = v.principal()
+			claimed = auth.User(v.User)
 		}
 		d.Audit.LoginRefused(d.guard.attempt(claimed, r), err.Error())
 		return nil, nil, err
@@ -110,6 +102,10 @@ func (d *apiListener) admit(r *http.Request) (*Visitor, *auth.Policy, error) {
 
 // identify authenticates the visitor. After an error, v.User is the user that the client claims to be.
 func (d *apiListener) identify(v *Visitor, r *http.Request) error {
+	if d.Open && r.Header.Get("Authorization") != "" && !d.HasCredentials() { // The header is meant for a proxy.
+		r = r.Clone(r.Context())
+		r.Header.Del("Authorization")
+	}
 	var refuses AuthMethods
 	if secureOf(r) != nil || r.Header.Get("Authorization") != "" {
 		refuses = d.Refuses()
@@ -127,7 +123,7 @@ func (d *apiListener) identify(v *Visitor, r *http.Request) error {
 	switch err := d.guard.authenticate(v, r, refuses); {
 	case errors.Is(err, errNoTokens):
 		return d.methodRejected()
-	case err != nil, v.Certificate != "":
+	case err != nil, v.Name() != "":
 		return err
 	case !d.Open:
 		return errUnauthenticated

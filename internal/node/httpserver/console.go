@@ -19,8 +19,8 @@ type AuthMethods struct{ Certificates, Passwords, Tokens bool }
 
 // Visitor is a client that requests a page of the console, as far as the connection identifies it.
 type Visitor struct {
-	// Connection has the address of the browser. Certificate is the name in the certificate or the
-	// token that the browser or a proxy has shown, if any.
+	// Connection has the address of the browser, and the certificate or the token that the browser or a proxy has
+	// shown, if any.
 	auth.Connection
 	// Valid says whether that certificate or token is still accepted. It is nil if there is none.
 	Valid func() bool
@@ -37,6 +37,8 @@ type Visitor struct {
 	Encrypted bool
 	// CheckPassword checks a user's password. Its error may be shown to the visitor.
 	CheckPassword func(ctx context.Context, user, password string) error
+	// UseToken verifies a token, and identifies the visitor by it as if it were in the Authorization header. It logs nothing.
+	UseToken func(ctx context.Context, token string) error
 }
 
 // console adds the Visitor to requests and passes them on to the console. access is Everyone,
@@ -68,7 +70,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 			http.Error(w, said.text, said.status)
 			return
 		}
-		if v.Certificate == "" && access == Everyone && g.rebindingRisk(r) {
+		if v.Name() == "" && access == Everyone && g.rebindingRisk(r) {
 			answer(w, errHost)
 			return
 		}
@@ -81,6 +83,9 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 				g.audit.LoggedIn(g.attempt(auth.User(user), r), "the console's form")
 			}
 			return err
+		}
+		v.UseToken = func(ctx context.Context, token string) error {
+			return g.useToken(v, r.WithContext(ctx), refuses, token)
 		}
 		next.ServeConsole(w, r, v)
 	})
@@ -96,35 +101,42 @@ var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node
 // authenticate identifies the visitor by a token or a certificate. The token takes precedence, because an
 // authenticating proxy forwards its users' tokens but presents its own certificate.
 func (g *guard) authenticate(v *Visitor, r *http.Request, refuses AuthMethods) error {
-	how, secure := "certificate", secureOf(r)
 	if token, ok := bearer(r); ok {
-		if secure == nil && !overLoopback(r) {
-			return errPlain
-		}
-		who, ends, err := g.identities.ByToken(r.Context(), token)
-		if err == ErrNotReady {
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("%w: %w", errToken, err)
-		}
-		if refuses.Tokens {
-			return errNoTokens
-		}
-		v.Certificate, how = who.Name(), "token"
-		v.Valid = func() bool { return g.identities.Now().Before(ends) }
-	} else {
-		if secure == nil || refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
-			return nil
-		}
-		shown := secure.ConnectionState().PeerCertificates
-		who, err := g.identities.ByCertificate(shown[0])
-		if err != nil {
-			return err
-		}
-		v.Certificate = who.Name()
-		v.Valid = func() bool { _, err := g.identities.ByCertificate(shown[0]); return err == nil }
+		return g.useToken(v, r, refuses, token)
 	}
-	v.Entered = func() { g.audit.LoggedIn(g.attempt(auth.User(v.Certificate), r), how) }
+	secure := secureOf(r)
+	if secure == nil || refuses.Certificates || len(secure.ConnectionState().PeerCertificates) == 0 {
+		return nil
+	}
+	shown := secure.ConnectionState().PeerCertificates
+	who, err := g.identities.ByCertificate(shown[0])
+	if err != nil {
+		return err
+	}
+	v.Certificate = who.Name()
+	v.Valid = func() bool { _, err := g.identities.ByCertificate(shown[0]); return err == nil }
+	v.Entered = func() { g.audit.LoggedIn(g.attempt(who, r), "certificate") }
+	return nil
+}
+
+// useToken identifies the visitor by a token. After an error the visitor is unchanged.
+func (g *guard) useToken(v *Visitor, r *http.Request, refuses AuthMethods, text string) error {
+	if secureOf(r) == nil && !overLoopback(r) {
+		return errPlain
+	}
+	token, err := g.identities.ByToken(r.Context(), text)
+	if err == ErrNotReady {
+		return err
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", errToken, err)
+	}
+	if refuses.Tokens {
+		return errNoTokens
+	}
+	v.Certificate = ""
+	v.Token = token
+	v.Valid = func() bool { return g.identities.Now().Before(token.Expires) }
+	v.Entered = func() { g.audit.LoggedIn(g.attempt(token.Principal, r), "token") }
 	return nil
 }

@@ -64,6 +64,8 @@ type Config struct {
 	MaxConnections int
 	// HeaderTimeout bounds how long a client may take to send a request's header. 0 stands for 5 s.
 	HeaderTimeout time.Duration
+	// LargeHeaders raises the limit of a request's header from 16 KiB to config.LargeHeaderBytes, for tokens with many groups.
+	LargeHeaders bool
 
 	connState func(net.Conn, http.ConnState) // as in http.Server
 }
@@ -132,6 +134,9 @@ func serve(cfg *Config, ln *netlimit.Listener, g *guard, handler http.Handler) *
 		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelDebug),
 		ConnContext:       withConn,
 		ConnState:         cfg.connState,
+	}
+	if cfg.LargeHeaders {
+		s.http.MaxHeaderBytes = config.LargeHeaderBytes
 	}
 	served := net.Listener(ln)
 	if cfg.TLS != nil {

@@ -127,7 +127,7 @@ func (greeter) ServeConsole(w http.ResponseWriter, _ *http.Request, v *Visitor) 
 	if v.Entered != nil {
 		v.Entered()
 	}
-	_, _ = io.WriteString(w, v.Certificate)
+	_, _ = io.WriteString(w, v.Name())
 }
 
 // A proxy that logs people in passes on their tokens. A refused one is logged, and no browser asks

@@ -18,24 +18,35 @@ type RegistryConfig struct {
 	APIConfig
 	// Registry answers the requests.
 	Registry *registry.Registry
+	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
+	MemoryLimit int64
+}
+
+// maxConnections returns the limit of connections. Large headers may take an eighth of the node's memory.
+func (cfg *RegistryConfig) maxConnections() int {
+	if !cfg.LargeHeaders || cfg.MemoryLimit <= 0 {
+		return config.RegistryConnections
+	}
+	return int(min(cfg.MemoryLimit/8/config.LargeHeaderMemory, config.RegistryConnections))
 }
 
 // registryHandler authenticates schema registry requests, limits their memory and concurrency, and passes them to the
 // registry.
 type registryHandler struct {
 	*apiListener
-	registry *registry.Registry
-	budget   budget
+	registry    *registry.Registry
+	budget      budget
+	connections int // the limit
 }
 
 // StartRegistry serves the REST API of the schema registry until Close.
 func StartRegistry(cfg RegistryConfig) (*Server, error) {
-	d, err := listenAPI(cfg.APIConfig, config.RegistryPort, "schema registry", config.RegistryConnections)
+	d, err := listenAPI(cfg.APIConfig, config.RegistryPort, "schema registry", cfg.maxConnections())
 	if err != nil {
 		return nil, err
 	}
 	h := &registryHandler{
-		apiListener: d, registry: cfg.Registry,
+		apiListener: d, registry: cfg.Registry, connections: cfg.maxConnections(),
 		budget: budget{turns: registry.Turns{Clock: clock.System{}, Total: largeAtOnce, PerUser: largeAtOnce / 2}},
 	}
 	return serve(d.server, d.ln, d.guard, h), nil
@@ -44,7 +55,7 @@ func StartRegistry(cfg RegistryConfig) (*Server, error) {
 // ServeHTTP implements http.Handler. No http.ServeMux is used, because it would redirect the
 // //subjects of old Java clients.
 func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if h.ln.Open() > config.RegistryConnections/2 { // serializers keep connections that they rarely use
+	if h.ln.Open() > h.connections/2 { // serializers keep connections that they rarely use
 		w.Header().Set("Connection", "close")
 	}
 	v, policy, err := h.admit(r)
@@ -52,7 +63,7 @@ func (h *registryHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuseRequest(w, refusalOf(err))
 		return
 	}
-	may := registry.Permissions{Principal: v.principal(), Host: auth.HostOf(v.Remote), Policy: policy, Audit: h.Audit}
+	may := registry.Permissions{Identity: v.Identity(), Host: auth.HostOf(v.Remote), Policy: policy, Audit: h.Audit}
 	own := &reservation{budget: &h.budget, w: w, r: r, user: may.User()}
 	defer own.release()
 	req := registry.Request{Method: r.Method, Path: r.URL.EscapedPath(), Query: r.URL.RawQuery}

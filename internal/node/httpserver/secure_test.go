@@ -50,11 +50,11 @@ func (people) ByPassword(_ context.Context, user, password string) error {
 
 func (people) Now() time.Time { return time.Now() }
 
-func (people) ByToken(_ context.Context, token string) (auth.Principal, time.Time, error) {
+func (people) ByToken(_ context.Context, token string) (*auth.Token, error) {
 	if token != "alices" {
-		return "", time.Time{}, errors.New("it is of no key")
+		return nil, errors.New("it is of no key")
 	}
-	return "User:alice", time.Now().Add(time.Hour), nil
+	return &auth.Token{Identity: auth.User("alice").Alone(), Expires: time.Now().Add(time.Hour)}, nil
 }
 
 func (people) Super(p auth.Principal) bool { return p == "User:root" }

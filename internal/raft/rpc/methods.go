@@ -44,6 +44,10 @@ const (
 	// MethodShares asks partitions about their state of a share group. It is sent only once there
 	// are share groups, and then all nodes know it.
 	MethodShares uint16 = 0x0b08
+	// MethodRequestGroups and MethodConsoleGroups are MethodRequestFor and MethodConsole with the groups of the client's
+	// token as well. Nodes since transport.TokenGroupsVersion know them.
+	MethodRequestGroups uint16 = 0x0b09
+	MethodConsoleGroups uint16 = 0x0b0a
 )
 
 // The methods of the services. Their messages are JSON unless a comment says otherwise.

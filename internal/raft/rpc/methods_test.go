@@ -23,6 +23,8 @@ var pinned = map[uint16]uint16{
 	MethodEnd:               0x0b06,
 	MethodConsole:           0x0b07,
 	MethodShares:            0x0b08,
+	MethodRequestGroups:     0x0b09,
+	MethodConsoleGroups:     0x0b0a,
 	MethodRegistry:          0x0c00,
 	MethodRecovery:          0x0d00,
 	MethodSurvivingMetadata: 0x0d01,

@@ -17,7 +17,7 @@ import (
 const (
 	// ProtocolVersion is the newest version of the peer protocol that this code supports,
 	// minProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
-	ProtocolVersion    = 5
+	ProtocolVersion    = 6
 	minProtocolVersion = 1
 	// KafkaGroupsVersion is the first version whose nodes assign consumer groups to partitions as
 	// Kafka does. Clusters formed by such nodes need it.
@@ -92,6 +92,9 @@ const (
 	// NewDirectoryVersion is the first version whose nodes can give a node's id to a new data
 	// directory. Clusters that have done so need it.
 	NewDirectoryVersion = 4
+	// TokenGroupsVersion is the first version whose nodes apply ACLs to the groups in tokens. Clusters that have enabled
+	// groups need it.
+	TokenGroupsVersion = 6
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20

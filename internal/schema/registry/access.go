@@ -19,10 +19,10 @@ const aclPrefix = metadata.SchemasTopic + "/"
 
 // Permissions decide what a client may do. Without a Policy it may do everything.
 type Permissions struct {
-	Policy    *auth.Policy
-	Principal auth.Principal
-	Host      netip.Addr
-	Audit     *auth.Audit
+	Policy *auth.Policy
+	auth.Identity
+	Host  netip.Addr
+	Audit *auth.Audit
 }
 
 // User returns a name, never empty, that all requests of one user have. Unauthenticated clients are told apart by their
@@ -85,7 +85,7 @@ func (p Permissions) authorize(required permission) error {
 }
 
 func (p Permissions) altersCluster() bool {
-	return p.Policy.Allowed(p.Principal, p.Host, auth.Cluster, auth.ClusterName).Has(auth.Alter)
+	return p.Policy.Allowed(p.Identity, p.Host, auth.Cluster, auth.ClusterName).Has(auth.Alter)
 }
 
 // checkImports refuses a client that may not read all the subjects that a schema needs. Only the leader knows the
@@ -107,11 +107,12 @@ func (p Permissions) enforce(allowed bool, op auth.Operation, kind auth.Resource
 	attempt := auth.Attempt{
 		Principal: p.Principal, Host: p.Host, Operation: op.String(), Resource: kind.String(), Name: name,
 	}
+	rule := func() string { return p.rule(allowed, op, kind, name) }
 	if allowed {
-		p.Audit.Allowed(attempt, func() string { return "the ACLs for the schema registry" })
+		p.Audit.Allowed(attempt, rule)
 		return nil
 	}
-	p.Audit.Refused(attempt, p.Policy.Trial, func() string { return p.Policy.Rule(p.Principal, p.Host, op, kind, name) })
+	p.Audit.Refused(attempt, p.Policy.Trial, rule)
 	if p.Policy.Trial {
 		return nil
 	}
@@ -119,10 +120,28 @@ func (p Permissions) enforce(allowed bool, op auth.Operation, kind auth.Resource
 		p.Principal, op, strings.ToLower(kind.String()), name)
 }
 
+// rule names the ACL behind a decision, for the log. For a subject that may be an ACL of its topic, and a read may be
+// allowed by the permission to write.
+func (p Permissions) rule(allowed bool, op auth.Operation, kind auth.ResourceType, name string) string {
+	names := []string{name}
+	if topic, ok := topicOf(strings.TrimPrefix(name, aclPrefix)); ok {
+		names = append(names, topic)
+	}
+	for _, name := range names {
+		switch {
+		case !allowed && p.Policy.Denied(p.Identity, p.Host, kind, name).Has(op), allowed && p.Policy.Granted(p.Identity, p.Host, op, kind, name):
+			return p.Policy.Rule(p.Identity, p.Host, op, kind, name)
+		case allowed && op == auth.Read && p.Policy.Granted(p.Identity, p.Host, auth.Write, kind, name):
+			return p.Policy.Rule(p.Identity, p.Host, auth.Write, kind, name)
+		}
+	}
+	return p.Policy.Rule(p.Identity, p.Host, op, kind, name)
+}
+
 // allows reports whether the ACLs of a subject, or those of its topic, allow an operation. A client
 // that may write may read too, because serializers look schemas up.
 func (p Permissions) allows(op auth.Operation, subject string) bool {
-	if p.Policy.Denied(p.Principal, p.Host, auth.Topic, aclPrefix+subject).Has(op) {
+	if p.Policy.Denied(p.Identity, p.Host, auth.Topic, aclPrefix+subject).Has(op) {
 		return false
 	}
 	ops := p.operationsOn(subject)
@@ -132,7 +151,7 @@ func (p Permissions) allows(op auth.Operation, subject string) bool {
 // operationsOn returns the operations that the ACLs of a subject and those of its topic allow.
 func (p Permissions) operationsOn(subject string) auth.Operations {
 	allowed := func(policy *auth.Policy, name string) auth.Operations {
-		return policy.Allowed(p.Principal, p.Host, auth.Topic, name)
+		return policy.Allowed(p.Identity, p.Host, auth.Topic, name)
 	}
 	own := aclPrefix + subject
 	topic, ok := topicOf(subject)
@@ -146,7 +165,7 @@ func (p Permissions) operationsOn(subject string) auth.Operations {
 	explicit.AllowUncovered = false
 	byTopic := allowed(&explicit, topic)
 	// An ACL for all topics also covers the subject. It must not undo a denial for this topic.
-	bySubject := allowed(&explicit, own) &^ explicit.Denied(p.Principal, p.Host, auth.Topic, topic)
+	bySubject := allowed(&explicit, own) &^ explicit.Denied(p.Identity, p.Host, auth.Topic, topic)
 	return byBoth | byTopic | bySubject
 }
 

@@ -67,7 +67,7 @@ func TestWhichACLsAllowReadingASubject(t *testing.T) {
 	}
 	for _, test := range tests {
 		policy := &auth.Policy{ACLs: new(auth.ACLs).With(test.acls, nil), AllowUncovered: test.allowUncovered}
-		if got := (Permissions{Policy: policy, Principal: client}).allows(auth.Read, "t-value"); got != test.want {
+		if got := (Permissions{Policy: policy, Identity: auth.Identity{Principal: client}}).allows(auth.Read, "t-value"); got != test.want {
 			t.Errorf("%s: allowed is %v, want %v", test.name, got, test.want)
 		}
 	}

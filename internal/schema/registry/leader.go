@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord"
@@ -45,7 +46,7 @@ func (r *Registry) permissionsOf(client *Client) Permissions {
 	if client == nil {
 		return Permissions{}
 	}
-	may := Permissions{Principal: client.Principal, Host: client.Host, Audit: r.cfg.Audit}
+	may := Permissions{Identity: auth.Identity{Principal: client.Principal, Groups: client.Groups}, Host: client.Host, Audit: r.cfg.Audit}
 	if client.Restricted {
 		may.Policy = r.cfg.Policy()
 	}

@@ -93,8 +93,9 @@ type Request struct {
 
 // Client tells the leader who has sent a request.
 type Client struct {
-	Principal auth.Principal `json:"Principal"`
-	Host      netip.Addr     `json:"Host"`
+	Principal auth.Principal   `json:"Principal"`
+	Groups    []auth.Principal `json:"Groups,omitempty"`
+	Host      netip.Addr       `json:"Host"`
 	// Restricted says that ACLs apply.
 	Restricted bool `json:"Restricted"`
 }
@@ -186,7 +187,7 @@ func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]b
 	if req.Method == "HEAD" {
 		req.Method = "GET" // The HTTP server drops the body.
 	}
-	req.Client = &Client{Principal: may.Principal, Host: may.Host, Restricted: may.Policy != nil}
+	req.Client = &Client{Principal: may.Principal, Groups: may.Groups, Host: may.Host, Restricted: may.Policy != nil}
 	c, err := admit(req, may)
 	if err != nil {
 		return nil, err

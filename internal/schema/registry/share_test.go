@@ -18,7 +18,7 @@ func TestOneUserDoesNotFillTheRegistry(t *testing.T) {
 		for _, user := range []string{"red", "blue"} {
 			own := auth.Resource{Type: auth.Topic, Name: aclPrefix + user, Pattern: auth.Prefixed}
 			acl := auth.ACL{Resource: own, Principal: auth.User(user), Host: auth.Wildcard, Operation: auth.Write, Permission: auth.Allow}
-			may := Permissions{Policy: &auth.Policy{ACLs: new(auth.ACLs).With([]auth.ACL{acl}, nil)}, Principal: acl.Principal}
+			may := Permissions{Policy: &auth.Policy{ACLs: new(auth.ACLs).With([]auth.ACL{acl}, nil)}, Identity: acl.Principal.Alone()}
 			before := all.Bytes()
 			for i := range 1000 {
 				subject := fmt.Sprint(user, i)

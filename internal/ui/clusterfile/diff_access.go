@@ -163,7 +163,7 @@ func administers(who auth.Principal, acls *auth.ACLs) bool {
 	policy := auth.Policy{ACLs: acls}
 	for a := range acls.Unsorted(auth.Everything) {
 		host, _ := netip.ParseAddr(a.Host) // The wildcard gives an address that no ACL names.
-		if a.Resource.Type == auth.Cluster && policy.Granted(who, host, auth.Alter, auth.Cluster, auth.ClusterName) {
+		if a.Resource.Type == auth.Cluster && policy.Granted(who.Alone(), host, auth.Alter, auth.Cluster, auth.ClusterName) {
 			return true
 		}
 	}

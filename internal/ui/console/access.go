@@ -150,7 +150,7 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 	policy := policyOf(list, values)
 	who := client.Principal(p.Who)
 	at := func(host netip.Addr) accessDecision {
-		return accessDecision{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
+		return accessDecision{Yes: policy.Allowed(who.Alone(), host, kind, name).Has(op), Rule: policy.Rule(who.Alone(), host, op, kind, name)}
 	}
 	p.Answers = []accessDecision{at(netip.IPv4Unspecified())}
 	asked := map[netip.Addr]bool{}

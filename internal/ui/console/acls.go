@@ -104,8 +104,8 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	host = host.Unmap().WithZone("")
 	p.Head = []string{"User", "Operation", "Effect"}
 	compare := func(name string, who auth.Principal) {
-		was := before.Allowed(who, host, a.Resource.Type, a.Resource.Name)
-		is := after.Allowed(who, host, a.Resource.Type, a.Resource.Name)
+		was := before.Allowed(who.Alone(), host, a.Resource.Type, a.Resource.Name)
+		is := after.Allowed(who.Alone(), host, a.Resource.Type, a.Resource.Name)
 		for _, word := range operations {
 			if op, _ := auth.ParseOperation(word); was.Has(op) != is.Has(op) {
 				p.Rows = append(p.Rows, []string{name, word, map[bool]string{true: "becomes allowed", false: "becomes refused"}[is.Has(op)]})

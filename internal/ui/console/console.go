@@ -237,7 +237,7 @@ func wantsJSON(r *http.Request) bool {
 func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)) {
 	v := visitorOf(hr)
 	user := c.loggedIn(hr)
-	if user == "" && v.Certificate == "" && !v.Open {
+	if user == "" && v.Name() == "" && !v.Open {
 		c.askLogin(w, hr, v)
 		return
 	}
@@ -320,7 +320,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes,
 		query: r.URL.Query()}
 	if f.User == "" {
-		f.User = r.visitor.Certificate
+		f.User = r.visitor.Name()
 	}
 	if r.Cluster != nil {
 		f.ClusterName = c.node.ClusterName()

@@ -24,7 +24,7 @@ type followLimiter struct {
 
 // take reserves a slot for a user until leave is called. Anonymous visitors are identified by address.
 func (s *followLimiter) take(as auth.Connection) (leave func(), err error) {
-	who := cmp.Or(as.User, as.Certificate, auth.HostOf(as.Remote).String())
+	who := cmp.Or(as.Name(), auth.HostOf(as.Remote).String())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {

@@ -69,7 +69,7 @@ func grantChange(r *request) (added []auth.ACL, p plan, err error) {
 	}
 	var commands []string
 	for _, a := range wanted {
-		if !after.Allowed(a.Principal, netip.IPv4Unspecified(), a.Resource.Type, a.Resource.Name).Has(a.Operation) {
+		if !after.Allowed(a.Principal.Alone(), netip.IPv4Unspecified(), a.Resource.Type, a.Resource.Name).Has(a.Operation) {
 			p.Notes = append(p.Notes, fmt.Sprintf("%v on %v stays denied, because a deny ACL takes precedence.", a.Operation, a.Resource))
 		}
 		if !slices.Contains(existing, a) {

@@ -431,6 +431,7 @@ func (r *request) as() auth.Connection {
 	as := r.visitor.Connection
 	if r.user != "" {
 		as.User, as.Certificate = r.user, ""
+		as.Token = nil
 	}
 	return as
 }

@@ -87,6 +87,6 @@ func (r *request) refusal(err error) problem {
 	return problem{
 		Error:   "This needs the permission " + strings.ReplaceAll(operations, ",", " and ") + " on " + what + ".",
 		Help:    "An administrator can grant it, unless an ACL denies it:",
-		Command: "chronik acl allow " + quote(cmp.Or(as.User, as.Certificate, auth.Anonymous.Name())) + " " + operations + " " + flag,
+		Command: "chronik acl allow " + quote(cmp.Or(as.Name(), auth.Anonymous.Name())) + " " + operations + " " + flag,
 	}
 }

@@ -1,0 +1,24 @@
+package adminapi
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/auth"
+)
+
+// Caller tells a client who it is for the responding node.
+type Caller struct {
+	Principal auth.Principal `json:"principal"`
+	// Method is how the client has authenticated: "token", "password", "certificate" or "none".
+	Method string `json:"method"`
+	// Groups are the sorted names of the groups in the token. They count only if GroupsEnabled is set.
+	Groups        []string `json:"groups"`
+	GroupsEnabled bool     `json:"groups_enabled"`
+	// GroupsClaim is the node's --oidc-groups-claim. ClaimMissing says that the client has a token without that claim.
+	GroupsClaim  string `json:"groups_claim,omitempty"`
+	ClaimMissing bool   `json:"claim_missing"`
+	// Super says that the user or one of its groups is in super.users.
+	Super bool `json:"super_user"`
+	// Expires is the expiry of the token, and zero for other methods.
+	Expires time.Time `json:"expires,omitzero"`
+}

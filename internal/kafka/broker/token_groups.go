@@ -1,0 +1,49 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// EnableGroups sets config.AuthorizerGroups to true, unless it has a value. claim is this node's groups claim. It fails
+// until all other nodes report the same claim. The controller excludes older nodes with the same command.
+func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
+	decided := func(img *metadata.Image) bool { return img.BrokerConfigs[-1][config.AuthorizerGroups] != "" }
+	img := b.env.Cluster.Image()
+	if decided(img) {
+		return nil
+	}
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
+	defer cancel()
+	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
+		if id == b.env.Cluster.NodeID() {
+			continue
+		}
+		claims, err := b.configOfNode(ctx, id, config.OIDCGroupsClaim)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(claims, claim) {
+			return fmt.Errorf("node %d does not run with --oidc-groups-claim %s", id, claim)
+		}
+	}
+	img, err := b.env.Controller.Read(ctx) // This node's own image may lack an operator's decision against groups.
+	if err != nil || decided(img) {
+		return err
+	}
+	result := b.env.Controller.AlterConfigs(ctx, []controller.ConfigChange{{
+		Resource: controller.Resource{Type: controller.ResourceBroker},
+		Ops:      []config.Op{{Kind: config.OpSet, Name: config.AuthorizerGroups, Value: new("true")}},
+	}}, false)[0]
+	if result.Err == nil {
+		b.env.Logger.Info("groups are enabled: ACLs and super.users now apply to the groups in tokens", "claim", claim)
+	}
+	return result.Err
+}

@@ -1,0 +1,38 @@
+package broker
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
+)
+
+// describeCaller tells a client who it is, if the tags of its request ask for that. It needs no permission.
+func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
+	if !adminapi.Has(from, adminapi.CallerTag) || rc.Who == nil {
+		return
+	}
+	img := b.env.Cluster.Image()
+	caller := adminapi.Caller{
+		Principal: rc.Who.Principal, Groups: []string{}, GroupsEnabled: img.GroupsEnabled(),
+		GroupsClaim: b.configLayers(img).BrokerValue(config.OIDCGroupsClaim), Super: b.guard.Settings(img).IsSuper(rc.Who.Identity),
+	}
+	for _, group := range rc.Who.Groups {
+		caller.Groups = append(caller.Groups, group.Name())
+	}
+	switch token := rc.Who.Token(); {
+	case token != nil:
+		caller.Method = "token"
+		caller.ClaimMissing = token.ClaimMissing
+		caller.Expires = token.Expires.UTC()
+	case rc.Who.HasAccount():
+		caller.Method = "password"
+	case rc.Who.Principal != auth.Anonymous:
+		caller.Method = "certificate"
+	default:
+		caller.Method = "none"
+	}
+	adminapi.Put(to, adminapi.CallerTag, caller)
+}
