@@ -25,6 +25,7 @@ func (n *Node) openAdmin() (err error) {
 			config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
 		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
+	cfg.LargeHeaders = n.readsGroups()
 	if n.console != nil {
 		cfg.Console = n.console
 		cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg)

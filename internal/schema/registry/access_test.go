@@ -91,3 +91,19 @@ func TestWhichPageOfAListAClientGets(t *testing.T) {
 		}
 	}
 }
+
+func TestTheLogNamesTheTopicsACLForASubject(t *testing.T) {
+	topic := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
+	acls := []auth.ACL{
+		{Resource: topic, Principal: "Group:readers", Host: auth.Wildcard, Operation: auth.Read, Permission: auth.Allow},
+		{Resource: topic, Principal: "Group:writers", Host: auth.Wildcard, Operation: auth.Write, Permission: auth.Allow},
+		{Resource: topic, Principal: "Group:guests", Host: auth.Wildcard, Operation: auth.All, Permission: auth.Deny},
+	}
+	for _, acl := range acls {
+		who := auth.Identity{Principal: "User:ann", Groups: []auth.Principal{acl.Principal}}
+		p := Permissions{Policy: &auth.Policy{ACLs: new(auth.ACLs).With(acls, nil)}, Identity: who}
+		if got := p.rule(p.allows(auth.Read, "t-value"), auth.Read, auth.Topic, aclPrefix+"t-value"); got != acl.String() {
+			t.Errorf("the rule is %q, want %q", got, acl)
+		}
+	}
+}
