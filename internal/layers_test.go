@@ -149,6 +149,7 @@ var folders = []folder{
 		"search":      nil,
 		"serde":       nil,
 		"profile":     nil,
+		"sso":         {"profile"},
 		"pod":         nil,
 		"dataloss":    nil,
 		"client":      {"dataloss"},
@@ -158,7 +159,7 @@ var folders = []folder{
 		"kafkaenv":    nil,
 		"kafkatools":  {"client"},
 		"console":     {"client", "search", "serde"},
-		"cli":         {"bundle", "client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search", "serde"},
+		"cli":         {"bundle", "client", "clusterfile", "console", "importer", "kafkaenv", "pod", "profile", "search", "serde", "sso"},
 	}},
 }
 

@@ -39,10 +39,13 @@ func clusterStatus(o *options) *cobra.Command {
 // connectionFlags returns the command's connection and authentication flags, so that a suggested command
 // reaches the same cluster.
 func connectionFlags(cmd *cobra.Command) (flags []string) {
-	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file"} {
+	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file", "token-file"} {
 		if f := cmd.Flag(name); f != nil && f.Changed {
 			flags = append(flags, "--"+name, client.Quoted(f.Value.String()))
 		}
+	}
+	if on, _ := cmd.Flags().GetBool("tls"); on {
+		flags = append(flags, "--tls")
 	}
 	return flags
 }

@@ -9,8 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chronik-go/chronik/internal/auth/certs"
 )
 
 // completeWait is how long a shell waits for the names of topics and groups.
@@ -52,18 +50,28 @@ func completion(names func(context.Context, *kadm.Client) ([]string, error), man
 			return value
 		}
 		o := &options{profile: flag("profile"), user: flag("user")}
+		o.tls, _ = cmd.Flags().GetBool("tls")
 		if o.useProfile(cmd) != nil {
 			return nil, none
 		}
-		o.user, o.secret = flag("user"), flag("password-file")
+		o.user, o.secret, o.tokenFile = flag("user"), flag("password-file"), flag("token-file")
+		o.brokers, o.certs = flag("brokers"), flag("certs-dir")
+		if o.chooseCredentials(cmd.Flags()) != nil {
+			return nil, none
+		}
+		if o.token != nil { // The process must not end in the middle of a refresh.
+			if _, err := o.token(context.Background()); err != nil {
+				return nil, none
+			}
+		}
 		mechanisms, err := o.mechanisms()
 		opts := []kgo.Opt{kgo.SASL(mechanisms...)}
 		if err != nil || !many && len(args) > 0 {
 			return nil, none
 		}
 		opts = append(opts, kgo.SeedBrokers(strings.Split(flag("brokers"), ",")...), kgo.DialTimeout(completeWait), kgo.RetryTimeout(completeWait))
-		if dir := flag("certs-dir"); dir != "" {
-			secure, err := certs.Client(dir)
+		if o.encrypted() {
+			secure, err := o.tlsConfig()
 			if err != nil {
 				return nil, none
 			}

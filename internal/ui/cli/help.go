@@ -19,12 +19,12 @@ func (s helpSection) has(name string) bool { return slices.Contains(strings.Fiel
 var commandSections = []helpSection{
 	{"Topic and Client Commands", "topic produce consume group txn schema"},
 	{"Cluster Commands", "server cluster ready config reassign apply export debug"},
-	{"Security Commands", "cert user acl quota"},
+	{"Security Commands", "cert user acl quota login logout whoami token"},
 	{"Migration and Disaster Recovery Commands", "link backup recover log"},
 }
 
 // connectionSection lists the flags that all commands for a running cluster share.
-var connectionSection = helpSection{"Connection Flags", "brokers profile timeout certs-dir user password-file allow-plain"}
+var connectionSection = helpSection{"Connection Flags", "brokers profile timeout certs-dir tls user password-file token-file allow-plain"}
 
 // aliases has further names of commands, from Kafka's tools and rpk.
 var aliases = map[string][]string{

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -15,6 +16,14 @@ import (
 
 // profileVariable is the environment variable that chooses a profile for one shell.
 const profileVariable = "CHRONIK_PROFILE"
+
+// resolve completes the options from the profile, and chooses the credentials.
+func (o *options) resolve(cmd *cobra.Command) error {
+	if err := o.useProfile(cmd); err != nil {
+		return err
+	}
+	return o.chooseCredentials(cmd.Flags())
+}
 
 // useProfile fills the options that no flag has set from a profile, if one applies. A command that names
 // brokers gets a profile only by --profile, so that credentials are never sent to another cluster by
@@ -56,6 +65,9 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 		p.Password, p.PasswordFile = "", ""
 	}
 	o.profile, o.password = name, p.Password
+	if !f.Changed("tls") {
+		o.tls = p.TLS
+	}
 	for flag, value := range profileFlags(&p) {
 		if to := f.Lookup(flag); to != nil && !to.Changed {
 			_ = to.Value.Set(*value) // strings take any value
@@ -66,7 +78,8 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 
 // profileFlags returns the fields of a profile by their flags.
 func profileFlags(p *profile.Profile) map[string]*string {
-	return map[string]*string{"brokers": &p.Brokers, "certs-dir": &p.CertsDir, "user": &p.User, "password-file": &p.PasswordFile, "registry": &p.Registry}
+	return map[string]*string{"brokers": &p.Brokers, "certs-dir": &p.CertsDir, "user": &p.User, "password-file": &p.PasswordFile,
+		"token-file": &p.TokenFile, "registry": &p.Registry}
 }
 
 func profileNames(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -77,7 +90,7 @@ func profileNames(*cobra.Command, []string, string) ([]cobra.Completion, cobra.S
 func profileCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "profile", Short: "Manage connection profiles: named cluster addresses and credentials"}
 	cmd.AddCommand(profileSet(), profileList(), profileUse(),
-		&cobra.Command{Use: "delete NAME", Short: "Delete a profile", Args: cobra.ExactArgs(1), ValidArgsFunction: profileNames,
+		&cobra.Command{Use: "delete NAME", Short: "Delete a profile and its tokens", Args: cobra.ExactArgs(1), ValidArgsFunction: profileNames,
 			RunE: func(_ *cobra.Command, args []string) error { return profile.Delete(args[0]) }})
 	return cmd
 }
@@ -89,15 +102,20 @@ func profileUse() *cobra.Command {
 			if none == (len(args) == 1) {
 				return errors.New("give either the name of a profile or --none")
 			}
-			for _, variable := range []string{profileVariable, BrokersVariable} {
-				if os.Getenv(variable) != "" {
-					fmt.Fprintf(cmd.ErrOrStderr(), "note: %s is set, and takes precedence in this shell\n", variable)
-				}
-			}
+			noteOverridingVariables(cmd.ErrOrStderr())
 			return profile.Use(strings.Join(args, ""))
 		}}
 	cmd.Flags().BoolVar(&none, "none", false, "clear the default profile")
 	return cmd
+}
+
+// noteOverridingVariables names the variables that keep commands from using the default profile.
+func noteOverridingVariables(errs io.Writer) {
+	for _, variable := range []string{profileVariable, BrokersVariable} {
+		if os.Getenv(variable) != "" {
+			fmt.Fprintf(errs, "note: %s is set, and takes precedence in this shell\n", variable)
+		}
+	}
 }
 
 func profileSet() *cobra.Command {
@@ -111,6 +129,15 @@ func profileSet() *cobra.Command {
 			f := cmd.Flags()
 			if user, _ := f.GetString("user"); f.Changed("password-file") || f.Changed("user") && user != p.User {
 				p.Password, p.PasswordFile = "", ""
+			}
+			if file, _ := f.GetString("token-file"); file != "" {
+				p.User, p.Password, p.PasswordFile = "", "", ""
+			}
+			if user, _ := f.GetString("user"); user != "" {
+				p.TokenFile = ""
+			}
+			if f.Changed("tls") {
+				p.TLS, _ = f.GetBool("tls")
 			}
 			for flag, value := range profileFlags(&p) {
 				if f.Changed(flag) {
@@ -135,6 +162,8 @@ func profileSet() *cobra.Command {
 	f.String("user", "", "the SASL user name")
 	f.String("password-file", "", "a file whose first line is the password; - reads it from standard input, and stores "+
 		"it in the profile")
+	f.String("token-file", "", "a file with an OAuth token, in place of a user and a password")
+	f.Bool("tls", false, tlsUsage)
 	f.String("registry", "", "the schema registry's URLs, separated by commas")
 	return cmd
 }
@@ -146,7 +175,7 @@ func profileList() *cobra.Command {
 		profile.Profile
 	}
 	o := &options{}
-	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the profiles, without their passwords", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the profiles, without their passwords and tokens", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			names, failed := profile.Names()
 			if err := cmp.Or(failed, o.checkOutput()); err != nil {

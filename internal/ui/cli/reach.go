@@ -81,17 +81,20 @@ func passes(err error) bool {
 }
 
 // explain returns the cause and a suggested action after the last attempt to reach the cluster has failed.
-func (o *options) explain(err error, d *dialer) error {
+func (o *options) explain(ctx context.Context, err error, d *dialer) error {
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
 		return err // logIn tries the next mechanism.
 	}
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
+		if o.token != nil {
+			return o.tokenRejected(ctx)
+		}
 		return fmt.Errorf("authentication failed: %s refuses the user %q. Check that the user exists, and that the "+
 			"password in %s is correct", o.brokers, o.user, o.secret)
 	}
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
 		return fmt.Errorf("%s closes the connection without a response: it requires TLS (--certs-dir) or SASL "+
-			"authentication (--user and --password-file), or it has no TLS and --certs-dir is set", o.brokers)
+			"authentication (--user and --password-file, --token-file, or chronik login), or it has no TLS and --certs-dir is set", o.brokers)
 	}
 	why := d.String()
 	if why == "" && !errors.Is(err, context.DeadlineExceeded) {

@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -55,11 +53,9 @@ func notRegistered(err error) bool {
 func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
 
 func (c *registryClient) prepare() (err error) {
-	var secure *tls.Config
-	if c.certs != "" {
-		if secure, err = certs.Client(c.certs); err != nil {
-			return fmt.Errorf("--certs-dir: %w", err)
-		}
+	secure, err := c.tlsConfig()
+	if err != nil {
+		return err
 	}
 	if c.password, err = c.readLogin(); err != nil {
 		return err
@@ -74,6 +70,9 @@ func (c *registryClient) prepare() (err error) {
 	c.http = &http.Client{Timeout: c.timeout, Transport: &http.Transport{
 		TLSClientConfig: secure, DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext,
 	}}
+	if c.token != nil { // A redirection could take the token to another server.
+		c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	}
 	return nil
 }
 
@@ -86,7 +85,7 @@ func (c *registryClient) call(ctx context.Context, method, path string, body, re
 	}
 	for _, base := range config.SplitList(c.urls) {
 		if !strings.Contains(base, "://") {
-			base = map[bool]string{false: "http://", true: "https://"}[c.certs != ""] + base
+			base = map[bool]string{false: "http://", true: "https://"}[c.encrypted()] + base
 		}
 		err = c.send(ctx, method, strings.TrimRight(base, "/")+path, body, result)
 		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
@@ -106,11 +105,8 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 		return fmt.Errorf("--registry: %w", err)
 	}
 	req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
-	if c.user != "" {
-		if host := req.URL.Hostname(); req.URL.Scheme != "https" && host != "localhost" && !net.ParseIP(host).IsLoopback() {
-			return errors.New("the password would go to the schema registry unencrypted: give --certs-dir, and a --registry with https")
-		}
-		req.SetBasicAuth(c.user, c.password)
+	if err := c.authenticate(req); err != nil {
+		return err
 	}
 	defer announce(c.stderr(), always("the schema registry at "+req.URL.Host))()
 	resp, err := c.http.Do(req)
@@ -126,4 +122,25 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 		return fmt.Errorf("%s responded with %s, but is not a schema registry: %w", req.URL.Host, resp.Status, other)
 	}
 	return err
+}
+
+// authenticate adds the password or the token to a request.
+func (c *registryClient) authenticate(req *http.Request) error {
+	const unencrypted = "the %s would go to the schema registry unencrypted: give --certs-dir, and a --registry with https"
+	exposed := req.URL.Scheme != "https" && !isLoopback(req.URL.Hostname())
+	switch {
+	case c.user != "" && exposed:
+		return fmt.Errorf(unencrypted, "password")
+	case c.user != "":
+		req.SetBasicAuth(c.user, c.password)
+	case c.token != nil && exposed:
+		return fmt.Errorf(unencrypted, "token")
+	case c.token != nil:
+		token, err := c.token(req.Context())
+		if err != nil {
+			return errors.New(err.Error()) // call must not mistake an unreachable identity provider for the registry.
+		}
+		req.Header.Set("Authorization", "Bearer "+token)
+	}
+	return nil
 }

@@ -32,7 +32,7 @@ func schemaCommand() *cobra.Command {
 // command is options.run for work that needs no broker.
 func (c *registryClient) command(work func(ctx context.Context, s *session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		if err := cmp.Or(c.checkOutput(), c.useProfile(cmd)); err != nil {
+		if err := cmp.Or(c.checkOutput(), c.resolve(cmd)); err != nil {
 			return err
 		}
 		for _, arg := range args {

@@ -24,7 +24,6 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -46,6 +45,8 @@ const defaultBrokers = "localhost:9092"
 // the server, so that both can be started in one shell.
 const certsVariable = "CHRONIK_CLIENT_CERTS_DIR"
 
+const tlsUsage = "connect with TLS, and trust this machine's CAs; not needed with --certs-dir"
+
 // Commands returns the commands that talk to a cluster.
 func Commands() []*cobra.Command {
 	all := []*cobra.Command{topicCommand(), produceCommand(), consumeCommand(), groupCommand(), reassignCommand(),
@@ -54,23 +55,27 @@ func Commands() []*cobra.Command {
 	for _, c := range all {
 		completing(c)
 	}
-	return append(all, applyCommand(), exportCommand(), debugCommand(), profileCommand())
+	return append(all, applyCommand(), exportCommand(), debugCommand(), profileCommand(), loginCommand(), logoutCommand(), tokenCommand())
 }
 
 // options are the flags that every command has.
 type options struct {
 	brokers  string
-	certs    string // empty: no TLS
+	certs    string // implies tls
+	tls      bool
 	user     string // logs in, if it is not empty
 	secret   string // the file with its password
 	profile  string
 	password string // from the profile; secret takes precedence
-	plain    bool   // PLAIN is allowed without TLS
+	plain    bool   // PLAIN and tokens are allowed without TLS
 	output   string
 	timeout  time.Duration
 	stderr   func() io.Writer
 	// filePassword is the password that was read from secret. A command may open several sessions, and the file may be a pipe.
 	filePassword string
+	tokenFile    string
+	// token is nil unless the command authenticates with tokenFile or the profile's login.
+	token tokenSource
 }
 
 // connected adds the flags in options to cmd and its subcommands.
@@ -88,7 +93,10 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 	f.StringVar(&o.user, "user", os.Getenv(UserVariable), "the SASL user name; "+UserVariable+" sets the default")
 	f.StringVar(&o.secret, "password-file", os.Getenv(PasswordVariable), "a file whose first line is the user's password; "+
 		PasswordVariable+" sets the default")
-	f.BoolVar(&o.plain, "allow-plain", false, "send the password unencrypted if the listener has neither SCRAM nor TLS")
+	f.StringVar(&o.tokenFile, "token-file", os.Getenv(tokenVariable), "a file with an OAuth token, which is read for each authentication; "+
+		tokenVariable+" sets the default")
+	f.BoolVar(&o.tls, "tls", false, tlsUsage)
+	f.BoolVar(&o.plain, "allow-plain", false, "without TLS, send a token unencrypted, or the password if the listener has no SCRAM")
 	f.StringVar(&o.profile, "profile", "", "use the address and credentials of this profile (see chronik profile); "+profileVariable+" sets the default")
 	_ = cmd.RegisterFlagCompletionFunc("profile", profileNames)
 	f.StringVarP(&o.output, "output", "o", "table", "output format: table or json")
@@ -136,25 +144,29 @@ func (o *options) checkOutput() error {
 // open checks the options and connects. The context ends with the command's context, at Ctrl-C, and
 // after the timeout unless endless is set.
 func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*session, context.Context, func(), error) {
-	if err := cmp.Or(o.checkOutput(), o.useProfile(cmd)); err != nil {
+	if err := cmp.Or(o.checkOutput(), o.resolve(cmd)); err != nil {
 		return nil, nil, nil, err
 	}
 	seeds := slices.DeleteFunc(config.SplitList(o.brokers), func(addr string) bool { return addr == "" })
 	if len(seeds) == 0 { // the client would choose an address by itself
 		return nil, nil, nil, errors.New("--brokers is empty: give the address of a broker, host:port")
 	}
-	dialled := &dialer{}
-	if o.certs != "" {
-		var err error
-		if dialled.secure, err = certs.Client(o.certs); err != nil {
-			return nil, nil, nil, fmt.Errorf("--certs-dir: %w", err)
-		}
+	secure, err := o.tlsConfig()
+	if err != nil {
+		return nil, nil, nil, err
 	}
+	dialled := &dialer{secure: secure}
 	ctx := cmd.Context()
 	if ctx == nil {
 		ctx = context.Background()
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	if o.token != nil { // A refresh does not count towards the cluster's timeout.
+		if _, err := o.token(ctx); err != nil {
+			stop()
+			return nil, nil, nil, err
+		}
+	}
 	cancel := stop
 	if !endless {
 		var done context.CancelFunc
@@ -194,7 +206,7 @@ func (o *options) connect(ctx context.Context, d *dialer, errs io.Writer, opts [
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	if err := o.reach(ctx, cl, d, errs); err != nil {
-		err = o.explain(err, d) // before Close, which breaks further connections
+		err = o.explain(ctx, err, d) // before Close, which breaks further connections
 		cl.Close()
 		return nil, err
 	}
@@ -216,22 +228,25 @@ func (o *options) readLogin() (password string, err error) {
 	return o.filePassword, err
 }
 
-// mechanisms returns the SASL mechanisms in order of preference, and none without --user. PLAIN without
+// mechanisms returns the SASL mechanisms in order of preference, and none without credentials. PLAIN without
 // TLS needs a flag, because anyone on the network could ask for it and read the password.
 func (o *options) mechanisms() ([]sasl.Mechanism, error) {
+	if o.token != nil {
+		return []sasl.Mechanism{bearer{token: o.token, remote: o.encrypted() || o.plain}}, nil
+	}
 	password, err := o.readLogin()
 	if err != nil || o.user == "" {
 		return nil, err
 	}
 	login := scram.Auth{User: o.user, Pass: password}
 	all := []sasl.Mechanism{login.AsSha512Mechanism(), login.AsSha256Mechanism()}
-	if o.certs != "" || o.plain {
+	if o.encrypted() || o.plain {
 		all = append(all, saslplain.Auth{User: o.user, Pass: password}.AsMechanism())
 	}
 	return all, nil
 }
 
-// logIn is connect with SASL authentication as --user, if that is set. Each mechanism needs its own
+// logIn is connect with SASL authentication, if there are credentials. Each mechanism needs its own
 // client, because a broker closes the connection after an unsupported one.
 func (o *options) logIn(ctx context.Context, d *dialer, errs io.Writer, opts []kgo.Opt) (*kgo.Client, error) {
 	mechanisms, err := o.mechanisms()
@@ -245,6 +260,10 @@ func (o *options) logIn(ctx context.Context, d *dialer, errs io.Writer, opts []k
 		if cl, err := o.connect(ctx, d, errs, append(opts, kgo.SASL(m))); !errors.Is(err, kerr.UnsupportedSaslMechanism) {
 			return cl, err
 		}
+	}
+	if o.token != nil {
+		return nil, fmt.Errorf("%s accepts no tokens: it needs a SASL listener, an identity provider (--oidc-issuer), and OAUTHBEARER in %s",
+			o.brokers, config.SASLMechanisms)
 	}
 	return nil, fmt.Errorf("%s offers no SCRAM: add SCRAM-SHA-512 to its %s. If it offers PLAIN without TLS, "+
 		"--allow-plain sends the password unencrypted", o.brokers, config.SASLMechanisms)

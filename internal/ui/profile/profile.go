@@ -26,8 +26,12 @@ type Profile struct {
 	User         string `toml:"user,omitempty" json:"user,omitempty"`
 	PasswordFile string `toml:"password-file,omitempty" json:"password_file,omitempty"`
 	Password     string `toml:"password,omitempty" json:"-"`
+	TokenFile    string `toml:"token-file,omitempty" json:"token_file,omitempty"`
+	TLS          bool   `toml:"tls,omitempty" json:"tls,omitempty"`
 	Registry     string `toml:"registry,omitempty" json:"registry,omitempty"`
 }
+
+func (p *Profile) paths() []*string { return []*string{&p.CertsDir, &p.PasswordFile, &p.TokenFile} }
 
 // ErrUnknown is wrapped by the error for a name without a profile.
 var ErrUnknown = errors.New("there is no profile")
@@ -37,7 +41,10 @@ const (
 	currentFile = "current" // has the name of the profile in use
 )
 
-var validName = regexp.MustCompile(`^\w[\w.-]{0,63}$`)
+// MaxName is the length of the longest name of a profile.
+const MaxName = 64
+
+var validName = regexp.MustCompile(fmt.Sprintf(`^\w[\w.-]{0,%d}$`, MaxName-1))
 
 func dir() (string, error) {
 	if d := os.Getenv(DirVariable); d != "" {
@@ -77,12 +84,14 @@ func Load(name string) (p Profile, err error) {
 		err = toml.NewDecoder(strings.NewReader(text)).DisallowUnknownFields().Decode(&p)
 	}
 	if err != nil {
-		return Profile{}, fmt.Errorf("%s: %w (a profile has brokers, certs-dir, user, password, password-file and registry)", path, err)
+		return Profile{}, fmt.Errorf("%s: %w (a profile has brokers, certs-dir, tls, user, password, password-file, token-file and registry)", path, err)
 	}
 	if mode := info.Mode(); runtime.GOOS != "windows" && (mode&0o022 != 0 || p.Password != "" && mode&0o044 != 0) {
 		return Profile{}, fmt.Errorf("other users have access to the profile %s: chmod 600 %q", name, path)
 	}
-	p.CertsDir, p.PasswordFile = config.ExpandHome(p.CertsDir), config.ExpandHome(p.PasswordFile)
+	for _, named := range p.paths() {
+		*named = config.ExpandHome(*named)
+	}
 	return p, nil
 }
 
@@ -101,10 +110,12 @@ func Save(name string, p Profile) error {
 		return err
 	case p.Brokers == "":
 		return errors.New("a profile needs --brokers")
+	case p.User != "" && p.TokenFile != "":
+		return errors.New("give either --user or --token-file, not both")
 	case (p.User == "") != (p.Password == "" && p.PasswordFile == ""):
 		return errors.New("--user and --password-file must be used together")
 	}
-	for _, named := range []*string{&p.CertsDir, &p.PasswordFile} {
+	for _, named := range p.paths() {
 		if *named != "" {
 			if *named, err = filepath.Abs(*named); err != nil {
 				return err
@@ -135,13 +146,16 @@ func replace(path string, content []byte) error {
 	return os.Rename(f.Name(), path)
 }
 
-// Delete removes a profile. If it was the default profile, there is no default afterwards.
+// Delete removes a profile and its tokens. If it was the default profile, there is no default afterwards.
 func Delete(name string) error {
 	path, err := pathOf(name)
 	if err == nil && Current() == name {
 		err = Use("")
 	}
 	if err != nil {
+		return err
+	}
+	if err := deleteLogin(name); err != nil {
 		return err
 	}
 	return unknown(name, os.Remove(path))

@@ -1,0 +1,108 @@
+package sso
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"golang.org/x/oauth2"
+
+	"github.com/chronik-go/chronik/internal/auth/oidc"
+)
+
+const (
+	// longestWait bounds the wait for the person, also if the provider's code never expires.
+	longestWait = 30 * time.Minute
+	// defaultInterval is the polling interval in seconds if the provider names none (RFC 8628, section 3.2).
+	defaultInterval = 5
+	// pollFailures is how many network or server errors end the polling.
+	pollFailures = 4
+)
+
+// Authorize runs the device flow. It calls prompt with the address to open and the code to confirm there, and then
+// waits until the person has done that or the code expires.
+func (p Provider) Authorize(ctx context.Context, prompt func(address, code string)) (Tokens, error) {
+	c, err := p.connect(ctx)
+	if err != nil {
+		return Tokens{}, err
+	}
+	defer c.close()
+	if c.Endpoint.DeviceAuthURL == "" {
+		return Tokens{}, fmt.Errorf("the identity provider %q does not offer the device flow: get a token with its own tools, and use --token-file", p.Issuer)
+	}
+	ctx, cancel := context.WithTimeout(c.context(ctx), longestWait)
+	defer cancel()
+	device, proof, err := c.requestCode(ctx)
+	if err != nil {
+		return Tokens{}, p.explain(err)
+	}
+	address := cmp.Or(device.VerificationURIComplete, device.VerificationURI)
+	if address == "" || device.UserCode == "" || strings.ContainsFunc(address+device.UserCode, unicode.IsControl) {
+		return Tokens{}, errors.New("the identity provider sent no valid address and code for the login")
+	}
+	prompt(address, device.UserCode)
+	response, err := c.poll(ctx, device, proof)
+	if err != nil {
+		return Tokens{}, p.explain(err)
+	}
+	var t Tokens
+	err = t.update(response, time.Now())
+	return t, err
+}
+
+// requestCode starts the flow. proof has the additional parameters for polling.
+func (c *connection) requestCode(ctx context.Context) (device *oauth2.DeviceAuthResponse, proof []oauth2.AuthCodeOption, err error) {
+	var params []oauth2.AuthCodeOption
+	if c.ClientSecret != "" { // RFC 8628 requires client authentication here, which package oauth2 omits.
+		params = append(params, oauth2.SetAuthURLParam("client_secret", c.ClientSecret))
+	}
+	device, err = c.DeviceAuth(ctx, params...)
+	if errorCode(err) != "invalid_request" {
+		return device, nil, err
+	}
+	// RFC 8628 has no PKCE. Keycloak still demands it of a client that must use it in the browser.
+	verifier := oauth2.GenerateVerifier()
+	device, err = c.DeviceAuth(ctx, append(params, oauth2.S256ChallengeOption(verifier))...)
+	return device, []oauth2.AuthCodeOption{oauth2.VerifierOption(verifier)}, err
+}
+
+// poll waits for the tokens. After a failed request it continues at half the rate (RFC 8628, section 3.5).
+func (c *connection) poll(ctx context.Context, device *oauth2.DeviceAuthResponse, proof []oauth2.AuthCodeOption) (response *oauth2.Token, err error) {
+	for range pollFailures {
+		if response, err = c.DeviceAccessToken(ctx, device, proof...); !transient(err) {
+			break
+		}
+		device.Interval = 2 * cmp.Or(device.Interval, defaultInterval)
+	}
+	return response, err
+}
+
+func transient(err error) bool {
+	if rejection, ok := errors.AsType[*oauth2.RetrieveError](err); ok {
+		return rejection.Response.StatusCode >= http.StatusInternalServerError
+	}
+	_, network := errors.AsType[*url.Error](err)
+	return network
+}
+
+// explain adds a suggested action to an error of the device flow.
+func (p Provider) explain(err error) error {
+	switch code := errorCode(err); {
+	case code == "access_denied", code == "authorization_declined": // Entra ID uses the second.
+		return fmt.Errorf("the login was denied: %w", oidc.Redact(err))
+	case code == "expired_token", errors.Is(err, context.DeadlineExceeded) && !transient(err):
+		return errors.New("the code expired before it was confirmed: run the command again")
+	case code == "invalid_client", code == "unauthorized_client", code == "invalid_request":
+		return fmt.Errorf("%w. Allow the device flow for the client %q at the identity provider. If that client has a secret, "+
+			"give --client-secret-file, or start the nodes with a public client in --oidc-cli-client-id", oidc.Redact(err), p.ClientID)
+	case code == "invalid_scope":
+		return fmt.Errorf("%w. Check the nodes' --oidc-scopes", oidc.Redact(err))
+	}
+	return oidc.Redact(err)
+}
