@@ -71,6 +71,31 @@ expect ports 'containerPort: 9093'
 expect ports 'svc.cluster.local:9093'
 if grep -q CHRONIK_RACK "$temp/ports"; then echo "the zone overrides settings.rack" >&2; exit 1; fi
 
+refuse plain oidc
+refuse plain chronik-console
+sso=tls.secretName=certs,admin.secretName=admin,listeners.default.protocol=sasl_ssl,oidc.issuer=https://login.example.com,oidc.clientId=chronik
+render public --set $sso
+expect public 'oidc-client-id = "chronik"'
+refuse public chronik-oidc
+refuse public oidc-allow-without-acls
+render sso --set $sso,oidc.clientSecretName=client,oidc.caSecretName=ca,oidc.groupsClaim=groups \
+  --set 'oidc.consoleUrl=https://chronik.example.com,oidc.scopes={profile,groups}'
+expect sso 'oidc-client-secret-file = "/etc/chronik-oidc/client-secret"'
+expect sso 'oidc-ca-file = "/etc/chronik-oidc/ca.crt"'
+expect sso 'oidc-groups-claim = "groups"'
+expect sso 'oidc-scopes = "profile,groups"'
+expect sso 'mountPath: /etc/chronik-oidc'
+expect sso 'name: sso-chronik-console'
+render earlier --set oidc=null
+rejected() { # rejected VALUES MESSAGE
+  if "$helm" template rejected "$chart" --set "$1" >"$temp/rejected" 2>&1; then echo "the chart accepts $1" >&2; exit 1; fi
+  expect rejected "$2"
+}
+rejected oidc.groupsClaim=groups 'needs oidc.issuer'
+rejected $sso,listeners.default.protocol=ssl 'needs a listener'
+rejected $sso,oidc.cliClientId=123456789012345678 'numeric client id'
+rejected $sso,settings.oidc-issuer=https://other.example.com 'remove it from settings'
+
 # Values that the chart of release e197422 has accepted.
 for dir in /data/own /var/lib/chronik; do # its nodes have their data in /data all the same
   render stays --set settings.data-dir=$dir

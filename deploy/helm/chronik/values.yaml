@@ -42,6 +42,24 @@ admin:
   # A secret with the keys username and password.
   secretName: ""
 
+# Single sign-on with OpenID Connect. Most values are the server's --oidc flags of the same names; see docs/sso.md.
+# It needs a SASL listener and enforced ACLs.
+oidc:
+  issuer: ""
+  clientId: ""
+  # A secret with the key client-secret, unless clientId is a public client.
+  clientSecretName: ""
+  # A public client for chronik login, if clientId has a secret.
+  cliClientId: ""
+  scopes: []
+  userClaim: ""
+  groupsClaim: ""
+  # A secret with the key ca.crt, if the provider has a private CA.
+  caSecretName: ""
+  allowWithoutAcls: false
+  # The address at which browsers reach the console. It adds the Service NAME-console, for your Ingress.
+  consoleUrl: ""
+
 # Produce and consume over HTTP, at port 8082 of the Service. settings.http-access controls access.
 # settings.http-cors-origins lists the web pages that may use it: [https://app.example.com]
 http:

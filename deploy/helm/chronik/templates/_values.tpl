@@ -12,6 +12,7 @@
   {{- fail "admin, apply, http and zones need an image of release 0.5.0 or later: change image.tag" -}}
 {{- end -}}
 {{- include "chronik.validateListeners" . -}}
+{{- include "chronik.validateOidc" . -}}
 {{- $login := (.Values.admin).secretName -}}
 {{- range list "CHRONIK_USER" "CHRONIK_BROKERS" "CHRONIK_KAFKA_ADDR" -}}
   {{- $login = or $login (include "chronik.hasEnv" (list $.Values .)) -}}
@@ -67,6 +68,7 @@
   jobs: {podAnnotations, replacePods},
   listeners: {"*": {port, protocol, clientAuth, certificateSecretName, external: {host, port, annotations, sourceRanges, loadBalancerClass} } },
   networkPolicy: {enabled, clients, monitoring, extraIngress},
+  oidc: {issuer, clientId, clientSecretName, cliClientId, scopes, userClaim, groupsClaim, caSecretName, allowWithoutAcls, consoleUrl},
   persistence: {size, storageClassName},
   podDisruptionBudget: {maxUnavailable},
   podMonitor: {enabled, labels, tokenSecretName},

@@ -21,6 +21,9 @@
 {{- if include "chronik.tokenSecret" . }}
 - {name: metrics-token, mountPath: /etc/chronik-metrics, readOnly: true}
 {{- end }}
+{{- if or (.Values.oidc).clientSecretName (.Values.oidc).caSecretName }}
+- {name: chronik-oidc, mountPath: /etc/chronik-oidc, readOnly: true}
+{{- end }}
 {{- if .Values.linksSecretName }}
 - {name: links, mountPath: /etc/chronik-links, readOnly: true}
 {{- end }}
@@ -87,6 +90,22 @@
     defaultMode: 0440
     items:
       - {key: token, path: token}
+{{- end }}
+{{- if or (.Values.oidc).clientSecretName (.Values.oidc).caSecretName }}
+- name: chronik-oidc
+  projected:
+    defaultMode: 0440
+    sources:
+      {{- with .Values.oidc.clientSecretName }}
+      - secret:
+          name: {{ . }}
+          items: [{key: client-secret, path: client-secret}]
+      {{- end }}
+      {{- with .Values.oidc.caSecretName }}
+      - secret:
+          name: {{ . }}
+          items: [{key: ca.crt, path: ca.crt}]
+      {{- end }}
 {{- end }}
 {{- with .Values.linksSecretName }}
 - name: links

@@ -8,6 +8,9 @@ data:
     {{- range $name, $value := .Values.settings }}
     {{ $name }} = {{ include "chronik.value" $value }}
     {{- end }}
+    {{- range $name, $value := include "chronik.oidcSettings" . | fromJson }}
+    {{ $name }} = {{ include "chronik.value" $value }}
+    {{- end }}
 
     [kafka-config]
     {{- if and (.Values.zones).followerFetching (not (hasKey (.Values.kafkaConfig | default dict) "replica.selector.class")) }}

@@ -55,3 +55,19 @@ spec:
     - name: admin
       port: {{ include "chronik.adminPort" . }}
       targetPort: admin
+{{- if (.Values.oidc).consoleUrl }}
+---
+# The backend for an Ingress. It includes unready pods, because the console is needed most while the cluster is out of sync.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "chronik.name" . }}-console
+  labels: {{- include "chronik.labels" . | nindent 4 }}
+spec:
+  publishNotReadyAddresses: true
+  selector: {{- include "chronik.selector" . | nindent 4 }}
+  ports:
+    - name: {{ include "chronik.tls" . | empty | ternary "http" "https" }}
+      port: 9644
+      targetPort: admin
+{{- end }}
