@@ -74,6 +74,24 @@ func copyableACLs(listed []auth.ACL, o *outcome) ([]auth.ACL, error) {
 	return slices.Compact(all), nil
 }
 
+// unmatchedACLs names the ACLs that match nobody in this cluster. Such a denial is a problem, because the copy is then
+// open to clients that the source rejects. It does not stop the copy or a promotion.
+func unmatchedACLs(acls []auth.ACL, groupsEnabled bool) (problems, notes []string) {
+	for _, a := range acls {
+		why := a.Principal.Unmatched(groupsEnabled)
+		if why == "" {
+			continue
+		}
+		text := fmt.Sprintf("the ACL %q matches nobody here, because %s", a, why)
+		if a.Permission == auth.Deny {
+			problems = append(problems, text+": those that it denies at the source may have access here")
+		} else {
+			notes = append(notes, text)
+		}
+	}
+	return shorten(problems), shorten(notes)
+}
+
 // copyACLs syncs the ACLs that the link has copied with the source's ACLs. It adds and removes ACLs in one metadata
 // change.
 func (d *driver) copyACLs(ctx context.Context, o *outcome) error {

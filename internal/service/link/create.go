@@ -27,9 +27,12 @@ func (c *command) create(ctx context.Context) error {
 	next.LinkSettings = c.Settings
 	next.Cluster = c.source.cluster
 	if next.ACLs {
-		if _, err := c.source.acls(ctx, &c.outcome); err != nil {
+		acls, err := c.source.acls(ctx, &c.outcome)
+		if err != nil {
 			return err
 		}
+		denials, grants := unmatchedACLs(acls, c.s.Image().GroupsEnabled())
+		c.notes = slices.Concat(c.notes, denials, grants)
 	}
 	if err := c.listNewMirrors(ctx, md); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -46,12 +47,14 @@ func (s *Service) linkStatus(
 		found = s.survey(ctx, name, topics)
 	}
 	l := cmp.Or(img.Links[name], &metadata.Link{})
+	stored := slices.DeleteFunc(slices.Clone(l.Copied), func(a auth.ACL) bool { return !img.ACLs.Has(a) })
+	denials, grants := unmatchedACLs(stored, img.GroupsEnabled())
 	st := adminapi.LinkStatus{
 		Name:         name,
 		LinkSettings: l.LinkSettings,
 		Paused:       l.Paused,
-		Problems:     found.Problems,
-		Notes:        slices.Concat(found.Notes, failoverNotes(img, name, l, topics), validationNotes(img, name)),
+		Problems:     append(found.Problems, denials...),
+		Notes:        slices.Concat(found.Notes, grants, failoverNotes(img, name, l, topics), validationNotes(img, name)),
 		Obstacles:    found.Obstacles,
 		Mirrors:      []adminapi.MirrorStatus{},
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 func aclCommand() *cobra.Command {
 	o := &options{}
 	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage access control lists (ACLs)",
-		Long: "Manage the ACLs that authorize client requests. A principal is a user name, or * for all users. A " +
+		Long: "Manage the ACLs that authorize client requests. A principal is a user name, Group:NAME, or * for all users. A " +
 			"resource name that ends in * matches by prefix."}, o)
 	cmd.AddCommand(aclList(o), aclChange(o, auth.Allow), aclChange(o, auth.Deny), aclRemove(o), aclMode(o))
 	return cmd
@@ -57,6 +58,20 @@ func (r *resources) list() []auth.Resource {
 	return out
 }
 
+// filters selects a principal's ACLs on the resources, or all of its ACLs if no resource is named.
+func (r *resources) filters(who auth.Principal) (filters []kmsg.DeleteACLsRequestFilter) {
+	all := kmsg.DeleteACLsRequestFilter{ResourceType: 1, ResourcePatternType: 1, Principal: new(string(who)), Operation: 1, PermissionType: 1}
+	for _, res := range r.list() {
+		f := all
+		f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(res.Type), &res.Name, kmsg.ACLResourcePatternType(res.Pattern)
+		filters = append(filters, f)
+	}
+	if len(filters) == 0 {
+		filters = append(filters, all)
+	}
+	return filters
+}
+
 func aclList(o *options) *cobra.Command {
 	var of string
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the ACLs", Args: cobra.NoArgs,
@@ -83,13 +98,14 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 	if permission == auth.Deny {
 		short = "Add ACLs that deny operations, overriding any that allow them"
 	}
-	cmd := &cobra.Command{Use: verb + " USER OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
-		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing", verb),
+	cmd := &cobra.Command{Use: verb + " PRINCIPAL OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
+		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing\n  chronik acl %[1]s Group:payments write --topic payments", verb),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			acls, err := aclsOf(&on, args, host, permission)
 			if err != nil {
 				return err
 			}
+			s.note(s.PrincipalNote(ctx, acls[0].Principal))
 			return s.CreateACLs(ctx, acls)
 		})}
 	on.flags(cmd)
@@ -109,7 +125,7 @@ func aclsOf(on *resources, args []string, host string, permission auth.Permissio
 				return nil, err
 			}
 			a := auth.ACL{Resource: r, Principal: client.Principal(args[0]), Host: host, Operation: op, Permission: permission}
-			if err := a.Check(); err != nil {
+			if err := cmp.Or(client.CheckNewPrincipal(a.Principal), a.Check()); err != nil {
 				return nil, err
 			}
 			acls = append(acls, a)
@@ -120,18 +136,11 @@ func aclsOf(on *resources, args []string, host string, permission auth.Permissio
 
 func aclRemove(o *options) *cobra.Command {
 	var on resources
-	cmd := &cobra.Command{Use: "remove USER", Short: "Remove all of a user's ACLs, or those on the given resources", Args: cobra.ExactArgs(1),
+	cmd := &cobra.Command{Use: "remove PRINCIPAL", Short: "Remove all of a principal's ACLs, or those on the given resources", Args: cobra.ExactArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			who := string(client.Principal(args[0]))
 			req := kmsg.NewPtrDeleteACLsRequest()
-			all := kmsg.DeleteACLsRequestFilter{ResourceType: 1, ResourcePatternType: 1, Principal: &who, Operation: 1, PermissionType: 1}
-			for _, r := range on.list() {
-				f := all
-				f.ResourceType, f.ResourceName, f.ResourcePatternType = kmsg.ACLResourceType(r.Type), &r.Name, kmsg.ACLResourcePatternType(r.Pattern)
-				req.Filters = append(req.Filters, f)
-			}
-			if len(req.Filters) == 0 {
-				req.Filters = append(req.Filters, all)
+			for _, who := range client.StoredPrincipals(args[0]) {
+				req.Filters = append(req.Filters, on.filters(who)...)
 			}
 			resp, err := req.RequestWith(ctx, s.Client)
 			if err != nil {
@@ -147,7 +156,7 @@ func aclRemove(o *options) *cobra.Command {
 				return err
 			}
 			if removed == 0 {
-				return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", who, args[0])
+				return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", client.Principal(args[0]), args[0])
 			}
 			fmt.Fprintf(s.errs, "%d removed\n", removed)
 			return nil
@@ -171,7 +180,11 @@ func aclMode(o *options) *cobra.Command {
 			if len(super) > 0 {
 				var list []string
 				for _, u := range super {
-					list = append(list, string(client.Principal(u)))
+					who := client.Principal(u)
+					if err := client.CheckNewPrincipal(who); err != nil {
+						return err
+					}
+					list = append(list, string(who))
 				}
 				set(config.SuperUsers, strings.Join(list, ";"))
 			}

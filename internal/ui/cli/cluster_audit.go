@@ -20,7 +20,7 @@ var errOpen = errors.New("the audit found security problems or expiring certific
 
 func clusterAudit(o *options) *cobra.Command {
 	return &cobra.Command{Use: "audit", Short: "Audit the cluster's security settings", Args: cobra.NoArgs,
-		Long: "Report unauthenticated ports, unencrypted listeners, unenforced ACLs, well-known passwords, expiring " +
+		Long: "Report unauthenticated ports, unencrypted listeners, unenforced ACLs, ACLs that match nobody, well-known passwords, expiring " +
 			"certificates and super users, each with a suggested action. Run it as a super user. The exit code is 0 if " +
 			"no problem is found.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
@@ -45,10 +45,10 @@ func clusterAudit(o *options) *cobra.Command {
 // knownPasswords appear in manuals, such as ours and Kafka's, or are the first guesses of an attacker.
 var knownPasswords = []string{"a long password", "admin-secret", "password", "changeme", "secret", "admin"}
 
-// auditPasswords tries the well-known passwords for the super users, if this command has logged in
-// with a password itself.
+// auditPasswords tries the well-known passwords for the super users, if this command has authenticated
+// with SASL itself.
 func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
-	if s.user == "" {
+	if s.user == "" && s.token == nil {
 		return nil
 	}
 	users, err := s.Users(ctx)

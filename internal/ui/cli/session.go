@@ -55,7 +55,7 @@ func Commands() []*cobra.Command {
 	for _, c := range all {
 		completing(c)
 	}
-	return append(all, applyCommand(), exportCommand(), debugCommand(), profileCommand(), loginCommand(), logoutCommand(), tokenCommand())
+	return append(all, applyCommand(), exportCommand(), debugCommand(), profileCommand(), loginCommand(), logoutCommand(), whoamiCommand(), tokenCommand())
 }
 
 // options are the flags that every command has.

@@ -16,14 +16,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// Principal parses a user name such as "ann", or a full principal such as "User:ann".
-func Principal(s string) auth.Principal {
-	if strings.HasPrefix(s, "User:") {
-		return auth.Principal(s)
-	}
-	return auth.User(s)
-}
-
 // ACL is an ACL as the list shows it.
 type ACL struct {
 	Permission string `json:"permission"`
@@ -37,7 +29,7 @@ type ACL struct {
 	Resource string `json:"-"`
 }
 
-// ACLs lists the ACLs of the user named by of, or all ACLs if of is empty.
+// ACLs lists the ACLs of the StoredPrincipals of a name, or all ACLs if of is empty.
 func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 	acls, err := s.StoredACLs(ctx, of)
 	if err != nil {
@@ -58,12 +50,24 @@ func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 
 // StoredACLs is ACLs in the form that CreateACLs takes.
 func (s *Cluster) StoredACLs(ctx context.Context, of string) (acls []auth.ACL, err error) {
+	if of == "" {
+		return s.describeACLs(ctx, nil)
+	}
+	for _, who := range StoredPrincipals(of) {
+		more, err := s.describeACLs(ctx, new(string(who)))
+		if err != nil {
+			return nil, err
+		}
+		acls = append(acls, more...)
+	}
+	return acls, nil
+}
+
+// describeACLs returns the ACLs of exactly one principal, or all if principal is nil.
+func (s *Cluster) describeACLs(ctx context.Context, principal *string) (acls []auth.ACL, err error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType, req.Operation, req.PermissionType = 1, 1, 1, 1
-	if of != "" {
-		p := string(Principal(of))
-		req.Principal = &p
-	}
+	req.Principal = principal
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err == nil {
 		err = ACLError(Answer(resp.ErrorCode, resp.ErrorMessage), resp.ErrorCode)

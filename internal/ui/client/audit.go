@@ -45,6 +45,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	}
 	a, super := &Audit{Findings: []Finding{}}, map[auth.Principal]bool{}
 	modes := map[string][]int32{}
+	nodes := map[int32]map[string]string{}
 	for _, n := range o.nodes {
 		if !n.Healthy() {
 			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not audited", n.ID)
@@ -54,6 +55,7 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		if err != nil {
 			return nil, fmt.Errorf("the configs of node %d: %w", n.ID, err)
 		}
+		nodes[n.ID] = configs
 		ports := config.ParsePorts(configs[config.NodePorts])
 		if len(ports) == 0 {
 			a.Note("Upgrade it, and run the command again.", "node %d does not report its ports' access settings", n.ID)
@@ -71,6 +73,9 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	}
 	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
 	a.permissions(modes)
+	if err := a.identities(ctx, s, nodes); err != nil {
+		return nil, err
+	}
 	if err := a.deadLetters(ctx, s); err != nil {
 		return nil, err
 	}
@@ -94,7 +99,8 @@ func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]s
 	req := kmsg.NewPtrDescribeConfigsRequest()
 	req.IncludeSynonyms = true
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node),
-		ConfigNames: []string{config.NodePorts, config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL}}}
+		ConfigNames: []string{config.NodePorts, config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL,
+			config.AuthorizerGroups, config.OIDCClients, config.OIDCGroupsClaim, config.OIDCWithoutACLs}}}
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
 		return nil, err

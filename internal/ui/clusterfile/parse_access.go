@@ -91,13 +91,13 @@ func (p *parser) acl(n *yaml.Node) {
 func (p *parser) principal(n *yaml.Node) auth.Principal {
 	text := p.text(n)
 	if name := strings.TrimPrefix(text, "User:"); name != auth.Wildcard && name != strings.Trim(name, "* ") {
-		p.note(n, fmt.Sprintf("%q matches only a user of exactly this name, with its stars and spaces", name))
+		p.note(n, fmt.Sprintf("%q matches only a user or group of exactly this name, with its stars and spaces", name))
 	}
 	if !strings.Contains(text, ":") {
 		return auth.User(text)
 	}
-	if !strings.HasPrefix(text, "User:") {
-		p.note(n, fmt.Sprintf("the principal %s matches no client, because it does not begin with User:", text))
+	if why := auth.Principal(text).Unmatched(true); why != "" {
+		p.note(n, fmt.Sprintf("an ACL for %s matches no client, because %s", text, why))
 	}
 	return auth.Principal(text)
 }

@@ -25,7 +25,7 @@ func ConsoleURL(typed string) (*url.URL, error) {
 	if err == nil {
 		u = &url.URL{Scheme: u.Scheme, Host: strings.ToLower(u.Host), Path: strings.TrimRight(u.Path, "/")}
 	}
-	if err != nil || !config.SecureURL(u.String()) {
+	if err != nil || !config.SecureURL(u) {
 		return nil, errors.New("give the console's address, such as https://chronik.example.com; http:// works only on this machine")
 	}
 	return u, nil
@@ -62,10 +62,15 @@ func askConsole(ctx context.Context, console string, roots *x509.CertPool) (none
 	switch {
 	case body.Error != "":
 		return none, fmt.Errorf("%s offers no single sign-on: %q", console, body.Error)
-	case err != nil || resp.StatusCode != http.StatusOK || body.ClientID == "" || !config.SecureURL(body.Issuer):
+	case err != nil || resp.StatusCode != http.StatusOK || body.ClientID == "" || !secure(body.Issuer):
 		return none, fmt.Errorf("%s offers no single sign-on (status %d): give the address in the nodes' --console-url", console, resp.StatusCode)
 	}
 	return body.LoginConfig, nil
+}
+
+func secure(address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && config.SecureURL(u)
 }
 
 // suggestCA names the flag that resolves an error about an untrusted certificate.

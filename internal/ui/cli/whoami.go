@@ -1,0 +1,65 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+)
+
+func whoamiCommand() *cobra.Command {
+	o := &options{}
+	return connected(&cobra.Command{Use: "whoami", Short: "Show your principal, groups and token expiry, as the cluster sees them", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			caller, err := s.WhoAmI(ctx)
+			if err != nil {
+				return err
+			}
+			if caller.Groups == nil {
+				caller.Groups = []string{}
+			}
+			s.note(groupsNote(caller))
+			return s.print(caller, func() { s.printCaller(caller) })
+		})}, o)
+}
+
+func (s *session) printCaller(c *adminapi.Caller) {
+	line := func(name, value string) {
+		if strings.ContainsFunc(value, unicode.IsControl) {
+			value = strconv.Quote(value)
+		}
+		fmt.Fprintf(s.out, "%-16s%s\n", name, value)
+	}
+	line("principal", string(c.Principal))
+	line("authentication", c.Method)
+	if c.Super {
+		line("super user", "yes")
+	}
+	if !c.Expires.IsZero() {
+		line("token expires", c.Expires.UTC().Format(time.RFC3339))
+	}
+	for _, group := range c.Groups {
+		line("group", group)
+	}
+}
+
+// groupsNote returns why a token's groups are missing or without effect, or "".
+func groupsNote(c *adminapi.Caller) string {
+	switch {
+	case c.Expires.IsZero(): // Only tokens have groups.
+		return ""
+	case c.GroupsClaim == "":
+		return "you have no groups, because the node has no --oidc-groups-claim"
+	case c.ClaimMissing:
+		return fmt.Sprintf("the claim %q is missing from the token: you are in no group, or the identity provider leaves groups out of its tokens", c.GroupsClaim)
+	case !c.GroupsEnabled:
+		return "your groups have no effect, because groups are not enabled: chronik cluster audit says why"
+	}
+	return ""
+}
