@@ -47,9 +47,7 @@ func askConsole(ctx context.Context, console string, roots *x509.CertPool) (none
 		return none, err
 	}
 	req.Header.Set("Accept", "application/json")
-	client := oidc.HTTPClient(roots)
-	defer client.CloseIdleConnections()
-	resp, err := client.Do(req)
+	resp, err := oidc.HTTPClient(roots).Do(req)
 	if err != nil {
 		return none, fmt.Errorf("asking the console for its identity provider: %w", err)
 	}
@@ -62,15 +60,10 @@ func askConsole(ctx context.Context, console string, roots *x509.CertPool) (none
 	switch {
 	case body.Error != "":
 		return none, fmt.Errorf("%s offers no single sign-on: %q", console, body.Error)
-	case err != nil || resp.StatusCode != http.StatusOK || body.ClientID == "" || !secure(body.Issuer):
+	case err != nil || resp.StatusCode != http.StatusOK || body.ClientID == "":
 		return none, fmt.Errorf("%s offers no single sign-on (status %d): give the address in the nodes' --console-url", console, resp.StatusCode)
 	}
 	return body.LoginConfig, nil
-}
-
-func secure(address string) bool {
-	u, err := url.Parse(address)
-	return err == nil && config.SecureURL(u)
 }
 
 // suggestCA names the flag that resolves an error about an untrusted certificate.

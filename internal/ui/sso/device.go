@@ -32,7 +32,6 @@ func (p Provider) Authorize(ctx context.Context, prompt func(address, code strin
 	if err != nil {
 		return Tokens{}, err
 	}
-	defer c.close()
 	if c.Endpoint.DeviceAuthURL == "" {
 		return Tokens{}, fmt.Errorf("the identity provider %q does not offer the device flow: get a token with its own tools, and use --token-file", p.Issuer)
 	}
@@ -93,16 +92,17 @@ func transient(err error) bool {
 
 // explain adds a suggested action to an error of the device flow.
 func (p Provider) explain(err error) error {
+	shown := oidc.Redact(err, p.ClientSecret)
 	switch code := errorCode(err); {
 	case code == "access_denied", code == "authorization_declined": // Entra ID uses the second.
-		return fmt.Errorf("the login was denied: %w", oidc.Redact(err))
+		return fmt.Errorf("the login was denied: %w", shown)
 	case code == "expired_token", errors.Is(err, context.DeadlineExceeded) && !transient(err):
 		return errors.New("the code expired before it was confirmed: run the command again")
 	case code == "invalid_client", code == "unauthorized_client", code == "invalid_request":
 		return fmt.Errorf("%w. Allow the device flow for the client %q at the identity provider. If that client has a secret, "+
-			"give --client-secret-file, or start the nodes with a public client in --oidc-cli-client-id", oidc.Redact(err), p.ClientID)
+			"give --client-secret-file, or start the nodes with a public client in --oidc-cli-client-id", shown, p.ClientID)
 	case code == "invalid_scope":
-		return fmt.Errorf("%w. Check the nodes' --oidc-scopes", oidc.Redact(err))
+		return fmt.Errorf("%w. Check the nodes' --oidc-scopes", shown)
 	}
-	return oidc.Redact(err)
+	return shown
 }

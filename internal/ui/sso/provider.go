@@ -14,9 +14,6 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/oidc"
 )
 
-// requestTimeout bounds each request to the identity provider, and a whole refresh.
-const requestTimeout = 10 * time.Second
-
 // Provider is an identity provider, with the command line's client there.
 type Provider struct {
 	Issuer       string   `json:"issuer"`
@@ -27,7 +24,7 @@ type Provider struct {
 	CAFile string `json:"ca_file,omitempty"`
 }
 
-// connection is a provider with the endpoints from its discovery document. Its owner must close it.
+// connection is a provider with the endpoints from its discovery document.
 type connection struct {
 	oauth2.Config
 	http          *http.Client
@@ -40,18 +37,15 @@ func (p Provider) connect(ctx context.Context) (*connection, error) {
 		return nil, fmt.Errorf("--oidc-ca-file: %w", err)
 	}
 	c := &connection{http: oidc.HTTPClient(roots)}
-	c.http.Timeout = requestTimeout
 	m, err := oidc.Discover(ctx, c.http, p.Issuer)
 	if err != nil {
-		c.close()
 		return nil, fmt.Errorf("the identity provider %q: %w", p.Issuer, suggestCA(err, "--oidc-ca-file"))
 	}
-	c.Config = oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Scopes: p.Scopes, Endpoint: m.Endpoint(p.ClientSecret != "")}
+	// A secret goes into the form of each request, as Google describes it for its device flow.
+	c.Config = oauth2.Config{ClientID: p.ClientID, ClientSecret: p.ClientSecret, Scopes: p.Scopes, Endpoint: m.Endpoint(false)}
 	c.revocationURL = m.RevocationURL
 	return c, nil
 }
-
-func (c *connection) close() { c.http.CloseIdleConnections() }
 
 // context makes package oauth2 use the connection's HTTP client.
 func (c *connection) context(ctx context.Context) context.Context {
@@ -68,21 +62,22 @@ func errorCode(err error) string {
 
 // refresh replaces the tokens in t. It may change the refresh token even if it returns an error.
 func (p Provider) refresh(ctx context.Context, t *Tokens) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	ctx, cancel := context.WithTimeout(ctx, oidc.Timeout)
 	defer cancel()
 	c, err := p.connect(ctx)
 	if err != nil {
 		return fmt.Errorf("refreshing the token: %w", err)
 	}
-	defer c.close()
 	response, err := c.TokenSource(c.context(ctx), &oauth2.Token{RefreshToken: t.Refresh}).Token()
-	switch errorCode(err) {
+	code := errorCode(err)
+	err = oidc.Redact(err, t.Refresh, p.ClientSecret)
+	switch code {
 	case "invalid_grant", "interaction_required": // Entra ID uses the second when it wants another factor.
 		t.Refresh = ""
-		return fmt.Errorf("%w (%w)", ErrLoginEnded, oidc.Redact(err))
+		return fmt.Errorf("%w (%w)", ErrLoginEnded, err)
 	}
 	if err != nil {
-		return fmt.Errorf("refreshing the token: %w", oidc.Redact(err))
+		return fmt.Errorf("refreshing the token: %w", err)
 	}
 	if err := t.update(response, time.Now()); err != nil {
 		return fmt.Errorf("%w (%w)", ErrLoginEnded, err)
@@ -99,7 +94,6 @@ func (p Provider) Revoke(ctx context.Context, t Tokens) error {
 	if err != nil {
 		return err
 	}
-	defer c.close()
 	if c.revocationURL == "" {
 		return errors.New("the identity provider has no revocation endpoint")
 	}
