@@ -34,7 +34,7 @@ func startSSO(t *testing.T) *ssoCluster {
 	single(t, func(cfg *config.Node) {
 		cfg.KafkaAddr = "sasl_ssl://127.0.0.1:0"
 		cfg.AdminAddr = c.console
-		cfg.RegistryAddr = c.registry
+		cfg.Registry.Addr = c.registry
 		cfg.CertsDir = dir + "/certs"
 		cfg.BootstrapUserFile = privateFile(t, "admins", "admin:u7Gk2nQw")
 		cfg.OIDC = config.OIDC{Issuer: c.URL(), ClientID: "chronik", GroupsClaim: "groups", CAFile: c.CAFile()}
@@ -47,7 +47,7 @@ func startSSO(t *testing.T) *ssoCluster {
 	must(t, "", "acl", "mode", "enforce")
 	must(t, "", "topic", "create", "pay", "other", "-p", "1")
 	must(t, "", "acl", "allow", "Group:payments", "all", "--topic", "pay")
-	poll.Until(t, "groups are enabled", func() bool { return strings.Contains(must(t, "", "whoami", "-o", "json"), `"groups_enabled": true`) })
+	poll.Until(t, bound, "groups are enabled", func() bool { return strings.Contains(must(t, "", "whoami", "-o", "json"), `"groups_enabled": true`) })
 	return c
 }
 
@@ -153,11 +153,11 @@ func TestAConsumerOutlivesItsTokensButNotItsLogin(t *testing.T) {
 			result <- fmt.Sprint(code, " ", out, errs)
 		}()
 		before := c.Refreshes.Load()
-		poll.Until(t, "the token is refreshed twice", func() bool { return c.Refreshes.Load() >= before+2 || len(result) > 0 })
+		poll.Until(t, bound, "the token is refreshed twice", func() bool { return c.Refreshes.Load() >= before+2 || len(result) > 0 })
 		return result
 	}
 	wants := func(result chan string, prefix, text string) {
-		poll.Until(t, "the consumer ends", func() bool { return len(result) > 0 })
+		poll.Until(t, bound, "the consumer ends", func() bool { return len(result) > 0 })
 		if got := <-result; !strings.HasPrefix(got, prefix) || !strings.Contains(got, text) {
 			t.Errorf("the consumer ends with %s", got)
 		}

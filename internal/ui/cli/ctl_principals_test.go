@@ -58,7 +58,7 @@ func TestALinkNamesADenialThatMatchesNobody(t *testing.T) {
 	if code, out, errs := chronik(t, "", "link", "create", "old", "--topics", "pay", "--acls", "--execute"); code != 0 || !strings.Contains(out+errs, "Role:temps") {
 		t.Fatalf("code %d:\n%s%s", code, out, errs)
 	}
-	poll.Until(t, "the status has the fault", func() bool {
+	poll.Until(t, bound, "the status has the fault", func() bool {
 		return strings.Contains(must(t, "", "link", "status"), `FAULT: link old: the ACL "Deny Role:temps`)
 	})
 }

@@ -71,3 +71,15 @@ func TestAGrantWarnsOfAnUnknownTopic(t *testing.T) {
 	}
 	s.post(grantPath, s.confirmation(grantPath, "role=producer&who=ann&topic=later"), http.StatusOK, "later")
 }
+
+func TestFormsKeepAGroupAsTyped(t *testing.T) {
+	s := serve(t, enforced)
+	for path, query := range map[string]string{grantPath: "role=producer&topic=t&who=Group:pay", "/access/add": "op=Read&kind=Topic&name=t&who=Group:pay"} {
+		s.has(path+"?"+query, "groups are not enabled", "chronik acl allow ")
+		s.post(path, s.confirmation(path, query, "who", "Group:*"), http.StatusBadRequest, "matches nobody")
+		s.post(path, s.confirmation(path, query), http.StatusOK, ">Group:pay")
+	}
+	if strings.Contains(s.page("/access"), "User:Group") {
+		t.Error("a group has become a user")
+	}
+}
