@@ -1,15 +1,17 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"sync/atomic"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
@@ -27,7 +29,8 @@ type tokenSource func(context.Context) (string, error)
 
 // chooseCredentials decides between a password, a token file and the profile's login. A flag overrides the other kinds
 // of credentials that variables or the profile have set.
-func (o *options) chooseCredentials(f *pflag.FlagSet) error {
+func (o *options) chooseCredentials(cmd *cobra.Command) error {
+	f := cmd.Flags()
 	password := o.user != "" || o.secret != ""
 	passwordFlag := f.Changed("user") || f.Changed("password-file")
 	if password && o.tokenFile != "" {
@@ -44,10 +47,10 @@ func (o *options) chooseCredentials(f *pflag.FlagSet) error {
 	case o.token != nil: // The command has opened a session before.
 	case o.tokenFile != "":
 		file := &sso.File{Path: o.tokenFile}
-		o.token = func(context.Context) (string, error) { return file.Token() }
+		o.token = tokenSource(func(context.Context) (string, error) { return file.Token() }).watched(cmd)
 	case profile.HasLogin(o.profile):
 		registry, _ := f.GetString("registry")
-		o.token = loginTokens(o.profile, o.brokers, registry)
+		o.token = loginTokens(o.profile, o.brokers, registry).watched(cmd)
 	}
 	return nil
 }
@@ -69,6 +72,31 @@ func loginTokens(name, brokers, registry string) tokenSource {
 		}
 		return l.Tokens.ID, nil
 	}
+}
+
+// watched reports the failures of a token source to a running command, because the Kafka client would retry silently
+// and forever. The end of a login aborts the command. Other failures may pass, and are printed once until then.
+func (source tokenSource) watched(cmd *cobra.Command) tokenSource {
+	var healthy atomic.Bool // The caller reports a failure of the first call.
+	return func(ctx context.Context) (string, error) {
+		token, err := source(ctx)
+		problem := cmp.Or(err, checkExpiry(token))
+		switch was := healthy.Swap(problem == nil); {
+		case errors.Is(err, sso.ErrLoginEnded):
+			abort(cmd.Context(), err)
+		case was && problem != nil && ctx.Err() == nil:
+			fmt.Fprintf(cmd.ErrOrStderr(), "waiting for a valid token (%v)\n", problem)
+		}
+		return token, err
+	}
+}
+
+// checkExpiry returns an error if a token has expired by this machine's clock.
+func checkExpiry(token string) error {
+	if _, expires := sso.Validity(token); !expires.IsZero() && expires.Before(time.Now()) {
+		return fmt.Errorf("the token expired at %s", expires.UTC().Format(time.RFC3339))
+	}
+	return nil
 }
 
 // encrypted reports whether connections use TLS.
@@ -119,8 +147,8 @@ func (o *options) tokenRejected(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if _, expires := sso.Validity(token); !expires.IsZero() && expires.Before(time.Now()) {
-		return fmt.Errorf("authentication failed: the token expired at %s", expires.UTC().Format(time.RFC3339))
+	if err := checkExpiry(token); err != nil {
+		return fmt.Errorf("authentication failed: %w", err)
 	}
 	return fmt.Errorf("authentication failed: %s rejects the token. The node's log has the reason, such as a wrong issuer or audience", o.brokers)
 }

@@ -56,7 +56,7 @@ func completion(names func(context.Context, *kadm.Client) ([]string, error), man
 		}
 		o.user, o.secret, o.tokenFile = flag("user"), flag("password-file"), flag("token-file")
 		o.brokers, o.certs = flag("brokers"), flag("certs-dir")
-		if o.chooseCredentials(cmd.Flags()) != nil {
+		if o.chooseCredentials(cmd) != nil {
 			return nil, none
 		}
 		if o.token != nil { // The process must not end in the middle of a refresh.

@@ -22,7 +22,7 @@ func (o *options) resolve(cmd *cobra.Command) error {
 	if err := o.useProfile(cmd); err != nil {
 		return err
 	}
-	return o.chooseCredentials(cmd.Flags())
+	return o.chooseCredentials(cmd)
 }
 
 // useProfile fills the options that no flag has set from a profile, if one applies. A command that names

@@ -36,6 +36,9 @@ func (c *registryClient) flag(f *pflag.FlagSet, otherwise string) {
 		registryVariable+" sets the default, which is otherwise "+otherwise)
 }
 
+// errNoToken tells an unreachable identity provider from an unreachable registry.
+var errNoToken = errors.New("there is no token for the schema registry")
+
 // registryError is a refusal of the registry.
 type registryError struct {
 	status  int
@@ -88,7 +91,7 @@ func (c *registryClient) call(ctx context.Context, method, path string, body, re
 			base = map[bool]string{false: "http://", true: "https://"}[c.encrypted()] + base
 		}
 		err = c.send(ctx, method, strings.TrimRight(base, "/")+path, body, result)
-		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" {
+		if op, ok := errors.AsType[*net.OpError](err); !ok || op.Op != "dial" || errors.Is(err, errNoToken) {
 			return err
 		}
 	}
@@ -138,7 +141,7 @@ func (c *registryClient) authenticate(req *http.Request) error {
 	case c.token != nil:
 		token, err := c.token(req.Context())
 		if err != nil {
-			return errors.New(err.Error()) // call must not mistake an unreachable identity provider for the registry.
+			return fmt.Errorf("%w: %w", errNoToken, err)
 		}
 		req.Header.Set("Authorization", "Bearer "+token)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/sso"
 )
 
 // Main runs the chronik command and returns its exit code. more has additional subcommands from the calling program.
@@ -26,7 +28,13 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	root.SetOut(stdout)
 	stderr = concurrent(stderr)
 	root.SetErr(stderr)
-	if err := root.Execute(); err != nil {
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	err := root.ExecuteContext(context.WithValue(ctx, abortKey{}, cancel))
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, sso.ErrLoginEnded) {
+		err = errors.Join(cause, err)
+	}
+	if err != nil {
 		fmt.Fprintf(stderr, "chronik: %v\n", err)
 		if errors.Is(err, errDrift) {
 			return driftCode
@@ -34,6 +42,15 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 		return 1
 	}
 	return code
+}
+
+type abortKey struct{}
+
+// abort stops the command that owns ctx as Ctrl-C does, and makes it fail with the cause.
+func abort(ctx context.Context, cause error) {
+	if cancel, ok := ctx.Value(abortKey{}).(context.CancelCauseFunc); ok {
+		cancel(cause)
+	}
 }
 
 // rootCommand returns the chronik command with all others below it. A server that ends sets code to

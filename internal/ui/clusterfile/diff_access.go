@@ -92,6 +92,7 @@ func (d *differ) diffACLs() {
 	for _, a := range d.file.acls {
 		if !have[a.ACL] && !wanted[a.ACL] {
 			missing = append(missing, a.ACL)
+			d.checkNewACL(a)
 		}
 		if d.Scope.foreignACL(a.ACL) {
 			d.warn(fmt.Sprintf("%s: acl %s", a.at, a.ACL),
@@ -104,9 +105,10 @@ func (d *differ) diffACLs() {
 			surplus = append(surplus, a)
 		}
 	}
-	if self := auth.User(d.state.self); !d.state.super[self] && locksOut(self, d.state.acls, missing, surplus) {
+	self := auth.Identity{Principal: auth.User(d.state.self), Groups: d.state.selfGroups}
+	if !self.In(d.state.super) && locksOut(self, d.state.acls, missing, surplus) {
 		d.fail(d.file.sections[aclsSection], "%s would lose alter on the cluster, and could not undo that: "+
-			"allow it in the file, or apply the file as another user", self)
+			"allow it in the file, or apply the file as another user", self.Principal)
 	}
 	// Deny ACLs are added first and removed last, so that no client temporarily gains rights. Deny sorts before Allow.
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) })
@@ -115,6 +117,15 @@ func (d *differ) diffACLs() {
 	d.changeACLs(revoking, remove, surplus, (*Cluster).DeleteACLs)
 	if d.state.aclsOff && d.file.turnsACLsOn() {
 		d.pruneDormantACLs(wanted)
+	}
+}
+
+// checkNewACL checks the principal of an ACL that the cluster lacks. Existing ACLs pass, so that every export can be applied.
+func (d *differ) checkNewACL(a acl) {
+	if err := client.CheckNewPrincipal(a.Principal); err != nil {
+		d.fail(a.at, "%v", err)
+	} else if a.Principal.IsGroup() && !d.state.groupsEnabled {
+		d.note("an ACL for %s matches no client, because %s", a.Principal, a.Principal.Unmatched(false))
 	}
 }
 
@@ -152,18 +163,18 @@ func (f *File) turnsACLsOn() bool {
 }
 
 // locksOut reports whether a change of the ACLs ends a principal's right to change them.
-func locksOut(who auth.Principal, have, added, removed []auth.ACL) bool {
+func locksOut(who auth.Identity, have, added, removed []auth.ACL) bool {
 	before := new(auth.ACLs).With(have, nil)
 	return administers(who, before) && !administers(who, before.With(added, removed))
 }
 
 // administers reports whether ACLs allow a principal alter on the cluster from at least one address. A client does not
 // know the address that the cluster sees.
-func administers(who auth.Principal, acls *auth.ACLs) bool {
+func administers(who auth.Identity, acls *auth.ACLs) bool {
 	policy := auth.Policy{ACLs: acls}
 	for a := range acls.Unsorted(auth.Everything) {
 		host, _ := netip.ParseAddr(a.Host) // The wildcard gives an address that no ACL names.
-		if a.Resource.Type == auth.Cluster && policy.Granted(who.Alone(), host, auth.Alter, auth.Cluster, auth.ClusterName) {
+		if a.Resource.Type == auth.Cluster && policy.Granted(who, host, auth.Alter, auth.Cluster, auth.ClusterName) {
 			return true
 		}
 	}

@@ -34,6 +34,9 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
 		c.Note("ACLs are left out, because the cluster does not list them while they are off")
 	}
+	if s.cluster[config.AuthorizerGroups] == "true" { // The nodes set it, and a cluster without their flags would reject it.
+		delete(s.cluster, config.AuthorizerGroups)
+	}
 	return s.write(w, asJSON)
 }
 

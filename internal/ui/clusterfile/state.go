@@ -42,10 +42,13 @@ type State struct {
 	groups   map[string]map[string]string
 	users    map[string]client.PasswordMatch
 	self     string
-	super    map[auth.Principal]bool
-	acls     []auth.ACL
-	aclsOff  bool
-	quotas   []client.Quota
+	// selfGroups are the groups in this client's token. They are empty unless groupsEnabled is set.
+	selfGroups    []auth.Principal
+	groupsEnabled bool
+	super         map[auth.Principal]bool
+	acls          []auth.ACL
+	aclsOff       bool
+	quotas        []client.Quota
 
 	deadLetters deadLetterState
 }
@@ -70,6 +73,7 @@ func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
 		{"the cluster's configs", f.has(clusterSection), c.readCluster},
 		{"groups' configs", f.has(groupsSection), c.readGroups},
 		{"dead-letter topics", f.has(groupsSection), c.readDeadLetterTopics},
+		{"your own identity", f.has(usersSection) || f.has(aclsSection), c.readSelf},
 		{"users", f.has(usersSection), c.readUsers},
 		{"super users", f.has(usersSection) || f.has(aclsSection), c.readSuperUsers},
 		{"ACLs", f.has(aclsSection), c.readACLs},
@@ -86,6 +90,23 @@ func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
 		}
 	}
 	return s, c.comparePasswords(ctx, f, s)
+}
+
+// readSelf replaces the client's guess of its own name, if the cluster can tell it.
+func (c *Cluster) readSelf(ctx context.Context, _ *File, s *State) error {
+	caller, err := c.WhoAmI(ctx)
+	if errors.Is(err, client.ErrNoWhoAmI) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.self = caller.Principal.Name()
+	s.groupsEnabled = caller.GroupsEnabled
+	if caller.GroupsEnabled {
+		s.selfGroups = auth.GroupsOf(caller.Groups...)
+	}
+	return nil
 }
 
 func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {

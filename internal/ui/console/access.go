@@ -23,6 +23,9 @@ type accessPage struct {
 	// The first result applies to all client addresses that no other result names.
 	Who, Op, Kind, Name string
 	Answers             []accessDecision
+	// Groups are the user's groups, separated by commas. The form asks for them, because the cluster stores no members.
+	Groups        string
+	GroupsEnabled bool
 }
 
 // accessDecision says whether a user has a permission from an address, and which ACL decides that.
@@ -45,6 +48,8 @@ func access(r *request) (view, error) {
 	}
 	p := accessPage{Mode: values[config.AuthorizerMode], Operations: operations, Kinds: kinds,
 		Who: strings.TrimSpace(r.FormValue("who")), Op: r.FormValue("op"), Kind: r.FormValue("kind"), Name: strings.TrimSpace(r.FormValue("name"))}
+	p.Groups = r.FormValue("groups")
+	p.GroupsEnabled = groupsEnabled(values)
 	if p.Users, err = r.Users(r.ctx); err != nil {
 		return view{}, err
 	}
@@ -148,15 +153,16 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 		name = auth.ClusterName
 	}
 	policy := policyOf(list, values)
-	who := client.Principal(p.Who)
+	who := identityOf(client.Principal(p.Who), config.SplitList(p.Groups)...)
 	at := func(host netip.Addr) accessDecision {
-		return accessDecision{Yes: policy.Allowed(who.Alone(), host, kind, name).Has(op), Rule: policy.Rule(who.Alone(), host, op, kind, name)}
+		return accessDecision{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
 	}
 	p.Answers = []accessDecision{at(netip.IPv4Unspecified())}
 	asked := map[netip.Addr]bool{}
 	for _, a := range list {
+		applies := a.Principal == who.Principal || a.Principal == auth.Everyone || slices.Contains(who.Groups, a.Principal)
 		host, err := netip.ParseAddr(a.Host)
-		if host = host.Unmap().WithZone(""); err != nil || asked[host] || a.Principal != who && a.Principal != auth.Everyone {
+		if host = host.Unmap().WithZone(""); err != nil || asked[host] || !applies {
 			continue
 		}
 		asked[host] = true
@@ -192,7 +198,25 @@ func parsedACLs(acls []client.ACL) []auth.ACL {
 // policyOf returns the policy of a node with these ACLs and configs.
 func policyOf(list []auth.ACL, values map[string]string) auth.Policy {
 	return auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]),
-		AllowUncovered: values[config.AllowWithoutACL] == "true"}
+		AllowUncovered: values[config.AllowWithoutACL] == "true", IgnoreGroups: !groupsEnabled(values)}
+}
+
+func groupsEnabled(values map[string]string) bool {
+	return strings.EqualFold(values[config.AuthorizerGroups], "true")
+}
+
+// identityOf returns the identity of a user with some groups. A group in place of the user stands for a member who has no
+// ACLs of their own.
+func identityOf(who auth.Principal, groups ...string) auth.Identity {
+	var names []string
+	for _, group := range groups {
+		names = append(names, strings.TrimPrefix(group, "Group:"))
+	}
+	if who.IsGroup() {
+		names = append(names, who.Name())
+		who = auth.Everyone
+	}
+	return auth.Identity{Principal: who, Groups: auth.GroupsOf(names...)}
 }
 
 // kindOf returns the type of resource with a name, 0 if there is none.

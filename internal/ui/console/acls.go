@@ -59,6 +59,9 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 	if err != nil {
 		return a, plan{}, err
 	}
+	if err := client.CheckNewPrincipal(a.Principal); add && err != nil {
+		return a, plan{}, failure{http.StatusBadRequest, err}
+	}
 	values, err := r.authorizer()
 	if err != nil {
 		return a, plan{}, err
@@ -82,9 +85,13 @@ func aclChange(r *request, add bool) (auth.ACL, plan, error) {
 	default:
 		p.effects(a, policyOf(before, values), policyOf(after, values))
 		// The command removes all rules of the user on the resource.
-		if add || !slices.ContainsFunc(after, func(b auth.ACL) bool { return b.Principal == a.Principal && b.Resource == a.Resource }) {
+		selected := client.StoredPrincipals(typedName(a.Principal))
+		if add || !slices.ContainsFunc(after, func(b auth.ACL) bool { return slices.Contains(selected, b.Principal) && b.Resource == a.Resource }) {
 			p.Command = aclCommand(a, add)
 		}
+	}
+	if note := r.PrincipalNote(r.ctx, a.Principal); note != "" {
+		p.Notes = append(p.Notes, "Note that "+note+".")
 	}
 	if values[config.AuthorizerMode] == config.AuthorizerTrial {
 		p.Notes = append(p.Notes, trialNote)
@@ -104,8 +111,8 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	host = host.Unmap().WithZone("")
 	p.Head = []string{"User", "Operation", "Effect"}
 	compare := func(name string, who auth.Principal) {
-		was := before.Allowed(who.Alone(), host, a.Resource.Type, a.Resource.Name)
-		is := after.Allowed(who.Alone(), host, a.Resource.Type, a.Resource.Name)
+		was := before.Allowed(identityOf(who), host, a.Resource.Type, a.Resource.Name)
+		is := after.Allowed(identityOf(who), host, a.Resource.Type, a.Resource.Name)
 		for _, word := range operations {
 			if op, _ := auth.ParseOperation(word); was.Has(op) != is.Has(op) {
 				p.Rows = append(p.Rows, []string{name, word, map[bool]string{true: "becomes allowed", false: "becomes refused"}[is.Has(op)]})
@@ -113,14 +120,16 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 		}
 	}
 	if a.Principal != auth.Everyone {
-		compare(a.Principal.Name(), a.Principal)
+		compare(typedName(a.Principal), a.Principal)
 	}
 	compare("users without ACLs of their own", auth.Everyone)
 	switch {
-	case before.Super[a.Principal]:
-		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and bypasses all ACLs.", a.Principal.Name()))
+	case before.IsSuper(identityOf(a.Principal)):
+		p.Notes = append(p.Notes, fmt.Sprintf("%s is a super user, and bypasses all ACLs.", typedName(a.Principal)))
 	case a.Principal == auth.Everyone:
 		p.Notes = append(p.Notes, "The ACL is for all users except super users. The effect may differ for users with ACLs of their own.")
+	case a.Principal.IsGroup():
+		p.Notes = append(p.Notes, "The effect may differ for members with other groups, or with ACLs of their own.")
 	case len(p.Rows) == 0:
 		p.Notes = append(p.Notes, "Access to the common operations is unchanged, because other ACLs or the default determine it.")
 	}
@@ -129,14 +138,22 @@ func (p *plan) effects(a auth.ACL, before, after auth.Policy) {
 	}
 }
 
+// typedName returns a principal as people type it, which is without User: if that is unambiguous.
+func typedName(p auth.Principal) string {
+	if client.Principal(p.Name()) == p {
+		return p.Name()
+	}
+	return string(p)
+}
+
 // aclCommand returns the command that adds or removes a rule, empty if its flags can't name the
 // rule.
 func aclCommand(a auth.ACL, add bool) string {
 	flag := map[auth.ResourceType]string{auth.Topic: "--topic", auth.Group: "--group", auth.TransactionalID: "--transactional-id"}[a.Resource.Type]
 	name := a.Resource.Name
-	user, ok := strings.CutPrefix(string(a.Principal), "User:")
+	user := typedName(a.Principal)
 	switch {
-	case !ok || strings.HasPrefix(user, "-") || strings.HasPrefix(user, "User:") || strings.ContainsAny(name, ",\"\r\n"):
+	case add && client.Principal(user) != a.Principal || strings.HasPrefix(user, "-") || strings.ContainsAny(name, ",\"\r\n"):
 		return ""
 	case a.Resource.Type == auth.Cluster:
 		flag = "--cluster"

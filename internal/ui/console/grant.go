@@ -32,6 +32,9 @@ func roleACLs(r *request) (all []auth.ACL, err error) {
 	if roles[role] == nil || who == "" {
 		return nil, badRequest("name a user, and the role producer or consumer")
 	}
+	if err := client.CheckNewPrincipal(client.Principal(who)); err != nil {
+		return nil, badRequest("%w", err)
+	}
 	for _, need := range roles[role] {
 		resource := typedResource(need.kind, r.FormValue(need.field))
 		if resource.Name == "" && need.optional {
@@ -69,7 +72,8 @@ func grantChange(r *request) (added []auth.ACL, p plan, err error) {
 	}
 	var commands []string
 	for _, a := range wanted {
-		if !after.Allowed(a.Principal.Alone(), netip.IPv4Unspecified(), a.Resource.Type, a.Resource.Name).Has(a.Operation) {
+		matches := a.Principal.Unmatched(!after.IgnoreGroups) == ""
+		if matches && !after.Allowed(identityOf(a.Principal), netip.IPv4Unspecified(), a.Resource.Type, a.Resource.Name).Has(a.Operation) {
 			p.Notes = append(p.Notes, fmt.Sprintf("%v on %v stays denied, because a deny ACL takes precedence.", a.Operation, a.Resource))
 		}
 		if !slices.Contains(existing, a) {
@@ -83,6 +87,9 @@ func grantChange(r *request) (added []auth.ACL, p plan, err error) {
 	}
 	if !slices.Contains(commands, "") {
 		p.Command = strings.Join(commands, " && ")
+	}
+	if note := r.PrincipalNote(r.ctx, wanted[0].Principal); note != "" {
+		p.Notes = append(p.Notes, "Note that "+note+".")
 	}
 	if values[config.AuthorizerMode] == config.AuthorizerTrial {
 		p.Notes = append(p.Notes, trialNote)
