@@ -102,6 +102,7 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 	if total < 1<<30 { // with less memory for keys, compaction takes more passes
 		keys, forConns, producers = total/32, total/13, total/32
 	}
+	forConns -= n.adminHeaderMemory()
 	fit("", &l.CleanerMemory, keys)
 	fit("", &l.GroupMemory, total/32)
 	fit("", &l.ProducerMemory, producers)
@@ -156,7 +157,7 @@ func (n *Node) memoryNeeded() (total int64, parts string) {
 		{"--wal-cache-bytes", l.WALCacheBytes}, {"responses", l.FetchMemory + l.ResponseMemory}, {"large requests decoded", l.DecodedMemory},
 		{"--remote-memory", remoteMemory(n)},
 		{"batches decompressed", l.InflateMemory}, {"compaction", l.CleanerMemory}, {"consumer groups", l.GroupMemory},
-		{"idempotent producers", l.ProducerMemory},
+		{"idempotent producers", l.ProducerMemory}, {"the console's large headers", n.adminHeaderMemory()},
 		{"peers", l.PeerMemory * int64(len(n.Members())-1)}, {fmt.Sprintf("%d connections", l.MaxConnections), int64(l.MaxConnections) * connectionMemory},
 	} {
 		if total += p.bytes; p.bytes > 0 {

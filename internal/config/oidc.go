@@ -75,6 +75,28 @@ func (o OIDC) report(static map[string]string) {
 	}
 }
 
+// LargeAdminHeaders reports whether the admin port accepts headers of LargeHeaderBytes, for the cookies of single sign-on
+// or for tokens with groups.
+func (n *Node) LargeAdminHeaders() bool {
+	return n.AdminAddr != "" && n.ConsoleFor() != ConsoleOff && (n.OIDC.ClientID != "" || n.OIDC.GroupsClaim != "")
+}
+
+// MaxAdminConnections returns AdminConnections, or fewer if their large headers would take over 1/32 of the memory.
+func (n *Node) MaxAdminConnections() int {
+	if !n.LargeAdminHeaders() || n.Limits.MemoryLimit <= 0 {
+		return AdminConnections
+	}
+	return int(min(n.Limits.MemoryLimit/32/LargeHeaderMemory, AdminConnections))
+}
+
+// adminHeaderMemory returns the bytes that are reserved for large headers on the admin port.
+func (n *Node) adminHeaderMemory() int64 {
+	if !n.LargeAdminHeaders() {
+		return 0
+	}
+	return int64(n.MaxAdminConnections()) * LargeHeaderMemory
+}
+
 func oidcDefs() []*Def {
 	return []*Def{
 		{Name: OIDCClients, Type: List, NullDefault: true, ReadOnly: true, Extra: true,

@@ -63,3 +63,13 @@ func TestOIDCFlagsAreReportedAsConfigs(t *testing.T) {
 		t.Errorf("the scopes are %q", got)
 	}
 }
+
+func TestLargeAdminHeadersFitIntoTheMemory(t *testing.T) {
+	for memory, want := range map[int64]int{MinMemory: 42, 512 << 20: 85, 1 << 30: AdminConnections} {
+		n := withOIDCFlags(t, oidcFlags+"--node-id 1 --raft-addr localhost:1 --peers 2@localhost:2,3@localhost:3 --remote-url file:///bucket")
+		n.Fit(Machine{Memory: memory})
+		if err := n.Validate(); err != nil || n.MaxAdminConnections() != want {
+			t.Errorf("%s: %d connections, %v", FormatBytes(memory), n.MaxAdminConnections(), err)
+		}
+	}
+}

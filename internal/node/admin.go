@@ -20,12 +20,12 @@ func (n *Node) openAdmin() (err error) {
 		return nil
 	}
 	cfg := httpserver.Config{
-		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log, MaxConnections: config.AdminConnections,
+		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log,
+		MaxConnections: n.cfg.MaxAdminConnections(), LargeHeaders: n.cfg.LargeAdminHeaders(),
 		Metrics: map[string]httpserver.Access{config.ForEveryone: httpserver.Everyone, config.ForUsers: httpserver.Users,
 			config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
 		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
-	cfg.LargeHeaders = n.readsGroups()
 	if n.console != nil {
 		cfg.Console = n.console
 		cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg)
@@ -73,6 +73,9 @@ func (n *Node) ownNames() (names []string) {
 		if host, _, err := net.SplitHostPort(addr); err == nil {
 			names = append(names, host)
 		}
+	}
+	if n.oidcClient != nil {
+		names = append(names, n.oidcClient.ConsoleURL().Hostname())
 	}
 	if machine, err := os.Hostname(); err == nil {
 		names = append(names, machine)

@@ -19,6 +19,8 @@ import (
 // Console serves pages on the admin address.
 type Console interface {
 	httpserver.Console
+	// RefreshLogin renews a single sign-on session for any node's console. Only consoles can read the messages.
+	RefreshLogin(ctx context.Context, sealed []byte) ([]byte, error)
 	// Close cancels the console's in-flight requests, and waits for them to end.
 	Close()
 }

@@ -31,6 +31,7 @@ func (n *Node) inputs() []input {
 		{"", n.readForeignStore},
 		{"", n.readCertificateNames},
 		{"certs-dir", n.readCertificates},
+		{"", n.readOIDC},
 		{"kafka-config", n.readTokenKeys},
 		{"", n.readMetricsToken},
 	}

@@ -125,6 +125,7 @@ type Node struct {
 	registryPort
 	gatewayPort
 	consoleData
+	singleSignOn
 	status
 	ctx       context.Context // ends when the node closes
 	cancel    context.CancelFunc
@@ -155,6 +156,7 @@ func Open(o Options) (*Node, error) {
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.diagnostics = &diagnostics.Collector{Settings: n.cfg.Given, Metrics: n.reg, Log: recent}
 	n.consoleData.of = n
+	n.singleSignOn.node = n
 	n.initialUsers = o.InitialUsers
 	if o.Console != nil && o.Config.ConsoleFor() != config.ConsoleOff {
 		n.console = o.Console(n)

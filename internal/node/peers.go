@@ -32,6 +32,7 @@ func (n *Node) acceptCalls(c *Core) {
 	c.calls.Handle(rpc.MethodHistory, func(_ context.Context, _ int32, body []byte) ([]byte, error) {
 		return n.history.HandleCall(body)
 	})
+	c.calls.Handle(rpc.MethodRefreshLogin, n.handleRefresh)
 	n.diagnosticsEndpoint().Register(c.calls)
 	n.core.Store(c)
 }

@@ -28,7 +28,6 @@ type singleSignOn struct {
 // readOIDC reads the files that the single sign-on flags name.
 func (n *Node) readOIDC() (err error) {
 	o := n.cfg.OIDC
-	n.singleSignOn.node = n
 	if n.providerRoots, err = oidc.Roots(o.CAFile); err != nil {
 		return fmt.Errorf("--oidc-ca-file: %w", err)
 	}
@@ -102,7 +101,13 @@ func (s *singleSignOn) EnsureSecret(ctx context.Context) error {
 	if err := s.node.EndLogin(ctx, nil, time.Unix(0, 0)); err != nil {
 		return err
 	}
-	return s.node.core.Load().controller.Barrier(ctx)
+	_, err := s.node.core.Load().controller.Read(ctx)
+	return err
+}
+
+// AwaitLogouts returns nil once Users is recent enough to tell whether a session has ended. The node must be ready.
+func (s *singleSignOn) AwaitLogouts(ctx context.Context) error {
+	return s.node.core.Load().broker.Guard().AwaitCurrent(ctx)
 }
 
 // RouteRefresh passes a sealed session to Console.RefreshLogin on the node that is responsible for it. All nodes try

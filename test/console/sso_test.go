@@ -105,10 +105,16 @@ func (c *company) pressButton() *tab {
 	return p
 }
 
+// enterPassword fills in Keycloak's login form, unless Keycloak knows the browser and only asks for consent.
+func (c *company) enterPassword(person string, p *tab) {
+	p.until(c.t, `document.readyState === "complete" && !!document.querySelector("#kc-login")`)
+	p.eval(c.t, fmt.Sprintf(`document.querySelectorAll("#username, #password").forEach((field) => field.value = %q);
+		document.querySelector("#password")?.form.requestSubmit()`, person))
+}
+
 func (c *company) logInBrowser(person string) *tab {
 	p := c.pressButton()
-	p.until(c.t, `document.readyState === "complete" && !!document.querySelector("#kc-login")`)
-	p.eval(c.t, fmt.Sprintf(`username.value = password.value = %q; document.querySelector("#kc-login").click()`, person))
+	c.enterPassword(person, p)
 	c.shows(p, "Log out")
 	p.until(c.t, `location.pathname === "/topics"`)
 	return p
@@ -125,6 +131,7 @@ func (c *company) logInCLI(person string, p *tab) {
 	for lines := bufio.NewScanner(io.TeeReader(stderr, &said)); lines.Scan(); {
 		if m := address.FindStringSubmatch(lines.Text()); m != nil {
 			p.open(c.t, m[1])
+			c.enterPassword(person, p)
 			p.until(c.t, `document.readyState === "complete" && !!document.querySelector("[name=accept]")`)
 			p.eval(c.t, `document.querySelector("[name=accept]").click()`)
 		}
@@ -180,7 +187,7 @@ func (c *company) awaitRefresh(p *tab) {
 // checkSecrecy looks for the client secret and for tokens in the logs and in a debug bundle, which has the configs too.
 func (c *company) checkSecrecy() {
 	bundle := filepath.Join(c.dir, "bundle.zip")
-	c.administer("debug", "bundle", "--file", bundle)
+	c.administer("debug", "bundle", "--cpu-profile", "0s", "--out", bundle)
 	archive, err := zip.OpenReader(bundle)
 	c.must(err)
 	defer archive.Close()
@@ -249,7 +256,7 @@ func TestSingleSignOn(t *testing.T) {
 	c.answers(ann, "/account", 401)
 
 	t.Log("A wrong state gives a page, which also offers passwords once there is a user.")
-	c.administer("user", "create", "root", "--password-file", filepath.Join(c.dir, "secret"))
+	c.administer("user", "create", "root", "--from", filepath.Join(c.dir, "secret"))
 	ann.open(t, c.console+"/oidc-callback?state=wrong&code=1")
 	c.shows(ann, "not begun in this browser")
 	c.look(ann, "wrong-state")

@@ -153,4 +153,6 @@ func (k *Keycloak) RemoveMember(user, group string) {
 }
 
 // EndSessions logs a user out at the provider.
-func (k *Keycloak) EndSessions(user string) { k.admin(http.MethodPost, k.userPath(user)+"/logout", nil) }
+func (k *Keycloak) EndSessions(user string) {
+	k.admin(http.MethodPost, k.userPath(user)+"/logout", nil)
+}

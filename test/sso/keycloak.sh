@@ -46,7 +46,7 @@ cat >"$home/data/import/company-realm.json" <<END
   {"clientId": "chronik", "publicClient": false, "secret": "console-secret", "redirectUris": ["${console%/}/oidc-callback"],
    "attributes": {"pkce.code.challenge.method": "S256"}, "protocolMappers": [$mapper]},
   {"clientId": "chronik-cli", "publicClient": true, "standardFlowEnabled": false,
-   "attributes": {"oauth2.device.authorization.grant.enabled": "true"}, "protocolMappers": [$mapper]}]}
+   "attributes": {"oauth2.device.authorization.grant.enabled": "true", "pkce.code.challenge.method": "S256"}, "protocolMappers": [$mapper]}]}
 END
 
 export KC_BOOTSTRAP_ADMIN_USERNAME=admin KC_BOOTSTRAP_ADMIN_PASSWORD=admin

@@ -39,6 +39,10 @@ type Visitor struct {
 	CheckPassword func(ctx context.Context, user, password string) error
 	// UseToken verifies a token, and identifies the visitor by it as if it were in the Authorization header. It logs nothing.
 	UseToken func(ctx context.Context, token string) error
+	// NoTokens is the reason why UseToken would refuse even a valid token, or nil.
+	NoTokens error
+	// Refused writes a failed login to the audit log.
+	Refused func(why error)
 }
 
 // console adds the Visitor to requests and passes them on to the console. access is Everyone,
@@ -87,12 +91,21 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		v.UseToken = func(ctx context.Context, token string) error {
 			return g.useToken(v, r.WithContext(ctx), refuses, token)
 		}
+		v.Refused = func(why error) { g.audit.LoginRefused(g.attempt("", r), why.Error()) }
+		if secure == nil && !overLoopback(r) {
+			v.NoTokens = errPlainTokens
+		} else if refuses.Tokens {
+			v.NoTokens = errNoTokens
+		}
 		next.ServeConsole(w, r, v)
 	})
 }
 
 // errToken refuses a token. The log says why.
 var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
+
+var errPlainTokens = &refusal{http.StatusForbidden, "the connection to the node is not encrypted: give the node certificates " +
+	"(--certs-dir), and connect with https, also from a proxy"}
 
 // errNoTokens rejects a valid token that no Kafka listener would accept on its own.
 var errNoTokens = &refusal{http.StatusForbidden, "no Kafka listener of this node authenticates clients by a token alone, " +

@@ -19,12 +19,22 @@ var errHeaderLines = errors.New("the request's header has too many lines")
 // limitHeaderLines makes a server reject requests beyond maxHeaderLines. The server must serve the returned listener,
 // and have a ConnContext. Its hooks and its handler see the connections of ln.
 func limitHeaderLines(s *http.Server, ln net.Listener) net.Listener {
-	connContext, connState := s.ConnContext, s.ConnState
-	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return connContext(ctx, c.(*lineCounter).Conn) }
+	type counterKey struct{}
+	handler, connContext, connState := s.Handler, s.ConnContext, s.ConnState
+	s.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		return connContext(context.WithValue(ctx, counterKey{}, c), c.(*lineCounter).Conn)
+	}
+	// The handler marks the end of the header, because net/http does not report StateActive for every request.
+	s.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Context().Value(counterKey{}).(*lineCounter).inBody.Store(true)
+		handler.ServeHTTP(w, r)
+	})
 	s.ConnState = func(c net.Conn, state http.ConnState) {
 		counter := c.(*lineCounter)
-		counter.lines.Store(0)
-		counter.inBody.Store(state == http.StateActive) // A connection becomes active once its request's header is read.
+		if state == http.StateIdle {
+			counter.lines.Store(0)
+			counter.inBody.Store(false)
+		}
 		if connState != nil {
 			connState(counter.Conn, state)
 		}

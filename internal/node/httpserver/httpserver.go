@@ -135,12 +135,13 @@ func serve(cfg *Config, ln *netlimit.Listener, g *guard, handler http.Handler) *
 		ConnContext:       withConn,
 		ConnState:         cfg.connState,
 	}
-	if cfg.LargeHeaders {
-		s.http.MaxHeaderBytes = config.LargeHeaderBytes
-	}
 	served := net.Listener(ln)
 	if cfg.TLS != nil {
 		served = eitherListener{ln, &secureConfig{cfg.TLS, g.handshakeFailed}}
+	}
+	if cfg.LargeHeaders {
+		s.http.MaxHeaderBytes = config.LargeHeaderBytes
+		served = limitHeaderLines(&s.http, served)
 	}
 	go func() {
 		defer close(s.done)

@@ -63,6 +63,8 @@ const (
 	MethodHistory uint16 = 0x0e40
 	// MethodDiagnostics carries an adminapi.DiagnosticsQuery. The answer is the content of the file.
 	MethodDiagnostics uint16 = 0x0e41
+	// MethodRefreshLogin carries a sealed session of the console, whose tokens the receiver refreshes.
+	MethodRefreshLogin uint16 = 0x0e42
 	// MethodTier carries a tier.Request.
 	MethodTier uint16 = 0x1200
 	// MethodBackup carries a backup.Request.

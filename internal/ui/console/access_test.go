@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/oidc"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
@@ -78,10 +79,11 @@ func TestVisitorsWhoHaveLeftMakeRoom(t *testing.T) {
 // lobby is a node at which people log in.
 type lobby struct{ idle }
 
-func (lobby) Clock() clock.Clock  { return clock.System{} }
-func (lobby) ID() int32           { return 1 }
-func (lobby) ClusterID() string   { return "c" }
-func (lobby) Reaches(int32) error { return nil }
+func (lobby) OIDCClient() *oidc.Client { return nil }
+func (lobby) Clock() clock.Clock       { return clock.System{} }
+func (lobby) ID() int32                { return 1 }
+func (lobby) ClusterID() string        { return "c" }
+func (lobby) Reaches(int32) error      { return nil }
 func (lobby) Users() *auth.Users {
 	return (*auth.Users)(nil).With([]byte("secret"), auth.UserChange{User: "ann", Mechanism: auth.SCRAM256,
 		Credential: &auth.Credential{StoredKey: []byte("key")}})

@@ -43,6 +43,7 @@ import (
 
 // Node is the node that serves the pages.
 type Node interface {
+	SingleSignOn
 	ID() int32
 	ClusterID() string
 	// ClusterName is the name that the operator has given the cluster. It may be empty.
@@ -86,6 +87,7 @@ type Console struct {
 	version   string // a hash of the embedded ui files, for their URLs
 	templates templates
 	given     givenSchemas
+	refreshes refreshes
 }
 
 //go:embed ui
@@ -158,7 +160,8 @@ type request struct {
 	ctx     context.Context
 	console *Console
 	visitor *httpserver.Visitor
-	user    string // the logged-in user; empty if the connection identifies the user or no login is needed
+	user    string      // the logged-in user; empty if the connection identifies the user or no login is needed
+	sso     *ssoSession // nil unless the visitor's token comes from a single sign-on session
 	zone    *time.Location
 	who     *userClients // the user's pooled clients, which Cluster uses
 	*client.Cluster
@@ -237,18 +240,26 @@ func wantsJSON(r *http.Request) bool {
 func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)) {
 	v := visitorOf(hr)
 	user := c.loggedIn(hr)
+	sso, err := c.resumeSSO(w, hr)
+	if err != nil {
+		c.ssoFailed(w, hr, returnPath(hr), err)
+		return
+	}
 	if user == "" && v.Name() == "" && !v.Open {
 		c.askLogin(w, hr, v)
 		return
 	}
 	ctx, cancel := context.WithTimeout(hr.Context(), requestTime)
 	defer cancel()
-	r := &request{Request: hr, ctx: ctx, console: c, visitor: v, user: user, zone: zoneOf(hr)}
+	r := &request{Request: hr, ctx: ctx, console: c, visitor: v, user: user, sso: sso, zone: zoneOf(hr)}
 	if c.node.Reaches(c.node.ID()) != nil {
 		c.fail(w, r, errStarting)
 		return
 	}
 	entered := v.Entered
+	if sso != nil {
+		entered = nil // finishSSO has logged the login.
+	}
 	if user != "" {
 		entered = nil // the form's password is logged when it is checked
 		err := c.awaitUsers(r)
@@ -317,7 +328,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		return
 	}
 	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(),
-		Login: r.user != "", Invite: r.visitor.Secure && !r.visitor.NoPasswords && c.node.Users().Len() > 0, Notes: r.notes,
+		Login: r.user != "" || r.sso != nil, Invite: c.offersLogin(r.visitor), Notes: r.notes,
 		query: r.URL.Query()}
 	if f.User == "" {
 		f.User = r.visitor.Name()

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/aes"
 	"crypto/cipher"
@@ -113,18 +114,29 @@ func (c *Console) awaitUsers(r *request) error {
 // login is the content of the login page.
 type login struct {
 	To, User, Error string
-	// Closed is the reason for which no login is possible here, with a suggested action. It is empty if logins are
+	// Closed is the reason for which no password login is possible here, with a suggested action. It is empty if logins are
 	// possible. Open is the command or flag for that action.
 	Closed, Open string
+	// SSO is the URL that begins a single sign-on, if that is possible. SSOError says why one has failed, or is not possible.
+	SSO, SSOError string
+}
+
+// offersLogin reports whether a visitor could log in.
+func (c *Console) offersLogin(v *httpserver.Visitor) bool {
+	return v.Secure && !v.NoPasswords && c.node.Users().Len() > 0 || c.ssoAvailable(v) == nil
 }
 
 // askLogin answers a visitor that has to log in first.
 func (c *Console) askLogin(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor) {
-	to := "/"
-	if r.Method == http.MethodGet {
-		to = r.URL.RequestURI()
+	c.loginPage(w, r, v, http.StatusUnauthorized, login{To: returnPath(r)})
+}
+
+// returnPath returns the page to show after the login that has interrupted a request.
+func returnPath(r *http.Request) string {
+	if r.Method != http.MethodGet {
+		return "/"
 	}
-	c.loginPage(w, r, v, http.StatusUnauthorized, login{To: to})
+	return r.URL.RequestURI()
 }
 
 func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor, status int, l login) {
@@ -151,9 +163,10 @@ func (c *Console) loginPage(w http.ResponseWriter, r *http.Request, v *httpserve
 		l.Open = "chronik user create ann"
 	}
 	if wantsJSON(r) {
-		http.Error(w, "log in first, or use a client certificate", status)
+		http.Error(w, cmp.Or(l.SSOError, "log in first, or use a client certificate"), status)
 		return
 	}
+	c.offerSSO(&l, v)
 	c.write(w, r, status, "login", time.UTC, frame{view: view{Title: "Log in", Data: l}, Version: c.version, Host: r.Host, Cluster: c.node.ClusterID()})
 }
 
@@ -179,22 +192,39 @@ func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
 	// Without a Path, the cookie applies to the console's root, and not to other applications behind the same proxy.
 	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), Value: s.cookie(users), MaxAge: int(loginTime / time.Second),
 		HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
+	c.removeSSO(w, r)
 	redirect(w, r, l.To)
+}
+
+func (c *Console) removePasswordCookie(w http.ResponseWriter, v *httpserver.Visitor) {
+	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), MaxAge: -1, HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
 }
 
 // logOut ends the login on all nodes, so that a copy of the cookie is worth nothing.
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 	v := visitorOf(r)
-	http.SetCookie(w, &http.Cookie{Name: c.cookieName(), MaxAge: -1, HttpOnly: true, Secure: v.Encrypted, SameSite: http.SameSiteLaxMode})
-	if s, ok := c.session(r); ok {
-		ctx, cancel := context.WithTimeout(r.Context(), requestTime)
-		defer cancel()
-		if err := c.node.EndLogin(ctx, []byte(s.ended().ID), time.Unix(int64(s.ends), 0)); err != nil {
-			c.loginPage(w, r, v, http.StatusOK, login{To: "/", Error: fmt.Sprintf("This browser is logged out. A copy "+
-				"of its cookie would work for up to 12 hours, or until you change the password, because the cluster "+
-				"could not be told: %v", err)})
-			return
+	c.removePasswordCookie(w, v)
+	sso := c.removeSSO(w, r)
+	ctx, cancel := context.WithTimeout(r.Context(), requestTime)
+	defer cancel()
+	end := func(l auth.EndedLogin) error { return c.node.EndLogin(ctx, []byte(l.ID), time.Unix(l.Ends, 0)) }
+	var err error
+	switch s, ok := c.session(r); {
+	case ok:
+		err = end(s.ended())
+	case sso != nil:
+		err = end(sso.ended())
+	default:
+		err = c.node.Reaches(c.node.ID()) // A node that is starting can't read any session.
+	}
+	if err != nil {
+		until := "you change the password"
+		if sso != nil {
+			until = "the identity provider ends your login"
 		}
+		c.loginPage(w, r, v, http.StatusOK, login{To: "/", Error: fmt.Sprintf("This browser is logged out. A copy "+
+			"of its cookie would work for up to 12 hours, or until %s, because the cluster could not be told: %v", until, err)})
+		return
 	}
 	redirect(w, r, "/")
 }

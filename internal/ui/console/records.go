@@ -423,6 +423,9 @@ func (c *Console) still(r *request) bool {
 	if r.user != "" {
 		return c.loggedIn(r.Request) == r.user
 	}
+	if r.sso != nil && !c.lasts(r.sso) {
+		return false
+	}
 	return r.visitor.Valid == nil || r.visitor.Valid()
 }
 

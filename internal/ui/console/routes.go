@@ -4,6 +4,8 @@ import (
 	"io/fs"
 	"net/http"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/auth/oidc"
 )
 
 // menu has the pages that every page links to.
@@ -19,6 +21,10 @@ func (c *Console) routes() {
 	})
 	c.mux.HandleFunc("POST /login", c.logIn)
 	c.mux.HandleFunc("POST /logout", c.logOut)
+	c.mux.HandleFunc("GET "+beginPath, c.beginSSO)
+	c.mux.HandleFunc("GET "+oidc.CallbackPath, c.finishSSO)
+	c.mux.HandleFunc("GET "+oidc.ConfigPath, c.serveLoginConfig)
+	c.show("/account", "account", account)
 	c.mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
 		c.with(w, r, func(q *request) { c.fail(w, q, notFound("there is no page %s", visible(r.URL.Path))) })
 	})

@@ -27,6 +27,8 @@ type SingleSignOn interface {
 	LoginConfig() oidc.LoginConfig
 	// EnsureSecret returns nil once Node.Users has the secret that seals cookies.
 	EnsureSecret(ctx context.Context) error
+	// AwaitLogouts returns nil once Node.Users is recent enough to tell whether a session has ended.
+	AwaitLogouts(ctx context.Context) error
 	// RouteRefresh calls Console.RefreshLogin on a node. For the same choice, all nodes pick the same one.
 	RouteRefresh(ctx context.Context, choice uint64, sealed []byte) ([]byte, error)
 }
@@ -147,10 +149,14 @@ func (c *Console) startSession(w http.ResponseWriter, r *http.Request, a attempt
 // useToken verifies an ID token, and gives the visitor its identity. Unlike the sender of a bearer token, the person may
 // learn why it is refused, because the console has got it from the provider itself.
 func useToken(r *http.Request, token string) error {
-	if err := visitorOf(r).UseToken(r.Context(), token); err != nil {
-		return failure{http.StatusUnauthorized, err}
+	err := visitorOf(r).UseToken(r.Context(), token)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if both, ok := err.(interface{ Unwrap() []error }); ok {
+		err = both.Unwrap()[len(both.Unwrap())-1] // The cause follows the general refusal, which it repeats.
+	}
+	return failure{http.StatusUnauthorized, err}
 }
 
 // ssoFailed shows the login page with the cause of a failure. to is the page that another login returns to.
@@ -174,7 +180,7 @@ func ssoStatus(err error) int {
 func (c *Console) offerSSO(l *login, v *httpserver.Visitor) {
 	switch err := c.ssoAvailable(v); {
 	case err == nil:
-		l.SSO = c.node.OIDCClient().ConsoleURL().String() + path(beginPath, "to", l.To)
+		l.SSO = c.node.OIDCClient().ConsoleURL().String() + string(path(beginPath, "to", l.To))
 	case errors.Is(err, errNotReady):
 		l.SSOError = "" // login.Closed says so.
 	case !errors.Is(err, errNoSSO):

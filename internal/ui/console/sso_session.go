@@ -66,8 +66,14 @@ func (c *Console) resumeSSO(w http.ResponseWriter, r *http.Request) (*ssoSession
 		return nil, nil
 	}
 	sealed := c.ssoCookies(w, r).session()
-	if sealed != "" && c.node.Reaches(c.node.ID()) != nil {
+	if sealed == "" {
+		return nil, nil
+	}
+	if c.node.Reaches(c.node.ID()) != nil {
 		return nil, errNotReady
+	}
+	if err := c.node.AwaitLogouts(r.Context()); err != nil {
+		return nil, err
 	}
 	s := c.openSSO(sealed)
 	if s == nil {

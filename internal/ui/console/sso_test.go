@@ -82,7 +82,7 @@ func (s ssoSite) location(from string) *url.URL {
 // callback begins a login on the last node, and returns the URL to which the provider sends the browser back.
 func (s ssoSite) callback(to string) *url.URL {
 	s.t.Helper()
-	return s.location(s.location("http://" + s.all[len(s.all)-1].AdminAddr() + path(beginPath, "to", to)).String())
+	return s.location(s.location("http://" + s.all[len(s.all)-1].AdminAddr() + string(path(beginPath, "to", to))).String())
 }
 
 func (s ssoSite) signIn() {
@@ -393,15 +393,18 @@ func TestSSORoutesSayWhatIsMissing(t *testing.T) {
 
 func TestSSOAllowsLargeHeadersButNotManyFields(t *testing.T) {
 	s := serveSSO(t, 1)
-	var fields []string
+	many, _ := http.NewRequest("GET", s.addr+"/healthz", nil)
 	for i := range 6000 {
-		fields = append(fields, fmt.Sprint("X", i), "1")
+		many.Header.Set(fmt.Sprint("X", i), "1")
 	}
 	if status, _ := s.ask("GET", "/healthz", nil, "Cookie", strings.Repeat("x", 70<<10)); status != http.StatusOK {
 		t.Errorf("a large cookie gets status %d", status)
 	}
-	if status, _ := s.ask("GET", "/healthz", nil, fields...); status != http.StatusBadRequest {
-		t.Errorf("many fields get status %d", status)
+	if res, err := s.client.Do(many); err == nil { // The node may reset the connection, which has unread data.
+		res.Body.Close()
+		if res.StatusCode != http.StatusBadRequest {
+			t.Errorf("many fields get %s", res.Status)
+		}
 	}
 	for range 2 { // The second request uses the same connection.
 		res, err := s.client.Post(s.addr+"/topics", "text/plain", strings.NewReader(strings.Repeat("\n", 50_000)))
