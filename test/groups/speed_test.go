@@ -27,6 +27,13 @@ func BenchmarkGroups(b *testing.B) {
 					check(b, err)
 				}
 			})
+			b.Run("http", func(b *testing.B) {
+				for b.Loop() {
+					if status, _, err := c.send("POST", c.nodes[0].HTTPAddr()+"/topics/pay/records", "*/*", token, "x"); status != 200 {
+						b.Fatal(status, err)
+					}
+				}
+			})
 			b.Run("produce", func(b *testing.B) {
 				cl := connect(b, c.nodes[0].KafkaAddr(), token)
 				value := make([]byte, 100)

@@ -45,6 +45,10 @@ func refuse(format string, args ...any) error {
 // it, Check waits until the keys are loaded again, unless that has just been done: the provider may have a new key,
 // also under the id of an old one.
 func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*auth.Token, error) {
+	known := &v.keys.Load().accepted
+	if a, ok := known.get(token); ok && v.checkClaims(a.claims, now) == nil {
+		return a.token, nil
+	}
 	signed, err := jose.ParseSignedCompact(token, algorithms)
 	if err != nil {
 		return nil, refuse("it is not a JSON Web Token signed with one of the algorithms %s: %w", names(algorithms), err)
@@ -74,10 +78,12 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*aut
 		return nil, refuse("%w (user %.100q)", err, user)
 	}
 	expires := claims.Expiry.Time()
-	return &auth.Token{
+	content := &auth.Token{
 		Identity: auth.Identity{Principal: auth.User(user), Groups: groups},
 		Expires:  expires, Until: expires.Add(v.cfg.Skew), GroupsClaim: v.cfg.GroupsClaim, ClaimMissing: missing,
-	}, nil
+	}
+	known.put(token, accepted{&claims, content})
+	return content, nil
 }
 
 // verify returns the token's payload if the provider has signed it.

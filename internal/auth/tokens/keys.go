@@ -200,8 +200,12 @@ func (v *Verifier) open(ctx context.Context) (io.ReadCloser, error) {
 	return res.Body, nil
 }
 
-// keySet is the keys of the provider. It never changes.
-type keySet struct{ all []*jose.JSONWebKey }
+// keySet has the keys of the provider, which never change.
+type keySet struct {
+	all []*jose.JSONWebKey
+	// accepted ends with the set, so a withdrawn key takes its tokens along.
+	accepted cache
+}
 
 // find returns the keys that can have made a signature. A provider may leave out the id if it has
 // one key.
