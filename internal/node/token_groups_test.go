@@ -148,3 +148,23 @@ func TestOpenAPIsIgnoreCredentialsThatNothingCouldCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheOIDCFlagsRefuseUnverifiedAddresses(t *testing.T) {
+	t.Parallel()
+	p := tokenstest.New(t)
+	claims := tokenstest.Claims("ann", time.Now(), time.Hour)
+	claims["email"] = "ann@example.com"
+	claims["email_verified"] = false
+	for flag, accepted := range map[string]bool{"": true, "groups": false} {
+		n := newTestNode(t, 1, func(c *config.Node) {
+			c.OIDC.GroupsClaim = flag
+			c.Kafka = map[string]string{
+				config.OAuthKeys: p.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience, config.OAuthUserClaim: "email",
+			}
+		})
+		n.start()
+		if _, err := (identities{n.Node}).ByToken(testContext(t), p.Token(claims)); (err == nil) != accepted {
+			t.Errorf("--oidc-groups-claim %q: %v", flag, err)
+		}
+	}
+}

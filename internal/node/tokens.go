@@ -22,6 +22,8 @@ func (n *Node) readTokenKeys() (err error) {
 		Backoff: config.Milliseconds(l.BrokerNumber(config.OAuthBackoff)), MaxBackoff: config.Milliseconds(l.BrokerNumber(config.OAuthMaxBackoff)),
 		Clients: n.cfg.OIDC.Clients(), AdmitLogins: n.AdmitLogins, Roots: n.providerRoots,
 		GroupsClaim: n.cfg.OIDC.GroupsClaim, Logger: n.log,
+		// Kafka's own configs accept unverified addresses, as they do in Kafka.
+		VerifiedEmail: n.cfg.OIDC != config.Default().OIDC,
 	})
 	if err != nil {
 		return fmt.Errorf("%s: %w", config.OAuthKeys, err)

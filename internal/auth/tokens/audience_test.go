@@ -23,7 +23,7 @@ func discovering(t *testing.T, p *tokenstest.Provider, admit error) func(token s
 	}
 	v.SetPause(0)
 	return func(token string) error {
-		_, _, err := v.Check(t.Context(), token, time.Now())
+		_, err := v.Check(t.Context(), token, time.Now())
 		return err
 	}
 }

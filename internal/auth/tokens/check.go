@@ -70,7 +70,7 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*aut
 		return nil, refuse("its claim %q (%s): %w", v.cfg.UserClaim, config.OAuthUserClaim, err)
 	}
 	// Amazon Cognito writes this claim as a string.
-	if verified := all["email_verified"]; v.cfg.UserClaim == "email" && (verified == false || verified == "false") {
+	if verified := all["email_verified"]; v.cfg.VerifiedEmail && v.cfg.UserClaim == "email" && (verified == false || verified == "false") {
 		return nil, refuse("the identity provider has not verified the address %.100q (email_verified)", user)
 	}
 	groups, missing, err := readGroups(all, v.cfg.GroupsClaim)

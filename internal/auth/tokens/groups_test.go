@@ -42,7 +42,11 @@ func TestClaimsGiveGroupsOrRefuseTheToken(t *testing.T) {
 		{"email", "", `"email":"a@b"`, "[] false"},
 		{"sub", "", `"email":"a@b","email_verified":false`, "[] false"},
 	} {
-		v, err := fromFile(t, p.File(), func(cfg *tokens.Config) { cfg.UserClaim, cfg.GroupsClaim = c.userClaim, c.groupsClaim })
+		v, err := fromFile(t, p.File(), func(cfg *tokens.Config) {
+			cfg.UserClaim = c.userClaim
+			cfg.GroupsClaim = c.groupsClaim
+			cfg.VerifiedEmail = true
+		})
 		claims := tokenstest.Claims("ann", now, time.Minute)
 		if err := errors.Join(err, json.Unmarshal([]byte("{"+c.claims+"}"), &claims)); err != nil {
 			t.Fatal(err)

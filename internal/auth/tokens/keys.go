@@ -36,6 +36,8 @@ type Config struct {
 	UserClaim string
 	// GroupsClaim is the name or path of the claim that has the user's groups. If it is empty, tokens have none.
 	GroupsClaim string
+	// VerifiedEmail refuses a token with email_verified=false if UserClaim is email.
+	VerifiedEmail bool
 	// Skew is how far the clocks of the node and the provider may differ.
 	Skew time.Duration
 	// Refresh is the time between two loadings of the keys. After a failure it is Backoff, and
