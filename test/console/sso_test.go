@@ -50,7 +50,7 @@ func startCompany(t *testing.T) *company {
 	c.must(os.WriteFile(secret, []byte(sso.Secret+"\n"), 0o600))
 	c.Cluster, err = harness.New(server, c.dir, 3, "--oidc-issuer", c.keycloak.Issuer(), "--oidc-client-id", "chronik",
 		"--oidc-client-secret-file", secret, "--oidc-cli-client-id", "chronik-cli", "--oidc-user-claim", "preferred_username",
-		"--oidc-groups-claim", "groups", "--console-url", c.console, "--trust-local=false", "--log-level", "debug",
+		"--oidc-groups-claim", "groups", "--console-url", c.console, "--console-access", "users", "--log-level", "debug",
 		"--audit-log", filepath.Join(c.dir, "audit.log"), "--kafka-config", "authorizer.mode=enforce;super.users=User:ANONYMOUS")
 	c.must(err)
 	certificates, err := harness.NewTLS(filepath.Join(c.dir, "certs"), 3)
