@@ -126,7 +126,8 @@ func (p *Provider) serveLogins(w http.ResponseWriter, r *http.Request) bool {
 	case "/device":
 		code := rand.Text()[:8]
 		p.logins.devices[code] = &grant{client: r.FormValue("client_id"), challenge: r.FormValue("code_challenge")}
-		respond(w, http.StatusOK, map[string]any{"device_code": code, "user_code": code, "verification_uri": at + "/activate", "interval": 1, "expires_in": 600})
+		respond(w, http.StatusOK, map[string]any{"device_code": code, "user_code": code, "verification_uri": at + "/activate",
+			"interval": 1, "expires_in": 600})
 	case "/token":
 		p.issue(w, r)
 	case "/revoke":
