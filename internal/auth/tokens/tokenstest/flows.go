@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"sync"
 	"time"
 
@@ -70,25 +69,11 @@ func (p *Provider) Disable(user string) {
 	delete(p.logins.claims, user)
 }
 
-// UserCodes returns the codes of the device logins that have not got their tokens.
-func (p *Provider) UserCodes() []string {
-	p.logins.Lock()
-	defer p.logins.Unlock()
-	return slices.Sorted(maps.Keys(p.logins.devices))
-}
-
 // Approve confirms a device login as the person at the browser.
 func (p *Provider) Approve(userCode string) {
 	p.logins.Lock()
 	defer p.logins.Unlock()
 	p.logins.devices[userCode].user = p.logins.user
-}
-
-// Deny rejects a device login.
-func (p *Provider) Deny(userCode string) {
-	p.logins.Lock()
-	defer p.logins.Unlock()
-	p.logins.devices[userCode].revoked = true
 }
 
 // IDToken returns an ID token as a login would.
@@ -205,13 +190,10 @@ func (l *logins) redeem(r *http.Request) (g *grant, problem string) {
 		}
 	case "urn:ietf:params:oauth:grant-type:device_code":
 		g = l.devices[r.FormValue("device_code")]
-		if g != nil && !g.revoked && g.user == "" {
+		if g != nil && g.user == "" {
 			return nil, "authorization_pending"
 		}
 		delete(l.devices, r.FormValue("device_code"))
-		if g != nil && g.revoked {
-			return nil, "access_denied"
-		}
 	}
 	if g == nil || g.revoked || g.client != cmp.Or(client, r.FormValue("client_id")) {
 		return nil, "invalid_grant"
