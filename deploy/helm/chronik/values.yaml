@@ -43,7 +43,7 @@ admin:
   secretName: ""
 
 # Single sign-on with OpenID Connect. Most values are the server's --oidc flags of the same names; see docs/sso.md.
-# It needs a SASL listener and enforced ACLs.
+# It needs a sasl_ssl listener and enforced ACLs.
 oidc:
   issuer: ""
   clientId: ""

@@ -84,7 +84,7 @@ func unmatchedACLs(acls []auth.ACL, groupsEnabled bool) (problems, notes []strin
 		}
 		text := fmt.Sprintf("the ACL %q matches nobody here, because %s", a, why)
 		if a.Permission == auth.Deny {
-			problems = append(problems, text+": those that it denies at the source may have access here")
+			problems = append(problems, text+" (the clients that it denies at the source may have access here)")
 		} else {
 			notes = append(notes, text)
 		}

@@ -28,6 +28,7 @@ func TestPrincipalsAreKeptAsTyped(t *testing.T) {
 		exchange{"acl mode enforce --super-users ANONYMOUS,Group:*", 1, "", "matches nobody"},
 		exchange{"acl mode enforce --super-users ANONYMOUS", 0, "", ""},
 		exchange{"whoami", 0, "principal User:ANONYMOUS authentication none super user yes", ""},
+		exchange{"whoami --token-file " + privateFile(t, "token", "a.b.c"), 1, "", "accepts no tokens"},
 		exchange{"acl deny Group:* read --topic pay", 1, "", "matches nobody"},
 		exchange{"apply -f " + privateFile(t, "f", "acls: [{principal: 'Group:*', deny: read, topic: pay}]"), 1, "*", "matches nobody"},
 		exchange{"acl deny Group:temps read --topic pay", 0, "", "groups are not enabled"},

@@ -22,6 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/console"
 )
 
 // single starts a node in this process, and sets its address for the commands. It returns the
@@ -43,7 +44,7 @@ func single(t *testing.T, edit ...func(*config.Node)) *vfs.Mem {
 		Ballast: 1 << 20,
 		Partitions: func(c *partition.ManagerConfig) { // so that records can be compacted soon
 			c.Limits.FlushInterval, c.Limits.MaintenanceInterval = 50*time.Millisecond, 50*time.Millisecond
-		}}})
+		}}, Console: func(n *node.Node) node.Console { return console.New(n) }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -85,6 +85,9 @@ func (o *options) explain(ctx context.Context, err error, d *dialer) error {
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
 		return err // logIn tries the next mechanism.
 	}
+	if o.token != nil && errors.Is(err, kerr.IllegalSaslState) {
+		return fmt.Errorf("%s accepts no tokens: give the address of a sasl_ssl:// listener with --brokers", o.brokers)
+	}
 	if errors.Is(err, kerr.SaslAuthenticationFailed) {
 		if o.token != nil {
 			return o.tokenRejected(ctx)

@@ -262,7 +262,7 @@ func (o *options) logIn(ctx context.Context, d *dialer, errs io.Writer, opts []k
 		}
 	}
 	if o.token != nil {
-		return nil, fmt.Errorf("%s accepts no tokens: it needs a SASL listener, an identity provider (--oidc-issuer), and OAUTHBEARER in %s",
+		return nil, fmt.Errorf("%s accepts no tokens: it needs a sasl_ssl:// listener, an identity provider (--oidc-issuer), and OAUTHBEARER in %s",
 			o.brokers, config.SASLMechanisms)
 	}
 	return nil, fmt.Errorf("%s offers no SCRAM: add SCRAM-SHA-512 to its %s. If it offers PLAIN without TLS, "+

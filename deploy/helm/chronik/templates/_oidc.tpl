@@ -30,7 +30,7 @@
     {{- fail "put a numeric client id in quotes, or give it with --set-string, so that it keeps its digits" -}}
   {{- end -}}
   {{- if not (or (include "chronik.kafkaAddr" $ | lower | contains "sasl_") (include "chronik.hasEnv" (list $.Values "CHRONIK_KAFKA_ADDR"))) -}}
-    {{- fail "oidc needs a listener with the protocol sasl_ssl or sasl_plaintext" -}}
+    {{- fail "oidc needs a listener with the protocol sasl_ssl" -}}
   {{- end -}}
   {{- range keys . | sortAlpha -}}
     {{- if hasKey ($.Values.settings | default dict) . }}{{ fail (printf "oidc sets %s, so remove it from settings" .) }}{{ end -}}
