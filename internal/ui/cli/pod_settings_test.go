@@ -35,3 +35,17 @@ func TestPodSettingsMayRelyOnTheChartsOtherValues(t *testing.T) {
 		}
 	}
 }
+
+func TestTheChartsSingleSignOnIsCheckedWithoutItsSecrets(t *testing.T) {
+	const rest = `oidc-client-id = "chronik"
+oidc-client-secret-file = "/etc/chronik-oidc/client-secret"
+oidc-ca-file = "/etc/chronik-oidc/ca.crt"
+oidc-allow-without-acls = "true"
+console-url = "https://chronik.example.com"
+oidc-issuer = `
+	for issuer, valid := range map[string]bool{`"https://login.example.com"`: true, `"login.example.com"`: false} {
+		if err := checkPodSettings(rest + issuer); (err == nil) != valid {
+			t.Errorf("%s: %v", issuer, err)
+		}
+	}
+}
