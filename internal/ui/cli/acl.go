@@ -99,7 +99,8 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 		short = "Add ACLs that deny operations, overriding any that allow them"
 	}
 	cmd := &cobra.Command{Use: verb + " PRINCIPAL OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
-		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing\n  chronik acl %[1]s Group:payments write --topic payments", verb),
+		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing\n"+
+			"  chronik acl %[1]s Group:payments write --topic payments", verb),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
 			acls, err := aclsOf(&on, args, host, permission)
 			if err != nil {

@@ -56,7 +56,8 @@ func TestALinkNamesADenialThatMatchesNobody(t *testing.T) {
 	source := privateFile(t, "old.properties", "bootstrap.servers="+os.Getenv(BrokersVariable))
 	single(t, func(cfg *config.Node) { cfg.LinksDir = filepath.Dir(source) })
 	must(t, "", "acl", "mode", "enforce", "--super-users", "ANONYMOUS")
-	if code, out, errs := chronik(t, "", "link", "create", "old", "--topics", "pay", "--acls", "--execute"); code != 0 || !strings.Contains(out+errs, "Role:temps") {
+	code, out, errs := chronik(t, "", "link", "create", "old", "--topics", "pay", "--acls", "--execute")
+	if code != 0 || !strings.Contains(out+errs, "Role:temps") {
 		t.Fatalf("code %d:\n%s%s", code, out, errs)
 	}
 	poll.Until(t, bound, "the status has the fault", func() bool {
