@@ -127,6 +127,9 @@ func (s *singleSignOn) RouteRefresh(ctx context.Context, choice uint64, sealed [
 		if answer, err := n.client.Call(ctx, id, rpc.MethodRefreshLogin, sealed); err == nil {
 			return answer, nil
 		}
+		if ctx.Err() != nil { // That node completes the refresh, so no other may use the refresh token again.
+			return nil, fmt.Errorf("node %d has no response from the identity provider yet: %w", id, ctx.Err())
+		}
 	}
 	return n.console.RefreshLogin(ctx, sealed)
 }

@@ -25,6 +25,8 @@ type Options struct {
 	NoRefreshToken, NoIDTokenOnRefresh bool
 	// Down answers every request with status 503.
 	Down bool
+	// OnRefresh, unless it is nil, is called before a refresh is answered. It must not use the Provider.
+	OnRefresh func()
 }
 
 // logins is the state of the code, device and refresh flows.
@@ -149,6 +151,9 @@ func (p *Provider) issue(w http.ResponseWriter, r *http.Request) {
 	refreshing := r.FormValue("grant_type") == "refresh_token"
 	if refreshing {
 		p.Refreshes.Add(1)
+		if l.options.OnRefresh != nil {
+			l.options.OnRefresh()
+		}
 	}
 	g, problem := l.redeem(r)
 	if problem != "" {
