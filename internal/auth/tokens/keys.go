@@ -69,6 +69,8 @@ type Verifier struct {
 	client *http.Client // nil for a file
 	keys   atomic.Pointer[keySet]
 	pause  time.Duration
+	// abandoned tells Run to repeat a loading whose caller has left.
+	abandoned chan struct{}
 
 	// loading is a lock: it holds an element while the keys are being loaded, and guards the fields below.
 	loading chan struct{}
@@ -84,7 +86,7 @@ func Open(cfg Config) (*Verifier, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &Verifier{cfg: cfg, pause: unknownPause, loading: make(chan struct{}, 1)}
+	v := &Verifier{cfg: cfg, pause: unknownPause, abandoned: make(chan struct{}, 1), loading: make(chan struct{}, 1)}
 	v.keys.Store(&keySet{})
 	if at.Scheme == "file" {
 		v.path = at.Path
@@ -101,12 +103,14 @@ func (v *Verifier) Run(ctx context.Context) {
 	if v.path != "" {
 		wait = v.cfg.Refresh
 	}
-	for {
+	for ctx.Err() == nil {
 		timer := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 			timer.Stop()
 			return
+		case <-v.abandoned:
+			timer.Stop()
 		case <-timer.C:
 		}
 		if err := v.reload(ctx, 0); err != nil {
@@ -138,6 +142,10 @@ func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	v.tried, v.failure = time.Now(), err
 	switch {
 	case ctx.Err() != nil:
+		select {
+		case v.abandoned <- struct{}{}:
+		default:
+		}
 	case err != nil && err.Error() != v.logged:
 		v.logged = err.Error()
 		v.cfg.Logger.Warn("the OAuth signing keys (JWKS) can't be loaded; keeping the current keys and retrying", "keys", len(v.keys.Load().all), "error", err)

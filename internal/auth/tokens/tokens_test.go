@@ -305,6 +305,33 @@ func TestOnlyTheProviderIsBelieved(t *testing.T) {
 	}
 }
 
+func TestAClientThatLeavesDoesNotKeepNewKeysFromOthers(t *testing.T) {
+	p := tokenstest.New(t)
+	v := running(t, p.Config())
+	check := func(ctx context.Context) error {
+		_, err := v.Check(ctx, p.Token(tokenstest.Claims("ann", now, time.Hour)), now)
+		return err
+	}
+	poll.Until(t, 10*time.Second, "the first keys are requested", func() bool { return p.Asked.Load() > 0 })
+	if err := check(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	p.Rotate()
+	impatient, leave := context.WithCancel(t.Context())
+	defer leave()
+	p.Answer(func(_ http.ResponseWriter, r *http.Request) {
+		p.Answer(nil)
+		leave()
+		<-r.Context().Done()
+	})
+	v.SetPause(0)
+	if check(impatient) == nil {
+		t.Fatal("the token is accepted without its key")
+	}
+	v.SetPause(time.Hour) // Such a client may come first after every pause.
+	poll.NoError(t, 10*time.Second, func() error { return check(t.Context()) })
+}
+
 func TestAFileMustHaveKeys(t *testing.T) {
 	small, err := rsa.GenerateKey(rand.Reader, 1024)
 	if err != nil {
