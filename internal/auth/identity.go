@@ -74,6 +74,8 @@ type Token struct {
 	GroupsClaim string
 	// ClaimMissing says that the token lacks that claim.
 	ClaimMissing bool
+	// NeedsACLs says that the token is a single sign-on login, which counts only while ACLs are enforced.
+	NeedsACLs bool
 }
 
 // Equal says whether two tokens, which may be nil, give the same permissions for the same time.
@@ -81,5 +83,5 @@ func (t *Token) Equal(other *Token) bool {
 	if t == nil || other == nil {
 		return t == other
 	}
-	return t.Principal == other.Principal && slices.Equal(t.Groups, other.Groups) && t.Until.Equal(other.Until)
+	return t.Principal == other.Principal && slices.Equal(t.Groups, other.Groups) && t.Until.Equal(other.Until) && t.NeedsACLs == other.NeedsACLs
 }

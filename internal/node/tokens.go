@@ -20,7 +20,7 @@ func (n *Node) readTokenKeys() (err error) {
 		UserClaim: l.BrokerValue(config.OAuthUserClaim), Skew: time.Duration(l.BrokerNumber(config.OAuthSkew)) * time.Second,
 		Refresh: config.Milliseconds(l.BrokerNumber(config.OAuthRefresh)),
 		Backoff: config.Milliseconds(l.BrokerNumber(config.OAuthBackoff)), MaxBackoff: config.Milliseconds(l.BrokerNumber(config.OAuthMaxBackoff)),
-		Clients: n.cfg.OIDC.Clients(), AdmitLogins: n.AdmitLogins, Roots: n.providerRoots,
+		Clients: n.cfg.OIDC.Clients(), AdmitLogins: n.AdmitLogins, LoginsNeedACLs: !n.cfg.OIDC.WithoutACLs, Roots: n.providerRoots,
 		GroupsClaim: n.cfg.OIDC.GroupsClaim, Logger: n.log,
 		// Kafka's own configs accept unverified addresses, as they do in Kafka.
 		VerifiedEmail: n.cfg.OIDC != config.Default().OIDC,

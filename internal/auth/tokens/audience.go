@@ -7,12 +7,17 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
+// hasAudience says whether a token is for one of the configured audiences.
+func (v *Verifier) hasAudience(c *claims) bool {
+	return slices.ContainsFunc(v.cfg.Audience, c.audience().Contains)
+}
+
 // checkAudience accepts a token for one of the configured audiences, and an ID token of a single sign-on client.
 func (v *Verifier) checkAudience(c *claims) error {
 	foreign := func(id string) bool { return !slices.Contains(v.cfg.Clients, id) }
 	audience := strings.Join(c.audience(), ",")
 	switch {
-	case slices.ContainsFunc(v.cfg.Audience, c.audience().Contains):
+	case v.hasAudience(c):
 		return nil
 	case len(v.cfg.Clients) == 0:
 		return refuse("it is for %.200q, and %s is %q", audience, config.OAuthAudience, strings.Join(v.cfg.Audience, ","))

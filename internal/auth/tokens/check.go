@@ -81,6 +81,7 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*aut
 	content := &auth.Token{
 		Identity: auth.Identity{Principal: auth.User(user), Groups: groups},
 		Expires:  expires, Until: expires.Add(v.cfg.Skew), GroupsClaim: v.cfg.GroupsClaim, ClaimMissing: missing,
+		NeedsACLs: v.cfg.LoginsNeedACLs && !v.hasAudience(&claims),
 	}
 	known.put(token, accepted{&claims, content})
 	return content, nil

@@ -32,6 +32,8 @@ type Config struct {
 	// AdmitLogins may be nil if there are no Clients.
 	Clients     []string
 	AdmitLogins func() error
+	// LoginsNeedACLs sets auth.Token.NeedsACLs for those ID tokens.
+	LoginsNeedACLs bool
 	// UserClaim is the name of the claim that has the user's name.
 	UserClaim string
 	// GroupsClaim is the name or path of the claim that has the user's groups. If it is empty, tokens have none.

@@ -38,6 +38,9 @@ func NewCaller(who auth.Identity, host string) *Caller {
 // Token returns the token that the caller has authenticated with, or nil.
 func (c *Caller) Token() *auth.Token { return c.token }
 
+// NeedsACLs says whether the caller's authentication counts only while ACLs are enforced.
+func (c *Caller) NeedsACLs() bool { return c.token != nil && c.token.NeedsACLs }
+
 // HasAccount says whether the caller has authenticated as one of the cluster's users, which may be
 // deleted at any time.
 func (c *Caller) HasAccount() bool { return c.user != "" }

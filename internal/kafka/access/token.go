@@ -57,7 +57,11 @@ func sessionEnd(token *auth.Token, now time.Time) time.Time {
 // that have waited call it again. The error matches ErrLogin.
 func (g *Guard) CheckExpiry(who *Caller) error {
 	switch {
-	case who == nil || who.until.IsZero():
+	case who == nil:
+		return nil
+	case who.NeedsACLs() && !Enforced(g.Policy()):
+		return fmt.Errorf("%w: single sign-on is disabled while ACLs are not enforced", ErrLogin)
+	case who.until.IsZero():
 		return nil
 	case !clock.Likely(g.cfg.Clock).Before(who.until):
 		return fmt.Errorf("%w: the token of the user %q has expired", ErrLogin, who.Principal.Name())

@@ -92,9 +92,13 @@ func (b *Broker) checkLockOut(rc *request.Context, img *metadata.Image, a altera
 	if p := rc.Policy; p != nil && !p.Trial && !p.IsSuper(rc.Who.Identity) {
 		return superOnly{b.denyByRule(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
 	}
-	if s, err := b.accessAfter(img, a); err != nil {
+	switch s, err := b.accessAfter(img, a); {
+	case err != nil:
 		return err
-	} else if s.Mode == config.AuthorizerEnforce && !s.IsSuper(rc.Who.Identity) {
+	case s.Mode != config.AuthorizerEnforce && rc.Who.NeedsACLs():
+		return request.Coded(kerr.InvalidRequest, "Single sign-on works only while ACLs are enforced, so you could not undo this change. "+
+			"Authenticate as a super user with a password or a certificate.")
+	case s.Mode == config.AuthorizerEnforce && !s.IsSuper(rc.Who.Identity):
 		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would not be one. "+
 			"Authenticate as a user in super.users, or add this one.", rc.Who.Principal))
 	}

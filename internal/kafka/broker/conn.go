@@ -241,11 +241,8 @@ func (c *call) renewPolicy(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := b.guard.CheckAccount(rc.Who); err != nil {
-		return err
-	}
 	rc.Policy = b.guard.Policy()
-	return nil
+	return b.guard.CheckAccount(rc.Who)
 }
 
 func bytesOf(parts []payload.Part) (n int) {

@@ -63,6 +63,7 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		person.Certificate = as.Name()
 		if version >= transport.TokenGroupsVersion { // A cluster with an older node has not enabled groups.
 			person.Groups = as.Token.Groups
+			person.NeedsACLs = as.Token.NeedsACLs
 		}
 	}
 	method, body := person.Call(frame)
@@ -87,8 +88,8 @@ func (b *Broker) handleConsole(ctx context.Context, method uint16, body []byte) 
 		return nil, err
 	}
 	as := auth.Connection{Listener: request.ConsoleListener, User: p.User, Certificate: p.Certificate}
-	if len(p.Groups) > 0 {
-		as.Token = &auth.Token{Identity: auth.Identity{Principal: auth.User(p.Certificate), Groups: p.Groups}}
+	if len(p.Groups) > 0 || p.NeedsACLs {
+		as.Token = &auth.Token{Identity: auth.Identity{Principal: auth.User(p.Certificate), Groups: p.Groups}, NeedsACLs: p.NeedsACLs}
 	}
 	as.Remote = &net.TCPAddr{IP: net.ParseIP(p.Host)}
 	return b.answerConsole(ctx, as, frame)

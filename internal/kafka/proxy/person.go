@@ -13,19 +13,27 @@ type Person struct {
 	// User is the name of a user who authenticated with a password. Certificate is the name in a client certificate or
 	// a token.
 	User, Certificate string
-	// Groups are those of the token.
-	Groups []auth.Principal
+	// Groups and NeedsACLs are those of the token.
+	Groups    []auth.Principal
+	NeedsACLs bool
 	// Host is the IP address of the browser.
 	Host string
 }
+
+// needsACLsFlag stands for Person.NeedsACLs in the byte before the groups.
+const needsACLsFlag = 1
 
 // Call returns the call that makes a request for the person. The request is in Kafka's protocol, without its size.
 func (p Person) Call(request []byte) (method uint16, body []byte) {
 	method = rpc.MethodConsole
 	body = appendText(appendText(appendText(nil, p.User), p.Certificate), p.Host)
-	if len(p.Groups) > 0 {
+	if len(p.Groups) > 0 || p.NeedsACLs {
 		method = rpc.MethodConsoleGroups
-		body = appendGroups(body, p.Groups)
+		var flags byte
+		if p.NeedsACLs {
+			flags = needsACLsFlag
+		}
+		body = appendGroups(append(body, flags), p.Groups)
 	}
 	return method, append(body, request...)
 }
@@ -38,7 +46,11 @@ func TakePerson(method uint16, b []byte) (p Person, request []byte, err error) {
 		}
 	}
 	if method == rpc.MethodConsoleGroups {
-		p.Groups, b, err = takeGroups(b)
+		if len(b) == 0 {
+			return p, nil, errMalformed
+		}
+		p.NeedsACLs = b[0]&needsACLsFlag != 0
+		p.Groups, b, err = takeGroups(b[1:])
 	}
 	return p, b, err
 }

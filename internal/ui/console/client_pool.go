@@ -83,7 +83,8 @@ func (p *clientPool) get(as auth.Connection, entered func()) (*userClients, erro
 	key := fmt.Sprintf("%q %q %q %s", as.User, as.Name(), as.Identity().Groups, auth.HostOf(as.Remote))
 	if as.Token != nil {
 		// The clients also serve later tokens with the same groups. Each HTTP request has had its own token checked.
-		as.Token = &auth.Token{Identity: as.Token.Identity}
+		as.Token = &auth.Token{Identity: as.Token.Identity, NeedsACLs: as.Token.NeedsACLs}
+		key += " " + strconv.FormatBool(as.Token.NeedsACLs)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
