@@ -148,11 +148,11 @@ func (i identities) mechanismsSet() bool {
 
 // Super implements httpserver.Identities. Until the node is ready, only the super users of its own
 // configuration count.
-func (i identities) Super(p auth.Principal) bool {
+func (i identities) Super(who auth.Identity) bool {
 	if b := i.broker(); b != nil {
-		return b.Guard().Super(p)
+		return b.Guard().Super(who)
 	}
-	return auth.ParseSuperUsers(i.n.cfg.Static()[config.SuperUsers])[p]
+	return auth.ParseSuperUsers(i.n.cfg.Static()[config.SuperUsers])[who.Principal]
 }
 
 // broker returns the broker once the node is ready, and nil before. Until then the node's metadata may be stale, and

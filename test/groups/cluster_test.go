@@ -53,7 +53,7 @@ func check(t testing.TB, err error) {
 	}
 }
 
-func start(t testing.TB, size int) *cluster {
+func start(t testing.TB, size int, edits ...func(*config.Node)) *cluster {
 	c := &cluster{provider: tokenstest.New(t), web: &http.Client{Transport: &http.Transport{}, Timeout: bound}}
 	ports, err := freeport.Ports(size)
 	check(t, err)
@@ -68,6 +68,9 @@ func start(t testing.TB, size int) *cluster {
 			config.OAuthKeys: c.provider.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience, config.OAuthSkew: "0",
 			config.SASLMechanisms: auth.OAuthBearer, config.AuthorizerMode: config.AuthorizerEnforce, config.SuperUsers: "Group:admins",
 			config.DeadLetterPrefix: "open", "offsets.topic.num.partitions": "1",
+		}
+		for _, edit := range edits {
+			edit(cfg)
 		}
 	})
 	t.Cleanup(c.web.CloseIdleConnections)

@@ -58,10 +58,10 @@ func (s Settings) IsSuper(who auth.Identity) bool {
 	return p.IsSuper(who)
 }
 
-// Super says whether a principal is a super user, of the cluster or on this node. It does not
+// Super says whether a user, or one of its groups, is a super user, of the cluster or on this node. It does not
 // matter whether ACLs apply.
-func (g *Guard) Super(p auth.Principal) bool {
-	return g.Settings(g.cfg.Image()).SuperUsers()[p]
+func (g *Guard) Super(who auth.Identity) bool {
+	return g.Settings(g.cfg.Image()).IsSuper(who)
 }
 
 // Settings returns the authorization configs that apply on this node, from img and the node's own configs.

@@ -48,8 +48,8 @@ type Identities interface {
 	ByToken(ctx context.Context, token string) (*auth.Token, error)
 	// Now returns the time against which a token's expiry is checked.
 	Now() time.Time
-	// Super says whether a principal is a super user.
-	Super(auth.Principal) bool
+	// Super says whether a user, or one of its groups, is a super user.
+	Super(auth.Identity) bool
 }
 
 const (
@@ -114,6 +114,11 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
+		if who, ok := g.superByToken(r); ok {
+			g.audit.Allowed(g.attempt(who, r), func() string { return "a super user" })
+			next.ServeHTTP(w, r)
+			return
+		}
 		who, err := g.identify(r)
 		if a.local() && errors.Is(err, errUnauthenticated) {
 			err = errRemote
@@ -123,7 +128,7 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 		case err != nil:
 			g.audit.LoginRefused(what, err.Error())
 			answer(w, err)
-		case a.admins() && !g.identities.Super(who):
+		case a.admins() && !g.identities.Super(who.Alone()):
 			g.audit.Refused(what, false, errAdmins.Error)
 			answer(w, errAdmins)
 		default:
@@ -131,6 +136,25 @@ func (g *guard) only(a Access, next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
+}
+
+// superByToken returns the user of a request that has a super user's token. Other tokens do not count as Users, because
+// no ACL limits what those read, and the identity provider may know anybody.
+func (g *guard) superByToken(r *http.Request) (who auth.Principal, ok bool) {
+	text, ok := bearer(r)
+	var v Visitor
+	if !ok || g.useToken(&v, r, g.refused(), text) != nil {
+		return "", false
+	}
+	return v.Token.Principal, g.identities.Super(v.Token.Identity)
+}
+
+// refused returns the authentication methods that the console rejects.
+func (g *guard) refused() AuthMethods {
+	if g.refuses == nil {
+		return AuthMethods{}
+	}
+	return g.refuses()
 }
 
 // may reports whether a client is authorized for the detailed health response. Health probes often have no
@@ -144,11 +168,14 @@ func (g *guard) may(a Access, r *http.Request) bool {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeWait)
 	defer cancel()
+	if _, ok := g.superByToken(r.WithContext(ctx)); ok {
+		return true
+	}
 	who, err := g.identify(r.WithContext(ctx))
 	if _, _, tried := r.BasicAuth(); err != nil && tried {
 		g.audit.LoginRefused(g.attempt(who, r), err.Error())
 	}
-	return err == nil && (!a.admins() || g.identities.Super(who))
+	return err == nil && (!a.admins() || g.identities.Super(who.Alone()))
 }
 
 func (g *guard) attempt(who auth.Principal, r *http.Request) auth.Attempt {

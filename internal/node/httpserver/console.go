@@ -56,10 +56,7 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 		secure := secureOf(r)
 		direct := isLocal(r)
 		v := &Visitor{Secure: secure != nil || direct, Encrypted: secure != nil || r.Header.Get("X-Forwarded-Proto") == "https"}
-		var refuses AuthMethods
-		if g.refuses != nil {
-			refuses = g.refuses()
-		}
+		refuses := g.refused()
 		v.NoPasswords = refuses.Passwords
 		v.Remote, v.Protocol = remoteOf(r), config.Plaintext
 		if c := connOf(r); c != nil {

@@ -57,7 +57,7 @@ func (people) ByToken(_ context.Context, token string) (*auth.Token, error) {
 	return &auth.Token{Identity: auth.User("alice").Alone(), Expires: time.Now().Add(time.Hour)}, nil
 }
 
-func (people) Super(p auth.Principal) bool { return p == "User:root" }
+func (people) Super(who auth.Identity) bool { return who.Principal == "User:root" }
 
 // lockedBuffer takes the log of a running server.
 type lockedBuffer struct {

@@ -32,7 +32,9 @@ func (g *guard) byToken(path string, next, otherwise http.Handler) http.Handler 
 				next.ServeHTTP(w, r)
 				return
 			}
-			g.audit.LoginRefused(g.attempt("", r), cmp.Or(err, errOtherToken).Error())
+			if _, super := g.superByToken(r); !super {
+				g.audit.LoginRefused(g.attempt("", r), cmp.Or(err, errOtherToken).Error())
+			}
 		}
 		otherwise.ServeHTTP(w, r)
 	})
