@@ -16,6 +16,8 @@ const (
 	MaxReauthenticated = "connections.max.reauth.ms"
 	// AuthorizerGroups records in the metadata that Group principals count. Kafka does not have it.
 	AuthorizerGroups = "authorizer.groups.enable"
+	// AuthorizerGroupsClaim records the groups claim that all nodes have last agreed on. Kafka does not have it.
+	AuthorizerGroupsClaim = "authorizer.groups.claim"
 	// NodePorts reports the node's ports to clients and other nodes. It is derived from the node's flags (Node.Ports).
 	NodePorts = "node.ports"
 )
@@ -50,6 +52,8 @@ func accessDefs() []*Def {
 		{Name: AuthorizerGroups, Type: Boolean, NullDefault: true, ForAll: true, Extra: true,
 			Doc: "Whether Group: principals in ACLs and super.users apply to the groups in tokens. While it is unset, the cluster sets " +
 				"it to true once all nodes have the same --oidc-groups-claim. While it is true, a node without that flag rejects tokens."},
+		{Name: AuthorizerGroupsClaim, Type: String, NullDefault: true, ForAll: true, Extra: true,
+			Doc: "The token claim from which the nodes read groups. The cluster sets it whenever all nodes have the same --oidc-groups-claim."},
 		{Name: NodePorts, Type: List, NullDefault: true, ReadOnly: true,
 			Doc: "The node's ports, each with its name, address, access level and TLS status. It is derived from the " +
 				"node's flags, and can't be set."},
@@ -69,10 +73,12 @@ func EnablesGroups(forAll map[string]string) bool {
 	return strings.EqualFold(strings.TrimSpace(forAll[AuthorizerGroups]), "true")
 }
 
-// groups refuses AuthorizerGroups among a node's own configs, because all nodes must agree on it.
+// groups refuses AuthorizerGroups and AuthorizerGroupsClaim among a node's own configs, because all nodes must agree on them.
 func (v *validator) groups() {
-	if _, set := v.n.Kafka[AuthorizerGroups]; set {
-		v.bad("kafka-config", "%s can only be set for the running cluster: start the nodes with --oidc-groups-claim instead", AuthorizerGroups)
+	for _, name := range []string{AuthorizerGroups, AuthorizerGroupsClaim} {
+		if _, set := v.n.Kafka[name]; set {
+			v.bad("kafka-config", "%s can only be set for the running cluster: start the nodes with --oidc-groups-claim instead", name)
+		}
 	}
 }
 

@@ -186,7 +186,7 @@ func whyInert(name string) string {
 // listener.name.NAME.
 func ofSecurity(name string) bool {
 	switch name {
-	case AuthorizerMode, AuthorizerClass, AuthorizerGroups, SuperUsers, AllowWithoutACL, SASLMechanisms, MaxReauthenticated,
+	case AuthorizerMode, AuthorizerClass, AuthorizerGroups, AuthorizerGroupsClaim, SuperUsers, AllowWithoutACL, SASLMechanisms, MaxReauthenticated,
 		OAuthKeys, OAuthIssuer, OAuthAudience, OAuthUserClaim, OAuthSkew, OAuthRefresh, OAuthBackoff, OAuthMaxBackoff:
 		return false // these take effect
 	}

@@ -2,7 +2,9 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -102,6 +105,43 @@ func TestGroupsCountOnceEveryNodeReadsThem(t *testing.T) {
 	restart("groups")
 	expect("an attempt to enable groups", first.core.Load().broker.EnableGroups(testContext(t), "groups"), nil)
 	expect("a group against the operator's decision", listUsers(ann), kerr.ClusterAuthorizationFailed)
+}
+
+func TestAnotherGroupsClaimAppliesOnceEveryNodeHasIt(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	p := tokenstest.New(t)
+	nodes := newTestCluster(t, 3, func(c *config.Node) {
+		c.OIDC.GroupsClaim = "groups"
+		c.Kafka = map[string]string{config.OAuthKeys: p.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience}
+	})
+	startAll(nodes)
+	poll.Until(t, bound, "groups are enabled", func() bool { return nodes[0].core.Load().metadata.Image().GroupsEnabled() })
+	if _, err := kadm.NewClient(client(t, nodes)).AlterBrokerConfigsState(testContext(t), nil); err != nil {
+		t.Fatal(err)
+	}
+	claims := tokenstest.Claims("ann", time.Now(), time.Hour)
+	claims["groups"] = "contractors"
+	claims["roles"] = "external"
+	text := p.Token(claims)
+	allRead := func(group string) error {
+		for _, n := range nodes {
+			token, err := identities{n.Node}.ByToken(testContext(t), text)
+			if err != nil || !slices.Equal(token.Groups, auth.GroupsOf(group)) {
+				return fmt.Errorf("node %d would miss a denial of %s: %+v, %v", n.ID(), group, token, err)
+			}
+		}
+		return nil
+	}
+	for _, n := range nodes {
+		if err := allRead("contractors"); err != nil {
+			t.Fatal(err)
+		}
+		n.stop()
+		n.cfg.OIDC.GroupsClaim = "roles"
+		n.start()
+	}
+	poll.NoError(t, bound, func() error { return allRead("external") })
 }
 
 func TestOpenAPIsIgnoreCredentialsThatNothingCouldCheck(t *testing.T) {

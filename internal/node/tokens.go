@@ -21,7 +21,7 @@ func (n *Node) readTokenKeys() (err error) {
 		Refresh: config.Milliseconds(l.BrokerNumber(config.OAuthRefresh)),
 		Backoff: config.Milliseconds(l.BrokerNumber(config.OAuthBackoff)), MaxBackoff: config.Milliseconds(l.BrokerNumber(config.OAuthMaxBackoff)),
 		Clients: n.cfg.OIDC.Clients(), AdmitLogins: n.AdmitLogins, LoginsNeedACLs: !n.cfg.OIDC.WithoutACLs, Roots: n.providerRoots,
-		GroupsClaim: n.cfg.OIDC.GroupsClaim, Logger: n.log,
+		GroupsClaim: n.cfg.OIDC.GroupsClaim, AgreedClaim: n.agreedClaim, Logger: n.log,
 		// Kafka's own configs accept unverified addresses, as they do in Kafka.
 		VerifiedEmail: n.cfg.OIDC != config.Default().OIDC,
 	})

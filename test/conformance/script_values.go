@@ -24,7 +24,7 @@ var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1
 // login modules define the valid values of such a config, and not the broker, so these are left out
 // here. script_access.go tests their effects.
 func ofAccess(name string) bool {
-	return slices.Contains([]string{config.AuthorizerMode, config.AuthorizerClass, config.AuthorizerGroups, config.SuperUsers,
+	return slices.Contains([]string{config.AuthorizerMode, config.AuthorizerClass, config.AuthorizerGroups, config.AuthorizerGroupsClaim, config.SuperUsers,
 		config.AllowWithoutACL, config.SASLMechanisms, config.MaxReauthenticated}, name)
 }
 

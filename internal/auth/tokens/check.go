@@ -46,7 +46,8 @@ func refuse(format string, args ...any) error {
 // also under the id of an old one.
 func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*auth.Token, error) {
 	known := &v.keys.Load().accepted
-	if a, ok := known.get(token); ok && v.checkClaims(a.claims, now) == nil {
+	groupsClaim := v.groupsClaim()
+	if a, ok := known.get(token); ok && a.token.GroupsClaim == groupsClaim && v.checkClaims(a.claims, now) == nil {
 		return a.token, nil
 	}
 	signed, err := jose.ParseSignedCompact(token, algorithms)
@@ -73,14 +74,14 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*aut
 	if verified := all["email_verified"]; v.cfg.VerifiedEmail && v.cfg.UserClaim == "email" && (verified == false || verified == "false") {
 		return nil, refuse("the identity provider has not verified the address %.100q (email_verified)", user)
 	}
-	groups, missing, err := readGroups(all, v.cfg.GroupsClaim)
+	groups, missing, err := readGroups(all, groupsClaim)
 	if err != nil {
 		return nil, refuse("%w (user %.100q)", err, user)
 	}
 	expires := claims.Expiry.Time()
 	content := &auth.Token{
 		Identity: auth.Identity{Principal: auth.User(user), Groups: groups},
-		Expires:  expires, Until: expires.Add(v.cfg.Skew), GroupsClaim: v.cfg.GroupsClaim, ClaimMissing: missing,
+		Expires:  expires, Until: expires.Add(v.cfg.Skew), GroupsClaim: groupsClaim, ClaimMissing: missing,
 		NeedsACLs: v.cfg.LoginsNeedACLs && !v.hasAudience(&claims),
 	}
 	known.put(token, accepted{&claims, content})

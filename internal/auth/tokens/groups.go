@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -9,6 +10,15 @@ import (
 
 var errReferredGroups = errors.New("it only refers to its groups (_claim_names or hasgroups), so a denial could be missed: " +
 	"let the identity provider list only the groups that are assigned to this application")
+
+// groupsClaim returns the claim to read groups from. A node that followed its own mistyped flag would find no groups,
+// and so miss their denials.
+func (v *Verifier) groupsClaim() string {
+	if v.cfg.GroupsClaim == "" || v.cfg.AgreedClaim == nil {
+		return v.cfg.GroupsClaim
+	}
+	return cmp.Or(v.cfg.AgreedClaim(), v.cfg.GroupsClaim)
+}
 
 // readGroups returns the groups in the claim with that name, and whether the claim is missing. Without a name there
 // are no groups.

@@ -38,6 +38,8 @@ type Config struct {
 	UserClaim string
 	// GroupsClaim is the name or path of the claim that has the user's groups. If it is empty, tokens have none.
 	GroupsClaim string
+	// AgreedClaim, which may be nil, returns the cluster's groups claim. It replaces GroupsClaim unless either is empty.
+	AgreedClaim func() string
 	// VerifiedEmail refuses a token with email_verified=false if UserClaim is email.
 	VerifiedEmail bool
 	// Skew is how far the clocks of the node and the provider may differ.

@@ -14,7 +14,8 @@ type Caller struct {
 	// Groups are the sorted names of the groups in the token. They count only if GroupsEnabled is set.
 	Groups        []string `json:"groups"`
 	GroupsEnabled bool     `json:"groups_enabled"`
-	// GroupsClaim is the node's --oidc-groups-claim. ClaimMissing says that the client has a token without that claim.
+	// GroupsClaim is the claim that the token's groups were read from, or else the node's --oidc-groups-claim.
+	// ClaimMissing says that the client has a token without that claim.
 	GroupsClaim  string `json:"groups_claim,omitempty"`
 	ClaimMissing bool   `json:"claim_missing"`
 	// Super says that the user or one of its groups is in super.users.

@@ -235,6 +235,9 @@ func (img *Image) Secured() bool {
 // GroupsEnabled reports whether ACLs and super.users apply to the groups in tokens.
 func (img *Image) GroupsEnabled() bool { return config.EnablesGroups(img.BrokerConfigs[-1]) }
 
+// GroupsClaim returns the groups claim that all nodes have last agreed on, or "".
+func (img *Image) GroupsClaim() string { return img.BrokerConfigs[-1][config.AuthorizerGroupsClaim] }
+
 // Source returns the current image, which is never nil.
 type Source interface {
 	Image() *Image

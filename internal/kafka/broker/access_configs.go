@@ -30,12 +30,12 @@ func (b *Broker) accessAfter(img *metadata.Image, a alteration) (access.Settings
 }
 
 // accessConfigs are the authorization configs.
-var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL, config.AuthorizerGroups}
+var accessConfigs = []string{config.AuthorizerMode, config.SuperUsers, config.AllowWithoutACL, config.AuthorizerGroups, config.AuthorizerGroupsClaim}
 
 // keepingAccessConfigs converts a full replacement (AlterConfigs) of the cluster-wide broker configs into incremental
 // edits that preserve the accessConfigs. Kafka's clients do not know these configs, and would turn ACLs off by omitting
 // them. If the request does set one of the accessConfigs, omitting the others is taken to revoke access, and only the
-// authorizer mode and config.AuthorizerGroups are preserved.
+// authorizer mode and the configs of groups are preserved.
 //
 // The result's keepOnly field makes the controller also remove configs that are set while the request is in flight. The
 // edits still delete the existing configs by name, because a metadata leader of an earlier release ignores keepOnly.

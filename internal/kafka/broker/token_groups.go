@@ -12,12 +12,11 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// EnableGroups sets config.AuthorizerGroups to true, unless it has a value. claim is this node's groups claim. It fails
+// EnableGroups enables groups with this node's groups claim, unless an operator has turned them off. It fails
 // until all other nodes report the same claim. The controller excludes older nodes with the same command.
 func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
-	decided := func(img *metadata.Image) bool { return img.BrokerConfigs[-1][config.AuthorizerGroups] != "" }
 	img := b.env.Cluster.Image()
-	if decided(img) {
+	if len(groupEdits(img, claim)) == 0 {
 		return nil
 	}
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
@@ -35,15 +34,31 @@ func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 		}
 	}
 	img, err := b.env.Controller.Read(ctx) // This node's own image may lack an operator's decision against groups.
-	if err != nil || decided(img) {
+	if err != nil {
 		return err
+	}
+	edits := groupEdits(img, claim)
+	if len(edits) == 0 {
+		return nil
 	}
 	result := b.env.Controller.AlterConfigs(ctx, []controller.ConfigChange{{
 		Resource: controller.Resource{Type: controller.ResourceBroker},
-		Ops:      []config.Op{{Kind: config.OpSet, Name: config.AuthorizerGroups, Value: new("true")}},
+		Ops:      edits,
 	}}, false)[0]
 	if result.Err == nil {
 		b.env.Logger.Info("groups are enabled: ACLs and super.users now apply to the groups in tokens", "claim", claim)
 	}
 	return result.Err
+}
+
+// groupEdits returns the changes of the cluster-wide configs that are due if all nodes have a groups claim.
+func groupEdits(img *metadata.Image, claim string) []config.Op {
+	record := config.Op{Kind: config.OpSet, Name: config.AuthorizerGroupsClaim, Value: &claim}
+	switch {
+	case img.BrokerConfigs[-1][config.AuthorizerGroups] == "":
+		return []config.Op{record, {Kind: config.OpSet, Name: config.AuthorizerGroups, Value: new("true")}}
+	case img.GroupsEnabled() && img.GroupsClaim() != claim:
+		return []config.Op{record}
+	}
+	return nil
 }

@@ -25,6 +25,7 @@ func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
 	switch token := rc.Who.Token(); {
 	case token != nil:
 		caller.Method = "token"
+		caller.GroupsClaim = token.GroupsClaim
 		caller.ClaimMissing = token.ClaimMissing
 		caller.Expires = token.Expires.UTC()
 	case rc.Who.HasAccount():

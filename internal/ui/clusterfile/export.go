@@ -37,6 +37,7 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	if s.cluster[config.AuthorizerGroups] == "true" { // The nodes set it, and a cluster without their flags would reject it.
 		delete(s.cluster, config.AuthorizerGroups)
 	}
+	delete(s.cluster, config.AuthorizerGroupsClaim) // It follows the nodes' flags.
 	return s.write(w, asJSON)
 }
 

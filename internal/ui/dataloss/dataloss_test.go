@@ -108,7 +108,7 @@ var harmless = map[string]string{
 	"It only permits the change of remote.storage.enable.": "remote.log.delete.on.disable",
 	"Dead-letter records wait until they can be written.": "errors.deadletterqueue.group.enable " +
 		"errors.deadletterqueue.auto.create.topics.enable errors.deadletterqueue.topic.name.prefix",
-	"They control access.":                    "allow.everyone.if.no.acl.found authorizer.groups.enable authorizer.mode sasl.enabled.mechanisms super.users",
+	"They control access.":                    "allow.everyone.if.no.acl.found authorizer.groups.* authorizer.mode sasl.enabled.mechanisms super.users",
 	"They control membership and assignment.": "consumer.* streams.* share.heartbeat.interval.ms share.session.timeout.ms",
 	"They control locks and retries.": "share.delivery.count.limit share.redelivery.delay.ms share.record.lock.duration.ms " +
 		"share.partition.max.record.locks share.renew.acknowledge.enable",
