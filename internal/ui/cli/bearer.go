@@ -136,10 +136,19 @@ func (b bearer) Authenticate(ctx context.Context, addr string) (sasl.Session, []
 	}
 	token, err := b.token(ctx)
 	if err != nil {
-		return nil, nil, err
+		return nil, nil, tokenUnavailable{err}
 	}
 	return oauth.Auth{Token: token}.AsMechanism().Authenticate(ctx, addr)
 }
+
+// tokenUnavailable is the failure of a tokenSource. If the login has ended, tokenSource.watched has aborted the command.
+type tokenUnavailable struct{ error }
+
+// Temporary makes the Kafka client retry, as it does while a broker is down.
+func (tokenUnavailable) Temporary() bool { return true }
+
+// Unwrap returns the failure.
+func (e tokenUnavailable) Unwrap() error { return e.error }
 
 // tokenRejected explains a failed authentication with a token. Brokers tell the client no reason.
 func (o *options) tokenRejected(ctx context.Context) error {

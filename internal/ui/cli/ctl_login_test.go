@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,7 +24,7 @@ type ssoCluster struct {
 	console, registry, brokers, ca string
 }
 
-func startSSO(t *testing.T) *ssoCluster {
+func startSSO(t *testing.T, edits ...func(*config.Node)) *ssoCluster {
 	long.Test(t)
 	dir, port := t.TempDir(), freePorts(t, 2)
 	t.Setenv(profile.DirVariable, filepath.Join(dir, "profiles"))
@@ -39,6 +40,9 @@ func startSSO(t *testing.T) *ssoCluster {
 		cfg.BootstrapUserFile = privateFile(t, "admins", "admin:u7Gk2nQw")
 		cfg.OIDC = config.OIDC{Issuer: c.URL(), ClientID: "chronik", GroupsClaim: "groups", CAFile: c.CAFile()}
 		cfg.Kafka["sasl.oauthbearer.clock.skew.seconds"] = "0"
+		for _, edit := range edits {
+			edit(cfg)
+		}
 	})
 	c.brokers = os.Getenv(BrokersVariable)
 	must(t, "u7Gk2nQw", "profile", "set", "admin", "-b", c.brokers, "--certs-dir", c.ca, "--registry", c.registry, "--user", "admin", "--password-file", "-")
@@ -189,6 +193,39 @@ func TestATokenLeavesTheMachineOnlyEncrypted(t *testing.T) {
 		// This only builds the first message, and connects to nothing.
 		if _, message, err := mechanisms[0].Authenticate(t.Context(), c.addr); bytes.Contains(message, []byte("a.b.c")) != c.sent {
 			t.Errorf("%+v: %q, %v", c, message, err)
+		}
+	}
+}
+
+func TestRunningCommandsOutlastAnOutageOfTheProvider(t *testing.T) {
+	c := startSSO(t, func(cfg *config.Node) { cfg.Kafka[config.OAuthSkew] = "4" })
+	must(t, "", "acl", "allow", "Group:payments", "read", "--group", "g")
+	up := tokenstest.Options{Lifetime: 3 * time.Second}
+	c.Set(up)
+	c.login(t, c.console, "--certs-dir", c.ca, "--oidc-ca-file", c.CAFile())
+	const records = 150
+	input, feed := io.Pipe()
+	commands := []string{"produce pay", fmt.Sprint("consume pay --from start -n ", records), fmt.Sprint("consume pay --from start --group g -n ", records)}
+	results := make(chan string, len(commands))
+	for _, command := range commands {
+		go func() {
+			defer input.Close()
+			var errs bytes.Buffer
+			code := execute(strings.Fields(command), input, io.Discard, &errs)
+			results <- fmt.Sprint(code, " ", command, ": ", &errs)
+		}()
+	}
+	pace := time.Tick(100 * time.Millisecond) // The outage lasts longer than a token and the clock skew.
+	for i := range records {
+		<-pace
+		c.Set(tokenstest.Options{Lifetime: up.Lifetime, Down: i >= 20 && i < records-1})
+		fmt.Fprintln(feed, i)
+	}
+	feed.Close()
+	for range commands {
+		poll.Until(t, bound, "a command ends", func() bool { return len(results) > 0 })
+		if got := <-results; !strings.HasPrefix(got, "0") || !strings.Contains(got, "waiting for a valid token") {
+			t.Fatal(got)
 		}
 	}
 }
