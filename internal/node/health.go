@@ -73,7 +73,7 @@ func (h *partitionHealth) of(c *Core) gossip.Health {
 // notes returns the problems of the node or the cluster that do not keep the node from serving
 // clients, one a line.
 func (n *Node) notes(names bool) string {
-	return n.certs.expired() + n.unhealthyPartitions(names)
+	return n.certs.expired() + n.missingTokenKeys() + n.unhealthyPartitions(names)
 }
 
 // unhealthyPartitions describes the under-replicated and offline partitions as readable lines. It only counts

@@ -38,3 +38,11 @@ func (n *Node) openTokens() error {
 	}
 	return nil
 }
+
+// missingTokenKeys returns a line for the health checks while the node has no keys of its --oidc-issuer, or "".
+func (n *Node) missingTokenKeys() string {
+	if n.cfg.OIDC.Issuer == "" || n.tokens == nil || n.tokens.HasKeys() {
+		return ""
+	}
+	return "this node rejects all tokens, because it has no signing keys of the identity provider: check --oidc-issuer and the log\n"
+}

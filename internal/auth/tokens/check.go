@@ -68,7 +68,7 @@ func (v *Verifier) Check(ctx context.Context, token string, now time.Time) (*aut
 		return nil, fmt.Errorf("%w (user %.100q)", err, user)
 	}
 	if err := auth.CheckUserName(user); err != nil {
-		return nil, refuse("its claim %q (%s): %w", v.cfg.UserClaim, config.OAuthUserClaim, err)
+		return nil, refuse("its claim %q (--oidc-user-claim or %s): %w", v.cfg.UserClaim, config.OAuthUserClaim, err)
 	}
 	// Amazon Cognito writes this claim as a string.
 	if verified := all["email_verified"]; v.cfg.VerifiedEmail && v.cfg.UserClaim == "email" && (verified == false || verified == "false") {

@@ -160,6 +160,9 @@ func (v *Verifier) reload(ctx context.Context, pause time.Duration) error {
 	return err
 }
 
+// HasKeys says whether signing keys are loaded. Without them, every token is refused.
+func (v *Verifier) HasKeys() bool { return len(v.keys.Load().all) > 0 }
+
 // source names the origin of the keys, for errors.
 func (v *Verifier) source() string { return cmp.Or(v.cfg.URL, v.cfg.Issuer) }
 

@@ -140,7 +140,7 @@ func TestBadTokensAreRefusedWithAReason(t *testing.T) {
 		"expired":          {set("exp", now.Add(-30*time.Second).Unix()), `it expired at 2023-11-14 22:12:50 (user "alice")`},
 		"from the future":  {set("iat", now.Add(31*time.Second).Unix()), "set the clocks"},
 		"not valid yet":    {set("nbf", now.Add(31*time.Second).Unix()), "not valid before"},
-		"no user":          {without("sub"), `its claim "sub" (sasl.oauthbearer.sub.claim.name)`},
+		"no user":          {without("sub"), `its claim "sub" (--oidc-user-claim or sasl.oauthbearer.sub.claim.name)`},
 		"a user of a kind": {set("sub", 7), `its claim "sub"`},
 		"a time of words":  {set("exp", "tomorrow"), "claims can't be read"},
 		"a user with much": {set("sub", strings.Repeat("x", 2000)), "the limit is"},

@@ -2,8 +2,8 @@ package httpserver
 
 import (
 	"context"
-	"fmt"
 	"net/http"
+	"strings"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
@@ -101,6 +101,18 @@ func (g *guard) console(access Access, crowded func() bool, next Console) http.H
 // errToken refuses a token. The log says why.
 var errToken = &refusal{http.StatusUnauthorized, "the token is refused"}
 
+// tokenRefusal matches both errToken and its cause.
+type tokenRefusal struct{ cause error }
+
+// Error begins with the text of errToken once, even if the cause has it too.
+func (t tokenRefusal) Error() string {
+	prefix := errToken.text + ": "
+	return prefix + strings.TrimPrefix(t.cause.Error(), prefix)
+}
+
+// Unwrap returns errToken and the cause.
+func (t tokenRefusal) Unwrap() []error { return []error{errToken, t.cause} }
+
 var errPlainTokens = &refusal{http.StatusForbidden, "the connection to the node is not encrypted: give the node certificates " +
 	"(--certs-dir), and connect with https, also from a proxy"}
 
@@ -139,7 +151,7 @@ func (g *guard) useToken(v *Visitor, r *http.Request, refuses AuthMethods, text 
 		return err
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", errToken, err)
+		return tokenRefusal{err}
 	}
 	if refuses.Tokens {
 		return errNoTokens

@@ -142,7 +142,7 @@ func TestTheConsoleTakesTokens(t *testing.T) {
 		"Bearer alices":  {200, "alice", "a client has logged in"},
 		"bearer alices":  {200, "alice", ""},
 		"BEARER  alices": {200, "alice", ""},
-		"Bearer wrong":   {401, "the token is refused\n", "it is of no key"},
+		"Bearer wrong":   {401, "the token is refused\n", `"the token is refused: it is of no key"`},
 		"Bearer ":        {200, "", ""},
 	} {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.Addr(), nil)

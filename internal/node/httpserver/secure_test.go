@@ -52,7 +52,7 @@ func (people) Now() time.Time { return time.Now() }
 
 func (people) ByToken(_ context.Context, token string) (*auth.Token, error) {
 	if token != "alices" {
-		return nil, errors.New("it is of no key")
+		return nil, errors.New("the token is refused: it is of no key")
 	}
 	return &auth.Token{Identity: auth.User("alice").Alone(), Expires: time.Now().Add(time.Hour)}, nil
 }
