@@ -189,13 +189,18 @@ func aclMode(o *options) *cobra.Command {
 				}
 				set(config.SuperUsers, strings.Join(list, ";"))
 			}
-			set(config.AuthorizerMode, strings.ToLower(args[0]))
+			mode := strings.ToLower(args[0])
+			set(config.AuthorizerMode, mode)
 			req.Resources = append(req.Resources, r)
 			resp, err := req.RequestWith(ctx, s.Client)
 			if err != nil {
 				return err
 			}
-			return client.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage)
+			if err := client.Answer(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage); err != nil {
+				return err
+			}
+			s.note(s.ModeNote(ctx, mode))
+			return nil
 		})}
 	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, who bypass all ACLs; quote a name that contains commas: '"CN=a,O=b"'`)
 	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}

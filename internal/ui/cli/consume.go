@@ -414,6 +414,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 			return nil, fmt.Errorf("%s-%d: %w The cause is a disk or object storage: see chronik cluster status", e.Topic, e.Partition, e.Err)
 		}
 		if !joinsAgain(e.Err) && (ctx.Err() == nil || !errors.Is(e.Err, ctx.Err())) {
+			if e.Topic == "" { // An error of the group has no partition.
+				return nil, e.Err
+			}
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)
 		}
 	}

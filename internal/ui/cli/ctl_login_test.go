@@ -68,12 +68,13 @@ func (a *approver) Write(b []byte) (int, error) {
 	return a.said.Write(b)
 }
 
-func (c *ssoCluster) login(t *testing.T, args ...string) {
+func (c *ssoCluster) login(t *testing.T, args ...string) string {
 	t.Helper()
 	a := &approver{provider: c.Provider}
 	if code := execute(append([]string{"login"}, args...), strings.NewReader(""), a, a); code != 0 {
 		t.Fatalf("login: code %d\n%s", code, &a.said)
 	}
+	return a.said.String()
 }
 
 func TestAfterALoginPlainCommandsWork(t *testing.T) {
@@ -114,7 +115,9 @@ func TestAfterALoginPlainCommandsWork(t *testing.T) {
 		exchange{"topic list", 1, "", "run chronik login"},
 		exchange{"token", 1, "", "run chronik login"})
 	c.SignIn("bob", nil)
-	c.login(t)
+	if said := c.login(t); !strings.Contains(said, `"groups" is missing`) {
+		t.Errorf("login:\n%s", said)
+	}
 	converse(t, exchange{"whoami", 0, "*", `"groups" is missing`}, exchange{"profile delete " + name, 0, "", ""})
 	if _, err := os.Stat(file); err == nil {
 		t.Error("the tokens outlive their profile")

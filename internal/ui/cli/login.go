@@ -83,11 +83,14 @@ func (l *loggingIn) run(cmd *cobra.Command, console string) (err error) {
 		fmt.Fprintf(errs, "note: the login ends at %s, because the identity provider sent no refresh token; the nodes' --oidc-scopes may need offline_access\n",
 			l.login.Tokens.Expires.Format(time.DateTime))
 	}
-	_, _, done, err := l.open(cmd, false)
+	s, ctx, done, err := l.open(cmd, false)
 	if err != nil {
 		return fmt.Errorf("the login is stored in the profile %s, but does not work yet: %w", l.profile, err)
 	}
-	done()
+	defer done()
+	if caller, err := s.WhoAmI(ctx); err == nil && caller.GroupsClaim != "" {
+		s.note(groupsNote(caller))
+	}
 	if err := profile.Use(l.profile); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/node"
 )
@@ -49,6 +50,8 @@ func TestCheckAndStartAgree(t *testing.T) {
 	if err := os.WriteFile("empty", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	issuer := tokenstest.New(t).URL()
+	sso := "--oidc-client-id=c --console-url=https://127.0.0.1 --oidc-issuer=" + issuer
 	cases := map[string]string{
 		"--remote-url=file:bucket?regoin=x":                                refused,
 		"--remote-url=s3://b?endpoint=http://127.0.0.1:9&credentials=none": refused,
@@ -63,8 +66,12 @@ func TestCheckAndStartAgree(t *testing.T) {
 		"--bootstrap-user-file=none":                          refused,
 		"--bootstrap-user-file=empty":                         refused,
 		oauth + "jwks.endpoint.url=file:///none/keys " + oauth + "expected.issuer=i " + oauth + "expected.audience=a": refused,
-		"--data-dir=empty": doubted,
-		"--data-dir=two":   doubted,
+		"--oidc-client-secret-file=none " + sso:                 refused,
+		"--oidc-ca-file=none " + sso:                            refused,
+		"--oidc-issuer=" + issuer + "/wrong --oidc-client-id=c": accepted,
+		"--console-url=https://127.0.0.1":                       accepted,
+		"--data-dir=empty":                                      doubted,
+		"--data-dir=two":                                        doubted,
 		"--links-dir=none --remote-url=file:bucket --metrics-token-file=none --admin-addr= --audit-log=new/audit --data-dir=new/data": accepted,
 	}
 	var tried []string

@@ -17,7 +17,7 @@ func Refusal(err error, message string) error {
 		return err
 	}
 	if code, ok := errors.AsType[*kerr.Error](err); ok {
-		return refused{code, message}
+		return refused{code, strings.TrimPrefix(message, code.Message+": ")} // Some messages begin with the name of their code.
 	}
 	return fmt.Errorf("%w: %s", err, message)
 }

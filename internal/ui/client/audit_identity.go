@@ -55,9 +55,11 @@ func (a *Audit) identities(ctx context.Context, s *Cluster, nodes map[int32]map[
 func (a *Audit) checkIdentities(in identities) {
 	enabled := in.anyWith(config.AuthorizerGroups)
 	a.unmatched(in.acls, enabled)
+	a.misspelledGroups(in.acls)
 	a.groupsClaim(in, enabled)
 	if in.anyWith(config.OIDCClients) {
 		a.singleSignOn(in)
+		a.userClaim(in)
 	}
 }
 
@@ -81,7 +83,7 @@ func (a *Audit) unmatched(acls []auth.ACL, groupsEnabled bool) {
 		for _, who := range slices.Sorted(maps.Keys(all)) {
 			do := enableGroups
 			if who.Unmatched(true) != "" {
-				do = "Add the ACL for the right user or Group:NAME, and then run: chronik acl remove " + Quoted(string(who))
+				do = replaceACL(who)
 			}
 			add(do, "%s matches nobody, because %s", firstACL(all[who]), who.Unmatched(groupsEnabled))
 		}
@@ -93,6 +95,23 @@ func (a *Audit) unmatched(acls []auth.ACL, groupsEnabled bool) {
 			a.Note("", "%s in super.users matches nobody, because %s", who, why)
 		}
 	}
+}
+
+// misspelledGroups reports users such as group:NAME. They are no fault, because a user may have such a name.
+func (a *Audit) misspelledGroups(acls []auth.ACL) {
+	found := map[auth.Principal][]auth.ACL{}
+	for _, acl := range acls {
+		if misspelledGroup(acl.Principal) {
+			found[acl.Principal] = append(found[acl.Principal], acl)
+		}
+	}
+	for _, who := range slices.Sorted(maps.Keys(found)) {
+		a.Note(replaceACL(who), "%s names a user, not a group, which is written Group:NAME", firstACL(found[who]))
+	}
+}
+
+func replaceACL(who auth.Principal) string {
+	return "Add the ACL for the right user or Group:NAME, and then run: chronik acl remove " + Quoted(string(who))
 }
 
 func firstACL(acls []auth.ACL) string {
@@ -118,9 +137,16 @@ func (a *Audit) groupsClaim(in identities, enabled bool) {
 	}
 }
 
-// singleSignOn reports what is open to every account of the identity provider, which may be anybody's.
+// singleSignOn reports what is open to every account of the identity provider, which may be anybody's, and whether the
+// authorization mode disables the logins.
 func (a *Audit) singleSignOn(in identities) {
 	const everybody = "everybody with an account at the identity provider"
+	for _, configs := range in.nodes {
+		if loginsNeedACLs(configs) && AuthorizerMode(configs) != config.AuthorizerEnforce {
+			a.Note("chronik acl mode enforce", loginsDisabled)
+			break
+		}
+	}
 	if in.anyWith(config.OIDCWithoutACLs) {
 		a.Note("Enforce ACLs, and start the nodes without it.", "--oidc-allow-without-acls admits %s whenever ACLs are not enforced", everybody)
 	}
@@ -132,5 +158,24 @@ func (a *Audit) singleSignOn(in identities) {
 	})
 	if len(grants) > 0 {
 		a.Note("Allow a group instead, unless the provider admits only your own people to this client.", "%s applies to %s", firstACL(grants), everybody)
+	}
+}
+
+// userClaim reports the super users whose names somebody could take at the identity provider. Providers assign sub and
+// oid themselves.
+func (a *Audit) userClaim(in identities) {
+	nodes, _ := in.with(config.OAuthUserClaim)
+	for _, node := range nodes {
+		claim := in.nodes[node][config.OAuthUserClaim]
+		if claim == "sub" || claim == "oid" {
+			continue
+		}
+		for _, who := range a.SuperUsers {
+			if who == auth.User(who.Name()) {
+				a.Note("Make sure that nobody else can get that name there, or use --oidc-user-claim sub.",
+					"an account whose %s is %q at the identity provider is the super user %s", claim, who.Name(), who)
+			}
+		}
+		return
 	}
 }

@@ -13,6 +13,7 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 	type configs = map[string]string
 	claim := configs{config.OIDCGroupsClaim: "groups", config.AuthorizerGroups: "false"}
 	groups := configs{config.OIDCGroupsClaim: "groups", config.AuthorizerGroups: "true"}
+	sso := configs{config.OIDCClients: "c", config.AuthorizerMode: config.AuthorizerEnforce, config.OAuthUserClaim: "sub"}
 	for _, c := range []struct {
 		first, second configs
 		who           auth.Principal
@@ -30,11 +31,17 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 		{groups, nil, "Group:a", auth.Deny, "true node 2 rejects all tokens.*"},
 		{claim, nil, "User:ann", auth.Deny, "false .*node 2 has no.*"},
 		{claim, claim, "User:ann", auth.Deny, "false .*upgraded.*"},
-		{configs{config.OIDCClients: "c"}, nil, "User:*", auth.Allow, "false .*applies to everybody.*"},
-		{configs{config.OIDCClients: "c"}, configs{config.AllowWithoutACL: "true"}, "User:*", auth.Deny, "true .*no ACL covers.*"},
+		{sso, nil, "User:*", auth.Allow, "false .*applies to everybody.*"},
+		{sso, configs{config.AllowWithoutACL: "true"}, "User:*", auth.Deny, "true .*no ACL covers.*"},
 		{configs{config.OIDCClients: "c", config.OIDCWithoutACLs: "true"}, nil, "User:ann", auth.Allow, "false --oidc-allow-without-acls.*"},
+		{groups, groups, "User:group:a", auth.Deny, "false .*names a user, not a group.*acl remove '?User:group:a.*"},
+		{groups, groups, "Group:group:a", auth.Deny, ""},
+		{configs{config.OIDCClients: "c"}, configs{config.OIDCClients: "c"}, "User:ann", auth.Allow, "false single sign-on is disabled.*"},
+		{sso, configs{config.OAuthUserClaim: "email"}, "User:ann", auth.Allow, `false .*email is "admin".*super user User:admin.*`},
+		{sso, configs{config.OAuthUserClaim: "oid"}, "User:ann", auth.Allow, ""},
+		{nil, configs{config.OAuthUserClaim: "email"}, "User:ann", auth.Allow, ""},
 	} {
-		var a Audit
+		a := Audit{SuperUsers: []auth.Principal{"User:admin"}}
 		a.checkIdentities(identities{nodes: map[int32]configs{1: c.first, 2: c.second}, acls: []auth.ACL{{Principal: c.who, Permission: c.permission}}})
 		got := ""
 		for _, f := range a.Findings {

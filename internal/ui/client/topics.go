@@ -237,7 +237,10 @@ func (v Survey) Describe(ctx context.Context, s *Cluster, allConfigs bool) ([]To
 func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[record.TopicPartition]int64 {
 	out := map[record.TopicPartition]int64{}
 	dirs, err := s.Admin.DescribeAllLogDirs(ctx, topics.TopicsSet())
-	if err != nil {
+	switch {
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		s.Note("sizes are not shown, because they need the Describe permission on the cluster")
+	case err != nil:
 		s.Note("some sizes are unknown, because not every node responds")
 	}
 	dirs.Each(func(d kadm.DescribedLogDir) {

@@ -1,0 +1,37 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+const loginsDisabled = "single sign-on is disabled while ACLs are not enforced"
+
+// modeNoteWait limits how long an unresponsive node delays a command that has already succeeded.
+const modeNoteWait = 3 * time.Second
+
+// loginsNeedACLs says whether a node with these SecurityConfigs has single sign-on only while ACLs are enforced.
+func loginsNeedACLs(configs map[string]string) bool {
+	return configs[config.OIDCClients] != "" && configs[config.OIDCWithoutACLs] != "true"
+}
+
+// ModeNote returns a warning if an authorization mode disables single sign-on. It returns "" otherwise, and also if
+// the cluster's configs can't be read.
+func (s *Cluster) ModeNote(ctx context.Context, mode string) string {
+	if mode == config.AuthorizerEnforce {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, modeNoteWait)
+	defer cancel()
+	brokers, err := s.Admin.ListBrokers(ctx)
+	if err != nil || len(brokers) == 0 {
+		return ""
+	}
+	configs, err := s.SecurityConfigs(ctx, brokers[0].NodeID)
+	if err != nil || !loginsNeedACLs(configs) {
+		return ""
+	}
+	return loginsDisabled + ", and its open connections end"
+}
