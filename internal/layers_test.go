@@ -146,6 +146,12 @@ var folders = []folder{
 		".":       {"checks", "clients", "engine", "faults", "source"},
 	}},
 	{"ui", map[string][]string{
+		"table/iceberg":             nil,
+		"table/iceberg/files":       {"table/iceberg"},
+		"table/iceberg/dircatalog":  {"table/iceberg", "table/iceberg/files"},
+		"table/iceberg/restcatalog": {"table/iceberg", "table/iceberg/files"},
+		"table/iceberg/icebergtest": {"table/iceberg", "table/iceberg/restcatalog"},
+
 		"search":      nil,
 		"serde":       nil,
 		"profile":     nil,

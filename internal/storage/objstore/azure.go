@@ -17,11 +17,14 @@ import (
 )
 
 // azure is the dialect of Azure Blob Storage, with an account's key or a shared access signature.
-type azure struct{ account, file string }
+type azure struct {
+	account, file string
+	given         Credentials
+}
 
 // speakAzure configures r for Azure Blob Storage from the URL parameters q.
-func (r *rest) speakAzure(container string, q url.Values) error {
-	d := &azure{account: cmp.Or(q.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT")), file: q.Get("credentials")}
+func (r *rest) speakAzure(container string, q url.Values, given Credentials) error {
+	d := &azure{account: cmp.Or(q.Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT")), file: q.Get("credentials"), given: given}
 	switch {
 	case !bucketName.MatchString(d.account):
 		return errors.New("name the storage account: azblob://container/prefix?account=NAME")
@@ -34,12 +37,16 @@ func (r *rest) speakAzure(container string, q url.Values) error {
 }
 
 func (d *azure) keys() (key []byte, token string, err error) {
-	get, err := variables(d.file, "")
-	if err != nil {
-		return nil, "", err
+	c := d.given
+	if c.AzureKey == "" && c.AzureSASToken == "" {
+		get, err := variables(d.file, "")
+		if err != nil {
+			return nil, "", err
+		}
+		c = Credentials{AzureKey: get("AZURE_STORAGE_KEY"), AzureSASToken: get("AZURE_STORAGE_SAS_TOKEN")}
 	}
-	token = strings.TrimPrefix(get("AZURE_STORAGE_SAS_TOKEN"), "?")
-	if key, err = base64.StdEncoding.DecodeString(get("AZURE_STORAGE_KEY")); err != nil || len(key)+len(token) == 0 {
+	token = strings.TrimPrefix(c.AzureSASToken, "?")
+	if key, err = base64.StdEncoding.DecodeString(c.AzureKey); err != nil || len(key)+len(token) == 0 {
 		err = noKeys("AZURE_STORAGE_KEY (in base64) or AZURE_STORAGE_SAS_TOKEN", d.file)
 	}
 	return key, token, err

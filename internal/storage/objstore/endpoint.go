@@ -47,15 +47,15 @@ func amazonURL(bucket, region, addressing string) (string, error) {
 	return bucketURL(endpoint, bucket, addressing)
 }
 
-// trusting returns the TLS settings that trust the CAs in a PEM file besides the system's. It
+// Trusting returns the TLS settings that trust the CAs in a PEM file besides the system's. It
 // returns nil without a file.
-func trusting(file string) (*tls.Config, error) {
+func Trusting(file string) (*tls.Config, error) {
 	if file == "" {
 		return nil, nil
 	}
 	pem, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("reading the store's CA certificate: %w", err)
+		return nil, fmt.Errorf("reading the CA certificate: %w", err)
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"errors"
 )
 
-// Store holds objects below one prefix. Keys consist of ASCII letters, digits and "._-/".
+// Store holds objects below one prefix. Keys are relative paths in UTF-8, without the elements "." and "..".
 // Implementations are safe for concurrent use.
 type Store interface {
 	// Put stores an object durably, and keeps no reference to data. After an error the object may

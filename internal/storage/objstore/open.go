@@ -33,7 +33,17 @@ var options = map[string][]string{
 // docs/tiered.md describes the further parameters. Credentials come from the environment, unless
 // the parameter credentials names a file, or is "instance". Only then is a metadata service asked.
 // Errors do not repeat the URL, into which a user may have put a secret.
-func Open(address string) (Store, error) {
+func Open(address string) (Store, error) { return OpenWith(address, Credentials{}) }
+
+// Credentials are given by the caller, who may have them from a table's catalog. A store uses only those of its vendor.
+type Credentials struct {
+	AccessKeyID, SecretAccessKey, SessionToken string
+	GoogleToken                                string // an OAuth access token
+	AzureKey, AzureSASToken                    string // The key is in base64.
+}
+
+// OpenWith is like Open, but prefers the given credentials to those of the URL and the environment.
+func OpenWith(address string, given Credentials) (Store, error) {
 	u, err := url.Parse(address)
 	if err != nil || options[u.Scheme] == nil {
 		return nil, errors.New("not a URL such as s3://bucket/prefix, gs://bucket/prefix, azblob://container/prefix or file:///directory")
@@ -53,7 +63,7 @@ func Open(address string) (Store, error) {
 		}
 		return newMount(filepath.Clean(u.Path + u.Opaque)), nil
 	}
-	trust, err := trusting(q.Get("ca"))
+	trust, err := Trusting(q.Get("ca"))
 	if err != nil {
 		return nil, err
 	}
@@ -68,9 +78,9 @@ func Open(address string) (Store, error) {
 		}
 	}
 	if u.Scheme == "azblob" {
-		return r, r.speakAzure(u.Host, q)
+		return r, r.speakAzure(u.Host, q, given)
 	}
-	return r, r.speakS3(u.Host, q, u.Scheme == "gs")
+	return r, r.speakS3(u.Host, q, u.Scheme == "gs", given)
 }
 
 // ofInstance is the value of the parameter credentials that asks the machine's platform for them.

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
 // rest is a Store behind HTTP. The vendors' protocols differ only in a dialect.
@@ -54,11 +56,14 @@ func (r *rest) Close() error {
 	return nil
 }
 
+// path returns the escaped path of an object below the bucket's URL.
+func (r *rest) path(key string) string { return s3utils.EncodePath("/" + r.prefix + key) }
+
 // Put implements Store.
 func (r *rest) Put(ctx context.Context, key string, data []byte) error {
 	h := http.Header{}
 	r.describe(h, data)
-	_, err := r.do(ctx, http.MethodPut, "/"+r.prefix+key, h, data)
+	_, err := r.do(ctx, http.MethodPut, r.path(key), h, data)
 	return err
 }
 
@@ -68,12 +73,12 @@ func (r *rest) Get(ctx context.Context, key string, from, size int64) ([]byte, e
 	if size != Whole {
 		h.Set("Range", fmt.Sprintf("bytes=%d-%d", from, from+size-1))
 	}
-	return r.do(ctx, http.MethodGet, "/"+r.prefix+key, h, nil)
+	return r.do(ctx, http.MethodGet, r.path(key), h, nil)
 }
 
 // Delete implements Store.
 func (r *rest) Delete(ctx context.Context, key string) error {
-	if _, err := r.do(ctx, http.MethodDelete, "/"+r.prefix+key, http.Header{}, nil); !errors.Is(err, ErrMissing) {
+	if _, err := r.do(ctx, http.MethodDelete, r.path(key), http.Header{}, nil); !errors.Is(err, ErrMissing) {
 		return err
 	}
 	return nil

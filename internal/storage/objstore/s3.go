@@ -24,13 +24,14 @@ type s3 struct {
 	google     bool
 	encryption http.Header // is added to uploads
 	keys       func() (credentials.Value, error)
+	bearer     string // Google's OAuth token, which replaces keys
 }
 
 // identityTimeout bounds a request for the credentials of an instance.
 const identityTimeout = 10 * time.Second
 
 // speakS3 configures r for the named bucket in S3 or Google Cloud Storage, from the URL parameters q.
-func (r *rest) speakS3(name string, q url.Values, google bool) (err error) {
+func (r *rest) speakS3(name string, q url.Values, google bool, given Credentials) (err error) {
 	d := &s3{google: google, region: cmp.Or(q.Get("region"), os.Getenv("AWS_REGION"), "us-east-1")}
 	r.dialect = d
 	switch {
@@ -46,23 +47,39 @@ func (r *rest) speakS3(name string, q url.Values, google bool) (err error) {
 	if d.encryption, err = encryptionHeaders(q.Get("sse"), q.Get("sse-kms-key-id")); err != nil {
 		return err
 	}
+	switch {
+	case google && given.GoogleToken != "":
+		d.bearer = given.GoogleToken
+	case google && q.Get("credentials") == ofInstance:
+		err = errors.New("gs: takes HMAC keys only, not credentials=instance")
+	default:
+		d.keys, err = AmazonKeys(given, q, d.region, r.client.Transport)
+	}
+	return err
+}
+
+// AmazonKeys returns a function that gets the current keys for Amazon's signatures. They are the given ones, or else
+// those that the URL parameters credentials and profile in q select. Requests for an instance's keys use via.
+func AmazonKeys(given Credentials, q url.Values, region string, via http.RoundTripper) (func() (credentials.Value, error), error) {
 	switch source := q.Get("credentials"); {
+	case (given.AccessKeyID == "") != (given.SecretAccessKey == ""):
+		return nil, errors.New("an access key id and its secret access key must be given together")
+	case given.AccessKeyID != "":
+		keys := credentials.Value{AccessKeyID: given.AccessKeyID, SecretAccessKey: given.SecretAccessKey, SessionToken: given.SessionToken}
+		return func() (credentials.Value, error) { return keys, nil }, nil
 	case q.Has("profile") && (source == "" || source == ofInstance):
-		return errors.New("a profile needs credentials=FILE, with the path of a file such as .aws/credentials")
+		return nil, errors.New("a profile needs credentials=FILE, with the path of a file such as .aws/credentials")
 	case source != ofInstance:
 		profile := cmp.Or(q.Get("profile"), os.Getenv("AWS_PROFILE"))
-		d.keys = func() (credentials.Value, error) { return staticKeys(source, profile) }
-		_, err := d.keys()
-		return err
-	case google:
-		return errors.New("gs: takes HMAC keys only, not credentials=instance")
+		keys := func() (credentials.Value, error) { return staticKeys(source, profile) }
+		_, err := keys()
+		return keys, err
 	}
 	identity := credentials.New(&credentials.IAM{
-		Client: &http.Client{Transport: r.client.Transport, Timeout: identityTimeout},
-		Region: d.region, Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
+		Client: &http.Client{Transport: via, Timeout: identityTimeout},
+		Region: region, Endpoint: os.Getenv("AWS_EC2_METADATA_SERVICE_ENDPOINT"),
 	})
-	d.keys = func() (credentials.Value, error) { return identity.GetWithContext(nil) }
-	return nil
+	return func() (credentials.Value, error) { return identity.GetWithContext(nil) }, nil
 }
 
 // encryptionHeaders returns the headers with which an upload asks for SSE-S3 or SSE-KMS. Other
@@ -122,6 +139,10 @@ func (d *s3) paging(page string) url.Values {
 }
 
 func (d *s3) sign(req *http.Request) error {
+	if d.bearer != "" {
+		req.Header.Set("Authorization", "Bearer "+d.bearer)
+		return nil
+	}
 	v, err := d.keys()
 	if err != nil {
 		return fmt.Errorf("getting credentials: %w", err)

@@ -115,7 +115,7 @@ func TestParametersThatDoNotFitAreRefused(t *testing.T) {
 		"addressing=virtual":            "not an IP address",
 		"profile=work":                  "needs credentials=FILE",
 		"ca=" + os.DevNull:              "has no certificate",
-		"ca=" + t.TempDir() + "/absent": "reading the store's CA certificate",
+		"ca=" + t.TempDir() + "/absent": "reading the CA certificate",
 	} {
 		_, err := Open("s3://b?endpoint=" + at + "&" + parameters)
 		says(t, err, want)
