@@ -69,23 +69,29 @@ type jsonImports struct {
 	objects, paths, weight int
 }
 
-// Load implements jsonschema.URLLoader. The name of an import may be relative to any document.
+// Load implements jsonschema.URLLoader.
 func (l *jsonImports) Load(address string) (any, error) {
 	if plain, err := url.PathUnescape(address); err == nil {
 		address = plain
 	}
-	text, longest := "", 0
-	for _, i := range l.all {
+	text, ok := importAt(l.all, address)
+	if !ok {
+		return nil, errors.New("it is not among the schema's references, and nothing is fetched")
+	}
+	_, doc, err := l.read(address, text)
+	return doc, err
+}
+
+// importAt returns the text of the import with an address. The name of an import may be relative to any document.
+func importAt(all []Import, address string) (text string, ok bool) {
+	longest := 0
+	for _, i := range all {
 		name, _, _ := strings.Cut(strings.TrimLeft(i.Name, "./"), "#")
 		if len(name) > longest && (address == name || strings.HasSuffix(address, "/"+name)) {
 			text, longest = i.Text, len(name)
 		}
 	}
-	if longest == 0 {
-		return nil, errors.New("it is not among the schema's references, and nothing is fetched")
-	}
-	_, doc, err := l.read(address, text)
-	return doc, err
+	return text, longest > 0
 }
 
 func (l *jsonImports) read(address, text string) (source *tree, doc any, err error) {

@@ -13,7 +13,35 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 )
 
-var errNoMessage = errors.New("the schema has no message")
+var (
+	errNoMessage    = errors.New("the schema has no message")
+	errMoreMessages = errors.New("it was written with another schema, which has more messages")
+)
+
+// MessageIndexes splits what follows the id in a Protobuf frame into the encoded message indexes and the message.
+func MessageIndexes(b []byte) (indexes, rest []byte, err error) {
+	if len(b) > 0 && b[0] == 0 {
+		return b[:1], b[1:], nil
+	}
+	_, rest, err = messageIndex(b)
+	return b[:len(b)-len(rest)], rest, err
+}
+
+// Message returns the message type of a Protobuf schema that encoded message indexes name.
+func (s *Schema) Message(indexes []byte) (protoreflect.MessageDescriptor, error) {
+	p, ok := s.format.(*protoFile)
+	if !ok {
+		return nil, errNoMessage
+	}
+	index, _, err := messageIndex(indexes)
+	if err != nil {
+		return nil, err
+	}
+	if m := p.message(index); m != nil {
+		return m, nil
+	}
+	return nil, errMoreMessages
+}
 
 // For returns a schema whose values are all of the named Protobuf message type. The name may omit the package. If the
 // name is empty, each value's frame selects the message, and the default is the first message. Other types of schemas
@@ -36,7 +64,7 @@ func (s *Schema) For(message string) (*Schema, error) {
 func (p *protoFile) decode(value []byte, index []int) ([]byte, error) {
 	of := p.message(index)
 	if of == nil {
-		return nil, errors.New("it was written with another schema, which has more messages")
+		return nil, errMoreMessages
 	}
 	m, bounds := dynamicpb.NewMessage(of), &protoBounds{types: p.types}
 	if err := bounds.unmarshal(value, m, 0); err != nil {
