@@ -146,6 +146,10 @@ var folders = []folder{
 		".":       {"checks", "clients", "engine", "faults", "source"},
 	}},
 	{"ui", map[string][]string{
+		"table/columns/typed":    nil,
+		"table/columns/datafile": nil,
+		"table/columns":          {"client", "table/columns/datafile", "table/columns/typed"},
+
 		"table/iceberg":             nil,
 		"table/iceberg/files":       {"table/iceberg"},
 		"table/iceberg/dircatalog":  {"table/iceberg", "table/iceberg/files"},

@@ -2,7 +2,7 @@ package typed
 
 import (
 	"encoding/base64"
-	"fmt"
+	"encoding/hex"
 	"math"
 	"strconv"
 	"time"
@@ -198,7 +198,7 @@ func appendString[T string | []byte](b []byte, text T) []byte {
 		case c == '\n':
 			b = append(b, `\n`...)
 		case c < ' ':
-			b = fmt.Appendf(b, `\u%04x`, c)
+			b = hex.AppendEncode(append(b, `\u00`...), []byte{c})
 		default:
 			b = append(b, c)
 		}
