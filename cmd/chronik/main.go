@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/ui/cli"
 	"github.com/chronik-go/chronik/internal/ui/kafkatools"
+	"github.com/chronik-go/chronik/internal/ui/table/command"
 )
 
 func main() {
@@ -19,5 +20,5 @@ func main() {
 	if name == "chronik-server" {
 		os.Exit(cli.Server(os.Args[1:], os.Stdout, os.Stderr))
 	}
-	os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr, own()...))
+	os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr, append(own(), command.New())...))
 }

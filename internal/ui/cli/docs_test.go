@@ -13,6 +13,9 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
+// TableCommand returns chronik table, whose package imports this one. The external test package sets it.
+var TableCommand func() *cobra.Command
+
 // TestDocs fails when docs/command-line.md differs from the commands that exist. With
 // CHRONIK_WRITE_DOCS it writes the page.
 func TestDocs(t *testing.T) {
@@ -33,7 +36,7 @@ func TestDocs(t *testing.T) {
 		}
 	}
 	code := 0
-	add(rootCommand(&code, sim.Command()))
+	add(rootCommand(&code, sim.Command(), TableCommand()))
 	page, err := template.ParseFiles("testdata/command-line.md")
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestHelpHasSections(t *testing.T) {
 		"server":     append([]helpSection{{"Flags", "check config version"}}, serverSections...),
 	} {
 		var help strings.Builder
-		Main(strings.Fields(command+" --help"), &help, &help)
+		Main(strings.Fields(command+" --help"), &help, &help, TableCommand())
 		for _, s := range sections {
 			_, text, _ := strings.Cut(help.String(), "\n"+s.title+":\n")
 			text, _, _ = strings.Cut(text, "\n\n")

@@ -77,7 +77,7 @@ func rootCommand(code *int, more ...*cobra.Command) *cobra.Command {
 // expandPaths lets ~ mean the home directory in the flags that name a file or a directory, and in
 // the variables that give them their defaults.
 func expandPaths(cmd *cobra.Command, _ []string) {
-	for _, name := range []string{"ca-dir", "certs-dir", "client-secret-file", "dir", "file", "from", "oidc-ca-file",
+	for _, name := range []string{"ca-dir", "catalog", "certs-dir", "client-secret-file", "dir", "file", "from", "oidc-ca-file",
 		"out", "password-file", "plan", "token-file"} {
 		f := cmd.Flags().Lookup(name)
 		if f == nil {

@@ -35,6 +35,23 @@ func (s *Cluster) DescribeLinks(ctx context.Context, name string) ([]Link, error
 	return *links, nil
 }
 
+// Mirror returns a topic's state as a mirror topic, also after its promotion or the deletion of its link. It returns nil for
+// any other topic.
+func (s *Cluster) Mirror(ctx context.Context, topic string) (*metadata.Mirror, error) {
+	links, err := describeTagged[[]Link](ctx, s, adminapi.LinksTag, adminapi.LinkQuery{Stored: true}, ErrNoLinks)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range *links {
+		for _, m := range l.Mirrors {
+			if m.Name == topic {
+				return &m.Mirror, nil
+			}
+		}
+	}
+	return nil, nil
+}
+
 // ExecuteLinkCommand has the cluster check or execute a command.
 func (s *Cluster) ExecuteLinkCommand(ctx context.Context, cmd adminapi.LinkCommand) (*adminapi.LinkResult, error) {
 	result, err := executeTagged[adminapi.LinkResult](ctx, s, adminapi.LinksTag, cmd, ErrNoLinks)
