@@ -121,7 +121,9 @@ func (w *writer) follow(reading, committing context.Context) error {
 			if _, gap := errors.AsType[*source.GapError](failure); gap {
 				return errStale // A new table begins wherever the topic begins by now.
 			}
-			return failure
+			if w.pending.Rows() == 0 {
+				return failure
+			}
 		}
 		// Rows are committed even after a failure, because the topic may not have their records any more.
 		if err := w.flush(committing); err != nil {
@@ -218,6 +220,7 @@ func (w *writer) read(ctx context.Context) (advanced bool, err error) {
 		if gaps := state.Gaps(at); len(gaps) > 0 {
 			return advanced, &source.GapError{Topic: w.Topic.Name, Gaps: gaps}
 		}
+		w.reader.Update(state)
 	}
 	return advanced, ClusterError(w.Topic.Name, err)
 }

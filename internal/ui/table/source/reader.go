@@ -46,12 +46,21 @@ type partitionState struct {
 // NewReader returns a reader that begins at a position. If until is not nil, it stops fetching each partition once it has
 // reached that offset. The last response may take it further.
 func NewReader(topic Topic, from Position, state *State, until []int64) *Reader {
-	r := &Reader{topic: topic, position: from.Clone(), until: until}
-	r.grow(max(len(from.Cursors), len(state.Partitions)))
+	r := &Reader{topic: topic, position: from.Clone(), until: slices.Clone(until)}
+	r.Update(state)
+	return r
+}
+
+// Update takes the ends of the partitions from a state without gaps. A restore may have lowered them.
+func (r *Reader) Update(state *State) {
+	r.grow(max(len(r.position.Cursors), len(state.Partitions)))
+	r.until = r.until[:min(len(r.until), len(state.Partitions))]
 	for i, p := range state.Partitions {
 		r.partitions[i].end = p.Stable
+		if i < len(r.until) {
+			r.until[i] = min(r.until[i], p.End)
+		}
 	}
-	return r
 }
 
 func (r *Reader) grow(partitions int) {
@@ -117,7 +126,7 @@ func (r *Reader) refresh(ctx context.Context) error {
 		return ErrSuspect
 	}
 	for i := len(l.leaders); i < len(r.partitions); i++ {
-		if r.position.Cursors[i].Offset > 0 {
+		if r.position.Cursors[i].Offset > 0 || i < len(r.until) {
 			return r.topic.partitionError(i, ErrSuspect)
 		}
 	}
@@ -212,7 +221,7 @@ func (r *round) readPartition(ctx context.Context, i int, part *kmsg.FetchRespon
 		at.Epoch = part.DivergingEpoch.Epoch
 		state.compared = false
 		return nil
-	case part.DivergingEpoch.EndOffset >= 0:
+	case part.DivergingEpoch.EndOffset >= 0, i < len(r.until) && 0 <= part.HighWatermark && part.HighWatermark < r.until[i]:
 		return ErrSuspect
 	}
 	if state.leader != r.layout.leaders[i] || r.fetched.Sub(state.answered) > compareAfter {
