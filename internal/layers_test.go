@@ -149,6 +149,9 @@ var folders = []folder{
 		"table/columns/typed":    nil,
 		"table/columns/datafile": nil,
 		"table/columns":          {"client", "table/columns/datafile", "table/columns/typed"},
+		"table/source":           {"client"},
+		"table":                  {"client", "table/columns", "table/iceberg", "table/source"},
+		"table/command":          {"cli", "client", "table", "table/columns", "table/iceberg", "table/iceberg/dircatalog", "table/iceberg/restcatalog", "table/source"},
 
 		"table/iceberg":             nil,
 		"table/iceberg/files":       {"table/iceberg"},
@@ -232,6 +235,9 @@ func checkImports(root, module string) (bad []string, seen map[string]bool, err 
 			imp, err := strconv.Unquote(spec.Path.Value)
 			if err != nil {
 				return err
+			}
+			if strings.HasPrefix(imp, "github.com/apache/iceberg-go/") {
+				bad = append(bad, fmt.Sprintf("%s imports %s: only the root package of iceberg-go is small enough", rel, imp))
 			}
 			to, ours := inModule(imp, module)
 			if !ours {
@@ -379,6 +385,29 @@ func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
 		out, err := cmd.Output()
 		if err != nil || !strings.Contains(string(out), "/internal/ui/cli\n") || strings.Contains(string(out), "/internal/"+c.without+"\n") {
 			t.Errorf("%s for %s must not import internal/%s: %v", c.program, c.system, c.without, err)
+		}
+	}
+}
+
+// docs/internals/architecture.md, "Iceberg tables", has the reasons.
+func TestOnlyTheCommandLineLinksTablesAndOnlyTheRootOfIcebergGo(t *testing.T) {
+	const iceberg = "github.com/apache/iceberg-go"
+	_, module := moduleRoot(t)
+	tables := []string{module + "/internal/ui/table", iceberg, "github.com/parquet-go/"}
+	for program, forbidden := range map[string][]string{
+		"..":                    tables,
+		"../chroniktest":        tables,
+		"../cmd/chronik-server": tables,
+		"../cmd/chronik":        {iceberg + "/table", iceberg + "/catalog", "github.com/aws/"},
+	} {
+		out, err := exec.Command("go", "list", "-deps", program).Output()
+		if err != nil {
+			t.Fatalf("%s: %v", program, err)
+		}
+		for _, prefix := range forbidden {
+			if strings.Contains(string(out), "\n"+prefix) {
+				t.Errorf("%s must not link %s", program, prefix)
+			}
 		}
 	}
 }

@@ -20,7 +20,8 @@ type Extension struct {
 	options options
 	session *session
 	schemas schemaSource
-	updated time.Time // when the last complete read of the schemas' topic began
+	updated time.Time                     // when the last complete read of the schemas' topic began
+	missing map[client.SchemaID]time.Time // when the registry was last asked for each schema that it lacks
 }
 
 // Attach adds the connection flags and shell completion to a command that already has its subcommands.
@@ -58,7 +59,7 @@ var (
 // Schema returns the schema that a record names. It returns nil only if the registry lacked it at the time before or later.
 func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error) {
 	if e.Registry() != "" {
-		found, err := e.schemaAtRegistry(ctx, id)
+		found, err := e.schemaAtRegistry(ctx, id, before)
 		if r, ok := errors.AsType[*registryError](err); ok && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden) {
 			err = fmt.Errorf("%w to schema %v: %w", ErrRegistryDenied, id, err)
 		}
@@ -75,13 +76,21 @@ func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.
 	return markInvalid(topic.Parse(topic.Find(id)))
 }
 
-func (e *Extension) schemaAtRegistry(ctx context.Context, id client.SchemaID) (*schema.Schema, error) {
-	if id.ID < 0 {
-		return nil, nil // Registries have no such ids, and some reject the request.
+func (e *Extension) schemaAtRegistry(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error) {
+	if id.ID < 0 || e.missing[id].After(before) { // Some registries reject a request for a negative id.
+		return nil, nil
 	}
+	began := time.Now()
 	v, err := e.schemas.byID(ctx, id)
-	if v == nil || err != nil {
+	if err != nil {
 		return nil, err
+	}
+	if v == nil {
+		if e.missing == nil || len(e.missing) >= maxKnown {
+			e.missing = map[client.SchemaID]time.Time{}
+		}
+		e.missing[id] = began
+		return nil, nil
 	}
 	var unreached error
 	imports, err := catalog.Imports(v, func(subject string, version int32) (imported *catalog.Version, _ error) {

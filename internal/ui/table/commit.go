@@ -13,13 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/table/source"
 )
 
-const (
-	// historyBytes bounds the snapshots in a table's metadata, which every commit and every query loads. Each takes about
-	// snapshotBytes beside its checkpoint.
-	historyBytes  = 8 << 20
-	snapshotBytes = 1 << 10
-)
-
 func (v version) layout() columns.Layout {
 	return columns.Layout{Schema: v.Schema(), LastID: v.LastColumnID, Names: v.Properties[columns.Property]}
 }
@@ -150,12 +143,11 @@ func (tx *transaction) change(v version) iceberg.Append {
 	tx.next.Rows = count(v.Current(), "total-records") + tx.batch.Rows
 	position := encode(tx.next)
 	change := iceberg.Append{
-		Files:        tx.uploaded,
-		Schema:       tx.batch.Layout.Schema,
-		Summary:      map[string]string{positionKey: position},
-		Properties:   map[string]string{positionKey: position},
-		Time:         now,
-		MaxSnapshots: max(historyBytes/(snapshotBytes+len(position)), 2),
+		Files:      tx.uploaded,
+		Schema:     tx.batch.Layout.Schema,
+		Summary:    map[string]string{positionKey: position},
+		Properties: map[string]string{positionKey: position},
+		Time:       now,
 	}
 	if names := tx.batch.Layout.Names; names != v.Properties[columns.Property] {
 		change.Properties[columns.Property] = names

@@ -74,7 +74,7 @@ func TestARestoredDataDirectoryStopsTheWriter(t *testing.T) {
 	w := newWorld(t)
 	w.produce(2, 0)
 	w.stop()
-	saved := w.disk.CrashClone(vfs.CrashOptions{})
+	saved := w.disk.CrashClone(1)
 	w.start(w.disk)
 	w.produce(3, 0)
 	p := w.spawn(write + "--every 50ms")

@@ -105,7 +105,7 @@ func (w *world) play(cl *kgo.Client, s scenario) (requests int) {
 		return icebergtest.None
 	})
 	cfg := w.config(cl)
-	cfg.CommitBytes = 1
+	cfg.MaxRows = 1
 	_, err := table.Write(ctx, ctx, cfg)
 	if err != nil && s.crash {
 		_, err = table.Write(w.Context(), w.Context(), w.config(cl))

@@ -35,11 +35,17 @@ const (
 	name  = "shop.orders"
 	// childVariable makes the test binary act as the chronik command.
 	childVariable = "CHRONIK_TABLE_TEST_CHILD"
+	// reportVariable names a file that this command prints before it exits.
+	reportVariable = "CHRONIK_TABLE_TEST_REPORT"
 )
 
 func TestMain(m *testing.M) {
 	if os.Getenv(childVariable) != "" {
-		os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr, command.New()))
+		code := cli.Main(os.Args[1:], os.Stdout, os.Stderr, command.New())
+		if report, err := os.ReadFile(os.Getenv(reportVariable)); err == nil {
+			fmt.Printf("%s", report)
+		}
+		os.Exit(code)
 	}
 	os.Exit(m.Run())
 }
@@ -160,8 +166,8 @@ func (w *world) trim(offset int64) {
 }
 
 type row struct {
-	Partition int32  `parquet:"_partition"`
-	Offset    int64  `parquet:"_offset"`
+	Partition int32  `parquet:"_kafka_partition,optional"`
+	Offset    int64  `parquet:"_offset,optional"`
 	Text      string `parquet:"_text,optional"`
 }
 

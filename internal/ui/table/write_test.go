@@ -167,7 +167,7 @@ func TestSchemasComeFromTheTopicOrFromARegistryThatMayBeDown(t *testing.T) {
 	w := newWorld(t, serve)
 	file := filepath.Join(t.TempDir(), "order.avsc")
 	check(t, os.WriteFile(file, []byte(`{"type":"record","name":"Order","fields":[{"name":"total","type":"long"}]}`), 0o600))
-	w.must(fmt.Sprintf("schema register orders-value -f %s --registry %s", file, registry))
+	w.must(fmt.Sprintf("schema register orders-value %s --registry %s", file, registry))
 	whole, truncated := kgo.SliceRecord([]byte{0, 0, 0, 0, 1, 14}), kgo.SliceRecord([]byte{0, 0, 0, 0, 1, 0xff})
 	check(t, w.client().ProduceSync(t.Context(), whole, truncated).FirstErr())
 	type order struct {

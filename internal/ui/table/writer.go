@@ -1,7 +1,6 @@
 package table
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -16,7 +15,6 @@ import (
 )
 
 const (
-	defaultCommitBytes = 128 << 20
 	// firstCommitAfter replaces a longer Config.Every while the table is empty, so that a first try shows rows soon.
 	firstCommitAfter = 2 * time.Second
 	// maxIdlePause is the longest pause between fetches that find no records.
@@ -33,8 +31,8 @@ type Config struct {
 	Schemas func(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error)
 	// Every is the time between commits.
 	Every time.Duration
-	// CommitBytes is the size of the files that causes an earlier commit. 0 stands for 128 MiB.
-	CommitBytes int64
+	// MaxRows bounds the rows of a commit. With 0, only the size of the files does.
+	MaxRows int64
 	// UntilEnd ends the writer once the table has the records that were committed at its start.
 	UntilEnd bool
 	// ContinueAt applies only to the gaps that exist at the start.
@@ -89,7 +87,6 @@ type writer struct {
 // If the topic does not continue at the table's position, the error is a *source.GapError.
 func Write(reading, committing context.Context, cfg Config) (Progress, error) {
 	w := &writer{Config: cfg}
-	w.CommitBytes = cmp.Or(w.CommitBytes, defaultCommitBytes)
 	for reading.Err() == nil {
 		err := retry(reading, w.Observer, func() error { return w.resume(reading) })
 		if reading.Err() != nil {
@@ -201,7 +198,7 @@ func (w *writer) read(ctx context.Context) (advanced bool, err error) {
 		switch {
 		case ctx.Err() != nil:
 			refused = ctx.Err()
-		case w.pending.Rows() > 0 && w.pending.Size() >= w.CommitBytes:
+		case !w.pending.HasRoom(r), w.MaxRows > 0 && w.pending.Rows() >= w.MaxRows:
 			refused = errFull
 		default:
 			refused = w.pending.Add(ctx, r)
