@@ -60,7 +60,8 @@ func scenarios(request int) (all []scenario) {
 	return all
 }
 
-func (w *world) interfere(cl *kgo.Client, rival string) {
+// interfere lets a rival act. It returns the snapshot that it has rolled back, or 0.
+func (w *world) interfere(cl *kgo.Client, rival string) int64 {
 	switch t := w.lake.Table(name); {
 	case rival == "writer": // It commits all records at once, so its files differ from the first writer's.
 		if _, err := table.Write(w.Context(), w.Context(), w.config(cl)); err != nil {
@@ -71,19 +72,21 @@ func (w *world) interfere(cl *kgo.Client, rival string) {
 		w.lake.Maintain(name)
 	case rival == "rollback" && t.Current().ParentID != nil:
 		w.lake.Rollback(name, *t.Current().ParentID)
+		return t.Current().ID
 	}
+	return 0
 }
 
 // play runs a writer that commits each record by itself, and returns the number of its requests.
 func (w *world) play(cl *kgo.Client, s scenario) (requests int) {
 	ctx, crash := context.WithTimeout(w.Context(), bound)
 	defer crash()
-	var count atomic.Int64
+	var count, undone atomic.Int64
 	var rivalActs atomic.Bool
 	rival := sync.OnceFunc(func() {
 		rivalActs.Store(true)
 		defer rivalActs.Store(false)
-		w.interfere(cl, s.rival)
+		undone.Store(w.interfere(cl, s.rival))
 	})
 	w.lake.Intercept(func(r icebergtest.Request) icebergtest.Fault {
 		if rivalActs.Load() {
@@ -113,6 +116,11 @@ func (w *world) play(cl *kgo.Client, s scenario) (requests int) {
 	check(w, err)
 	w.lake.Release()
 	check(w, w.compare())
+	for _, snapshot := range w.lake.Table(name).Ancestors() {
+		if snapshot.ID == undone.Load() {
+			w.Error("a commit has brought back the snapshot that was rolled back")
+		}
+	}
 	return int(count.Load())
 }
 
@@ -143,9 +151,9 @@ func TestACrashAfterAnyRequestLeavesOneRowPerRecord(t *testing.T) {
 	enumerate(t, func(s scenario) bool { return s.fault == icebergtest.None && s.crash && s.rival == "" })
 }
 
-func TestASecondWriterBeforeAnyRequestLeavesOneRowPerRecord(t *testing.T) {
+func TestASecondWriterOrARollbackBeforeAnyRequestLeavesOneRowPerRecord(t *testing.T) {
 	enumerate(t, func(s scenario) bool {
-		return s.fault == icebergtest.None && !s.crash && s.rival == "writer" && !s.after
+		return s.fault == icebergtest.None && !s.crash && (s.rival == "writer" || s.rival == "rollback") && !s.after
 	})
 }
 

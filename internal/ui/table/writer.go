@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -68,6 +69,8 @@ var (
 	errStale = errors.New("the table has changed")
 	// errFull interrupts reading for a commit.
 	errFull = errors.New("the files are full")
+	// errBroken means that the pending rows must not be committed.
+	errBroken = errors.New("writing a Parquet file")
 )
 
 type writer struct {
@@ -114,13 +117,12 @@ func (w *writer) follow(reading, committing context.Context) error {
 			return err
 		}
 		failure := w.fill(reading, outages)
-		if failure != nil && !w.base.checkpoint.exists() {
-			if _, gap := errors.AsType[*source.GapError](failure); gap {
-				return errStale // A new table begins wherever the topic begins by now.
-			}
-			if w.pending.Rows() == 0 {
-				return failure
-			}
+		_, gap := errors.AsType[*source.GapError](failure)
+		switch isNew := !w.base.checkpoint.exists(); {
+		case isNew && gap:
+			return errStale // A new table begins wherever the topic begins by now.
+		case isNew && failure != nil && w.pending.Rows() == 0, errors.Is(failure, errBroken):
+			return failure
 		}
 		// Rows are committed even after a failure, because the topic may not have their records any more.
 		if err := w.flush(committing); err != nil {
@@ -161,6 +163,8 @@ func (w *writer) fill(ctx context.Context, outages *backoff) error {
 		w.Observer.Reading(w.progress)
 		pause := min(w.Every, maxIdlePause)
 		switch outage, passes := errors.AsType[*Outage](err); {
+		case errors.Is(err, errBroken):
+			return err
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, errFull):
@@ -202,6 +206,9 @@ func (w *writer) read(ctx context.Context) (advanced bool, err error) {
 			refused = errFull
 		default:
 			refused = w.pending.Add(ctx, r)
+			if refused != nil && !errors.Is(refused, columns.ErrRegistry) {
+				refused = fmt.Errorf("%w: %s-%d at offset %d: %w", errBroken, r.Topic, r.Partition, r.Offset, refused)
+			}
 		}
 		return refused
 	})
