@@ -183,6 +183,15 @@ tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(BUCKET_TESTS)
 
+TABLE_TOOLS ?= $(HOME)/.cache/chronik-tables
+tables: ## Iceberg's Java library, pyiceberg and DuckDB read our tables; ONLY=avro selects cases (needs Java, Maven and Python 3.11)
+	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+	rm -rf "$(TABLE_TOOLS)/jars"
+	mvn -q -B -f test/tables/pom.xml dependency:copy-dependencies -DoutputDirectory="$(TABLE_TOOLS)/jars"
+	python3 -m venv "$(TABLE_TOOLS)/venv"
+	"$(TABLE_TOOLS)/venv/bin/pip" install -q -r test/tables/requirements.txt
+	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" CHRONIK_TABLES="$(TABLE_TOOLS)" $(GO) test -vet=off ./test/tables -count=1 -v -timeout 30m
+
 FAKE_GCS_VERSION = v1.56.1
 AZURITE_VERSION = 3.33.0
 EMULATORS ?= $(HOME)/.cache/chronik-emulators

@@ -1,0 +1,59 @@
+// Package tables checks that Iceberg's Java library, pyiceberg and DuckDB read every value that `chronik table write`
+// has written. `make tables` installs them. This file starts the servers, and the cases are in test_tables.py.
+package tables
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
+	"github.com/chronik-go/chronik/test/harness"
+)
+
+func TestOtherEnginesReadEveryValue(t *testing.T) {
+	tools := os.Getenv("CHRONIK_TABLES")
+	if tools == "" {
+		t.Skip("make tables runs this: it needs CHRONIK_TABLES")
+	}
+	endpoint, _ := buckettest.S3(t)
+	bin, err := harness.BuildProgram(t.Context(), t.TempDir(), "chronik")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cluster, err := harness.New(bin, t.TempDir(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(cluster.Stop)
+	if err := cluster.ServeRegistry(); err != nil {
+		t.Fatal(err)
+	}
+	harness.Within(t, time.Minute, cluster.Start)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
+	defer cancel()
+	python := exec.CommandContext(ctx, filepath.Join(tools, "venv", "bin", "python"), "-m", "unittest", "-v", "-k", os.Getenv("ONLY"), "test_tables")
+	// The user's own environment could lead the libraries to a real cloud.
+	python.Env = []string{
+		"PATH=" + os.Getenv("PATH"),
+		"HOME=" + t.TempDir(),
+		"LANG=C.UTF-8",
+		"PYTHONPYCACHEPREFIX=" + filepath.Join(tools, "pycache"),
+		"AWS_EC2_METADATA_DISABLED=true",
+		"BIN=" + bin,
+		"JARS=" + filepath.Join(tools, "jars"),
+		"BROKER=" + cluster.Nodes[0].Kafka,
+		"REGISTRY=http://" + cluster.Nodes[0].Registry,
+		"S3=" + strings.TrimPrefix(endpoint, "endpoint="),
+	}
+	python.Stdout = os.Stdout
+	python.Stderr = os.Stderr
+	if err := python.Run(); err != nil {
+		t.Fatalf("%v\n%s", err, cluster.Nodes[0].Tail())
+	}
+}
