@@ -25,7 +25,11 @@ func TestOtherEnginesReadEveryValue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := harness.New(bin, t.TempDir(), 1)
+	server, err := harness.Build(t.Context(), t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cluster, err := harness.New(server, t.TempDir(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
