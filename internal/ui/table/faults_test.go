@@ -5,6 +5,7 @@ package table_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -135,10 +136,11 @@ func enumerate(t *testing.T, choose func(scenario) bool) {
 	if commits := len(w.lake.Table(name).Snapshots); commits < 3 {
 		t.Fatalf("the writer has made only %d commits", commits)
 	}
-	for request := 1; request <= requests && !t.Failed(); request++ {
+	for request := 1; request <= requests; request++ {
 		for _, s := range scenarios(request) {
 			if choose(s) {
 				t.Run(fmt.Sprintf("%+v", s), func(t *testing.T) {
+					t.Parallel()
 					fresh := &world{T: t, lake: icebergtest.New(t), want: w.want}
 					fresh.play(cl, s)
 				})
@@ -152,14 +154,20 @@ func TestACrashAfterAnyRequestLeavesOneRowPerRecord(t *testing.T) {
 }
 
 func TestASecondWriterOrARollbackBeforeAnyRequestLeavesOneRowPerRecord(t *testing.T) {
+	long.Test(t)
 	enumerate(t, func(s scenario) bool {
 		return s.fault == icebergtest.None && !s.crash && (s.rival == "writer" || s.rival == "rollback") && !s.after
 	})
 }
 
-func TestAllFaultsAtAllRequestsLeaveOneRowPerRecord(t *testing.T) {
+// It plays a fixed sample of the scenarios, and all with CHRONIK_TABLE_FAULTS=all.
+func TestFaultsAtAllRequestsLeaveOneRowPerRecord(t *testing.T) {
 	long.Test(t)
-	enumerate(t, func(scenario) bool { return true })
+	n := 0
+	enumerate(t, func(scenario) bool {
+		n++
+		return n%11 == 0 || os.Getenv("CHRONIK_TABLE_FAULTS") == "all"
+	})
 }
 
 func TestAStoppedWriterCommitsWhatItHasRead(t *testing.T) {

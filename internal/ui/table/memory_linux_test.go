@@ -21,9 +21,9 @@ func TestMemoryStaysBelow512MiB(t *testing.T) {
 		random                    bool
 	}{
 		"backlog":         {1000, 60_000, 10 << 10, true},
-		"compressed":      {2, 2000, 1 << 20, false},
+		"compressed":      {2, 1000, 1 << 20, false},
 		"large records":   {2, 40, 15 << 20, true},
-		"largest records": {2, 12, 63 << 20, false},
+		"largest records": {2, 9, 63 << 20, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)

@@ -24,7 +24,7 @@ import (
 
 const (
 	// memoryGoal makes the garbage collector keep the process below 512 MiB.
-	memoryGoal = 384 << 20
+	memoryGoal = 320 << 20
 	// lastCommitTimeout ends before the 30 seconds that Kubernetes gives a pod to stop.
 	lastCommitTimeout = 25 * time.Second
 )
