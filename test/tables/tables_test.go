@@ -4,6 +4,7 @@ package tables
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
+	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -29,15 +31,12 @@ func TestOtherEnginesReadEveryValue(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cluster, err := harness.New(server, t.TempDir(), 1)
+	ports, err := freeport.Ports(1)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(cluster.Stop)
-	if err := cluster.ServeRegistry(); err != nil {
-		t.Fatal(err)
-	}
-	harness.Within(t, time.Minute, cluster.Start)
+	registry := fmt.Sprintf("127.0.0.1:%d", ports[0])
+	cluster := harness.StartForTest(t, time.Minute, server, 1, "--schema-registry-addr", registry)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
@@ -52,12 +51,12 @@ func TestOtherEnginesReadEveryValue(t *testing.T) {
 		"BIN=" + bin,
 		"JARS=" + filepath.Join(tools, "jars"),
 		"BROKER=" + cluster.Nodes[0].Kafka,
-		"REGISTRY=http://" + cluster.Nodes[0].Registry,
+		"REGISTRY=http://" + registry,
 		"S3=" + strings.TrimPrefix(endpoint, "endpoint="),
 	}
 	python.Stdout = os.Stdout
 	python.Stderr = os.Stderr
 	if err := python.Run(); err != nil {
-		t.Fatalf("%v\n%s", err, cluster.Nodes[0].Tail())
+		t.Fatal(err)
 	}
 }

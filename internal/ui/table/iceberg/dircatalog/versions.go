@@ -125,6 +125,7 @@ func (v versions) updateHint() error {
 		if got, err := os.ReadFile(path); err == nil && string(got) == want {
 			break
 		}
+		_ = os.Remove(filepath.Join(string(v), ".version-hint.text.crc")) // Hadoop may have left a checksum of the old hint.
 		if err := files.Publish(path, []byte(want), os.Rename); err != nil {
 			return err
 		}
