@@ -262,5 +262,10 @@ bench-zones: ## distant nodes, slow fsyncs, low bandwidth and a distant link, wi
 bench-http: ## compare produce over HTTP with the Kafka protocol, and measure idle streams, in under a minute
 	CHRONIK_HTTP_SPEED=1 $(GO) test ./test/gateway -run TestSpeed -count=1 -v
 
+bench-tables: build ## compare chronik table write with a Python consumer that uses pyiceberg (needs Python 3.11); ROUNDS= DIR=
+	python3 -m venv "$(TABLE_TOOLS)/venv"
+	"$(TABLE_TOOLS)/venv/bin/pip" install -q -r bench/tables/requirements.txt
+	"$(TABLE_TOOLS)/venv/bin/python" bench/tables/compare.py bin/chronik $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DIR),--dir $(DIR))
+
 console-budget: ## measure the pages of the console with TOPICS topics and a partition of 1 GB
 	CHRONIK_CONSOLE_TOPICS=$(TOPICS) $(GO) test ./test/console -run TestBudget -count=1 -v -timeout 60m

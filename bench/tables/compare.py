@@ -39,7 +39,7 @@ def spread(values, form=",.0f"):
 
 def wait_until_ready(server, log):
     deadline = time.monotonic() + 30
-    while "ready" not in log.read_text():
+    while not all(f"serving {what}" in log.read_text() for what in ("clients", "the schema registry")):
         if server.poll() is not None or time.monotonic() > deadline:
             sys.exit(f"The server did not start:\n{log.read_text()}")
         time.sleep(0.1)

@@ -160,3 +160,25 @@ func TestMemoryIsBounded(t *testing.T) {
 		}
 	}
 }
+
+func BenchmarkAdd(b *testing.B) {
+	const order = `{"id":123456,"email":"someone@example.com","lines":[{"sku":"SKU-1","weight":0.5},{"sku":"SKU-22","weight":1.25}]}`
+	for name, text := range map[string]string{
+		"Avro":     record("Order", "id", `"long"`, "email", `"string"`, "lines", array(record("Line", "sku", `"string"`, "weight", `"double"`))),
+		"Protobuf": `syntax = "proto3"; message O { int64 id = 1; string email = 2; repeated L lines = 3; } message L { string sku = 1; double weight = 2; }`,
+		"JSON": `{"properties":{"id":{"type":"integer"},"email":{"type":"string"},
+			"lines":{"type":"array","items":{"properties":{"sku":{"type":"string"},"weight":{"type":"number"}}}}}}`,
+	} {
+		b.Run(name, func(b *testing.B) {
+			f := newFixture(b)
+			r := kgo.Record{Topic: "orders", Key: []byte("order-1"), Value: f.encode(text, order), Timestamp: time.Now()}
+			b.ReportAllocs()
+			for b.Loop() {
+				r.Offset++
+				if err := f.Add(b.Context(), &r); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
+	}
+}

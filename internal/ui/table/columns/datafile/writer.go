@@ -23,6 +23,8 @@ const (
 	maxPageBytes, allPagesBytes = 256 << 10, 8 << 20
 	// chunkMemory and pageMemory estimate the metadata that the library keeps for a column chunk and for a page.
 	chunkMemory, pageMemory = 1500, 150
+	// footerCopies is how often the footer is in memory during Close. It repeats all paths for each row group.
+	footerCopies = 4
 	// cellBytes estimates the uncompressed size of a cell without its strings.
 	cellBytes = 8
 )
@@ -137,7 +139,13 @@ func (w *Writer) flush() error {
 }
 
 func (w *Writer) endGroup() error {
-	w.metadata += chunkMemory*len(w.leaves) + pageMemory*(w.groupPlainBytes/w.pageBytes)
+	w.metadata += pageMemory * (w.groupPlainBytes / w.pageBytes)
+	for _, leaf := range w.leaves {
+		w.metadata += chunkMemory
+		for _, name := range leaf.path {
+			w.metadata += footerCopies * len(name)
+		}
+	}
 	w.groupPlainBytes = 0
 	w.out.reserve(int(w.parquet.Size()))
 	return w.parquet.Flush()
