@@ -128,6 +128,41 @@ def protobuf(topic):
     yield first + [(wider(value), value)] + first
 
 
+def well_known(topic):
+    """A nested message, whose frame has message indexes, with Protobuf's own types and an imported one."""
+    imports = "".join(f'import "google/protobuf/{name}.proto";' for name in ("duration", "struct", "timestamp", "wrappers"))
+    Path("place.proto").write_text('syntax = "proto3"; message Place { string city = 1; }')
+    Path("known.proto").write_text('syntax = "proto3"; import "place.proto";' + imports + """
+        message First {}
+        message Second {
+            message Event {
+                google.protobuf.Struct details = 1; google.protobuf.UInt64Value views = 2; google.protobuf.StringValue label = 3;
+                google.protobuf.Timestamp at = 4; google.protobuf.Duration took = 5; Place place = 6; Event cause = 7;
+            }
+        }""")
+    check_call([sys.executable, "-m", "grpc_tools.protoc", "-I.", "--python_out=.", "place.proto", "known.proto"])
+    sys.path.append(os.getcwd())
+    event = importlib.import_module("known_pb2").Second.Event
+    encode = encoder(topic, ProtobufSerializer(event, REGISTRY))
+    details = {"a": [1.5, None, "x", {"b": True}], "c": {}}
+    same = {"took": {"seconds": -1, "nanos": -5}, "place": {"city": "Oslo"}}
+    at = {"seconds": int(MOMENT.timestamp()), "nanos": 123456789}
+    yield [
+        (encode(event(details=details, views={"value": 2**63}, **same)), {"details": JSONText(details), "views": 2**63, **same}),
+        (encode(event(label={}, cause={"label": {"value": "x"}})), {"label": "", "cause": JSONText({"label": "x"})}),
+        (encode(event(at=at)), {"at": MOMENT, "_extra": JSONText({"at": at})}),
+    ]
+
+
+def wider_decimals(topic):
+    """Each precision has another physical type in Parquet."""
+    for precision in 5, 15, 30:
+        schema = {"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": 2}
+        encode = encoder(topic, AvroSerializer(REGISTRY, json.dumps({"type": "record", "name": "R", "fields": [{"name": "total", "type": schema}]})))
+        value = {"total": Decimal("-" + "9" * (precision - 2) + ".01")}
+        yield [(encode(value), value)]
+
+
 def json_schema(topic):
     def having(**properties):
         return {"type": "object", "properties": {name: t if isinstance(t, dict) else {"type": t} for name, t in properties.items()}}

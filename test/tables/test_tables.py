@@ -113,6 +113,12 @@ class Cases:
     def test_protobuf(self):
         self.check_format(samples.protobuf)
 
+    def test_types_of_protobuf(self):
+        self.check_format(samples.well_known)
+
+    def test_types_of_decimals(self):
+        self.check_format(samples.wider_decimals)
+
     def test_json_schema(self):
         self.check_format(samples.json_schema)
 

@@ -6,11 +6,14 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/table/columns/typed"
 )
 
-func FuzzEachRecordBecomesOneRow(fuzz *testing.F) {
-	registry := newFixture(fuzz)
-	seeds := [][]byte{
+// addSeeds adds a value of each format, and returns a fixture with their schemas.
+func addSeeds(fuzz *testing.F) (registry *fixture, seeds [][]byte) {
+	registry = newFixture(fuzz)
+	seeds = [][]byte{
 		registry.encode(
 			record("R", "a", array(`["null","R"]`), "d", decimal(20, 2), "m", `{"type":"map","values":["int","float","string"]}`,
 				"t", `{"type":"long","logicalType":"timestamp-millis"}`),
@@ -29,6 +32,11 @@ func FuzzEachRecordBecomesOneRow(fuzz *testing.F) {
 	for _, seed := range seeds {
 		fuzz.Add(seed)
 	}
+	return registry, seeds
+}
+
+func FuzzEachRecordBecomesOneRow(fuzz *testing.F) {
+	registry, seeds := addSeeds(fuzz)
 	fuzz.Fuzz(func(t *testing.T, data []byte) {
 		f := newFixture(t)
 		f.schemas = registry.schemas
@@ -39,17 +47,35 @@ func FuzzEachRecordBecomesOneRow(fuzz *testing.F) {
 		if rows := f.rows(f.finish()); len(rows) != 3 || rows[0] != rows[2] {
 			t.Errorf("got %q", rows)
 		}
-		format, payload, err := f.values.of(t.Context(), &r)
-		f.check(err)
-		if format.binding == nil {
+	})
+}
+
+// This target writes no files, so it tries far more values.
+func FuzzDecodedValuesAreValidJSON(fuzz *testing.F) {
+	f, _ := addSeeds(fuzz)
+	fuzz.Fuzz(func(t *testing.T, data []byte) {
+		format, payload, err := f.values.of(t.Context(), &kgo.Record{Value: data})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if format.Format == nil {
 			return
 		}
-		var own ownValues
-		_, err = f.decodeValue(format, payload, &own)
-		for _, text := range [][]byte{f.decodeKey(format, payload), own[ownExtra].Bytes} {
-			if err == nil && text != nil && (!json.Valid(text) || !utf8.Valid(text)) {
-				t.Errorf("invalid JSON: %q", text)
-			}
+		var fresh typed.Decoder
+		v, err := fresh.Decode(format.Format, payload)
+		if err != nil {
+			return
+		}
+		extras, _ := fresh.Extras(format.Type, v) // JSON returns the same error.
+		text, err := fresh.JSON(format.Type, v)
+		if err != nil {
+			return
+		}
+		if !json.Valid(text) || !utf8.Valid(text) || extras != nil && !json.Valid(extras) {
+			t.Errorf("got %q with the extras %q", text, extras)
+		}
+		if reused := f.decodeKey(format, payload); string(reused) != string(text) {
+			t.Errorf("a reused decoder gives %q, and a new one %q", reused, text)
 		}
 	})
 }
