@@ -78,7 +78,7 @@ def compare(options, broker, registry, work):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("chronik", help="the path of the chronik command")
-    parser.add_argument("--rows", type=int, default=500_000)
+    parser.add_argument("--rows", type=int, default=300_000)
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--port", type=int, default=25092, help="the server takes this port and the next")
     parser.add_argument("--dir", help="where the server's data and the tables are kept during the run")
