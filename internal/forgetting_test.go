@@ -30,6 +30,7 @@ var borrowed = map[string]bool{
 	"record: buf.headers":  true, // eachRecord clears them
 	"multiraft: m.Entries": true, // raft's
 	"segment: l.segs":      true, // readers may have the slice
+	"typed: v.Items":       true, // Decoder.Release drops them all after 1 MiB
 }
 
 // checkForgetting returns a line for each statement of a package that shortens such a field and

@@ -50,7 +50,7 @@ func (d *Decoder) readJSON(t *Type, text []byte, v *Value) {
 	result := d.parseJSON(t, text, v)
 	if result == unfit {
 		v.Set = false
-		v.Items = v.Items[:0]
+		v.Items = nil
 	}
 	if result != exact {
 		*d.extraOf(v) = d.keep(appendCompact(d.text, text))
