@@ -169,6 +169,9 @@ KAFKAS ?= 4.4.0 3.9.1
 links: ## migrate from each Apache Kafka version in KAFKAS over a link, with TLS, authentication, kills and Kafka Streams (needs Java and Maven)
 	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
 
+connect: ## Debezium copies a PostgreSQL table into a database and an Iceberg table, with kills (needs Linux, Java, Maven and Python)
+	GO="$(GO)" bash test/connect/run.sh
+
 survive: ## an application with all features goes through a restore, a failover and failback, and a recovery (needs Java and Maven)
 	CHRONIK_SURVIVE=1 $(GO) test -vet=off ./test/survive -count=1 -v -timeout 30m
 

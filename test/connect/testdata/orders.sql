@@ -1,0 +1,20 @@
+CREATE TABLE orders (
+  id       bigserial PRIMARY KEY,
+  revision integer NOT NULL DEFAULT 0,
+  customer text NOT NULL,
+  status   varchar(20) DEFAULT 'new',
+  quantity smallint DEFAULT 1,
+  paid     boolean DEFAULT false,
+  total    numeric(24, 4) DEFAULT 9.99,
+  rate     numeric,
+  weight   double precision,
+  placed   timestamptz,
+  packed   timestamp,
+  due      date,
+  token    uuid,
+  details  jsonb,
+  receipt  bytea,
+  tags     text[],
+  sizes    integer[],
+  notes    text
+);
