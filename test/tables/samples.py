@@ -29,7 +29,7 @@ class JSONText:
         self.value = value
 
     def __eq__(self, text):
-        return json.loads(text) == self.value
+        return isinstance(text, str) and json.loads(text) == self.value
 
     def __repr__(self):
         return repr(json.dumps(self.value, separators=(",", ":")))
@@ -96,7 +96,8 @@ def avro(topic):
     value = {"count": 2**40, "ratio": 0.1, "lines": [{"n": 2**41, "sku": "x"}], "buyer": {"age": 30}}
     other = version(total="string", tree=record("Tree", children=array("Tree")))
     tree = {"children": [{"children": []}]}
-    yield first + [(wider(value), value), (other({"total": "many", "tree": tree}), {"total_2": "many", "tree": JSONText(tree)})] + first
+    columns = {"total_2": "many", "tree": {"children": [JSONText({"children": []})]}}
+    yield first + [(wider(value), value), (other({"total": "many", "tree": tree}), columns)] + first
 
 
 def protobuf(topic):
@@ -123,7 +124,9 @@ def protobuf(topic):
     first = [(encode(full), full), (encode({}), defaults)]
     yield first
 
-    wider = version("order2", "message Line { sint64 n = 1; string sku = 3; } int64 count = 1; map<int32, Line> by_id = 9; Line best = 15;")
+    wider = version("order2", """
+        message Line { sint64 n = 1; string sku = 3; }
+        int64 count = 1; map<int32, Line> by_id = 9; google.protobuf.Timestamp at = 12; Line best = 15;""")
     value = {"count": 2**40, "by_id": {1: {"n": -2**40, "sku": "x"}}, "best": {"n": 1, "sku": "y"}}
     yield first + [(wider(value), value)] + first
 

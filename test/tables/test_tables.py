@@ -2,6 +2,7 @@
 import os
 import subprocess
 import threading
+import time
 import unittest
 from datetime import datetime, timedelta, timezone
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -58,7 +59,7 @@ class Cases:
         self.sent = 0
         chronik("topic", "create", self.topic, "--partitions", "2", "--config", "retention.ms=-1")
 
-    def write(self, batch=()):
+    def produce(self, batch):
         producer = Producer({"bootstrap.servers": os.environ["BROKER"], "enable.idempotence": True})
         for value, columns in batch:
             offset, partition = divmod(self.sent, 2)
@@ -71,6 +72,9 @@ class Cases:
             }))
             self.sent += 1
         self.assertEqual(producer.flush(60), 0)
+
+    def write(self, batch=()):
+        self.produce(batch)
         chronik("table", "write", self.topic, f"shop.{self.topic}", *self.flags, "--until-end")
 
     def same(self, got, want):
@@ -81,7 +85,10 @@ class Cases:
     def check(self, after, readers=None):
         for reader in readers or (java, python, duck):
             with self.subTest(after=after, reader=type(reader).__name__):
-                self.same(reader.read(self.table), self.rows)
+                want = self.rows
+                if reader is python and any("lines" in row for row in want):
+                    want = [{"lines": [], **row} for row in want]  # pyiceberg turns a null list of structs into an empty one.
+                self.same(reader.read(self.table), want)
 
     def check_filters(self):
         """A wrong bound in a manifest or a Parquet file would make a query skip rows."""
@@ -160,6 +167,24 @@ class Cases:
 class Rest(Cases, unittest.TestCase):
     flags = ("--catalog", "lake.properties")
     table = property(lambda self: f"shop.{self.topic}")
+
+    def test_maintenance_beside_two_running_writers(self):
+        self.write(samples.texts("first"))
+        command = [os.environ["BIN"], "table", "write", self.topic, self.table, *self.flags, "--every", "1s", "--brokers", os.environ["BROKER"]]
+        writers = [self.enterContext(subprocess.Popen(command)) for _ in range(2)]
+        for writer in writers:
+            self.addCleanup(writer.kill)
+        sizes = set()
+        deadline = time.monotonic() + 180
+        while len(sizes) < 8:
+            self.assertLess(time.monotonic(), deadline)
+            self.assertEqual([writer.poll() for writer in writers], [None, None])
+            for step in ("rewrite-manifests", "compact", "expire"):
+                self.produce(samples.texts(step))
+                java.run(step, self.table)
+            sizes.add(len(java.read(self.table)))
+        self.write()
+        self.check("concurrent maintenance")
 
     def test_names_that_need_escaping(self):
         self.write(samples.texts("a"))
