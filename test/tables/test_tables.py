@@ -27,7 +27,7 @@ def setUpModule():
     unittest.addModuleCleanup(java.close)
     python = engines.PyIceberg(java.uri)
     duck = engines.DuckDB(java.uri)
-    save("lake.properties", {"uri": java.uri, "credential": "writer:password", **engines.S3})
+    save("lake.properties", {"uri": java.uri, "credential": "writer:password", "table-default.format-version": 3, **engines.S3})
 
 
 def save(file, properties):

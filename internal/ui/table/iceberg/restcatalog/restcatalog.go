@@ -113,12 +113,12 @@ func (c *Catalog) Create(ctx context.Context, name iceberg.Name, schema *apache.
 	if err := c.configure(ctx); err != nil {
 		return nil, err
 	}
-	defaults := map[string]string{"format-version": "2", "write.metadata.delete-after-commit.enabled": "true"}
+	defaults := map[string]string{"write.metadata.delete-after-commit.enabled": "true"}
 	request := map[string]any{
 		"name":         name.Table,
 		"schema":       schema,
 		"stage-create": false,
-		"properties":   files.Merge(defaults, c.merged.below("table-default."), properties),
+		"properties":   files.Merge(defaults, c.merged.below("table-default."), properties, map[string]string{"format-version": "2"}),
 	}
 	if root := c.user["table-root"]; root != "" {
 		request["location"] = strings.TrimRight(root, "/") + "/" + strings.Join(name.Namespace, "/") + "/" + name.Table
