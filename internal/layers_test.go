@@ -151,7 +151,8 @@ var folders = []folder{
 		"table/columns":          {"client", "table/columns/datafile", "table/columns/typed"},
 		"table/source":           {"client"},
 		"table":                  {"client", "table/columns", "table/iceberg", "table/source"},
-		"table/command":          {"cli", "client", "table", "table/columns", "table/iceberg", "table/iceberg/dircatalog", "table/iceberg/restcatalog", "table/source"},
+		"table/command": {"cli", "client", "table", "table/columns", "table/source",
+			"table/iceberg", "table/iceberg/dircatalog", "table/iceberg/restcatalog"},
 
 		"table/iceberg":             nil,
 		"table/iceberg/files":       {"table/iceberg"},

@@ -99,7 +99,8 @@ func (w *world) start(disk *vfs.Mem, edit ...func(*config.Node)) {
 		c.Limits.FlushInterval = 50 * time.Millisecond
 		c.Limits.MaintenanceInterval = 50 * time.Millisecond
 	}
-	n, err := node.Open(node.Options{Config: cfg, FS: disk, Logger: slog.New(slog.DiscardHandler), Tune: &node.Tuning{Ballast: 1 << 20, Partitions: compactSoon}})
+	tune := &node.Tuning{Ballast: 1 << 20, Partitions: compactSoon}
+	n, err := node.Open(node.Options{Config: cfg, FS: disk, Logger: slog.New(slog.DiscardHandler), Tune: tune})
 	check(w, err)
 	w.disk = disk
 	w.stop = sync.OnceFunc(func() {

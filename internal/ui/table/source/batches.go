@@ -27,7 +27,8 @@ type Sink func(*kgo.Record) error
 
 // aborts follows the aborted transactions through the batches of one fetched partition (KIP-98).
 type aborts struct {
-	ahead []kmsg.FetchResponseTopicPartitionAbortedTransaction // by first offset
+	all   []kmsg.FetchResponseTopicPartitionAbortedTransaction // by first offset
+	begun int                                                  // how many of all have begun
 	open  map[int64]bool                                       // by producer id
 }
 
@@ -35,14 +36,13 @@ func newAborts(all []kmsg.FetchResponseTopicPartitionAbortedTransaction) *aborts
 	slices.SortFunc(all, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
-	return &aborts{ahead: all, open: map[int64]bool{}}
+	return &aborts{all: all, open: map[int64]bool{}}
 }
 
 // committed reports whether a batch has committed records. It must see all batches, in order.
 func (a *aborts) committed(h record.Header) bool {
-	for len(a.ahead) > 0 && a.ahead[0].FirstOffset <= h.LastOffset() {
-		a.open[a.ahead[0].ProducerID] = true
-		a.ahead = a.ahead[1:]
+	for ; a.begun < len(a.all) && a.all[a.begun].FirstOffset <= h.LastOffset(); a.begun++ {
+		a.open[a.all[a.begun].ProducerID] = true
 	}
 	if h.IsControl() {
 		delete(a.open, h.ProducerID)
@@ -118,7 +118,8 @@ func (s *scanner) deliver(offset int64, r record.Record) error {
 	out.Timestamp = time.UnixMilli(r.Timestamp)
 	out.Key = r.Key
 	out.Value = r.Value
-	out.Headers = out.Headers[:0]
+	clear(out.Headers)
+	out.Headers = slices.Grow(out.Headers[:0], len(r.Headers))
 	for _, h := range r.Headers {
 		out.Headers = append(out.Headers, kgo.RecordHeader{Key: string(h.Key), Value: h.Value})
 	}
