@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/apache/iceberg-go"
 
@@ -78,13 +77,16 @@ type evolution struct {
 	err  error
 }
 
+func isNested(kind typed.Kind) bool {
+	return kind == typed.Struct || kind == typed.List || kind == typed.Map
+}
+
 // columnKind returns the kind of column that a type needs inside the enclosing types.
 func columnKind(t *typed.Type, enclosing []*typed.Type) typed.Kind {
-	nested := t.Kind == typed.Struct || t.Kind == typed.List || t.Kind == typed.Map
 	switch {
 	case t.Kind == typed.Union, t.Kind == typed.Struct && len(t.Fields) == 0:
 		return typed.JSON
-	case nested && (len(enclosing) >= maxDepth || slices.Contains(enclosing, t)):
+	case isNested(t.Kind) && (len(enclosing) >= maxDepth || slices.Contains(enclosing, t)):
 		return typed.JSON
 	}
 	return t.Kind
@@ -189,11 +191,11 @@ func (e *evolution) bindStruct(columns []iceberg.NestedField, t *typed.Type, pre
 	}
 	candidates := e.candidates(columns, prefix, taken)
 	for _, c := range columns {
-		taken[strings.ToLower(c.Name)] = true
+		taken[lowerCase(c.Name)] = true
 	}
 	wanted := map[string]bool{}
 	for _, f := range t.Fields {
-		wanted[strings.ToLower(f.Name)] = true
+		wanted[lowerCase(f.Name)] = true
 	}
 	enclosing = append(enclosing, t)
 	b := &binding{of: t, kind: typed.Struct, children: make([]*binding, len(columns))}
@@ -212,9 +214,13 @@ func (e *evolution) bindStruct(columns []iceberg.NestedField, t *typed.Type, pre
 			}
 		}
 		if at == len(columns) {
-			// A name that is made up must not be that of another field.
-			name := freeName(f.Name, func(lower string) bool { return taken[lower] || wanted[lower] && lower != strings.ToLower(f.Name) })
-			taken[strings.ToLower(name)] = true
+			name := freeName(f.Name, func(lower string) bool {
+				if lower == lowerCase(f.Name) {
+					return taken[lower] || shadowsPart(f, enclosing)
+				}
+				return taken[lower] || wanted[lower] // A name that is made up must not be that of another field.
+			})
+			taken[lowerCase(name)] = true
 			columns = append(columns, iceberg.NestedField{Name: name})
 			b.children = append(b.children, nil)
 		}
