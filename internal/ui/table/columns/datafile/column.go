@@ -25,6 +25,7 @@ type Column struct {
 	kind   parquet.Kind
 	length int // of a fixed-length array, in bytes
 	staged []parquet.Value
+	peak   int // the most cells that were staged at once, if the column is in a list or a map
 }
 
 // Repetition returns the repetition level of all but the first item of a list or a map.

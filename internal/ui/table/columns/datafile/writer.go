@@ -27,6 +27,8 @@ const (
 	footerCopies = 4
 	// cellBytes estimates the uncompressed size of a cell without its strings.
 	cellBytes = 8
+	// peakCellMemory estimates the bytes that the library keeps for each cell of a column's longest row, until Close.
+	peakCellMemory = 32
 )
 
 var (
@@ -51,6 +53,7 @@ type Writer struct {
 	stagedRows, stagedCells, stagedBytes int // of the staged rows before it
 	groupPlainBytes                      int
 	metadata                             int   // the memory for the metadata of finished row groups
+	peakCells                            int   // the sum of the leaves' peaks
 	size                                 int64 // Size without the staged rows
 }
 
@@ -107,8 +110,8 @@ func (w *Writer) EndRow() error {
 	return w.flush()
 }
 
-// Size estimates the bytes of the file, including the metadata in memory. Rows that are not yet compressed count in
-// full, so it can go down.
+// Size estimates the bytes of the file, including the metadata and buffers in memory. Rows that are not yet compressed
+// count in full, so it can go down.
 func (w *Writer) Size() int64 { return w.size + int64(w.stagedBytes+cellBytes*w.stagedCells) }
 
 // flush passes the staged rows to the library, and ends the row group if it is full.
@@ -117,6 +120,10 @@ func (w *Writer) flush() error {
 		leaf := w.leaves[i]
 		if _, err := column.WriteRowValues(leaf.staged); err != nil {
 			return err
+		}
+		if leaf.repetition > 0 && len(leaf.staged) > leaf.peak {
+			w.peakCells += len(leaf.staged) - leaf.peak
+			leaf.peak = len(leaf.staged)
 		}
 		clear(leaf.staged)
 		leaf.staged = leaf.staged[:0]
@@ -134,7 +141,7 @@ func (w *Writer) flush() error {
 			return err
 		}
 	}
-	w.size = w.parquet.Size() + int64(w.metadata)
+	w.size = w.parquet.Size() + int64(w.metadata+peakCellMemory*w.peakCells)
 	return nil
 }
 
