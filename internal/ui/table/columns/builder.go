@@ -107,6 +107,7 @@ func (b *Builder) Add(ctx context.Context, r *kgo.Record) error {
 	own.setRecord(r)
 	if text := b.decodeKey(keyFormat, key); text != nil {
 		own[ownKey] = bytesValue(text)
+		own[ownKeyBytes] = bytesValue(r.Key) // Keys of different schemas may have the same JSON.
 	} else if own[ownKeyBytes].Set {
 		own[ownKey] = bytesValue(binaryAsText(r.Key))
 	}

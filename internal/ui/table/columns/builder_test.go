@@ -3,6 +3,7 @@ package columns
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
 	"io"
 	"math"
@@ -41,7 +42,8 @@ func TestAKeyIsTheSameTextInEachFormat(t *testing.T) {
 		f.addRecord(kgo.Record{Key: key})
 	}
 	f.expect(`_key={"id":1} _key_bytes=000000000102 _tombstone=true`, `_key={"id":1} _key_bytes=0000000002000801 _tombstone=true`,
-		`_key={"id":1} _tombstone=true`, `_key= _tombstone=true`, `_key=0x0000000001ff _key_bytes=0000000001ff _tombstone=true`)
+		`_key={"id":1} _key_bytes=`+hex.EncodeToString([]byte(envelope[:20]))+` _tombstone=true`,
+		`_key= _tombstone=true`, `_key=0x0000000001ff _key_bytes=0000000001ff _tombstone=true`)
 }
 
 func TestHeadersAndTimestamps(t *testing.T) {
