@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"math"
 	"strconv"
 )
 
@@ -196,9 +197,9 @@ func parseInteger(t *Type, text []byte, v *Value) fit {
 }
 
 func parseFloat(t *Type, text []byte, v *Value) fit {
-	bits := 64
+	bits, safeDigits := 64, 15
 	if t.Kind == Float {
-		bits = 32
+		bits, safeDigits = 32, 6
 	}
 	switch string(text) {
 	case `"NaN"`, `"Infinity"`, `"-Infinity"`: // Java's libraries write these.
@@ -209,14 +210,19 @@ func parseFloat(t *Type, text []byte, v *Value) fit {
 		return unfit
 	}
 	v.setFloat(f)
-	const safeDigits = 15
-	if !t.anyDigits || len(text) <= safeDigits && !bytes.ContainsAny(text, "eE") {
+	if len(text) <= safeDigits && !bytes.ContainsAny(text, "eE") || math.IsInf(f, 0) {
 		return exact
 	}
-	if !bytes.Equal(significant(text), significant(strconv.AppendFloat(nil, f, 'e', -1, bits))) {
-		return rounded
+	digits := significant(text)
+	printsAlike := func(precision int) bool {
+		var buffer [32]byte
+		return bytes.Equal(digits, significant(strconv.AppendFloat(buffer[:0], f, 'e', precision, bits)))
 	}
-	return exact
+	const javaDigits = 18 // Before version 19, Java prints some numbers with more digits than they need.
+	if printsAlike(-1) || !t.anyDigits && len(digits) <= javaDigits && printsAlike(len(digits)-1) {
+		return exact
+	}
+	return rounded
 }
 
 // significant returns the significant digits of a number.
