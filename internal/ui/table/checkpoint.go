@@ -114,7 +114,8 @@ func findCheckpoint(ancestors []iceberg.Snapshot, properties map[string]string) 
 }
 
 // mayDescend reports whether a snapshot whose ancestors have all expired can descend from a checkpoint's snapshot. A
-// rollback does not change the property. It shows in an older snapshot or, once that has expired too, in missing rows.
+// rollback does not change the property. It shows in an older snapshot or, once that has expired too, in the number of rows.
+// That number rises if the rollback has undone a deletion.
 func mayDescend(oldest *iceberg.Snapshot, c checkpoint) bool {
 	if oldest.SequenceNumber < c.Sequence {
 		return false
@@ -123,7 +124,7 @@ func mayDescend(oldest *iceberg.Snapshot, c checkpoint) bool {
 		return true
 	}
 	inherited := count(oldest, "total-records") - count(oldest, "added-records") + count(oldest, "deleted-records")
-	return inherited >= c.Rows
+	return inherited == c.Rows
 }
 
 // count returns a number in a snapshot's summary, or 0 if either is missing.
@@ -151,6 +152,6 @@ func versionOf(t *iceberg.Table) (version, error) {
 
 func (v version) doubt() error {
 	return fmt.Errorf("table %s may lack rows from before its position: none of its current snapshots has a position, and it was rolled back "+
-		"or has lost rows since the last one. If rows were deleted on purpose, run chronik table write once with --continue-at table. After a "+
+		"or changed since the last one. If rows were only deleted or inserted, run chronik table write once with --continue-at table. After a "+
 		"rollback, give each partition's max(_offset)+1, as in --continue-at 0:1200,1:900", v.Name)
 }

@@ -32,6 +32,7 @@ func TestFindCheckpoint(t *testing.T) {
 		"deleted, expired":     {history{snapshot(6, texts{"total-records": "8", "added-records": "3", "deleted-records": "5"})}, ours, stored},
 		"rolled back":          {history{snapshot(6, nil), snapshot(4, nil)}, ours, "doubtful"},
 		"rolled back, expired": {history{snapshot(6, texts{"total-records": "8"})}, ours, "doubtful"},
+		"deletion rolled back": {history{snapshot(6, texts{"total-records": "12"})}, ours, "doubtful"},
 		"replaced":             {nil, ours, "doubtful"},
 		"newer":                {nil, texts{positionKey: `{"version":2,"offsets":"x"}`}, "newer release"},
 		"no epochs":            {nil, changed("[2]", "[]"), "invalid"},
