@@ -226,3 +226,21 @@ func TestExpiredTokensAndKeysAreRenewed(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestAnAppendDoesNotBuildOnATruncatedManifestList(t *testing.T) {
+	s, table := create(t, map[string]string{"commit.manifest-merge.enabled": "false"})
+	must(add(t, must(add(t, table, "a")), "b"))
+	table = s.Table(orders)
+	list := table.Current().ManifestList
+	whole := must(table.Files.Get(t.Context(), list))
+	const markerBytes = 16 // The same marker follows the header and each block.
+	header := bytes.Index(whole, whole[len(whole)-markerBytes:]) + markerBytes
+	for size := len(whole) - 1; size >= header-1; size-- {
+		if err := table.Files.Put(t.Context(), list, whole[:size]); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := add(t, table, "c"); !errors.Is(err, iceberg.ErrRefused) {
+			t.Fatalf("%d of %d bytes give the rows %q and the error %v", size, len(whole), contents(s), err)
+		}
+	}
+}

@@ -103,6 +103,9 @@ func (t *Table) manifests(ctx context.Context, s *Snapshot) ([]apache.ManifestFi
 	if err != nil {
 		return nil, unreadable(s.ManifestList, err)
 	}
+	if files := s.Summary["total-data-files"]; len(list) == 0 && files != "" && files != "0" {
+		return nil, unreadable(s.ManifestList, io.ErrUnexpectedEOF) // An Avro file that ends after its header looks intact.
+	}
 	return list, nil
 }
 
