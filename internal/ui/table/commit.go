@@ -68,7 +68,12 @@ type transaction struct {
 	next     checkpoint
 	gaps     []source.Gap
 	uploaded []apache.DataFile // the first files of batch
+	since    time.Time         // the wall-clock time at which their upload began
 }
+
+// maxUploadAge is the age at which uncommitted files are uploaded again under new names. Engines take them for orphan
+// files, and usually remove those after a day or more.
+const maxUploadAge = 6 * time.Hour
 
 // commit adds a batch to the table, and moves the table's position to at, or does neither. Uploaded files are never
 // deleted, because a request with an unknown outcome may still take effect.
@@ -120,6 +125,10 @@ func (w *writer) attempt(ctx context.Context, tx *transaction) error {
 }
 
 func (tx *transaction) upload(ctx context.Context, t *iceberg.Table) error {
+	if time.Since(tx.since) > maxUploadAge {
+		tx.uploaded = nil
+		tx.since = time.Now().Round(0) // The monotonic clock stops while a machine is suspended.
+	}
 	for i := len(tx.uploaded); i < len(tx.batch.Files); i++ {
 		f := &tx.batch.Files[i]
 		file, err := t.Put(ctx, f.Data, iceberg.Stats{
@@ -129,7 +138,6 @@ func (tx *transaction) upload(ctx context.Context, t *iceberg.Table) error {
 		if err != nil {
 			return err
 		}
-		f.Data = nil
 		tx.uploaded = append(tx.uploaded, file)
 	}
 	return nil
