@@ -52,10 +52,18 @@ func (w *writer) flush(ctx context.Context) error {
 
 // reload does not wait through an outage, because there is nothing to commit.
 func (w *writer) reload(ctx context.Context) error {
+	return w.retry(ctx, func() error {
+		err := w.confirm(ctx)
+		if _, passes := errors.AsType[*Outage](err); passes {
+			return nil
+		}
+		return err
+	})
+}
+
+// confirm returns errStale unless the table still has the position and the columns that the writer knows.
+func (w *writer) confirm(ctx context.Context) error {
 	v, err := w.load(ctx)
-	if _, passes := errors.AsType[*Outage](err); passes {
-		return nil
-	}
 	if err != nil {
 		return err
 	}
@@ -83,7 +91,7 @@ func (w *writer) commit(ctx context.Context, batch columns.Batch, at source.Posi
 	if len(gaps) > 0 {
 		tx.next.Gaps++
 	}
-	err := retry(ctx, w.Observer, func() error { return w.attempt(ctx, tx) })
+	err := w.retry(ctx, func() error { return w.attempt(ctx, tx) })
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("stopped before the last commit was confirmed, so the next run goes on from the table's position: %w", err)
 	}

@@ -39,12 +39,14 @@ func ClusterError(topic string, err error) error {
 	return &Outage{"the cluster", err}
 }
 
+const catalogService = "the catalog or its storage"
+
 // catalogError is ClusterError for the catalog and the table's files.
 func catalogError(err error) error {
 	if err == nil || errors.Is(err, iceberg.ErrRefused) {
 		return err
 	}
-	return &Outage{"the catalog or its storage", err}
+	return &Outage{catalogService, err}
 }
 
 const (
@@ -98,6 +100,27 @@ func retry(ctx context.Context, observer Observer, try func() error) error {
 			return err
 		}
 	}
+}
+
+// retry is like the function retry. Once the writer has loaded a position, it also waits through the catalog's refusals
+// for the cluster's Timeout, because a proxy may respond with 404 or 401 while the servers behind it restart.
+func (w *writer) retry(ctx context.Context, try func() error) error {
+	var since time.Time // of the first of consecutive refusals
+	return retry(ctx, w.Observer, func() error {
+		err := try()
+		refused := errors.Is(err, iceberg.ErrRefused) || errors.Is(err, iceberg.ErrNoTable)
+		if !refused || !w.base.checkpoint.exists() {
+			since = time.Time{}
+			return err
+		}
+		if since.IsZero() {
+			since = time.Now()
+		}
+		if time.Since(since) >= w.Topic.Cluster.Timeout {
+			return err
+		}
+		return &Outage{catalogService, err}
+	})
 }
 
 // sleep reports false if ctx ended first.

@@ -88,7 +88,7 @@ func TestARunningWriterFollowsNewPartitionsAndRollbacks(t *testing.T) {
 	long.Test(t)
 	w := newWorld(t)
 	w.produce(2, 0, 1)
-	p := w.spawn(write + "--every 50ms")
+	p := w.spawn(write + "--every 50ms --timeout 2s")
 	w.awaitRows()
 	first := w.lake.Table(name).Current().ID
 	w.must("topic grow orders -p 3")

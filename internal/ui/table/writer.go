@@ -91,12 +91,18 @@ type writer struct {
 func Write(reading, committing context.Context, cfg Config) (Progress, error) {
 	w := &writer{Config: cfg}
 	for reading.Err() == nil {
-		err := retry(reading, w.Observer, func() error { return w.resume(reading) })
+		err := w.retry(reading, func() error { return w.resume(reading) })
 		if reading.Err() != nil {
 			break
 		}
 		if err == nil {
 			err = w.follow(reading, committing)
+		}
+		if _, gap := errors.AsType[*source.GapError](err); gap {
+			// Another writer may have committed the missing records since the table was loaded.
+			if errors.Is(w.retry(reading, func() error { return w.confirm(reading) }), errStale) {
+				continue
+			}
 		}
 		if !errors.Is(err, errStale) {
 			return w.progress, err
