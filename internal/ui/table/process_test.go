@@ -106,3 +106,14 @@ func TestAWriterWaitsThroughOutages(t *testing.T) {
 	w.lake.Intercept(nil)
 	w.catchUp("")
 }
+
+// A service is restarted after it has stopped at a gap, so the flag would accept all future gaps.
+func TestAServiceCannotKeepContinueAt(t *testing.T) {
+	w := newWorld(t)
+	w.produce(1, 0)
+	w.catchUp("")
+	w.send(w.client(), 3, 0)
+	w.trim(2)
+	w.spawn(write+"--continue-at end").exits(1, "--until-end")
+	w.fails(status, "offsets 1 to 1 were deleted")
+}

@@ -129,7 +129,7 @@ func TestMistakesAreExplained(t *testing.T) {
 	w.fails("table write other "+name, "was written from the topic orders")
 	w.lake.Maintain(name)
 	w.lake.Edit(name, func(m *iceberg.Metadata) { clear(m.Properties) })
-	w.fails(write+"--continue-at start", "name a new or empty table")
+	w.fails(write+"-e --continue-at start", "name a new or empty table")
 	w.lake.Intercept(func(icebergtest.Request) icebergtest.Fault { return icebergtest.Refuse })
 	w.fails(write, "403")
 }

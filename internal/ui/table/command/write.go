@@ -48,7 +48,7 @@ Ctrl-C and SIGTERM commit the records that were read.`,
 	f := cmd.Flags()
 	config.DurationVar(f, &cfg.Every, "every", 5*time.Minute, "the time between commits; 128 MiB of files and a table's first rows are committed sooner")
 	f.BoolVarP(&cfg.UntilEnd, "until-end", "e", false, "exit once the table has the records that were committed at the start")
-	f.Var(&cfg.ContinueAt, "continue-at", "after a gap, continue at: table (the first record that the table lacks), start, end, or PARTITION:OFFSET,...")
+	f.Var(&cfg.ContinueAt, "continue-at", "with --until-end, continue after a gap at: table (the first record that the table lacks), start, end, or PARTITION:OFFSET,...")
 	o.RegistryFlag(cmd)
 	return cmd
 }
@@ -56,6 +56,10 @@ Ctrl-C and SIGTERM commit the records that were read.`,
 func (o *options) write(cmd *cobra.Command, cfg table.Config, topic, name string) (err error) {
 	if cfg.Every <= 0 {
 		return errors.New("--every must be positive, such as 30s")
+	}
+	if cfg.ContinueAt.Given() && !cfg.UntilEnd {
+		return errors.New("--continue-at needs --until-end, because a service would accept new gaps at each restart: " +
+			"run the command once with both flags, and then without them")
 	}
 	if cfg.Catalog, cfg.Table, err = o.open(name); err != nil {
 		return err

@@ -90,22 +90,22 @@ const maxListed = 10
 
 func (e *GapError) Error() string {
 	lines := []string{fmt.Sprintf("the topic %s does not continue where the table ends:", e.Topic)}
-	advice := "To go on without these records, run chronik table write once with --continue-at table."
+	advice := "To go on without these records, run chronik table write once with -e --continue-at table."
 	for i, g := range e.Gaps {
 		if i < maxListed {
 			lines = append(lines, fmt.Sprintf("  %s-%d: %s", e.Topic, g.Partition, g.explain()))
 		}
 		if g.Cause != Deleted {
 			advice = "Roll the table back to a snapshot that the topic still continues, or keep all rows and run chronik table write " +
-				"once with --continue-at table."
+				"once with -e --continue-at table."
 		}
 	}
 	if more := len(e.Gaps) - maxListed; more > 0 {
 		lines = append(lines, fmt.Sprintf("  and %d more partitions", more))
 	}
 	if e.Gaps[0].Cause == OtherTopic {
-		advice = "Check the topic's name and --brokers. Then run chronik table write once with --continue-at start if the topic was " +
-			"recreated, or with --continue-at table after a failover or a topic restore."
+		advice = "Check the topic's name and --brokers. Then run chronik table write once with -e --continue-at start if the topic was " +
+			"recreated, or with -e --continue-at table after a failover or a topic restore."
 	}
 	return strings.Join(append(lines, advice), "\n")
 }
