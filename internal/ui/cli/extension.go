@@ -66,9 +66,9 @@ func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.
 		return found, err
 	}
 	topic := &e.schemas.topic
-	if topic.Find(id) == nil && !e.updated.After(before) {
+	if !e.updated.After(before) { // Even a known id may have another schema after a restore.
 		began := time.Now()
-		if err := e.session.UpdateRegistry(ctx, topic); err != nil {
+		if err := e.session.SyncRegistry(ctx, topic); err != nil {
 			return nil, err
 		}
 		e.updated = began
@@ -86,6 +86,10 @@ func (e *Extension) schemaAtRegistry(ctx context.Context, id client.SchemaID, be
 		return nil, err
 	}
 	if v == nil {
+		// A wrong path, and a proxy that has lost its route, respond with 404 to everything.
+		if err := e.schemas.client.call(ctx, http.MethodGet, "/schemas/types", nil, new([]string)); notRegistered(err) {
+			return nil, fmt.Errorf("the URL does not lead to a schema registry (%w): check --registry", err)
+		}
 		if e.missing == nil || len(e.missing) >= maxKnown {
 			e.missing = map[client.SchemaID]time.Time{}
 		}

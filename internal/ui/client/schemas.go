@@ -27,7 +27,8 @@ const maxParsed = 4 * schema.MaxText
 type Registry struct {
 	catalog.Catalog
 	topic       kadm.TopicID
-	next        int64 // the offset that was not read yet
+	next        int64      // the offset that was not read yet
+	last        recordMark // zero until a record was read
 	parsed      map[*catalog.Version]parsedSchema
 	parsedBytes int
 }
@@ -40,42 +41,56 @@ type parsedSchema struct {
 // UpdateRegistry reads the schemas that were registered since the last call. Without SchemasTopic
 // there are none.
 func (s *Cluster) UpdateRegistry(ctx context.Context, g *Registry) error {
+	at, err := s.locateRegistry(ctx, g)
+	if at == nil {
+		return err
+	}
+	for {
+		records, next, err := s.fetch(ctx, SchemasTopic, g.topic, at, g.next)
+		if err != nil || next <= g.next {
+			return err
+		}
+		if err := g.advance(records, next); err != nil {
+			return err
+		}
+	}
+}
+
+// locateRegistry returns where to fetch SchemasTopic, or nil if it does not exist. It empties a registry of another topic.
+func (s *Cluster) locateRegistry(ctx context.Context, g *Registry) (*tail, error) {
 	topics, err := s.Admin.ListTopicsWithInternal(ctx, SchemasTopic)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	t := topics[SchemasTopic]
 	if errors.Is(t.Err, kerr.UnknownTopicOrPartition) {
 		*g = Registry{}
-		return nil
+		return nil, nil
 	}
 	if t.Err != nil {
-		return fmt.Errorf("topic %s: %w", SchemasTopic, t.Err)
+		return nil, fmt.Errorf("topic %s: %w", SchemasTopic, t.Err)
 	}
 	if t.ID != g.topic || g.parsed == nil {
 		starts, err := offsets(ctx, SchemasTopic, s.Admin.ListStartOffsets)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		*g = Registry{Catalog: *catalog.New(), topic: t.ID, next: starts[0].Offset, parsed: map[*catalog.Version]parsedSchema{}}
 	}
-	at := &tail{leader: t.Partitions[0].Leader, committed: true}
-	for {
-		records, next, err := s.fetch(ctx, SchemasTopic, t.ID, at, g.next)
-		if err != nil {
+	return &tail{leader: t.Partitions[0].Leader, committed: true}, nil
+}
+
+// advance applies the records of a fetch that ends before the offset next.
+func (g *Registry) advance(records []*kgo.Record, next int64) error {
+	for _, r := range records {
+		// Registries skip a record that they can't read.
+		if err := g.Apply(r.Offset, catalog.Record{Key: r.Key, Value: r.Value}); errors.Is(err, catalog.ErrTooLarge) {
 			return err
 		}
-		for _, r := range records {
-			// Registries skip a record that they can't read.
-			if err := g.Apply(r.Offset, catalog.Record{Key: r.Key, Value: r.Value}); errors.Is(err, catalog.ErrTooLarge) {
-				return err
-			}
-		}
-		if next <= g.next {
-			return nil
-		}
-		g.next = next
+		g.last = markOf(r)
 	}
+	g.next = next
+	return nil
 }
 
 // Part is the key or the value of records.
