@@ -62,11 +62,22 @@ func (t Topic) Inspect(ctx context.Context, at Position) (*State, error) {
 			}
 		}
 	}
-	// Offsets are requested by the topic's name, which another topic may have taken meanwhile.
-	if l, err = t.describe(ctx); err == nil && l.id != s.TopicID {
-		err = errors.New("the topic is being recreated")
+	return s, t.confirm(ctx, l)
+}
+
+var errOutdated = errors.New("the topic is being changed, or a node's metadata is out of date")
+
+// confirm asks a leader whether a layout still holds. The layout may come from an isolated node. Besides, offsets are
+// requested by the topic's name, which another topic may have taken meanwhile.
+func (t Topic) confirm(ctx context.Context, l layout) error {
+	if len(l.leaders) == 0 || l.leaders[0] < 0 {
+		return errOutdated
 	}
-	return s, err
+	now, err := t.requestMetadata(ctx, t.Cluster.Client.Broker(int(l.leaders[0])))
+	if err == nil && (now.id != l.id || len(now.leaders) != len(l.leaders)) {
+		return errOutdated
+	}
+	return err
 }
 
 // listOffsets asks in an order that keeps Start <= Stable <= End.
@@ -83,6 +94,9 @@ func (t Topic) listOffsets(ctx context.Context, s *State) error {
 		listed, err := kind.list(ctx, t.Name)
 		if err != nil {
 			return err
+		}
+		if len(listed[t.Name]) > len(s.Partitions) {
+			return errOutdated
 		}
 		for i := range s.Partitions {
 			o, ok := listed.Lookup(t.Name, int32(i))

@@ -94,7 +94,7 @@ const (
 
 func (t Topic) describe(ctx context.Context) (layout, error) {
 	for attempt := 1; ; attempt++ {
-		l, err := t.requestMetadata(ctx)
+		l, err := t.requestMetadata(ctx, t.Cluster.Client)
 		if !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return l, err
 		}
@@ -109,9 +109,9 @@ func (t Topic) describe(ctx context.Context) (layout, error) {
 	}
 }
 
-func (t Topic) requestMetadata(ctx context.Context) (layout, error) {
+func (t Topic) requestMetadata(ctx context.Context, from kmsg.Requestor) (layout, error) {
 	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &t.Name}}}
-	resp, err := req.RequestWith(ctx, t.Cluster.Client)
+	resp, err := req.RequestWith(ctx, from)
 	if err != nil {
 		return layout{}, err
 	}

@@ -1,0 +1,78 @@
+package tables
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/table/source"
+	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/proxy"
+)
+
+// A writer would report the hidden partition as removed, or leave it out with --until-end.
+func TestAnIsolatedNodeHidesNoPartition(t *testing.T) {
+	long.Test(t)
+	check := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	server, err := harness.Build(t.Context(), t.TempDir())
+	check(err)
+	cluster, err := harness.New(server, t.TempDir(), 3)
+	check(err)
+	links, err := cluster.Links()
+	check(err)
+	defer links.Close()
+	defer cluster.Stop()
+	harness.Within(t, time.Minute, cluster.Start)
+	cl := cluster.ClientForTest(t, kgo.MetadataMinAge(100*time.Millisecond))
+	onFirst := kmsg.CreateTopicsRequestTopic{
+		Topic: "orders", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1, 2}}},
+	}
+	_, err = cl.Request(t.Context(), &kmsg.CreateTopicsRequest{TimeoutMillis: 30000, Topics: []kmsg.CreateTopicsRequestTopic{onFirst}})
+	check(err)
+	knows := func(node, partitions int) bool {
+		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}}
+		resp, err := req.RequestWith(t.Context(), cl.SeedBrokers()[node-1])
+		return err == nil && len(resp.Topics[0].Partitions) == partitions
+	}
+	poll.Until(t, time.Minute, "node 3 knows the topic", func() bool { return knows(3, 1) })
+	for _, other := range []string{"1", "2"} {
+		links.Set("3", other, proxy.Rule{Stall: true})
+		links.Set(other, "3", proxy.Rule{Stall: true})
+	}
+	poll.Until(t, time.Minute, "the topic has grown", func() bool {
+		grow := kmsg.CreatePartitionsRequestTopic{
+			Topic: "orders", Count: 2, Assignment: []kmsg.CreatePartitionsRequestTopicAssignment{{Replicas: []int32{1, 2}}},
+		}
+		req := kmsg.CreatePartitionsRequest{TimeoutMillis: 2000, Topics: []kmsg.CreatePartitionsRequestTopic{grow}}
+		_, err := req.RequestWith(t.Context(), cl.SeedBrokers()[0])
+		return err == nil && knows(1, 2) && knows(2, 2)
+	})
+	inspected := 0
+	poll.Until(t, time.Minute, "new clients have inspected the topic", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		cl := cluster.ClientForTest(t, kgo.MetadataMinAge(100*time.Millisecond))
+		topic := source.Topic{Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}, Name: "orders"}
+		if state, err := topic.Inspect(ctx, source.Position{}); err == nil {
+			if len(state.Partitions) != 2 {
+				t.Fatalf("the topic has %d partitions", len(state.Partitions))
+			}
+			inspected++
+		}
+		return inspected == 20
+	})
+}
