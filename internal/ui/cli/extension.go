@@ -30,7 +30,10 @@ func (e *Extension) Attach(cmd *cobra.Command) *cobra.Command {
 }
 
 // RegistryFlag adds --registry to a subcommand.
-func (e *Extension) RegistryFlag(cmd *cobra.Command) { e.schemas.flag(cmd, &e.options) }
+func (e *Extension) RegistryFlag(cmd *cobra.Command) {
+	e.schemas.strict = true
+	e.schemas.flag(cmd, &e.options)
+}
 
 // Connect must precede the methods below. The context ends at SIGINT or SIGTERM. done closes the connection.
 func (e *Extension) Connect(cmd *cobra.Command) (_ *client.Cluster, ctx context.Context, done func(), err error) {
@@ -86,10 +89,6 @@ func (e *Extension) schemaAtRegistry(ctx context.Context, id client.SchemaID, be
 		return nil, err
 	}
 	if v == nil {
-		// A wrong path, and a proxy that has lost its route, respond with 404 to everything.
-		if err := e.schemas.client.call(ctx, http.MethodGet, "/schemas/types", nil, new([]string)); notRegistered(err) {
-			return nil, fmt.Errorf("the URL does not lead to a schema registry (%w): check --registry", err)
-		}
 		if e.missing == nil || len(e.missing) >= maxKnown {
 			e.missing = map[client.SchemaID]time.Time{}
 		}

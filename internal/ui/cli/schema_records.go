@@ -22,6 +22,8 @@ import (
 type schemaSource struct {
 	client registryClient
 	topic  client.Registry
+	// strict takes only a registry's own error codes, such as 40403, for a missing schema. A wrong path gets status 404 too.
+	strict bool
 }
 
 func (f *schemaSource) flag(cmd *cobra.Command, o *options) {
@@ -60,10 +62,13 @@ func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.
 }
 
 func (f *schemaSource) get(ctx context.Context, path string) (v *catalog.Version, err error) {
-	if err = f.client.call(ctx, "GET", path, nil, &v); notRegistered(err) {
-		return nil, nil
+	if err = f.client.call(ctx, "GET", path, nil, &v); !notRegistered(err) {
+		return v, err
 	}
-	return v, err
+	if e, _ := errors.AsType[*registryError](err); f.strict && e.Code/100 != 404 {
+		return nil, fmt.Errorf("the server does not know the path %s: %w: check --registry", path, err)
+	}
+	return nil, nil
 }
 
 // byID is like client.Registry.Find, but uses the registry's REST API. The returned version's Subject names the schema
