@@ -91,6 +91,7 @@ func (w *writer) commit(ctx context.Context, batch columns.Batch, at source.Posi
 	if len(gaps) > 0 {
 		tx.next.Gaps++
 	}
+	before := w.base
 	err := w.retry(ctx, func() error { return w.attempt(ctx, tx) })
 	if err != nil && ctx.Err() != nil {
 		return fmt.Errorf("stopped before the last commit was confirmed, so the next run goes on from the table's position: %w", err)
@@ -103,7 +104,20 @@ func (w *writer) commit(ctx context.Context, batch columns.Batch, at source.Posi
 	w.progress.Commits++
 	w.progress.Pending = 0
 	w.Observer.Committed(batch.Rows, w.progress)
+	if added := w.base.columnsSince(before); len(added) > 0 && count(before.Current(), "total-records") > 0 {
+		w.Observer.Note(fmt.Sprintf("the table has new columns: %q", added))
+	}
 	return nil
+}
+
+// columnsSince returns the full names of the columns that were added after an earlier version.
+func (v version) columnsSince(earlier version) (names []string) {
+	for id := earlier.LastColumnID + 1; id <= v.LastColumnID; id++ {
+		if name, ok := v.Schema().FindColumnName(id); ok {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // attempt begins with loading the table, which reveals the outcome of earlier attempts and renews the bucket's credentials.

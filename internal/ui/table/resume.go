@@ -33,6 +33,9 @@ func (w *writer) resume(ctx context.Context) error {
 		}
 		w.Observer.Note(fmt.Sprintf("created the table %s in %s", w.Table, v.Location))
 	}
+	if err := v.CheckFiles(ctx); err != nil {
+		return catalogError(err)
+	}
 	w.adopt(v)
 	if !v.checkpoint.exists() {
 		at = state.Start()
@@ -120,6 +123,9 @@ func (w *writer) crossGaps(ctx context.Context, state *source.State, at source.P
 		note = fmt.Sprintf("continuing after a gap, which chronik table status %s lists", w.Table)
 	}
 	w.Observer.Note(note)
+	if slices.ContainsFunc(gaps, func(g source.Gap) bool { return g.To < g.From && g.Cause != source.Uncertain }) {
+		w.Observer.Note("an offset can now occur twice in the table: to find each key's latest row, order rows by _time instead of _offset")
+	}
 	w.ContinueAt = source.ContinueAt{}
 	return at, nil
 }

@@ -58,7 +58,7 @@ func (o *options) printStatus(out io.Writer, s *table.Status) {
 	line("undecoded", s.Undecoded)
 	line("last commit", fmt.Sprintf("%s (%v ago)", s.LastCommit.Format(time.RFC3339), time.Since(s.LastCommit).Round(time.Second)))
 	line("lag", client.Number(s.Lag))
-	line("gaps", s.Continued)
+	line("past gaps", s.Continued)
 	if o.dir != "" {
 		line("DuckDB", duckDBQuery(s.Location))
 	}
@@ -73,6 +73,6 @@ func (o *options) printStatus(out io.Writer, s *table.Status) {
 	}
 	if len(gaps) > 0 {
 		fmt.Fprintln(out)
-		o.Table("GAP PARTITION CAUSE FROM TO", gaps)
+		o.Table("GAP PARTITION CAUSE STOPPED-AT CONTINUED-AT", gaps)
 	}
 }

@@ -141,6 +141,12 @@ func unreadable(location string, err error) error {
 	return Refusal("%s can't be read (%w): restore the file, or roll the table back to an earlier snapshot", location, err)
 }
 
+// CheckFiles reads the current manifest list, if there is one. That reveals wrong credentials before the first append.
+func (t *Table) CheckFiles(ctx context.Context) error {
+	_, err := t.manifests(ctx, t.Current())
+	return t.confirmRefusal(ctx, err)
+}
+
 // DataFiles returns the data files of the current snapshot.
 func (t *Table) DataFiles(ctx context.Context) (files []apache.DataFile, err error) {
 	list, err := t.manifests(ctx, t.Current())
