@@ -46,13 +46,10 @@ func TestWrongKeysOfTheBucketShowAtTheStart(t *testing.T) {
 	w.fails(write+"-e", "check the credentials")
 }
 
-func TestNoTableOfAnotherFormatVersionIsCreated(t *testing.T) {
+func TestADefaultFormatVersionIsOverridden(t *testing.T) {
 	w := newWorld(t)
 	properties, err := os.ReadFile(w.lake.PropertiesFile())
 	check(t, err)
 	check(t, os.WriteFile(w.lake.PropertiesFile(), append(properties, "table-default.format-version=3\n"...), 0o600))
-	w.fails(write+"-e", "table-default.format-version")
-	if w.lake.Table(name) != nil {
-		t.Error("the table was created")
-	}
+	w.catchUp("")
 }

@@ -113,9 +113,6 @@ func (c *Catalog) Create(ctx context.Context, name iceberg.Name, schema *apache.
 	if err := c.configure(ctx); err != nil {
 		return nil, err
 	}
-	if version := c.merged["table-default.format-version"]; version != "" && version != "2" {
-		return nil, iceberg.Refusal("new tables would get format version %q, which can't be written: set table-default.format-version=2", version)
-	}
 	defaults := map[string]string{"write.metadata.delete-after-commit.enabled": "true"}
 	request := map[string]any{
 		"name":         name.Table,
