@@ -153,5 +153,5 @@ func versionOf(t *iceberg.Table) (version, error) {
 func (v version) doubt() error {
 	return fmt.Errorf("table %s may lack rows from before its position: none of its current snapshots has a position, and it was rolled back "+
 		"or changed since the last one. If rows were only deleted or inserted, run chronik table write once with -e --continue-at table. After a "+
-		"rollback, give each partition's max(_offset)+1, as in --continue-at 0:1200,1:900", v.Name)
+		"rollback, give each partition's max(_offset)+1, as in -e --continue-at 0:1200,1:900", v.Name)
 }

@@ -48,7 +48,8 @@ Ctrl-C and SIGTERM commit the records that were read.`,
 	f := cmd.Flags()
 	config.DurationVar(f, &cfg.Every, "every", 5*time.Minute, "the time between commits; 128 MiB of files and a table's first rows are committed sooner")
 	f.BoolVarP(&cfg.UntilEnd, "until-end", "e", false, "exit once the table has the records that were committed at the start")
-	f.Var(&cfg.ContinueAt, "continue-at", "with --until-end, continue after a gap at: table (the first record that the table lacks), start, end, or PARTITION:OFFSET,...")
+	f.Var(&cfg.ContinueAt, "continue-at",
+		"with --until-end, continue after a gap at: table (the first record that the table lacks), start, end, or PARTITION:OFFSET,...")
 	o.RegistryFlag(cmd)
 	return cmd
 }
