@@ -18,8 +18,9 @@ import (
 	"github.com/chronik-go/chronik/test/proxy"
 )
 
-// A writer would report the hidden partition as removed, or leave it out with --until-end.
-func TestAnIsolatedNodeHidesNoPartition(t *testing.T) {
+// A writer would report the hidden partition as removed, or leave it out with --until-end. With a hidden schema,
+// it would commit undecoded rows.
+func TestAnIsolatedNodeHidesNoPartitionAndNoSchema(t *testing.T) {
 	long.Test(t)
 	check := func(errs ...error) {
 		t.Helper()
@@ -74,5 +75,27 @@ func TestAnIsolatedNodeHidesNoPartition(t *testing.T) {
 			inspected++
 		}
 		return inspected == 20
+	})
+
+	onFirst.Topic = client.SchemasTopic
+	_, err = cl.SeedBrokers()[0].Request(t.Context(), &kmsg.CreateTopicsRequest{TimeoutMillis: 30000, Topics: []kmsg.CreateTopicsRequestTopic{onFirst}})
+	check(err)
+	registered := kgo.KeyStringRecord(`{"keytype":"SCHEMA","subject":"s","version":1,"magic":1}`, `{"subject":"s","version":1,"id":1,"schema":"\"long\""}`)
+	registered.Topic = client.SchemasTopic
+	poll.NoError(t, time.Minute, func() error { return cl.ProduceSync(t.Context(), registered).FirstErr() })
+	synced := 0
+	poll.Until(t, time.Minute, "new clients have read the schemas", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		cl := cluster.ClientForTest(t, kgo.MetadataMinAge(100*time.Millisecond))
+		reader := client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
+		var registry client.Registry
+		if err := reader.SyncRegistry(ctx, &registry, 1); err == nil {
+			if registry.Find(client.SchemaID{ID: 1}) == nil {
+				t.Fatalf("the schema is missing after %d clients have found it", synced)
+			}
+			synced++
+		}
+		return synced == 20
 	})
 }

@@ -60,7 +60,8 @@ var (
 )
 
 // Schema returns the schema that a record names. It returns nil only if the registry lacked it at the time before or later.
-func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error) {
+// broker is the node that has sent the record.
+func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.Time, broker int32) (*schema.Schema, error) {
 	if e.Registry() != "" {
 		found, err := e.schemaAtRegistry(ctx, id, before)
 		if r, ok := errors.AsType[*registryError](err); ok && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden) {
@@ -71,7 +72,7 @@ func (e *Extension) Schema(ctx context.Context, id client.SchemaID, before time.
 	topic := &e.schemas.topic
 	if !e.updated.After(before) { // Even a known id may have another schema after a restore.
 		began := time.Now()
-		if err := e.session.SyncRegistry(ctx, topic); err != nil {
+		if err := e.session.SyncRegistry(ctx, topic, broker); err != nil {
 			return nil, err
 		}
 		e.updated = began

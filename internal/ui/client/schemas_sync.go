@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // recordMark tells a record from another that a restore has put at its offset.
@@ -23,10 +24,14 @@ func markOf(r *kgo.Record) recordMark {
 
 // SyncRegistry is UpdateRegistry for callers that store what they decode. It reads up to an end that the leader has
 // confirmed, and forgets the schemas that a restore has removed. So it fails while SchemasTopic has no quorum.
-func (s *Cluster) SyncRegistry(ctx context.Context, g *Registry) error {
+// broker is the node that has sent the records to decode.
+func (s *Cluster) SyncRegistry(ctx context.Context, g *Registry, broker int32) error {
 	at, err := s.locateRegistry(ctx, g)
-	if at == nil {
+	if err != nil {
 		return err
+	}
+	if at == nil {
+		return s.confirmNoRegistry(ctx, broker)
 	}
 	ends, err := offsets(ctx, SchemasTopic, s.Admin.ListCommittedOffsets)
 	if err != nil {
@@ -44,7 +49,7 @@ func (s *Cluster) SyncRegistry(ctx context.Context, g *Registry) error {
 		return err
 	case replaced:
 		*g = Registry{}
-		return s.SyncRegistry(ctx, g)
+		return s.SyncRegistry(ctx, g, broker)
 	}
 	for g.next < end.Offset {
 		records, next, err := s.awaitSchemas(ctx, g, at, g.next)
@@ -54,6 +59,20 @@ func (s *Cluster) SyncRegistry(ctx context.Context, g *Registry) error {
 		if err := g.advance(records, next); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// confirmNoRegistry returns an error if a broker knows SchemasTopic. An isolated node may have missed the topic's creation,
+// but then it has no later records either.
+func (s *Cluster) confirmNoRegistry(ctx context.Context, broker int32) error {
+	req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new(SchemasTopic)}}}
+	resp, err := req.RequestWith(ctx, s.Client.Broker(int(broker)))
+	if err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || resp.Topics[0].ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		return fmt.Errorf("the nodes disagree on whether the topic %s exists", SchemasTopic)
 	}
 	return nil
 }

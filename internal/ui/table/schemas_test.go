@@ -40,7 +40,7 @@ func (w *world) lookUp(id int32, flags ...string) (*schema.Schema, error) {
 	_, ctx, done, err := e.Connect(cmd)
 	check(w, err)
 	defer done()
-	return e.Schema(ctx, client.SchemaID{Subject: "orders-value", ID: id}, time.Now())
+	return e.Schema(ctx, client.SchemaID{Subject: "orders-value", ID: id}, time.Now(), 1)
 }
 
 // A fetch over quota is empty, like that from a follower which is behind.
@@ -56,6 +56,12 @@ func TestAnEmptyFetchIsNoMissingSchema(t *testing.T) {
 	if found, err := w.lookUp(1); found == nil {
 		t.Errorf("got no schema, and the error %v", err)
 	}
+}
+
+func TestAClusterWithoutARegistryHasNoSchemas(t *testing.T) {
+	w := newWorld(t)
+	check(t, w.client().ProduceSync(t.Context(), kgo.SliceRecord([]byte{0, 0, 0, 0, 1, 2})).FirstErr())
+	w.spawn(write+"-e").exits(0, "1 could not be decoded")
 }
 
 func TestAWrongRegistryURLIsNoMissingSchema(t *testing.T) {

@@ -28,8 +28,8 @@ type Config struct {
 	Catalog iceberg.Catalog
 	Table   iceberg.Name
 	// Schemas is a columns.Lookup that must know all schemas that were registered before a time. It returns an *Outage if
-	// the writer should wait.
-	Schemas func(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error)
+	// the writer should wait. broker is the node that has sent the record.
+	Schemas func(ctx context.Context, id client.SchemaID, before time.Time, broker int32) (*schema.Schema, error)
 	// Every is the time between commits.
 	Every time.Duration
 	// MaxRows bounds the rows of a commit. With 0, only the size of the files does.
@@ -155,7 +155,8 @@ func (w *writer) follow(reading, committing context.Context) error {
 func (w *writer) finished() bool { return w.UntilEnd && w.reader.Lag() == 0 }
 
 func (w *writer) lookup(ctx context.Context, id client.SchemaID) (*schema.Schema, error) {
-	return w.Schemas(ctx, id, w.reader.Fetched())
+	at, broker := w.reader.Fetched()
+	return w.Schemas(ctx, id, at, broker)
 }
 
 // fill reads records until a commit is due or ctx ends.

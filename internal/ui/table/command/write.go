@@ -127,8 +127,8 @@ func outlast(reading context.Context) (committing context.Context, release func(
 }
 
 // lookup implements table.Config.Schemas.
-func (o *options) lookup(ctx context.Context, id client.SchemaID, before time.Time) (*schema.Schema, error) {
-	found, err := o.Schema(ctx, id, before)
+func (o *options) lookup(ctx context.Context, id client.SchemaID, before time.Time, broker int32) (*schema.Schema, error) {
+	found, err := o.Schema(ctx, id, before, broker)
 	switch {
 	case err == nil, errors.Is(err, cli.ErrRegistryDenied):
 		return found, err

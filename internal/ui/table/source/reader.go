@@ -32,6 +32,7 @@ type Reader struct {
 	layout    layout
 	described time.Time // zero if the layout must be requested again
 	fetched   time.Time
+	broker    int32 // the node of the last response
 	turns     int64
 }
 
@@ -75,8 +76,8 @@ func (r *Reader) grow(partitions int) {
 // Position returns a copy of the position after the last record that a sink has taken.
 func (r *Reader) Position() Position { return r.position.Clone() }
 
-// Fetched returns when the last response arrived.
-func (r *Reader) Fetched() time.Time { return r.fetched }
+// Fetched returns when the last response arrived, and from which node.
+func (r *Reader) Fetched() (at time.Time, broker int32) { return r.fetched, r.broker }
 
 // Lag returns how many offsets are known to be left.
 func (r *Reader) Lag() (lag int64) {
@@ -193,6 +194,7 @@ func (r *round) readLeader(ctx context.Context, partitions []int) {
 		return
 	}
 	r.fetched = time.Now()
+	r.broker = r.layout.leaders[partitions[0]]
 	for j := range parts {
 		i := int(parts[j].Partition)
 		if i < 0 || i >= len(r.layout.leaders) {
