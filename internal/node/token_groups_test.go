@@ -144,6 +144,38 @@ func TestAnotherGroupsClaimAppliesOnceEveryNodeHasIt(t *testing.T) {
 	poll.NoError(t, bound, func() error { return allRead("external") })
 }
 
+// A connection keeps the groups that were read when it authenticated, also if groups are enabled only afterwards.
+func TestAnotherGroupsClaimAppliesWhileGroupsAreOff(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	p := tokenstest.New(t)
+	nodes := newTestCluster(t, 1, func(c *config.Node) {
+		c.OIDC.GroupsClaim = "groups"
+		c.Kafka = map[string]string{config.OAuthKeys: p.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience}
+	})
+	n := nodes[0]
+	n.start()
+	off := []kadm.AlterConfig{{Name: config.AuthorizerGroups, Value: new("false")}}
+	if results, err := kadm.NewClient(client(t, nodes)).AlterBrokerConfigs(testContext(t), off); err != nil || results[0].Err != nil {
+		t.Fatal(results, err)
+	}
+	n.stop()
+	n.cfg.OIDC.GroupsClaim = "roles"
+	n.start()
+	claims := tokenstest.Claims("ann", time.Now(), time.Hour)
+	claims["roles"] = "external"
+	poll.NoError(t, bound, func() error {
+		token, err := identities{n.Node}.ByToken(testContext(t), p.Token(claims))
+		if err != nil || !slices.Equal(token.Groups, auth.GroupsOf("external")) {
+			return fmt.Errorf("the connection would miss a denial: %+v, %v", token, err)
+		}
+		return nil
+	})
+	if n.core.Load().metadata.Image().GroupsEnabled() {
+		t.Error("groups are enabled against the operator's decision")
+	}
+}
+
 func TestOpenAPIsIgnoreCredentialsThatNothingCouldCheck(t *testing.T) {
 	t.Parallel()
 	p := tokenstest.New(t)

@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// EnableGroups enables groups with this node's groups claim, unless an operator has turned them off. It fails
+// EnableGroups records this node's groups claim, and enables groups unless an operator has turned them off. It fails
 // until all other nodes report the same claim. The controller excludes older nodes with the same command.
 func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 	img := b.env.Cluster.Image()
@@ -45,7 +45,7 @@ func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 		Resource: controller.Resource{Type: controller.ResourceBroker},
 		Ops:      edits,
 	}}, false)[0]
-	if result.Err == nil {
+	if result.Err == nil && (img.GroupsEnabled() || img.BrokerConfigs[-1][config.AuthorizerGroups] == "") {
 		b.env.Logger.Info("groups are enabled: ACLs and super.users now apply to the groups in tokens", "claim", claim)
 	}
 	return result.Err
@@ -57,7 +57,7 @@ func groupEdits(img *metadata.Image, claim string) []config.Op {
 	switch {
 	case img.BrokerConfigs[-1][config.AuthorizerGroups] == "":
 		return []config.Op{record, {Kind: config.OpSet, Name: config.AuthorizerGroups, Value: new("true")}}
-	case img.GroupsEnabled() && img.GroupsClaim() != claim:
+	case img.GroupsClaim() != claim: // Also while groups are off, because open connections keep their groups when that ends.
 		return []config.Op{record}
 	}
 	return nil
