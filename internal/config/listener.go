@@ -310,7 +310,7 @@ func (n *Node) ConsoleTakesTokens(withoutTLS bool) bool {
 // consoleTakes reports whether the console accepts client certificates and one kind of SASL
 // credential. offered says whether a protocol has a mechanism for that kind.
 func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets bool) {
-	if n.ConsoleAccess != "" {
+	if n.ConsoleAccess != "" && n.ConsoleAccess != ConsoleOff {
 		return true, true
 	}
 	for _, l := range n.Listeners() {

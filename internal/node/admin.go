@@ -26,9 +26,9 @@ func (n *Node) openAdmin() (err error) {
 			config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
 		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
+	cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg) // Its rule for tokens also applies to metrics and profiles.
 	if n.console != nil {
 		cfg.Console = n.console
-		cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg)
 		switch {
 		case n.cfg.ConsoleFor() == config.ForUsers:
 			cfg.ConsoleAccess = httpserver.Users
