@@ -44,7 +44,7 @@ type Writer struct {
 	Columns []*Column
 
 	leaves    []*Column
-	parquet   *parquet.Writer
+	parquet   *parquet.GenericWriter[any]
 	out       output
 	pageBytes int
 	copies    []byte // the strings of the staged cells
@@ -80,7 +80,7 @@ func NewWriter(fields []iceberg.NestedField, room int) *Writer {
 			options = append(options, parquet.SkipPageBounds(leaf.path...))
 		}
 	}
-	w.parquet = parquet.NewWriter(&w.out, options...)
+	w.parquet = parquet.NewGenericWriter[any](&w.out, options...)
 	return w
 }
 
