@@ -18,7 +18,7 @@ const licencesFile = "THIRD-PARTY-LICENSES"
 
 // licenceName matches the names of files with a licence, or with notices that a licence asks to
 // pass on.
-var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([.-].*)?$`)
+var licenceName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|notice|patents)([._-].*)?$`)
 
 // licences returns the licences of Go's standard library and of each module that has a package in
 // the program in dir. env has the platform's variables.
