@@ -65,7 +65,7 @@ func (c *conn) handshake() error {
 		return c.refuse(s.explain(err))
 	}
 	c.deadline = time.Time{}
-	return nil
+	return t.below.finish()
 }
 
 // refuse returns the error that ends the connection of a client because of its certificate.
@@ -139,10 +139,11 @@ type ciphertext struct {
 	o     *output
 	first []byte // read before the handshake
 
-	mu     sync.Mutex    // a tls.Conn may write during a read: alerts, and replies to key updates
-	end    time.Time     // the deadline of the current response, or of the handshake
-	failed error         // the error of a failed write; nothing is written after it
-	gather *bufio.Writer // buffers the 16 KiB TLS records of a large response; nil otherwise
+	mu       sync.Mutex    // a tls.Conn may write during a read: alerts, and replies to key updates
+	end      time.Time     // the deadline of the current response, or of the handshake; zero between them
+	progress int64         // the bytes written since a write last timed out
+	failed   error         // the error of a failed write; nothing is written after it
+	gather   *bufio.Writer // buffers the 16 KiB TLS records of a large response; nil otherwise
 }
 
 // Read implements net.Conn.
@@ -167,8 +168,8 @@ func (t *ciphertext) Write(p []byte) (int, error) {
 	return t.write(p)
 }
 
-// begin sets the deadline of the next write. If large is set, TLS records are buffered and written several at a time
-// until finish is called.
+// begin sets the deadline of all writes until finish is called. If large is set, their TLS records are buffered and
+// written several at a time.
 func (t *ciphertext) begin(end time.Time, large bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -178,7 +179,7 @@ func (t *ciphertext) begin(end time.Time, large bool) {
 	}
 }
 
-// finish flushes the buffered TLS records.
+// finish flushes the buffered TLS records, and removes the deadline.
 func (t *ciphertext) finish() (err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -187,6 +188,7 @@ func (t *ciphertext) finish() (err error) {
 		release(t.gather)
 		t.gather = nil
 	}
+	t.end = time.Time{}
 	return err
 }
 
@@ -195,22 +197,28 @@ func (t *ciphertext) write(p []byte) (n int, err error) {
 	if t.failed != nil {
 		return 0, t.failed
 	}
+
 	end := t.end
-	if now := time.Now(); end.Before(now) { // an alert, or an answer to a message of TLS
-		end = now.Add(t.o.server.cfg.writeStep)
+	if end.IsZero() { // This is an alert, or an answer to a message of TLS.
+		end = time.Now().Add(t.o.server.cfg.writeStep)
 	}
+
 	for n < len(p) {
 		now := time.Now()
 		_ = t.Conn.SetWriteDeadline(minTime(end, now.Add(t.o.server.cfg.writeStep)))
 		m, werr := t.Conn.Write(p[n:])
 		n += m
+		t.progress += int64(m)
 		if werr == nil {
 			continue
 		}
-		if err = t.o.checkStalled(int64(m), end, werr); err != nil {
+
+		// One write is too small to show the client's rate, so the writes before it count too.
+		if err = t.o.checkStalled(t.progress, end, werr); err != nil {
 			t.failed = err
 			return n, err
 		}
+		t.progress = 0
 	}
 	return n, nil
 }

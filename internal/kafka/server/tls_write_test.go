@@ -1,0 +1,86 @@
+package server
+
+import (
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// steadySocket is the socket of a client that reads rate bytes a second. Like a socket with a large buffer on Linux, it
+// does not wake a blocked writer before the deadline.
+type steadySocket struct {
+	net.Conn
+	rate     int
+	free     int
+	deadline time.Time
+}
+
+func (s *steadySocket) SetWriteDeadline(deadline time.Time) error {
+	s.deadline = deadline
+	return nil
+}
+
+func (s *steadySocket) Write(p []byte) (int, error) {
+	left := time.Until(s.deadline)
+	if left <= 0 {
+		return 0, os.ErrDeadlineExceeded
+	}
+
+	n := min(len(p), s.free)
+	s.free -= n
+	if n == len(p) {
+		return n, nil
+	}
+
+	time.Sleep(left)
+	s.free += int(left.Seconds() * float64(s.rate))
+	return n, os.ErrDeadlineExceeded
+}
+
+// TLS splits a response into many writes. The minimum rate and the deadline apply to all of them together.
+func TestTheLimitsOfAResponseSpanItsTLSWrites(t *testing.T) {
+	const minRate = 64 << 10
+	for _, c := range []struct {
+		name        string
+		rate        int
+		memoryShort bool
+		diskLatency time.Duration
+		wantCut     bool
+	}{
+		{name: "a fast reader while memory is short", rate: 10 * minRate, memoryShort: true},
+		{name: "the minimum rate while memory is short", rate: minRate, memoryShort: true},
+		{name: "a slow reader while memory is short", rate: minRate / 2, memoryShort: true, wantCut: true},
+		{name: "a slow reader", rate: minRate / 2},
+		{name: "a slow disk while memory is short", rate: 10 * minRate, memoryShort: true, diskLatency: 2 * time.Second},
+		{name: "a disk that misses the deadline", rate: 100 * minRate, diskLatency: 7 * time.Second, wantCut: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := Config{MinRate: minRate, writeStep: time.Second, MemoryPressure: func() bool { return c.memoryShort }}
+			socket := &steadySocket{rate: c.rate, free: 2 * c.rate}
+			below := &ciphertext{Conn: socket, o: &output{server: &Server{cfg: cfg}}}
+
+			below.begin(time.Now().Add(2*time.Minute), true)
+			for range 32 {
+				time.Sleep(c.diskLatency)
+				below.Write(make([]byte, gathered)) // finish returns the error.
+			}
+
+			_, cut := errors.AsType[*cutError](below.finish())
+			if cut != c.wantCut {
+				t.Fatalf("%s: disconnected: %t", c.name, cut)
+			}
+			if cut {
+				return
+			}
+
+			time.Sleep(time.Hour)
+			socket.free = gathered
+			if _, err := below.Write([]byte("alert")); err != nil {
+				t.Errorf("%s: a write after the response: %v", c.name, err)
+			}
+		})
+	}
+}
