@@ -9,7 +9,7 @@
 //
 //   - every acknowledged record is stored once, in order and at its offset, and reaches every application;
 //   - transactions are atomic, and the table has one row for each record;
-//   - no application gets a fatal error, and no node logs an error;
+//   - no application gets a fatal error, and no node logs an error while they run;
 //   - Prometheus fires the alerts for a lost rack, and no other critical alert;
 //   - memory, goroutines, file descriptors and disk usage level off;
 //   - a new cluster gets all of this back from a scheduled backup.

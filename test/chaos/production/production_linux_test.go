@@ -131,7 +131,7 @@ func (p *profile) configure() {
 	p.must("cert ca --replace")
 
 	p.must("config alter brokers --set backup.interval.ms=%d --set backup.keep=20 --set remote.upload.interval.ms=30s --execute",
-		max(p.length/15, time.Minute).Milliseconds())
+		min(max(p.length/15, time.Minute), bound-time.Minute).Milliseconds())
 	p.must("topic create %s -p 18 -r 3 -c retention.ms=30d", ordersTopic)
 	for _, topic := range []string{jobsTopic, debitsTopic, creditsTopic, carelessTopic} {
 		p.must("topic create %s -p 6 -r 3 -c retention.ms=30d", topic)
