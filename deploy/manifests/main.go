@@ -57,6 +57,8 @@ func check(r io.Reader) (n int, err error) {
 			object = &corev1.Secret{}
 		case "v1 ConfigMap":
 			object = &corev1.ConfigMap{}
+		case "apps/v1 Deployment":
+			object = &appsv1.Deployment{}
 		case "apps/v1 StatefulSet":
 			object = &appsv1.StatefulSet{}
 		case "batch/v1 Job":
