@@ -37,6 +37,10 @@ type output struct {
 	writeOnceFunc func(fd uintptr) bool
 	attempt       writeAttempt
 
+	// progress counts the bytes written since a write last timed out. One write or one response may be too small to
+	// show the client's rate, so it spans them. With TLS, ciphertext.mu guards it.
+	progress int64
+
 	// The unsent bytes of the current response are buffers, followed by parts.
 	buffers net.Buffers
 	parts   []payload.Part
@@ -133,6 +137,7 @@ func (o *output) writeSmall(size int) error {
 	}
 
 	written, err := o.tryWrite(response)
+	o.progress += int64(written)
 	o.server.metrics.bytesOut.Add(float64(written))
 	if err != nil || written == len(response) {
 		return err
@@ -174,13 +179,14 @@ func (o *output) write(size int) error {
 		o.stream.SetWriteDeadline(minTime(deadline, stepEnd))
 
 		written, err := o.send()
+		o.progress += written
 		o.server.metrics.bytesOut.Add(float64(written))
 		if err == nil {
 			o.stream.SetWriteDeadline(time.Time{}) // An expired deadline would make tryWrite fail.
 			return nil
 		}
 
-		if err := o.checkStalled(written, deadline, err); err != nil {
+		if err := o.checkStalled(deadline, err); err != nil {
 			return err
 		}
 	}
@@ -188,11 +194,14 @@ func (o *output) write(size int) error {
 
 // checkStalled decides whether to continue after a step of a write has failed with err. It returns nil to allow another
 // step. It returns an error if err is not a timeout, if the deadline of the whole response has passed, or if the client
-// has read too little in this step while other connections need memory.
-func (o *output) checkStalled(written int64, deadline time.Time, err error) error {
+// has read too little since the last timeout while other connections need memory.
+func (o *output) checkStalled(deadline time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
+
+	written := o.progress
+	o.progress = 0
 
 	cfg := &o.server.cfg
 	memoryShort := o.server.shortOfMemory()

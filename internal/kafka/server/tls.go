@@ -139,11 +139,10 @@ type ciphertext struct {
 	o     *output
 	first []byte // read before the handshake
 
-	mu       sync.Mutex    // a tls.Conn may write during a read: alerts, and replies to key updates
-	end      time.Time     // the deadline of the current response, or of the handshake; zero between them
-	progress int64         // the bytes written since a write last timed out
-	failed   error         // the error of a failed write; nothing is written after it
-	gather   *bufio.Writer // buffers the 16 KiB TLS records of a large response; nil otherwise
+	mu     sync.Mutex    // a tls.Conn may write during a read: alerts, and replies to key updates
+	end    time.Time     // the deadline of the current response, or of the handshake; zero between them
+	failed error         // the error of a failed write; nothing is written after it
+	gather *bufio.Writer // buffers the 16 KiB TLS records of a large response; nil otherwise
 }
 
 // Read implements net.Conn.
@@ -199,8 +198,10 @@ func (t *ciphertext) write(p []byte) (n int, err error) {
 	}
 
 	end := t.end
-	if end.IsZero() { // This is an alert, or an answer to a message of TLS.
-		end = time.Now().Add(t.o.server.cfg.writeStep)
+	if end.IsZero() {
+		// This is an alert, or a reply to a key update. If a response has filled the socket, the kernel may not wake
+		// the writer within a step although the client reads, so there is a second attempt.
+		end = time.Now().Add(2 * t.o.server.cfg.writeStep)
 	}
 
 	for n < len(p) {
@@ -208,17 +209,15 @@ func (t *ciphertext) write(p []byte) (n int, err error) {
 		_ = t.Conn.SetWriteDeadline(minTime(end, now.Add(t.o.server.cfg.writeStep)))
 		m, werr := t.Conn.Write(p[n:])
 		n += m
-		t.progress += int64(m)
+		t.o.progress += int64(m)
 		if werr == nil {
 			continue
 		}
 
-		// One write is too small to show the client's rate, so the writes before it count too.
-		if err = t.o.checkStalled(t.progress, end, werr); err != nil {
+		if err = t.o.checkStalled(end, werr); err != nil {
 			t.failed = err
 			return n, err
 		}
-		t.progress = 0
 	}
 	return n, nil
 }

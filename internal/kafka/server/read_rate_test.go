@@ -7,6 +7,10 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
 // steadySocket is the socket of a client that reads rate bytes a second. Like a socket with a large buffer on Linux, it
@@ -80,6 +84,59 @@ func TestTheLimitsOfAResponseSpanItsTLSWrites(t *testing.T) {
 			socket.free = gathered
 			if _, err := below.Write([]byte("alert")); err != nil {
 				t.Errorf("%s: a write after the response: %v", c.name, err)
+			}
+		})
+	}
+}
+
+// A client may ask for a key update just after a response has filled its socket.
+func TestATLSMessageWaitsForAFullSocket(t *testing.T) {
+	for _, c := range []struct {
+		rate    int
+		wantCut bool
+	}{
+		{rate: 64 << 10},
+		{rate: 0, wantCut: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := Config{MinRate: 64 << 10, writeStep: time.Second, MaxResponseBytes: 1 << 30}
+			below := &ciphertext{Conn: &steadySocket{rate: c.rate}, o: &output{server: &Server{cfg: cfg}}}
+
+			_, err := below.Write([]byte("key update"))
+			if _, cut := errors.AsType[*cutError](err); cut != c.wantCut {
+				t.Errorf("a client that reads %d bytes a second: %v", c.rate, err)
+			}
+		})
+	}
+}
+
+// A client that pipelines its requests may fill the socket with one response, so that little of the next one fits.
+func TestTheMinimumRateSpansPipelinedResponses(t *testing.T) {
+	const minRate = 64 << 10
+	for _, c := range []struct {
+		rate    int
+		wantCut bool
+	}{
+		{rate: 10 * minRate},
+		{rate: minRate},
+		{rate: minRate / 2, wantCut: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			cfg := Config{
+				MinRate: minRate, writeStep: time.Second, IOTimeout: 30 * time.Second, MaxResponseBytes: 1 << 30,
+				MemoryPressure: func() bool { return true },
+			}
+			server := &Server{cfg: cfg, metrics: &metrics{bytesOut: prometheus.NewCounter(prometheus.CounterOpts{})}}
+			var o output
+			o.init(server, &steadySocket{rate: c.rate, free: 2 * c.rate}, nil, nil)
+
+			var err error
+			for id := int32(0); id < 100 && err == nil; id++ {
+				err = o.answer(id, []payload.Part{{Bytes: make([]byte, minRate/2)}})
+			}
+
+			if _, cut := errors.AsType[*cutError](err); cut != c.wantCut {
+				t.Errorf("a client that reads %d bytes a second: %v", c.rate, err)
 			}
 		})
 	}
