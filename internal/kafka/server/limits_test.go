@@ -77,7 +77,7 @@ func testLimitsAreCounted(t testing.TB, unit time.Duration) {
 	}
 }
 
-// While memory is short, a client that does not read is disconnected within one or two seconds,
+// While memory is short, a client that does not read is disconnected within a few seconds,
 // long before its time is over. A client that reads slowly is not.
 func TestWhoDoesNotReadIsCutFirstWhenMemoryIsShort(t *testing.T) {
 	withLongerLimits(t, 250*time.Millisecond, func(a testing.TB, unit time.Duration) { testWhoDoesNotReadIsCutFirst(t, a, unit) })

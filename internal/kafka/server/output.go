@@ -37,9 +37,8 @@ type output struct {
 	writeOnceFunc func(fd uintptr) bool
 	attempt       writeAttempt
 
-	// progress counts the bytes written since a write last timed out. One write or one response may be too small to
-	// show the client's rate, so it spans them. With TLS, ciphertext.mu guards it.
-	progress int64
+	// rate spans all writes and responses, because one may be too small to show it. With TLS, ciphertext.mu guards it.
+	rate readRate
 
 	// The unsent bytes of the current response are buffers, followed by parts.
 	buffers net.Buffers
@@ -137,7 +136,7 @@ func (o *output) writeSmall(size int) error {
 	}
 
 	written, err := o.tryWrite(response)
-	o.progress += int64(written)
+	o.rate.note(&o.server.cfg, int64(written), 0)
 	o.server.metrics.bytesOut.Add(float64(written))
 	if err != nil || written == len(response) {
 		return err
@@ -175,11 +174,11 @@ func (o *output) writeOnce(fd uintptr) (done bool) {
 func (o *output) write(size int) error {
 	deadline := time.Now().Add(o.server.ioTime(size))
 	for {
-		stepEnd := time.Now().Add(o.server.cfg.writeStep)
-		o.stream.SetWriteDeadline(minTime(deadline, stepEnd))
+		began := time.Now()
+		o.stream.SetWriteDeadline(minTime(deadline, began.Add(o.server.cfg.writeStep)))
 
 		written, err := o.send()
-		o.progress += written
+		o.rate.note(&o.server.cfg, written, time.Since(began))
 		o.server.metrics.bytesOut.Add(float64(written))
 		if err == nil {
 			o.stream.SetWriteDeadline(time.Time{}) // An expired deadline would make tryWrite fail.
@@ -194,18 +193,14 @@ func (o *output) write(size int) error {
 
 // checkStalled decides whether to continue after a step of a write has failed with err. It returns nil to allow another
 // step. It returns an error if err is not a timeout, if the deadline of the whole response has passed, or if the client
-// has read too little since the last timeout while other connections need memory.
+// reads too slowly while other connections need memory.
 func (o *output) checkStalled(deadline time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
 
-	written := o.progress
-	o.progress = 0
-
-	cfg := &o.server.cfg
 	memoryShort := o.server.shortOfMemory()
-	slow := written < int64(cfg.writeStep.Seconds()*float64(cfg.MinRate))
+	slow := o.rate.tooSlow(&o.server.cfg)
 	expired := !time.Now().Before(deadline)
 	if expired || (memoryShort && slow) {
 		return &cutError{cutSlowReader, err}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,35 @@ import (
 
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
+
+func TestWhichClientReadsTooSlowly(t *testing.T) {
+	for _, c := range []struct {
+		name string
+		kib  []int64 // what each write sends
+		took time.Duration
+		want bool
+	}{
+		{name: "the minimum rate", kib: []int64{64, 64, 64, 64, 64, 64}, took: time.Second},
+		{name: "the minimum rate in bursts", kib: []int64{0, 0, 192, 0, 0, 192, 0, 0}, took: time.Second},
+		{name: "a stall", kib: []int64{0, 0, 0}, took: time.Second, want: true},
+		{name: "a stall after a fast start", kib: []int64{4096, 0, 0, 0}, took: time.Second, want: true},
+		{name: "the end of a long stall", kib: []int64{0, 0, 0, 0, 0, 0, 0, 0, 192, 0}, took: time.Second},
+		{name: "half the rate", kib: []int64{32, 32, 32, 32, 32, 32}, took: time.Second, want: true},
+		{name: "half the rate in writes that succeed", kib: slices.Repeat([]int64{16}, 12), took: time.Second / 2, want: true},
+		{name: "small writes that do not wait", kib: slices.Repeat([]int64{1}, 100)},
+		{name: "a paused server", kib: []int64{0}, took: time.Minute},
+	} {
+		cfg := &Config{MinRate: 64 << 10, writeStep: time.Second}
+		var rate readRate
+		for _, kib := range c.kib {
+			rate.note(cfg, kib<<10, c.took)
+		}
+
+		if got := rate.tooSlow(cfg); got != c.want {
+			t.Errorf("%s: too slow: %t", c.name, got)
+		}
+	}
+}
 
 // steadySocket is the socket of a client that reads rate bytes a second. Like a socket with a large buffer on Linux, it
 // does not wake a blocked writer before the deadline.

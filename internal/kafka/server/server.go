@@ -126,8 +126,8 @@ type Config struct {
 	MaxBytes int64
 	// MaxResponseBytes bounds the bytes of responses on this node that clients have not read yet;
 	// default 256 MiB. Above half of it, a client that reads slower than MinRate is disconnected
-	// within one or two seconds. Above the limit, a client is disconnected instead of being sent
-	// another response.
+	// once it is three seconds behind that rate. Above the limit, a client is disconnected instead of
+	// being sent another response.
 	MaxResponseBytes int64
 	// MemoryPressure says whether requests of the handler wait for memory that responses hold. Slow clients are then
 	// disconnected as if unread responses exceeded half of MaxResponseBytes. nil means never.

@@ -209,7 +209,7 @@ func (t *ciphertext) write(p []byte) (n int, err error) {
 		_ = t.Conn.SetWriteDeadline(minTime(end, now.Add(t.o.server.cfg.writeStep)))
 		m, werr := t.Conn.Write(p[n:])
 		n += m
-		t.o.progress += int64(m)
+		t.o.rate.note(&t.o.server.cfg, int64(m), time.Since(now))
 		if werr == nil {
 			continue
 		}
