@@ -200,7 +200,8 @@ func (s *scene) listOf(topic string, partition int32, timestamp int64) *kmsg.Lis
 	return req
 }
 
-// timed returns a batch of records with a second between each two, starting at a time.
+// timed returns a batch of records with a second between each two, starting at a time. A topic for records from
+// 1970 needs unlimited retention, or the broker's next retention check deletes them.
 func timed(at int64, values ...string) []byte {
 	b := record.NewBuilder()
 	for i, v := range values {
@@ -224,7 +225,7 @@ func listOffsetsCases() []testCase {
 	return []testCase{
 		{name: "special times", play: func(s *scene) {
 			topic := s.name("t")
-			s.topic(topic, 1)
+			s.topic(topic, 1, "retention.ms", "-1")
 			leader, _ := s.leader(topic, 0)
 			for _, x := range specials {
 				s.ask(x.name+", empty", leader, s.listOf(topic, 0, x.at))
@@ -239,7 +240,7 @@ func listOffsetsCases() []testCase {
 		}},
 		{name: "times", play: func(s *scene) {
 			topic := s.name("t")
-			s.topic(topic, 1)
+			s.topic(topic, 1, "retention.ms", "-1")
 			s.fill(topic, timed(1000, "a", "b", "c"), timed(10_000, "d", "e"))
 			leader, _ := s.leader(topic, 0)
 			for _, x := range []struct {

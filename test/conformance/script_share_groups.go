@@ -171,6 +171,7 @@ func describeStartsCases() []testCase {
 		q.ask("one topic", q.node, startsOf(q.id, q.jobs))
 		q.ask("a topic that does not exist", q.node, startsOf(q.id, q.name("missing")))
 		q.topic(q.name("unread"), 1)
+		time.Sleep(q.waits.newTopic)
 		q.ask("a topic that it does not read", q.node, startsOf(q.id, q.name("unread")))
 		req := startsOf(q.id, q.jobs)
 		req.Groups[0].Topics[0].Partitions[0] = 7
