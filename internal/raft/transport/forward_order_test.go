@@ -58,9 +58,13 @@ func TestForwardsTimeOutWhileThePeerTakesNothing(t *testing.T) {
 	a.connect(b)
 	var o outcome
 	const n = 60 // MiB, far more than the flow-control windows allow
+
+	// Allocating a body for each could take longer than the timeout. The last would then find an empty queue, and be sent.
+	body := make([]byte, 1<<20)
 	for range n {
-		a.cl.Forward(2, 1, make([]byte, 1<<20), o.done("x"))
+		a.cl.Forward(2, 1, body, o.done("x"))
 	}
+
 	if _, errs := o.wait(t, n); !errors.Is(errs[0], ErrUnknownOutcome) || !errors.Is(errs[n-1], ErrNotSent) {
 		t.Errorf("the first: %v; the last: %v", errs[0], errs[n-1])
 	}
