@@ -188,3 +188,19 @@ func TestAStartingNodeDoesNotTakeTheTimeOfANodeThatDriftedAlone(t *testing.T) {
 		})
 	}
 }
+
+// Node 1's clock is just close enough to dispute the time of node 2. Node 3 then reaches node 1 alone.
+func TestADisputeDoesNotConfirmAWrongClock(t *testing.T) {
+	c := newCluster(t)
+	c.stop(1, 3)
+	c.nodes[1].skew = longOutage - time.Second/2
+	c.start(1)
+	c.pass(interval)
+
+	c.stop(2)
+	c.nodes[3].skew = -time.Second
+	c.start(3)
+	c.pass(interval)
+	c.wantNothingEarly(1)
+	c.wantNothingEarly(3)
+}

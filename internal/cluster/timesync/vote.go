@@ -63,13 +63,16 @@ func vote(b ballot) estimate {
 	if (b.machine - e.likely).Abs() <= tolerance {
 		e = exactly(b.machine) // NTP is more precise than a comparison.
 	}
-	e.confirmed = true
 	for _, t := range candidates[1:] {
 		if (t - e.likely).Abs() > tolerance {
 			e.earliest = min(e.earliest, t)
 			e.latest = max(e.latest, t)
 		}
 	}
+
+	// A starting node's clock may dispute a confirmed time, but that confirms nothing. Another starting node would
+	// otherwise give up its correct clock for this one.
+	e.confirmed = b.current.confirmed || e.earliest == e.latest
 	return e
 }
 

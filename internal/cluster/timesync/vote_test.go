@@ -49,7 +49,7 @@ func TestVote(t *testing.T) {
 		},
 		"a start beside a time that may have drifted": {
 			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true}}},
-			estimate{latest: day, confirmed: true},
+			estimate{latest: day},
 		},
 	} {
 		if got := vote(c.ballot); got != c.want {
@@ -59,7 +59,8 @@ func TestVote(t *testing.T) {
 }
 
 // The correct time is 0. It stays within the estimate whichever clock is wrong, whichever peers are
-// absent, and whichever nodes have just started. Three clocks are enough to be certain of it.
+// absent, and whichever nodes have just started. Three clocks are enough to be certain of it. A confirmed time is the
+// correct one, which the next comparison relies on.
 func TestOneWrongClockNeverExcludesTheCorrectTime(t *testing.T) {
 	for nodes := 3; nodes <= 7; nodes++ {
 		for present := 2; present <= nodes; present++ {
@@ -75,7 +76,9 @@ func TestOneWrongClockNeverExcludesTheCorrectTime(t *testing.T) {
 						}
 						b := ballot{nodes: nodes, current: estimate{confirmed: all[0].confirmed}, machine: all[0].machine, floor: -2 * day, peers: all[1:]}
 						got := vote(b)
-						if got.earliest > 0 || got.latest < 0 || got.confirmed != (present > 2 || running != 0) {
+						excluded := got.earliest > 0 || got.latest < 0
+						wronglyConfirmed := got.confirmed && got.likely != 0
+						if excluded || wronglyConfirmed || present > 2 && !got.certain() {
 							t.Fatalf("%+v gives %+v", b, got)
 						}
 					}
