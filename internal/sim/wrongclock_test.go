@@ -31,6 +31,21 @@ func TestAWrongClockDoesNotJoinWhileTheClusterStalls(t *testing.T) {
 	})
 }
 
+// The nodes of a cluster of two follow their own clocks. That ends as soon as a third has joined.
+func TestAClockThatJumpsRightAfterTheThirdNodeHasJoinedIsOutvoted(t *testing.T) {
+	s := trial{newScript(2, 1, func(*settings) {}), t}
+	t.Cleanup(s.Close)
+	s.w.Config.Current = true
+	s.must(s.Run(time.Second))
+	s.must(s.Topic("t", 1, 2, "delete", 1, 2))
+	_, err := s.Join()
+	s.must(err)
+	s.must(s.Run(100 * time.Millisecond))
+
+	s.w.SetWrongClock(s.w.Nodes[1], 2*time.Hour)
+	s.must(s.Run(time.Second))
+}
+
 // withYoungRecord starts nodes with a topic that keeps records for a day, and has one record.
 func withYoungRecord(t *testing.T, nodes int) trial {
 	s := trial{newScript(nodes, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}

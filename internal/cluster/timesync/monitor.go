@@ -97,6 +97,14 @@ func (m *Monitor) Registered() {
 	m.Wake()
 }
 
+// ImageChanged notifies the Monitor of new metadata. If the cluster has become large enough for a vote, the node stops
+// following its own clock at once. It does not block.
+func (m *Monitor) ImageChanged() {
+	if m.source.state.Load().mode != voting && len(m.cfg.Nodes()) >= votingNodes {
+		m.Wake()
+	}
+}
+
 // Wake asks for a comparison, for example because a peer has connected. It does not block.
 func (m *Monitor) Wake() { signal(m.source.wake) }
 
