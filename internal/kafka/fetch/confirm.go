@@ -24,6 +24,8 @@ const (
 	// confirmAttempts and confirmPause let a fetch outlast a leadership transfer, during which no node confirms.
 	confirmAttempts = 4
 	confirmPause    = 25 * time.Millisecond
+	// minConfirmWait leaves time for those attempts, even if the client does not want to wait for records.
+	minConfirmWait = 250 * time.Millisecond
 	// leaderCheckInterval is how often a fetch checks that the node for which it waits still leads.
 	leaderCheckInterval = 100 * time.Millisecond
 )
@@ -42,6 +44,15 @@ func (e *Engine) LeaderEnd(raftGroup uint64) proxy.LeaderEnd {
 // standsIn reports whether the client would take a follower on this node for the leader.
 func (op *fetchOp) standsIn() bool { return op.rc.Mode.ProxyMode || op.locality != sameRack }
 
+// confirmWait returns how long a fetch waits for confirmations. A client that can reach the leader itself is sent there
+// after its maximum wait, because a leader that hangs would hold back the records of all other partitions.
+func confirmWait(proxyMode bool, maxWait time.Duration) time.Duration {
+	if proxyMode {
+		return request.ConfirmTimeout
+	}
+	return min(max(maxWait, minConfirmWait), request.ConfirmTimeout)
+}
+
 // confirmEnds asks the leaders of the partitions that followers on this node will serve. A follower without a
 // confirmation rejects the fetch, unless it is forwarded.
 func (op *fetchOp) confirmEnds(ctx context.Context) {
@@ -50,7 +61,8 @@ func (op *fetchOp) confirmEnds(ctx context.Context) {
 	}
 
 	clk := op.env.Clock
-	deadline := clk.Now().Add(request.ConfirmTimeout)
+	maxWait := time.Duration(op.req.MaxWaitMillis) * time.Millisecond
+	deadline := clk.Now().Add(confirmWait(op.rc.Mode.ProxyMode, maxWait))
 	for attempt := range confirmAttempts {
 		byLeader := op.unconfirmed()
 		if len(byLeader) == 0 || !clk.Now().Before(deadline) {
