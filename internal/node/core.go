@@ -291,7 +291,6 @@ func (c *Core) Start() {
 	c.balancer.ImageChanged()
 	c.unwatch = c.metadata.Watch(func(*metadata.Image) {
 		c.balancer.ImageChanged()
-		c.timesync.ImageChanged()
 		c.view.ImageChanged()
 		c.reconciler.ImageChanged()
 		c.coordinator.Wake()

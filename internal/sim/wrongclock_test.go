@@ -31,19 +31,30 @@ func TestAWrongClockDoesNotJoinWhileTheClusterStalls(t *testing.T) {
 	})
 }
 
-// The nodes of a cluster of two follow their own clocks. That ends as soon as a third has joined.
+// The nodes of a cluster of two follow their own clocks. That ends as soon as a third has joined, even while the last
+// comparison still waits for a paused node.
 func TestAClockThatJumpsRightAfterTheThirdNodeHasJoinedIsOutvoted(t *testing.T) {
-	s := trial{newScript(2, 1, func(*settings) {}), t}
-	t.Cleanup(s.Close)
-	s.w.Config.Current = true
-	s.must(s.Run(time.Second))
-	s.must(s.Topic("t", 1, 2, "delete", 1, 2))
-	_, err := s.Join()
-	s.must(err)
-	s.must(s.Run(100 * time.Millisecond))
+	for name, paused := range map[string]bool{"all run": false, "node 2 is paused": true} {
+		t.Run(name, func(t *testing.T) {
+			s := trial{newScript(1, 1, func(*settings) {}), t}
+			t.Cleanup(s.Close)
+			s.w.Config.Current = true
+			s.must(s.Run(time.Second))
+			_, err := s.Join()
+			s.must(err)
+			s.must(s.Run(time.Second))
+			s.must(s.Topic("t", 1, 2, "delete", 1, 2))
+			if paused {
+				s.w.Nodes[1].PauseFor(30 * time.Second)
+			}
 
-	s.w.SetWrongClock(s.w.Nodes[1], 2*time.Hour)
-	s.must(s.Run(time.Second))
+			_, err = s.Join()
+			s.must(err)
+			s.must(s.Run(100 * time.Millisecond))
+			s.w.SetWrongClock(s.w.Nodes[0], 2*time.Hour)
+			s.must(s.Run(10 * time.Second))
+		})
+	}
 }
 
 // withYoungRecord starts nodes with a topic that keeps records for a day, and has one record.

@@ -189,18 +189,100 @@ func TestAStartingNodeDoesNotTakeTheTimeOfANodeThatDriftedAlone(t *testing.T) {
 	}
 }
 
-// Node 1's clock is just close enough to dispute the time of node 2. Node 3 then reaches node 1 alone.
+// Node 1's clock is just close enough to dispute the time of node 2. A node then starts, and reaches node 1 alone.
 func TestADisputeDoesNotConfirmAWrongClock(t *testing.T) {
+	for _, sign := range []time.Duration{1, -1} {
+		for _, starter := range []int32{2, 3} {
+			c := newCluster(t)
+			c.stop(1, 3)
+			c.nodes[3].disk = vfs.NewMem(1)
+			c.nodes[1].skew = sign * (longOutage - time.Second/2)
+			c.start(1)
+			c.pass(interval)
+
+			c.stop(2)
+			c.nodes[starter].skew = -sign * time.Second
+			c.pass(day)
+			c.start(starter)
+			c.pass(interval)
+			c.wantNothingEarly(1)
+			c.wantNothingEarly(starter)
+		}
+	}
+}
+
+// slew lets node 1 run fast by a twelfth.
+func (c *cluster) slew(d time.Duration) {
+	for range d / time.Hour {
+		c.nodes[1].drift += time.Hour / 12
+		c.pass(time.Hour)
+	}
+}
+
+func TestTheTimeThatAFastClockHasSavedRulesOutNoOther(t *testing.T) {
+	for name, history := range map[string]func(*cluster){
+		"it restarts first": func(c *cluster) {
+			c.stop(1)
+			c.start(1)
+			c.slew(12 * time.Hour)
+			c.stop(2)
+			c.start(2)
+		},
+		"both restart at once": func(c *cluster) {
+			c.stop(1, 2)
+			c.start(1, 2)
+			c.slew(12 * time.Hour)
+		},
+		"it runs alone": func(c *cluster) {
+			c.stop(2)
+			c.slew(12 * time.Hour)
+			c.stop(1)
+			c.start(1, 2)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.driftApart()
+			history(c)
+			c.pass(interval)
+			c.pass(interval)
+			c.wantNothingEarly(1)
+			c.wantNothingEarly(2)
+		})
+	}
+}
+
+// A node that saved no time during the dispute would take its correct clock for too late.
+func TestALongDisputeDoesNotCountAsDowntime(t *testing.T) {
+	for _, restarted := range [][]int32{{2}, {1, 2}} {
+		c := newCluster(t)
+		c.driftApart()
+		c.stop(restarted...)
+		c.start(restarted...)
+		c.pass(interval)
+		c.pass(longOutage + day)
+
+		c.stop(1, 2)
+		c.nodes[1].skew = -7 * day
+		c.start(1, 2)
+		c.pass(interval)
+		c.wantNothingEarly(2)
+	}
+}
+
+func TestAJumpDuringADisputeMovesNoTimestamps(t *testing.T) {
 	c := newCluster(t)
 	c.stop(1, 3)
-	c.nodes[1].skew = longOutage - time.Second/2
+	c.nodes[1].skew = 2 * time.Second
 	c.start(1)
 	c.pass(interval)
 
-	c.stop(2)
-	c.nodes[3].skew = -time.Second
-	c.start(3)
+	c.nodes[1].skew = 20 * day
 	c.pass(interval)
-	c.wantNothingEarly(1)
-	c.wantNothingEarly(3)
+	c.pass(interval)
+	for id := int32(1); id <= 2; id++ {
+		if off := c.nodes[id].Clock().Now().Sub(c.correct.Round(0)); off > MaxSkew {
+			t.Errorf("the timestamps of node %d are %v ahead", id, off.Round(time.Hour))
+		}
+	}
 }

@@ -16,5 +16,5 @@
 //
 // Within the package, each clock is represented by its offset from the steady time, which is the wall time at the
 // start of the process plus the monotonic time since. An offset stays constant for as long as nobody sets that clock.
-// A node's time is confirmed if it derives from a time that other nodes have agreed with.
+// A node's time is confirmed if it derives from a time that other nodes have agreed with, or is in dispute with one.
 package timesync

@@ -21,33 +21,36 @@ const (
 	postponedSaveInterval = time.Minute
 )
 
-// file is the content of clock.json. It persists the clock by which the node deletes old data (see expiry).
+// file is the content of clock.json. It persists the clock by which the node deletes old data (see expiry), and the
+// bounds of its time.
 type file struct {
 	Time time.Time `json:"time"`
 	// ExpiryTime is earlier than Time while deletion is postponed.
 	ExpiryTime time.Time `json:"expiry_time"`
+	// LatestTime is later than Time while the nodes' clocks differ. Releases up to 0.6.0 neither write nor read it.
+	LatestTime time.Time `json:"latest_time"`
 	// PostponedMillis is how long deletion has been postponed so far, counting only the time that the node was
 	// running.
 	PostponedMillis int64 `json:"postponed_ms"`
 }
 
-// readFile returns the saved state, as if no time had passed since. ok is false if there is none.
-func (m *Monitor) readFile() (e expiry, ok bool) {
+// readFile returns the saved state, as if no time had passed since. Without one, the bounds are never.
+func (m *Monitor) readFile() (e expiry, saved bounds) {
 	name := filepath.Join(m.cfg.Dir, fileName)
 	f, err := load(m.cfg.FS, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return e, false
+		return e, never
 	}
 	if err != nil {
 		m.cfg.Logger.Warn("can't read the time at which the node last ran, so a clock jump since then is not detected", "file", name, "error", err)
-		return e, false
+		return e, never
 	}
 	started := m.source.started
 	e = expiry{offset: f.ExpiryTime.Sub(started), seen: f.Time.Sub(started)}
 	if f.ExpiryTime.Before(f.Time) {
 		e.jumpedAt = started.Add(-time.Duration(f.PostponedMillis) * time.Millisecond)
 	}
-	return e, true
+	return e, bounds{e.offset, max(e.seen, f.LatestTime.Sub(started))}
 }
 
 func load(fsys vfs.FS, name string) (f file, err error) {
@@ -64,10 +67,11 @@ func load(fsys vfs.FS, name string) (f file, err error) {
 	return f, nil
 }
 
-func (m *Monitor) writeFile(e expiry) error {
+func (m *Monitor) writeFile(st *state) error {
+	e := st.expiry
 	now := m.cfg.Machine.Now()
 	steady := m.source.steady(now).UTC()
-	f := file{Time: steady.Add(e.seen), ExpiryTime: steady.Add(e.offset)}
+	f := file{Time: steady.Add(e.seen), ExpiryTime: steady.Add(e.offset), LatestTime: steady.Add(st.latest)}
 	if e.postponed() {
 		f.PostponedMillis = now.Sub(e.jumpedAt).Milliseconds()
 	}
@@ -90,8 +94,8 @@ func (m *Monitor) keepSaving(ctx context.Context) {
 		clock.Select(m.cfg.Machine, due, m.save, ctx.Done())
 		stop()
 		st := m.source.state.Load()
-		if st.mode == following || st.confirmed {
-			if err := m.writeFile(st.expiry); err != nil {
+		if st.mode != starting {
+			if err := m.writeFile(st); err != nil {
 				m.cfg.Logger.Warn("can't save the node's time; it is tried again", "file", filepath.Join(m.cfg.Dir, fileName), "error", err)
 			}
 		}

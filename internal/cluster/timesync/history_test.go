@@ -32,8 +32,8 @@ func TestNothingIsEarlyInRandomHistories(t *testing.T) {
 }
 
 func (c *cluster) randomStep(r *rand.Rand, wrong *member) {
-	skews := []time.Duration{-year, -day, -time.Minute, 0, time.Minute, day, year}
-	switch r.IntN(6) {
+	skews := []time.Duration{-year, -longOutage, -day, -time.Minute, 0, time.Minute, day, longOutage, year}
+	switch r.IntN(7) {
 	case 0:
 		wrong.skew = skews[r.IntN(len(skews))]
 	case 1:
@@ -44,6 +44,9 @@ func (c *cluster) randomStep(r *rand.Rand, wrong *member) {
 			wrong.drift += interval / 12
 			c.pass(interval)
 		}
+	case 3:
+		wrong.drift += time.Hour
+		c.pass(12 * time.Hour)
 	default:
 		if id := 1 + r.Int32N(3); c.nodes[id].Monitor == nil {
 			c.start(id)

@@ -3,7 +3,6 @@ package timesync
 import (
 	"context"
 	"log/slog"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -55,7 +54,7 @@ type Monitor struct {
 	cfg        Config
 	source     source
 	trusted    clock.Clock
-	floor      time.Duration // the time saved before the restart; see ballot.floor
+	saved      bounds // see ballot.saved
 	registered atomic.Bool
 	ready      chan struct{}
 	setReady   func()
@@ -68,15 +67,13 @@ type Monitor struct {
 
 // Open reads the time that the node has last saved. The result needs no closing.
 func Open(cfg Config) *Monitor {
-	m := &Monitor{cfg: cfg, floor: math.MinInt64 / 2, ready: make(chan struct{}), save: make(chan struct{}, 1)}
+	m := &Monitor{cfg: cfg, ready: make(chan struct{}), save: make(chan struct{}, 1)}
 	m.source = source{machine: cfg.Machine, started: cfg.Machine.Now(), wake: make(chan struct{}, 1)}
 	m.trusted = clock.WithWall(cfg.Machine, &m.source)
 	m.setReady = sync.OnceFunc(func() { close(m.ready) })
-	saved, ok := m.readFile()
-	if ok {
-		m.floor = saved.offset
-	}
-	m.source.state.Store(&state{expiry: saved})
+	var expiry expiry
+	expiry, m.saved = m.readFile()
+	m.source.state.Store(&state{expiry: expiry})
 	if cfg.Standalone {
 		m.setReady()
 	}
@@ -95,14 +92,6 @@ func (m *Monitor) Ready() <-chan struct{} { return m.ready }
 func (m *Monitor) Registered() {
 	m.registered.Store(true)
 	m.Wake()
-}
-
-// ImageChanged notifies the Monitor of new metadata. If the cluster has become large enough for a vote, the node stops
-// following its own clock at once. It does not block.
-func (m *Monitor) ImageChanged() {
-	if m.source.state.Load().mode != voting && len(m.cfg.Nodes()) >= votingNodes {
-		m.Wake()
-	}
 }
 
 // Wake asks for a comparison, for example because a peer has connected. It does not block.
@@ -176,7 +165,7 @@ func (m *Monitor) count(nodes int, samples []sample, complete bool) {
 	now := m.cfg.Machine.Now()
 	machine := m.source.offset(now)
 	st := *m.source.state.Load()
-	result := vote(ballot{nodes: nodes, current: st.estimate, machine: machine, floor: m.floor, peers: samples})
+	result := vote(ballot{nodes: nodes, current: st.estimate, machine: machine, saved: m.saved, peers: samples})
 	if !complete && (!result.certain() || st.confirmed && result.likely != machine) {
 		return
 	}

@@ -94,7 +94,7 @@ func (m *machine) want(stamp, deadline, expiry time.Duration) {
 func TestASingleNodePostponesDeletionAfterALargeJump(t *testing.T) {
 	m := newMachine(t, 1)
 	m.skew = year
-	m.want(year, year, 0) // before any check
+	m.want(year, 0, 0) // before any check
 	m.pass(0)
 	m.pass(59 * time.Minute)
 	m.want(year, year, 0)
@@ -131,6 +131,36 @@ func TestOtherJumpsOfASingleNodeApplyAtOnce(t *testing.T) {
 		m.skew = skew
 		m.pass(0)
 		m.want(skew, skew, skew)
+	}
+}
+
+// The node has followed its clock so far, and has not yet noticed the third node.
+func TestAJumpRightAfterTheClusterHasGrownIsOutvoted(t *testing.T) {
+	for _, skew := range []time.Duration{time.Hour, -time.Hour} {
+		m := newMachine(t, 1, 2)
+		m.nodes = append(m.nodes, 3)
+		m.peers[2], m.peers[3] = 0, 0
+		m.skew = skew
+		m.want(max(skew, 0), min(skew, 0), min(skew, 0))
+		m.pass(0)
+		m.want(0, 0, 0)
+	}
+}
+
+func TestANodeReadsTheFileOfRelease060(t *testing.T) {
+	m := newMachine(t, 1)
+	m.stop()
+	saved := m.Now().UTC().Format(time.RFC3339Nano)
+	content := `{"time":"` + saved + `","expiry_time":"` + saved + `","postponed_ms":0}`
+	if err := vfs.WriteFileAtomic(m.disk, "/"+fileName, []byte(content)); err != nil {
+		t.Fatal(err)
+	}
+
+	m.skew = year
+	m.start()
+	m.want(year, year, 0)
+	if !m.saved.near(-year) || m.saved.near(0) {
+		t.Errorf("the saved time is %+v, want a year ago", m.saved)
 	}
 }
 
@@ -205,7 +235,7 @@ func TestAJumpCountsOnceAMajorityConfirmsIt(t *testing.T) {
 }
 
 func TestReportEncoding(t *testing.T) {
-	want := report{time: time.UnixMilli(1234567), confirmed: true, skew: -year, postponed: time.Minute}
+	want := report{time: time.UnixMilli(1234567), confirmed: true, skew: -year, postponed: time.Minute, earlier: day, later: time.Hour}
 	if got, ok := decodeReport(want.encode()); !ok || got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

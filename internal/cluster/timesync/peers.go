@@ -23,13 +23,15 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// report is the response to rpc.MethodTime. It is encoded as four varints, with times in
-// milliseconds. Releases up to 0.5.0 send and read only the first.
+// report is the response to rpc.MethodTime. It is encoded as six varints, with times in
+// milliseconds. Releases up to 0.5.0 send and read only the first, and 0.6.0 the first four.
 type report struct {
 	time      time.Time     // the trusted time if that is confirmed, and otherwise the machine's
 	confirmed bool          // see estimate
 	skew      time.Duration // how far the machine's clock is ahead of the field time
 	postponed time.Duration // how much longer the node postpones deletion
+	// earlier and later are the distances from a confirmed time to its bounds.
+	earlier, later time.Duration
 }
 
 func (r report) encode() []byte {
@@ -42,7 +44,9 @@ func (r report) encode() []byte {
 	b := binary.AppendVarint(nil, r.time.UnixMilli())
 	b = binary.AppendVarint(b, flag(r.confirmed))
 	b = binary.AppendVarint(b, r.skew.Milliseconds())
-	return binary.AppendVarint(b, r.postponed.Milliseconds())
+	b = binary.AppendVarint(b, r.postponed.Milliseconds())
+	b = binary.AppendVarint(b, r.earlier.Milliseconds())
+	return binary.AppendVarint(b, r.later.Milliseconds())
 }
 
 func decodeReport(b []byte) (r report, ok bool) {
@@ -58,6 +62,8 @@ func decodeReport(b []byte) (r report, ok bool) {
 	r.confirmed = next() == 1
 	r.skew = time.Duration(next()) * time.Millisecond
 	r.postponed = time.Duration(next()) * time.Millisecond
+	r.earlier = time.Duration(next()) * time.Millisecond
+	r.later = time.Duration(next()) * time.Millisecond
 	return r, true
 }
 
@@ -68,6 +74,8 @@ func (m *Monitor) Report() []byte {
 	if st.confirmed {
 		r.skew = machine - st.likely
 		r.time = reading.Add(-r.skew)
+		r.earlier = st.likely - st.earliest
+		r.later = st.latest - st.likely
 	}
 	return r.encode()
 }
@@ -78,6 +86,7 @@ type sample struct {
 	trusted, machine time.Duration
 	confirmed        bool
 	postponed        time.Duration
+	earlier, later   time.Duration // as in report
 }
 
 // ask requests a peer's time. ok is false if there is no timely response.
@@ -104,7 +113,7 @@ func (m *Monitor) ask(ctx context.Context, node int32) (_ sample, ok bool) {
 	}
 	return sample{
 		node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)),
-		confirmed: r.confirmed, postponed: r.postponed,
+		confirmed: r.confirmed, postponed: r.postponed, earlier: r.earlier, later: r.later,
 	}, true
 }
 

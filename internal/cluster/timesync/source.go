@@ -17,7 +17,8 @@ type mode int
 const (
 	// starting uses the machine's clock, and lets nothing expire.
 	starting mode = iota
-	// following uses the machine's clock, because the cluster is too small to outvote it.
+	// following uses the machine's clock, because the cluster is too small to outvote it. The cluster may have grown
+	// since the last comparison, so after a jump both the old and the new time count as possible until the next one.
 	following
 	// voting uses the result of the comparisons.
 	voting
@@ -72,8 +73,11 @@ func shift(reading time.Time, by time.Duration) time.Time {
 // Now implements clock.Wall.
 func (s *source) Now() time.Time {
 	reading, machine, st := s.read()
-	if st.mode != voting {
+	switch st.mode {
+	case starting:
 		return reading
+	case following:
+		return shift(reading, max(st.latest-machine, 0))
 	}
 	return shift(reading, st.latest-machine)
 }
@@ -81,8 +85,11 @@ func (s *source) Now() time.Time {
 // Earliest implements clock.Wall.
 func (s *source) Earliest() time.Time {
 	reading, machine, st := s.read()
-	if st.mode != voting {
+	switch st.mode {
+	case starting:
 		return reading
+	case following:
+		return shift(reading, min(st.earliest-machine, 0))
 	}
 	return shift(reading, st.earliest-machine)
 }
@@ -99,7 +106,7 @@ func (s *source) Likely() time.Time {
 // Latest implements clock.Wall.
 func (s *source) Latest() time.Time {
 	reading, machine, st := s.read()
-	if st.mode != voting {
+	if st.mode == starting {
 		return reading
 	}
 	return shift(reading, max(st.latest-machine, 0))

@@ -1,6 +1,7 @@
 package timesync
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -11,15 +12,27 @@ const (
 	// MaxSkew is the difference beyond which a clock counts as wrong. Object stores reject requests
 	// that are signed with a clock that is off by 15 minutes.
 	MaxSkew = 10 * time.Minute
-	// longOutage is the apparent downtime beyond which a wrong clock is the likelier explanation.
+	// longOutage is the distance from all known times beyond which a wrong clock is a likelier explanation than downtime.
 	longOutage = 30 * 24 * time.Hour
 )
+
+// bounds is an interval in which the correct time was known to be.
+type bounds struct{ earliest, latest time.Duration }
+
+// never stands for a time that is unknown. It is centuries ago, so no clock is near it.
+var never = bounds{math.MinInt64 / 2, math.MinInt64 / 2}
+
+// near reports whether t is at most longOutage outside of the bounds.
+func (b bounds) near(t time.Duration) bool {
+	return t >= b.earliest-longOutage && t <= b.latest+longOutage
+}
 
 // estimate is a node's knowledge of the time.
 type estimate struct {
 	// likely is the node's own view, which lies between the bounds.
 	earliest, likely, latest time.Duration
-	// confirmed says that likely derives from a time that other nodes have agreed with.
+	// confirmed says that the bounds include a time that derives from one that other nodes have agreed with. During a
+	// dispute that need not be likely.
 	confirmed bool
 }
 
@@ -38,10 +51,8 @@ type ballot struct {
 	nodes   int // the cluster size
 	current estimate
 	machine time.Duration // this node's wall clock
-	// floor is a time that has certainly passed, because the node has saved it before its restart.
-	// Without a saved time it is centuries ago.
-	floor time.Duration
-	peers []sample // of the peers that have responded; at least one
+	saved   bounds        // the time that the node has saved before its restart, or never
+	peers   []sample      // of the peers that have responded; at least one
 }
 
 // vote returns the estimate that follows from a comparison.
@@ -52,10 +63,7 @@ func vote(b ballot) estimate {
 	}
 	slices.Sort(clocks)
 
-	candidates := b.candidates()
-	if len(candidates) == 0 {
-		return b.interval(clocks)
-	}
+	candidates, confirmed := b.candidates()
 	for i, t := range candidates {
 		candidates[i] = corrected(t, clocks, b.nodes/2+1)
 	}
@@ -63,58 +71,61 @@ func vote(b ballot) estimate {
 	if (b.machine - e.likely).Abs() <= tolerance {
 		e = exactly(b.machine) // NTP is more precise than a comparison.
 	}
+	e.confirmed = confirmed
 	for _, t := range candidates[1:] {
 		if (t - e.likely).Abs() > tolerance {
 			e.earliest = min(e.earliest, t)
 			e.latest = max(e.latest, t)
 		}
 	}
-
-	// A starting node's clock may dispute a confirmed time, but that confirms nothing. Another starting node would
-	// otherwise give up its correct clock for this one.
-	e.confirmed = b.current.confirmed || e.earliest == e.latest
 	return e
 }
 
-// candidates returns the times that may be right, with the likeliest first. It returns none if the
-// nodes disagree, and none of them has a confirmed time.
-func (b ballot) candidates() []time.Duration {
+// candidates returns the times that may be right, with the likeliest first. There is at least one. confirmed is false
+// if the nodes disagree, and none of them has a confirmed time.
+func (b ballot) candidates() (_ []time.Duration, confirmed bool) {
 	all := []time.Duration{b.machine}
-	var confirmed []time.Duration
+	var known []bounds
 	if b.current.confirmed {
 		all[0] = b.current.likely
-		confirmed = append(confirmed, b.current.likely)
+		known = append(known, bounds{b.current.earliest, b.current.latest})
 	}
 	for _, p := range b.peers {
 		all = append(all, p.trusted)
 		if p.confirmed {
-			confirmed = append(confirmed, p.trusted)
+			known = append(known, bounds{p.trusted - p.earlier, p.trusted + p.later})
 		}
 	}
+
 	t, ok := agreed(slices.Sorted(slices.Values(all)))
 	switch {
 	case ok && (t-all[0]).Abs() <= tolerance:
-		return all[:1]
+		return all[:1], true
 	case ok:
-		return []time.Duration{t}
+		return []time.Duration{t}, true
 	}
+
 	// A confirmed time does not overrule a starting node's clock, because the confirmed time may have drifted since.
-	return b.plausible(all, confirmed)
+	confirmed = len(known) > 0
+	return plausible(all, append(known, b.saved)), confirmed
 }
 
-// plausible filters the candidate times in all, whose first element is this node's time. It drops that element if it
-// is unconfirmed and earlier than the saved time. It also drops the times that are far from every confirmed time.
-func (b ballot) plausible(all, confirmed []time.Duration) []time.Duration {
-	if !b.current.confirmed && b.beforeFloor(b.machine) {
-		all = all[1:]
+// plausible returns the times that are near any of the known ones, or all times if none is. The others are left out,
+// because a timestamp far in the future blocks its partition's retention.
+//
+// Any known time may stem from the wrong clock, so it can admit a time, but never rule out one that another admits.
+func plausible(times []time.Duration, known []bounds) []time.Duration {
+	var admitted []time.Duration
+	for _, t := range times {
+		if slices.ContainsFunc(known, func(b bounds) bool { return b.near(t) }) {
+			admitted = append(admitted, t)
+		}
 	}
-	return slices.DeleteFunc(all, func(t time.Duration) bool {
-		admits := func(c time.Duration) bool { return (t-c).Abs() <= longOutage || t > c && b.beforeFloor(c) }
-		return !slices.ContainsFunc(confirmed, admits)
-	})
+	if len(admitted) == 0 {
+		return times
+	}
+	return admitted
 }
-
-func (b ballot) beforeFloor(t time.Duration) bool { return t < b.floor-MaxSkew }
 
 // agreed returns the time on which sorted clocks agree. One wrong clock can't move the median of
 // three or more beyond the correct ones.
@@ -149,17 +160,4 @@ func supporters(t time.Duration, clocks []time.Duration) (n int) {
 		}
 	}
 	return n
-}
-
-// interval returns the span of the sorted clocks that may be right. Those that do not fit the saved
-// time are left out, because a timestamp far in the future blocks its partition's retention.
-func (b ballot) interval(clocks []time.Duration) estimate {
-	tooLate := func(t time.Duration) bool { return t > b.floor+longOutage }
-	for _, implausible := range []func(time.Duration) bool{b.beforeFloor, tooLate} {
-		if rest := slices.DeleteFunc(slices.Clone(clocks), implausible); len(rest) > 0 {
-			clocks = rest
-		}
-	}
-	earliest, latest := clocks[0], clocks[len(clocks)-1]
-	return estimate{earliest: earliest, likely: min(max(b.machine, earliest), latest), latest: latest}
 }

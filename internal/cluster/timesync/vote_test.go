@@ -42,14 +42,20 @@ func TestVote(t *testing.T) {
 		"a start beside an equal clock":       {ballot{nodes: 5, peers: unconfirmed(0)}, running},
 		"a start beside a different clock":    {ballot{nodes: 3, peers: unconfirmed(day)}, estimate{latest: day}},
 		"a clock long after the saved time":   {ballot{nodes: 3, peers: unconfirmed(year)}, estimate{}},
-		"a clock before the saved time":       {ballot{nodes: 3, machine: -year, floor: -day, peers: unconfirmed(0)}, estimate{}},
+		"a clock long before the saved time":  {ballot{nodes: 3, machine: -year, saved: bounds{-day, -day}, peers: unconfirmed(0)}, estimate{}},
+		"no saved time":                       {ballot{nodes: 3, saved: never, peers: unconfirmed(year)}, estimate{latest: year}},
+		"a time saved by a fast clock":        {ballot{nodes: 3, machine: day, saved: bounds{day, day}, peers: unconfirmed(0)}, estimate{likely: day, latest: day}},
+		"a start beside the wrong side of a dispute": {
+			ballot{nodes: 3, saved: never, peers: []sample{{trusted: 31 * day, machine: 31 * day, earlier: 30 * day, confirmed: true}}},
+			estimate{latest: 31 * day, confirmed: true},
+		},
 		"a suspended machine": {
 			ballot{nodes: 3, current: confirmedAt(-day), machine: -day, peers: []sample{{confirmed: true}}},
 			estimate{earliest: -day, likely: -day, confirmed: true},
 		},
 		"a start beside a time that may have drifted": {
 			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true}}},
-			estimate{latest: day},
+			estimate{latest: day, confirmed: true},
 		},
 	} {
 		if got := vote(c.ballot); got != c.want {
@@ -59,8 +65,7 @@ func TestVote(t *testing.T) {
 }
 
 // The correct time is 0. It stays within the estimate whichever clock is wrong, whichever peers are
-// absent, and whichever nodes have just started. Three clocks are enough to be certain of it. A confirmed time is the
-// correct one, which the next comparison relies on.
+// absent, and whichever nodes have just started. Three clocks are enough to be certain of it.
 func TestOneWrongClockNeverExcludesTheCorrectTime(t *testing.T) {
 	for nodes := 3; nodes <= 7; nodes++ {
 		for present := 2; present <= nodes; present++ {
@@ -74,11 +79,9 @@ func TestOneWrongClockNeverExcludesTheCorrectTime(t *testing.T) {
 								all[i].trusted = all[i].machine
 							}
 						}
-						b := ballot{nodes: nodes, current: estimate{confirmed: all[0].confirmed}, machine: all[0].machine, floor: -2 * day, peers: all[1:]}
+						b := ballot{nodes: nodes, current: estimate{confirmed: all[0].confirmed}, machine: all[0].machine, saved: bounds{-2 * day, -2 * day}, peers: all[1:]}
 						got := vote(b)
-						excluded := got.earliest > 0 || got.latest < 0
-						wronglyConfirmed := got.confirmed && got.likely != 0
-						if excluded || wronglyConfirmed || present > 2 && !got.certain() {
+						if got.earliest > 0 || got.latest < 0 || got.confirmed != (present > 2 || running != 0) {
 							t.Fatalf("%+v gives %+v", b, got)
 						}
 					}
