@@ -271,7 +271,11 @@ func (c *child) keep(ctx context.Context) {
 		if why != "" {
 			why = ": " + why
 		}
-		fmt.Fprintf(c.out, "node %d ended (%v)%s; starting it again in %v (see %s)\n", c.id, err, why, pause, c.log)
+		status := "exit status 0"
+		if err != nil {
+			status = err.Error()
+		}
+		fmt.Fprintf(c.out, "node %d ended (%s)%s; starting it again in %v (see %s)\n", c.id, status, why, pause, c.log)
 		select {
 		case <-ctx.Done():
 			return
