@@ -121,16 +121,18 @@ func TestAFastClockMovesNoOtherWhileANodeIsDown(t *testing.T) {
 
 // Both clocks of a virtual machine stop while it is paused. Node 2 has saved a later time.
 func TestAStartingNodeDoesNotTakeTheTimeOfAPausedMachine(t *testing.T) {
-	c := newCluster(t)
-	paused := c.nodes[1].Monitor
-	c.nodes[1].Monitor = nil
-	c.pass(day)
-	c.stop(2, 3)
-	c.nodes[1].Monitor, c.nodes[1].drift = paused, -day
-	c.start(2)
-	c.pass(interval)
-	c.pass(interval)
-	c.wantNothingEarly(2)
+	for _, pause := range []time.Duration{day, 40 * day} {
+		c := newCluster(t)
+		paused := c.nodes[1].Monitor
+		c.nodes[1].Monitor = nil
+		c.pass(pause)
+		c.stop(2, 3)
+		c.nodes[1].Monitor, c.nodes[1].drift = paused, -pause
+		c.start(2)
+		c.pass(interval)
+		c.pass(interval)
+		c.wantNothingEarly(2)
+	}
 }
 
 // Neither the log, the status nor an alert reports so small a skew.
@@ -284,5 +286,43 @@ func TestAJumpDuringADisputeMovesNoTimestamps(t *testing.T) {
 		if off := c.nodes[id].Clock().Now().Sub(c.correct.Round(0)); off > MaxSkew {
 			t.Errorf("the timestamps of node %d are %v ahead", id, off.Round(time.Hour))
 		}
+	}
+}
+
+// The cluster was off for so long that the correct clock looks too late. The wrong one does not fit either.
+func TestAClockBeforeTheSavedTimeRulesOutNoOther(t *testing.T) {
+	c := newCluster(t)
+	c.stop(1, 2, 3)
+	c.pass(35 * day)
+	c.nodes[1].skew = -35*day - time.Hour
+	c.start(1, 2)
+	c.pass(interval)
+	c.wantNothingEarly(1)
+	c.wantNothingEarly(2)
+}
+
+// A machine without a battery boots with the time of its shutdown.
+func TestANodeReturnsAfterFortyDaysWithAClockThatHasStoodStill(t *testing.T) {
+	for name, peerRestarts := range map[string]bool{"beside a running peer": false, "beside a starting peer": true} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.stop(1)
+			c.pass(40 * day)
+			c.stop(3)
+			if peerRestarts {
+				c.stop(2)
+				c.start(2)
+			}
+
+			c.nodes[1].skew = -40 * day
+			c.start(1)
+			c.pass(interval)
+			c.pass(interval)
+			c.wantNothingEarly(1)
+			c.wantNothingEarly(2)
+			if !peerRestarts && !c.nodes[1].Status().Confirmed {
+				t.Error("node 1 disputes the time of its running peer")
+			}
+		})
 	}
 }

@@ -235,7 +235,7 @@ func TestAJumpCountsOnceAMajorityConfirmsIt(t *testing.T) {
 }
 
 func TestReportEncoding(t *testing.T) {
-	want := report{time: time.UnixMilli(1234567), confirmed: true, skew: -year, postponed: time.Minute, earlier: day, later: time.Hour}
+	want := report{time: time.UnixMilli(1234567), confirmed: true, skew: -year, postponed: time.Minute, earliest: 1234, latest: 7654321}
 	if got, ok := decodeReport(want.encode()); !ok || got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -30,8 +30,9 @@ type report struct {
 	confirmed bool          // see estimate
 	skew      time.Duration // how far the machine's clock is ahead of the field time
 	postponed time.Duration // how much longer the node postpones deletion
-	// earlier and later are the distances from a confirmed time to its bounds.
-	earlier, later time.Duration
+	// earliest and latest are the bounds of a confirmed time, and otherwise those of the saved time. They are in
+	// milliseconds since the Unix epoch, and 0 if the node has none.
+	earliest, latest int64
 }
 
 func (r report) encode() []byte {
@@ -45,8 +46,8 @@ func (r report) encode() []byte {
 	b = binary.AppendVarint(b, flag(r.confirmed))
 	b = binary.AppendVarint(b, r.skew.Milliseconds())
 	b = binary.AppendVarint(b, r.postponed.Milliseconds())
-	b = binary.AppendVarint(b, r.earlier.Milliseconds())
-	return binary.AppendVarint(b, r.later.Milliseconds())
+	b = binary.AppendVarint(b, r.earliest)
+	return binary.AppendVarint(b, r.latest)
 }
 
 func decodeReport(b []byte) (r report, ok bool) {
@@ -62,8 +63,8 @@ func decodeReport(b []byte) (r report, ok bool) {
 	r.confirmed = next() == 1
 	r.skew = time.Duration(next()) * time.Millisecond
 	r.postponed = time.Duration(next()) * time.Millisecond
-	r.earlier = time.Duration(next()) * time.Millisecond
-	r.later = time.Duration(next()) * time.Millisecond
+	r.earliest = next()
+	r.latest = next()
 	return r, true
 }
 
@@ -71,11 +72,16 @@ func decodeReport(b []byte) (r report, ok bool) {
 func (m *Monitor) Report() []byte {
 	reading, machine, st := m.source.read()
 	r := report{time: reading, confirmed: st.confirmed, postponed: m.postponedFor(st)}
+	known := m.saved
 	if st.confirmed {
 		r.skew = machine - st.likely
 		r.time = reading.Add(-r.skew)
-		r.earlier = st.likely - st.earliest
-		r.later = st.latest - st.likely
+		known = bounds{st.earliest, st.latest}
+	}
+	if known != never {
+		steady := m.source.steady(reading)
+		r.earliest = steady.Add(known.earliest).UnixMilli()
+		r.latest = steady.Add(known.latest).UnixMilli()
 	}
 	return r.encode()
 }
@@ -86,7 +92,7 @@ type sample struct {
 	trusted, machine time.Duration
 	confirmed        bool
 	postponed        time.Duration
-	earlier, later   time.Duration // as in report
+	known            bounds // see report.earliest; never if the peer has none
 }
 
 // ask requests a peer's time. ok is false if there is no timely response.
@@ -111,10 +117,17 @@ func (m *Monitor) ask(ctx context.Context, node int32) (_ sample, ok bool) {
 		most := t.Sub(m.source.steady(sent)) + time.Millisecond
 		return min(max(own, least), most)
 	}
-	return sample{
+	s := sample{
 		node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)),
-		confirmed: r.confirmed, postponed: r.postponed, earlier: r.earlier, later: r.later,
-	}, true
+		confirmed: r.confirmed, postponed: r.postponed, known: never,
+	}
+	switch {
+	case r.latest != 0:
+		s.known = bounds{offset(time.UnixMilli(r.earliest)), offset(time.UnixMilli(r.latest))}
+	case r.confirmed: // Release 0.6.0 sends no bounds.
+		s.known = bounds{s.trusted, s.trusted}
+	}
+	return s, true
 }
 
 // askAll asks the connected ones among the nodes concurrently. After each response it calls progress

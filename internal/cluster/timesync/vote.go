@@ -1,7 +1,6 @@
 package timesync
 
 import (
-	"math"
 	"slices"
 	"time"
 )
@@ -12,20 +11,7 @@ const (
 	// MaxSkew is the difference beyond which a clock counts as wrong. Object stores reject requests
 	// that are signed with a clock that is off by 15 minutes.
 	MaxSkew = 10 * time.Minute
-	// longOutage is the distance from all known times beyond which a wrong clock is a likelier explanation than downtime.
-	longOutage = 30 * 24 * time.Hour
 )
-
-// bounds is an interval in which the correct time was known to be.
-type bounds struct{ earliest, latest time.Duration }
-
-// never stands for a time that is unknown. It is centuries ago, so no clock is near it.
-var never = bounds{math.MinInt64 / 2, math.MinInt64 / 2}
-
-// near reports whether t is at most longOutage outside of the bounds.
-func (b bounds) near(t time.Duration) bool {
-	return t >= b.earliest-longOutage && t <= b.latest+longOutage
-}
 
 // estimate is a node's knowledge of the time.
 type estimate struct {
@@ -85,15 +71,17 @@ func vote(b ballot) estimate {
 // if the nodes disagree, and none of them has a confirmed time.
 func (b ballot) candidates() (_ []time.Duration, confirmed bool) {
 	all := []time.Duration{b.machine}
-	var known []bounds
+	known := knowledge{saved: []bounds{b.saved}}
 	if b.current.confirmed {
 		all[0] = b.current.likely
-		known = append(known, bounds{b.current.earliest, b.current.latest})
+		known.confirmed = append(known.confirmed, bounds{b.current.earliest, b.current.latest})
 	}
 	for _, p := range b.peers {
 		all = append(all, p.trusted)
 		if p.confirmed {
-			known = append(known, bounds{p.trusted - p.earlier, p.trusted + p.later})
+			known.confirmed = append(known.confirmed, p.known)
+		} else {
+			known.saved = append(known.saved, p.known)
 		}
 	}
 
@@ -106,25 +94,7 @@ func (b ballot) candidates() (_ []time.Duration, confirmed bool) {
 	}
 
 	// A confirmed time does not overrule a starting node's clock, because the confirmed time may have drifted since.
-	confirmed = len(known) > 0
-	return plausible(all, append(known, b.saved)), confirmed
-}
-
-// plausible returns the times that are near any of the known ones, or all times if none is. The others are left out,
-// because a timestamp far in the future blocks its partition's retention.
-//
-// Any known time may stem from the wrong clock, so it can admit a time, but never rule out one that another admits.
-func plausible(times []time.Duration, known []bounds) []time.Duration {
-	var admitted []time.Duration
-	for _, t := range times {
-		if slices.ContainsFunc(known, func(b bounds) bool { return b.near(t) }) {
-			admitted = append(admitted, t)
-		}
-	}
-	if len(admitted) == 0 {
-		return times
-	}
-	return admitted
+	return known.plausible(all), len(known.confirmed) > 0
 }
 
 // agreed returns the time on which sorted clocks agree. One wrong clock can't move the median of

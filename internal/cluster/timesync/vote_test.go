@@ -17,7 +17,7 @@ func confirmedAt(t time.Duration) estimate {
 // unconfirmed returns peers that have just started, or run release 0.5.0.
 func unconfirmed(clocks ...time.Duration) (peers []sample) {
 	for _, c := range clocks {
-		peers = append(peers, sample{trusted: c, machine: c})
+		peers = append(peers, sample{trusted: c, machine: c, known: never})
 	}
 	return peers
 }
@@ -46,7 +46,7 @@ func TestVote(t *testing.T) {
 		"no saved time":                       {ballot{nodes: 3, saved: never, peers: unconfirmed(year)}, estimate{latest: year}},
 		"a time saved by a fast clock":        {ballot{nodes: 3, machine: day, saved: bounds{day, day}, peers: unconfirmed(0)}, estimate{likely: day, latest: day}},
 		"a start beside the wrong side of a dispute": {
-			ballot{nodes: 3, saved: never, peers: []sample{{trusted: 31 * day, machine: 31 * day, earlier: 30 * day, confirmed: true}}},
+			ballot{nodes: 3, saved: never, peers: []sample{{trusted: 31 * day, machine: 31 * day, known: bounds{day, 31 * day}, confirmed: true}}},
 			estimate{latest: 31 * day, confirmed: true},
 		},
 		"a suspended machine": {
@@ -54,7 +54,7 @@ func TestVote(t *testing.T) {
 			estimate{earliest: -day, likely: -day, confirmed: true},
 		},
 		"a start beside a time that may have drifted": {
-			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, confirmed: true}}},
+			ballot{nodes: 3, peers: []sample{{trusted: day, machine: day, known: bounds{day, day}, confirmed: true}}},
 			estimate{latest: day, confirmed: true},
 		},
 	} {
