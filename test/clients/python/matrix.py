@@ -569,6 +569,7 @@ class Suite:
 
     def wrong_password(self):
         self.refused(LOGIN._replace(password="wrong"), "sasl|authentication")
+        return getattr(self.d, "lacks_in_authentication", "")
 
     def foreign_authority(self):
         self.refused(LOGIN._replace(ca=os.environ["SSL_FOREIGN_CA"]), "certificate")

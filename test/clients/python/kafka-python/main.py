@@ -3,10 +3,12 @@
 import logging
 import os
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 import kafka
 from kafka.admin import ConfigResource
 from kafka.errors import MessageSizeTooLargeError
+from kafka.net.transport import KafkaSSLTransport
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
 import matrix
@@ -127,6 +129,8 @@ class Driver:
     # Its transaction manager takes every error that cannot be retried for fatal (classify_batch_error), whatever the broker.
     refusal_is_fatal = True
     lacks_in_transactions = "a transaction may hang after its coordinator has died"
+    # It discards a response if the same read finds the connection closed. Apache Kafka also closes it right after this response.
+    lacks_in_authentication = "often reports a wrong password as a timeout"
 
     def __init__(self):
         self.a = kafka.KafkaAdminClient(**COMMON)
@@ -136,8 +140,16 @@ class Driver:
 
     @staticmethod
     def refusal(login):
+        receive = KafkaSSLTransport._sock_recv
+
+        def receive_last_response(transport):
+            """Leaves the end of the connection to the next read, so that the case checks the server's response."""
+            data, err = receive(transport)
+            return data, None if data else err
+
         try:
-            kafka.KafkaAdminClient(**{**COMMON, **secured(login), "bootstrap_timeout_ms": 15000}).close()
+            with mock.patch.object(KafkaSSLTransport, "_sock_recv", receive_last_response):
+                kafka.KafkaAdminClient(**{**COMMON, **secured(login), "bootstrap_timeout_ms": 15000}).close()
         except Exception as e:
             return e
 
