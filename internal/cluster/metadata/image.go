@@ -93,8 +93,11 @@ type Endpoint struct {
 // PlaintextListener is the name of a node's listener if it has only one and gives it no name.
 const PlaintextListener = "PLAINTEXT"
 
-// Endpoint returns the address of one of the node's listeners.
+// Endpoint returns the address of one of the node's listeners. A founder has none until it has registered.
 func (n *Node) Endpoint(listener string) (e Endpoint, ok bool) {
+	if len(n.Endpoints) == 0 && n.KafkaHost == "" {
+		return e, false
+	}
 	if len(n.Endpoints) == 0 {
 		return Endpoint{Listener: PlaintextListener, Host: n.KafkaHost, Port: n.KafkaPort}, listener == PlaintextListener
 	}

@@ -361,3 +361,21 @@ func TestMetadataEncodingsAgree(t *testing.T) {
 		}
 	}
 }
+
+// A founder is in the metadata from the start, but has no address for clients until it has registered.
+func TestNoResponseNamesANodeThatHasNoAddressYet(t *testing.T) {
+	f := newFleet(t, 2)
+	f.topic("t", 1, 2)
+	f.edit(func() { *f.img.Nodes[2] = metadata.Node{ID: 2} })
+	c := f.nodes[1].dial(t)
+
+	resp := ask[*kmsg.MetadataResponse](c, 12, metadataReq(false, "t"))
+	if len(resp.Brokers) != 1 || resp.ControllerID != 1 || resp.Topics[0].Partitions[0].Leader != -1 {
+		t.Errorf("Metadata: %+v", resp)
+	}
+
+	cluster := ask[*kmsg.DescribeClusterResponse](c, 0, kmsg.NewPtrDescribeClusterRequest())
+	if len(cluster.Brokers) != 1 {
+		t.Errorf("DescribeCluster: %+v", cluster.Brokers)
+	}
+}
