@@ -38,8 +38,8 @@ const (
 	baseFiles = 128
 	// AdminConnections bounds the connections to the admin port.
 	AdminConnections = 128
-	// codeMemory is the size of the program's code and constants.
-	codeMemory = 20 << 20
+	// codeMemory is the resident part of the program's code and constants. A busy node has about 35 MiB (RssFile).
+	codeMemory = 40 << 20
 	// leastConnections is the lowest limit on connections that Fit sets.
 	leastConnections = 64
 	// mostOpenFiles caps the automatic increase of MaxOpenFiles.
