@@ -34,7 +34,7 @@ type file struct {
 	PostponedMillis int64 `json:"postponed_ms"`
 }
 
-// readFile returns the saved state, as if no time had passed since. Without one, the bounds are never.
+// readFile returns the saved state, as if no time had passed since. If there is none, saved is the value never.
 func (m *Monitor) readFile() (e expiry, saved bounds) {
 	name := filepath.Join(m.cfg.Dir, fileName)
 	f, err := load(m.cfg.FS, name)

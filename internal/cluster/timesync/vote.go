@@ -17,8 +17,8 @@ const (
 type estimate struct {
 	// likely is the node's own view, which lies between the bounds.
 	earliest, likely, latest time.Duration
-	// confirmed says that the bounds include a time that derives from one that other nodes have agreed with. During a
-	// dispute that need not be likely.
+	// confirmed says that other nodes have agreed with a time within the bounds. During a dispute, that time may
+	// differ from the field likely.
 	confirmed bool
 }
 
