@@ -49,6 +49,7 @@ type Link struct {
 	out      [streams][]transport.Envelope // messages sent at this instant, which wait for flush
 	lost     []lostTo                      // losses that are yet to be reported, oldest first
 	pending  []*exchange                   // requests without a response, oldest first
+	forwards *forwardStream                // the stream for the next forwarded request; nil if it begins a new one
 
 	// LateHangUps keeps the node that is called from hearing that the caller has given up.
 	LateHangUps bool
@@ -65,6 +66,8 @@ type lostTo struct {
 type exchange struct {
 	over bool
 	done func(body []byte, err error)
+	// forwardedOn is the stream of a forwarded request, and nil for a call.
+	forwardedOn *forwardStream
 }
 
 func newNetwork(w *Cluster) *Network {
@@ -128,6 +131,7 @@ func (n *Network) check(l *Link, after time.Duration) {
 		if open && !l.up && shakeHands(l.From.Process, l.To.Process) {
 			l.up, l.peer = true, l.To.Process
 			l.last = [streams]time.Time{}
+			l.forwards = nil
 			from := l.From.Process
 			n.w.Log("%d reaches %d", l.From.ID, l.To.ID)
 			from.tellCore(func(c *nodepkg.Core) { c.HandlePeerUp(l.To.ID) })
@@ -155,8 +159,11 @@ func (n *Network) finish(p *Process, x *exchange, body []byte, err error) {
 	}
 }
 
+// maxKeepalive is the longest time in which a process notices that a connection is dead.
+const maxKeepalive = 2 * time.Second
+
 // keepalive draws how long it takes to notice that a connection is dead.
-func (n *Network) keepalive() time.Duration { return n.between(300*time.Millisecond, 2*time.Second) }
+func (n *Network) keepalive() time.Duration { return n.between(300*time.Millisecond, maxKeepalive) }
 
 func (n *Network) between(lo, hi time.Duration) time.Duration {
 	return lo + time.Duration(n.w.NetworkRand.Int64N(int64(hi-lo)+1))
@@ -426,12 +433,12 @@ func (n *Network) exchange(p *Process, l *Link, stream int, size int, x *exchang
 	dest := l.peer
 	w := n.w
 	if n.loses(l) {
-		w.Counts["messages lost"]++
-		return // the connection breaks, or the sender gives up
+		n.loseRequest(x)
+		return
 	}
 	w.After(n.arrival(l, stream, size), func() {
 		if dest.Dead || l.Cut || l.HalfOpen {
-			w.Counts["messages lost"]++
+			n.loseRequest(x)
 			return
 		}
 		w.Counts["requests between nodes"]++
@@ -454,6 +461,14 @@ func (n *Network) exchange(p *Process, l *Link, stream int, size int, x *exchang
 			})
 		})
 	})
+}
+
+// loseRequest drops a request. A call then ends when its connection breaks or its sender gives up.
+func (n *Network) loseRequest(x *exchange) {
+	n.w.Counts["messages lost"]++
+	if x.forwardedOn != nil {
+		x.forwardedOn.interrupt()
+	}
 }
 
 var errStarting = errors.New("the node is still starting")
@@ -538,38 +553,6 @@ func remoteError(node int32, method uint16, err error) error {
 		re.Code, re.Message = inner.Code, inner.Message
 	}
 	return re
-}
-
-// forwardTimeout is the time after which a forwarded request fails, as in the transport.
-const forwardTimeout = 10 * time.Second
-
-// Forward implements node.Peers.
-func (p *Process) Forward(to int32, method uint16, body []byte, done func([]byte, error)) {
-	w := p.Node.w
-	n := w.Network
-	l := n.Link(p.Node.ID, to)
-	if p.Dead || l == nil || !l.up {
-		err := fmt.Errorf("forward to node %d: %w: %w", to, transport.ErrNotSent, transport.ErrPeerDown)
-		w.After(0, func() { p.Callback(func() { done(nil, err) }) })
-		return
-	}
-	x := &exchange{done: done}
-	request, from := bytes.Clone(body), p.Node.ID
-	w.After(forwardTimeout, func() {
-		n.finish(p, x, nil, fmt.Errorf("forward to node %d: %w", to, transport.ErrUnknownOutcome))
-	})
-	n.exchange(p, l, streamForward, len(body), x, func(dest *Process, reply func([]byte, error)) {
-		if dest.Core == nil {
-			reply(nil, remoteError(dest.Node.ID, method, errStarting))
-			return
-		}
-		dest.Core.HandleForward(from, method, request, func(body []byte, err error) {
-			if err != nil {
-				err = remoteError(dest.Node.ID, method, err)
-			}
-			reply(body, err)
-		})
-	})
 }
 
 // AddPeer implements node.Peers. The network knows all nodes.
