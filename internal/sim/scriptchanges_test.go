@@ -34,7 +34,8 @@ func (s *Script) Join() (int32, error) {
 }
 
 // Remove asks for a node to be removed, and returns "removed" or the error. If the cluster has not
-// noticed yet that the node is stopped, it tries again.
+// noticed yet that the node is stopped, it tries again. It also does so after a lost connection, because a
+// degraded node closes the connection of an admin client to send it to another node.
 func (s *Script) Remove(node int32) (string, error) {
 	n := s.w.Nodes[node-1]
 	out, err := s.client(func(c *clients.Client) string {
@@ -49,7 +50,8 @@ func (s *Script) Remove(node int32) (string, error) {
 			got, err := k.Ask(req, nil)
 			k.Close()
 			if err != nil {
-				return err.Error()
+				c.Sleep(10 * ms)
+				continue
 			}
 			resp := got.(*kmsg.UnregisterBrokerResponse)
 			code := kerr.TypedErrorForCode(resp.ErrorCode)
