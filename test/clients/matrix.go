@@ -160,30 +160,26 @@ func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	return p.rows(c.ctx, o.ci, c)
 }
 
-// inSlots calls do for every program, with as many at a time as their weights allow. Those with the
-// longest time limits start first.
+// inSlots calls do for every program. Those that must run alone come first. The others run in as many slots as given,
+// and those with the longest time limits start first.
 func inSlots(slots int, programs []*program, do func(*program)) {
-	var mu sync.Mutex
-	free := slots // guarded by mu
-	released := sync.NewCond(&mu)
+	for _, p := range programs {
+		if p.Alone {
+			do(p)
+		}
+	}
 
+	taken := make(chan struct{}, max(slots, 1))
 	var wg sync.WaitGroup
 	for _, p := range byTime(programs) {
-		needed := min(max(p.Weight, 1), slots)
-		mu.Lock()
-		for free < needed {
-			released.Wait()
+		if p.Alone {
+			continue
 		}
-		free -= needed
-		mu.Unlock()
 
+		taken <- struct{}{}
 		wg.Go(func() {
 			do(p)
-
-			mu.Lock()
-			free += needed
-			mu.Unlock()
-			released.Broadcast()
+			<-taken
 		})
 	}
 	wg.Wait()

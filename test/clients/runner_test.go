@@ -5,9 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -123,24 +123,30 @@ func TestAMissingToolchainIsASkipUnlessItShouldBeThere(t *testing.T) {
 	}
 }
 
-func TestSlotsAreNeverOvercommitted(t *testing.T) {
-	var programs []*program
-	for i := range 9 {
-		programs = append(programs, &program{manifest: manifest{Weight: i%3 + 1}})
-	}
-	var used, most, ran atomic.Int32
-	var mu sync.Mutex
-	inSlots(3, programs, func(p *program) {
-		now := used.Add(int32(p.Weight))
-		mu.Lock()
-		most.Store(max(most.Load(), now))
-		mu.Unlock()
-		ran.Add(1)
-		used.Add(-int32(p.Weight))
+func TestProgramsKeepToTheirSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var programs []*program
+		for i := range 9 {
+			programs = append(programs, &program{manifest: manifest{Alone: i%4 == 3}})
+		}
+
+		var running, ran atomic.Int32
+		inSlots(3, programs, func(p *program) {
+			running.Add(1)
+			time.Sleep(time.Second) // The fake clock advances only once all that can start have started.
+			if n := running.Load(); n > 3 || (p.Alone && n > 1) {
+				t.Errorf("%d programs ran in 3 slots, of which one has alone=%v", n, p.Alone)
+			}
+
+			time.Sleep(time.Second)
+			running.Add(-1)
+			ran.Add(1)
+		})
+
+		if ran.Load() != 9 {
+			t.Errorf("%d programs of 9 ran", ran.Load())
+		}
 	})
-	if ran.Load() != 9 || most.Load() > 3 {
-		t.Errorf("%d programs ran, with up to %d slots of 3", ran.Load(), most.Load())
-	}
 }
 
 func TestTheTableGoesBetweenItsMarkers(t *testing.T) {
