@@ -17,6 +17,17 @@ const client = (login, logger = quiet) => new KafkaJS.Kafka({
 const kafka = client(LOGIN)
 const INVALID = -1001 // librdkafka's OFFSET_INVALID
 const MANY = 2 ** 31 - 1 // retries: as in librdkafka, of which the block kafkaJS makes five
+const OVERDUE_MS = 90_000 // longer than the client's timeouts in a transaction
+
+/** Makes a call, and logs its source if it is overdue. A call that never returns would otherwise leave no trace. */
+async function watched(call) {
+  const timer = setTimeout(() => log('overdue:', String(call)), OVERDUE_MS)
+  try {
+    return await call()
+  } finally {
+    clearTimeout(timer)
+  }
+}
 
 class Producer {
   constructor(codec, maxBytes, more = {}) {
@@ -93,7 +104,7 @@ class Reader {
 async function again(call) {
   for (;;) {
     try {
-      return await call()
+      return await watched(call)
     } catch (e) {
       if (e.code !== KafkaJS.ErrorCodes.ERR__TIMED_OUT) {
         throw e
@@ -125,7 +136,7 @@ class Exchange {
   }
 
   begin() {
-    return this.out.p.transaction()
+    return watched(() => this.out.p.transaction())
   }
 
   async next(ms) {
@@ -137,7 +148,7 @@ class Exchange {
   }
 
   send(topic, records) {
-    return this.out.send(topic, records)
+    return watched(() => this.out.send(topic, records))
   }
 
   async end(commit) {
