@@ -34,7 +34,7 @@ type manifest struct {
 	Toolchain      []string `json:"toolchain"` // required commands; a|b requires one of the two
 	Clients        []client `json:"clients"`
 	TimeoutSeconds int      `json:"timeout_seconds"`
-	Alone          bool     `json:"alone"`         // no other program runs, and kills nodes, beside it
+	Alone          bool     `json:"alone"`         // it runs by itself, so only its own kills affect it
 	Login          string   `json:"login"`         // SASL mechanism of the run over TLS; empty for none
 	LoginClients   []string `json:"login_clients"` // clients of that run; empty for all
 	LogsInAgain    bool     `json:"logs_in_again"` // on the same connection, before the session ends (KIP-368); others reconnect
