@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log"
+	"net"
 	"slices"
 	"strconv"
 	"sync"
@@ -304,11 +306,25 @@ func (m *member) Commit(_ context.Context, offsets map[int32]int64) error {
 	return nil
 }
 
+// Leave closes the group. Sarama sends LeaveGroup once, to the coordinator that it knew last. If that node has been
+// killed, the membership ends with the session timeout instead.
 func (m *member) Leave() error {
 	m.cancel()
 	err := m.group.Close()
 	m.finished.Wait()
+
+	if followsKill(err) {
+		log.Print(err)
+		return nil
+	}
 	return err
+}
+
+// followsKill reports whether err is that of a broken connection, or of a coordinator that is moving.
+func followsKill(err error) bool {
+	var broken *net.OpError
+	return errors.As(err, &broken) || errors.Is(err, io.EOF) || errors.Is(err, sarama.ErrNotConnected) ||
+		errors.Is(err, sarama.ErrNotCoordinatorForConsumer) || errors.Is(err, sarama.ErrOffsetsLoadInProgress)
 }
 
 func (d *driver) CreateTopic(_ context.Context, topic string, partitions, replicas int, configs map[string]string) error {
