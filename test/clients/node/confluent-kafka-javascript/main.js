@@ -123,7 +123,8 @@ class Exchange {
 
   async start() {
     await again(() => { // a producer connects once
-      this.out = new Producer('none', 1 << 20, { 'transactional.id': this.id })
+      // Closing an idle connection ends the hang of sendOffsets that docs/transactions.md describes.
+      this.out = new Producer('none', 1 << 20, { 'transactional.id': this.id, 'connections.max.idle.ms': 10_000 })
       return this.out.p.connect()
     })
     await this.join()

@@ -106,7 +106,8 @@ def again(call, *args):
 class Exchange:
     def __init__(self, transactional_id, group, topic):
         self.group, self.topic = group, topic
-        self.out = Producer("none", 1 << 20, transactional_id=transactional_id)
+        # Closing an idle connection ends the hang of send_offsets_to_transaction that docs/transactions.md describes.
+        self.out = Producer("none", 1 << 20, transactional_id=transactional_id, connections_max_idle_ms=10000)
         self.send, self.begin = self.out.send, self.out.p.begin_transaction
         again(self.out.p.init_transactions)
         self.join()
