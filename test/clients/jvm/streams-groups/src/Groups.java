@@ -116,7 +116,12 @@ final class Groups extends Application {
     private String tool() throws Exception {
         tool(prefix + " +Stable", "--list", "--state");
         tool("ACTIVE: 0:\\[0,1,2,3\\]", "--describe", "--members", "--verbose", "--group", prefix);
+
+        // The tool reads the end offsets before the committed ones, so its lag can be negative while events flow.
+        flowing = false;
+        awaitCounts();
         tool(topic("events") + " +3 +\\d+", "--describe", "--group", prefix);
+
         stopAll();
         tool(topic("events") + " +3 +0", "--reset-offsets", "--to-earliest", "--input-topic", topic("events"), "--execute", "--group", prefix);
         tool("Successful", "--delete-offsets", "--input-topic", topic("events"), "--group", prefix);
