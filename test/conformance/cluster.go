@@ -215,23 +215,21 @@ func (c *cluster) await(name string, partitions int) {
 }
 
 // heard reports whether a broker's replicas of a topic know the current leader epochs. Only then do
-// they recognize a later epoch as unknown.
+// they recognize a later epoch as unknown. Kafka also does that for a replica that it is still
+// creating, but then the current epoch is unknown too.
 func (c *cluster) heard(node int32, t *kmsg.MetadataResponseTopic) bool {
-	req := epochEnds(*t.Topic, 0, math.MaxInt32, 0)
-	req.Topics[0].Partitions = nil
 	for _, p := range t.Partitions {
-		if slices.Contains(p.Replicas, node) {
-			req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.OffsetForLeaderEpochRequestTopicPartition{
-				Partition: p.Partition, CurrentLeaderEpoch: math.MaxInt32,
-			})
+		if !slices.Contains(p.Replicas, node) {
+			continue
 		}
-	}
-	if len(req.Topics[0].Partitions) == 0 {
-		return true
-	}
-	req.SetVersion(3)
-	for _, p := range c.must(node, req).(*kmsg.OffsetForLeaderEpochResponse).Topics[0].Partitions {
-		if p.ErrorCode != kerr.UnknownLeaderEpoch.Code {
+
+		unknown := func(epoch int32) bool {
+			req := epochEnds(*t.Topic, p.Partition, epoch, 0)
+			req.SetVersion(3)
+			resp := c.must(node, req).(*kmsg.OffsetForLeaderEpochResponse)
+			return resp.Topics[0].Partitions[0].ErrorCode == kerr.UnknownLeaderEpoch.Code
+		}
+		if !unknown(math.MaxInt32) || unknown(p.LeaderEpoch) {
 			return false
 		}
 	}
