@@ -30,6 +30,7 @@ const (
 	DefaultCleanerMemory         = 128 << 20
 	defaultGroupMemory           = 128 << 20
 	defaultProducerMemory        = 256 << 20
+	defaultRemoteMemory          = 256 << 20
 	defaultWALFileBytes          = 64 << 20
 	defaultWALMaxBytes           = 512 << 20
 	defaultWALCacheBytes         = 32 << 20
@@ -251,7 +252,7 @@ func Default() *Node {
 		Limits: Limits{
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,
 			IdleTimeout: defaultIdleTimeout, RequestMemory: defaultRequestMemory,
-			RemoteMemory: 256 << 20,
+			RemoteMemory: defaultRemoteMemory,
 			FetchMemory:  defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory,
 			InflateMemory: defaultInflateMemory, GroupMemory: defaultGroupMemory,
 			ProducerMemory: defaultProducerMemory, PeerMemory: defaultPeerMemory, PeerConnections: mostPeerConnections,

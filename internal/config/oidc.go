@@ -91,20 +91,12 @@ func (n *Node) LargeAdminHeaders() bool {
 	return n.AdminAddr != "" && n.ConsoleFor() != ConsoleOff && (n.OIDC.ClientID != "" || n.OIDC.GroupsClaim != "")
 }
 
-// MaxAdminConnections returns AdminConnections, or fewer if their large headers would take over 1/32 of the memory.
+// MaxAdminConnections returns AdminConnections, or fewer if their large headers would exceed their budget.
 func (n *Node) MaxAdminConnections() int {
-	if !n.LargeAdminHeaders() || n.Limits.MemoryLimit <= 0 {
+	if !n.LargeAdminHeaders() {
 		return AdminConnections
 	}
-	return int(min(n.Limits.MemoryLimit/32/LargeHeaderMemory, AdminConnections))
-}
-
-// adminHeaderMemory returns the bytes that are reserved for large headers on the admin port.
-func (n *Node) adminHeaderMemory() int64 {
-	if !n.LargeAdminHeaders() {
-		return 0
-	}
-	return int64(n.MaxAdminConnections()) * LargeHeaderMemory
+	return int(adminHeaderBudget.Size(n.Limits.MemoryLimit) / LargeHeaderMemory)
 }
 
 func oidcDefs() []*Def {

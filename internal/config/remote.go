@@ -83,14 +83,6 @@ func (r Remote) TakesOverFromBackup() bool {
 	return r.TakeOver && r.Restore != "" && r.Restore != restoreNewest
 }
 
-// remoteMemory returns the value of Limits.RemoteMemory in force.
-func remoteMemory(n *Node) int64 {
-	if n.Remote.URL == "" {
-		return 0
-	}
-	return n.Limits.RemoteMemory
-}
-
 func remoteDefs() []*Def {
 	return []*Def{
 		{Name: RemoteSystem, Type: Boolean, Default: "false", ReadOnly: true,

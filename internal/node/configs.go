@@ -167,8 +167,8 @@ func (c *Core) partitionLimits() partition.Limits {
 	// a maintenance interval, so that a pass that comes slightly early does not delay retention by a whole round.
 	return partition.Limits{
 		MaintenanceInterval: interval, RetentionInterval: max(check-interval/2, 0), ProducerBytes: c.cfg.Limits.ProducerMemory,
-		ScheduleBytes: c.cfg.Limits.MemoryLimit / 16, PartitionBytes: partitionBytes, NodeBytes: nodeBytes,
-		DeferredBytes: c.cfg.Limits.WALMaxBytes / 4,
+		ScheduleBytes: c.cfg.Budget(config.JobScheduleBudget), RetryBytes: c.cfg.Budget(config.JobRetryBudget),
+		PartitionBytes: partitionBytes, NodeBytes: nodeBytes, DeferredBytes: c.cfg.Limits.WALMaxBytes / 4,
 	}
 }
 

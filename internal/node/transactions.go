@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -17,7 +18,7 @@ func (c *Core) openTransactions() (err error) {
 		Clock: c.env.Clock, Logger: c.log, Partitions: c.partitionsOf(txn.Topic), Log: c.logOf(txn.Topic),
 		End:             func(p txn.Partition, e partition.Ending, done func(error)) { c.broker.EndTransaction(p, e, done) },
 		MaxMessageBytes: func() int { return c.configs.messageBytes(txn.Topic) },
-		IDBytes:         txn.IDBudget(c.cfg.Limits.MemoryLimit),
+		IDBytes:         c.cfg.Budget(config.TransactionalIDBudget),
 		OpenBytes:       c.cfg.Limits.TransactionMemory,
 		Recovering:      c.recovering(),
 		Settings: txn.Settings{

@@ -23,6 +23,8 @@ type Limits struct {
 	// ScheduleBytes and ScheduleJobs limit the delivery schedules of share groups (share.Budget).
 	// Defaults 256 MiB and share.ScheduleJobs.
 	ScheduleBytes, ScheduleJobs int64
+	// RetryBytes limits the retries of the share groups in all partitions that the node leads. Default 128 MiB.
+	RetryBytes int64
 	// ActiveProducers is how many idempotent producers a partition keeps in a map, for quick
 	// access. The others are in an archive. As long as the map holds more than QuietProducers,
 	// those that have sent nothing for a MaintenanceInterval go to the archive too. Defaults 8,192
@@ -78,6 +80,7 @@ func (l *Limits) setDefaults() {
 	defaults.Set(&l.NodeBytes, 512<<20)
 	defaults.Set(&l.ProducerBytes, 128<<20)
 	defaults.Set(&l.ScheduleBytes, 256<<20)
+	defaults.Set(&l.RetryBytes, 128<<20)
 	defaults.Set(&l.ScheduleJobs, share.ScheduleJobs)
 	defaults.Set(&l.ActiveProducers, producers.DefaultMaxActive)
 	l.ActiveProducers = min(l.ActiveProducers, maxEncodedProducers)

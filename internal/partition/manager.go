@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -185,8 +186,9 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	}
 	m.slots = cfg.Limits.Staging
 	m.stats.producerBytes.Limit = cfg.Limits.ProducerBytes
-	m.stats.producerBytes.Reserve = cfg.Limits.ProducerBytes / 4
+	m.stats.producerBytes.Reserve = config.ProducerBudget.Reserve(cfg.Limits.ProducerBytes)
 	m.stats.scheduleBudget.Bytes = cfg.Limits.ScheduleBytes
+	m.stats.scheduleBudget.RetryBytes = cfg.Limits.RetryBytes
 	m.stats.scheduleBudget.Jobs = cfg.Limits.ScheduleJobs
 	m.cond.L = &m.mu
 	// A late answer to a session from before a restart must not match a new one.

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
@@ -28,7 +29,7 @@ func (r room) free() int { return int(max(r.limit-r.used, 0)) }
 // A node may take over the leftovers of two other full nodes. They do not count, since they would use up the reserve.
 func (r room) reserve() int {
 	takenOver := min(max(r.idle-r.limit, 0), 2*r.limit)
-	return int(max(2*r.limit+takenOver-r.used, 0))
+	return int(max(r.limit+config.GroupBudget.Reserve(r.limit)+takenOver-r.used, 0))
 }
 
 // forMembers is the room for new members of a group. A group leaves as much of the reserve as it has itself, so that

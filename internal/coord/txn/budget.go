@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
@@ -29,16 +30,12 @@ type budgets struct {
 	countRejections budget.Rejections // because of Config.IDsPerShard
 }
 
-// IDBudget returns Config.IDBytes for a node with a memory limit in bytes. The share is large, because a healthy Flink
-// job keeps an id for each subtask and checkpoint of a week. Old ids can't make room: a savepoint may refer to them.
-func IDBudget(memory int64) int64 { return memory / 4 }
-
 // setLimits sets the limits in bytes. The reserve for ids outlasts the failover of one of three full nodes.
 func (b *budgets) setLimits(ids, open int64) {
 	b.ids.Limit = ids
-	b.ids.Reserve = ids / 4 * 3
+	b.ids.Reserve = config.TransactionalIDBudget.Reserve(ids)
 	b.open.Limit = open
-	b.open.Reserve = open / 2
+	b.open.Reserve = config.OpenTransactionBudget.Reserve(open)
 }
 
 func accountOf(id string) budget.Account { return budget.AccountOf(budget.Pattern(id)) }

@@ -135,7 +135,7 @@ func TestAWeekOfAFlinkJobFitsASmallNode(t *testing.T) {
 	const id = "orders-sink-7-60480"
 
 	var b budgets
-	b.setLimits(IDBudget(1<<30), 0)
+	b.setLimits(256<<20, 0)
 	if !b.ids.Admits(accountOf(id), subtasks*checkpoints*idSize(id)) {
 		t.Errorf("%d ids do not fit into %d bytes", subtasks*checkpoints, b.ids.Limit)
 	}

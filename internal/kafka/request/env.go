@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
@@ -69,7 +70,7 @@ func NewEnv(cfg Config) (*Env, error) {
 		LeaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
 		Answers:       capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
 		PeerAnswers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
-		Built:         capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
+		Built:         capacity.NewLimit(cfg.Clock, config.ResponseBudget.Reserve(int64(cfg.AnswerBytes))),
 		GroupCalls:    CallLimit{most: MaxGroupCalls},
 		Polls:         CallLimit{most: MaxPolls},
 		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors returned, by API and Kafka error."), []string{"api", "error"}),

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// fullMemory is the node's memory limit at which all pools have their full size.
-	fullMemory = 2 << 30
+	// assumedMemory stands in for an unknown memory limit.
+	assumedMemory = 2 << 30
 	// connectionBytes is about the memory of a busy connection, including what it uses without a reservation.
 	connectionBytes = 64 << 10
 	// memoryTimeout bounds a wait for memory. It exceeds pieceTimeout, so that the wait outlasts a stalled client.
@@ -36,18 +36,29 @@ type budget struct {
 // when stop is closed.
 func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	if memoryLimit <= 0 {
-		memoryLimit = fullMemory
+		memoryLimit = assumedMemory
 	}
-	part := func(divisor int64) int { return int(min(memoryLimit, fullMemory) / divisor) }
-	sized := func(divisor int64) *pool {
+
+	size := func(b config.Budget) int { return int(min(b.Size(memoryLimit), math.MaxInt)) }
+	newPool := func(b config.Budget) *pool {
 		return &pool{
-			limit: part(divisor), largest: int(min(memoryLimit/2, math.MaxInt32)), huge: int(min(memoryLimit/32, math.MaxInt32)), stop: stop,
-			measuring: make(chan struct{}, max(memoryLimit>>29, 1)), clients: map[string]int{},
+			limit:     size(b),
+			largest:   min(size(config.HTTPLargestRequestBudget), math.MaxInt32),
+			huge:      int(min(memoryLimit/32, math.MaxInt32)),
+			stop:      stop,
+			measuring: make(chan struct{}, max(memoryLimit>>29, 1)),
+			clients:   map[string]int{},
 		}
 	}
 	return &budget{
-		uploads: sized(32), writes: sized(16), fetches: sized(32), decodes: sized(64), pages: sized(32), jobs: sized(32),
-		schemaBytes: part(64), connectionMemory: part(2),
+		uploads:          newPool(config.HTTPUploadBudget),
+		writes:           newPool(config.HTTPWriteBudget),
+		fetches:          newPool(config.HTTPFetchBudget),
+		decodes:          newPool(config.HTTPDecodeBudget),
+		pages:            newPool(config.HTTPPageBudget),
+		jobs:             newPool(config.HTTPJobBudget),
+		schemaBytes:      size(config.HTTPSchemaBudget),
+		connectionMemory: size(config.HTTPConnectionBudget),
 	}
 }
 

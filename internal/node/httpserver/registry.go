@@ -22,12 +22,12 @@ type RegistryConfig struct {
 	MemoryLimit int64
 }
 
-// maxConnections returns the limit of connections. Large headers may take an eighth of the node's memory.
+// maxConnections returns the limit of connections. With large headers, they must fit into their budget.
 func (cfg *RegistryConfig) maxConnections() int {
-	if !cfg.LargeHeaders || cfg.MemoryLimit <= 0 {
+	if !cfg.LargeHeaders {
 		return config.RegistryConnections
 	}
-	return int(min(cfg.MemoryLimit/8/config.LargeHeaderMemory, config.RegistryConnections))
+	return int(config.RegistryHeaderBudget.Size(cfg.MemoryLimit) / config.LargeHeaderMemory)
 }
 
 // registryHandler authenticates schema registry requests, limits their memory and concurrency, and passes them to the

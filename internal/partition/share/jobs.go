@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync/atomic"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // This file connects a Queue with its delivery schedule.
@@ -42,9 +44,11 @@ const (
 type Budget struct {
 	Bytes int64 // the limit for all schedules together
 	Jobs  int64 // the limit for each schedule
-	used  atomic.Int64
-	// retries is the memory for the unfinished ranges of all queues, whose limit is half of Bytes.
-	retries atomic.Int64
+	// RetryBytes is the limit for the unfinished ranges of all queues.
+	RetryBytes int64
+
+	used    atomic.Int64 // by schedules
+	retries atomic.Int64 // by unfinished ranges
 }
 
 // Used returns about how many bytes the delivery schedules take.
@@ -54,7 +58,7 @@ func (b *Budget) Used() int64 { return b.used.Load() }
 // that other groups can't starve a queue.
 func (b *Budget) capacity() int64 {
 	switch used := b.Used(); {
-	case used >= b.Bytes+b.Bytes/2:
+	case used >= b.Bytes+config.JobScheduleBudget.Reserve(b.Bytes):
 		return min(b.Jobs, 16)
 	case used >= b.Bytes:
 		return min(b.Jobs, 1000)

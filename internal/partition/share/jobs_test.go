@@ -22,7 +22,7 @@ var orderedAndTimed = Settings{LockDuration: time.Second, DeliveryLimit: 100, Ma
 
 func newJobTrial(t *testing.T, set Settings, agenda int64) *jobTrial {
 	_, q := newTestQueue(t, Settings{})
-	q.Budget = &Budget{Bytes: 1 << 30, Jobs: agenda}
+	q.Budget = &Budget{Bytes: 1 << 30, RetryBytes: 1 << 29, Jobs: agenda}
 	q.Configure(set, 0)
 	return &jobTrial{t: t, Queue: q}
 }

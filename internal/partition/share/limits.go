@@ -108,7 +108,7 @@ const fewRanges = 1000
 
 // strainsNode reports whether the node's memory for retries is full, and this queue has many of them.
 func (q *Queue) strainsNode() bool {
-	return q.Budget != nil && q.size() > fewRanges && q.Budget.retries.Load() > q.Budget.Bytes/2
+	return q.Budget != nil && q.size() > fewRanges && q.Budget.retries.Load() > q.Budget.RetryBytes
 }
 
 // chargeRetries sets the number of ranges for which the queue is charged to the node's Budget.

@@ -82,7 +82,7 @@ func TestStateCountsItsBytesAsEarlierReleasesDo(t *testing.T) {
 
 func TestRetriesInManyPartitionsStayWithinTheBudgetOfTheNode(t *testing.T) {
 	const end = 200_000
-	node := &Budget{Bytes: 4 << 20}
+	node := &Budget{RetryBytes: 2 << 20}
 	open := func() *Queue {
 		q := retrying(&State{}, "g")
 		q.Budget = node
@@ -95,7 +95,7 @@ func TestRetriesInManyPartitionsStayWithinTheBudgetOfTheNode(t *testing.T) {
 		drain(q, end, 0, everyTenth(Release))
 		failing = append(failing, q)
 	}
-	if used := node.retries.Load(); used > node.Bytes || failing[9].Limit(end) != MemoryLimit {
+	if used := node.retries.Load(); used > 2*node.RetryBytes || failing[9].Limit(end) != MemoryLimit {
 		t.Errorf("retries take %d bytes, and the last queue is at the limit %q", used, failing[9].Limit(end))
 	}
 

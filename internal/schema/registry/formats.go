@@ -3,6 +3,7 @@ package registry
 import (
 	"errors"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -31,7 +32,7 @@ func (l *leader) serialize(v *catalog.Version) error {
 	parsed, err := l.parseStored(v)
 	if errors.Is(err, errUnreadable) || isRefusal(err) {
 		// The version may be too large for this node only with its imports, which are not needed here.
-		if err := l.mayParse(v, nil, storedShare); err != nil {
+		if err := l.mayParse(v, nil, config.StoredSchemaBudget); err != nil {
 			return err
 		}
 		if descriptor, err := schema.UnlinkedDescriptor(v.Text); err == nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -17,13 +18,6 @@ const (
 	smallParsers = 2
 	// smallMemory is the most that schema.Memory may estimate for a small parser, in bytes.
 	smallMemory = 4 << 20
-	// newShare limits the parsing of a new schema to a fifth of the node's memory. A request holds two parsed schemas
-	// at a time.
-	newShare = 5
-	// storedShare lets a stored schema use half of the node's memory, because clients depend on that schema. A
-	// subject's first version beyond the limit of newShare can only have been stored by an earlier release, a larger
-	// node or an administrator.
-	storedShare = 2
 	// parseTimeout bounds the wait for a parser and the work with it. It ends before the attempt does,
 	// so that the client's node learns the reason.
 	parseTimeout = attemptTimeout - time.Second
@@ -61,20 +55,21 @@ func (l *leader) withParser(f func() error) (err error) {
 }
 
 // mayParse returns nil if the request, which has a parser, has the time and the memory for a schema.
-func (l *leader) mayParse(v *catalog.Version, imports []schema.Import, share int64) error {
+func (l *leader) mayParse(v *catalog.Version, imports []schema.Import, budget config.Budget) error {
 	cfg := &l.registry.cfg
 	if l.ctx.Err() != nil || cfg.Clock.Now().After(l.parseUntil) {
 		return fmt.Errorf("%w with the schemas of this request: try again, or delete old versions of the subject", errBusy)
 	}
-	return checkMemory(schema.Memory(v.Type(), v.Text, imports...), cfg.MemoryLimit, share, l.large)
+	return checkMemory(schema.Memory(v.Type(), v.Text, imports...), cfg.MemoryLimit, budget, l.large)
 }
 
-// mayParse is leader.mayParse for a text of the candidate. If a version of the subject already exceeds the limit of
-// newShare, the text gets the higher limit of storedShare, so that producers can still look that version up.
+// mayParse is leader.mayParse for a text of the candidate. If a version of the subject already exceeds the budget
+// for new schemas, the text gets the larger one for stored schemas, so that producers can still look that version up. Only
+// an earlier release, a larger node or an administrator can have stored such a version.
 func (n *candidate) mayParse(text string) error {
 	l := n.call.leader
 	posted := &catalog.Version{SchemaType: n.version.SchemaType, Text: text}
-	refusal := l.mayParse(posted, n.imports, newShare)
+	refusal := l.mayParse(posted, n.imports, config.NewSchemaBudget)
 	if !isRefusal(refusal) {
 		return refusal
 	}
@@ -83,9 +78,9 @@ func (n *candidate) mayParse(text string) error {
 		if err := l.peek(func(s *state) { imports, _ = s.catalog.Imports(v) }); err != nil {
 			return err
 		}
-		switch err := l.mayParse(v, imports, newShare); {
+		switch err := l.mayParse(v, imports, config.NewSchemaBudget); {
 		case isRefusal(err):
-			return l.mayParse(posted, n.imports, storedShare)
+			return l.mayParse(posted, n.imports, config.StoredSchemaBudget)
 		case err != nil:
 			return err
 		}
@@ -93,13 +88,13 @@ func (n *candidate) mayParse(text string) error {
 	return refusal
 }
 
-// checkMemory returns nil if a parser may use need bytes. limit is the node's memory, or 0 for no limit, and a schema
-// may use limit/share. It returns errLarge if the request must start again with the large parser.
-func checkMemory(need, limit, share int64, large bool) error {
+// checkMemory returns nil if a parser may use need bytes. limit is the node's memory, or 0 for no limit.
+// It returns errLarge if the request must start again with the large parser.
+func checkMemory(need, limit int64, budget config.Budget, large bool) error {
 	switch {
-	case limit > 0 && need > limit/share:
+	case limit > 0 && need > budget.Size(limit):
 		return refuse(tooLarge, "parsing a schema of this subject with its imports takes about %d MiB: "+
-			"make it smaller, or give the nodes a --memory-limit of %d MiB", need>>20, (need*share)>>20+1)
+			"make it smaller, or give the nodes a --memory-limit of %d MiB", need>>20, budget.MemoryFor(need)>>20+1)
 	case need > smallMemory && !large:
 		return errLarge
 	}
@@ -114,7 +109,7 @@ func (l *leader) parseStored(v *catalog.Version) (*schema.Schema, error) {
 	if err := l.peek(func(s *state) { imports, invalid = s.catalog.Imports(v) }); err != nil {
 		return nil, err
 	}
-	if err := l.mayParse(v, imports, storedShare); err != nil {
+	if err := l.mayParse(v, imports, config.StoredSchemaBudget); err != nil {
 		return nil, err
 	}
 	var parsed *schema.Schema

@@ -4,6 +4,7 @@ package docpage
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -42,4 +43,23 @@ func Check(t *testing.T, page, want string) {
 	if string(got) != want {
 		t.Errorf("%s is out of date: %s rewrites it", page, Command)
 	}
+}
+
+// CheckPart is Check for the part of a page between the lines "<!-- begin NAME: make docs writes this -->" and
+// "<!-- end NAME -->". The rest of that page is written by hand. want must end with a newline.
+func CheckPart(t *testing.T, page, name, want string) {
+	t.Helper()
+	text, err := os.ReadFile(Path(t, page))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	begin := "<!-- begin " + name + ": " + Command + " writes this -->\n"
+	end := "<!-- end " + name + " -->\n"
+	before, rest, _ := strings.Cut(string(text), begin)
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		t.Fatalf("%s lacks the lines %q and %q", page, begin, end)
+	}
+	Check(t, page, before+begin+"\n"+want+"\n"+end+after)
 }

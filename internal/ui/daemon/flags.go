@@ -143,4 +143,7 @@ func (f serverFlags) report(warnings, notes []string, stdout, stderr io.Writer) 
 	for _, line := range f.cfg.Given() {
 		fmt.Fprintln(stdout, "  "+line)
 	}
+	for _, line := range f.cfg.MemoryReport() {
+		fmt.Fprintln(stdout, line)
+	}
 }

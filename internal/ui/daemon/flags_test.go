@@ -52,6 +52,21 @@ func TestCheckPrintsWhatIsInForce(t *testing.T) {
 	}
 }
 
+func TestCheckPrintsTheMemoryBudgets(t *testing.T) {
+	code, out, errs := check("--memory-limit=1GiB", "--request-memory=100MiB", "--http-addr=127.0.0.1:0")
+	for _, want := range []string{
+		" of 1024 MiB\n", " 100 MiB  requests in flight (--request-memory)\n", " 512 MiB  13107 partition replicas\n",
+		" 64 MiB  HTTP: writes until their commit\n",
+	} {
+		if code != 0 || !strings.Contains(out, want) {
+			t.Errorf("code %d, %q is missing in\n%s%s", code, want, out, errs)
+		}
+	}
+	if strings.Contains(out, "registry") {
+		t.Errorf("the node has no schema registry:\n%s", out)
+	}
+}
+
 func TestCheckPrintsListeners(t *testing.T) {
 	file := settingsFile(t, "server.properties", "listeners=PLAINTEXT://127.0.0.1:19092\nadvertised.listeners=PLAINTEXT://kafka.example:9092\n")
 	code, out, errs := check("--config", file)
