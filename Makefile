@@ -2,7 +2,7 @@
 GO ?= go
 STATICCHECK_VERSION = v0.8.2
 PROTOC_GEN_GO_VERSION = v1.36.12
-PREVIOUS_RELEASE = 4836abab
+PREVIOUS_RELEASE = 3d978c7c
 CYCLES ?= 10
 SCENARIO ?= mixed
 FROM ?= 1
@@ -103,7 +103,7 @@ mutants: ## mutation tests: a test must catch each mutant; ONLY=id,id runs those
 	$(GO) run ./test/mutants/run $(if $(ONLY),-only $(ONLY)) $(if $(SAMPLE),-sample) $(if $(LIST),-list)
 
 upgrade: MINUTES = 0
-upgrade: RELEASES = $(PREVIOUS_RELEASE) $(if $(BRIEF),,74af6e0f e2732a96 ca231d9d e197422 d31a3a6)
+upgrade: RELEASES = $(PREVIOUS_RELEASE) $(if $(BRIEF),,4836abab 74af6e0f e2732a96 ca231d9d e197422 d31a3a6)
 upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the previous release
 	$(GO) test ./test/upgrade -run TestStoredDirectoriesOpen -count=1
 	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done

@@ -104,6 +104,7 @@ func script(t *testing.T) []step {
 		{args: "quota list", exact: true},
 		{args: "quota set user:ann produce=none fetch=none"},
 		{args: "user delete ann"},
+		{args: "client list --client-id nobody", exact: true},
 		{args: "txn list"},
 		{args: "txn find-hanging"},
 		{args: "txn describe payments-1", fails: true},
@@ -166,7 +167,7 @@ var alone = []string{"cluster up", "completion bash", "completion fish", "comple
 	"completion zsh", "cluster status", "help", "log dump", "log verify",
 	"backup create", "backup delete", "backup list", "backup verify", "topic restore", // test/operator has a bucket for these
 	"link adopt", "link create", "link delete", "link pause", "link promote", "link resume", "link status", "link verify", // and a second cluster for these
-	"login", "logout", "token", "whoami", "table status", "table write", // sso_test.go and tables_test.go have these
+	"login", "logout", "token", "whoami", "table status", "table write", "table write-all", // sso_test.go and tables_test.go have these
 	"debug bundle", "profile delete", "profile list", "profile set", "profile use", "recover", "server", "sim", "version"}
 
 // play runs the script with the chronik command of a release, and returns the output of each step

@@ -18,7 +18,8 @@
 // backups and a link. From 0.5.0 on, it has a cluster file, ordered and delayed jobs, HTTP cursors,
 // schema validation and consistent backups. After each server they are as they were, and do further
 // work. From 0.6.0 on, further clusters have group ACLs, a login's profile, a fenced node and Iceberg
-// tables, which must survive both the upgrade and a rollback.
+// tables, which must survive both the upgrade and a rollback. From 0.7.0 on, so must three voters in
+// three racks, a pinned topic, stored signing keys and a partitioned table.
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
 // cluster of the other. A server of the old release refuses the directories that this build has
@@ -55,6 +56,7 @@ const (
 	v040
 	v050
 	v060
+	v070
 	unreleased
 
 	releaseBefore = unreleased - 1
@@ -67,6 +69,7 @@ var releases = [unreleased]struct{ version, commit string }{
 	v040: {"0.4.0", "e2732a96"},
 	v050: {"0.5.0", "74af6e0f"},
 	v060: {"0.6.0", "4836abab"},
+	v070: {"0.7.0", "3d978c7c"},
 }
 
 // releaseOf returns the release of a commit, given by its full hash.

@@ -47,7 +47,7 @@ func newServer(t *testing.T) *server {
 		"http-addr": fmt.Sprintf("127.0.0.1:%d", ports[4]), "http-access": "everyone", "kafka-env": "false",
 		"cluster-name": "shop", "http-cors-origins": "https://shop.example.com"}
 	secured := []string{"certs-dir", "client-ca", "peer-names", "bootstrap-user-file", "metrics-token-file"} // need secrets, or close the cluster to this test
-	restoring := []string{"restore", "restore-from"}                                                         // features.finish uses these
+	restoring := []string{"restore", "restore-from", "restore-again"}                                        // need a backup, which features.finish has
 	out, err := exec.Command(older.server, "--help").CombinedOutput()
 	if err != nil {
 		t.Fatalf("--help of the previous release: %v\n%s", err, out)

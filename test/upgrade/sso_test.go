@@ -3,6 +3,7 @@ package upgrade
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,6 +41,34 @@ func TestGroupACLsAndLoginsGoOn(t *testing.T) {
 	s.expect(newer, "ann", "token", true, "ey")
 	s.expect(newer, "ann", "logout", true, "logged out")
 	s.expect(older, "ann", "topic list", false, "run chronik login")
+}
+
+// The previous release stores the provider's signing keys. The provider then sends no keys during the whole upgrade and
+// the rollback, so each release has only those that the other has left.
+func TestStoredSigningKeysGoOn(t *testing.T) {
+	needsRelease(t, v070)
+	s := startSignOn(t)
+	s.login("ann", "payments")
+	s.eventually("all nodes have stored the keys", func(context.Context) error {
+		for _, n := range s.Nodes {
+			if stored, err := filepath.Glob(filepath.Join(n.Dir, "jwks-*.json")); len(stored) == 0 {
+				return fmt.Errorf("node %d has none (%v)", n.ID, err)
+			}
+		}
+		return nil
+	})
+	s.provider.Answer(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })
+
+	token := filepath.Join(s.dir, "token")
+	harness.Check(t, os.WriteFile(token, []byte(s.provider.IDToken("chronik", "ann")), 0o600))
+	check := func() {
+		for _, addr := range s.addrs {
+			s.expect(newer, "ann", fmt.Sprintf("whoami -b %s --certs-dir %s/ca --token-file %s", addr, s.dir, token), true, "payments")
+		}
+		s.must(newer, "", "cluster", "restart-ready", "--wait")
+	}
+	s.roll(newer, check)
+	s.roll(older, check)
 }
 
 func startSignOn(t *testing.T) *signOn {

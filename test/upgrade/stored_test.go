@@ -51,6 +51,7 @@ type acknowledged struct {
 	Batches       []lastBatch
 	Printed       map[string]string // by the arguments of a chronik command
 	Features      *features
+	Pinned        bool // pinnedTopic exists, as it does from 0.7.0 on
 	// These are the fields of lonely.
 	Values map[string]map[int64]string
 	Latest map[string]string
@@ -126,6 +127,9 @@ func openDirectory(t *testing.T, this *build, archive string) {
 	groups := idleGroupsOf(c, storedGroups)
 	groups.check()
 	was.Configs.keep(c)
+	if was.Pinned {
+		c.checkPinned(1, []int32{1})
+	}
 	idempotent := &producers{c: c}
 	for _, b := range was.Batches {
 		idempotent.list = append(idempotent.list, &producer{part: b.Partition, offset: b.Offset, last: b.Raw})
@@ -184,6 +188,10 @@ func writeDirectory(t *testing.T, end string) {
 	commitOffsets(c, storedGroups)
 	idempotent := startProducers(c, 6)
 	was.Features.fill()
+	was.Pinned = older.release >= v070
+	if was.Pinned {
+		c.createPinned()
+	}
 
 	c.stop(n, false)
 	c.start(n, older)

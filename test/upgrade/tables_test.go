@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	apache "github.com/apache/iceberg-go"
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/chronik-go/chronik/internal/table/iceberg"
@@ -15,7 +16,10 @@ import (
 )
 
 const (
-	salesTable  = "shop.sales"
+	salesTable = "shop.sales"
+	// partitionedTable is the table that chronik table write-all keeps for the topic sales.
+	partitionedTable = "all.sales"
+
 	salesSchema = `{"type":"record","name":"Sale","fields":[{"name":"item","type":"string"}]}`
 )
 
@@ -27,7 +31,8 @@ type sale struct {
 }
 
 // The previous release begins a typed table in a REST catalog and one in a directory. This build continues them, and
-// the previous release does so again after a rollback. Each record must be exactly one row.
+// the previous release does so again after a rollback. Each record must be exactly one row. From 0.7.0 on, each
+// catalog also has a portable table that is partitioned by day and Kafka partition.
 func TestEachWriterContinuesTheOthersTables(t *testing.T) {
 	needsRelease(t, v060)
 	c := newClusterOf(t, older, t.TempDir(), 1)
@@ -55,14 +60,38 @@ func TestEachWriterContinuesTheOthersTables(t *testing.T) {
 		for flag, catalog := range catalogs {
 			c.chronik("", "table", "write", "sales", salesTable, flag, registry, "--until-end")
 			c.chronik("", "table", "status", salesTable, flag)
-			if got := readSales(t, catalog); !slices.Equal(got, salesUpTo(step)) {
+			if got := readSales(t, catalog, salesTable); !slices.Equal(got, salesUpTo(step)) {
 				t.Fatalf("%s, step %d: the table of %s has the rows %v", c.versions(), step, flag, got)
+			}
+			if older.release < v070 {
+				continue
+			}
+
+			c.chronik("", "table", "write-all", "sal*", "all", flag, registry, "--until-end", "--partition-by", "day(_time),_kafka_partition")
+			if got := readSales(t, catalog, partitionedTable); !slices.Equal(got, salesUpTo(step)) {
+				t.Fatalf("%s, step %d: the partitioned table of %s has the rows %v", c.versions(), step, flag, got)
 			}
 		}
 	}
 	goOn()
 	c.roll(newer, goOn)
 	c.roll(older, goOn)
+}
+
+// checkPartitionValue checks that the rows of a file of partitionedTable have the Kafka partition that its manifest names.
+func checkPartitionValue(t *testing.T, table *iceberg.Table, file apache.DataFile, rows []sale) {
+	t.Helper()
+	fields, err := table.Partitioning()
+	if err != nil || len(fields) != 2 {
+		t.Fatalf("the table is partitioned by %v (%v)", fields, err)
+	}
+
+	named := file.Partition()[fields[1].FieldID]
+	for _, row := range rows {
+		if fmt.Sprint(row.Partition) != fmt.Sprint(named) {
+			t.Fatalf("%s has the partition values %v, and the row %+v", file.FilePath(), file.Partition(), row)
+		}
+	}
 }
 
 // encodedSale returns a value in the registry's wire format, with the schema id 1. Avro doubles a string's length.
@@ -81,14 +110,14 @@ func salesUpTo(step int) (all []sale) {
 }
 
 // readSales returns the rows of the table's current snapshot, ordered by partition and offset.
-func readSales(t *testing.T, catalog iceberg.Catalog) (all []sale) {
+func readSales(t *testing.T, catalog iceberg.Catalog, tableName string) (all []sale) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	name, err := iceberg.ParseName(salesTable)
+	name, err := iceberg.ParseName(tableName)
 	check(err)
 	table, err := catalog.Load(t.Context(), name)
 	check(err)
@@ -101,6 +130,10 @@ func readSales(t *testing.T, catalog iceberg.Catalog) (all []sale) {
 		rows, err := parquet.Read[sale](bytes.NewReader(data), int64(len(data)))
 		check(err)
 		all = append(all, rows...)
+
+		if tableName == partitionedTable {
+			checkPartitionValue(t, table, file, rows)
+		}
 	}
 
 	slices.SortFunc(all, func(a, b sale) int {
