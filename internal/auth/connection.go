@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -27,6 +28,8 @@ type Connection struct {
 	Local, Remote net.Addr
 	// Socket is nil for a connection without a socket.
 	Socket Socket
+	// Holder counts what the connection holds of the node's shared limits. It may be nil.
+	Holder *waits.Holder
 }
 
 // Name returns the name of the client's user, or "" if the connection does not identify one.

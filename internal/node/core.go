@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/balancer"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -72,6 +73,7 @@ type CoreConfig struct {
 	Logger     *slog.Logger
 	Audit      *auth.Audit           // nil sends audit events to Logger
 	Registerer prometheus.Registerer // nil disables metrics
+	Waits      *waits.Monitor        // nil disables the reports of long waits
 	// Restored says that the nodes may have been restored from disk copies taken at different times
 	// (partition.ManagerConfig.Restored).
 	Restored bool

@@ -28,7 +28,7 @@ var sections = map[string][]string{
 	"Topics":       {"topic_"},
 	"Groups":       {"group_", "groups_", "share_"},
 	"Transactions": {"transactions_"},
-	"Budgets":      {"budget_"},
+	"Budgets":      {"budget_", "limit_"},
 	"Producers":    {"producers"},
 	"Requests":     {"broker_", "http_"},
 	"Connections":  {"server_", "peer_", "admin_", "certificate_", "oauth_"},

@@ -29,7 +29,7 @@ func (n *Node) openKafka(c *Core) (err error) {
 		Listeners: listeners, Handler: c.broker, Logger: n.log, Registerer: n.reg, ExplainTLS: n.certs.explain, Refused: n.refusedCertificate,
 		MaxFrameBytes: int(l.MaxFrameBytes), MaxConnections: l.MaxConnections, MaxConnectionsPerAddr: l.MaxConnectionsPerAddr,
 		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(l), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
-		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout,
+		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout, Waits: c.env.Waits,
 	})
 	return err
 }

@@ -69,6 +69,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	registerIO(reg, c.env.IO)
 	c.registerTransactions(m)
 	c.registerContainment(reg)
+	c.registerWaits(reg)
 	c.registerTopics(reg)
 	c.registerGroups(reg)
 	c.registerHealth(reg)

@@ -43,6 +43,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/loglines"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -402,7 +403,7 @@ func (n *Node) run() error {
 	n.waitingFor("the cluster's metadata")
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, IO: &n.io,
-		Peers: n.client, Logger: n.log, Audit: n.audit,
+		Peers: n.client, Logger: n.log, Audit: n.audit, Waits: waits.NewMonitor(clock.System{}),
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder,
 		Current: n.notCurrent, Opened: n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),

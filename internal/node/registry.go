@@ -17,7 +17,7 @@ import (
 func newRegistry(c *Core) (*registry.Registry, error) {
 	return registry.New(registry.Config{
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Image: c.metadata.Image, Log: c.logOf(metadata.SchemasTopic),
-		Leader: c.view.Leader, Peers: c.leaderCalls, Claim: c.claimSchemas,
+		Leader: c.view.Leader, Peers: c.leaderCalls, Claim: c.claimSchemas, Waits: c.env.Waits,
 		LatestImage: c.controller.Read, Audit: c.env.Audit, MemoryLimit: c.cfg.Limits.MemoryLimit,
 		Policy: func() *auth.Policy { return c.broker.Guard().Policy() },
 	})
@@ -75,7 +75,9 @@ func openRegistry(n *Node, c *Core) error {
 	if n.cfg.Registry.Addr == "" {
 		return nil
 	}
-	cfg := httpserver.RegistryConfig{APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit}
+	cfg := httpserver.RegistryConfig{
+		APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit, Waits: c.env.Waits,
+	}
 	s, err := httpserver.StartRegistry(cfg)
 	if err != nil {
 		return err

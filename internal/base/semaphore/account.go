@@ -30,10 +30,12 @@ func (a *Account) TryGrow(n int64) bool {
 func (a *Account) Grow(ctx context.Context, n int64) error {
 	claim := a.takeOrQueue(n)
 	if claim != nil {
+		wait := a.Source.Waits.Begin()
 		select {
 		case <-claim.Ready():
 		case <-ctx.Done():
 		}
+		wait.End()
 
 		granted := a.Source.Withdraw(claim)
 		if !granted {

@@ -9,10 +9,16 @@ package semaphore
 import (
 	"container/list"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Semaphore is a limit in bytes with a queue of waiters. It is safe for concurrent use.
 type Semaphore struct {
+	// Waits learns of the waits in Account.Grow. Callers of Claim report their own. It may be nil, and must be set before
+	// the first use.
+	Waits *waits.Queue
+
 	mu        sync.Mutex
 	limit     int64
 	used      int64     // may exceed limit
@@ -45,6 +51,11 @@ func (c *Claim) Granted() bool {
 
 // New returns a semaphore of limit bytes.
 func New(limit int64) *Semaphore { return &Semaphore{limit: limit} }
+
+// NewWatched is like New, and sets Waits.
+func NewWatched(limit int64, queue *waits.Queue) *Semaphore {
+	return &Semaphore{Waits: queue, limit: limit}
+}
 
 // Init sets the limit of a zero Semaphore before its first use.
 func (s *Semaphore) Init(limit int64) { s.limit = limit }

@@ -83,6 +83,9 @@ const (
 	// neither members nor commits, or -1 if it is in use.
 	IdleTag uint32 = 0x63_6832
 
+	// NotesTag is empty in DescribeLogDirs, and has a list of Note in the response. It carries all new facts of the status.
+	NotesTag uint32 = 0x63_6833
+
 	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the response.
 	TroublesTag uint32 = 0x63_6874
 

@@ -11,7 +11,7 @@ import (
 // pinned has the last letter of each tag. The compiler refuses two equal keys, so the tags are distinct.
 var pinned = map[uint32]byte{
 	ClientsTag:     '`',
-	ContainmentTag: '0', RebalancesTag: '1', IdleTag: '2',
+	ContainmentTag: '0', RebalancesTag: '1', IdleTag: '2', NotesTag: '3',
 
 	SigningKeysTag: 'K',
 

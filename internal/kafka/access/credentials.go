@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -29,9 +30,13 @@ func (g *Guard) CheckPassword(ctx context.Context, user, password string) error 
 // withPasswordSlot runs a password check. Concurrency is limited, because each check takes milliseconds
 // of CPU time.
 func (g *Guard) withPasswordSlot(ctx context.Context, check func(*auth.Users) error) error {
-	if _, err := clock.Recv(g.cfg.Clock, ctx, g.passwordChecks); err != nil {
+	wait := g.cfg.Waits.Queue(waits.PasswordChecks).Begin()
+	_, err := clock.Recv(g.cfg.Clock, ctx, g.passwordChecks)
+	wait.End()
+	if err != nil {
 		return err
 	}
+
 	defer func() { g.passwordChecks <- struct{}{} }()
 	return check(g.cfg.Image().Users)
 }

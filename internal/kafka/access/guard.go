@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -17,6 +18,8 @@ import (
 type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
+	// Waits learns of the waits for password checks. It may be nil.
+	Waits *waits.Monitor
 	// Audit logs authentications and authorization decisions.
 	Audit *auth.Audit
 	// Image returns this node's current metadata, and ConfigLayers the broker configs that apply on this node according

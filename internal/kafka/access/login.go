@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 const (
@@ -189,6 +190,10 @@ var errBadToken = errors.New("the token was refused")
 
 // checkPlain checks the user name and password in a SASL/PLAIN message.
 func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
+	holder := l.session.conn.Holder // A place in the queue counts too, because each check is short.
+	holder.Add(waits.PasswordChecks, 1)
+	defer holder.Add(waits.PasswordChecks, -1)
+
 	err = l.session.guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
 		l.users = users
 		user, err = auth.CheckPlain(token, users)

@@ -87,6 +87,9 @@ func (b *Broker) describeLogDirs(ctx context.Context, rc *request.Context, req *
 	if adminapi.Has(&req.UnknownTags, adminapi.ContainmentTag) && b.cfg.Containment != nil {
 		adminapi.Put(&resp.UnknownTags, adminapi.ContainmentTag, b.cfg.Containment())
 	}
+	if adminapi.Has(&req.UnknownTags, adminapi.NotesTag) && b.cfg.Notes != nil {
+		adminapi.Put(&resp.UnknownTags, adminapi.NotesTag, b.cfg.Notes())
+	}
 	img := b.env.Cluster.Image()
 	if adminapi.Has(&req.UnknownTags, adminapi.TroublesTag) && b.cfg.Trouble != nil {
 		adminapi.Put(&resp.UnknownTags, adminapi.TroublesTag, b.troubles(img))

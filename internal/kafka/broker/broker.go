@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -70,21 +71,22 @@ func New(cfg Config) (*Broker, error) {
 	}
 	setDefaults(&cfg)
 
+	adminWaits := cfg.Waits.Queue(waits.AdminRequests)
 	b := &Broker{
 		cfg:      cfg,
 		draining: drainState{ch: make(chan struct{})},
 		txnCalls: request.NewBackground(cfg.Clock),
-		clients:  newClientAccounts(cfg.Clock),
+		clients:  newClientAccounts(cfg.Clock, adminWaits),
 
-		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)),
-		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)),
-		lists:     capacity.NewLimit(cfg.Clock, maxLists),
-		matches:   capacity.NewLimit(cfg.Clock, maxMatches),
+		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)).ReportTo(cfg.Waits.Queue(waits.FetchMemory)),
+		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)).ReportTo(cfg.Waits.Queue(waits.DecodedMemory)),
+		lists:     capacity.NewLimit(cfg.Clock, maxLists).ReportTo(adminWaits),
+		matches:   capacity.NewLimit(cfg.Clock, maxMatches).ReportTo(adminWaits),
 	}
 
 	// env needs the guard, so the guard's callbacks look up env and nodeConfigs only when they are called.
 	b.guard = access.New(access.Config{
-		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image,
+		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image, Waits: cfg.Waits,
 		ConfigLayers: func(img *metadata.Image) config.Layers { return b.nodeConfigs.configLayers(img) },
 		Tokens:       cfg.Tokens, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
 		Degraded: func() bool { return b.env.Cluster.Health().Unhealthy() },
@@ -93,7 +95,7 @@ func New(cfg Config) (*Broker, error) {
 	var err error
 	b.env, err = request.NewEnv(request.Config{
 		Partitions: cfg.Partitions, Controller: cfg.Controller, Cluster: cfg.Cluster, Forwarder: cfg.Forwarder,
-		Guard: b.guard, Clock: cfg.Clock, Logger: cfg.Logger, Registerer: cfg.Registerer,
+		Guard: b.guard, Clock: cfg.Clock, Logger: cfg.Logger, Registerer: cfg.Registerer, Waits: cfg.Waits,
 		Draining: b.draining.ch, AnswerShape: answerShape, RequestTimeout: cfg.RequestTimeout, RealThreads: cfg.RealThreads,
 		AnswerBytes: cfg.AnswerBytes, MaxAnswerBytes: cfg.MaxAnswerBytes, LeaderChangeAge: cfg.LeaderChangeAge,
 	})
@@ -147,7 +149,8 @@ func (b *Broker) buildParts() {
 	}
 	b.elector = &elector{
 		env: env, view: b.view, nodeConfigs: b.nodeConfigs,
-		actions: cfg.Elections, attemptTimeout: cfg.LeaderWait, clusterWide: capacity.NewLimit(cfg.Clock, maxElections),
+		actions: cfg.Elections, attemptTimeout: cfg.LeaderWait,
+		clusterWide: capacity.NewLimit(cfg.Clock, maxElections).ReportTo(cfg.Waits.Queue(waits.AdminRequests)),
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -54,6 +55,10 @@ type Config struct {
 
 	// Containment lists the applications that strain the node. It may be nil.
 	Containment func() adminapi.Containment
+	// Notes returns the facts that the node adds to the cluster's status. It may be nil.
+	Notes func() []adminapi.Note
+	// Waits learns of the waits for shared limits. It may be nil.
+	Waits *waits.Monitor
 	// SigningKeys describes the node's keys of each token issuer. It may be nil.
 	SigningKeys func() []adminapi.SigningKeys
 	// Registerer registers the metrics; nil disables that.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -74,7 +75,11 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	b := c.conn.broker
 	rc := &c.rc
 	if c.decodedBytes > 0 {
-		defer b.decoded.Release(c.decodedBytes)
+		defer c.conn.releaseDecoded(c.decodedBytes)
+	}
+	if takesAdminTurn(c.req) {
+		rc.Holder.Add(waits.AdminRequests, 1)
+		defer rc.Holder.Add(waits.AdminRequests, -1)
 	}
 
 	began := rc.Quota.Begin()
@@ -102,6 +107,15 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 
 	parts, release := c.encodeResponse(now, resp)
 	return parts, release, nil
+}
+
+// takesAdminTurn reports whether a request may count against one of the limits that waits.AdminRequests stands for.
+func takesAdminTurn(req kmsg.Request) bool {
+	switch req.(type) {
+	case *kmsg.ListGroupsRequest, *kmsg.ListTransactionsRequest, *kmsg.DescribeClusterRequest, *kmsg.ElectLeadersRequest:
+		return true
+	}
+	return false
 }
 
 // run does the work of the second stage.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
@@ -36,8 +37,8 @@ type clientAccounts struct {
 	gathering *capacity.Limit // queries that ask all nodes
 }
 
-func newClientAccounts(clk clock.Clock) *clientAccounts {
-	return &clientAccounts{reading: capacity.NewLimit(clk, 1), gathering: capacity.NewLimit(clk, 2)}
+func newClientAccounts(clk clock.Clock, queue *waits.Queue) *clientAccounts {
+	return &clientAccounts{reading: capacity.NewLimit(clk, 1).ReportTo(queue), gathering: capacity.NewLimit(clk, 2).ReportTo(queue)}
 }
 
 // describeClients answers the adminapi.ClientQuery in the tags of a request, if there is one.

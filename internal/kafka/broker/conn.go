@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
@@ -21,7 +22,8 @@ type conn struct {
 	broker  *Broker
 	mode    request.ListenerConfig
 	remote  net.Addr
-	socket  auth.Socket // may be nil
+	socket  auth.Socket   // may be nil
+	holder  *waits.Holder // may be nil
 	session *access.Session
 	produce *produce.Conn
 
@@ -48,6 +50,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 		mode:    b.listenerMode(client.Listener),
 		remote:  client.Remote,
 		socket:  client.Socket,
+		holder:  client.Holder,
 		produce: b.produce.Connect(),
 	}
 
@@ -119,12 +122,14 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 			Received: c.broker.env.Clock.Now(),
 			Subject:  access.Subject{Who: c.session.Caller(), Policy: policy},
 			Session:  c.session,
+			Holder:   c.holder,
 			Quota:    c.session.Meter(r.clientID),
 			Memory:   int64(len(rest)) + r.decodedBytes,
 		},
 	}
+	c.holder.Identify(call.rc.Who.Principal.Name(), call.rc.Client())
 	if err := call.begin(ctx, a, &r); err != nil {
-		c.broker.decoded.Release(r.decodedBytes)
+		c.releaseDecoded(r.decodedBytes)
 		return nil, false, err
 	}
 
@@ -163,5 +168,12 @@ func (c *conn) reserveDecoded(ctx context.Context, r *walked) error {
 		c.broker.env.CountStarved(r.req.Key())
 		return fmt.Errorf("%s: %w", r.name(), request.ErrBusy)
 	}
+	c.holder.Add(waits.DecodedMemory, r.decodedBytes)
 	return nil
+}
+
+// releaseDecoded undoes reserveDecoded.
+func (c *conn) releaseDecoded(bytes int64) {
+	c.broker.decoded.Release(bytes)
+	c.holder.Add(waits.DecodedMemory, -bytes)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
@@ -145,6 +146,9 @@ func (cr *coordinatorRouter) askCoordinator(
 		return nil, group.ErrNotAvailable
 	}
 	defer cr.env.GroupCalls.Release()
+	rc.Holder.Add(waits.ForwardedGroupRequests, 1)
+	defer rc.Holder.Add(waits.ForwardedGroupRequests, -1)
+
 	ctx, cancel := clock.WithTimeout(ctx, cr.env.Clock, bound)
 	g := clock.Group{Clock: cr.env.Clock}
 	defer func() { cancel(); g.Wait() }()

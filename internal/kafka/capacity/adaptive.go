@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Adaptive has a limit for each key on the bytes of produced batches in flight: a key is a partition, or a node that
@@ -19,6 +20,7 @@ import (
 // limit, because many such failures are caused by overload.
 type Adaptive struct {
 	clk                clock.Clock
+	waits              *waits.Queue
 	start, least, most int64
 	shards             [16]shard
 }
@@ -49,6 +51,12 @@ func NewAdaptive(clk clock.Clock, start, least, most int64) *Adaptive {
 	return a
 }
 
+// ReportTo makes new limits report their waits to queue, which may be nil. It returns a.
+func (a *Adaptive) ReportTo(queue *waits.Queue) *Adaptive {
+	a.waits = queue
+	return a
+}
+
 // Share is the part of a key's limit that one batch holds. It must be released.
 type Share struct {
 	of  *Adaptive
@@ -67,6 +75,7 @@ func (a *Adaptive) share(key uint64, n int64) Share {
 	if l == nil {
 		l = &keyLimit{Limit: Limit{clk: a.clk}}
 		l.Init(a.start)
+		l.Waits = a.waits
 		s.limits[key] = l
 	}
 	l.refs++

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/semaphore"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Limit bounds the bytes that are held at a time. A request that waits for bytes holds up its own
@@ -27,6 +28,12 @@ func NewLimit(clk clock.Clock, bytes int64) *Limit {
 	return l
 }
 
+// ReportTo makes a new limit report its waits to queue, which may be nil. It returns the limit.
+func (l *Limit) ReportTo(queue *waits.Queue) *Limit {
+	l.Waits = queue
+	return l
+}
+
 // Acquire takes n bytes. It waits for them until the timeout, the end of ctx or the closing of
 // stop, and returns false if it did not get them.
 func (l *Limit) Acquire(ctx context.Context, n int64, timeout time.Duration, stop <-chan struct{}) bool {
@@ -39,6 +46,9 @@ func (l *Limit) acquire(ctx context.Context, n, extra int64, timeout time.Durati
 	if claim.Granted() {
 		return true
 	}
+
+	wait := l.Waits.Begin()
+	defer wait.End()
 
 	timedOut, stopTimer := clock.After(l.clk, timeout)
 	defer stopTimer()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -77,14 +78,15 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 	}
 
 	forwardBytes := int64(cfg.ForwardBytes)
+	partitionWaits := env.Waits.Queue(waits.PartitionWrites)
 	e := &Engine{
 		env:       env,
 		cfg:       cfg,
 		forwarded: proxy.NewReceiver(env.Clock),
 		Limits: Limits{
-			InFlight:    capacity.NewAdaptive(env.Clock, startBytes, minBytes, int64(cfg.PartitionBytes)),
+			InFlight:    capacity.NewAdaptive(env.Clock, startBytes, minBytes, int64(cfg.PartitionBytes)).ReportTo(partitionWaits),
 			Connections: capacity.NewAdaptive(env.Clock, connectionForwardBytes, connectionForwardBytes, forwardBytes),
-			Streams:     capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes),
+			Streams:     capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes).ReportTo(env.Waits.Queue(waits.ForwardedWrites)),
 			Leaderless:  proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
 		},
 		metrics: metrics{

@@ -6,10 +6,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // admission says what a batch does at a limit that is used up.
@@ -26,7 +28,14 @@ type attempt struct {
 	transaction *partition.Transaction
 	bytes       int64 // what the batch counts against each limit
 	inFlight    capacity.Share
+	holder      *waits.Holder
 	began       time.Time
+}
+
+// release gives the partition's capacity back. The arguments are those of capacity.Share.Release.
+func (a attempt) release(took time.Duration, written bool) {
+	a.inFlight.Release(took, written)
+	a.holder.Add(waits.PartitionWrites, -a.bytes)
 }
 
 // send gives batch i to its partition, or to the ordered stream to the node that leads it.
@@ -59,7 +68,8 @@ func (c *produceCall) send(ctx context.Context, i int, admit admission) {
 		return
 	}
 
-	try := attempt{slot: i, transaction: transaction, bytes: bytes, inFlight: inFlight, began: c.env.Clock.Now()}
+	try := attempt{slot: i, transaction: transaction, bytes: bytes, inFlight: inFlight, holder: c.rc.Holder, began: c.env.Clock.Now()}
+	try.holder.Add(waits.PartitionWrites, bytes)
 	if ledHere {
 		c.sendLocal(local, try)
 	} else {
@@ -80,6 +90,11 @@ func (c *produceCall) sendLocal(local request.Partition, try attempt) {
 	raftGroup := s.part.Group
 	incarnation := s.incarnation
 
+	if codecOf(s.records) != record.None { // The partition decompresses the batch during the call.
+		try.holder.Add(waits.Decompression, try.bytes)
+		defer try.holder.Add(waits.Decompression, -try.bytes)
+	}
+
 	produceLocal(local, s.leader.Epoch, try.transaction, s.validation, s.records, func(r partition.ProduceResult) {
 		o := engine.outcomeOf(r, img, mode, raftGroup)
 		if o.BreaksRoute { // Break the route before Release lets the next batch proceed.
@@ -87,7 +102,7 @@ func (c *produceCall) sendLocal(local request.Partition, try attempt) {
 		}
 
 		took := engine.env.Clock.Now().Sub(try.began)
-		try.inFlight.Release(took, r.Err == nil)
+		try.release(took, r.Err == nil)
 
 		if call := unsealed.Load(); call != nil {
 			call.complete(try.slot, o)
@@ -100,11 +115,12 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 	s := &c.slots[try.slot]
 	stream, ok := c.acquireStream(ctx, s.leader.Node, try.bytes, admit)
 	if !ok {
-		try.inFlight.Release(c.env.Clock.Now().Sub(try.began), false)
+		try.release(c.env.Clock.Now().Sub(try.began), false)
 		c.complete(try.slot, noCapacity())
 		return
 	}
 
+	try.holder.Add(waits.ForwardedWrites, try.bytes)
 	c.engine.metrics.forwarded.Inc()
 	batch := &proxy.Batch{
 		RaftGroup:   s.part.Group,
@@ -122,15 +138,13 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 	img := c.img
 	mode := c.rc.Mode
 	raftGroup := s.part.Group
-	slot := try.slot
-	inFlight := try.inFlight
-	began := try.began
 
 	c.routes().Forward(env.Forwarder, s.leader.Node, batch, func(o proxy.Outcome) {
-		took := env.Clock.Now().Sub(began)
+		took := env.Clock.Now().Sub(try.began)
 		written := o.Err == nil
 		stream.release(took, written)
-		inFlight.Release(took, written)
+		try.holder.Add(waits.ForwardedWrites, -try.bytes)
+		try.release(took, written)
 
 		// The other node names a leader without knowing that the client is in proxy mode.
 		if !written && (o.Leader == proxy.NoLeader || mode.ProxyMode) {
@@ -138,7 +152,7 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 		}
 
 		if call := unsealed.Load(); call != nil {
-			call.complete(slot, o)
+			call.complete(try.slot, o)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
@@ -64,8 +65,14 @@ func (e *Env) Reserve(ctx context.Context, rc *Context, n int64) error {
 	if !e.answerMemory(rc).Acquire(ctx, n, MemoryTimeout, nil) {
 		return e.noMemory(rc, n)
 	}
-	rc.held += n
+	rc.setHeld(rc.held + n)
 	return nil
+}
+
+// setHeld notes how many bytes of answerMemory the request holds.
+func (rc *Context) setHeld(n int64) {
+	rc.Holder.Add(waits.ResponseMemory, n-rc.held)
+	rc.held = n
 }
 
 // noMemory counts and returns the error for a request that could not reserve n bytes for its response.
@@ -92,6 +99,7 @@ func (e *Env) ReserveBuilt(ctx context.Context, rc *Context, resp kmsg.Response,
 		return resp, nil
 	}
 	if !e.Built.TryAcquire(int64(n)) {
+		e.Waits.Queue(waits.ResponseMemory).Reject()
 		return nil, e.noMemory(rc, int64(n))
 	}
 	defer e.Built.Release(int64(n))
@@ -151,7 +159,7 @@ func (e *Env) growTo(rc *Context, n int64, force bool) bool {
 	case !e.answerMemory(rc).TryAcquire(n - rc.held):
 		return false
 	}
-	rc.held = n
+	rc.setHeld(n)
 	return true
 }
 
@@ -172,7 +180,7 @@ func AnswerTooLarge(rc *Context, n, most int64) error {
 // ReleaseAbove releases the memory reserved beyond n bytes.
 func (e *Env) ReleaseAbove(rc *Context, n int64) {
 	if over := rc.held - n; over > 0 {
-		rc.held = n
+		rc.setHeld(n)
 		e.answerMemory(rc).Release(over)
 	}
 }

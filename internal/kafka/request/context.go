@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
 )
@@ -34,6 +35,8 @@ type Context struct {
 	access.Subject
 	// Session is the session of the client's connection to this node. It is nil for a forwarded request.
 	Session *access.Session
+	// Holder counts what the client holds of the node's shared limits. It may be nil.
+	Holder *waits.Holder
 	// Quota counts the request against the client's quotas.
 	Quota access.Meter
 	// Usage collects the topics, disk reads and errors that are counted for the client.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
@@ -16,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
-// Config configures an Env. Only Registerer may be nil.
+// Config configures an Env. Only Registerer and Waits may be nil.
 type Config struct {
 	Partitions Partitions
 	Controller Controller
@@ -26,6 +27,7 @@ type Config struct {
 	Clock      clock.Clock
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
+	Waits      *waits.Monitor
 	// Draining is closed when the server stops. Long polls then answer at once.
 	Draining <-chan struct{}
 	// AnswerShape returns the wire layout of the responses of an API that nodes forward to each other.
@@ -65,14 +67,15 @@ type Env struct {
 
 // NewEnv returns an Env, and registers its metrics.
 func NewEnv(cfg Config) (*Env, error) {
+	responseWaits := cfg.Waits.Queue(waits.ResponseMemory)
 	e := &Env{
 		Config:        cfg,
 		LeaderChanges: proxy.LeaderChanges{Clock: cfg.Clock, Age: cfg.LeaderChangeAge},
-		Answers:       capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)),
-		PeerAnswers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)),
+		Answers:       capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)).ReportTo(responseWaits),
+		PeerAnswers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)).ReportTo(responseWaits),
 		Built:         capacity.NewLimit(cfg.Clock, config.ResponseBudget.Reserve(int64(cfg.AnswerBytes))),
-		GroupCalls:    CallLimit{most: MaxGroupCalls},
-		Polls:         CallLimit{most: MaxPolls},
+		GroupCalls:    CallLimit{most: MaxGroupCalls, waits: cfg.Waits.Queue(waits.ForwardedGroupRequests)},
+		Polls:         CallLimit{most: MaxPolls, waits: cfg.Waits.Queue(waits.ForwardedFetches)},
 		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors returned, by API and Kafka error."), []string{"api", "error"}),
 	}
 	e.warnings = sync.OnceValue(e.newWarningLogger)

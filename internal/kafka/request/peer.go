@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth/quota"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 )
@@ -29,6 +30,7 @@ const (
 // CallLimit bounds the number of forwarded requests of one kind.
 type CallLimit struct {
 	most   int32
+	waits  *waits.Queue
 	active atomic.Int32
 }
 
@@ -37,6 +39,7 @@ func (l *CallLimit) TryAcquire() bool {
 	active := l.active.Add(1)
 	if active > l.most {
 		l.active.Add(-1)
+		l.waits.Reject()
 		return false
 	}
 	return true

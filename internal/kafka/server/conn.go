@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/semaphore"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // conn is a client's connection. An idle connection takes little more memory than the goroutine
@@ -20,6 +21,7 @@ type conn struct {
 	server        *Server
 	listener      *boundListener
 	addr          string
+	holder        *waits.Holder
 	socket        net.Conn
 	tls           *secured        // nil on a listener without TLS
 	stream        net.Conn        // tls if there is one, otherwise socket
@@ -59,10 +61,12 @@ func newConn(s *Server, listener *boundListener, addr string, socket net.Conn) *
 		server:   s,
 		listener: listener,
 		addr:     addr,
+		holder:   s.cfg.Waits.Open(addr),
 		socket:   socket,
 		stream:   socket,
 		account:  semaphore.Account{Source: s.budget},
 	}
+	c.holder.Add(waits.Connections, 1)
 	if cfg := listener.cfg.TLS; cfg != nil {
 		c.tls = newSecured(&c.out, socket, cfg)
 		c.stream = c.tls

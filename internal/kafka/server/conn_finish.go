@@ -1,6 +1,9 @@
 package server
 
-import "github.com/chronik-go/chronik/internal/kafka/payload"
+import (
+	"github.com/chronik-go/chronik/internal/base/waits"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
+)
 
 // apiVersions is the key of ApiVersions. A client sends this request first, before it asks for anything else.
 const apiVersions = 18
@@ -42,6 +45,7 @@ func (c *conn) finish(req pending) {
 		release()
 	}
 	req.budget.Release(req.frameBytes)
+	c.holder.Add(waits.RequestMemory, -req.frameBytes)
 	c.inFlight.done(req)
 
 	if err != nil && !c.answerFailed {

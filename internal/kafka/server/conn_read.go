@@ -5,6 +5,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // readRequests reads and begins requests until the connection ends. It returns nil if the server stops.
@@ -116,21 +118,21 @@ func (c *conn) readRequest(size int) error {
 	frame, err := readFrame(c, size, c)
 	c.account.Settle()
 	if err != nil {
-		c.account.Release()
+		c.releaseFrame(waits.RequestMemory)
 		return c.classifyReadError(err)
 	}
 	c.server.metrics.bytesIn.Add(float64(prefixBytes + size))
 
 	head, rest, err := parseHeader(frame)
 	if err != nil {
-		c.account.Release()
+		c.releaseFrame(waits.RequestMemory)
 		return &cutError{cutBad, err}
 	}
 	c.server.metrics.requests.Inc()
 
 	finish, quick, err := c.begin(c.ctx, head.key, head.version, rest)
 	if err != nil {
-		c.account.Release()
+		c.releaseFrame(waits.RequestMemory)
 		return c.beginFailed(err)
 	}
 
@@ -182,11 +184,20 @@ func isLoggedOut(err error) bool {
 // these bytes begins after the wait for the budget, because that wait is not the client's fault. The deadline covers
 // only these n bytes, so a client gains no time by announcing a large frame.
 func (c *conn) grow(n int64) error {
-	err := c.server.grow(c.ctx, &c.account, n)
+	if err := c.server.grow(c.ctx, &c.account, n); err != nil {
+		return err
+	}
+	c.holder.Add(waits.RequestMemory, n)
 
 	needsSocket := int64(c.in.buffered()) < n
 	if needsSocket {
 		c.setDeadline(time.Now().Add(c.server.ioTime(int(n))))
 	}
-	return err
+	return nil
+}
+
+// releaseFrame gives back the memory of a frame that no request has taken over.
+func (c *conn) releaseFrame(limit waits.Limit) {
+	c.holder.Add(limit, -c.account.Held())
+	c.account.Release()
 }

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 )
 
@@ -89,6 +90,9 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 	if reason != "" {
 		s.mu.Unlock()
 		s.metrics.refused.WithLabelValues(reason).Inc()
+		if reason != refusedStopping {
+			s.cfg.Waits.Queue(waits.Connections).Reject()
+		}
 		s.log.Warn("connection refused", "remote", addr, "reason", reason)
 		resetOnClose(nc, reason == refusedStopping) // at a connection limit, close gracefully, as Kafka does
 		nc.Close()
@@ -120,6 +124,7 @@ func (s *Server) forget(c *conn) {
 		delete(s.perAddr, c.addr)
 	}
 	s.mu.Unlock()
+	c.holder.Close()
 	s.metrics.connections.Dec()
 	s.wg.Done()
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/semaphore"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
@@ -42,7 +43,7 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 			return false, err
 		}
 		answer, now, err := login(c.ctx, frame)
-		c.account.Release()
+		c.releaseFrame(waits.AuthenticationMemory)
 		if answer != nil {
 			if sendErr := c.out.frame(answer); err == nil && sendErr != nil {
 				return false, sendErr
@@ -75,7 +76,7 @@ func (c *conn) loginFrame() ([]byte, error) {
 	frame, err := readFrame(&c.in, int(size), loginBudget{c})
 	c.account.Settle()
 	if err != nil {
-		c.account.Release()
+		c.releaseFrame(waits.AuthenticationMemory)
 	}
 	return frame, err
 }
@@ -85,8 +86,8 @@ func (c *conn) loginFrame() ([]byte, error) {
 // have their own budget, so they do not wait behind large frames either.
 type loginMemory struct{ small, large *semaphore.Semaphore }
 
-func newLoginMemory() loginMemory {
-	return loginMemory{small: semaphore.New(2 << 20), large: semaphore.New(2 * maxLoginFrame)}
+func newLoginMemory(queue *waits.Queue) loginMemory {
+	return loginMemory{small: semaphore.NewWatched(2<<20, queue), large: semaphore.NewWatched(2*maxLoginFrame, queue)}
 }
 
 // loginBudget implements grower. Unlike conn.grow it does not extend the read deadline.
@@ -99,7 +100,12 @@ func (b loginBudget) grow(n int64) error {
 			b.account.Source = b.server.logins.small
 		}
 	}
-	return b.account.Grow(b.ctx, n)
+
+	if err := b.account.Grow(b.ctx, n); err != nil {
+		return err
+	}
+	b.holder.Add(waits.AuthenticationMemory, n)
+	return nil
 }
 
 // frame sends b with a size prefix. Unlike answer, it adds no correlation id.

@@ -44,6 +44,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
 	"github.com/chronik-go/chronik/internal/base/semaphore"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
@@ -102,6 +103,7 @@ type Config struct {
 	Handler    Handler
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer // nil disables the registration of metrics
+	Waits      *waits.Monitor        // learns of the waits for shared limits; may be nil
 
 	// ExplainTLS adds a suggested action to the error of a handshake. It may be nil.
 	ExplainTLS func(error) error
@@ -214,9 +216,9 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{
 		cfg:     cfg,
 		log:     &ratelog.Logger{Log: cfg.Logger, Clock: clock.System{}, Interval: time.Second, CountField: "suppressed"},
-		budget:  semaphore.New(cfg.MaxBytes),
-		reserve: semaphore.New(cfg.MaxBytes / 16),
-		logins:  newLoginMemory(),
+		budget:  semaphore.NewWatched(cfg.MaxBytes, cfg.Waits.Queue(waits.RequestMemory)),
+		reserve: semaphore.NewWatched(cfg.MaxBytes/16, cfg.Waits.Queue(waits.RequestMemory)),
+		logins:  newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
 		conns:   map[*conn]struct{}{},
 		perAddr: map[string]int{},
 	}

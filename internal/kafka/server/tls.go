@@ -89,6 +89,7 @@ func (c *conn) describe() (auth.Connection, error) {
 	l := &c.listener.cfg
 	out := auth.Connection{Listener: l.Name, Protocol: l.Protocol, Local: c.socket.LocalAddr(), Remote: c.socket.RemoteAddr()}
 	out.Socket = c
+	out.Holder = c.holder
 	if c.tls == nil {
 		return out, nil
 	}

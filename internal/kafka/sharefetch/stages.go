@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -31,6 +32,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			op.finishAcks(ctx)
 			t.run(ctx)
 		case kerr.ShareSessionLimitReached: // Delay the error, or the client would retry at once.
+			e.env.Waits.Queue(waits.ShareSessions).Reject()
 			over, stop := clock.After(e.env.Clock, op.maxWait())
 			defer stop()
 			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())

@@ -4,6 +4,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -40,8 +41,9 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	}
 
 	size := func(b config.Budget) int { return int(min(b.Size(memoryLimit), math.MaxInt)) }
-	newPool := func(b config.Budget) *pool {
+	newPool := func(b config.Budget, kind waits.Limit) *pool {
 		return &pool{
+			kind:      kind,
 			limit:     size(b),
 			largest:   min(size(config.HTTPLargestRequestBudget), math.MaxInt32),
 			huge:      int(min(memoryLimit/32, math.MaxInt32)),
@@ -51,12 +53,12 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 		}
 	}
 	return &budget{
-		uploads:          newPool(config.HTTPUploadBudget),
-		writes:           newPool(config.HTTPWriteBudget),
-		fetches:          newPool(config.HTTPFetchBudget),
-		decodes:          newPool(config.HTTPDecodeBudget),
-		pages:            newPool(config.HTTPPageBudget),
-		jobs:             newPool(config.HTTPJobBudget),
+		uploads:          newPool(config.HTTPUploadBudget, waits.HTTPUploads),
+		writes:           newPool(config.HTTPWriteBudget, waits.HTTPWrites),
+		fetches:          newPool(config.HTTPFetchBudget, waits.HTTPReads),
+		decodes:          newPool(config.HTTPDecodeBudget, waits.HTTPReads),
+		pages:            newPool(config.HTTPPageBudget, waits.HTTPResponses),
+		jobs:             newPool(config.HTTPJobBudget, waits.HTTPJobs),
 		schemaBytes:      size(config.HTTPSchemaBudget),
 		connectionMemory: size(config.HTTPConnectionBudget),
 	}

@@ -35,6 +35,7 @@ func (c *Conn) Close() {
 	if c.closed != nil {
 		c.closed()
 	}
+	c.who.Holder.Close()
 	*c = Conn{}
 }
 
@@ -48,6 +49,8 @@ func (c *Conn) open(cfg *Config, who Client) {
 	c.Close()
 	c.who = who.Connection
 	c.who.Listener = request.HTTPListener
+	c.who.Holder = cfg.Waits.Open(auth.HostOf(who.Remote).String())
+	c.who.Holder.Identify(who.Name(), clientID)
 	_, c.begin, c.hold, c.closed = cfg.Broker.Connect(c.who)
 	if who.Entered != nil {
 		who.Entered()

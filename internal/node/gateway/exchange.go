@@ -56,9 +56,9 @@ func (x *exchange) serve() error {
 	if x.decodes, err = parseSwitch(x.query, "decode"); err != nil {
 		return err
 	}
-	x.enterBudget(who)
 	who.UserAgent = x.r.UserAgent()
 	x.conn.open(&x.g.cfg, who)
+	x.enterBudget(who)
 	if err := x.awaitQuota(maxWait); err != nil {
 		return err
 	}
@@ -71,6 +71,8 @@ func (x *exchange) serve() error {
 // enterBudget gives the request its empty reservations.
 func (x *exchange) enterBudget(who Client) {
 	empty := reservation{client: who.Name() + "@" + auth.HostOf(who.Remote).String(), timeout: memoryTimeout}
+	empty.monitor = x.g.cfg.Waits
+	empty.holder = x.conn.who.Holder
 	if x.wantsStream() {
 		empty.timeout = idleEvents
 	}

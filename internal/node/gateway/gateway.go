@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/server"
@@ -27,7 +28,7 @@ const (
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
 
-// Config configures a Gateway. All fields are required.
+// Config configures a Gateway. All fields but Waits are required.
 type Config struct {
 	Broker  server.Handler
 	Cluster Cluster
@@ -35,6 +36,7 @@ type Config struct {
 	LatestImage func(context.Context) (*metadata.Image, error)
 	Topics      Topics
 	Registerer  prometheus.Registerer
+	Waits       *waits.Monitor
 	// Clock gives records their timestamps, and resolves relative times.
 	Clock clock.Clock
 	// Ready returns nil while the node serves clients.

@@ -3,6 +3,8 @@ package gateway
 import (
 	"slices"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // pool limits the memory of one kind of request. One client may hold three quarters of it.
@@ -13,6 +15,7 @@ import (
 //
 // It is not a semaphore.Semaphore, in whose FIFO queue one client's waiting request would hold up all other clients.
 type pool struct {
+	kind    waits.Limit
 	limit   int // in bytes
 	largest int // the most bytes that one request may reserve
 	// huge is the size in bytes above which garbage is collected before an allocation. The collector's goal is only a tenth
@@ -65,6 +68,7 @@ func (p *pool) resize(r *reservation, size int) {
 	defer p.mu.Unlock()
 	if p.overdraft == r && (size == 0 || p.fits(r.client, size)) {
 		p.overdraft = nil
+		r.holder.Add(p.kind, -int64(r.held))
 		r.held = 0
 	}
 	p.charge(r, size)
@@ -106,6 +110,7 @@ func (p *pool) charge(r *reservation, size int) {
 			delete(p.clients, r.client)
 		}
 	}
+	r.holder.Add(p.kind, int64(size-r.held))
 	r.held = size
 }
 

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"runtime"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // freeBytes is the size up to which a reservation is not charged to its pool. The connection limit bounds such memory.
@@ -17,10 +19,12 @@ var errBudgetExhausted = Refuse(http.StatusServiceUnavailable, "too many large r
 // The zero value can't grow beyond freeBytes.
 type reservation struct {
 	pool    *pool
-	client  string        // the user and the address
-	timeout time.Duration // bounds each wait
-	used    int           // the bytes that the request keeps
-	held    int           // the bytes that the pool has granted; the pool writes it, during calls by the request
+	client  string         // the user and the address
+	monitor *waits.Monitor // may be nil
+	holder  *waits.Holder  // may be nil
+	timeout time.Duration  // bounds each wait
+	used    int            // the bytes that the request keeps
+	held    int            // the bytes that the pool has granted; the pool writes it, during calls by the request
 }
 
 // add reserves n more bytes for memory that the request keeps. It waits for them if necessary.
@@ -54,6 +58,14 @@ func (r *reservation) ensure(ctx context.Context, n int) error {
 	select {
 	case <-c.granted:
 		return nil
+	default:
+	}
+
+	wait := r.monitor.Queue(r.pool.kind).Begin()
+	defer wait.End()
+	select {
+	case <-c.granted:
+		return nil
 	case <-ctx.Done():
 	case <-r.pool.stop:
 	case <-time.After(r.timeout):
@@ -78,17 +90,27 @@ func roundUp(size int) int { return (size + freeBytes - 1) / freeBytes * freeByt
 // of a pool are between these two steps at a time. Callers first ensure the usual size, so that they rarely wait there.
 func (r *reservation) measure(ctx context.Context, allocate func() []byte) ([]byte, error) {
 	if overdrawn, _ := r.pool.overdrawnBy(r); !overdrawn { // The others may be waiting for the overdraft.
-		select {
-		case r.pool.measuring <- struct{}{}:
-			defer func() { <-r.pool.measuring }()
-		case <-ctx.Done():
-			return nil, errBudgetExhausted
-		case <-time.After(r.timeout):
-			return nil, errBudgetExhausted
+		if err := r.awaitMeasuring(ctx); err != nil {
+			return nil, err
 		}
+		defer func() { <-r.pool.measuring }()
 	}
 	b := allocate()
 	return b, r.add(ctx, cap(b))
+}
+
+// awaitMeasuring takes a place in pool.measuring.
+func (r *reservation) awaitMeasuring(ctx context.Context) error {
+	wait := r.monitor.Queue(r.pool.kind).Begin()
+	defer wait.End()
+
+	select {
+	case r.pool.measuring <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+	case <-time.After(r.timeout):
+	}
+	return errBudgetExhausted
 }
 
 // reuse makes n added bytes available to the request's next allocations.

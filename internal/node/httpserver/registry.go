@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 )
@@ -16,6 +17,7 @@ import (
 // RegistryConfig configures the address of the schema registry.
 type RegistryConfig struct {
 	APIConfig
+	Waits *waits.Monitor // may be nil
 	// Registry answers the requests.
 	Registry *registry.Registry
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
@@ -47,7 +49,7 @@ func StartRegistry(cfg RegistryConfig) (*Server, error) {
 	}
 	h := &registryHandler{
 		apiListener: d, registry: cfg.Registry, connections: cfg.maxConnections(),
-		budget: budget{turns: registry.Turns{Clock: clock.System{}, Total: largeAtOnce, PerUser: largeAtOnce / 2}},
+		budget: budget{turns: registry.Turns{Clock: clock.System{}, Waits: cfg.Waits, Total: largeAtOnce, PerUser: largeAtOnce / 2}},
 	}
 	return serve(d.server, d.ln, d.guard, h), nil
 }

@@ -36,6 +36,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
@@ -61,6 +62,7 @@ type Config struct {
 	Node   int32
 	Clock  clock.Clock
 	Logger *slog.Logger
+	Waits  *waits.Monitor // may be nil
 	Image  func() *metadata.Image
 	// LatestImage returns an image that a quorum has confirmed.
 	LatestImage func(context.Context) (*metadata.Image, error)
@@ -120,8 +122,8 @@ type Registry struct {
 func New(cfg Config) (*Registry, error) {
 	r := &Registry{
 		cfg: cfg, workers: clock.Group{Clock: cfg.Clock},
-		smallParsers: Turns{Clock: cfg.Clock, Total: smallParsers, PerUser: 1},
-		largeParser:  Turns{Clock: cfg.Clock, Total: 1, PerUser: 1},
+		smallParsers: Turns{Clock: cfg.Clock, Waits: cfg.Waits, Total: smallParsers, PerUser: 1},
+		largeParser:  Turns{Clock: cfg.Clock, Waits: cfg.Waits, Total: 1, PerUser: 1},
 	}
 	runtime, err := coord.NewRuntime(coord.Config{
 		Clock:      cfg.Clock,

@@ -3,16 +3,19 @@ package registry
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Turns is a fair semaphore. It admits Total requests at a time, and PerUser of any one user. A request first waits
 // among those of its user, and then among all. So a user with many requests delays another one by no more than PerUser
-// turns. The exported fields must be set, and never change.
+// turns. The exported fields never change, and only Waits may be nil.
 type Turns struct {
 	Clock          clock.Clock
+	Waits          *waits.Monitor
 	Total, PerUser int
 
 	mu sync.Mutex
@@ -35,10 +38,26 @@ func (t *Turns) Take(ctx context.Context, user string) (end func(), err error) {
 		leaveOwn()
 		return nil, err
 	}
+
+	holder := t.openHolder(user)
+	holder.Add(waits.RegistryRequests, 1)
 	return func() {
+		holder.Close()
 		leaveCommon()
 		leaveOwn()
 	}, nil
+}
+
+// openHolder names the holder of a turn. user is a principal, or the address of an anonymous client.
+func (t *Turns) openHolder(user string) *waits.Holder {
+	name, isPrincipal := strings.CutPrefix(user, "User:")
+	if !isPrincipal {
+		return t.Waits.Open(user)
+	}
+
+	holder := t.Waits.Open("")
+	holder.Identify(name, "")
+	return holder
 }
 
 // pass joins a queue, and waits until fewer than width requests are ahead.
@@ -56,6 +75,9 @@ func (t *Turns) pass(ctx context.Context, name string, width int) (leave func(),
 	if free {
 		return leave, nil
 	}
+
+	wait := t.Waits.Queue(waits.RegistryRequests).Begin()
+	defer wait.End()
 	if _, err := clock.Recv(t.Clock, ctx, own); err != nil {
 		leave()
 		return nil, err

@@ -95,6 +95,7 @@ type Node struct {
 
 	signingKeys []adminapi.SigningKeys
 	containment adminapi.Containment
+	notes       []adminapi.Note
 }
 
 // State is up, down, cut-off, sick, recovering, draining or empty. An empty node can be stopped and
@@ -391,6 +392,7 @@ func (s *Cluster) listDisks(ctx context.Context, o *Overview) {
 	req := kmsg.NewPtrDescribeLogDirsRequest()
 	req.UnknownTags.Set(adminapi.PlacementTag, nil)
 	req.UnknownTags.Set(adminapi.ContainmentTag, nil)
+	req.UnknownTags.Set(adminapi.NotesTag, nil)
 	req.UnknownTags.Set(adminapi.DamagedTag, nil)
 	req.UnknownTags.Set(adminapi.TroublesTag, nil)
 	req.UnknownTags.Set(adminapi.SigningKeysTag, nil)
@@ -415,6 +417,7 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		}
 		o.addPlacement(resp)
 		n.addContainment(resp)
+		n.addNotes(resp)
 		if adminapi.Has(&resp.UnknownTags, adminapi.DamagedTag) {
 			o.reportsDamage = append(o.reportsDamage, n.ID)
 		}

@@ -187,6 +187,7 @@ func (o *Overview) Report() *Report {
 	o.checkDisks(j)
 	o.checkBudgets(j)
 	o.checkRebalances(j)
+	o.checkNotes(j)
 	r.Bucket = o.bucket
 	r.Bucket.check(j)
 	r.Links = o.links

@@ -1,0 +1,84 @@
+package waits
+
+// Limit is one of the limits that the clients of a node share. docs/internals/shared-limits.md describes them.
+type Limit uint8
+
+// The limits. Each has a row in descriptions.
+const (
+	Connections Limit = iota
+	AuthenticationMemory
+	PasswordChecks
+	RequestMemory
+	DecodedMemory
+	ResponseMemory
+	FetchMemory
+	Decompression
+	PartitionWrites
+	ForwardedWrites
+	ForwardedGroupRequests
+	ForwardedFetches
+	ShareSessions
+	AdminRequests
+	HTTPUploads
+	HTTPWrites
+	HTTPReads
+	HTTPResponses
+	HTTPJobs
+	RegistryRequests
+
+	// Count is the number of limits.
+	Count
+)
+
+// Description has the words for a limit.
+type Description struct {
+	// Label is the value of the metrics' label "limit". It never changes once it is released.
+	Label string
+	// What completes the phrase "for lack of".
+	What string
+	// Advice says what an operator can do, in whole sentences.
+	Advice string
+}
+
+const (
+	moreMemory = "Give the node more memory, or add nodes."
+	useLeaders = "Let that client use a listener that is not a single endpoint, or add nodes."
+)
+
+var descriptions = [Count]Description{
+	Connections: {"connections", "connection slots",
+		"Have that client reuse its connections, or raise --max-connections or --max-connections-per-addr."},
+	AuthenticationMemory: {"authentication_memory", "memory for authentication requests",
+		"Find out why that client sends large SASL requests slowly."},
+	PasswordChecks: {"password_checks", "CPU time for password checks",
+		"Have that client keep its connections open or use SCRAM, or give the node more CPUs."},
+	RequestMemory: {"request_memory", "request memory",
+		"Check the latency of the disks and of that client's network, set a quota for it, or raise --request-memory."},
+	DecodedMemory: {"decoded_memory", "memory for large decoded requests",
+		"Have that client name fewer partitions in a request. " + moreMemory},
+	ResponseMemory: {"response_memory", "memory for large responses",
+		"Have that client ask for fewer topics or groups at a time. " + moreMemory},
+	FetchMemory: {"fetch_memory", "memory for fetched records",
+		"Lower that client's fetch.max.bytes. " + moreMemory},
+	Decompression: {"decompression", "decompression memory",
+		"Lower that client's compression level. " + moreMemory},
+	PartitionWrites: {"partition_writes", "write capacity in a partition",
+		"Check the latency of the disks, spread the records over more partitions, or set a quota for that client."},
+	ForwardedWrites:        {"forwarded_writes", "capacity for forwarded writes", useLeaders},
+	ForwardedGroupRequests: {"forwarded_group_requests", "capacity for forwarded group requests", useLeaders},
+	ForwardedFetches:       {"forwarded_fetches", "capacity for forwarded fetches", useLeaders},
+	ShareSessions: {"share_sessions", "share sessions",
+		"Run fewer workers, or raise group.share.max.share.sessions."},
+	AdminRequests: {"admin_requests", "capacity for lists of groups, transactions or clients, or for elections",
+		"Have that client send these requests less often."},
+	HTTPUploads:   {"http_uploads", "memory for HTTP request bodies", "Have that client send smaller requests. " + moreMemory},
+	HTTPWrites:    {"http_writes", "memory for HTTP writes", "Have that client send smaller requests. " + moreMemory},
+	HTTPReads:     {"http_reads", "memory for HTTP reads", moreMemory},
+	HTTPResponses: {"http_responses", "memory for unread HTTP responses", "Check that client's network. " + moreMemory},
+	HTTPJobs:      {"http_jobs", "memory for HTTP jobs", "Have that client take fewer jobs at a time. " + moreMemory},
+	RegistryRequests: {"registry_requests", "capacity in the schema registry",
+		"Have that client cache its schemas, and list them less often."},
+}
+
+// Describe returns the words for the limit.
+func (l Limit) Describe() Description { return descriptions[l] }
