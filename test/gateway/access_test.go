@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
 func (s site) as(user, password string) site {
@@ -100,6 +101,27 @@ func TestForeignPagesChangeNothing(t *testing.T) {
 	}
 	s.want("GET /topics/new/records", "", 404) // Any page can make a browser send this.
 	s.with("Host", "balancer.example").with("User-Agent", "Mozilla/5.0 PowerShell/7.4").want("POST /topics/t/records", "x", 200, `"offset":1`)
+}
+
+// All HTTP clients have one client id. One of them writes and reads a record that is worth 200 seconds of its quotas.
+func TestABurstDoesNotLockOtherClientsOut(t *testing.T) {
+	long.Test(t)
+	s := start(t, 1).format("json").with("Connection", "close")
+	s.want("POST /topics/t/records", "small", 200)
+	_, err := s.Admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{{
+		Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: new("http")}},
+		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1000}, {Key: "consumer_byte_rate", Value: 1000}},
+	}})
+	s.must(err)
+
+	large := strings.Repeat("x", 200_000)
+	s.want("POST /topics/t/records", large, 200)
+	s.gets("GET /topics/t/records?from=1&max=1", large)
+
+	s.http = &http.Client{Timeout: time.Minute}
+	s.want("POST /topics/t/records", "first", 200)
+	s.want("POST /topics/t/records", "second", 200)
+	s.gets("GET /topics/t/records?from=3&max=1&wait=30s", "second")
 }
 
 func TestEveryRouteWaitsForQuotas(t *testing.T) {

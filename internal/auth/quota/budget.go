@@ -1,141 +1,159 @@
 package quota
 
 import (
-	"crypto/sha256"
-	"sync"
+	"math"
+	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/throttle"
 )
 
-// window is how long a client may save up unused quota, in seconds. Kafka averages rates over the same period.
-const window = 10
+const (
+	// window is how long a client may save up unused quota, in seconds. Kafka averages rates over the same period.
+	window = 10
+	// maxInherited bounds the debt that a connection inherits from the others, in seconds. Kafka forgets traffic after
+	// that time (quota.window.num).
+	maxInherited = 11
+)
 
-// Budgets count the clients' use of a node. They are safe for concurrent use, and read no clock.
+// budget is the token bucket of one limit. It may go into debt, so that a request of any size is served. Kafka instead
+// sums the use of the last eleven seconds, so that a client whose batches exceed the allowed sum either keeps exceeding
+// its quota or gets nothing.
 //
-// Each budget is a token bucket that may go into debt, so that a request of any size is served. Kafka instead sums
-// bytes and requests over eleven seconds, and forgets older traffic. With that method, a client whose batches exceed
-// the allowed sum would either keep exceeding its quota or get nothing. For steady clients, both methods give the same
-// result.
-type Budgets struct {
-	mu    sync.Mutex
-	by    map[budgetKey]*budget
-	sweep int // the number of budgets at which evictIdle next removes those of idle clients
-}
-
-type budgetKey struct {
-	kind Kind
-	of   Entity
-	sum  [sha256.Size]byte // the hash that replaces a client id longer than maxKeptID
-}
-
-// maxKeptID bounds the bytes of a client id in a key. Clients choose ids of up to 32 KiB, and their
-// budgets outlast their connections.
-const maxKeptID = 255
-
-func keyOf(k Kind, of Entity) budgetKey {
-	key := budgetKey{kind: k, of: of}
-	if id := of.Client.Name; len(id) > maxKeptID {
-		key.of.Client.Name, key.sum = "", sha256.Sum256([]byte(id))
-	}
-	return key
-}
-
+// A connection's throttle has two parts, and never exceeds the time that pays off the whole debt:
+//
+//  1. It inherits the debt that all connections have caused, but at most maxInherited seconds of it. So a burst delays
+//     nobody else for longer, and a client that reconnects for each request is still throttled.
+//  2. It pays for its own request in full, at an equal share of the rate among the open connections that are in debt.
+//     At the whole rate, N connections with large batches would get N times the quota.
 type budget struct {
-	rate, tokens float64
-	at           time.Time
+	kind Kind
+	rate float64
+	at   time.Time // of the last refill
+	// tokens counts all use, except for the debts of closed connections. shared counts all use too, but its debt is
+	// bounded by maxInherited. It is never below tokens.
+	tokens, shared float64
+	// debtors are the open connections that have added to the debt since tokens went below 0.
+	debtors []*debtor
+}
+
+// debtor is one connection's part in the debt of a budget.
+type debtor struct {
+	budget *budget   // nil unless the connection is among its debtors
+	used   float64   // since it became a debtor
+	until  time.Time // when its last throttle ends
+}
+
+func newBudget(now time.Time, k Kind, rate float64) *budget {
+	return &budget{kind: k, rate: rate, at: now, tokens: window * rate, shared: window * rate}
 }
 
 // full reports whether the token bucket has refilled, so that it is equivalent to a new one.
-func (b *budget) full(now time.Time) bool {
-	return b.tokens+throttle.Earned(now.Sub(b.at), b.rate) >= window*b.rate
+func (x *budget) full(now time.Time) bool {
+	return x.tokens+throttle.Earned(now.Sub(x.at), x.rate) >= window*x.rate
 }
 
-// minSweep is the number of budgets below which none are evicted.
-const minSweep = 1024
-
-// Spend subtracts n from the budget of a limit, and returns how long the client must wait until any debt is paid off.
-func (b *Budgets) Spend(now time.Time, k Kind, l Limit, n float64) time.Duration {
-	if l.Rate <= 0 {
-		return 0
+// advance refills the budget up to now, and then applies the quota's present rate.
+func (x *budget) advance(now time.Time, rate float64) {
+	var earned float64
+	if now.After(x.at) {
+		earned = throttle.Earned(now.Sub(x.at), x.rate)
+		x.at = now
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	x := b.get(now, k, l)
-	x.tokens -= n
-	return x.wait()
-}
 
-// Take subtracts n from the budget of a limit if the budget has n tokens or is full. Otherwise it subtracts nothing,
-// and returns how long the client must wait until Take would succeed.
-func (b *Budgets) Take(now time.Time, k Kind, l Limit, n float64) (wait time.Duration) {
-	if l.Rate <= 0 {
-		return 0
-	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	x := b.get(now, k, l)
-	if lacks := min(n, window*x.rate) - x.tokens; lacks > 0 {
-		return max(time.Duration(lacks/x.rate*float64(time.Second)), 1)
-	}
-	x.tokens -= n
-	return 0
-}
+	x.tokens = rescale(x.tokens+earned, x.rate, rate)
+	x.shared = rescale(x.shared+earned, x.rate, rate)
+	x.rate = rate
 
-// Wait returns how long a client must wait until its budget is out of debt.
-func (b *Budgets) Wait(now time.Time, k Kind, l Limit) time.Duration { return b.Spend(now, k, l, 0) }
-
-// Left returns how much a client may use now without going into debt, at least 0. l.Rate must be above 0.
-func (b *Budgets) Left(now time.Time, k Kind, l Limit) float64 {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return max(0, b.get(now, k, l).tokens)
-}
-
-func (x *budget) wait() time.Duration {
 	if x.tokens >= 0 {
-		return 0
-	}
-	return time.Duration(-x.tokens / x.rate * float64(time.Second))
-}
-
-// get returns the budget of a limit, refilled up to now. It creates the budget if needed.
-func (b *Budgets) get(now time.Time, k Kind, l Limit) *budget {
-	key := keyOf(k, l.Of)
-	x := b.by[key]
-	if x == nil {
-		b.evictIdle(now)
-		x = &budget{rate: l.Rate, tokens: window * l.Rate, at: now}
-		b.by[key] = x
-		return x
-	}
-	if d := now.Sub(x.at); d > 0 {
-		x.tokens, x.at = x.tokens+throttle.Earned(d, x.rate), now
-	}
-	if x.rate != l.Rate {
-		// The quota has changed. A credit or debt is scaled to be worth as many seconds as before, but a debt never
-		// grows. So a higher quota shortens the wait that a far too low quota has caused.
-		if x.tokens > 0 || l.Rate < x.rate {
-			x.tokens *= l.Rate / x.rate
+		for _, d := range x.debtors {
+			*d = debtor{}
 		}
-		x.rate = l.Rate
+		x.debtors = nil
 	}
-	x.tokens = min(x.tokens, window*x.rate)
-	return x
 }
 
-// evictIdle removes the budgets of idle clients whenever the number of budgets has doubled.
-func (b *Budgets) evictIdle(now time.Time) {
-	if b.by == nil {
-		b.by, b.sweep = map[budgetKey]*budget{}, minSweep
+// rescale returns the tokens of a bucket whose rate may have changed, up to the bucket's size. A credit or debt is worth
+// as many seconds as before, but a debt never grows. So a higher quota shortens the wait that a far too low quota has
+// caused.
+func rescale(tokens, from, to float64) float64 {
+	if tokens > 0 || to < from {
+		tokens *= to / from
 	}
-	if len(b.by) < b.sweep {
+	return min(tokens, window*to)
+}
+
+// subtract takes n tokens.
+func (x *budget) subtract(n float64) {
+	x.tokens -= n
+	x.shared = max(x.shared-n, -x.maxSharedDebt())
+}
+
+// maxSharedDebt returns how many tokens of the debt a connection inherits at most.
+func (x *budget) maxSharedDebt() float64 {
+	// Kafka too keeps the whole debt of partition changes (KIP-599). Admin tools connect anew for each command, so a
+	// debt that ended with its connection would not limit them.
+	if x.kind == MutationRate {
+		return math.Inf(1)
+	}
+	return float64(maxInherited * x.rate) // The conversion prevents a fused operation, which would round differently.
+}
+
+// spend takes n tokens for a connection, and returns its throttle.
+func (x *budget) spend(d *debtor, n float64) time.Duration {
+	earlier := x.timeToEarn(-x.shared)
+	if d.budget == x {
+		earlier = max(earlier, d.until.Sub(x.at))
+	}
+
+	x.subtract(n)
+	whole := x.timeToEarn(-x.tokens)
+	if n == 0 || whole == 0 {
+		return min(earlier, whole)
+	}
+
+	x.charge(d, n)
+	wait := whole
+	if x.tokens < x.shared { // Otherwise the connection inherits the whole debt.
+		wait = earlier + min(x.timeToEarn(x.spentBeside(n)), whole-earlier)
+	}
+	d.until = x.at.Add(wait)
+	return wait
+}
+
+// charge adds n to a connection's part in the debt. A connection owes one budget of each kind at most.
+func (x *budget) charge(d *debtor, n float64) {
+	if d.budget != x {
+		d.leave()
+		d.budget = x
+		x.debtors = append(x.debtors, d)
+	}
+	d.used += n
+}
+
+// spentBeside returns how much all debtors together get while one of them gets n, if they share the rate equally.
+// A debtor that has used less than n needs no full share.
+func (x *budget) spentBeside(n float64) (sum float64) {
+	for _, d := range x.debtors {
+		sum += min(d.used, n)
+	}
+	return sum
+}
+
+// leave removes a connection from its budget's debtors. Of its debt, only the part that all inherit remains.
+func (d *debtor) leave() {
+	x := d.budget
+	if x == nil {
 		return
 	}
-	for key, x := range b.by {
-		if x.full(now) {
-			delete(b.by, key)
-		}
-	}
-	b.sweep = max(minSweep, 2*len(b.by))
+
+	x.tokens = min(x.tokens+d.used, x.shared)
+	x.debtors = slices.DeleteFunc(x.debtors, func(other *debtor) bool { return other == d })
+	*d = debtor{}
+}
+
+// timeToEarn returns how long the budget takes to earn some tokens, or 0 for none.
+func (x *budget) timeToEarn(tokens float64) time.Duration {
+	const longest = float64(math.MaxInt64 / 2)
+	return time.Duration(min(max(tokens, 0)/x.rate*float64(time.Second), longest))
 }

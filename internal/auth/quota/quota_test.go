@@ -92,12 +92,13 @@ func TestBudgetsHoldTheRate(t *testing.T) {
 	const rate = 1000.0
 	for _, size := range []float64{1, 700, 40_000} {
 		var b Budgets
+		var conn Conn
 		l := Limit{rate, Entity{User: Named("ann")}}
 		begin := time.Unix(1e9, 0)
 		now, sum := begin, 0.0
 		for now.Sub(begin) < 1000*time.Second {
 			sum += size
-			if wait := b.Spend(now, ProduceRate, l, size); wait > 0 {
+			if wait := b.Spend(now, ProduceRate, l, &conn, size); wait > 0 {
 				now = now.Add(wait)
 			} else {
 				now = now.Add(time.Millisecond / 10)
@@ -112,27 +113,29 @@ func TestBudgetsHoldTheRate(t *testing.T) {
 
 func TestABudgetFollowsItsQuota(t *testing.T) {
 	var b Budgets
+	var conn Conn
 	now, of := time.Unix(1e9, 0), Entity{Client: Named("app")}
-	if wait := b.Spend(now, ProduceRate, Limit{100, of}, 2000); wait != 10*time.Second {
+	if wait := b.Spend(now, ProduceRate, Limit{100, of}, &conn, 2000); wait != 10*time.Second {
 		t.Fatalf("wait %s", wait)
 	}
-	if wait := b.Wait(now, ProduceRate, Limit{1000, of}); wait != time.Second {
+	if wait := b.Wait(now, ProduceRate, Limit{1000, of}, &conn); wait != time.Second {
 		t.Errorf("after the quota was raised: wait %s", wait)
 	}
 	if left := b.Left(now.Add(6*time.Second), ProduceRate, Limit{1000, of}); left != 5000 {
 		t.Errorf("%v left", left)
 	}
-	if wait := b.Spend(now, FetchRate, Limit{100, of}, 10); wait != 0 {
+	if wait := b.Spend(now, FetchRate, Limit{100, of}, &conn, 10); wait != 0 {
 		t.Errorf("another kind shares the budget: %s", wait)
 	}
 }
 
 func TestBudgetsOfClientsThatAreGoneAreForgotten(t *testing.T) {
 	var b Budgets
+	var conn Conn
 	now := time.Unix(1e9, 0)
 	for i := range 20 * minSweep {
 		now = now.Add(window * time.Second / minSweep)
-		b.Spend(now, ProduceRate, Limit{100, Entity{Client: Named(strconv.Itoa(i))}}, 1000)
+		b.Spend(now, ProduceRate, Limit{100, Entity{Client: Named(strconv.Itoa(i))}}, &conn, 1000)
 	}
 	if n := len(b.by); n > 4*minSweep {
 		t.Errorf("%d budgets", n)
@@ -149,12 +152,13 @@ func TestBudgetsKeepNoLongClientIDs(t *testing.T) {
 		return int64(m.HeapAlloc)
 	}
 	var b Budgets
+	var conn Conn
 	s, now := set(t, Change{Entity{Client: Default}, ProduceRate, 100}), time.Unix(1e9, 0)
 	before := live()
 	for _, want := range []time.Duration{0, 10 * time.Second} {
 		for i := range clients {
 			l := s.For(ProduceRate, "ann", fmt.Sprintf("%0*d", size, i))
-			if wait := b.Spend(now, ProduceRate, l, 1000); wait != want {
+			if wait := b.Spend(now, ProduceRate, l, &conn, 1000); wait != want {
 				t.Fatalf("client %d waits %s, want %s", i, wait, want)
 			}
 		}
@@ -168,12 +172,13 @@ func TestBudgetsKeepNoLongClientIDs(t *testing.T) {
 // An operator has left out the unit of a quota, and corrects it after one batch.
 func TestRaisingAQuotaShortensTheWait(t *testing.T) {
 	var b Budgets
+	var conn Conn
 	now, of := time.Unix(1e9, 0), Entity{User: Named("billing")}
-	b.Spend(now, ProduceRate, Limit{10, of}, 1<<20)
-	if wait := b.Wait(now, ProduceRate, Limit{10 << 20, of}); wait > time.Second/10 {
+	b.Spend(now, ProduceRate, Limit{10, of}, &conn, 1<<20)
+	if wait := b.Wait(now, ProduceRate, Limit{10 << 20, of}, &conn); wait > time.Second/10 {
 		t.Errorf("1 MiB at 10 MiB a second: wait %s", wait)
 	}
-	if wait := b.Wait(now, ProduceRate, Limit{10, of}); wait > time.Second/10 {
+	if wait := b.Wait(now, ProduceRate, Limit{10, of}, &conn); wait > time.Second/10 {
 		t.Errorf("after the quota was lowered again: wait %s", wait)
 	}
 }

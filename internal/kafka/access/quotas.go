@@ -47,6 +47,9 @@ func (s *Session) Hold(ctx context.Context) {
 	}
 }
 
+// Close ends the session's part in its quotas. Any goroutine may call it.
+func (s *Session) Close() { s.guard.budgets.Close(&s.debts) }
+
 // nextTry is the shortest time that a new connection above the quota waits before it tries again.
 const nextTry = 250 * time.Millisecond
 
@@ -73,6 +76,7 @@ func (s *Session) mustWait(now time.Time) time.Duration {
 // Budget is one quota of one client. The zero Budget has no limit.
 type Budget struct {
 	guard *Guard
+	conn  *quota.Conn // nil if the use belongs to no connection
 	kind  quota.Kind
 	limit quota.Limit
 }
@@ -99,13 +103,13 @@ func (u Budget) Wait() time.Duration {
 	if !u.Limited() {
 		return 0
 	}
-	return u.guard.budgets.Wait(u.guard.cfg.Clock.Now(), u.kind, u.limit)
+	return u.guard.budgets.Wait(u.guard.cfg.Clock.Now(), u.kind, u.limit, u.conn)
 }
 
 // Spend counts n against the quota. Unlike Meter.Spend it does not make the client wait.
 func (u Budget) Spend(n float64) {
 	if u.Limited() {
-		u.guard.budgets.Spend(u.guard.cfg.Clock.Now(), u.kind, u.limit, n)
+		u.guard.budgets.Spend(u.guard.cfg.Clock.Now(), u.kind, u.limit, u.conn, n)
 	}
 }
 
@@ -135,7 +139,9 @@ func (m *Meter) Budget(k quota.Kind) Budget {
 	if m.session == nil {
 		return Budget{}
 	}
-	return m.session.guard.Budget(m.who, m.clientID, k)
+	u := m.session.guard.Budget(m.who, m.clientID, k)
+	u.conn = &m.session.debts
+	return u
 }
 
 // Throttle returns how long the answer must tell the client to wait.
@@ -161,7 +167,7 @@ func (m *Meter) now() time.Time { return m.session.guard.cfg.Clock.Now() }
 func (m *Meter) Spend(k quota.Kind, n float64) {
 	if u := m.Budget(k); u.Limited() {
 		now := m.now()
-		m.delay(now, k, u.guard.budgets.Spend(now, k, u.limit, n))
+		m.delay(now, k, u.guard.budgets.Spend(now, k, u.limit, u.conn, n))
 	}
 }
 
@@ -197,7 +203,7 @@ func (m *Meter) ExcludeWait(since time.Time) {
 func (m *Meter) SpendTime() {
 	if u := m.Budget(quota.RequestTime); m.timed && u.Limited() {
 		now := m.now()
-		m.delay(now, u.kind, min(mostRequestDelay, u.guard.budgets.Spend(now, u.kind, u.limit, 100*m.busy.Seconds())))
+		m.delay(now, u.kind, min(mostRequestDelay, u.guard.budgets.Spend(now, u.kind, u.limit, u.conn, 100*m.busy.Seconds())))
 	}
 }
 
@@ -225,7 +231,7 @@ func (m *Meter) FetchAllowance(wanted int) (bytes int, spent bool) {
 		return wanted, false
 	}
 	now := m.now()
-	if wait := u.guard.budgets.Wait(now, u.kind, u.limit); wait > 0 {
+	if wait := u.guard.budgets.Wait(now, u.kind, u.limit, u.conn); wait > 0 {
 		m.delay(now, u.kind, wait)
 		return wanted, true
 	}

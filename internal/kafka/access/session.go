@@ -31,7 +31,8 @@ type Session struct {
 	again           *Login // nil unless the client is re-authenticating
 	refused         error  // why re-authentication failed; no further request is allowed
 
-	pause pause       // because of quotas
+	pause pause // because of quotas
+	debts quota.Conn
 	isNew quota.Limit // the quota for new connections from the client's address; zero once this connection is counted
 
 	queued time.Duration // how long that quota has delayed the first request

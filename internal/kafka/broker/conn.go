@@ -76,6 +76,7 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 
 func (c *conn) closed() {
 	c.broker.shares.Disconnected(c.session, c.mode)
+	c.session.Close()
 	c.activity.Close(c.broker.env.Clock.Now())
 }
 

@@ -156,7 +156,7 @@ func askConsole(t *testing.T, b *Broker, node int32, user string, version int16,
 func TestNewConnectionsDoNotEscapeTheProduceQuota(t *testing.T) {
 	f, clk := quotaFleet(t, map[quota.Kind]float64{quota.ProduceRate: 1000})
 	topic := f.topic("t", 1)
-	records := batch(t, strings.Repeat("x", 12_000), 1)
+	records := batch(t, strings.Repeat("x", 10_500), 1)
 	resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t), 9, produceReq(topic, 0, records, 1))
 	for range 3 {
 		c, req := f.nodes[1].dial(t), produceReq(topic, 0, records, 1)

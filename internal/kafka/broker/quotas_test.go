@@ -110,7 +110,7 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 		"acks=0":               {0, 30_000, 12_000, 0, 2 * time.Second},
 		"acks=all":             {-1, 30_000, 12_000, 0, 2 * time.Second},
 		"a short timeout":      {1, 2000, 100_000, 0, time.Second},
-		"a long debt":          {0, 60_000, 100_000, 0, 15 * time.Second},
+		"a long debt":          {0, 60_000, 100_000, 0, 11 * time.Second},
 		"no memory to wait in": {1, 30_000, 12_000, 1 << 30, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -140,6 +140,54 @@ func TestAFirstRequestWaitsForASharedQuotaAndIsStored(t *testing.T) {
 			}
 			if left := n.b.produce.Limits.Waiting.Load() - x.others; left != 0 {
 				t.Errorf("%d bytes still count as waiting", left)
+			}
+		})
+	}
+}
+
+// A job writes and reads a batch that is worth 100 seconds of the quota, and exits. Its node does not lead the partition
+// if it is a single endpoint.
+func TestABurstDelaysOthersForElevenSeconds(t *testing.T) {
+	for listener, leader := range map[string]int32{"PLAINTEXT": 1, "one": 2} {
+		t.Run(listener, func(t *testing.T) {
+			clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+			f := newFleet(t, 2, func(_ int32, c *Config) { c.Clock = clk })
+			f.editImage(func(img *metadata.Image) {
+				everyone := quota.Entity{Client: quota.Default}
+				img.Quotas = img.Quotas.With(
+					quota.Change{Entity: everyone, Kind: quota.ProduceRate, Value: 1000},
+					quota.Change{Entity: everyone, Kind: quota.FetchRate, Value: 1000})
+			})
+			large, small := f.topic("large", 1, leader), f.topic("small", 1, leader)
+			n := f.nodes[1]
+
+			writer, reader := n.dial(t, listener), n.dial(t, listener)
+			written := ask[*kmsg.ProduceResponse](writer, 9, produceReq(large, 0, batch(t, strings.Repeat("x", 110_000), 1), 1))
+			read := ask[*kmsg.FetchResponse](reader, 11, fetchReq(large, 1000, 0))
+			if written.ThrottleMillis < 100_000 || read.ThrottleMillis < 100_000 {
+				t.Fatalf("the job is throttled for %d and %d ms", written.ThrottleMillis, read.ThrottleMillis)
+			}
+			if resp := ask[*kmsg.FetchResponse](n.dial(t, listener), 11, fetchReq(small, 0, 0)); resp.ThrottleMillis != 11_000 {
+				t.Errorf("another consumer is throttled for %d ms", resp.ThrottleMillis)
+			}
+
+			writer.nc.Close()
+			reader.nc.Close()
+			clk.Advance(12 * time.Second)
+			poll.Until(t, time.Minute, "the node has cancelled the job's debts", func() bool {
+				later := n.b.guard.Connect(auth.Connection{})
+				defer later.Close()
+
+				meter := later.Meter(new("test"))
+				allowed, _ := meter.FetchAllowance(500)
+				return allowed == 500
+			})
+
+			later := n.dial(t, listener)
+			written = ask[*kmsg.ProduceResponse](later, 9, produceReq(small, 0, batch(t, "a", 1), 1))
+			read = ask[*kmsg.FetchResponse](later, 11, fetchReq(small, 1000, 0))
+			if len(read.Topics[0].Partitions[0].RecordBatches) == 0 || written.ThrottleMillis > 1000 || read.ThrottleMillis > 0 {
+				t.Errorf("a later client gets %+v and %+v", written, read)
 			}
 		})
 	}

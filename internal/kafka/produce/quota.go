@@ -2,18 +2,15 @@ package produce
 
 import (
 	"context"
-	"time"
 
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// maxFirstDelay bounds the wait of a connection's first Produce request. It is well below the time for which the
-// server keeps reading the requests of a client that has closed its connection.
-const maxFirstDelay = 15 * time.Second
-
 // awaitQuota delays the first Produce request of a connection while other connections have used up
-// its quota. Otherwise a client with a new connection for each request would never wait.
+// its quota. Otherwise a client with a new connection for each request would never wait. A new connection inherits a
+// debt of eleven seconds at most, which is well below the time for which the server keeps reading the requests of a
+// client that has closed its connection.
 //
 // The request is then carried out in any case, as in Kafka. It waits for half of its timeout at most, because its
 // client would give up and send the records again. It does not wait if the waiting requests would hold more than
@@ -23,7 +20,7 @@ func (c *produceCall) awaitQuota(ctx context.Context) {
 	if !budget.Limited() {
 		return
 	}
-	wait := min(budget.Wait(), c.remaining()/2, maxFirstDelay)
+	wait := min(budget.Wait(), c.remaining()/2)
 	if wait <= 0 {
 		return
 	}

@@ -133,6 +133,9 @@ func describeQuota(e quota.Entity, v quota.Values) string {
 // saved is the burst allowance of a quota, in seconds (see docs/quotas.md).
 const saved = 10
 
+// maxInherited is how many seconds a connection waits at most for the bytes of others.
+const maxInherited = 11
+
 // debt is what clients have used under one quota. It is counted in seconds: the bytes, for example,
 // divided by the rate that the quota allows.
 type debt struct {
@@ -161,6 +164,7 @@ func (d *debt) wait() time.Duration {
 type usage struct {
 	least   debt    // with each rate applied as soon as the node has it
 	most    debt    // with each rate applied at the next request that counts
+	shared  debt    // like least, but only the part that every connection inherits
 	largest float64 // the largest usage of a single request, in seconds
 	conns   map[any]bool
 	clients map[Who]bool
@@ -168,10 +172,11 @@ type usage struct {
 
 // spend adds a use of the given number of seconds at a time when the quota is rate.
 func (u *usage) spend(now time.Time, rate, seconds float64) {
-	for _, d := range []*debt{&u.least, &u.most} {
+	for _, d := range []*debt{&u.least, &u.most, &u.shared} {
 		d.advance(now, rate)
 		d.seconds += seconds
 	}
+	u.shared.seconds = min(u.shared.seconds, saved+maxInherited)
 }
 
 // quotaObservation records which quotas a process had at a time of its clock.
@@ -192,6 +197,7 @@ func (q *Quotas) follow(p *engine.Process) {
 		for who := range u.clients { // All clients that still share the quota have the same rate.
 			if rate, of := limit(s, key.kind, who); key.p == p && of == key.of && rate > 0 && rate != u.least.rate {
 				u.least.advance(last.at, rate)
+				u.shared.advance(last.at, rate)
 			}
 		}
 	}
@@ -248,7 +254,7 @@ func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n flo
 	u := q.usages[usageOf{p, k, of}]
 	now := p.Clock().Now()
 	if u == nil {
-		u = &usage{least: debt{at: now}, most: debt{at: now}, conns: map[any]bool{}, clients: map[Who]bool{}}
+		u = &usage{least: debt{at: now}, most: debt{at: now}, shared: debt{at: now}, conns: map[any]bool{}, clients: map[Who]bool{}}
 		q.usages[usageOf{p, k, of}] = u
 	}
 	u.clients[who] = true
@@ -264,5 +270,7 @@ func (q *Quotas) Spend(p *engine.Process, k quota.Kind, who Who, conn any, n flo
 		q.w.Fail("node %d: user %q with client id %q has had %.3f s of %s=%v more than the time since allows, where %.3f s are tolerated",
 			p.Node.ID, who.User, who.Client, u.least.seconds, k, rate, tolerated)
 	}
-	return u.least.wait(), u.most.wait()
+
+	own := debt{seconds: seconds}
+	return max(u.shared.wait(), own.wait()), u.most.wait()
 }

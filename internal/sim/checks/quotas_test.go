@@ -33,11 +33,12 @@ func TestModelAndNodeAgreeOnADebtWhenTheQuotaChanges(t *testing.T) {
 	for _, rate := range []float64{25, 100, 400} {
 		now := time.Unix(0, 0)
 		var node quota.Budgets
-		node.Spend(now, quota.FetchRate, quota.Limit{Rate: 100}, 1900)
+		var conn quota.Conn
+		node.Spend(now, quota.FetchRate, quota.Limit{Rate: 100}, &conn, 1900)
 		model := debt{at: now, rate: 100, seconds: 19}
 		now = now.Add(time.Second)
 		model.advance(now, rate)
-		if wait := node.Wait(now, quota.FetchRate, quota.Limit{Rate: rate}); wait.Seconds() != model.seconds-saved {
+		if wait := node.Wait(now, quota.FetchRate, quota.Limit{Rate: rate}, &conn); wait.Seconds() != model.seconds-saved {
 			t.Errorf("at %v a second the node waits for %v, the model for %v s", rate, wait, model.seconds-saved)
 		}
 	}
@@ -53,9 +54,10 @@ func TestANodeMayApplyAHigherQuotaBeforeTheNextRequest(t *testing.T) {
 	model.spend(next, high.Rate, 1)
 	for looked, want := range map[time.Time]time.Duration{raised: model.least.wait(), next: model.most.wait()} {
 		var node quota.Budgets
-		node.Spend(begin, quota.ProduceRate, low, 1900)
-		node.Wait(looked, quota.ProduceRate, high)
-		if wait := node.Spend(next, quota.ProduceRate, high, 400); wait != want {
+		var conn quota.Conn
+		node.Spend(begin, quota.ProduceRate, low, &conn, 1900)
+		node.Wait(looked, quota.ProduceRate, high, &conn)
+		if wait := node.Spend(next, quota.ProduceRate, high, &conn, 400); wait != want {
 			t.Errorf("a node that has looked after %v waits for %v, the model for %v", looked.Sub(begin), wait, want)
 		}
 	}
