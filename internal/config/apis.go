@@ -9,11 +9,11 @@ const (
 	RegistryMark = "schema.registry"
 	// RegistryPort is the name of the registry's Port.
 	RegistryPort = "schema-registry"
-	// RegistryConnections bounds the connections to the schema registry.
+	// RegistryConnections is Limits.RegistryConnections before it grows with the machine.
 	RegistryConnections = 1024
 	// HTTPPort is the name of the Port of the HTTP API for producing, consuming and job queues.
 	HTTPPort = "http"
-	// HTTPConnections bounds the connections to that HTTP API.
+	// HTTPConnections is Limits.HTTPConnections before it grows with the machine.
 	HTTPConnections = 4096
 
 	// LargeHeaderBytes bounds the header of an HTTP request where tokens have groups. A token with 1,000 groups that

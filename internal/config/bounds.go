@@ -113,8 +113,7 @@ func yieldKafkaLimits(n *Node, m Machine) {
 		for _, flag := range flags {
 			delete(trial.given, flag)
 		}
-		trial.fitMemory(m.Memory)
-		trial.fitFiles(m.Files)
+		trial.fit(m)
 		if len(trial.problems) > 0 {
 			continue
 		}

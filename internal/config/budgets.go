@@ -7,18 +7,18 @@ type Budget int
 // The budgets, in the order in which the manual lists them.
 const (
 	baseBudget Budget = iota
-	requestBudget
+	RequestBudget
 	largestRequestBudget
 	decodedBudget
 	inflateBudget
-	fetchBudget
+	FetchBudget
 	ResponseBudget
 	connectionBudget
 	adminHeaderBudget
-	walCacheBudget
+	WALCacheBudget
 	peerBudget
 	cleanerBudget
-	remoteBudget
+	RemoteBudget
 	GroupBudget
 	ProducerBudget
 
@@ -66,7 +66,7 @@ type budgetRule struct {
 	divisor, smallDivisor, offset, least int64
 	// usual caps the share. It is also the size while the memory limit is unknown. With 0, the share has no cap.
 	usual int64
-	// grows raises that cap in proportion to the memory limit, above usualMemory.
+	// grows raises that cap in proportion to the memory limit, above usualMemory (growth.go).
 	grows bool
 	// reservePercent is how far established clients may exceed the budget. Reserves are always overcommitted.
 	reservePercent int64
@@ -79,41 +79,43 @@ type budgetRule struct {
 var budgetRules = [budgetCount]budgetRule{
 	baseBudget: {name: "the node itself", usual: baseMemory},
 	// The reserve is the most by which a semaphore.Semaphore exceeds its limit, while partly read requests wait.
-	requestBudget: {name: "requests in flight", flag: "request-memory",
-		divisor: 12, usual: defaultRequestMemory, reservePercent: 50,
+	RequestBudget: {name: "requests in flight", flag: "request-memory",
+		divisor: 12, usual: defaultRequestMemory, grows: true, reservePercent: 50,
 		limit: func(l *Limits) *int64 { return &l.RequestMemory }},
 	largestRequestBudget: {name: "one more request of the largest size", flag: "max-request-bytes",
 		divisor: 12, least: LeastFrameBytes, usual: defaultMaxFrameBytes,
 		limit: func(l *Limits) *int64 { return &l.MaxFrameBytes }},
 	decodedBudget: {name: "large requests after decoding",
-		divisor: 20, usual: defaultDecodedMemory,
+		divisor: 20, usual: defaultDecodedMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.DecodedMemory }},
 	inflateBudget: {name: "decompression",
-		divisor: 16, least: leastInflateMemory, usual: defaultInflateMemory,
+		divisor: 16, least: leastInflateMemory, usual: defaultInflateMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.InflateMemory }},
-	fetchBudget: {name: "fetched records",
-		divisor: 12, usual: defaultFetchMemory,
+	FetchBudget: {name: "fetched records",
+		divisor: 12, usual: defaultFetchMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.FetchMemory }},
 	ResponseBudget: {name: "other large responses",
-		divisor: 20, usual: defaultResponseMemory, reservePercent: 25,
+		divisor: 20, usual: defaultResponseMemory, grows: true, reservePercent: 25,
 		limit: func(l *Limits) *int64 { return &l.ResponseMemory }},
 	connectionBudget: {name: "Kafka connections", flag: "max-connections",
-		divisor: 10, smallDivisor: 13, usual: defaultMaxConnections * connectionMemory},
+		divisor: 10, smallDivisor: 13, usual: defaultMaxConnections * connectionMemory, grows: true},
 	adminHeaderBudget: {name: "the console's large headers", used: (*Node).LargeAdminHeaders,
 		divisor: 32, usual: AdminConnections * LargeHeaderMemory},
-	walCacheBudget: {name: "write-ahead log cache", flag: "wal-cache-bytes",
-		divisor: 16, usual: defaultWALCacheBytes,
+	WALCacheBudget: {name: "write-ahead log cache", flag: "wal-cache-bytes",
+		divisor: 16, usual: defaultWALCacheBytes, grows: true,
 		limit: func(l *Limits) *int64 { return &l.WALCacheBytes }},
-	// The peers divide the share. The sizes least and usual are those of one peer.
+	// The peers divide the share. The sizes least and usual are those of one peer. They do not grow, because they
+	// depend on the link to that peer, and on what a smaller peer accepts.
 	peerBudget: {name: "messages to peers", used: hasPeers,
 		divisor: 12, least: leastPeerBytes, usual: defaultPeerMemory,
 		limit: func(l *Limits) *int64 { return &l.PeerMemory }},
-	// With less memory for keys, compaction takes more passes.
+	// With less memory for keys, compaction takes more passes. It does not grow, because the table is sized by the number
+	// of records, so that a quiet node with a large log would fill it.
 	cleanerBudget: {name: "keys during compaction",
 		divisor: 8, smallDivisor: 32, usual: DefaultCleanerMemory,
 		limit: func(l *Limits) *int64 { return &l.CleanerMemory }},
-	remoteBudget: {name: "object storage", flag: "remote-memory", used: hasBucket,
-		divisor: 10, offset: MinMemory, least: 8 << 20, usual: defaultRemoteMemory,
+	RemoteBudget: {name: "object storage", flag: "remote-memory", used: hasBucket,
+		divisor: 10, offset: MinMemory, least: 8 << 20, usual: defaultRemoteMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.RemoteMemory }},
 	GroupBudget: {name: "consumer groups",
 		divisor: 32, usual: defaultGroupMemory, grows: true, reservePercent: 100,
@@ -123,7 +125,7 @@ var budgetRules = [budgetCount]budgetRule{
 		limit: func(l *Limits) *int64 { return &l.ProducerMemory }},
 
 	replicaBudget:      {name: "partition replicas", divisor: 2, overcommitted: true},
-	pendingWriteBudget: {name: "uncommitted and timed-out writes", divisor: 4, usual: 512 << 20, overcommitted: true},
+	pendingWriteBudget: {name: "uncommitted and timed-out writes", divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
 	// A healthy Flink job keeps an id for each subtask and checkpoint of a week, so this share is large.
 	TransactionalIDBudget: {name: "transactional ids", divisor: 4, reservePercent: 75, overcommitted: true},
 	OpenTransactionBudget: {name: "open transactions", divisor: 32, reservePercent: 50, overcommitted: true,
@@ -146,12 +148,12 @@ var budgetRules = [budgetCount]budgetRule{
 	NewSchemaBudget:    {name: "registry: parsing a new schema", used: hasRegistry, divisor: 5, overcommitted: true},
 	StoredSchemaBudget: {name: "registry: parsing a stored schema", used: hasRegistry, divisor: 2, overcommitted: true},
 	RegistryHeaderBudget: {name: "registry: large headers", used: hasRegistryGroups,
-		divisor: 8, usual: RegistryConnections * LargeHeaderMemory, overcommitted: true},
+		divisor: 8, usual: RegistryConnections * LargeHeaderMemory, grows: true, overcommitted: true},
 }
 
 // httpRule returns the rule of a budget of the HTTP gateway. They all reach their usual size at 2 GiB.
 func httpRule(name string, divisor int64) budgetRule {
-	return budgetRule{name: "HTTP: " + name, used: hasGateway, divisor: divisor, usual: 2 << 30 / divisor, overcommitted: true}
+	return budgetRule{name: "HTTP: " + name, used: hasGateway, divisor: divisor, usual: 2 << 30 / divisor, grows: true, overcommitted: true}
 }
 
 func hasPeers(n *Node) bool          { return len(n.Members()) > 1 }

@@ -13,6 +13,7 @@ var documentedMemory = []int64{512 << 20, 1 << 30, 4 << 30, 32 << 30, 256 << 30}
 
 // TestDocsOfBudgets fails when the tables in limits.md differ from what Fit gives a node.
 func TestDocsOfBudgets(t *testing.T) {
+	docpage.CheckPart(t, "docs/limits.md", "capacity", capacityTable())
 	docpage.CheckPart(t, "docs/limits.md", "counted budgets", budgetsTable(false))
 	docpage.CheckPart(t, "docs/limits.md", "overcommitted budgets", budgetsTable(true))
 }
@@ -28,7 +29,7 @@ func documentedNode(memory int64, features bool) *Node {
 		n.Registry.Addr = "localhost:8081"
 		n.OIDC.GroupsClaim = "groups"
 	}
-	n.Fit(Machine{Memory: memory})
+	n.Fit(Machine{Memory: memory, Files: 1 << 20})
 	return n
 }
 
@@ -49,6 +50,29 @@ func (t memoryTable) add(features bool, value func(*Node) string, cells ...strin
 		cells = append(cells, value(documentedNode(memory, features)))
 	}
 	t.row(cells...)
+}
+
+func capacityTable() string {
+	t := newMemoryTable("on one node")
+	add := func(name string, features bool, count func(*Node) int) {
+		t.add(features, func(n *Node) string { return withCommas(count(n)) }, name)
+	}
+	add("[partition replicas](#partitions-per-node)", false, (*Node).ReplicaCapacity)
+	add("[Kafka connections](#connections)", false, func(n *Node) int { return n.Limits.MaxConnections })
+	add("Kafka connections from one IP address", false, func(n *Node) int { return n.Limits.MaxConnectionsPerAddr })
+	add("[fetch sessions](#sessions), and as many share sessions", false, func(n *Node) int { return n.Limits.Sessions })
+	add("partitions in each kind of session", false, func(n *Node) int { return n.Limits.SessionPartitions })
+	add("[calls from one peer](#behind-a-single-endpoint)", false, func(n *Node) int { return n.Limits.PeerCalls })
+	add("[HTTP connections](#http-gateway)", true, func(n *Node) int { return n.Limits.HTTPConnections })
+	add("schema registry connections", true, func(n *Node) int { return n.Limits.RegistryConnections })
+	return t.String()
+}
+
+func withCommas(n int) string {
+	if n < 1000 {
+		return fmt.Sprint(n)
+	}
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
 }
 
 func budgetsTable(overcommitted bool) string {

@@ -17,18 +17,26 @@ const (
 	AdminConnections = 128
 	// leastConnections is the lowest limit on connections that Fit sets.
 	leastConnections = 64
-	// mostOpenFiles caps the automatic increase of MaxOpenFiles.
-	mostOpenFiles = 32 << 10
+	// usualOpenFiles caps the automatic increase of MaxOpenFiles, up to usualMemory.
+	usualOpenFiles = 32 << 10
 	// leastExtents and mostExtents bound MaxExtents. baseFiles already includes leastExtents.
 	leastExtents, mostExtents = 32, 4096
 )
 
-// Fit reduces the default limits until they fit the memory and file descriptors of the process. If
+// Fit reduces or raises the default limits to suit the memory and file descriptors of the process. If
 // explicit limits do not fit, it records a problem, so call Validate afterwards. It returns messages
 // for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
 	yieldKafkaLimits(n, m)
-	return append(n.fitMemory(m.Memory), n.fitFiles(m.Files)...)
+	return n.fit(m)
+}
+
+// fit is Fit after it has decided which of Kafka's configs count as explicit.
+func (n *Node) fit(m Machine) (notes []string) {
+	notes = n.fitMemory(m.Memory)
+	notes = append(notes, n.fitFiles(m.Files)...)
+	n.grow(m.Files)
+	return notes
 }
 
 func (n *Node) fitPerAddr() {
@@ -76,7 +84,7 @@ func (n *Node) useSpareFiles(files int64) {
 	l := &n.Limits
 	need, _ := n.filesNeeded()
 	spare := (files - need) / 5 * 4 // a quarter more may be open for a while
-	l.MaxOpenFiles = min(l.MaxOpenFiles+int(max(spare, 0)), max(l.MaxOpenFiles, mostOpenFiles))
+	l.MaxOpenFiles = min(l.MaxOpenFiles+int(max(spare, 0)), max(l.MaxOpenFiles, usualOpenFiles))
 }
 
 // filesNeeded returns the most file descriptors that a node uses, and a list of their uses.
@@ -90,10 +98,10 @@ func (n *Node) filesNeeded() (total int64, parts string) {
 	}
 	others := int64(baseFiles + AdminConnections)
 	if n.Registry.Addr != "" {
-		others += RegistryConnections
+		others += int64(l.RegistryConnections)
 	}
 	if n.HTTP.Addr != "" {
-		others += HTTPConnections
+		others += int64(l.HTTPConnections)
 	}
 	total = others + segments + wal + peers + int64(l.MaxConnections)
 	return total, fmt.Sprintf("%d connections, %d segments, %d of the log, %d for peers, %d for others", l.MaxConnections, segments, wal, peers, others)

@@ -140,7 +140,7 @@ func TestExtentsGetSpareDescriptors(t *testing.T) {
 
 // With thousands of partitions, a node that may keep their files open does.
 func TestSpareDescriptorsAreForSegments(t *testing.T) {
-	for files, want := range map[int64]int{1 << 20: mostOpenFiles, 20_000: 6000, 11_500: defaultMaxOpenFiles - 1} {
+	for files, want := range map[int64]int{1 << 20: usualOpenFiles, 20_000: 6000, 11_500: defaultMaxOpenFiles - 1} {
 		n, _ := fitted(t, Machine{Files: files})
 		if need, parts := n.filesNeeded(); need > files || n.Limits.MaxOpenFiles <= want-1 {
 			t.Errorf("%d descriptors: %d segment files may be open; %d are needed (%s)", files, n.Limits.MaxOpenFiles, need, parts)
@@ -153,7 +153,7 @@ func TestSpareDescriptorsAreForSegments(t *testing.T) {
 
 func TestPendingWritesFitTheMemoryLimit(t *testing.T) {
 	for _, c := range []struct{ limit, requests, partition, node int64 }{ // in MiB
-		{0, 48, 0, 0}, {256, 42, 48, 64}, {256, 60, 60, 80}, {1024, 133, 128, 256}, {8192, 148, 128, 512},
+		{0, 48, 0, 0}, {256, 42, 48, 64}, {256, 60, 60, 80}, {1024, 133, 128, 256}, {4096, 148, 128, 512}, {8192, 196, 128, 1024},
 	} {
 		n := &Node{Limits: Limits{MemoryLimit: c.limit << 20, RequestMemory: c.requests << 20}}
 		if partition, node := n.PendingWrites(); partition>>20 != c.partition || node>>20 != c.node {

@@ -235,6 +235,8 @@ func (n *Node) describeBudget(b Budget) string {
 	switch b {
 	case connectionBudget:
 		text = fmt.Sprintf("%d %s", n.Limits.MaxConnections, text)
+	case HTTPConnectionBudget:
+		text = fmt.Sprintf("%s, at most %d", text, n.Limits.HTTPConnections)
 	case replicaBudget:
 		text = fmt.Sprintf("%d %s", n.ReplicaCapacity(), text)
 	}
@@ -254,7 +256,9 @@ func (n *Node) describeBudget(b Budget) string {
 // because the collector does not count it.
 func (n *Node) MemoryGoal(held, live int64) int64 {
 	// The factor 5/2 includes half of live for memory outside the heap.
-	goal := max(steadyMemory+n.Limits.RequestMemory+n.Limits.WALCacheBytes+n.Budget(remoteBudget)+held, steadyMemory+live*5/2)
+	// What the budgets have grown counts only through live, or a quiet node would fill it with garbage.
+	normal := steadyMemory + n.BaseSize(RequestBudget) + n.BaseSize(WALCacheBudget) + n.BaseSize(RemoteBudget)
+	goal := max(normal+held, steadyMemory+live*5/2)
 	if n.Limits.MemoryLimit > 0 {
 		goal = min(goal, n.mostGoal())
 	}
@@ -300,6 +304,7 @@ func (n *Node) PendingWrites() (partition, node int64) {
 	}
 
 	forRequests := (l.RequestMemory + l.MaxFrameBytes) * 4 / 3
-	node = max(pendingWriteBudget.Size(l.MemoryLimit), min(forRequests, budgetRules[pendingWriteBudget].usual))
+	most := scaled(budgetRules[pendingWriteBudget].usual, l.MemoryLimit)
+	node = max(pendingWriteBudget.Size(l.MemoryLimit), min(forRequests, most))
 	return min(node*3/4, 128<<20), node
 }

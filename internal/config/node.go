@@ -20,6 +20,9 @@ const (
 	defaultMaxFrameBytes         = 100 << 20
 	defaultMaxConnections        = 10000
 	defaultMaxConnectionsPerAddr = 2000
+	defaultSessions              = 2000
+	defaultSessionPartitions     = 500_000
+	defaultPeerCalls             = 8192
 	defaultIdleTimeout           = 10 * time.Minute
 	defaultRequestMemory         = 48 << 20
 	defaultFetchMemory           = 48 << 20
@@ -96,17 +99,25 @@ type Limits struct {
 	// MaxConnections and MaxConnectionsPerAddr bound Kafka clients' connections, in all and from
 	// one address.
 	MaxConnections, MaxConnectionsPerAddr int
+	// HTTPConnections and RegistryConnections bound the connections to the HTTP gateway and to the schema registry.
+	HTTPConnections, RegistryConnections int
+	// Sessions bounds the fetch sessions, and separately the share sessions unless group.share.max.share.sessions is set.
+	// SessionPartitions bounds the partitions in all sessions of each kind.
+	Sessions, SessionPartitions int
+	// PeerCalls bounds the concurrent calls that the node accepts from each peer. The node's own forwarded requests stay
+	// below it, and below the limits of its peers.
+	PeerCalls int
 	// IdleTimeout is how long a Kafka connection may go without a request before it is closed. A
 	// connection that waits for a response is not idle.
 	IdleTimeout time.Duration
-	// MemoryLimit is the memory that the process may use; 0 means that of the machine. Fit reduces
-	// the limits below and those on connections to fit into it.
+	// MemoryLimit is the memory that the process may use; 0 means that of the machine. Fit adapts
+	// the other limits to it.
 	MemoryLimit int64
 	// RequestMemory bounds the requests in progress. While they use it up, the node does not read
 	// from its clients.
 	RequestMemory int64
 	// RemoteMemory bounds the objects that are being uploaded and the cache of downloads, half
-	// each.
+	// each. Only the cache grows with the machine.
 	RemoteMemory int64
 	// FetchMemory bounds the records in responses that clients have not read yet, ResponseMemory
 	// all other responses, and DecodedMemory large requests after they are decoded.
@@ -233,6 +244,8 @@ type Node struct {
 	LogLevel, LogFormat string
 	Limits              Limits
 
+	grownBy [budgetCount]int64 // the bytes that grow has added to each budget
+
 	problems []Problem         // found while flags, environment and file were read; for Validate
 	notes    []string          // warnings from the same reading; for the log
 	unserved []unserved        // listeners that are configured but not opened; for Notes
@@ -251,6 +264,8 @@ func Default() *Node {
 		AutoCreateTopics: true, NumPartitions: 1, LogLevel: "info", LogFormat: "text",
 		Limits: Limits{
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,
+			HTTPConnections: HTTPConnections, RegistryConnections: RegistryConnections,
+			Sessions: defaultSessions, SessionPartitions: defaultSessionPartitions, PeerCalls: defaultPeerCalls,
 			IdleTimeout: defaultIdleTimeout, RequestMemory: defaultRequestMemory,
 			RemoteMemory: defaultRemoteMemory,
 			FetchMemory:  defaultFetchMemory, ResponseMemory: defaultResponseMemory, DecodedMemory: defaultDecodedMemory,

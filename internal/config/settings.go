@@ -160,7 +160,7 @@ func limitSettings() []setting {
 			"for a response is not idle", leastIdleTimeout,
 			func(n *Node) *time.Duration { return &n.Limits.IdleTimeout }),
 		{name: "memory-limit", kind: "bytes", limits: span(MinMemory, 0, FormatBytes),
-			usage: "the memory limit of the process; default limits are scaled down to fit it; " +
+			usage: "the memory limit of the process; default limits shrink and grow with it; " +
 				"defaults to the machine's memory or the cgroup limit" + unitsUsage,
 			set: func(n *Node, v string) (err error) { n.Limits.MemoryLimit, err = ParseBytes(v); return err },
 			get: func(n *Node) string {

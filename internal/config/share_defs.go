@@ -46,7 +46,7 @@ func shareDefs(kind string) (defs []*Def) {
 		ShareRenew:   "Whether share group members may renew their acquisition locks.",
 		ShareMaxSize: "The maximum number of members in a share group.",
 		ShareMaxSessions: "The maximum number of share sessions per node. A member has one session on each node " +
-			"that it fetches from.",
+			"that it fetches from. While this is not set, the limit grows with the node's memory above 4 GiB.",
 		DeadLetterTopic: "The dead-letter queue (DLQ) topic for records that a share group rejects or gives up " +
 			"on. If it is empty, such records are dropped.",
 		DeadLetterCopy:       "Whether a dead-letter record includes the original key, value and headers.",

@@ -74,13 +74,20 @@ func newTiers(c *Core) *tiers {
 	}
 	up, down := rate(config.RemoteCopyRate), rate(config.RemoteFetchRate)
 	stores := slices.DeleteFunc([]objstore.Store{c.env.Stores.Own, c.env.Stores.Foreign}, func(s objstore.Store) bool { return s == nil })
+	uploads := uploadMemory(c.cfg)
+	baseCache := (c.cfg.BaseSize(config.RemoteBudget) - uploads) / int64(len(stores))
+	maxCache := (c.cfg.Limits.RemoteMemory - uploads) / int64(len(stores))
 	for _, s := range stores {
 		client := &objstore.Client{Store: s, Clock: c.env.Clock, Timeout: c.tune.StoreTimeout, Up: up, Down: down}
 		t.clients = append(t.clients, client)
-		t.caches = append(t.caches, objformat.NewCache(client, c.env.Clock, c.cfg.Limits.RemoteMemory/2/int64(len(stores))))
+		t.caches = append(t.caches, objformat.NewElasticCache(client, c.env.Clock, baseCache, maxCache))
 	}
 	return t
 }
+
+// uploadMemory returns the bytes for objects that are being uploaded. What the budget has grown with the machine is for
+// downloads, because more concurrent uploads would compete with replication for the network.
+func uploadMemory(cfg *config.Node) int64 { return cfg.BaseSize(config.RemoteBudget) / 2 }
 
 // tightDisk is the free space that a disk needs on top of its reserve, as a multiple of the reserve. Below
 // that, tiered topics delete the local segments that are already uploaded.
@@ -112,7 +119,7 @@ func (t *tiers) open(c *Core) {
 		Image: c.metadata.Image, Read: c.controller.Read, Peers: c.env.Peers, Proposals: c.raft,
 		UploadInterval: func() time.Duration { return config.Milliseconds(c.configs.number(config.UploadInterval)) },
 		Limits: tier.Limits{
-			Memory: c.cfg.Limits.RemoteMemory / 2, Check: min(max(config.Milliseconds(c.configs.number(config.RemoteTaskInterval)), time.Second), time.Hour),
+			Memory: uploadMemory(c.cfg), Check: min(max(config.Milliseconds(c.configs.number(config.RemoteTaskInterval)), time.Second), time.Hour),
 		},
 	}
 	if len(t.caches) > 1 {

@@ -97,6 +97,8 @@ type CoreConfig struct {
 	Diagnostics broker.Diagnostics
 	// RealThreads is false in the simulator, whose goroutines must not be locked to threads.
 	RealThreads bool
+	// PeerCalls is broker.Config.PeerCalls. It may be nil.
+	PeerCalls func() int
 	// Older says whether one of the nodes for which member returns true runs an older release. It
 	// is called often and must not block.
 	Older func(member func(node int32) bool) bool

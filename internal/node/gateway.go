@@ -32,6 +32,7 @@ func openGateway(n *Node, c *Core) error {
 		Broker: c.broker, Cluster: brokerView{c.view, c.configs, c.health}, LatestImage: c.controller.Read,
 		Topics: topicRules{c}, Registerer: n.reg, Waits: c.env.Waits, Clock: c.Clock(),
 		Ready: n.readiness, Registry: n.askRegistryForGateway, MemoryLimit: n.cfg.Limits.MemoryLimit, LargeHeaders: n.readsGroups(),
+		Connections: n.cfg.Limits.HTTPConnections,
 	})
 	cfg := apiConfig(n, c, n.cfg.HTTP)
 	cfg.Origins = n.cfg.CORSOrigins()

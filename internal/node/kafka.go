@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 )
 
@@ -28,15 +29,22 @@ func (n *Node) openKafka(c *Core) (err error) {
 	n.kafka.server, err = server.New(server.Config{
 		Listeners: listeners, Handler: c.broker, Logger: n.log, Registerer: n.reg, ExplainTLS: n.certs.explain, Refused: n.refusedCertificate,
 		MaxFrameBytes: int(l.MaxFrameBytes), MaxConnections: l.MaxConnections, MaxConnectionsPerAddr: l.MaxConnectionsPerAddr,
-		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(l), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
+		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(n.cfg), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
 		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout, Waits: c.env.Waits,
 	})
 	return err
 }
 
 // produceBytes bounds the bytes in flight of one connection, and of one partition. It is a third of the memory for
-// requests, so that one slow connection or partition leaves memory to the others.
-func produceBytes(l config.Limits) int64 { return l.RequestMemory / 3 }
+// requests, so that one slow connection or partition leaves memory to the others. It does not grow with the machine: a
+// partition commits no faster with a longer queue, and its leader may be a smaller node.
+func produceBytes(cfg *config.Node) int64 { return cfg.BaseSize(config.RequestBudget) / 3 }
+
+// fetchBytes bounds one Fetch response. It does not grow with the machine, because the response may pass through a smaller
+// node, and must fit into a message between nodes.
+func fetchBytes(cfg *config.Node) int64 {
+	return max(cfg.BaseSize(config.FetchBudget)/4, request.MinFetchBytes)
+}
 
 // endpoints returns the addresses that clients are told to connect to. port returns the port of a
 // listener for which the kernel chooses one.

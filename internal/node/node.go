@@ -302,7 +302,8 @@ func (n *Node) openLog() (err error) {
 	}
 	l := n.cfg.Limits
 	o := wal.Options{FS: n.fs, IO: &n.io, Dir: dir, Clock: clock.System{}, Logger: n.log, Used: n.id.Member(),
-		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, CacheBytes: l.WALCacheBytes, Checksum: record.Checksum,
+		FileBytes: l.WALFileBytes, MaxBytes: l.WALMaxBytes, Checksum: record.Checksum,
+		CacheBytes: n.cfg.BaseSize(config.WALCacheBudget), MaxCacheBytes: l.WALCacheBytes,
 		Limits: wal.Limits{Extents: l.MaxExtents},
 		OnFatal: func(err error) {
 			n.fail(fmt.Errorf("the log can't be written, and its contents can't be trusted further: %w", err))
@@ -334,6 +335,7 @@ func (n *Node) openPeers() (err error) {
 		Hello: n.peers.hello, Marks: n.peers.marks, Verify: n.peers.verify, Security: n.certs.peers, Checksum: record.Checksum,
 		Logger: n.log, Clock: clock.System{},
 		BulkBytes: int(n.cfg.Limits.PeerMemory / 2), ForwardBytes: int(n.cfg.Limits.PeerMemory / 2),
+		MaxCalls:       n.cfg.Limits.PeerCalls,
 		MaxConnections: n.cfg.Limits.PeerConnections, MaxConnectionsPerAddr: n.cfg.Limits.PeerConnectionsPerAddr(),
 	}
 	var members []bootstrap.Peer
@@ -403,7 +405,7 @@ func (n *Node) run() error {
 	n.waitingFor("the cluster's metadata")
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, IO: &n.io,
-		Peers: n.client, Logger: n.log, Audit: n.audit, Waits: waits.NewMonitor(clock.System{}),
+		Peers: n.client, PeerCalls: n.client.MaxCalls, Logger: n.log, Audit: n.audit, Waits: waits.NewMonitor(clock.System{}),
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder,
 		Current: n.notCurrent, Opened: n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),

@@ -77,6 +77,7 @@ func openRegistry(n *Node, c *Core) error {
 	}
 	cfg := httpserver.RegistryConfig{
 		APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit, Waits: c.env.Waits,
+		Connections: n.cfg.Limits.RegistryConnections,
 	}
 	s, err := httpserver.StartRegistry(cfg)
 	if err != nil {

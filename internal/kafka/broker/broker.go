@@ -97,7 +97,7 @@ func New(cfg Config) (*Broker, error) {
 		Partitions: cfg.Partitions, Controller: cfg.Controller, Cluster: cfg.Cluster, Forwarder: cfg.Forwarder,
 		Guard: b.guard, Clock: cfg.Clock, Logger: cfg.Logger, Registerer: cfg.Registerer, Waits: cfg.Waits,
 		Draining: b.draining.ch, AnswerShape: answerShape, RequestTimeout: cfg.RequestTimeout, RealThreads: cfg.RealThreads,
-		AnswerBytes: cfg.AnswerBytes, MaxAnswerBytes: cfg.MaxAnswerBytes, LeaderChangeAge: cfg.LeaderChangeAge,
+		AnswerBytes: cfg.AnswerBytes, MaxAnswerBytes: cfg.MaxAnswerBytes, LeaderChangeAge: cfg.LeaderChangeAge, PeerCalls: cfg.PeerCalls,
 	})
 	if err != nil {
 		return nil, err
@@ -186,7 +186,7 @@ func (b *Broker) startEngines() (err error) {
 
 	b.shares = sharefetch.New(b.env, sharefetch.Config{
 		Memory: b.fetchHeld, Fetched: b.metrics.fetched,
-		MaxWait: cfg.MaxFetchWait, SessionPartitions: cfg.FetchSessionPartitions,
+		MaxWait: cfg.MaxFetchWait, Sessions: cfg.ShareSessions, SessionPartitions: cfg.FetchSessionPartitions,
 		ConfigLayers: b.nodeConfigs.configLayers, OffsetsPartition: b.coordinators.offsetsPartition, Produce: b.produce.ProduceOwn,
 	})
 	return nil

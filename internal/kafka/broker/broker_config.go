@@ -128,6 +128,10 @@ type Config struct {
 	// FetchSessionPartitions bounds the number of partitions in all sessions together; default
 	// 500,000.
 	FetchSessions, FetchSessionPartitions int
+	// ShareSessions bounds the number of share sessions while group.share.max.share.sessions is not set; default 2000.
+	ShareSessions int
+	// PeerCalls is request.Config.PeerCalls. It may be nil.
+	PeerCalls func() int
 
 	// Confirm returns nil once this node's metadata includes every change committed before the call. If
 	// Confirm is nil, the metadata is always considered current.
@@ -173,6 +177,7 @@ func setDefaults(cfg *Config) {
 	defaults.Set(&cfg.MaxAnswerBytes, min(256<<20, 8*cfg.AnswerBytes))
 	defaults.Set(&cfg.PermissionAge, 30*time.Second)
 	defaults.Set(&cfg.FetchSessions, 2000)
+	defaults.Set(&cfg.ShareSessions, 2000)
 	defaults.Set(&cfg.FetchSessionPartitions, 500_000)
 	defaults.Set(&cfg.LeaderChangeAge, 5*time.Second)
 	defaults.Set(&cfg.LeaderWait, 3*time.Second)

@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
 
-// Config configures an Env. Only Registerer and Waits may be nil.
+// Config configures an Env. Only Registerer, Waits and PeerCalls may be nil.
 type Config struct {
 	Partitions Partitions
 	Controller Controller
@@ -42,6 +42,9 @@ type Config struct {
 	AnswerBytes, MaxAnswerBytes int
 	// LeaderChangeAge is how long after a leader change this node forwards misdirected requests.
 	LeaderChangeAge time.Duration
+	// PeerCalls returns how many concurrent calls this node and each of its peers accept from another node. It must not
+	// block. If it is nil, they accept transport.LeastCalls.
+	PeerCalls func() int
 }
 
 // Env is what all requests to a node share: the node's view of the cluster, and the limits that hold
@@ -74,8 +77,8 @@ func NewEnv(cfg Config) (*Env, error) {
 		Answers:       capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes-cfg.AnswerBytes/4)).ReportTo(responseWaits),
 		PeerAnswers:   capacity.NewLimit(cfg.Clock, int64(cfg.AnswerBytes/4)).ReportTo(responseWaits),
 		Built:         capacity.NewLimit(cfg.Clock, config.ResponseBudget.Reserve(int64(cfg.AnswerBytes))),
-		GroupCalls:    CallLimit{most: MaxGroupCalls, waits: cfg.Waits.Queue(waits.ForwardedGroupRequests)},
-		Polls:         CallLimit{most: MaxPolls, waits: cfg.Waits.Queue(waits.ForwardedFetches)},
+		GroupCalls:    CallLimit{least: MaxGroupCalls, peerCalls: cfg.PeerCalls, waits: cfg.Waits.Queue(waits.ForwardedGroupRequests)},
+		Polls:         CallLimit{least: MaxPolls, peerCalls: cfg.PeerCalls, waits: cfg.Waits.Queue(waits.ForwardedFetches)},
 		errors:        prometheus.NewCounterVec(MetricOpts("errors_total", "Errors returned, by API and Kafka error."), []string{"api", "error"}),
 	}
 	e.warnings = sync.OnceValue(e.newWarningLogger)

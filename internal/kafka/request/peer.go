@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // In proxy mode (proxy_mode.go), and for a few APIs in any mode, this node forwards its clients'
@@ -20,8 +21,8 @@ import (
 // ErrNoPermit rejects forwarding a request that has not been authorized.
 var ErrNoPermit = errors.New("broker: can't forward a request that has not been authorized")
 
-// A connection between nodes carries 8,192 calls at a time. These limits leave capacity there for all
-// other calls.
+// A connection between nodes carries at least transport.LeastCalls calls at a time. These limits leave capacity there
+// for all other calls. They grow in proportion if all nodes accept more.
 const (
 	MaxGroupCalls = 4096 // of Env.GroupCalls
 	MaxPolls      = 3072 // of Env.Polls
@@ -29,20 +30,29 @@ const (
 
 // CallLimit bounds the number of forwarded requests of one kind.
 type CallLimit struct {
-	most   int32
-	waits  *waits.Queue
-	active atomic.Int32
+	least     int64      // the limit with transport.LeastCalls
+	peerCalls func() int // Config.PeerCalls
+	waits     *waits.Queue
+	active    atomic.Int64
 }
 
 // TryAcquire counts a request until Release. It returns false at the limit.
 func (l *CallLimit) TryAcquire() bool {
 	active := l.active.Add(1)
-	if active > l.most {
+	if active > l.least && active > l.limit() {
 		l.active.Add(-1)
 		l.waits.Reject()
 		return false
 	}
 	return true
+}
+
+// limit returns the current limit. All requests may go to one node, so the smallest node decides.
+func (l *CallLimit) limit() int64 {
+	if l.peerCalls == nil {
+		return l.least
+	}
+	return l.least * int64(l.peerCalls()) / transport.LeastCalls
 }
 
 // Release ends a request that TryAcquire has counted.

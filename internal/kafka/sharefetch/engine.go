@@ -24,6 +24,8 @@ type Config struct {
 	Fetched prometheus.Counter
 	// MaxWait bounds a long poll.
 	MaxWait time.Duration
+	// Sessions bounds the number of sessions while group.share.max.share.sessions is not set.
+	Sessions int
 	// SessionPartitions bounds the number of partitions in all sessions together.
 	SessionPartitions int
 
@@ -86,7 +88,7 @@ func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
 	c := &shareConfig{
 		Values:      v,
 		renew:       v.Bool(config.ShareRenew),
-		maxSessions: int(l.BrokerNumber(config.ShareMaxSessions)),
+		maxSessions: e.maxSessions(l),
 		Settings: share.Settings{
 			LockDuration:  v.Duration(config.ShareLockDuration),
 			DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),
@@ -115,4 +117,12 @@ func (e *Engine) replica(raftGroup uint64) *partition.Partition {
 	p, _ := e.env.Partitions.Replica(raftGroup)
 	local, _ := p.(*partition.Partition)
 	return local
+}
+
+// maxSessions returns the limit on the node's share sessions.
+func (e *Engine) maxSessions(l config.Layers) int {
+	if l.IsSet(config.ShareMaxSessions) {
+		return int(l.BrokerNumber(config.ShareMaxSessions))
+	}
+	return e.cfg.Sessions
 }

@@ -64,13 +64,13 @@ func newBudget(memoryLimit int64, stop <-chan struct{}) *budget {
 	}
 }
 
-// maxConnections returns how many connections fit into their memory.
-func (b *budget) maxConnections(largeHeaders bool) int {
+// maxConnections returns how many connections fit into their memory, up to most.
+func (b *budget) maxConnections(most int, largeHeaders bool) int {
 	each := connectionBytes
 	if largeHeaders {
 		each += config.LargeHeaderMemory
 	}
-	return min(b.connectionMemory/each, config.HTTPConnections)
+	return min(b.connectionMemory/each, most)
 }
 
 // poolsFor returns the pools of a request.

@@ -88,7 +88,7 @@ func (x *exchange) releaseMemory() {
 
 // waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or becomes degraded.
 func (x *exchange) waiting(run func() error) error {
-	if err := x.g.waiting.enter(x.workMemory.client); err != nil {
+	if err := x.g.waiting.enter(x.workMemory.client, x.g.MaxConnections()); err != nil {
 		return err
 	}
 	defer x.g.waiting.leave(x.workMemory.client)

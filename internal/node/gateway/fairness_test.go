@@ -107,3 +107,10 @@ func TestAnUploadOutlastsASlowOne(t *testing.T) {
 		})
 	}
 }
+
+func TestStreamsGrowWithTheConnections(t *testing.T) {
+	g := &Gateway{cfg: Config{Connections: 32_768}, budget: newBudget(32<<30, nil)}
+	if all, perClient := waitingLimits(g.MaxConnections()); all != 8*1280 || perClient != 8*1024 {
+		t.Errorf("%d connections allow %d streams, and %d for one client", g.MaxConnections(), all, perClient)
+	}
+}

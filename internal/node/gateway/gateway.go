@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -45,6 +47,8 @@ type Config struct {
 	Registry func(context.Context, auth.Connection, registry.Request) (status int, body []byte, err error)
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
 	MemoryLimit int64
+	// Connections bounds the connections; 0 means config.HTTPConnections. Fewer may fit into the memory.
+	Connections int
 	// LargeHeaders says that each connection may hold config.LargeHeaderMemory more, so that fewer of them fit.
 	LargeHeaders bool
 }
@@ -108,7 +112,9 @@ func New(cfg Config) *Gateway {
 }
 
 // MaxConnections returns how many connections fit into the memory limit.
-func (g *Gateway) MaxConnections() int { return g.budget.maxConnections(g.cfg.LargeHeaders) }
+func (g *Gateway) MaxConnections() int {
+	return g.budget.maxConnections(cmp.Or(g.cfg.Connections, config.HTTPConnections), g.cfg.LargeHeaders)
+}
 
 // renewStay replaces stay, the context that bounds streams and long polls, and returns the function that cancels the
 // new context.

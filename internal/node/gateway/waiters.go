@@ -3,10 +3,16 @@ package gateway
 import (
 	"net/http"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/config"
 )
 
-// maxWaiting bounds the streams and long polls of a node, and maxClientWaiting those of one user at one address.
-const maxWaiting, maxClientWaiting = 1280, 1024
+// waitingLimits returns how many streams and long polls a node allows in all, and for one user at one address. They grow
+// with the limit on connections, and leave most of those to other requests.
+func waitingLimits(connections int) (all int64, perClient int) {
+	connections = max(connections, config.HTTPConnections)
+	return int64(connections) * 5 / 16, connections / 4
+}
 
 // waiters counts streams and long polls. Its zero value is ready for use.
 type waiters struct {
@@ -16,10 +22,13 @@ type waiters struct {
 }
 
 // enter counts a request, or fails with status 503. After a success the caller must call leave.
-func (w *waiters) enter(client string) error {
+// connections is the gateway's limit on connections.
+func (w *waiters) enter(client string, connections int) error {
+	maxWaiting, maxClientWaiting := waitingLimits(connections)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.all == maxWaiting || w.byClient[client] == maxClientWaiting {
+	if w.all >= maxWaiting || w.byClient[client] >= maxClientWaiting {
 		return Refuse(http.StatusServiceUnavailable, "%d requests are already waiting on this node, of which %d are yours: "+
 			"retry later, or on another node", w.all, w.byClient[client])
 	}

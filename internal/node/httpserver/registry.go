@@ -1,6 +1,7 @@
 package httpserver
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -22,14 +23,17 @@ type RegistryConfig struct {
 	Registry *registry.Registry
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
 	MemoryLimit int64
+	// Connections bounds the connections; 0 means config.RegistryConnections.
+	Connections int
 }
 
 // maxConnections returns the limit of connections. With large headers, they must fit into their budget.
 func (cfg *RegistryConfig) maxConnections() int {
+	most := cmp.Or(cfg.Connections, config.RegistryConnections)
 	if !cfg.LargeHeaders {
-		return config.RegistryConnections
+		return most
 	}
-	return int(config.RegistryHeaderBudget.Size(cfg.MemoryLimit) / config.LargeHeaderMemory)
+	return int(min(config.RegistryHeaderBudget.Size(cfg.MemoryLimit)/config.LargeHeaderMemory, int64(most)))
 }
 
 // registryHandler authenticates schema registry requests, limits their memory and concurrency, and passes them to the

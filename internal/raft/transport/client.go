@@ -81,6 +81,18 @@ func (c *Client) PeerVersion(id int32) uint32 {
 	return 0
 }
 
+// MaxCalls returns the lowest Config.MaxCalls of this node and its peers. A peer that is down counts with the limit that it
+// had last, and one that was never reached does not count.
+func (c *Client) MaxCalls() int {
+	least := c.pool.cfg.MaxCalls
+	for _, p := range *c.pool.peers.Load() {
+		if calls := int(p.maxCalls.Load()); calls > 0 {
+			least = min(least, calls)
+		}
+	}
+	return least
+}
+
 // Queued returns the bytes that wait in the send queue of the bulk stream to a peer.
 func (c *Client) Queued(id int32) int64 {
 	p := c.pool.peer(id)

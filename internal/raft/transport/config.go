@@ -112,6 +112,10 @@ const (
 	// CompactSessionVersion is the first version whose consoles read compressed single sign-on cookies.
 	CompactSessionVersion = 7
 
+	// LeastCalls is how many concurrent calls and streams every node accepts on one connection. Releases up to 0.7.0
+	// accept exactly this many.
+	LeastCalls = 8192
+
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
 	MaxFrameBytes = 64 << 20
 	// MaxBodyBytes is the largest size of the body of one Call, Forward or Envelope, including
@@ -201,6 +205,9 @@ type Config struct {
 	// ForwardTimeout limits the wait for the answer to a Forward, and on the server how long
 	// requests without an answer can block their stream. Default 30 s.
 	ForwardTimeout time.Duration
+	// MaxCalls limits the concurrent calls and streams that the server accepts on one connection. Further ones wait.
+	// Joins of consumer groups and long polls wait in calls. It is at least LeastCalls.
+	MaxCalls int
 	// CallTimeout limits a Call whose context has no deadline, on both sides. Default 30 s.
 	CallTimeout time.Duration
 	// DialTimeout limits the time to open a connection, and separately the time of the handshake on
@@ -238,6 +245,8 @@ type PeerInfo struct {
 	Mark, Known string
 	// Addr is the peer's Config.Advertise. It is empty in a Hello, and from earlier releases.
 	Addr string
+	// MaxCalls is the peer's Config.MaxCalls. It may be 0 instead of LeastCalls, and is 0 in a Hello.
+	MaxCalls int
 	// Checked says that the peer has accepted the marks that Config.Marks returned for it.
 	Checked bool
 	// Founding and Payload are exchanged by Hello only.
@@ -282,6 +291,7 @@ func (c Config) withDefaults() Config {
 	defaults.Set(&c.ControlBytes, 4<<20)
 	defaults.Set(&c.BulkBytes, 64<<20)
 	defaults.Set(&c.FrameBytes, 1<<20)
+	c.MaxCalls = max(c.MaxCalls, LeastCalls)
 	defaults.Set(&c.ForwardBytes, 64<<20)
 	defaults.Set(&c.ForwardTimeout, 30*time.Second)
 	defaults.Set(&c.CallTimeout, 30*time.Second)
@@ -322,6 +332,7 @@ func (c *Config) to(peer int32) PeerInfo {
 // self returns this node's current description of itself for its peers.
 func (c *Config) self() PeerInfo {
 	p := PeerInfo{NodeID: c.NodeID, Dir: c.Dir, ClusterID: c.ClusterID(), Version: c.Version, MinVersion: c.MinVersion}
+	p.MaxCalls = c.MaxCalls
 	if c.Incarnation != nil {
 		p.Incarnation = c.Incarnation()
 	}

@@ -27,6 +27,7 @@ const (
 	mdAddr       = "chronik-addr" // escaped, because a header takes printable ASCII only
 
 	mdIncarnation = "chronik-incarnation" // hexadecimal; left out if it is 0
+	mdMaxCalls    = "chronik-max-calls"   // left out unless it exceeds LeastCalls
 )
 
 // maxAddrBytes bounds the address that a peer announces.
@@ -49,6 +50,9 @@ func (p PeerInfo) headers() metadata.MD {
 	)
 	if p.Incarnation != 0 {
 		md.Set(mdIncarnation, strconv.FormatUint(p.Incarnation, 16))
+	}
+	if p.MaxCalls > LeastCalls {
+		md.Set(mdMaxCalls, strconv.Itoa(p.MaxCalls))
 	}
 	if p.Mark != "" {
 		md.Set(mdMark, p.Mark)
@@ -97,6 +101,11 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 	if v := md.Get(mdIncarnation); len(v) == 1 {
 		if p.Incarnation, err = strconv.ParseUint(v[0], 16, 64); err != nil {
 			return p, fmt.Errorf("header %s is %.40q", mdIncarnation, v[0])
+		}
+	}
+	if v := md.Get(mdMaxCalls); len(v) == 1 {
+		if p.MaxCalls, err = strconv.Atoi(v[0]); err != nil {
+			return p, fmt.Errorf("header %s is %.40q", mdMaxCalls, v[0])
 		}
 	}
 	if v := md.Get(mdMark); len(v) == 1 {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -30,6 +31,8 @@ type peer struct {
 
 	tried     chan struct{} // closed when the first attempt to connect has ended
 	triedOnce sync.Once
+
+	maxCalls atomic.Int64 // the peer's Config.MaxCalls in the latest session; 0 before the first
 
 	mu      sync.Mutex
 	conn    *callConn // of the session while it is open; calls use it

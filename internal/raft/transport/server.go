@@ -30,8 +30,7 @@ const (
 	grpcBuffer         = 128 << 10
 	streamWindow       = 8 << 20
 	connWindow         = 16 << 20
-	maxPeerStreams     = 8192 // concurrent streams and calls on one connection; joins of consumer groups wait in calls
-	serverPingFraction = 2    // the server probes an idle connection after KeepaliveTime / 2
+	serverPingFraction = 2 // the server probes an idle connection after KeepaliveTime / 2
 	refusalInterval    = 10 * time.Second
 )
 
@@ -85,7 +84,7 @@ func NewServer(cfg Config, h Handler) (*Server, error) {
 		grpc.MaxRecvMsgSize(MaxFrameBytes), grpc.MaxSendMsgSize(MaxFrameBytes),
 		grpc.ReadBufferSize(grpcBuffer), grpc.WriteBufferSize(grpcBuffer),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connWindow),
-		grpc.MaxConcurrentStreams(maxPeerStreams),
+		grpc.MaxConcurrentStreams(uint32(cfg.MaxCalls)),
 		grpc.UnaryInterceptor(s.watchAnswer), grpc.ForceServerCodecV2(serverCodec{encoding.GetCodecV2(proto.Name)}),
 		grpc.ConnectionTimeout(cfg.DialTimeout),
 		grpc.WaitForHandlers(true),

@@ -216,6 +216,7 @@ func (s *session) open(name string) (grpc.ClientStream, error) {
 		return nil, &RefusedError{Node: p.id, Addr: s.addr, Reason: reason}
 	}
 	s.version.Store(info.Version)
+	p.maxCalls.Store(int64(max(info.MaxCalls, LeastCalls)))
 	if ticket := md.Get(mdTicket); len(ticket) == 1 {
 		s.answers.Store(true)
 		return s.openFrames(stream, name, ticket[0])

@@ -19,6 +19,7 @@ type Cache struct {
 	store  objstore.Store
 	clock  clock.Clock
 	most   int64
+	base   int64 // see NewElasticCache
 	ctx    context.Context
 	cancel context.CancelFunc
 
@@ -31,6 +32,7 @@ type Cache struct {
 	backoff   *Pending // shared by the readers that found the cache at capacity
 	failure   error    // of the last download that failed
 	failedAt  time.Time
+	trimmer   clock.Timer // calls trim again; nil while there is nothing to trim
 }
 
 const (
@@ -79,6 +81,8 @@ type part struct {
 	until   time.Time // the end of claimTime or failureTime
 	// came is when the download ended.
 	came time.Time
+	// used is when the part came or was last read. It is zero once its reader is done with it.
+	used time.Time
 }
 
 // errCacheFull stops read-ahead.
@@ -87,7 +91,13 @@ var errCacheFull = errors.New("the cache is full")
 // NewCache returns a cache with a capacity in bytes. A part that exceeds the capacity can still be
 // read through it.
 func NewCache(s objstore.Store, clk clock.Clock, bytes int64) *Cache {
-	c := &Cache{store: s, clock: clk, most: bytes, parts: map[partKey]*part{}, downloads: clock.Group{Clock: clk}}
+	return NewElasticCache(s, clk, bytes, bytes)
+}
+
+// NewElasticCache returns a cache with a capacity of most bytes. It takes more memory than a plain cache of base
+// bytes only for parts that are in use. Those were downloaded or read within the last minute, and not read to their end.
+func NewElasticCache(s objstore.Store, clk clock.Clock, base, most int64) *Cache {
+	c := &Cache{store: s, clock: clk, base: base, most: most, parts: map[partKey]*part{}, downloads: clock.Group{Clock: clk}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c
 }
@@ -99,6 +109,9 @@ func (c *Cache) Store() objstore.Store { return c.store }
 func (c *Cache) Close() {
 	c.mu.Lock()
 	c.cancel()
+	if c.trimmer != nil {
+		c.trimmer.Stop()
+	}
 	c.mu.Unlock()
 	c.downloads.Wait()
 }
@@ -127,6 +140,7 @@ func (c *Cache) try(r request) (any, error) {
 		c.evict(p)
 		return nil, c.download(r, now)
 	}
+	p.used = now
 	c.order.MoveToBack(p.at)
 	return p.value, p.err
 }
@@ -157,6 +171,7 @@ func (c *Cache) download(r request, now time.Time) error {
 	}
 	p.at = c.order.PushBack(p)
 	c.parts[p.partKey], c.bytes, c.running = p, c.bytes+p.cost, c.running+1
+	c.trim()
 	c.downloads.Go(func() {
 		value, err := get(c.ctx, c.store, r.folder.Key(r.object.Name()), r)
 		c.mu.Lock()
@@ -168,6 +183,7 @@ func (c *Cache) download(r request, now time.Time) error {
 			p.until = now.Add(claimTime)
 		}
 		p.came = c.clock.Now()
+		p.used = p.came
 		p.pending.end()
 		p.value, p.err, p.pending, c.running = value, err, nil, c.running-1
 	})
@@ -192,6 +208,38 @@ func (c *Cache) shrink(bytes int64, now time.Time) bool {
 	return true
 }
 
+// trim evicts the parts that are not in use, until the cache is within half of its base size. If it stays above, it tries again
+// later. mu is held.
+func (c *Cache) trim() {
+	if c.base == c.most {
+		return
+	}
+
+	// Read-ahead may fill only half of a cache, so a plain cache of the base size mostly holds that much.
+	goal := c.base / 2
+	unused := c.clock.Now().Add(-unreadTime)
+	for e := c.order.Front(); e != nil && c.bytes > goal; {
+		p := e.Value.(*part)
+		e = e.Next()
+		if p.pending != nil {
+			continue
+		}
+		if p.used.After(unused) {
+			break // The parts behind it were used later.
+		}
+		c.evict(p)
+	}
+
+	if c.bytes > goal && c.trimmer == nil && c.ctx.Err() == nil {
+		c.trimmer = c.clock.AfterFunc(unreadTime, func() {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.trimmer = nil
+			c.trim()
+		})
+	}
+}
+
 func (c *Cache) evict(p *part) {
 	c.order.Remove(p.at)
 	delete(c.parts, p.partKey)
@@ -204,6 +252,7 @@ func (c *Cache) passed(r request) {
 	defer c.mu.Unlock()
 	if p := c.parts[r.partKey]; p != nil {
 		p.until = time.Time{}
+		p.used = time.Time{}
 		c.order.MoveToFront(p.at)
 	}
 }

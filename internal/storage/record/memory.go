@@ -13,7 +13,8 @@ import (
 const defaultMemory = 160 << 20
 
 // SetMemory bounds the memory, in bytes, that all decompression in the process takes at a time. A
-// batch that needs more than that can't be read; the error is ErrTooLarge.
+// batch that needs more than that, or more than defaultMemory, can't be read; the error is ErrTooLarge. So a large node
+// accepts no batch that its smaller peers would fail to compact.
 func SetMemory(n int64) { memory.Resize(n) }
 
 // ReportWaitsTo reports the waits for that memory to queue, which may be nil. In a process with several nodes, the last
@@ -28,7 +29,7 @@ var memory = semaphore.New(defaultMemory)
 
 // acquireMemory waits until n bytes are free, and takes them. The goroutine must release them before it takes others.
 func acquireMemory(n int64) error {
-	if limit := memory.Size(); n > limit {
+	if limit := min(memory.Size(), defaultMemory); n > limit {
 		return fmt.Errorf("%w: %d bytes of memory are needed, %d are allowed", ErrTooLarge, n, limit)
 	}
 

@@ -4,18 +4,33 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+)
+
+const (
+	// extendTime is how long after a miss new entries may exceed the cache's limit.
+	extendTime = 10 * time.Second
+	// keepTime is how long each such entry stays beyond the limit. It covers a follower that lags by as much.
+	keepTime = time.Second
 )
 
 // cache limits how much memory the entries of all groups take. Entries are evicted in the order in
 // which they were added, by a queue of tickets. A ticket whose entries are not all applied and
 // written goes to the end of the queue again.
 //
+// A cache fills whatever it is given. So it goes beyond limit, up to maxLimit, only while readers miss it, and only for the
+// entries of the last keepTime. A log that writes less than limit in that time never does.
+//
 // Lock order: push and trim lock groups, so they must not be called with a group's lock held. mu is
 // not held while they do.
 type cache struct {
-	lim   *Limits
-	limit int64
-	bytes atomic.Int64
+	lim      *Limits
+	clock    clock.Clock
+	limit    int64
+	maxLimit int64
+	bytes    atomic.Int64
 
 	mu       sync.Mutex
 	queue    []ticket
@@ -23,6 +38,10 @@ type cache struct {
 	checking int    // tickets that dropStale has taken out of the queue
 	checkAt  int    // length of the queue at which dropStale runs again
 	last     uint64 // the latest window id
+
+	extendedUntil time.Time   // extendTime after the last miss; zero once that has passed
+	shrinker      clock.Timer // calls shrink; nil unless entries are kept beyond limit
+	closed        bool
 }
 
 // ticket is an element of the eviction queue. It stands for a group's entries up to index or, if window is not 0, for
@@ -32,6 +51,8 @@ type ticket struct {
 	index  uint64
 	window uint64
 	bytes  int64
+	// keepUntil is when the entries may no longer exceed the cache's limit. It is zero if they never may.
+	keepUntil time.Time
 }
 
 // push adds a ticket for entries that are in memory now, and evicts others if there are too many.
@@ -45,10 +66,68 @@ func (c *cache) push(t ticket) {
 			return
 		}
 	}
+	t.keepUntil = c.keepUntil()
 	c.queue = append(c.queue, t)
 	c.mu.Unlock()
 	c.dropStale()
 	c.trim()
+}
+
+// missed notes that a reader has had to read entries from a file.
+func (c *cache) missed() {
+	if c.maxLimit <= c.limit {
+		return
+	}
+
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.extendedUntil = c.clock.Now().Add(extendTime)
+}
+
+// keepUntil returns ticket.keepUntil for a new ticket. mu must be held.
+func (c *cache) keepUntil() time.Time {
+	if c.extendedUntil.IsZero() {
+		return time.Time{}
+	}
+
+	now := c.clock.Now()
+	if now.After(c.extendedUntil) {
+		c.extendedUntil = time.Time{}
+		return time.Time{}
+	}
+	return now.Add(keepTime)
+}
+
+// keeps reports whether a ticket's entries stay, although the cache exceeds its limit. mu must be held.
+func (c *cache) keeps(t *ticket) bool {
+	return !t.keepUntil.IsZero() && c.bytes.Load() <= c.maxLimit && c.clock.Now().Before(t.keepUntil)
+}
+
+// shrinkLater makes sure that kept entries are evicted even if the writes stop. mu must be held.
+func (c *cache) shrinkLater() {
+	if c.shrinker == nil && !c.closed {
+		c.shrinker = c.clock.AfterFunc(keepTime, c.shrink)
+	}
+}
+
+// shrink is trim for the whole queue.
+func (c *cache) shrink() {
+	c.mu.Lock()
+	c.shrinker = nil
+	tickets := len(c.queue) - c.head
+	c.mu.Unlock()
+
+	c.evict(tickets)
+}
+
+// close stops the timer.
+func (c *cache) close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	if c.shrinker != nil {
+		c.shrinker.Stop()
+	}
 }
 
 // dropStale removes the tickets whose entries have left memory in other ways, for example because
@@ -118,10 +197,18 @@ func (c *cache) pop() ticket {
 
 // trim evicts entries until the cache is within its limit, or Limits.CacheSteps tickets have been
 // handled.
-func (c *cache) trim() {
-	for i := 0; i < c.lim.CacheSteps && c.bytes.Load() > c.limit; i++ {
+func (c *cache) trim() { c.evict(c.lim.CacheSteps) }
+
+// evict is trim for at most the given number of tickets.
+func (c *cache) evict(tickets int) {
+	for i := 0; i < tickets && c.bytes.Load() > c.limit; i++ {
 		c.mu.Lock()
 		if c.head == len(c.queue) {
+			c.mu.Unlock()
+			return
+		}
+		if c.keeps(&c.queue[c.head]) {
+			c.shrinkLater()
 			c.mu.Unlock()
 			return
 		}

@@ -144,6 +144,7 @@ func (p *prefetch) run(l *Log) {
 	g.cold = append(g.cold, w)
 	l.cache.bytes.Add(w.bytes)
 	g.mu.Unlock()
+	l.cache.missed()
 	l.cache.push(ticket{g: g, index: es[len(es)-1].Index, window: w.id, bytes: w.bytes})
 }
 

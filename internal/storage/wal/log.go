@@ -425,6 +425,7 @@ func (l *Log) Close() error {
 				t.Stop()
 			}
 		}
+		l.cache.close()
 		l.closeErr = l.finishFiles()
 	})
 	return l.closeErr

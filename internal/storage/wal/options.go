@@ -46,6 +46,8 @@ type Options struct {
 	// default is 48 MiB. Entries that are not applied or not written yet are never evicted, so they
 	// can exceed the limit.
 	CacheBytes int64
+	// MaxCacheBytes is how far the cache may exceed CacheBytes while readers miss it (cache.go). By default it may not.
+	MaxCacheBytes int64
 	// ExtentBytes is how many bytes a Raft group with a Placer must write within a second to get an extent. The
 	// threshold is lower while all groups together write twice ExtentBytes per second. In either case the group must
 	// average ExtentBytes/64 per group commit. The default is 4 MiB.

@@ -51,6 +51,8 @@ func Open(o Options) (*Log, error) {
 	l.back.wake = sync.NewCond(&l.back.mu)
 	l.back.due = true
 	l.cache.limit = o.CacheBytes
+	l.cache.maxLimit = o.MaxCacheBytes
+	l.cache.clock = o.Clock
 	l.cache.lim = &l.opt.Limits
 	l.wr.block.limits = &l.opt.Limits
 	l.wr.indexBlock.limits = &l.opt.Limits
