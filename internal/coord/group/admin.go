@@ -121,6 +121,7 @@ func (c *Coordinator) Delete(id string, done func(error)) {
 			s.Reply(func() { done(err) })
 			return
 		}
+		delete(s.dormant, id)
 		s.deleteGroup(g, done)
 	})
 }
@@ -142,6 +143,11 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
 		}
 		records = append(records, g.kind().tombstones()...)
+		if lastUsed, isDormant := s.dormant[g.id]; isDormant {
+			records = append(records, dormantRecord(g.id, lastUsed))
+		} else if g.returned && !g.classic.hasRecord() {
+			records = append(records, coord.Record{Key: groupKey(g.id)}) // The log may still have it as dormant.
+		}
 		// The group's own record is deleted last, because a retried deletion needs it to find the other records.
 		s.AppendInOrder(records, func(partly bool, err error) {
 			g.deleting = false

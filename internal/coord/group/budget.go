@@ -35,7 +35,7 @@ func (r room) reserve() int {
 // forMembers is the room for new members of a group. A group leaves as much of the reserve as it has itself, so that
 // smaller groups can still grow.
 func (r room) forMembers(g *group) int {
-	if isNew := g.countedBytes == 0; isNew {
+	if isNew := g.countedBytes == 0 && !g.returned; isNew {
 		return r.free()
 	}
 	return max(r.free(), r.reserve()-g.countedBytes)

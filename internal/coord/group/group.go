@@ -30,6 +30,8 @@ type group struct {
 	idleBytes int
 	// created is when this node created or loaded the group, in ms since 1970.
 	created int64
+	// returned says that the group was dormant before, so that it does not count as new.
+	returned bool
 
 	writes    []*write // the writes in flight, in the order in which they began
 	onWritten []func() // functions given to afterWrites that writeEnded must call

@@ -116,10 +116,10 @@ func (s *shard) Loaded(end int64) {
 			c.replacesClassic = g.classic.hasRecord()
 		}
 		if g.consumer == nil && g.classic.consumersLeft > 0 && !g.hasOffsets() {
-			// A record of generation 0 is needed only for the expiry of offsets, and release e197422 keeps it when it
-			// deletes the group. If the tombstone fails, the next load writes it again.
+			// Without offsets, a record of generation 0 is that of a dormant group.
+			s.dormant[g.id] = g.classic.consumersLeft
+			g.returned = true
 			g.classic = s.newClassicGroup(g, -1)
-			s.Append([]coord.Record{{Key: groupKey(g.id)}}, func(int64, error) {}, func(error) {})
 		}
 		if !g.hasOffsets() && g.hasOnlyOffsets() {
 			s.discard(g) // Nothing is left of the group.

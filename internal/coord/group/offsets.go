@@ -629,6 +629,7 @@ func (s *shard) expire() {
 	s.dropUnknownTopics()
 	now, retention := s.coordinator.ExpiryTime(), s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
 	cameBack := s.recoveredAt(now)
+	var expired []*group
 	for _, g := range s.sorted() {
 		if g.deleting {
 			continue
@@ -662,9 +663,10 @@ func (s *shard) expire() {
 		}
 		switch {
 		case len(gone) == len(partitions) && len(g.writes) == 0 && g.kind().deletable():
-			s.deleteGroup(g, nil)
+			expired = append(expired, g)
 		case len(gone) > 0:
 			s.removeOffsets(g, gone, nil)
 		}
 	}
+	s.deleteExpired(expired, now)
 }

@@ -152,9 +152,11 @@ func TestAGroupThatThePreviousReleaseHasDeletedStaysDeleted(t *testing.T) {
 		if list, err := w.list(nil, nil); len(list) > 0 || err != nil {
 			t.Errorf("node %d lists %v, %v", node, list, err)
 		}
-		if w.log.end != end+1 {
-			t.Errorf("%d records were written up to node %d, want one tombstone", w.log.end-end, node)
-		}
+	}
+
+	w.clock.Advance(DefaultSettings().OffsetsRetention + time.Hour)
+	if w.log.end != end+1 {
+		t.Errorf("%d records were written, want one tombstone", w.log.end-end)
 	}
 }
 

@@ -20,6 +20,7 @@ type shard struct {
 	log         *slog.Logger
 	loading     *loading // nil once loaded
 	groups      map[string]*group
+	dormant     dormantGroups
 	// transactions has the offsets that producers commit in their open transactions, by producer
 	// id.
 	transactions map[int64]*transaction
@@ -40,7 +41,7 @@ type loading struct {
 
 func newShard(c *Coordinator, sh *coord.Shard) *shard {
 	s := &shard{Shard: sh, coordinator: c, log: sh.Logger(), loading: &loading{}, groups: map[string]*group{},
-		transactions: map[int64]*transaction{}}
+		dormant: dormantGroups{}, transactions: map[int64]*transaction{}}
 	s.retention = coord.NewTimer(func(now time.Duration) {
 		s.expire()
 		s.SetTimer(&s.retention, now+c.cfg.Settings.expirePause(s.identified))
@@ -59,6 +60,7 @@ func (s *shard) Unloaded() {
 	}
 	s.log.Debug("groups unloaded", "term", s.Term(), "groups", len(s.groups))
 	s.groups, s.transactions = map[string]*group{}, map[int64]*transaction{}
+	s.dormant = dormantGroups{}
 	s.addMemory(-s.countedBytes)
 }
 
@@ -90,6 +92,11 @@ func (s *shard) findOrCreate(id string) (*group, error) {
 	g, err := s.find(id)
 	if !errors.Is(err, ErrGroupNotFound) {
 		return g, err
+	}
+	if _, isDormant := s.dormant[id]; isDormant && s.coordinator.room().reserve() >= groupBytes {
+		g = s.create(id)
+		g.returned = true
+		return g, nil
 	}
 	if len(s.groups) >= s.coordinator.cfg.Limits.GroupsPerShard {
 		due := s.coordinator.countRejections.Add(s.coordinator.Now())

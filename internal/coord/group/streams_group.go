@@ -216,7 +216,7 @@ func (sg *streamsGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
 		budget := c.room().reserve()
 		if sg.state.Planned() > 2*planned {
 			budget = c.room().free()
-			if len(sg.g.offsets) > 0 { // The reserve is for applications that have run before.
+			if len(sg.g.offsets) > 0 || sg.g.returned { // The reserve is for applications that have run before.
 				budget = c.room().forMembers(sg.g)
 			}
 		}
