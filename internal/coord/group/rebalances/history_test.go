@@ -3,6 +3,7 @@ package rebalances
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +59,49 @@ func TestWhichGroupsAreUnstable(t *testing.T) {
 		_, after := h.Unstable(now + flapGap)
 		if during != c.want || after != 0 {
 			t.Errorf("%s: %d unstable groups, and %d later", name, during, after)
+		}
+	}
+}
+
+// In each run of a job, all of its members join, and then depart one by one.
+func TestWhichPeriodicJobsAreUnstable(t *testing.T) {
+	type departures = []adminapi.RebalanceReason
+	left, crashed := adminapi.MemberLeft, adminapi.SessionTimeout
+
+	for name, c := range map[string]struct {
+		departures departures
+		others     bool // another member stays in the group
+		want       bool
+	}{
+		"two members":              {departures: departures{left, left}},
+		"eight members":            {departures: slices.Repeat(departures{left}, 8)},
+		"beside a running member":  {departures: departures{left, left}, others: true, want: true},
+		"the first member crashes": {departures: departures{crashed, left}, want: true},
+		"the last member crashes":  {departures: departures{left, crashed}, want: true},
+		"another member crashes":   {departures: departures{left, crashed, left}, want: true},
+	} {
+		h := New(slog.New(slog.DiscardHandler))
+		ever := false
+		for run := range flapTimes {
+			began := time.Duration(run) * time.Minute
+			for range c.departures {
+				h.Add("g", event(adminapi.MemberJoined), began)
+			}
+
+			for i, reason := range c.departures {
+				now := began + time.Duration(i+1)*time.Second
+				e := event(reason)
+				e.Joined = began
+				e.Emptied = i == len(c.departures)-1 && !c.others
+				h.Add("g", e, now)
+
+				_, unstable := h.Unstable(now)
+				ever = ever || unstable > 0
+			}
+		}
+
+		if _, unstable := h.Unstable(flapTimes * time.Minute); ever != c.want || (unstable > 0) != c.want {
+			t.Errorf("%s: unstable at some time: %t; in the end: %d", name, ever, unstable)
 		}
 	}
 }

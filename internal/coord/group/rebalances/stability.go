@@ -19,7 +19,14 @@ const (
 
 // stability decides whether a group keeps rebalancing. The number of rebalances can't tell, because the rolling restart
 // of a large application causes hundreds. But there, no member that has just joined departs again.
-type stability struct{ flaps, rejoins streak }
+//
+// Nor can the rounds alone, because each run of a periodic job is one. But such a run ends with an empty group, and none
+// of its members has failed.
+type stability struct {
+	flaps    streak // rounds since the last run has ended
+	failures streak // rounds in which a member has failed, in any run
+	rejoins  streak
+}
 
 // streak is a series of similar events.
 type streak struct {
@@ -40,6 +47,18 @@ func (s *streak) extend(e Event, now, gap time.Duration) {
 	s.cause = e.Rebalance
 }
 
+// extendByRound counts a departure, unless its member was already there at the last one.
+func (s *streak) extendByRound(e Event, now time.Duration) {
+	if !s.lasts(now, flapGap) || e.Joined >= s.last {
+		s.extend(e, now, flapGap)
+	}
+}
+
+// failed reports whether a departing member has not stopped by choice. The Java client also leaves when it is too slow.
+func (e Event) failed() bool {
+	return e.Reason != adminapi.MemberLeft || strings.Contains(e.Detail, "poll timeout")
+}
+
 func (s *stability) observe(e Event, now time.Duration) {
 	switch {
 	case e.Reason == adminapi.MemberRejoined:
@@ -51,11 +70,11 @@ func (s *stability) observe(e Event, now time.Duration) {
 	case e.Reason.Departure():
 		s.rejoins = streak{}
 
-		// A periodic job that is alone in its group disturbs nobody. The Java client also leaves when it is too slow.
-		finished := e.Reason == adminapi.MemberLeft && e.Emptied && !strings.Contains(e.Detail, "poll timeout")
-		nextRound := !s.flaps.lasts(now, flapGap) || e.Joined >= s.flaps.last
-		if nextRound && !finished {
-			s.flaps.extend(e, now, flapGap)
+		s.flaps.extendByRound(e, now)
+		if e.failed() {
+			s.failures.extendByRound(e, now)
+		} else if e.Emptied {
+			s.flaps = streak{}
 		}
 	}
 }
@@ -65,6 +84,8 @@ func (s *stability) fault(now time.Duration) *streak {
 	switch {
 	case s.flaps.lasts(now, flapGap) && s.flaps.times >= flapTimes:
 		return &s.flaps
+	case s.failures.lasts(now, flapGap) && s.failures.times >= flapTimes:
+		return &s.failures
 	case s.rejoins.lasts(now, rejoinGap) && s.rejoins.last-s.rejoins.first >= rejoinSpan:
 		return &s.rejoins
 	}
