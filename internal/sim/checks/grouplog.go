@@ -452,6 +452,9 @@ func (s *GroupLogs) applyGroup(at int64, g *Group, v *kmsg.GroupMetadataValue, b
 		}
 	}
 	slices.Sort(next.members)
+	if v.Generation == 0 && hasGaps { // A dormant group's record follows a tombstone, which compaction may have removed.
+		g.removeClassic(at, b, hasGaps)
+	}
 	if v.Generation < g.Generation {
 		w.Fail("%s: generation %d is written at offset %d, after generation %d", g.Name, v.Generation, at, g.Generation)
 		return
