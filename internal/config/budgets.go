@@ -127,8 +127,9 @@ var budgetRules = [budgetCount]budgetRule{
 	replicaBudget:      {name: "partition replicas", divisor: 2, overcommitted: true},
 	pendingWriteBudget: {name: "uncommitted and timed-out writes", divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
 	// A healthy Flink job keeps an id for each subtask and checkpoint of a week, so this share is large.
-	TransactionalIDBudget: {name: "transactional ids", divisor: 4, reservePercent: 75, overcommitted: true},
-	OpenTransactionBudget: {name: "open transactions", divisor: 32, reservePercent: 50, overcommitted: true,
+	TransactionalIDBudget: {name: "transactional ids", divisor: 3, overcommitted: true,
+		limit: func(l *Limits) *int64 { return &l.TransactionalIDMemory }},
+	OpenTransactionBudget: {name: "open transactions", divisor: 32, reservePercent: 200, overcommitted: true,
 		limit: func(l *Limits) *int64 { return &l.TransactionMemory }},
 	JobScheduleBudget: {name: "schedules of delayed and ordered jobs", divisor: 16, reservePercent: 50, overcommitted: true},
 	JobRetryBudget:    {name: "retries of share groups", divisor: 32, overcommitted: true},

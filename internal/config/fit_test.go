@@ -27,6 +27,7 @@ func TestRoomyMachinesChangeNothing(t *testing.T) {
 	n, notes := fitted(t, Machine{Memory: 4 << 30, Files: 20_000})
 	want := Default().Limits
 	want.MemoryLimit, want.MaxOpenFiles, want.MaxExtents = 4<<30, n.Limits.MaxOpenFiles, n.Limits.MaxExtents // these get spare descriptors
+	want.TransactionalIDMemory = (4 << 30) / 3
 	want.TransactionMemory = 128 << 20
 	if n.Limits != want || len(notes) != 0 || n.Validate() != nil {
 		t.Errorf("%+v\nnot\n%+v\n%q, %v", n.Limits, want, notes, n.Validate())

@@ -130,6 +130,8 @@ type Limits struct {
 	CleanerMemory int64
 	// GroupMemory bounds the members and offsets of the consumer groups that the node coordinates.
 	GroupMemory int64
+	// TransactionalIDMemory bounds the index of the node's transactional ids. It is 0 if MemoryLimit is unknown.
+	TransactionalIDMemory int64
 	// TransactionMemory bounds the open transactions that the node coordinates. It is 0 if MemoryLimit is unknown.
 	TransactionMemory int64
 	// ProducerMemory bounds the state of idempotent producers in all partitions.

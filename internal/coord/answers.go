@@ -71,6 +71,11 @@ func AskPartition[T any](r *Runtime, partition int32, done func(T, error), handl
 	askShard(r.shard(partition), 0, done, handle)
 }
 
+// AskPartitionRecent is AskRecent for the State of a partition.
+func AskPartitionRecent[T any](r *Runtime, partition int32, age time.Duration, done func(T, error), handle func(st State, done func(T, error))) {
+	askShard(r.shard(partition), age, done, handle)
+}
+
 func askShard[T any](s *Shard, age time.Duration, done func(T, error), handle func(State, func(T, error))) {
 	var none T
 	if s == nil {

@@ -15,6 +15,8 @@
 //     The shard drops the State and replays the log into a new one.
 //  5. When the leadership ends, the State answers every request that still waits (State.Unloaded).
 //
+// A State need not keep everything in memory. It can read its records again (Shard.Read).
+//
 // Clients can change a State in their transactions (Transactional). Such a change is pending until the log has the
 // transaction's commit or abort marker, which is written through the shard too (Shard.EndTransaction).
 //

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -56,9 +57,13 @@ type Runtime struct {
 	base time.Time // when the runtime was created; Now counts from this time
 	wake chan struct{}
 
+	changed atomic.Bool // Wake was called since Run last called Observe
+	readBuf []byte      // belongs to Step
+
 	mu      sync.Mutex
 	shards  map[int32]*Shard
 	loading []*Shard // the shards that wait for Step to load their next chunk
+	reading []*Shard // the shards that wait for Step to carry out their reads
 }
 
 // NewRuntime returns a Runtime. It works while Run runs, or a simulator calls Observe and Step.
@@ -95,23 +100,33 @@ func (r *Runtime) ExpiryTime() int64 { return clock.Expiry(r.cfg.Clock).UnixMill
 // Wake makes Run call Observe soon. It is called when leaderships or the topic may have changed,
 // and does not block.
 func (r *Runtime) Wake() {
+	r.changed.Store(true)
+	r.signal()
+}
+
+// signal makes Run call Step soon.
+func (r *Runtime) signal() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
 	}
 }
 
-// Run loads the partitions that this node comes to lead, until ctx ends. Then it answers every
-// request that waits.
+// Run loads the partitions that this node comes to lead, and carries out their reads, until ctx ends. Then it answers
+// every request that waits.
 func (r *Runtime) Run(ctx context.Context) {
+	r.changed.Store(true)
 	for {
-		r.Observe()
-		for r.Step() {
-			if ctx.Err() != nil {
-				break
-			}
+		changed := r.changed.Swap(false)
+		if changed {
+			r.Observe()
 		}
-		if _, err := clock.Recv(r.cfg.Clock, ctx, r.wake); err != nil {
+
+		more := r.Step()
+		if more && ctx.Err() == nil {
+			continue
+		}
+		if _, err := clock.Recv(r.cfg.Clock, ctx, r.wake); err != nil || ctx.Err() != nil {
 			r.Close()
 			return
 		}
@@ -136,23 +151,35 @@ func (r *Runtime) Observe() {
 	}
 }
 
-// Step loads one chunk of one partition. It returns whether there is more to load.
+// Step carries out some reads (Shard.Read), and loads one chunk of one partition. It returns whether there is more to do.
+// Only one goroutine may call it.
 func (r *Runtime) Step() (more bool) {
+	r.stepReads()
+	r.stepLoad()
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.loading) > 0 || len(r.reading) > 0
+}
+
+// stepLoad loads one chunk of the partition whose turn it is.
+func (r *Runtime) stepLoad() {
 	r.mu.Lock()
 	if len(r.loading) == 0 {
 		r.mu.Unlock()
-		return false
+		return
 	}
 	s := r.loading[0]
 	r.loading = slices.Delete(r.loading, 0, 1)
 	r.mu.Unlock()
+
+	var more bool
 	s.do(func() { more = s.loadChunk() })
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if more {
+		r.mu.Lock()
 		r.loading = append(r.loading, s) // last in the queue, so that a large partition does not delay the others
+		r.mu.Unlock()
 	}
-	return len(r.loading) > 0
 }
 
 // scheduleLoad adds a shard to the queue of Step. A load that has already begun continues where it

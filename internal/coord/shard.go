@@ -45,6 +45,7 @@ type run struct {
 	log   Log    // the replica whose log the State replays
 	term  uint64 // the Raft term in which this replica leads
 	load  *load  // nil once loaded
+	reads []Read // in the order in which the State has requested them
 
 	confirmed confirmations
 }
@@ -171,6 +172,10 @@ func (s *Shard) unload() {
 		old.load.resume()
 	}
 	old.state.Unloaded()
+	for _, r := range old.reads {
+		r.Dropped()
+	}
+	old.reads = nil
 	s.run = nil
 	s.timers.clear()
 }

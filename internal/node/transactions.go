@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // openTransactions opens the coordinator of the transactional ids whose partitions of
@@ -18,8 +18,9 @@ func (c *Core) openTransactions() (err error) {
 		Clock: c.env.Clock, Logger: c.log, Partitions: c.partitionsOf(txn.Topic), Log: c.logOf(txn.Topic),
 		End:             func(p txn.Partition, e partition.Ending, done func(error)) { c.broker.EndTransaction(p, e, done) },
 		MaxMessageBytes: func() int { return c.configs.messageBytes(txn.Topic) },
-		IDBytes:         c.cfg.Budget(config.TransactionalIDBudget),
+		IDBytes:         c.cfg.Limits.TransactionalIDMemory,
 		OpenBytes:       c.cfg.Limits.TransactionMemory,
+		HasLegacyNodes:  func() bool { return !c.controller.AllSpeak(transport.IdleIDsVersion) },
 		Recovering:      c.recovering(),
 		Settings: txn.Settings{
 			MaxTimeout: ms("transaction.max.timeout.ms"), Expiration: ms("transactional.id.expiration.ms"),

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -16,6 +17,7 @@ type transactional struct {
 	txnTimeout    time.Duration
 	txnStates     int           // partitions of __transaction_state
 	txnExpiration time.Duration // transactional.id.expiration.ms
+	txnMemory     int64         // txn.Config.OpenBytes; the small values evict every idle id, or all but one or two
 }
 
 // drawTransactional draws from random numbers of its own, so that the other settings of a seed do
@@ -28,6 +30,7 @@ func drawTransactional(r *rand.Rand, power bool) transactional {
 	if power {
 		t.transactional = engine.Pick(r, 0, 0, 1)
 	}
+	t.txnMemory = engine.Pick[int64](r, 1000, 1000, 2400, 1<<20)
 	return t
 }
 
@@ -39,4 +42,5 @@ func (s *settings) configureTransactions(kafka map[string]string) {
 
 func (s *settings) tuneTransactions(c *txn.Config) {
 	c.Settings.Expiration, c.Settings.ExpireInterval = s.txnExpiration, min(s.txnExpiration/3, time.Hour)
+	c.OpenBytes = cmp.Or(s.txnMemory, c.OpenBytes)
 }

@@ -1,6 +1,7 @@
 // Package budget accounts for state that clients leave on a node, so that one application can't lock out the others.
 //
-// Stored state does not say which application has created it. So its holder is derived from its name (Pattern).
+// Groups and transactional ids do not say which application has created them. Reports guess that from their names
+// (Pattern), but no decision may depend on such a guess.
 package budget
 
 import (
@@ -14,7 +15,7 @@ const accounts = 4096
 // Account identifies a holder within a Fair.
 type Account uint16
 
-// AccountOf returns a holder's account.
+// AccountOf returns the account of a holder that is known exactly, such as a topic.
 func AccountOf(holder string) Account { return Account(crc32.ChecksumIEEE([]byte(holder)) % accounts) }
 
 // Fair is a memory budget that rejects its largest holders first. Below Limit, everyone may grow. Beyond it, a holder

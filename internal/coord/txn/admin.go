@@ -1,8 +1,8 @@
 package txn
 
 import (
-	"cmp"
-	"slices"
+	"errors"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/coord"
 )
@@ -18,12 +18,12 @@ type Description struct {
 	Partitions []Partition
 }
 
-func (t *transaction) describe() Description {
+func (f *txnMetadata) describe(id string) Description {
 	d := Description{
-		ID: t.id, State: t.state, ProducerID: t.producer, Epoch: t.epoch, TimeoutMs: t.timeout, Started: -1, Partitions: t.partitions,
+		ID: id, State: f.state, ProducerID: f.producer, Epoch: f.epoch, TimeoutMs: f.timeout, Started: -1, Partitions: f.partitions,
 	}
-	if t.state != Empty {
-		d.Started = t.started
+	if f.state != Empty {
+		d.Started = f.started
 	}
 	return d
 }
@@ -31,32 +31,76 @@ func (t *transaction) describe() Description {
 // Describe describes a transactional id, or answers with ErrNotFound.
 func (c *Coordinator) Describe(id string, done func(Description, error)) {
 	ask(c, id, done, func(s *shard, done func(Description, error)) {
-		t := s.ids[id]
-		if t == nil || t.epoch < 0 {
-			s.Reply(func() { done(Description{}, ErrNotFound) })
-			return
-		}
-		d := t.describe()
-		s.Reply(func() { done(d, nil) })
+		fail := func(err error) { done(Description{}, err) }
+		s.find(id, fail, func(t *transaction) {
+			if t == nil || t.epoch < 0 {
+				s.Reply(func() { fail(ErrNotFound) })
+				return
+			}
+			d := t.describe(id)
+			s.Reply(func() { done(d, nil) })
+		})
 	})
 }
 
-// List describes the transactional ids that this node coordinates, by id. It answers with
-// ErrLoading while a partition is still loading, because its ids are not known yet.
-func (c *Coordinator) List(done func([]Description, error)) {
-	var out []Description
+// Cursor is a position in the list of one partition's transactional ids.
+type Cursor struct {
+	partition int32
+	offset    int64
+}
+
+// AtEnd reports whether no page follows.
+func (c Cursor) AtEnd() bool { return c.offset == endOfScan }
+
+// List begins a list of the transactional ids that this node coordinates. It answers with a cursor for each partition, for
+// ListPage, or with ErrLoading while a partition is still loading. With onlyOpen, the list may leave out the ids that have
+// no open transaction, and then reads little of the log.
+func (c *Coordinator) List(onlyOpen bool, done func([]Cursor, error)) {
+	var cursors []Cursor
 	c.AskAll(func(st coord.State) {
-		for _, t := range st.(*shard).sorted() {
-			if t.epoch >= 0 {
-				out = append(out, t.describe())
-			}
+		s := st.(*shard)
+		cursor := Cursor{partition: s.Partition()}
+		if onlyOpen {
+			cursor.offset = s.firstOpen()
 		}
+		cursors = append(cursors, cursor)
 	}, func(err error) {
 		if err != nil {
 			done(nil, err)
 			return
 		}
-		slices.SortFunc(out, func(a, b Description) int { return cmp.Compare(a.ID, b.ID) })
-		done(out, nil)
+		done(cursors, nil)
+	})
+}
+
+// Page is a part of a list. It may be empty although more pages follow.
+type Page struct {
+	IDs  []Description
+	Next Cursor
+}
+
+// listAge is how long the pages of a list rely on an earlier confirmation of the leadership. They are never older than
+// the request, because List has asked a quorum.
+const listAge = time.Minute
+
+// ListPage returns the ids at a cursor. The pages have every id that exists from the call of List until the last page.
+// An id that changes meanwhile may appear again, and then its last description is the latest.
+func (c *Coordinator) ListPage(at Cursor, done func(Page, error)) {
+	answer := func(p Page, err error) {
+		if errors.Is(err, ErrNotCoordinator) {
+			err = ErrNotAvailable // The client must begin again, and ask all nodes.
+		}
+		done(p, err)
+	}
+
+	coord.AskPartitionRecent(c.Runtime, at.partition, listAge, answer, func(st coord.State, done func(Page, error)) {
+		s := st.(*shard)
+		s.page(at.offset, func(ids []*storedID, next int64, err error) {
+			p := Page{IDs: make([]Description, len(ids)), Next: Cursor{at.partition, next}}
+			for i, stored := range ids {
+				p.IDs[i] = stored.describe(stored.id)
+			}
+			s.Reply(func() { done(p, err) })
+		})
 	})
 }

@@ -2,147 +2,175 @@ package txn
 
 import (
 	"fmt"
+	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// These estimate the memory, without names, of a transactional id, and of a partition in a transaction with its marker.
+// These estimate memory in bytes, without names.
 const (
-	idBytes        = 512
-	partitionBytes = 128
+	idBytes        = 512 // an id in memory
+	partitionBytes = 48  // a partition in the transaction of such an id
+	openBytes      = 192 // an openTransaction
+	markerBytes    = 256 // a marker that is not written yet
 )
 
-var errNoMemory = fmt.Errorf("%w: the node's memory for transactions is full; chronik cluster status names the largest holder", ErrNotAvailable)
-
-// pool is a memory budget with its rejections.
-type pool struct {
-	budget.Fair
-	rejections budget.Rejections
+func (t *transaction) size() int64 {
+	return int64(idBytes + len(t.id) + len(t.partitions)*partitionBytes)
 }
 
-// budgets bound the coordinator's memory. Transactions have a pool of their own, so that no number of leftover ids
-// affects a producer that has its id. Established applications need new ids too, as Flink does for each checkpoint. So
-// both pools reject the largest holders first.
+// legacySize is the memory that an id takes on a node of release 0.7.0, which keeps all ids in memory.
+func legacySize(id string) int64 { return int64(idBytes + len(id)) }
+
+// pool is a node's memory for one purpose. Each partition of Topic has an equal share of the limit, no matter which node
+// leads it. So a partition has as much room after a failover as before, and a node that leads all of them has room for all.
+// A partition may exceed its share while the whole node uses no more than the floor.
+type pool struct {
+	limit, floor int64 // in bytes
+	used         atomic.Int64
+	rejections   budget.Rejections
+}
+
+// account is a shard's part of a pool.
+type account struct {
+	pool        *pool
+	share, used int64
+}
+
+func (a *account) add(bytes int64) {
+	a.used += bytes
+	a.pool.used.Add(bytes)
+}
+
+func (a *account) isFull() bool { return a.used > a.share && a.pool.used.Load() > a.pool.floor }
+
+// fill returns how full the account is, scaled so that the pool's limit means full.
+func (a *account) fill() int64 {
+	ofShare := float64(a.used) / float64(max(a.share, 1))
+	ofFloor := float64(a.pool.used.Load()) / float64(max(a.pool.floor, 1))
+	return int64(min(ofShare, ofFloor) * float64(a.pool.limit))
+}
+
+// budgets bound the coordinator's memory. Only stored fills up with what clients leave behind.
 type budgets struct {
-	ids, open       pool
+	stored  pool // the index and the open transactions; when it is full, new ids are rejected
+	idle    pool // idle ids in memory; when it is full, they are evicted
+	busy    pool // busy ids; when it is full, requests for other ids are told to retry
+	markers pool // when it is full, wide transactions wait before their markers are sent
+	// legacy counts what the ids would take on a node of release 0.7.0. While the cluster has such a node, it limits new
+	// ids too, so that this node can still load them.
+	legacy pool
+
 	countRejections budget.Rejections // because of Config.IDsPerShard
 }
 
-// setLimits sets the limits in bytes. The reserve for ids outlasts the failover of one of three full nodes.
+// setLimits divides Config.IDBytes and Config.OpenBytes.
 func (b *budgets) setLimits(ids, open int64) {
-	b.ids.Limit = ids
-	b.ids.Reserve = config.TransactionalIDBudget.Reserve(ids)
-	b.open.Limit = open
-	b.open.Reserve = config.OpenTransactionBudget.Reserve(open)
-}
+	// The floor admits as many ids as release 0.7.0 did on a node, however unevenly they are spread over the partitions.
+	b.stored.limit = ids
+	b.stored.floor = ids / 16
 
-func accountOf(id string) budget.Account { return budget.AccountOf(budget.Pattern(id)) }
+	// That release allows 7/16 of the memory with its reserve, and ids is a third of the memory.
+	b.legacy.floor = ids / 16 * 21
 
-func idSize(id string) int64 { return int64(idBytes + len(id)) }
-
-func partitionsSize(partitions []Partition) (bytes int64) {
-	for i := range partitions {
-		bytes += int64(partitionBytes + len(partitions[i].Topic))
+	for _, p := range []*pool{&b.idle, &b.busy, &b.markers} {
+		p.limit = open / 2
+		p.floor = open / 2
 	}
-	return bytes
 }
 
-// admitID returns an error if a transactional id is new, and there is no room for it.
-func (s *shard) admitID(id string) error {
+// accounts are a shard's parts of the budgets.
+type accounts struct{ stored, idle, busy, markers, legacy account }
+
+func (b *budgets) accounts(partitions int32) accounts {
+	of := func(p *pool) account { return account{pool: p, share: p.limit / int64(max(partitions, 1))} }
+	return accounts{stored: of(&b.stored), idle: of(&b.idle), busy: of(&b.busy), markers: of(&b.markers), legacy: of(&b.legacy)}
+}
+
+// close returns all memory to the pools.
+func (as *accounts) close() {
+	for _, a := range []*account{&as.stored, &as.idle, &as.busy, &as.markers, &as.legacy} {
+		a.add(-a.used)
+	}
+}
+
+var (
+	errNoMemory = fmt.Errorf("%w: the memory for transactional ids is full; see chronik cluster status", ErrNotAvailable)
+	errBusy     = fmt.Errorf("%w: too many transactional ids wait for writes; try again", ErrNotAvailable)
+)
+
+// admitNew returns an error if there is no room for another transactional id.
+func (s *shard) admitNew(id string) error {
 	c := s.coordinator
-	if s.ids[id] != nil {
-		return nil
+	tooManyForLegacy := s.memory.legacy.isFull() && c.hasLegacyNodes()
+	if !s.memory.stored.isFull() && !tooManyForLegacy {
+		return s.admitBusy(id)
 	}
 
-	if !s.mayCount(accountOf(id)) {
-		due := c.budgets.countRejections.Add(c.Now())
-		if due {
-			s.log.Warn("can't create a transactional id: the coordinator's partition has reached its limit", "id", id, "ids", len(s.ids))
-		}
-		return ErrNotAvailable
-	}
-	return s.admit(&c.budgets.ids, id, idSize(id), "no memory for another transactional id")
-}
-
-// mayCount reports whether Config.IDsPerShard allows a holder another id. The rule is that of budget.Fair, whose
-// counters are too large to keep for each shard.
-func (s *shard) mayCount(holder budget.Account) bool {
-	limit := s.coordinator.cfg.IDsPerShard
-	reserve := limit / 4
-	excess := len(s.ids) - limit
-	return excess < 0 || s.held[holder] < reserve-excess
-}
-
-// admit returns an error, and logs message, if a transactional id may not take more bytes of a pool.
-func (s *shard) admit(p *pool, id string, more int64, message string) error {
-	if p.Admits(accountOf(id), more) {
-		return nil
-	}
-
-	due := p.rejections.Add(s.coordinator.Now())
-	if due {
-		s.log.Warn(message, "id", id, "bytes", p.Used(), "limit", p.Limit)
+	due := c.budgets.stored.rejections.Add(c.Now())
+	switch {
+	case due && tooManyForLegacy:
+		s.log.Warn("no memory for another transactional id on nodes of an earlier release: finish the upgrade", "id", id)
+	case due:
+		s.log.Warn("no memory for another transactional id", "id", id, "bytes", s.memory.stored.fill(), "limit", c.budgets.stored.limit)
 	}
 	return errNoMemory
 }
 
-// chargePartitions sets the partitions for which a transaction is charged.
-func (s *shard) chargePartitions(t *transaction, partitions []Partition) {
-	bytes := partitionsSize(partitions)
-	s.coordinator.budgets.open.Add(t.account, bytes-t.openBytes)
-	t.openBytes = bytes
+func (c *Coordinator) hasLegacyNodes() bool {
+	return c.cfg.HasLegacyNodes != nil && c.cfg.HasLegacyNodes()
 }
 
-// remove drops a transactional id from memory, if it is known.
-func (s *shard) remove(id string) {
-	t := s.ids[id]
-	if t == nil {
-		return
+// admitBusy returns an error if a request may not bring another id into memory now. Busy ids become idle without any
+// help from clients, so a retry succeeds.
+func (s *shard) admitBusy(id string) error {
+	c := s.coordinator
+	var rejections *budget.Rejections
+	switch {
+	case s.busyIDs() >= c.cfg.IDsPerShard:
+		rejections = &c.budgets.countRejections
+	case s.memory.busy.isFull():
+		rejections = &c.budgets.busy.rejections
+	default:
+		return nil
 	}
 
-	s.chargePartitions(t, nil)
-	s.coordinator.budgets.ids.Add(t.account, -idSize(id))
-	delete(s.ids, id)
-
-	s.held[t.account]--
-	if s.held[t.account] == 0 {
-		delete(s.held, t.account)
+	due := rejections.Add(c.Now())
+	if due {
+		s.log.Warn("too many transactional ids wait for writes; clients are told to try again", "id", id, "ids", s.busyIDs())
 	}
+	return errBusy
 }
 
-// IDUsage describes the memory budget for transactional ids.
+func (s *shard) busyIDs() int { return len(s.ids) - s.idle.Len() }
+
+// IDUsage describes the budget Config.IDBytes, as if all partitions were as full as the fullest one that this node leads.
 func (c *Coordinator) IDUsage() budget.Usage {
-	return c.usage(&c.budgets.ids, func(t *transaction) int64 { return idSize(t.id) })
+	u := budget.Usage{Limit: c.budgets.stored.limit, Used: c.fullest(func(s *shard) int64 { return s.memory.stored.fill() })}
+	if legacy := &c.budgets.legacy; c.hasLegacyNodes() {
+		ratio := float64(legacy.used.Load()) / float64(legacy.floor)
+		u.Used = max(u.Used, int64(ratio*float64(u.Limit)))
+	}
+	u.Largest = func() budget.Holder { return c.mainHolder(u.Used) }
+	return c.budgets.stored.rejections.Describe(u, c.Now())
 }
 
-// OpenUsage describes the memory budget for the partitions of open transactions.
+// OpenUsage describes the memory for busy ids or that for markers, whichever is fuller.
 func (c *Coordinator) OpenUsage() budget.Usage {
-	return c.usage(&c.budgets.open, func(t *transaction) int64 { return t.openBytes })
+	u := budget.Usage{Limit: c.budgets.busy.limit, Largest: c.largestAtWork}
+	u.Used = c.fullest(func(s *shard) int64 { return max(s.memory.busy.fill(), s.memory.markers.fill()) })
+	return c.budgets.busy.rejections.Describe(u, c.Now())
 }
 
-// CountUsage describes the budget Config.IDsPerShard in the fullest shard. Its holders are those of all shards.
+// CountUsage describes the budget Config.IDsPerShard in the shard with the most busy ids.
 func (c *Coordinator) CountUsage() budget.Usage {
-	u := budget.Usage{Limit: int64(c.cfg.IDsPerShard), Largest: c.largestHolder(func(*transaction) int64 { return 1 })}
-	c.Each(func(st coord.State) { u.Used = max(u.Used, int64(len(st.(*shard).ids))) })
+	u := budget.Usage{Limit: int64(c.cfg.IDsPerShard), Largest: c.largestAtWork}
+	u.Used = c.fullest(func(s *shard) int64 { return int64(s.busyIDs()) })
 	return c.budgets.countRejections.Describe(u, c.Now())
 }
 
-func (c *Coordinator) usage(p *pool, size func(*transaction) int64) budget.Usage {
-	return p.rejections.Describe(budget.Usage{Used: p.Used(), Limit: p.Limit, Largest: c.largestHolder(size)}, c.Now())
-}
-
-func (c *Coordinator) largestHolder(size func(*transaction) int64) func() budget.Holder {
-	return func() budget.Holder {
-		var holders budget.Holders
-		c.Each(func(st coord.State) {
-			for id, t := range st.(*shard).ids {
-				if n := size(t); n > 0 {
-					holders.Add(id, n)
-				}
-			}
-		})
-		return holders.Largest()
-	}
+func (c *Coordinator) fullest(used func(*shard) int64) (most int64) {
+	c.Each(func(st coord.State) { most = max(most, used(st.(*shard))) })
+	return most
 }

@@ -2,12 +2,22 @@ package txn
 
 import (
 	"fmt"
-	"runtime"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/partition"
 )
+
+// limits sets Config.IDBytes for so many ids, and Config.OpenBytes.
+func limits(ids, openBytes int64) func(*Config) {
+	return func(c *Config) {
+		c.IDBytes = ids * entryBytes
+		c.OpenBytes = openBytes
+	}
+}
 
 // transact starts a producer, and commits a transaction.
 func (w *world) transact(id string) {
@@ -18,125 +28,243 @@ func (w *world) transact(id string) {
 }
 
 // leaveIDsBehind creates ids until the node rejects one, and returns how many it has accepted.
-func (w *world) leaveIDsBehind() (n int) {
-	for n < 10_000 && w.init(fmt.Sprint("sink-", n), anew).err == nil {
+func (w *world) leaveIDsBehind(name func(int) string) (n int) {
+	for n < 10_000 && w.init(name(n), anew).err == nil {
 		n++
 	}
-	w.init(fmt.Sprint("sink-", n), anew).is(ErrNotAvailable)
+	w.init(name(n), anew).is(ErrNotAvailable)
 	return n
 }
 
-func TestLeftoverIDsLockNoOtherApplicationOut(t *testing.T) {
-	w := newWorld(t, 2)
-	w.nodes[0].budgets.setLimits(100_000, 50_000)
-	w.nodes[1].budgets.setLimits(10_000, 5_000)
-	w.transact("billing")
+func sinkID(i int) string { return fmt.Sprint("sink-", i) }
 
-	leftovers := w.leaveIDsBehind()
-	u := w.nodes[0].IDUsage()
-	if holder := u.Largest(); u.Used > u.Limit || !u.Rejecting || holder.Name != "sink-*" || holder.Items != leftovers {
-		t.Errorf("%d leftovers: %+v, %+v", leftovers, u, holder)
+// holdsNothing checks that the nodes count no memory.
+func (w *world) holdsNothing() {
+	w.t.Helper()
+	for _, c := range w.nodes {
+		holdsNothing(w.t, c)
 	}
-	w.transact("billing")
-	for checkpoint := range 10 {
-		w.transact(fmt.Sprint("flink-0-", checkpoint))
-	}
+}
 
-	w.lead(1) // This node loads ten times its budget.
-	if loaded := w.nodes[1].CountUsage().Used; int(loaded) != leftovers+11 {
-		t.Errorf("%d of %d ids are loaded", loaded, leftovers+11)
-	}
-	w.transact("billing")
-
-	w.clock.Advance(8 * 24 * time.Hour)
-	for i, c := range w.nodes {
-		if c.IDUsage().Used != 0 || c.OpenUsage().Used != 0 {
-			t.Errorf("node %d after the expiry: %+v, %+v", i, c.IDUsage(), c.OpenUsage())
+func holdsNothing(t *testing.T, c *Coordinator) {
+	t.Helper()
+	b := &c.budgets
+	for i, p := range []*pool{&b.stored, &b.idle, &b.busy, &b.markers, &b.legacy} {
+		if used := p.used.Load(); used != 0 {
+			t.Errorf("pool %d still counts %d bytes", i, used)
 		}
 	}
 }
 
-func TestIDCountLimitRejectsOnlyNewIDs(t *testing.T) {
-	w := newWorld(t, 1)
-	w.nodes[0].cfg.IDsPerShard = 10
-	w.transact("billing")
-	w.leaveIDsBehind()
+func firstPartitions(n int32) (all []int32) {
+	for i := range n {
+		all = append(all, i)
+	}
+	return all
+}
 
+func TestAFullIndexRejectsOnlyNewIDs(t *testing.T) {
+	w := newWorld(t, 2, limits(2000, 10_000))
 	w.transact("billing")
+
+	leftovers := w.leaveIDsBehind(sinkID)
+	u := w.nodes[0].IDUsage()
+	if holder := u.Largest(); leftovers != 2000 || !u.Rejecting || holder.Name != "sink-*" || holder.Items < 1900 {
+		t.Errorf("%d leftovers: %+v, %+v", leftovers, u, holder)
+	}
+	w.transact("billing")
+	w.lead(1)
+	w.transact("billing")
+	if listed := len(w.list(false)); listed != leftovers+1 {
+		t.Errorf("%d of %d ids are listed", listed, leftovers+1)
+	}
+
+	w.clock.Advance(8 * 24 * time.Hour)
+	w.holdsNothing()
+	w.transact("new")
+}
+
+func TestIDsWithoutAPatternPutTheBlameOnNobodyElse(t *testing.T) {
+	w := newWorld(t, 1, limits(2000, 0))
+	for checkpoint := range 200 {
+		w.init(fmt.Sprint("flink-0-", checkpoint), anew).ok()
+	}
+	w.leaveIDsBehind(func(i int) string { return fmt.Sprintf("mailer-x%xz", i) })
+
+	if holder := w.nodes[0].IDUsage().Largest(); holder != (budget.Holder{}) {
+		t.Errorf("%+v is blamed", holder)
+	}
+}
+
+func TestIdleIDsAreOutsideTheCapOfAPartition(t *testing.T) {
+	w := newWorld(t, 1, func(c *Config) { c.IDsPerShard = 10 })
+	for i := range 100 {
+		w.transact(sinkID(i))
+	}
+	w.nodes[0].Each(func(st coord.State) {
+		if n := len(st.(*shard).ids); n != 10 {
+			t.Errorf("%d ids are in memory", n)
+		}
+	})
+
+	w.log.hold = true
+	for i := range 10 {
+		w.init(sinkID(i), anew).waits()
+	}
+	w.init(sinkID(10), anew).is(ErrNotAvailable)
 	if u := w.nodes[0].CountUsage(); u.Used != 10 || !u.Rejecting {
 		t.Errorf("%+v", u)
 	}
+
+	w.log.release(nil)
+	w.transact(sinkID(10))
 }
 
-func TestAbandonedTransactionsLockNoOtherApplicationOut(t *testing.T) {
-	w := newWorld(t, 2)
-	w.nodes[0].budgets.setLimits(100_000, 50_000)
-	for i := range 100 {
-		id := fmt.Sprint("sink-", i)
-		w.join(id, w.init(id, anew).ok(), false, 0, 1, 2, 3, 4, 5, 6, 7)
+func TestIDsThatWaitForAStalledLogAreBounded(t *testing.T) {
+	w := newWorld(t, 1, limits(0, 20_000))
+	w.log.hold = true
+	w.leaveIDsBehind(sinkID)
+	if u := w.nodes[0].OpenUsage(); u.Used > u.Limit+1000 || !u.Rejecting || u.Largest().Name != "sink-*" {
+		t.Errorf("%+v, %+v", u, u.Largest())
 	}
 
-	full := w.nodes[0].OpenUsage()
-	if full.Used > full.Limit || !full.Rejecting || full.Largest().Name != "sink-*" {
-		t.Errorf("%+v, %+v", full, full.Largest())
-	}
-	w.nodes[0].budgets.open.Limit = full.Used
+	w.log.release(nil)
 	w.transact("billing")
+}
 
-	w.lead(1)
-	loaded := w.nodes[1].OpenUsage().Used
-	w.clock.Advance(2 * time.Minute)
-	if left := w.nodes[0].OpenUsage().Used + w.nodes[1].OpenUsage().Used; loaded != full.Used || left != 0 {
-		t.Errorf("%d of %d bytes are loaded, and %d are left after the timeouts", loaded, full.Used, left)
+// Three nodes lead one partition each, and admit ids until they are nearly full. Then one node leads all partitions.
+func TestWhatAClusterHasAdmittedFitsAfterTheLossOfNodes(t *testing.T) {
+	logs := []*memLog{{term: 1, leader: 0}, {term: 1, leader: 1}, {term: 1, leader: 2}}
+	var nodes int
+	w := newWorld(t, 3, limits(3000, 0), func(c *Config) {
+		replicas := []*replica{{logs[0], nodes}, {logs[1], nodes}, {logs[2], nodes}}
+		nodes++
+		c.Partitions = func() int32 { return 3 }
+		c.Log = func(p int32) (coord.Log, bool) { return replicas[p], true }
+	})
+	transact := func(id string) {
+		w.leader = logs[coord.PartitionOf(id, 3)].leader
+		w.transact(id)
+	}
+	for i := range 2800 {
+		transact(sinkID(i))
+	}
+	before := max(w.nodes[0].IDUsage().Used, w.nodes[1].IDUsage().Used, w.nodes[2].IDUsage().Used)
+
+	for _, l := range logs {
+		l.leader = 0
+		l.term++
+	}
+	w.settle()
+	if u := w.nodes[0].IDUsage(); u.Used != before || w.nodes[0].budgets.stored.used.Load() > u.Limit {
+		t.Errorf("%d bytes before the failover, and then %+v", before, u)
+	}
+	for i := range 40 {
+		transact(sinkID(2800 + i))
 	}
 }
 
-func TestCountedMemoryOfIDsCoversTheHeap(t *testing.T) {
-	heap := func() int64 {
-		var stats runtime.MemStats
-		runtime.GC()
-		runtime.ReadMemStats(&stats)
-		return int64(stats.HeapAlloc)
+func TestNoMoreIDsAreAdmittedThanANodeOfTheLastReleaseCanLoad(t *testing.T) {
+	const memory = 1 << 20
+	upgrading := true
+	w := newWorld(t, 1, func(c *Config) {
+		c.IDBytes = config.TransactionalIDBudget.Size(memory)
+		c.HasLegacyNodes = func() bool { return upgrading }
+	})
+
+	n := w.leaveIDsBehind(sinkID)
+	if want := int(memory / 16 * 7 / legacySize(sinkID(100))); n < want || n > want+2 || w.nodes[0].IDUsage().Used < w.nodes[0].cfg.IDBytes {
+		t.Errorf("%d ids are admitted, want %d: %+v", n, want, w.nodes[0].IDUsage())
 	}
 
-	s := &shard{coordinator: &Coordinator{}, ids: map[string]*transaction{}, held: map[budget.Account]int{}}
-	before := heap()
-	for i := range 30_000 {
-		s.add(fmt.Sprint("sink-", i))
-	}
-	taken := heap() - before
+	upgrading = false
+	w.transact(sinkID(n))
+}
 
-	if counted := s.coordinator.budgets.ids.Used(); taken > counted {
-		t.Errorf("%d ids take %d bytes, and %d are counted", len(s.ids), taken, counted)
+func TestThreeNodesHoldTenTimesTheIDsOfTheLastRelease(t *testing.T) {
+	const memory = 1 << 30
+	before := 3 * (memory / 4) / legacySize("orders-sink-7-60480")
+	if now := config.TransactionalIDBudget.Size(memory) / entryBytes; now < 10*before {
+		t.Errorf("%d ids fit, and %d did", now, before)
 	}
 }
 
-func TestIDCountLimitLocksNoOtherApplicationOut(t *testing.T) {
-	w := newWorld(t, 1)
-	w.nodes[0].cfg.IDsPerShard = 100
-	w.transact("flink-0-0")
-	w.leaveIDsBehind()
+// A checkpoint commits nothing until every subtask has written to all its partitions. A limit on open transactions would
+// make the last subtasks wait for the first ones, which wait for the checkpoint.
+func TestAWideCheckpointDoesNotDeadlock(t *testing.T) {
+	const subtasks, partitions, openBytes = 40, 100, 50_000
+	var unanswered []func(error)
+	w := newWorld(t, 1, limits(0, openBytes), func(c *Config) {
+		c.End = func(_ Partition, _ partition.Ending, done func(error)) { unanswered = append(unanswered, done) }
+	})
+	b := &w.nodes[0].budgets
 
-	for checkpoint := range 10 {
-		w.transact(fmt.Sprint("flink-0-", checkpoint))
+	var producers []who
+	for i := range subtasks {
+		producers = append(producers, w.init(sinkID(i), anew).ok())
+	}
+	for p := range int32(partitions) {
+		for i := range subtasks {
+			w.join(sinkID(i), producers[i], false, p).ok()
+		}
+	}
+	for i := range subtasks {
+		w.finish(sinkID(i), producers[i], true, false).ok()
 	}
 
+	markers := 0
+	for ; len(unanswered) > 0; markers++ {
+		if used := b.idle.used.Load() + b.markers.used.Load(); used > openBytes+partitions*markerBytes {
+			t.Fatalf("%d bytes are in use", used)
+		}
+		done := unanswered[0]
+		unanswered = unanswered[1:]
+		done(nil)
+		w.step()
+	}
+	if stats := w.nodes[0].Stats(); markers != subtasks*partitions || stats.Committed != subtasks || stats.Open != 0 {
+		t.Errorf("%d markers, %+v", markers, stats)
+	}
+}
+
+func TestWideTransactionsWithOfflinePartitionsDelayNoSmallOne(t *testing.T) {
+	w := newWorld(t, 1, limits(0, 10_000), func(c *Config) {
+		end := c.End
+		c.End = func(p Partition, e partition.Ending, done func(error)) {
+			if p.Index > 2 {
+				done(ErrNotAvailable)
+				return
+			}
+			end(p, e, done)
+		}
+	})
+	for i := range 5 {
+		p := w.init(sinkID(i), anew).ok()
+		w.join(sinkID(i), p, false, firstPartitions(100)...).ok()
+		w.finish(sinkID(i), p, true, false).ok()
+	}
+	if u := w.nodes[0].OpenUsage(); u.Used < u.Limit || u.Largest().Name != sinkID(0) {
+		t.Errorf("%+v, %+v", u, u.Largest())
+	}
+
+	w.transact("billing")
+	w.stateIs("billing", CompleteCommit)
+}
+
+func TestAbandonedTransactionsLockNobodyOut(t *testing.T) {
+	w := newWorld(t, 2, limits(0, 10_000))
 	for i := range 100 {
-		w.init(fmt.Sprintf("app%d-writer", i), anew)
+		w.join(sinkID(i), w.init(sinkID(i), anew).ok(), false, firstPartitions(50)...).ok()
 	}
-	if ids := w.nodes[0].CountUsage().Used; ids != 125 {
-		t.Errorf("the limit and its reserve admit %d ids", ids)
+	w.transact("billing")
+	w.lead(1)
+	w.transact("flink-0-1")
+	if open := w.nodes[1].Stats().Open; open != 100 {
+		t.Errorf("%d transactions are open after the failover", open)
 	}
-}
 
-func TestAWeekOfAFlinkJobFitsASmallNode(t *testing.T) {
-	const subtasks = 8
-	const checkpoints = int64(7 * 24 * time.Hour / (10 * time.Second))
-	const id = "orders-sink-7-60480"
-
-	var b budgets
-	b.setLimits(256<<20, 0)
-	if !b.ids.Admits(accountOf(id), subtasks*checkpoints*idSize(id)) {
-		t.Errorf("%d ids do not fit into %d bytes", subtasks*checkpoints, b.ids.Limit)
+	w.clock.Advance(time.Minute)
+	if stats := w.nodes[1].Stats(); stats.Open != 0 || stats.TimedOut != 100 {
+		t.Errorf("after their timeout: %+v", stats)
 	}
 }

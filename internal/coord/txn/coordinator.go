@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -37,12 +38,17 @@ type Config struct {
 	// partition has the marker, or has been deleted. After an error, End is called again.
 	End      func(p Partition, e partition.Ending, done func(error))
 	Settings Settings // its fields have no defaults
-	// IDsPerShard is the largest number of transactional ids in one partition of
-	// __transaction_state; default 100,000. Beyond it, only small holders get new ids, up to a quarter more.
+	// IDsPerShard is the largest number of transactional ids of one partition of __transaction_state that are in memory;
+	// default 100,000. Idle ids are evicted to make room.
 	IDsPerShard int
-	// IDBytes and OpenBytes are the node's memory budgets for transactional ids and for open transactions; default 1 GiB
-	// and 128 MiB. Requests beyond these limits get ErrNotAvailable. Loading ignores them.
-	IDBytes, OpenBytes int64
+	// IDBytes is the node's memory for the index of all ids; default 1 GiB. Beyond it, new ids get ErrNotAvailable. Loading
+	// ignores it.
+	IDBytes int64
+	// OpenBytes is the node's memory for transactions; default 128 MiB. Idle ids, busy ids and markers each get half of it,
+	// or up to all of it if some partitions have much more of them than others.
+	OpenBytes int64
+	// HasLegacyNodes reports whether the cluster has a node of release 0.7.0 or earlier; may be nil.
+	HasLegacyNodes func() bool
 	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. The record of an ongoing
 	// transaction stays within this limit, because a coordinator of an earlier release can't end a transaction with a
 	// larger record.
@@ -61,6 +67,8 @@ type Coordinator struct {
 	cfg      Config
 	counters counters
 	budgets  budgets
+
+	readFailures budget.Rejections
 }
 
 // New returns a Coordinator. It works while Run runs, or a simulator calls Observe and Step.

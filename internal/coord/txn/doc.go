@@ -25,6 +25,15 @@
 // While a transaction is completing, its producer's next request is held for up to holdTime. Kafka rejects such a
 // request, which makes clients back off or fail permanently.
 //
+// No number of unused ids or open transactions affects an id that exists, and new ids are admitted in the same way before
+// and after a failover. To that end the log is the store, and memory has only:
+//
+//   - an index from each id to its latest record (index.go), which is the only thing that can fill up (budget.go);
+//   - a timer for each open transaction (open.go), and the markers that are not written yet (markers.go);
+//   - a cache of ids (cache.go). A request for another id waits until its record is read back.
+//
+// Lists, expiry and recoveries scan the log (scan.go).
+//
 // A marker is the control record that commits or aborts a transaction in a partition. A transaction's number is its
 // start time in ms, made unique for its transactional id. A recovery restarts a partition that has lost the majority of
 // its replicas, and may lose its latest records. A transaction is torn if a recovery aborts it in one partition

@@ -22,12 +22,13 @@ type EndRequest struct {
 func (c *Coordinator) End(req EndRequest, done func(producer int64, epoch int16, err error)) {
 	ask(c, req.ID, identify(done), func(s *shard, done func(identity, error)) {
 		fail := func(err error) { done(identity{}, err) }
-		t := s.ids[req.ID]
-		if t == nil {
-			s.Reply(func() { fail(ErrUnknownProducer) })
-			return
-		}
-		s.enqueue(t, &request{run: func() { s.end(t, &req, done) }, fail: fail, anytime: true})
+		s.find(req.ID, fail, func(t *transaction) {
+			if t == nil {
+				s.Reply(func() { fail(ErrUnknownProducer) })
+				return
+			}
+			s.enqueue(t, &request{run: func() { s.end(t, &req, done) }, fail: fail, anytime: true})
+		})
 	})
 }
 

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"errors"
+	"sort"
 	"testing"
 	"time"
 
@@ -21,7 +22,7 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 // transactions. Everything runs on one thread.
 type world struct {
 	t       *testing.T
-	clock   *clock.Sim
+	clock   steppingClock
 	log     *memLog
 	nodes   []*Coordinator
 	leader  int
@@ -32,6 +33,17 @@ type world struct {
 	ahead   time.Duration // of the first node's clock
 	// postponed is how far the first node's expiry time lags.
 	postponed time.Duration
+}
+
+// steppingClock lets the coordinators read their logs after time has passed.
+type steppingClock struct {
+	*clock.Sim
+	w *world
+}
+
+func (c steppingClock) Advance(d time.Duration) {
+	c.Sim.Advance(d)
+	c.w.step()
 }
 
 // firstClock is the clock of the first node.
@@ -52,18 +64,23 @@ type marker struct {
 	partition.Ending
 }
 
-func newWorld(t *testing.T, nodes int) *world {
-	w := &world{t: t, clock: clock.NewSim(time.UnixMilli(1_700_000_000_000)), log: &memLog{term: 1}, nextID: 100}
+func newWorld(t *testing.T, nodes int, edits ...func(*Config)) *world {
+	w := &world{t: t, log: &memLog{term: 1}, nextID: 100}
+	w.clock = steppingClock{clock.NewSim(time.UnixMilli(1_700_000_000_000)), w}
 	for n := range nodes {
 		replica := &replica{w.log, n}
-		clk := clock.Clock(w.clock)
+		clk := clock.Clock(w.clock.Sim)
 		if n == 0 {
-			clk = firstClock{w.clock, w}
+			clk = firstClock{w.clock.Sim, w}
 		}
-		c, err := New(Config{
+		cfg := Config{
 			Clock: clk, Partitions: func() int32 { return 1 }, Log: func(int32) (coord.Log, bool) { return replica, true },
 			End: w.end, Settings: defaultSettings(),
-		})
+		}
+		for _, edit := range edits {
+			edit(&cfg)
+		}
+		c, err := New(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,6 +102,12 @@ func (w *world) end(p Partition, e partition.Ending, done func(error)) {
 func (w *world) settle() {
 	for _, c := range w.nodes {
 		c.Observe()
+	}
+	w.step()
+}
+
+func (w *world) step() {
+	for _, c := range w.nodes {
 		for c.Step() {
 		}
 	}
@@ -139,6 +162,7 @@ func (w *world) init(id string, have who) *answered[who] {
 	w.nextID++
 	w.nodes[w.leader].Init(InitRequest{ID: id, TimeoutMs: 60_000, ProducerID: have.id, Epoch: have.epoch, NewProducerID: w.nextID},
 		func(id int64, epoch int16, err error) { a.set(who{id, epoch}, err) })
+	w.step()
 	return a
 }
 
@@ -151,6 +175,7 @@ func (w *world) join(id string, p who, verify bool, partitions ...int32) *answer
 		req.Partitions = append(req.Partitions, Partition{Topic: "t", ID: w.topic, Index: i})
 	}
 	w.nodes[w.leader].Join(req, a.set)
+	w.step()
 	return a
 }
 
@@ -158,6 +183,7 @@ func (w *world) finish(id string, p who, commit, raises bool) *answered[who] {
 	a := &answered[who]{t: w.t}
 	w.nodes[w.leader].End(EndRequest{ID: id, ProducerID: p.id, Epoch: p.epoch, Commit: commit, Raises: raises, NewProducerID: -1},
 		func(id int64, epoch int16, err error) { a.set(who{id, epoch}, err) })
+	w.step()
 	return a
 }
 
@@ -165,16 +191,39 @@ func (w *world) stateIs(id string, want State) {
 	w.t.Helper()
 	a := &answered[Description]{t: w.t}
 	w.nodes[w.leader].Describe(id, a.set)
+	w.step()
 	if got := a.ok().State; got != want {
 		w.t.Errorf("%s is %v, want %v", id, got, want)
 	}
+}
+
+// list returns the leader's ids.
+func (w *world) list(onlyOpen bool) map[string]State {
+	w.t.Helper()
+	cursors := &answered[[]Cursor]{t: w.t}
+	w.nodes[w.leader].List(onlyOpen, cursors.set)
+
+	states := map[string]State{}
+	for _, at := range cursors.ok() {
+		for !at.AtEnd() {
+			page := &answered[Page]{t: w.t}
+			w.nodes[w.leader].ListPage(at, page.set)
+			w.step()
+			for _, d := range page.ok().IDs {
+				states[d.ID] = d.State
+			}
+			at = page.value.Next
+		}
+	}
+	return states
 }
 
 // memLog is the log of a partition, of which every node has a replica.
 type memLog struct {
 	leader int
 	term   uint64
-	data   []byte
+	data   [][]byte
+	reads  int
 	end    int64
 	hold   bool // appends wait
 	held   []func(error)
@@ -204,7 +253,7 @@ func (r *replica) Append(term uint64, batch []byte, done func(int64, error)) {
 		base := r.end
 		record.SetOffset(batch, base, int32(term))
 		h, _ := record.ParseHeader(batch)
-		r.data, r.end = append(r.data, batch...), h.LastOffset()+1
+		r.data, r.end = append(r.data, batch), h.LastOffset()+1
 		done(base, nil)
 	}
 	if r.hold {
@@ -233,14 +282,24 @@ func (r *replica) EndTransaction(uint64, partition.Ending, func(int64, error)) {
 
 func (r *replica) Barrier(done func(error)) { done(nil) }
 
-func (r *replica) Read(offset int64, _ int, _ []byte) (out []byte, err error) {
-	err = record.Each(r.data, func(h record.Header, b []byte) error {
-		if h.LastOffset() >= offset {
-			out = append(out, b...)
-		}
-		return nil
+func (r *replica) Read(offset int64, maxBytes int, _ []byte) ([]byte, error) {
+	r.reads++
+	return readBatches(r.data, offset, maxBytes), nil
+}
+
+// readBatches is Log.Read for a list of batches.
+func readBatches(batches [][]byte, offset int64, maxBytes int) (out []byte) {
+	first := sort.Search(len(batches), func(i int) bool {
+		h, _ := record.ParseHeader(batches[i])
+		return h.LastOffset() >= offset
 	})
-	return out, err
+	for _, b := range batches[first:] {
+		if len(out) > 0 && len(out)+len(b) > maxBytes {
+			break
+		}
+		out = append(out, b...)
+	}
+	return out
 }
 
 func (r *replica) Bounds() (start, end int64) { return 0, r.end }

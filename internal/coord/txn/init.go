@@ -24,12 +24,16 @@ func (c *Coordinator) Init(req InitRequest, done func(producer int64, epoch int1
 	}
 	ask(c, req.ID, identify(done), func(s *shard, done func(identity, error)) {
 		fail := func(err error) { done(identity{}, err) }
-		if err := s.admitID(req.ID); err != nil {
-			s.Reply(func() { fail(err) })
-			return
-		}
-		t := s.add(req.ID)
-		s.enqueue(t, &request{run: func() { s.init(t, &req, false, done) }, fail: fail})
+		s.find(req.ID, fail, func(t *transaction) {
+			if t == nil {
+				if err := s.admitNew(req.ID); err != nil {
+					s.Reply(func() { fail(err) })
+					return
+				}
+				t = s.add(req.ID)
+			}
+			s.enqueue(t, &request{run: func() { s.init(t, &req, false, done) }, fail: fail})
+		})
 	})
 }
 
@@ -45,7 +49,6 @@ func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(id
 	switch {
 	case err != nil || retry:
 		s.Reply(func() { answer(err) })
-		s.discardUnused(t)
 	case t.state == Ongoing:
 		// The transaction is aborted first. If another producer began it, that producer is fenced.
 		s.write(t, t.aborted(req.ProducerID >= 0, now), func(error) {})

@@ -41,12 +41,13 @@ func (c *Coordinator) Join(req JoinRequest, done func(number int64, err error)) 
 	coord.AskRecent(c.Runtime, req.ID, joinAge, done, func(st coord.State, done func(int64, error)) {
 		s := st.(*shard)
 		fail := func(err error) { done(0, err) }
-		t := s.ids[req.ID]
-		if t == nil {
-			s.Reply(func() { fail(ErrUnknownProducer) })
-			return
-		}
-		s.enqueue(t, &request{join: &joinRequest{req, done}, fail: fail})
+		s.find(req.ID, fail, func(t *transaction) {
+			if t == nil {
+				s.Reply(func() { fail(ErrUnknownProducer) })
+				return
+			}
+			s.enqueue(t, &request{join: &joinRequest{req, done}, fail: fail})
+		})
 	})
 }
 
@@ -83,13 +84,6 @@ func (s *shard) runJoins(t *transaction) {
 			}
 		}
 	}
-
-	more := partitionsSize(next.partitions) - t.openBytes
-	if err := s.admit(&s.coordinator.budgets.open, t.id, more, "no memory for a transaction's partitions"); err != nil {
-		s.Reply(func() { answer(err) })
-		return
-	}
-	s.chargePartitions(t, next.partitions)
 	s.write(t, next, answer)
 }
 

@@ -119,7 +119,7 @@ func TestAnAbortWithTheNextProducerIDWaitsForTheMarkers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.log.data, w.log.end = batch, 1
+	w.log.data, w.log.end = [][]byte{batch}, 1
 	w.lead(0)
 	w.join("x", who{7, lastEpoch}, false, 1).ok()
 	w.away = true

@@ -66,13 +66,8 @@ func (r *randomReplica) Append(term uint64, batch []byte, done func(int64, error
 
 func (r *randomReplica) Barrier(done func(error)) { done(nil) }
 
-func (r *randomReplica) Read(offset int64, _ int, _ []byte) (out []byte, err error) {
-	for _, b := range r.l.batches {
-		if h, _ := record.ParseHeader(b); h.LastOffset() >= offset {
-			out = append(out, b...)
-		}
-	}
-	return out, nil
+func (r *randomReplica) Read(offset int64, maxBytes int, _ []byte) ([]byte, error) {
+	return readBatches(r.l.batches, offset, maxBytes), nil
 }
 
 func (r *randomReplica) Bounds() (int64, int64) {

@@ -6,13 +6,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
 
-	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -22,7 +22,7 @@ import (
 )
 
 // TestTransactionsEndInOneWay runs producers that write, commit, abort, are restarted and get no
-// answers, while the coordinator moves, its writes fail, its log is compacted and markers come late
+// answers, while the coordinator moves, evicts their ids, its writes fail, its log is compacted and markers come late
 // or twice. It checks:
 //   - All records of a transaction have the same outcome, which is the one that the producer was
 //     told. Records of deleted topics have none.
@@ -144,7 +144,7 @@ func runRandom(t *testing.T, seed uint64, seen map[string]int) {
 			set.Expiration, set.ExpireInterval = 40*time.Second, 10*time.Second
 		}
 		c, err := New(Config{Clock: skewed{m.clock, ahead}, Partitions: func() int32 { return 1 }, Log: func(int32) (coord.Log, bool) { return r, true },
-			End: m.end, Settings: set})
+			End: m.end, Settings: set, OpenBytes: []int64{0, 1000, 1000, 2400, 2400}[seed%5]})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -565,7 +565,7 @@ func (m *randomModel) check() {
 	read := func(c *Coordinator) map[string]txnMetadata {
 		out := map[string]txnMetadata{}
 		c.EachServing(func(st coord.State) {
-			for _, t := range st.(*shard).sorted() {
+			for _, t := range st.(*shard).ids {
 				if t.writing || t.epoch < 0 {
 					continue
 				}
@@ -586,17 +586,19 @@ func (m *randomModel) check() {
 	if len(have) == 0 {
 		return
 	}
-	sh := &shard{coordinator: &Coordinator{}, ids: map[string]*transaction{}, held: map[budget.Account]int{}}
+	logged := map[string][]byte{}
 	for _, b := range m.log.batches {
-		_ = record.Records(b, 1<<20, func(r record.Record) error { return sh.Replay(0, r.Key, r.Value) })
+		_ = record.Records(b, 1<<20, func(r record.Record) error {
+			logged[string(r.Key)] = slices.Clone(r.Value)
+			return nil
+		})
 	}
 	for id, f := range have {
-		t := sh.ids[id]
-		if t == nil {
+		g, err := parseFacts(logged[string(keyOf(id))])
+		if err != nil {
 			m.errorf("%s is %+v, and the log does not have it", id, f)
 			continue
 		}
-		g := t.txnMetadata
 		if g.state.ends() {
 			g = g.complete(0)
 		}

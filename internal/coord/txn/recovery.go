@@ -58,33 +58,102 @@ var ErrSettling = errors.New("transactions are being aborted")
 // know the producer.
 func (c *Coordinator) Settle(index int32, open []Open, done func([]RecoveryAction, error)) {
 	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]RecoveryAction, error)) {
-		s, outdated := st.(*shard), c.cfg.Recovering(Topic, index)
-		recovering := func(p Partition) bool { return c.cfg.Recovering(p.Topic, p.Index) }
-		byProducer := map[int64]*transaction{}
-		var err error
-		for _, t := range s.sorted() {
-			byProducer[t.producer] = t
-			abort := t.state == Ongoing && (outdated || slices.ContainsFunc(t.partitions, recovering))
-			fence := outdated && t.epoch >= 0 && (t.epoch <= lastEpoch || t.before >= 0)
-			if abort || fence {
-				err = ErrSettling
-				s.abandon(t, fence)
-			}
+		s := st.(*shard)
+		if s.settling {
+			s.Reply(func() { done(nil, ErrSettling) })
+			return
 		}
-		actions := make([]RecoveryAction, len(open))
+
+		z := &settlement{shard: s, outdated: c.cfg.Recovering(Topic, index), open: open, done: done}
+		z.actions = make([]RecoveryAction, len(open))
+		z.byProducer = map[int64][]int{}
 		for i, o := range open {
-			if t := byProducer[o.Producer]; t != nil {
-				actions[i] = t.recoveryAction(o, recovering(o.Partition), outdated)
-			}
+			z.byProducer[o.Producer] = append(z.byProducer[o.Producer], i)
 		}
-		s.Reply(func() { done(actions, err) })
+
+		s.settling = true
+		if z.outdated || len(open) > 0 {
+			z.scan(0)
+		} else {
+			z.scan(s.firstOpen())
+		}
 	})
 }
 
+// settlement is one call of Settle.
+type settlement struct {
+	shard      *shard
+	outdated   bool // the shard's own partition is being recovered
+	open       []Open
+	byProducer map[int64][]int // positions in open
+	actions    []RecoveryAction
+	unsettled  bool // some id needs a write
+	done       func([]RecoveryAction, error)
+}
+
+// scan settles the ids from an offset on. It reads the next page only after the writes for the previous one have ended.
+func (z *settlement) scan(from int64) {
+	s := z.shard
+	s.page(from, func(ids []*storedID, next int64, err error) {
+		if err != nil {
+			z.finish(err)
+			return
+		}
+
+		pending := 1 // the writes, and this function
+		ended := func() {
+			pending--
+			switch {
+			case pending > 0:
+			case s.unloaded:
+				z.finish(ErrNotCoordinator)
+			case next != endOfScan:
+				z.scan(next)
+			case z.unsettled:
+				z.finish(ErrSettling)
+			default:
+				z.finish(nil)
+			}
+		}
+		for _, stored := range ids {
+			pending++
+			z.settle(stored, ended)
+		}
+		ended()
+	})
+}
+
+func (z *settlement) finish(err error) {
+	z.shard.settling = false
+	z.shard.Reply(func() { z.done(z.actions, err) })
+}
+
+func (z *settlement) recovering(p Partition) bool {
+	return z.shard.coordinator.cfg.Recovering(p.Topic, p.Index)
+}
+
+// settle decides about the open transactions of an id's producer, and aborts or fences the id if necessary. It calls
+// ended with the lock held.
+func (z *settlement) settle(stored *storedID, ended func()) {
+	for _, i := range z.byProducer[stored.producer] {
+		z.actions[i] = stored.recoveryAction(z.open[i], z.recovering(z.open[i].Partition), z.outdated)
+	}
+
+	abort := stored.state == Ongoing && (z.outdated || slices.ContainsFunc(stored.partitions, z.recovering))
+	fence := z.outdated && stored.epoch >= 0 && (stored.epoch <= lastEpoch || stored.before >= 0)
+	if !abort && !fence {
+		ended()
+		return
+	}
+	z.unsettled = true
+	z.shard.abandon(z.shard.adopt(stored), fence, ended)
+}
+
 // abandon aborts the transaction if it is ongoing. If fence is set, it also exhausts the producer's epochs, which
-// fences the producer.
-func (s *shard) abandon(t *transaction, fence bool) {
-	if t.writing || s.unloaded {
+// fences the producer. It calls ended with the lock held, whatever the outcome.
+func (s *shard) abandon(t *transaction, fence bool, ended func()) {
+	if t.writing {
+		ended()
 		return
 	}
 	next := t.txnMetadata
@@ -98,7 +167,7 @@ func (s *shard) abandon(t *transaction, fence bool) {
 	if fence {
 		next.epoch, next.before, next.next = lastEpoch+1, -1, -1
 	}
-	s.write(t, next, func(error) {})
+	s.writeThen(t, next, func(error) { ended() })
 }
 
 // recoveryAction decides how to resolve the producer's open transaction. shortened means that its

@@ -1,14 +1,11 @@
 package txn
 
 import (
-	"cmp"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
@@ -18,14 +15,27 @@ type shard struct {
 	*coord.Shard
 	coordinator *Coordinator
 	log         *slog.Logger
-	ids         map[string]*transaction
-	held        map[budget.Account]int // the number of ids of each holder
 	unloaded    bool
-	expiry      coord.Timer
+
+	index  index
+	logEnd int64 // the offset after the last record that the index knows of
+	sample sample
+	cache
+	open   map[digest]*openTransaction
+	agenda agenda
+	memory accounts
+
+	expiry   coord.Timer
+	expiring bool // the scan of expire is under way
+	settling bool // the scan of Settle is under way
 }
 
 func newShard(c *Coordinator, sh *coord.Shard) *shard {
-	s := &shard{Shard: sh, coordinator: c, log: sh.Logger(), ids: map[string]*transaction{}, held: map[budget.Account]int{}}
+	s := &shard{Shard: sh, coordinator: c, log: sh.Logger(), open: map[digest]*openTransaction{}}
+	s.ids = map[digest]*transaction{}
+	s.reading = map[digest][]func(*transaction, error){}
+	s.memory = c.budgets.accounts(c.cfg.Partitions())
+	s.sample = newSample(s.memory.stored.share / entryBytes)
 	s.expiry = coord.NewTimer(func(now time.Duration) {
 		s.expire()
 		s.SetTimer(&s.expiry, now+c.cfg.Settings.ExpireInterval)
@@ -33,107 +43,88 @@ func newShard(c *Coordinator, sh *coord.Shard) *shard {
 	return s
 }
 
-// Replay implements coord.State.
-func (s *shard) Replay(_ int64, key, value []byte) error {
-	var k kmsg.TxnMetadataKey
-	if err := k.ReadFrom(key); err != nil {
+// Replay implements coord.State. It puts no id into memory.
+func (s *shard) Replay(offset int64, key, value []byte) error {
+	id, err := parseKey(key)
+	if err != nil {
 		return err
 	}
+	d := digestOf(id)
 	if value == nil {
-		s.remove(k.TransactionalID)
+		s.deleted(id, d, offset)
 		return nil
 	}
+
 	f, err := parseFacts(value)
 	if err != nil {
 		return err
 	}
-	s.add(k.TransactionalID).txnMetadata = f
+	s.stored(id, d, offset, f.updated)
+	s.track(d, &f)
 	return nil
 }
 
 // Loaded implements coord.State. It continues the work that the previous coordinator has begun.
 func (s *shard) Loaded(end int64) {
-	for _, t := range s.sorted() {
-		s.chargePartitions(t, t.partitions)
-		s.entered(t)
+	s.logEnd = end
+	s.evictedEnd = end
+	for _, d := range slices.SortedFunc(maps.Keys(s.open), compareDigests) { // in order, so that simulations repeat exactly
+		if o := s.open[d]; o.ending {
+			s.attend(o)
+		} else {
+			s.setTimeout(o)
+		}
 	}
+
 	s.SetTimer(&s.expiry, s.coordinator.NextTick(s.coordinator.cfg.Settings.ExpireInterval))
-	s.log.Info("transactional ids loaded", "term", s.Term(), "ids", len(s.ids), "end", end)
+	s.log.Info("transactional ids loaded", "term", s.Term(), "ids", s.index.len, "end", end)
 }
 
 // Unloaded implements coord.State.
 func (s *shard) Unloaded() {
 	s.unloaded = true
-	for _, t := range s.sorted() {
-		for _, r := range t.queue {
+	for _, d := range slices.SortedFunc(maps.Keys(s.ids), compareDigests) {
+		for _, r := range s.ids[d].queue {
 			s.Reply(func() { r.fail(ErrNotCoordinator) })
 		}
-		s.remove(t.id)
 	}
-	s.ids = map[string]*transaction{}
+
+	// Callbacks that are still to come refer to the shard, and must not keep its memory.
+	s.index = index{}
+	s.ids = nil
+	s.idle.Init()
+	s.open = nil
+	s.memory.close()
 }
 
-// sorted returns the ids in order. Nothing may depend on the order of a map, so that simulations
-// repeat exactly.
-func (s *shard) sorted() []*transaction {
-	out := make([]*transaction, 0, len(s.ids))
-	for _, t := range s.ids {
-		out = append(out, t)
+// stored notes a committed record of an id. updated is that of the record's metadata.
+func (s *shard) stored(id string, d digest, offset, updated int64) {
+	s.logEnd = offset + 1
+	added := s.index.put(d, offset, updated)
+	if added {
+		s.memory.stored.add(entryBytes)
+		s.memory.legacy.add(legacySize(id))
+		s.sample.add(d, id)
 	}
-	slices.SortFunc(out, func(a, b *transaction) int { return cmp.Compare(a.id, b.id) })
-	return out
 }
 
-// add returns the transactional id, which it adds without a producer if it is not known.
-func (s *shard) add(id string) *transaction {
-	t := s.ids[id]
-	if t == nil {
-		t = &transaction{id: id, account: accountOf(id), txnMetadata: newFacts(-1)}
-		t.timeoutTimer = coord.NewTimer(func(time.Duration) { s.timedOut(t) })
-		t.holdTimer = coord.NewTimer(func(now time.Duration) { s.answerHeld(t, now) })
-		t.markerTimer = coord.NewTimer(func(time.Duration) { s.sendMarkers(t) })
-		s.ids[id] = t
-		s.held[t.account]++
-		s.coordinator.budgets.ids.Add(t.account, idSize(id))
-	}
-	return t
+// written is stored for an id in memory, whose metadata is that of the record.
+func (s *shard) written(t *transaction, offset, updated int64) {
+	t.unsaved = false
+	s.stored(t.id, t.digest, offset, updated)
 }
 
-// expire deletes the ids that were not used for a long time and have no transaction.
-func (s *shard) expire() {
-	before := s.coordinator.ExpiryTime() - s.coordinator.cfg.Settings.Expiration.Milliseconds()
-	var records []coord.Record
-	var gone []*transaction
-	for _, t := range s.sorted() {
-		if t.state == Ongoing || t.state.ends() || t.writing || len(t.queue) > 0 || t.updated > before {
-			continue
-		}
-		t.writing = true // requests wait until it is known whether the id is deleted
-		records, gone = append(records, coord.Record{Key: keyOf(t.id)}), append(gone, t)
+// deleted notes a committed tombstone.
+func (s *shard) deleted(id string, d digest, offset int64) {
+	s.logEnd = offset + 1
+	s.untrack(d)
+	removed := s.index.remove(d)
+	if removed {
+		s.memory.stored.add(-entryBytes)
+		s.memory.legacy.add(-legacySize(id))
+		s.sample.remove(d)
 	}
-	if len(gone) == 0 {
-		return
-	}
-	s.AppendAll(coord.Split(records), func(first, count int, _ int64) {
-		for _, t := range gone[first : first+count] {
-			t.txnMetadata = newFacts(-1)
-		}
-	}, func(err error) {
-		if err != nil {
-			s.log.Warn("transactional ids could not be expired; it is tried again later", "error", err)
-		}
-		for _, t := range gone {
-			t.writing = false
-			s.run(t)
-			s.discardUnused(t)
-		}
-	}, func(error) {})
 }
 
-// discardUnused forgets an id that the log does not have.
-func (s *shard) discardUnused(t *transaction) {
-	if t.epoch < 0 && !t.writing && len(t.queue) == 0 && s.ids[t.id] == t {
-		s.StopTimer(&t.holdTimer)
-		s.remove(t.id)
-	}
-}
+// later calls f after the present call into the shard has returned, before the lock is released.
+func (s *shard) later(f func()) { s.Callback(f)() }

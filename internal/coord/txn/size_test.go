@@ -45,7 +45,7 @@ func TestAnIDKeepsNoRoomForRequestsThatHaveWaited(t *testing.T) {
 			w.log.release(nil)
 		}
 		w.nodes[0].Each(func(st coord.State) {
-			if q := st.(*shard).ids["x"].queue; cap(q) > 16 {
+			if q := st.(*shard).ids[digestOf("x")].queue; cap(q) > 16 {
 				t.Errorf("%d requests wait, and there is room for %d", len(q), cap(q))
 			}
 		})

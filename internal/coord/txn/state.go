@@ -40,6 +40,9 @@ func (s State) String() string {
 // ends reports whether the outcome is decided and markers are being written.
 func (s State) ends() bool { return s == PrepareCommit || s == PrepareAbort }
 
+// IsOpen reports whether a transaction has begun, and some of its partitions may lack their markers.
+func (s State) IsOpen() bool { return s == Ongoing || s.ends() }
+
 // Partition is a partition of a topic.
 type Partition struct {
 	Topic string
@@ -95,6 +98,13 @@ const (
 )
 
 func keyOf(id string) []byte { k := kmsg.TxnMetadataKey{TransactionalID: id}; return k.AppendTo(nil) }
+
+// parseKey returns the transactional id in the key of a record.
+func parseKey(key []byte) (id string, err error) {
+	var k kmsg.TxnMetadataKey
+	err = k.ReadFrom(key)
+	return k.TransactionalID, err
+}
 
 func (f *txnMetadata) record(id string) coord.Record {
 	v := kmsg.NewTxnMetadataValue()

@@ -29,11 +29,9 @@ func (c *Coordinator) Stats() Stats {
 	s := Stats{Committed: n.committed.Load(), Aborted: n.aborted.Load(), TimedOut: n.timedOut.Load(), Lasted: time.Duration(n.lasted.Load()) * time.Millisecond}
 	now := c.WallTime()
 	c.Each(func(st coord.State) {
-		for _, t := range st.(*shard).ids {
-			if t.state == Ongoing || t.state.ends() {
-				s.Open++
-				s.Oldest = max(s.Oldest, time.Duration(now-t.started)*time.Millisecond)
-			}
+		for _, o := range st.(*shard).open {
+			s.Open++
+			s.Oldest = max(s.Oldest, time.Duration(now-o.started)*time.Millisecond)
 		}
 	})
 	return s

@@ -1,34 +1,30 @@
 package txn
 
 import (
+	"container/list"
 	"errors"
 	"slices"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/base/budget"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// transaction is a transactional id with its current or last transaction.
+// transaction is a transactional id in memory, with its current or last transaction.
 type transaction struct {
-	id string
+	id     string
+	digest digest
 	txnMetadata
 	writing bool       // A metadata write is in flight, and requests wait for it.
+	unsaved bool       // The transaction is complete, and the log does not say so yet.
 	queue   []*request // in the order in which they came
 
-	account   budget.Account
-	openBytes int64 // its part of budgets.open
+	charged int64         // its part of the memory for idle or for busy ids
+	idle    *list.Element // its place in cache.idle; nil while it counts as busy
 
-	timeoutTimer coord.Timer // aborts the transaction
-	holdTimer    coord.Timer // answers requests that have waited for holdTime
-
-	// unmarked has the partitions that have no marker yet, while the transaction is completing. The value says whether
-	// a marker is in flight.
-	unmarked    map[Partition]bool
-	markerTimer coord.Timer // sends markers again
-	markerPause time.Duration
+	holdTimer coord.Timer // answers requests that have waited for holdTime
+	saveTimer coord.Timer // writes the completion record again
 }
 
 // request is a queued client request for a transactional id.
@@ -80,6 +76,7 @@ func (s *shard) run(t *transaction) {
 	} else {
 		s.StopTimer(&t.holdTimer)
 	}
+	s.release(t)
 }
 
 // answerHeld answers the requests that have waited for too long.
@@ -95,32 +92,37 @@ func (s *shard) answerHeld(t *transaction, now time.Duration) {
 	if len(t.queue) > 0 {
 		s.SetTimer(&t.holdTimer, t.queue[0].until)
 	}
-	s.discardUnused(t)
+	s.release(t)
 }
 
 // write appends next to the log and makes it the current metadata once it commits. It then calls
 // answer without the lock.
 func (s *shard) write(t *transaction, next txnMetadata, answer func(error)) {
+	s.writeThen(t, next, func(err error) { s.Reply(func() { answer(err) }) })
+}
+
+// writeThen is write with a callback that runs with the lock held, even if the shard has been dropped.
+func (s *shard) writeThen(t *transaction, next txnMetadata, then func(error)) {
 	t.writing = true
-	ended := func(_ int64, err error) {
+	s.release(t)
+	ended := func(offset int64, err error) {
 		t.writing = false
 		if err == nil {
 			t.txnMetadata = next
+			s.written(t, offset, next.updated)
 			s.entered(t)
 		} else {
 			err = coord.ClientError(err, ErrTooManyPartitions)
 		}
-		s.chargePartitions(t, t.partitions)
-		s.Reply(func() { answer(err) })
+		then(err)
 		s.run(t)
-		s.discardUnused(t)
 	}
 	r := next.record(t.id)
 	if next.state == Ongoing && !s.mayGrowTo(r) {
 		ended(-1, partition.ErrRecordTooLarge)
 		return
 	}
-	s.Append([]coord.Record{r}, ended, func(err error) { s.Reply(func() { answer(err) }) })
+	s.Append([]coord.Record{r}, ended, then)
 }
 
 // maxOngoingBytes bounds the record of an ongoing transaction, before compression. The record of
@@ -136,30 +138,20 @@ func (s *shard) mayGrowTo(r coord.Record) bool {
 
 // entered starts the work that a transaction's new state requires.
 func (s *shard) entered(t *transaction) {
+	o := s.track(t.digest, &t.txnMetadata)
 	switch {
 	case t.state == Ongoing:
-		// The start time comes from the clock of the node that was the coordinator then, which may have been ahead of
-		// this node's clock.
-		left := min(max(t.started+int64(t.timeout)-s.coordinator.EarliestTime(), 0), int64(t.timeout))
-		s.SetTimerNoLater(&t.timeoutTimer, s.coordinator.Now()+time.Duration(left)*time.Millisecond)
+		s.setTimeout(o)
 	case t.state.ends():
-		s.StopTimer(&t.timeoutTimer)
-		t.unmarked, t.markerPause = make(map[Partition]bool, len(t.partitions)), 0
-		for _, p := range t.partitions {
-			t.unmarked[p] = false
-		}
-		s.sendMarkers(t)
-	default:
-		s.StopTimer(&t.timeoutTimer)
+		s.StopTimer(&o.timer)
+		s.stopMarking(o)
+		s.sendMarkers(t, o)
 	}
 }
 
 // timedOut aborts a transaction that was ongoing for too long. Its producer can only continue with a new epoch.
-func (s *shard) timedOut(t *transaction) {
-	if t.state != Ongoing {
-		return
-	}
-	s.SetTimer(&t.timeoutTimer, s.coordinator.Now()+timeoutPause) // Retry until the abort is written.
+func (s *shard) timedOut(t *transaction, o *openTransaction) {
+	s.SetTimer(&o.timer, s.coordinator.Now()+retryPause) // Retry until the abort is written.
 	if t.writing || s.coordinator.recovering(t.id) {
 		return
 	}
@@ -172,10 +164,6 @@ func (s *shard) timedOut(t *transaction) {
 		s.log.Info("a transaction has timed out and is aborted", "id", id, "producer", producer, "epoch", epoch, "timeout_ms", timeout)
 	})
 }
-
-// timeoutPause is the delay before timedOut retries an abort, because another write was in flight or the abort's write
-// failed.
-const timeoutPause = 100 * time.Millisecond
 
 // aborted returns the metadata with the transaction aborted, and with a new epoch, so that late requests of the
 // transaction are refused. goesOn says whether the producer that began the transaction may ask for the new epoch and

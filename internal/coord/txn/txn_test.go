@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"maps"
 	"testing"
 	"time"
 
@@ -244,7 +245,7 @@ func TestATimeoutIsTriedAgain(t *testing.T) {
 	w.clock.Advance(time.Minute)
 	w.log.release(multiraft.ErrOverloaded)
 	w.stateIs("a", Ongoing)
-	w.clock.Advance(timeoutPause)
+	w.clock.Advance(retryPause)
 	w.stateIs("a", CompleteAbort)
 	if s := w.nodes[0].Stats(); s.TimedOut != 1 {
 		t.Errorf("%d transactions have timed out", s.TimedOut)
@@ -307,9 +308,8 @@ func TestUnusedIDsExpire(t *testing.T) {
 	w.join("idle", idle, false, 1).is(ErrUnknownProducer)
 	w.stateIs("busy", Empty)
 	w.lead(1)
-	list := &answered[[]Description]{t: t}
-	if w.nodes[1].List(list.set); len(list.ok()) != 1 || list.value[0].ID != "busy" {
-		t.Errorf("%+v", list.value)
+	if list := w.list(false); !maps.Equal(list, map[string]State{"busy": Empty}) {
+		t.Errorf("%+v", list)
 	}
 }
 

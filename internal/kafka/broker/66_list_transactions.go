@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -83,45 +84,141 @@ func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req 
 			}
 			return resp.TransactionStates, nil
 		}
-		return b.transactionsHere(ctx, req)
+		return b.transactionsHere(ctx, rc, req)
 	})
 }
 
 // maxMatches bounds the requests that match transactional ids against a pattern concurrently. Matching may be slow, and
-// meanwhile no memory limit accounts for the compiled pattern or the list of ids. Requests without a pattern are not
+// meanwhile no memory limit accounts for the compiled pattern. Requests without a pattern are not
 // limited.
 const maxMatches = 4
 
+// longListBytes is the size from which a list of transactional ids is built by only one request at a time. No memory limit
+// accounts for a list until it is complete, and the log may have millions of ids.
+const longListBytes = 256 << 10
+
 // transactionsHere is listTransactions for the ids that this node coordinates.
-func (b *Broker) transactionsHere(ctx context.Context, req *kmsg.ListTransactionsRequest) (list []listedTransaction, err error) {
-	var pattern *regexp.Regexp
+func (b *Broker) transactionsHere(ctx context.Context, rc *request.Context, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
+	filter := transactionFilter{
+		states:    slices.Sorted(slices.Values(req.StateFilters)),
+		producers: slices.Sorted(slices.Values(req.ProducerIDFilters)),
+		minAge:    req.DurationFilterMillis,
+	}
 	if p := patternOf(req); p != "" {
 		if !b.matches.Acquire(ctx, 1, request.MemoryTimeout, b.env.Draining) {
 			return nil, txn.ErrNotAvailable
 		}
 		defer b.matches.Release(1)
-		if pattern, err = consumer.CompileRegex(p); err != nil {
+
+		var err error
+		filter.pattern, err = consumer.CompileRegex(p)
+		if err != nil {
 			return nil, err
 		}
 	}
-	all, err := listHere(b, ctx, b.coordinators.transactions.List)
-	now := b.env.Clock.Now()
-	states, producers := slices.Sorted(slices.Values(req.StateFilters)), slices.Sorted(slices.Values(req.ProducerIDFilters))
-	for i := range all {
-		d := &all[i]
-		// As in Kafka, the filter by duration passes ids without a transaction.
-		recent := req.DurationFilterMillis >= 0 && now.UnixMilli()-d.Started < req.DurationFilterMillis
-		if recent || !passes(states, d.State.String()) || !passes(producers, d.ProducerID) {
-			continue
-		}
-		if pattern != nil && (ctx.Err() != nil || b.env.Clock.Now().Sub(now) > b.env.RequestTimeout) {
-			return nil, fmt.Errorf("%w: matching the pattern takes too long", txn.ErrNotAvailable)
-		}
-		if pattern == nil || pattern.MatchString(d.ID) {
-			list = append(list, listedTransaction{TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String()})
+
+	cursors, err := listHere(b, ctx, func(done func([]txn.Cursor, error)) { b.coordinators.transactions.List(filter.onlyOpen(), done) })
+	if err != nil {
+		return nil, err
+	}
+
+	list := transactionList{b: b, filter: filter, began: b.env.Clock.Now()}
+	defer list.close()
+	for _, at := range cursors {
+		for !at.AtEnd() {
+			page, err := request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(txn.Page, error)) {
+				b.coordinators.transactions.ListPage(at, done)
+			})
+			if err != nil {
+				return nil, err
+			}
+			if err := list.add(ctx, rc, page.IDs); err != nil {
+				return nil, err
+			}
+			at = page.Next
 		}
 	}
-	return list, err
+	return list.sorted(), nil
+}
+
+// transactionFilter has the filters of a request.
+type transactionFilter struct {
+	states    []string       // sorted
+	producers []int64        // sorted
+	minAge    int64          // in ms; negative for none
+	pattern   *regexp.Regexp // nil for none
+}
+
+// onlyOpen reports whether only ids with open transactions can pass.
+func (f *transactionFilter) onlyOpen() bool {
+	idle := []txn.State{txn.Empty, txn.CompleteCommit, txn.CompleteAbort}
+	return !slices.ContainsFunc(idle, func(s txn.State) bool { return passes(f.states, s.String()) })
+}
+
+// admits applies all filters but the pattern. now is in ms since 1970.
+func (f *transactionFilter) admits(d *txn.Description, now int64) bool {
+	// As in Kafka, the filter by duration passes ids without a transaction.
+	recent := f.minAge >= 0 && now-d.Started < f.minAge
+	return !recent && passes(f.states, d.State.String()) && passes(f.producers, d.ProducerID)
+}
+
+// transactionList collects the transactional ids that pass a filter.
+type transactionList struct {
+	b      *Broker
+	filter transactionFilter
+	began  time.Time
+	pages  [][]listedTransaction
+	bytes  int64
+	isLong bool // it holds Broker.longLists
+}
+
+// add adds the ids of a page. It fails if the list gets too large for a response, or its client has gone.
+func (l *transactionList) add(ctx context.Context, rc *request.Context, ids []txn.Description) error {
+	env := l.b.env
+	var page []listedTransaction
+	for i := range ids {
+		d := &ids[i]
+		if !l.filter.admits(d, l.began.UnixMilli()) {
+			continue
+		}
+		if l.filter.pattern != nil && (ctx.Err() != nil || env.Clock.Now().Sub(l.began) > env.RequestTimeout) {
+			return fmt.Errorf("%w: matching the pattern takes too long", txn.ErrNotAvailable)
+		}
+		if l.filter.pattern == nil || l.filter.pattern.MatchString(d.ID) {
+			page = append(page, listedTransaction{TransactionalID: d.ID, ProducerID: d.ProducerID, TransactionState: d.State.String()})
+			l.bytes += int64(itemBytes + len(d.ID))
+		}
+	}
+	if len(page) > 0 {
+		l.pages = append(l.pages, slices.Clone(page))
+	}
+
+	if err := env.CheckAnswerSize(rc, l.bytes); err != nil {
+		env.WarnRateLimited("too many transactional ids for one list; filter them by state, producer id or pattern", "error", err)
+		return fmt.Errorf("%w: %v", txn.ErrNotAvailable, err)
+	}
+	if l.bytes > longListBytes && !l.isLong {
+		l.isLong = l.b.longLists.Acquire(ctx, 1, request.MemoryTimeout, env.Draining)
+		if !l.isLong {
+			return fmt.Errorf("%w: another long list of transactional ids is being built", txn.ErrNotAvailable)
+		}
+	}
+	return ctx.Err()
+}
+
+// sorted returns the list by id. Of an id that has changed meanwhile and was added twice, either entry will do.
+func (l *transactionList) sorted() []listedTransaction {
+	list := slices.Concat(l.pages...)
+	l.pages = nil
+
+	slices.SortFunc(list, func(a, b listedTransaction) int { return cmp.Compare(a.TransactionalID, b.TransactionalID) })
+	return slices.CompactFunc(list, func(a, b listedTransaction) bool { return a.TransactionalID == b.TransactionalID })
+}
+
+func (l *transactionList) close() {
+	if l.isLong {
+		l.b.longLists.Release(1)
+	}
 }
 
 // passes reports whether a sorted filter is empty or has v.

@@ -62,6 +62,8 @@ type Broker struct {
 	// Limits of the number of requests.
 	lists   *capacity.Limit // ListGroups and ListTransactions requests that wait for a quorum (listHere)
 	matches *capacity.Limit // ListTransactions requests that are matching a pattern
+	// longLists admits the one ListTransactions request that may build a long list.
+	longLists *capacity.Limit
 }
 
 // New checks cfg, sets defaults and registers metrics.
@@ -82,6 +84,7 @@ func New(cfg Config) (*Broker, error) {
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)).ReportTo(cfg.Waits.Queue(waits.DecodedMemory)),
 		lists:     capacity.NewLimit(cfg.Clock, maxLists).ReportTo(adminWaits),
 		matches:   capacity.NewLimit(cfg.Clock, maxMatches).ReportTo(adminWaits),
+		longLists: capacity.NewLimit(cfg.Clock, 1).ReportTo(adminWaits),
 	}
 
 	// env needs the guard, so the guard's callbacks look up env and nodeConfigs only when they are called.

@@ -22,6 +22,7 @@ func (b *Broker) EndHanging(ctx context.Context, raftGroup uint64, producer part
 	req := kmsg.NewPtrListTransactionsRequest()
 	req.SetVersion(1)
 	req.ProducerIDFilters, req.DurationFilterMillis = []int64{producer.ID}, -1
+	req.StateFilters = []string{txn.Ongoing.String(), txn.PrepareCommit.String(), txn.PrepareAbort.String()}
 	rc := &request.Context{Key: req.Key(), Version: 1, Mode: request.ListenerConfig{ProxyMode: true}}
 	defer b.env.ReleaseAbove(rc, 0)
 	known, err := b.listTransactions(ctx, rc, req)

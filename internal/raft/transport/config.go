@@ -17,7 +17,7 @@ import (
 const (
 	// ProtocolVersion is the newest version of the peer protocol that this code supports,
 	// minProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
-	ProtocolVersion    = 7
+	ProtocolVersion    = 8
 	minProtocolVersion = 1
 	// KafkaGroupsVersion is the first version whose nodes assign consumer groups to partitions as
 	// Kafka does. Clusters formed by such nodes need it.
@@ -111,6 +111,8 @@ const (
 	PreviousClaimsVersion = 7
 	// CompactSessionVersion is the first version whose consoles read compressed single sign-on cookies.
 	CompactSessionVersion = 7
+	// IdleIDsVersion is the first version whose transaction coordinators leave idle transactional ids on disk.
+	IdleIDsVersion = 8
 
 	// LeastCalls is how many concurrent calls and streams every node accepts on one connection. Releases up to 0.7.0
 	// accept exactly this many.

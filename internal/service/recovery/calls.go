@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group"
@@ -39,6 +40,8 @@ type request struct {
 	Open    []txn.Open                    `json:",omitempty"`
 	Endings map[uint64][]partition.Ending `json:",omitempty"`
 	Ends    []group.End                   `json:",omitempty"`
+
+	timeout time.Duration // of the call, if that is longer than callTimeout; it is not sent
 }
 
 // reply is the outcome of a task for one Raft group on one node.
@@ -69,7 +72,7 @@ type replicaLocation struct {
 // callAll sends a request to the nodes of some locations, to all at once. The result has a reply for each location,
 // even if its call has failed.
 func (s *Service) callAll(ctx context.Context, req request, locations []replicaLocation) map[replicaLocation]reply {
-	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, callTimeout)
+	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, max(req.timeout, callTimeout))
 	defer cancel()
 	byNode := map[int32][]uint64{}
 	for _, at := range locations {

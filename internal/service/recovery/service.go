@@ -54,6 +54,8 @@ type Service struct {
 	cancel context.CancelFunc
 	tasks  clock.Group
 	saved  atomic.Uint64 // the index of an image that is durable
+	// decideTimeout is the timeout of taskDecide, if that is longer than callTimeout. It belongs to the recovery loop.
+	decideTimeout time.Duration
 
 	mu      sync.Mutex
 	running bool

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -77,7 +78,9 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 // endTransactions has all transaction coordinators decide the outcomes of the open transactions, and writes the
 // markers.
 func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
-	decisions, err := r.callLeaders(ctx, request{Task: taskDecide, Open: open}, r.where(ofTopic(txn.Topic)))
+	began := r.cfg.Clock.Now()
+	decisions, err := r.callLeaders(ctx, request{Task: taskDecide, Open: open, timeout: r.decideTimeout}, r.where(ofTopic(txn.Topic)))
+	r.decideTimeout = nextDecideTimeout(r.decideTimeout, r.cfg.Clock.Now().Sub(began), err)
 	if err != nil {
 		return err
 	}
@@ -93,6 +96,18 @@ func (r *round) endTransactions(ctx context.Context, open []txn.Open) error {
 	}
 	_, err = r.callLeaders(ctx, request{Task: taskEnd, Endings: endings}, refs)
 	return err
+}
+
+// maxDecideTimeout bounds nextDecideTimeout.
+const maxDecideTimeout = 30 * time.Minute
+
+// nextDecideTimeout returns the timeout for the next taskDecide, given the last one's timeout, duration and error. The
+// coordinators may have to read the records of millions of idle transactional ids, so the timeout grows until it suffices.
+func nextDecideTimeout(timeout, took time.Duration, err error) time.Duration {
+	if err == nil {
+		return min(2*took, maxDecideTimeout)
+	}
+	return min(max(timeout, 2*took), maxDecideTimeout)
 }
 
 // decideEndings turns the coordinators' decisions on open transactions into markers, by Raft group. If the coordinators

@@ -1,8 +1,10 @@
 package recovery
 
 import (
+	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
@@ -96,6 +98,24 @@ func TestTheCountOfTornTransactionsOnlyGrows(t *testing.T) {
 		steps := countTorn([]metadata.PartitionRef{refOf("t", testGroup, c.recovery)}, torn)
 		if (len(steps) == 1) != c.raised || c.raised && steps[0].To.Torn != 2 {
 			t.Errorf("%+v: the steps are %+v", c.recovery, steps)
+		}
+	}
+}
+
+func TestTheTimeoutForDecisionsGrowsUntilItSuffices(t *testing.T) {
+	failed := errors.New("failed")
+	for _, c := range []struct {
+		name                string
+		timeout, took, want time.Duration
+		err                 error
+	}{
+		{"the first call times out", 0, callTimeout, 2 * callTimeout, failed},
+		{"the abandoned scan is still running", time.Minute, time.Millisecond, time.Minute, failed},
+		{"a node never answers", maxDecideTimeout, maxDecideTimeout, maxDecideTimeout, failed},
+		{"the call succeeds", time.Minute, time.Second, 2 * time.Second, nil},
+	} {
+		if got := nextDecideTimeout(c.timeout, c.took, c.err); got != c.want {
+			t.Errorf("%s: %v, want %v", c.name, got, c.want)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func TestStatusNamesOnlyTransactionalIDsThatTheUserMayDescribe(t *testing.T) {
 		c.BootstrapUserFile = savedSecret(t, "admin:sesame")
 		c.Kafka[config.AuthorizerMode] = config.AuthorizerEnforce
 		c.Kafka["transaction.state.log.num.partitions"] = "1"
-		c.Limits.TransactionMemory = 150
+		c.Limits.TransactionalIDMemory = 250
 	})
 	logInAs(t, "admin", "sesame")
 	must(t, "secret", "user", "create", "ann", "--from", "-")
@@ -92,7 +92,7 @@ func TestStatusNamesOnlyTransactionalIDsThatTheUserMayDescribe(t *testing.T) {
 
 	logInAs(t, "ann", "secret")
 	_, out, errs := chronik(t, "", "cluster", "status")
-	if all := out + errs; strings.Contains(all, "payroll") || !strings.Contains(all, "memory for open transactions") {
+	if all := out + errs; strings.Contains(all, "payroll") || !strings.Contains(all, "memory for transactional ids") {
 		t.Errorf("without the permission:\n%s", all)
 	}
 }

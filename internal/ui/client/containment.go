@@ -26,15 +26,15 @@ type budgetText struct {
 const (
 	groupAdvice = "Have the application reuse its group id, and delete the groups that it has left behind."
 	idAdvice    = "Have the application reuse its transactional ids. Unused ones expire after transactional.id.expiration.ms."
+	waitAdvice  = "Look for slow or offline partitions, for which transactions wait. chronik txn list shows the open transactions."
 )
 
 var budgetTexts = map[string]budgetText{
 	adminapi.GroupMemory:          {what: "memory for groups", items: "groups", advice: groupAdvice},
 	adminapi.GroupCount:           {what: "limit on groups", items: "groups", advice: groupAdvice, counts: true},
 	adminapi.TransactionalIDs:     {what: "memory for transactional ids", items: "ids", advice: idAdvice},
-	adminapi.TransactionalIDCount: {what: "limit on transactional ids", items: "ids", advice: idAdvice, counts: true},
-	adminapi.OpenTransactions: {what: "memory for open transactions", items: "transactions",
-		advice: "Have the application end its transactions, or lower its transaction.timeout.ms. chronik txn list shows them."},
+	adminapi.TransactionalIDCount: {what: "limit on busy transactional ids", items: "ids", advice: waitAdvice, counts: true},
+	adminapi.OpenTransactions:     {what: "memory for open transactions", items: "transactions", advice: waitAdvice},
 	adminapi.ProducerMemory: {what: "memory for idempotent producers", items: "topics",
 		advice: "Have the application reuse its producers. To free memory now, lower producer.id.expiration.ms."},
 }

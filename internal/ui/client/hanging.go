@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -114,6 +113,7 @@ func (s *Cluster) coordinatorEpochs(ctx context.Context) (map[int32]int32, error
 // lists as in progress, and that are still open after the coordinators were asked.
 func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer time.Duration) ([]OpenTransaction, error) {
 	req := kmsg.NewPtrListTransactionsRequest()
+	req.StateFilters = OpenStates()
 	req.DurationFilterMillis = -1
 	known, err := s.Transactions(ctx, req)
 	if err != nil {
@@ -121,7 +121,7 @@ func (s *Cluster) unknownOf(ctx context.Context, found []OpenTransaction, longer
 	}
 	live := map[int64]bool{}
 	for _, t := range known {
-		live[t.ProducerID] = live[t.ProducerID] || t.State == "Ongoing" || strings.HasPrefix(t.State, "Prepare")
+		live[t.ProducerID] = true
 	}
 	rows := []OpenTransaction{}
 	for _, p := range found {

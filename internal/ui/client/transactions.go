@@ -20,6 +20,12 @@ type Transaction struct {
 	Node       int32  `json:"coordinator"`
 }
 
+// OpenStates returns the states of open transactions. A list with these as its filter is cheap, however many idle ids
+// there are.
+func OpenStates() []string {
+	return []string{"Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence"}
+}
+
 // Transactions asks all brokers for their transactional ids.
 func (s *Cluster) Transactions(ctx context.Context, req *kmsg.ListTransactionsRequest) ([]Transaction, error) {
 	rows := []Transaction{}

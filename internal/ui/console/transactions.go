@@ -21,8 +21,12 @@ type transactionRow struct {
 	Partitions int
 }
 
-func allTransactions() *kmsg.ListTransactionsRequest {
+// transactionsRequest asks for the ids that a page needs. There may be millions of idle ones.
+func transactionsRequest(r *request) *kmsg.ListTransactionsRequest {
 	req := kmsg.NewPtrListTransactionsRequest()
+	if r.FormValue("all") == "" && !wantsJSON(r.Request) {
+		req.StateFilters = client.OpenStates()
+	}
 	req.DurationFilterMillis = -1
 	return req
 }
@@ -47,7 +51,7 @@ var transactionColumns = columns[client.Transaction]{
 
 // transactions lists the open transactions, or all transactional ids.
 func transactions(r *request) (view, error) {
-	all, err := r.Transactions(r.ctx, allTransactions())
+	all, err := r.Transactions(r.ctx, transactionsRequest(r))
 	if err != nil {
 		if len(all) == 0 {
 			return view{}, err
