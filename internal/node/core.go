@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/base/waits"
@@ -175,6 +176,7 @@ type Core struct {
 	configs     *configs
 	throttle    *throttle.Replication
 	space       *diskspace.Guard
+	spool       *spool.Spool
 	shrinker    *vfs.Shrinker
 	coordinator *group.Coordinator
 	// transactions coordinates transactional ids.
@@ -241,6 +243,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		LogError: func() error { return env.WAL.Stats().SpaceErr },
 		OnFull:   c.balancer.DiskFull,
 	})
+	c.spool = c.newSpool()
 	if c.Registry, err = newRegistry(c); err != nil {
 		return nil, err
 	}

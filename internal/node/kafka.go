@@ -30,7 +30,7 @@ func (n *Node) openKafka(c *Core) (err error) {
 		Listeners: listeners, Handler: c.broker, Logger: n.log, Registerer: n.reg, ExplainTLS: n.certs.explain, Refused: n.refusedCertificate,
 		MaxFrameBytes: int(l.MaxFrameBytes), MaxConnections: l.MaxConnections, MaxConnectionsPerAddr: l.MaxConnectionsPerAddr,
 		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(n.cfg), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
-		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout, Waits: c.env.Waits,
+		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout, Waits: c.env.Waits, Spool: c.spool,
 	})
 	return err
 }

@@ -70,6 +70,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerTransactions(m)
 	c.registerContainment(reg)
 	c.registerWaits(reg)
+	c.registerSpool(reg)
 	c.registerTopics(reg)
 	c.registerGroups(reg)
 	c.registerHealth(reg)

@@ -24,6 +24,7 @@ const (
 	HTTPReads
 	HTTPResponses
 	HTTPJobs
+	HTTPPolls
 	RegistryRequests
 
 	// Count is the number of limits.
@@ -76,6 +77,7 @@ var descriptions = [Count]Description{
 	HTTPReads:     {"http_reads", "memory for HTTP reads", moreMemory},
 	HTTPResponses: {"http_responses", "memory for unread HTTP responses", "Check that client's network. " + moreMemory},
 	HTTPJobs:      {"http_jobs", "memory for HTTP jobs", "Have that client take fewer jobs at a time. " + moreMemory},
+	HTTPPolls:     {"http_polls", "slots for HTTP streams and long polls", "Have that client keep fewer of them open. " + moreMemory},
 	RegistryRequests: {"registry_requests", "capacity in the schema registry",
 		"Have that client cache its schemas, and list them less often."},
 }

@@ -47,6 +47,7 @@ func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
 		}
 	}
 
+	c.shortenLargePoll()
 	if req, ok := c.req.(*kmsg.ApiVersionsRequest); ok {
 		c.conn.noteRelay(req)
 	}

@@ -9,10 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
 // final marks a failure that the client must learn of, so that the batch is not sent again from
@@ -40,6 +42,9 @@ func (e *Engine) outcomeOf(r partition.ProduceResult, img *metadata.Image, mode 
 	o.LogStart = r.LogStart
 	o.BreaksRoute = breaksRoute(r.Err)
 
+	if errors.Is(r.Err, multiraft.ErrOverloaded) {
+		e.env.Waits.Queue(waits.PartitionWrites).Reject()
+	}
 	if invalid, ok := errors.AsType[*partition.RecordErrors](r.Err); ok {
 		o.Records = invalid.Records
 	}

@@ -64,6 +64,7 @@ func TestSmallFramesDoNotQueueForTheMainBudget(t *testing.T) {
 	defer other.Close()
 	defer nc.Close()
 	c := newConn(s, &boundListener{}, "", nc) // its frame is to be read while the budget is free
+	c.arrival.size = smallFrame
 	large := &semaphore.Account{Source: s.budget}
 	if err := large.Grow(t.Context(), 1<<20); err != nil {
 		t.Fatal(err)
@@ -107,5 +108,23 @@ func TestAParkedRequestDoesNotStallHalfReadFrames(t *testing.T) {
 	}
 	for _, nc := range conns[1:] {
 		answer(t, nc)
+	}
+}
+
+func TestLightConnectionDoesNotQueueBehindABulkLoad(t *testing.T) {
+	const memory, bulkBody, lightBody = 8 << 20, 1 << 20, 100 << 10
+	e := newEcho()
+	s := start(t, e, func(c *Config) { c.MaxBytes = memory })
+	for range 2 * memory / bulkBody {
+		go dial(t, s).Write(request(1, 1, make([]byte, bulkBody))) // It ends with the connection.
+	}
+	poll.Until(t, bound, "the bulk load waits", func() bool { return s.budget.Waiting() > 0 && s.budget.InUse() > memory-lightBody })
+
+	light := dial(t, s)
+	send(t, light, request(0, 1, make([]byte, lightBody)))
+	answer(t, light)
+
+	if s.reserveFor(lightBody, lightBody) != nil {
+		t.Error("a connection that pipelines its requests may fill the reserve")
 	}
 }

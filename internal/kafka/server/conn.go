@@ -34,6 +34,7 @@ type conn struct {
 	draining    atomic.Bool                      // the server stops; never reset
 	served      atomic.Bool                      // see noteServed
 	throttled   atomic.Bool                      // the client waits for its quota
+	receiving   atomic.Bool                      // a frame arrives
 	evictable   atomic.Bool                      // Server.evictThrottled may close the connection
 	certificate atomic.Pointer[x509.Certificate] // the one that the client presented, or nil
 	inFlight    inFlight
@@ -43,6 +44,7 @@ type conn struct {
 	begin    Begin
 	throttle func(context.Context) // waits for the client's quota; may be nil
 	account  semaphore.Account     // of the frame that is being read; empty between frames
+	arrival  arrival               // of that frame
 	received bool                  // the client has sent a size prefix, or has authenticated
 	deadline time.Time             // the last argument of setDeadline, or zero if readPrefix must set a new one
 	writer   sync.WaitGroup

@@ -115,7 +115,7 @@ func (c *conn) checkPrefix(prefix [prefixBytes]byte, firstFrame bool) (int, erro
 
 // readRequest reads a frame of the given size and begins its request. The request is finished here or by the writer.
 func (c *conn) readRequest(size int) error {
-	frame, err := readFrame(c, size, c)
+	frame, err := c.receive(size)
 	c.account.Settle()
 	if err != nil {
 		c.releaseFrame(waits.RequestMemory)
@@ -178,26 +178,4 @@ func (c *conn) beginFailed(err error) error {
 func isLoggedOut(err error) bool {
 	var cause interface{ LoggedOut() bool }
 	return errors.As(err, &cause) && cause.LoggedOut()
-}
-
-// grow implements grower. It takes n bytes of the node's budget for the frame. The time in which the client must send
-// these bytes begins after the wait for the budget, because that wait is not the client's fault. The deadline covers
-// only these n bytes, so a client gains no time by announcing a large frame.
-func (c *conn) grow(n int64) error {
-	if err := c.server.grow(c.ctx, &c.account, n); err != nil {
-		return err
-	}
-	c.holder.Add(waits.RequestMemory, n)
-
-	needsSocket := int64(c.in.buffered()) < n
-	if needsSocket {
-		c.setDeadline(time.Now().Add(c.server.ioTime(int(n))))
-	}
-	return nil
-}
-
-// releaseFrame gives back the memory of a frame that no request has taken over.
-func (c *conn) releaseFrame(limit waits.Limit) {
-	c.holder.Add(limit, -c.account.Held())
-	c.account.Release()
 }

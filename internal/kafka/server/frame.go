@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -95,7 +96,8 @@ func sender(r io.Reader) string {
 type grower interface{ grow(n int64) error }
 
 // readFrame reads a frame of size bytes. It takes memory as the bytes arrive, so that a client that only announces a
-// large frame gets no more than firstStepBytes. It asks g before each step. The result belongs to the caller.
+// large frame gets no more than firstStepBytes. It asks g before each step. The result belongs to the caller. After an
+// error of r, it has the bytes that have arrived.
 func readFrame(r io.Reader, size int, g grower) ([]byte, error) {
 	if size <= firstStepBytes {
 		return extend(r, nil, size, g)
@@ -106,7 +108,7 @@ func readFrame(r io.Reader, size int, g grower) ([]byte, error) {
 	defer firstBuffers.Put(first)
 	received, err := extendInto(r, nil, *first, g)
 	if err != nil {
-		return nil, err
+		return bytes.Clone(received), err
 	}
 	if size <= secondStepBytes {
 		return extend(r, received, size, g)
@@ -117,14 +119,14 @@ func readFrame(r io.Reader, size int, g grower) ([]byte, error) {
 	defer secondBuffers.Put(second)
 	received, err = extendInto(r, received, *second, g)
 	if err != nil {
-		return nil, err
+		return bytes.Clone(received), err
 	}
 
 	// 3. From now on it gets at most growthFactor times the bytes that it has sent.
 	for growthFactor*len(received) < size {
 		received, err = extend(r, received, growthFactor*len(received), g)
 		if err != nil {
-			return nil, err
+			return received, err
 		}
 	}
 	return extend(r, received, size, g)
@@ -138,8 +140,8 @@ func extend(r io.Reader, received []byte, size int, g grower) ([]byte, error) {
 
 	buf := make([]byte, size)
 	copy(buf, received)
-	_, err := io.ReadFull(r, buf[len(received):])
-	return buf, err
+	n, err := io.ReadFull(r, buf[len(received):])
+	return buf[:len(received)+n], err
 }
 
 // extendInto is like extend, but fills and returns buf.
@@ -149,8 +151,8 @@ func extendInto(r io.Reader, received, buf []byte, g grower) ([]byte, error) {
 	}
 
 	copy(buf, received)
-	_, err := io.ReadFull(r, buf[len(received):])
-	return buf, err
+	n, err := io.ReadFull(r, buf[len(received):])
+	return buf[:len(received)+n], err
 }
 
 // header has the fields that every request begins with.

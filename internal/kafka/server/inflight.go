@@ -121,6 +121,13 @@ func (f *inFlight) awaitCapacity(ctx context.Context, maxRequests int, maxBytes 
 	}
 }
 
+// heldBytes returns the size of the frames in flight.
+func (f *inFlight) heldBytes() int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.bytes
+}
+
 // idleSince returns when the connection last had a request in flight.
 func (f *inFlight) idleSince() time.Time {
 	f.mu.Lock()

@@ -82,7 +82,7 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 	switch {
 	case s.draining:
 		reason = refusedStopping
-	case len(s.conns) >= s.cfg.MaxConnections && !s.evictThrottled(""):
+	case len(s.conns) >= s.cfg.MaxConnections && !s.evictThrottled("") && !s.evictIdle(addr):
 		reason = refusedAll
 	case s.perAddr[addr] >= s.cfg.MaxConnectionsPerAddr && !s.evictThrottled(addr):
 		reason = refusedAddr

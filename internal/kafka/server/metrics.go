@@ -31,13 +31,14 @@ const (
 	cutTLS        = "no TLS connection"
 	cutLogin      = "not logged in"
 	cutQuota      = "waited for its quota while others needed its place"
+	cutEvicted    = "idle while others needed its place"
 	cutStopping   = "stopping"
 )
 
 // All reasons of each kind.
 var (
 	refusals = []string{refusedAll, refusedAddr, refusedStopping}
-	cuts     = []string{cutIdle, cutSilent, cutSlowFrame, cutSlowReader, cutMemory, cutBad, cutTLS, cutLogin, cutQuota, cutStopping}
+	cuts     = []string{cutIdle, cutSilent, cutSlowFrame, cutSlowReader, cutMemory, cutBad, cutTLS, cutLogin, cutQuota, cutEvicted, cutStopping}
 )
 
 // cutError ends a connection on the server's initiative.
@@ -93,7 +94,7 @@ func newMetrics(s *Server, reg prometheus.Registerer) (*metrics, error) {
 	}
 	for _, c := range []prometheus.Collector{m.connections, m.addrPeak, m.accepted, m.refused, m.cut, m.badRequests, m.requests, m.bytesIn, m.bytesOut,
 		prometheus.NewGaugeFunc(gauge("request_memory_bytes", "Bytes of requests received and not yet answered."), func() float64 {
-			return float64(s.budget.InUse() + s.reserve.InUse())
+			return float64(s.budget.InUse() + s.reserve.InUse() + s.lightReserve.InUse())
 		}),
 		prometheus.NewGaugeFunc(gauge("response_memory_bytes", "Bytes of responses that clients have not yet read."), func() float64 {
 			return float64(s.responses.Load())

@@ -22,7 +22,7 @@
 // The memory of a frame is bounded. Its size is checked first, and the buffer of a large frame grows as
 // its bytes arrive. A frame is in flight until its request has been answered. The bytes of the frames
 // in flight have a limit for each connection and one for the node. At a limit sockets are not read, so
-// that TCP applies backpressure.
+// that TCP applies backpressure. Frames that arrive slowly leave half of the memory to the others (slow_frames.go).
 package server
 
 import (
@@ -44,6 +44,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
 	"github.com/chronik-go/chronik/internal/base/semaphore"
+	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
@@ -123,9 +124,11 @@ type Config struct {
 	// MaxInFlightBytes bounds the bytes of the frames of these requests; default 32 MiB. The next
 	// frame is read as long as they are below the limit, so that one frame may exceed it.
 	MaxInFlightBytes int64
-	// MaxBytes bounds the bytes of all frames in flight on this node; default 256 MiB. Small frames
-	// have another sixteenth of it in reserve.
+	// MaxBytes bounds the bytes of all frames in flight on this node; default 256 MiB. Two reserves have
+	// another sixteenth of it each (budget.go).
 	MaxBytes int64
+	// Spool takes slow frames beyond half of MaxBytes. If it is nil, they stay in memory.
+	Spool *spool.Spool
 	// MaxResponseBytes bounds the bytes of responses on this node that clients have not read yet;
 	// default 256 MiB. Above half of it, a client that reads slower than MinRate is disconnected
 	// once it is three seconds behind that rate. Above the limit, a client is disconnected instead of
@@ -149,6 +152,10 @@ type Config struct {
 	// writeStep is how often a writer checks whether its client reads, if memory is short; default
 	// 1 s.
 	writeStep time.Duration
+	// slowAfter is how long a step of readFrame may take before its frame counts as slow; default 100 ms.
+	slowAfter time.Duration
+	// evictAfter is how long a connection must have been idle before evictIdle may close it; default 1 s.
+	evictAfter time.Duration
 	// throttledChecks is how many checks of watch in a row must find a client waiting for its quota before
 	// evictThrottled may close its connection; default 10.
 	throttledChecks int
@@ -170,6 +177,8 @@ func (c *Config) setDefaults() {
 	defaults.Set(&c.IOTimeout, 30*time.Second)
 	defaults.Set(&c.MinRate, 64<<10)
 	defaults.Set(&c.writeStep, time.Second)
+	defaults.Set(&c.slowAfter, 100*time.Millisecond)
+	defaults.Set(&c.evictAfter, time.Second)
 	defaults.Set(&c.throttledChecks, 10)
 	defaults.Set(&c.lingerLimit, 2*time.Second)
 	defaults.Set(&c.lingerIdle, 500*time.Millisecond)
@@ -180,13 +189,15 @@ func (c *Config) setDefaults() {
 
 // Server serves Kafka's protocol on its listeners.
 type Server struct {
-	cfg       Config
-	log       *ratelog.Logger
-	budget    *semaphore.Semaphore // for the frames in flight; a connection is not read while it waits for it
-	reserve   *semaphore.Semaphore // for small frames while budget is exhausted
-	logins    loginMemory
-	metrics   *metrics
-	responses atomic.Int64 // bytes of the responses that are being written
+	cfg          Config
+	log          *ratelog.Logger
+	budget       *semaphore.Semaphore // for the frames in flight; a connection is not read while it waits for it
+	reserve      *semaphore.Semaphore // for small frames while budget is exhausted
+	lightReserve *semaphore.Semaphore // the same for connections with few bytes in flight
+	logins       loginMemory
+	metrics      *metrics
+	slowBytes    atomic.Int64 // the sizes of the slow frames in memory
+	responses    atomic.Int64 // bytes of the responses that are being written
 
 	ctx    context.Context // ends when all connections must be closed
 	cancel context.CancelFunc
@@ -213,14 +224,16 @@ func New(cfg Config) (*Server, error) {
 		return nil, errors.New("server: a handler and at least one listener are required")
 	}
 	cfg.setDefaults()
+	requestWaits := cfg.Waits.Queue(waits.RequestMemory)
 	s := &Server{
-		cfg:     cfg,
-		log:     &ratelog.Logger{Log: cfg.Logger, Clock: clock.System{}, Interval: time.Second, CountField: "suppressed"},
-		budget:  semaphore.NewWatched(cfg.MaxBytes, cfg.Waits.Queue(waits.RequestMemory)),
-		reserve: semaphore.NewWatched(cfg.MaxBytes/16, cfg.Waits.Queue(waits.RequestMemory)),
-		logins:  newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
-		conns:   map[*conn]struct{}{},
-		perAddr: map[string]int{},
+		cfg:          cfg,
+		log:          &ratelog.Logger{Log: cfg.Logger, Clock: clock.System{}, Interval: time.Second, CountField: "suppressed"},
+		budget:       semaphore.NewWatched(cfg.MaxBytes, requestWaits),
+		reserve:      semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
+		lightReserve: semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
+		logins:       newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
+		conns:        map[*conn]struct{}{},
+		perAddr:      map[string]int{},
 	}
 	var err error
 	if s.metrics, err = newMetrics(s, cfg.Registerer); err != nil {

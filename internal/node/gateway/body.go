@@ -69,10 +69,24 @@ func (x *exchange) upload() ([]byte, error) {
 	if x.r.ContentLength < 0 {
 		return x.readGrowing(from, &x.transferMemory)
 	}
-	if err := x.transferMemory.add(x.ctx, int(x.r.ContentLength)); err != nil {
+	return x.readSized(from, int(x.r.ContentLength))
+}
+
+// readSized reads a body of a known size, and adds it to the request's transfer memory.
+func (x *exchange) readSized(from io.Reader, size int) ([]byte, error) {
+	region, err := x.spoolUpload(from, size)
+	if err != nil {
 		return nil, err
 	}
-	body := make([]byte, x.r.ContentLength)
+	if region != nil {
+		defer region.Close()
+		from = region
+	}
+
+	if err := x.transferMemory.add(x.ctx, size); err != nil {
+		return nil, err
+	}
+	body := make([]byte, size)
 	if _, err := io.ReadFull(from, body); err != nil {
 		return nil, bodyError(err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // exchange is one HTTP request with its answer.
@@ -89,9 +90,13 @@ func (x *exchange) releaseMemory() {
 // waiting runs a stream or a long poll, during which x.ctx also ends when the node stops or becomes degraded.
 func (x *exchange) waiting(run func() error) error {
 	if err := x.g.waiting.enter(x.workMemory.client, x.g.MaxConnections()); err != nil {
+		x.g.cfg.Waits.Queue(waits.HTTPPolls).Reject()
 		return err
 	}
 	defer x.g.waiting.leave(x.workMemory.client)
+	x.workMemory.holder.Add(waits.HTTPPolls, 1)
+	defer x.workMemory.holder.Add(waits.HTTPPolls, -1)
+
 	ctx, cancel := context.WithCancel(x.ctx)
 	defer cancel()
 	defer context.AfterFunc(*x.g.stay.Load(), cancel)()
@@ -172,12 +177,21 @@ const (
 	pieceTimeout = 20 * time.Second
 )
 
-// send writes the last bytes of a response or of some events, and then releases the request's memory.
+// send writes the last bytes of a response or of some events, and then releases the request's memory. The caller
+// must keep no reference to b, whose memory may be released earlier.
 func (x *exchange) send(b []byte) error {
 	defer x.releaseMemory()
-	if err := x.sendPart(b); err != nil {
+
+	var err error
+	if region := x.spoolResponse(b); region != nil {
+		err = x.sendSpooled(region)
+	} else {
+		err = x.sendPart(b)
+	}
+	if err != nil {
 		return err
 	}
+
 	x.sending = false
 	return http.NewResponseController(x.w).Flush()
 }
@@ -185,7 +199,7 @@ func (x *exchange) send(b []byte) error {
 func (x *exchange) sendPart(b []byte) error {
 	for piece := range slices.Chunk(b, pieceBytes) {
 		if !x.sending || !x.transferMemory.blocksOthers() && !x.workMemory.blocksOthers() {
-			_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(pieceTimeout))
+			x.renewWriteDeadline()
 		}
 		x.sending = true
 		if _, err := x.w.Write(piece); err != nil {
@@ -193,6 +207,10 @@ func (x *exchange) sendPart(b []byte) error {
 		}
 	}
 	return nil
+}
+
+func (x *exchange) renewWriteDeadline() {
+	_ = http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(pieceTimeout))
 }
 
 // refuse sends an error response. A client that asked for a stream gets a retriable error as an event instead.

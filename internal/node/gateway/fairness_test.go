@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/spool"
 )
 
 // smallGateway returns a gateway with the least memory, and without a broker.
@@ -39,7 +41,7 @@ func TestOneClientLeavesStreamsToOthers(t *testing.T) {
 			for _, c := range []struct {
 				user string
 				open int64
-			}{{"ann", 1024}, {"bob", 1280}, {"cy", 1280}} {
+			}{{"ann", 1024}, {"bob", 1280}, {"cy", 1280 + fewWaiting}} {
 				for range 1100 {
 					x := admitted(t, g, c.user, "GET")
 					go func() { _ = x.waiting(func() error { <-ctx.Done(); return nil }) }()
@@ -52,7 +54,7 @@ func TestOneClientLeavesStreamsToOthers(t *testing.T) {
 			leave()
 			synctest.Wait()
 		}
-		if perAddress := g.MaxConnections() * 3 / 4; perAddress <= 1280 {
+		if perAddress := g.MaxConnections() * 3 / 4; perAddress <= 1280+1280/waitingReserveDivisor {
 			t.Errorf("streams can take all %d connections of a proxy", perAddress)
 		}
 	})
@@ -113,4 +115,79 @@ func TestStreamsGrowWithTheConnections(t *testing.T) {
 	if all, perClient := waitingLimits(g.MaxConnections()); all != 8*1280 || perClient != 8*1024 {
 		t.Errorf("%d connections allow %d streams, and %d for one client", g.MaxConnections(), all, perClient)
 	}
+}
+
+// withSpool gives a gateway a spool.
+func withSpool(t *testing.T, g *Gateway) *Gateway {
+	g.cfg.Spool = spool.New(spool.Config{Dir: t.TempDir(), MaxBytes: 1 << 30, CheckDisk: func(int64) error { return nil }})
+	return g
+}
+
+// pausedReader is a connection whose client reads nothing until resume is closed.
+type pausedReader struct {
+	*httptest.ResponseRecorder
+	resume chan struct{}
+}
+
+func (r pausedReader) Write(b []byte) (int, error) {
+	<-r.resume
+	return r.ResponseRecorder.Write(b)
+}
+
+func TestSlowReadersHoldHalfOfTheirPoolAtMost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := withSpool(t, smallGateway(t))
+		resume := make(chan struct{})
+		defer close(resume)
+
+		for i := range 20 {
+			page := strings.Repeat(string(rune('a'+i)), mib+i)
+			client := pausedReader{httptest.NewRecorder(), resume}
+			x := admitted(t, g, fmt.Sprint("reader", i), "GET")
+			x.w = client
+			if !x.transferMemory.tryCover(len(page)) {
+				t.Fatalf("reader %d has to wait", i)
+			}
+
+			go func() {
+				if err := x.send([]byte(page)); err != nil || client.Body.String() != page {
+					t.Errorf("reader %d got %d bytes, or wrong ones: %v", i, client.Body.Len(), err)
+				}
+			}()
+			synctest.Wait()
+		}
+		if pages := g.budget.pages; pages.inUse() > pages.limit/2 {
+			t.Errorf("they hold %d of %d bytes", pages.inUse(), pages.limit)
+		}
+	})
+}
+
+func TestSlowUploadsDelayNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := withSpool(t, smallGateway(t))
+		upload := func(user string, takes time.Duration) {
+			body := strings.Repeat(user[len(user)-1:], mib)
+			from := &slowSender{body: strings.NewReader(body), perByte: takes / mib}
+			x := admitted(t, g, user, "POST")
+			defer x.releaseMemory()
+			x.w = from
+			x.r.Body = from
+			x.r.ContentLength = mib
+
+			if got, err := x.body(); err != nil || string(got) != body {
+				t.Errorf("%s: %d bytes, or wrong ones: %v", user, len(got), err)
+			}
+		}
+		for i := range 20 {
+			go upload(fmt.Sprint("slow", i), 30*time.Second)
+		}
+		synctest.Wait()
+
+		began := time.Now()
+		upload("quick", 0)
+		if waited := time.Since(began); waited > 0 {
+			t.Errorf("the quick upload has waited for %v", waited)
+		}
+		time.Sleep(bodyTimeout)
+	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -30,7 +31,7 @@ const (
 	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
 
-// Config configures a Gateway. All fields but Waits are required.
+// Config configures a Gateway. All fields but Waits and Spool are required.
 type Config struct {
 	Broker  server.Handler
 	Cluster Cluster
@@ -39,6 +40,7 @@ type Config struct {
 	Topics      Topics
 	Registerer  prometheus.Registerer
 	Waits       *waits.Monitor
+	Spool       *spool.Spool
 	// Clock gives records their timestamps, and resolves relative times.
 	Clock clock.Clock
 	// Ready returns nil while the node serves clients.

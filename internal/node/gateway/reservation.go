@@ -127,6 +127,9 @@ func (r *reservation) set(size int) {
 	}
 }
 
+// crowds reports whether the request holds memory of a pool that is more than half full.
+func (r *reservation) crowds() bool { return r.held > 0 && r.pool.inUse() > r.pool.limit/2 }
+
 // blocksOthers reports whether the request exceeds its pool while others wait.
 func (r *reservation) blocksOthers() bool {
 	if r.held == 0 {

@@ -85,7 +85,9 @@ func (t *takeRequest) run(until time.Time) error {
 
 	t.jobs.finish(map[string]int32{"lock_ms": t.lockMillis})
 	t.schemas = nil
-	t.exchange.answer(http.StatusOK, t.jobs.text)
+	body := t.jobs.text
+	t.jobs = page{}
+	t.exchange.answer(http.StatusOK, body)
 	return nil
 }
 

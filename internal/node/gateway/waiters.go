@@ -14,6 +14,13 @@ func waitingLimits(connections int) (all int64, perClient int) {
 	return int64(connections) * 5 / 16, connections / 4
 }
 
+// A client with fewer than fewWaiting streams and long polls may use a reserve, so that a few proxies or large
+// applications can't lock it out. waitingReserveDivisor gives the reserve as a fraction of the node's limit.
+const (
+	fewWaiting            = 16
+	waitingReserveDivisor = 6
+)
+
 // waiters counts streams and long polls. Its zero value is ready for use.
 type waiters struct {
 	mu       sync.Mutex
@@ -28,6 +35,9 @@ func (w *waiters) enter(client string, connections int) error {
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.byClient[client] < fewWaiting {
+		maxWaiting += maxWaiting / waitingReserveDivisor
+	}
 	if w.all >= maxWaiting || w.byClient[client] >= maxClientWaiting {
 		return Refuse(http.StatusServiceUnavailable, "%d requests are already waiting on this node, of which %d are yours: "+
 			"retry later, or on another node", w.all, w.byClient[client])

@@ -1,0 +1,186 @@
+// Package spool keeps the requests and responses of slow clients in a temporary file while they are on the network, so
+// that they hold no memory which other clients need.
+//
+// All of them share one file, which has no name and exists only while it is in use. It is never synced, and most of its
+// bytes never leave the page cache.
+package spool
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+)
+
+// ErrFull says that the spool has no room, so the caller must use memory.
+var ErrFull = errors.New("the spool is full")
+
+// Config configures a Spool. All fields are required.
+type Config struct {
+	// Dir is where the file is created.
+	Dir string
+	// MaxBytes bounds the size of the file.
+	MaxBytes int64
+	// CheckDisk returns an error unless the disk has room for so many more bytes.
+	CheckDisk func(bytes int64) error
+}
+
+// Spool divides the file into regions. It is safe for concurrent use. A nil Spool is always full.
+type Spool struct {
+	cfg   Config
+	total atomic.Int64
+
+	mu      sync.Mutex
+	file    *os.File  // nil while there are no regions
+	size    int64     // the highest end that a region of this file has had
+	regions []*Region // in the order of their offsets
+}
+
+// New returns a Spool. It holds no resources once all its regions are closed.
+func New(cfg Config) *Spool { return &Spool{cfg: cfg} }
+
+// Total returns the bytes of all regions so far.
+func (s *Spool) Total() int64 { return s.total.Load() }
+
+// Reserve returns an empty region of size bytes, which the caller must close. It never waits for room.
+func (s *Spool) Reserve(size int) (*Region, error) {
+	if s == nil {
+		return nil, ErrFull
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	index, start := s.firstGapLocked(int64(size))
+	end := start + int64(size)
+	if err := s.extendLocked(end); err != nil {
+		return nil, err
+	}
+
+	r := &Region{spool: s, file: s.file, start: start, end: end, read: start, written: start}
+	s.regions = slices.Insert(s.regions, index, r)
+	s.total.Add(int64(size))
+	return r, nil
+}
+
+// Store returns a region with a copy of b, which the caller must close.
+func (s *Spool) Store(b []byte) (*Region, error) {
+	r, err := s.Reserve(len(b))
+	if err != nil {
+		return nil, err
+	}
+
+	if _, err := r.Write(b); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// firstGapLocked returns where a region of size bytes fits first: its index among the regions, and its offset.
+func (s *Spool) firstGapLocked(size int64) (index int, start int64) {
+	for i, r := range s.regions {
+		if r.start-start >= size {
+			return i, start
+		}
+		start = r.end
+	}
+	return len(s.regions), start
+}
+
+// extendLocked makes sure that there is a file which may be written up to end.
+func (s *Spool) extendLocked(end int64) error {
+	if end > s.cfg.MaxBytes {
+		return ErrFull
+	}
+	if end > s.size {
+		// Earlier regions may be unwritten yet, so the whole file counts.
+		if err := s.cfg.CheckDisk(end); err != nil {
+			return fmt.Errorf("%w: %w", ErrFull, err)
+		}
+	}
+
+	if s.file == nil {
+		file, err := createNameless(s.cfg.Dir)
+		if err != nil {
+			return err
+		}
+		s.file = file
+	}
+	s.size = max(s.size, end)
+	return nil
+}
+
+func createNameless(dir string) (*os.File, error) {
+	file, err := os.CreateTemp(dir, ".spool-*")
+	if err != nil {
+		return nil, err
+	}
+
+	if err := os.Remove(file.Name()); err != nil {
+		file.Close()
+		return nil, err
+	}
+	return file, nil
+}
+
+// remove frees a region, and reports whether it was the last one of its file.
+func (s *Spool) remove(r *Region) (last bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.regions = slices.DeleteFunc(s.regions, func(other *Region) bool { return other == r })
+	if len(s.regions) > 0 {
+		return false
+	}
+	s.file = nil
+	s.size = 0
+	return true
+}
+
+// Region holds one request or response. It is written once and read once, by one goroutine at a time. A read returns
+// only bytes that were written to this region, and never those of an earlier one in its place.
+type Region struct {
+	spool *Spool
+	file  *os.File
+
+	// These are offsets in the file: start <= read <= written <= end.
+	start, end    int64
+	read, written int64
+}
+
+// Write appends p. It fails if that exceeds the region's size.
+func (r *Region) Write(p []byte) (int, error) {
+	if int64(len(p)) > r.end-r.written {
+		return 0, io.ErrShortWrite
+	}
+
+	n, err := r.file.WriteAt(p, r.written)
+	r.written += int64(n)
+	return n, err
+}
+
+// Read returns the next bytes that were written, or io.EOF.
+func (r *Region) Read(p []byte) (int, error) {
+	if r.Len() == 0 {
+		return 0, io.EOF
+	}
+
+	n, err := r.file.ReadAt(p[:min(len(p), r.Len())], r.read)
+	r.read += int64(n)
+	return n, err
+}
+
+// Len returns the number of bytes that were written and not read.
+func (r *Region) Len() int { return int(r.written - r.read) }
+
+// Close frees the region. It must be called once.
+func (r *Region) Close() {
+	last := r.spool.remove(r)
+	if last {
+		r.file.Close() // Nothing in the file is needed any more, so an error does not matter.
+	}
+}
