@@ -174,6 +174,10 @@ kafka-tools: ## record the output of Kafka's command-line tools again and compar
 sequences: ## random request sequences on Kafka and on Chronik, COUNT of each kind from the seed FIRST (needs Java and Maven)
 	bash test/conformance/sequences.sh
 
+SERVER ?= chronik
+bystanders: ## ordinary clients fill each shared limit while another must go on; ONLY=regexp, SERVER=kafka or a program (needs Linux)
+	CHRONIK_BYSTANDERS=$(SERVER) $(GO) test -vet=off ./test/bystanders -run 'TestEveryLimit/($(ONLY))' -count=1 -v -timeout 40m
+
 guarantees-kafka: ## the client guarantees, checked on Apache Kafka (needs Java and Maven)
 	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/guarantees -run TestEveryClient -count=1 -v'
 
