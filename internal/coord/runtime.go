@@ -57,8 +57,9 @@ type Runtime struct {
 	base time.Time // when the runtime was created; Now counts from this time
 	wake chan struct{}
 
-	changed atomic.Bool // Wake was called since Run last called Observe
-	readBuf []byte      // belongs to Step
+	changed atomic.Bool  // Wake was called since Run last called Observe
+	leading atomic.Int32 // the shards that have a State
+	readBuf []byte       // belongs to Step
 
 	mu      sync.Mutex
 	shards  map[int32]*Shard
@@ -224,6 +225,9 @@ func (r *Runtime) all() []*Shard {
 	slices.SortFunc(out, func(a, b *Shard) int { return cmp.Compare(a.partition, b.partition) })
 	return out
 }
+
+// Leading returns how many partitions this node coordinates, including those that are still loading.
+func (r *Runtime) Leading() int32 { return r.leading.Load() }
 
 // PartitionOf returns which of n partitions an id belongs to in this cluster.
 func (r *Runtime) PartitionOf(id string, n int32) int32 { return r.cfg.PartitionOf(id, n) }

@@ -138,6 +138,7 @@ func (s *Shard) checkLeadership() {
 	s.unload()
 	if term != 0 {
 		s.run = &run{term: term, log: log, load: &load{next: -1, pending: map[int64]bool{}, resume: log.PauseCompaction()}}
+		s.runtime.leading.Add(1)
 		s.run.state = s.runtime.cfg.New(s)
 		s.runtime.scheduleLoad(s)
 	}
@@ -177,6 +178,7 @@ func (s *Shard) unload() {
 	}
 	old.reads = nil
 	s.run = nil
+	s.runtime.leading.Add(-1)
 	s.timers.clear()
 }
 

@@ -14,21 +14,39 @@ type room struct {
 	limit int64 // Limits.Bytes
 	used  int64 // by all groups of the node
 	idle  int64 // the part of used that belongs to groups without members
+	extra int64 // added to limit while the node coordinates in place of others
 }
 
 func (c *Coordinator) room() room {
-	return room{limit: min(c.cfg.Limits.Bytes, math.MaxInt/8), used: c.usedBytes.Load(), idle: c.idleBytes.Load()}
+	r := room{limit: min(c.cfg.Limits.Bytes, math.MaxInt/8), used: c.usedBytes.Load(), idle: c.idleBytes.Load()}
+	if c.cfg.Image != nil {
+		r.extra = extraRoom(r.limit, c.Leading(), c.cfg.Partitions(), len(c.cfg.Image().Nodes))
+	}
+	return r
+}
+
+// extraRoom returns by how many bytes a node's limit grows because it leads more than its even part of the partitions.
+// The groups that it has taken over bring their room with them, up to that of two other nodes. nodes includes those that
+// are down.
+func extraRoom(limit int64, leading, partitions int32, nodes int) int64 {
+	if nodes == 0 || partitions == 0 {
+		return 0
+	}
+
+	even := (int64(partitions) + int64(nodes) - 1) / int64(nodes)
+	takenOver := min(max(int64(leading)-even, 0), 2*even)
+	return limit / even * takenOver
 }
 
 // free is the room for new groups.
-func (r room) free() int { return int(max(r.limit-r.used, 0)) }
+func (r room) free() int { return int(max(r.limit+r.extra-r.used, 0)) }
 
 // reserve is the room for present members and offsets, which may use twice the limit. Subscriptions and assignments
 // grow during a rebalance, and rejecting them would stop a running application.
 //
 // A node may take over the leftovers of two other full nodes. They do not count, since they would use up the reserve.
 func (r room) reserve() int {
-	takenOver := min(max(r.idle-r.limit, 0), 2*r.limit)
+	takenOver := min(max(r.idle-r.limit, r.extra), 2*r.limit)
 	return int(max(r.limit+config.GroupBudget.Reserve(r.limit)+takenOver-r.used, 0))
 }
 
@@ -47,7 +65,7 @@ func (r room) forOffsets(g *group) int {
 	if len(g.offsets) == 0 {
 		return r.free()
 	}
-	return max(r.free(), int(2*r.limit-r.limit/4-r.used)-g.countedBytes)
+	return max(r.free(), int(2*r.limit-r.limit/4+r.extra-r.used)-g.countedBytes)
 }
 
 // forReplacements is the room for commits that only replace offsets, with longer metadata or in a transaction.
@@ -68,9 +86,9 @@ func (s *shard) noMemory(id, message string) error {
 	return errNoMemory
 }
 
-// MemoryUsage describes the budget Limits.Bytes.
+// MemoryUsage describes the budget Limits.Bytes, with the extra room for groups that the node has taken over.
 func (c *Coordinator) MemoryUsage() budget.Usage {
-	u := budget.Usage{Used: c.Memory(), Limit: c.cfg.Limits.Bytes, Largest: c.largestHolder(func(g *group) int { return g.countedBytes })}
+	u := budget.Usage{Used: c.Memory(), Limit: c.cfg.Limits.Bytes + c.room().extra, Largest: c.largestHolder(func(g *group) int { return g.countedBytes })}
 	return c.memoryRejections.Describe(u, c.Now())
 }
 
