@@ -14,7 +14,6 @@ import (
 type load struct {
 	next int64 // the offset to read next; -1 before the first read
 	end  int64 // the high watermark when the load began; the load ends there
-	buf  []byte
 	// pending has the ids of the producers whose transactional records were replayed, but no marker after them yet.
 	pending map[int64]bool
 	// resume ends the pause of compaction. Without the pause, a load could read a record and miss
@@ -64,7 +63,7 @@ func (s *Shard) loadChunk() (more bool) {
 
 // replayFrom replays the next chunk of the log.
 func (s *Shard) replayFrom(l *load) error {
-	batches, err := s.run.log.Read(l.next, s.runtime.cfg.LoadBytes, l.buf)
+	batches, err := s.run.log.Read(l.next, s.runtime.cfg.LoadBytes, s.runtime.readBuf)
 	if err != nil {
 		return err
 	}
@@ -74,7 +73,7 @@ func (s *Shard) replayFrom(l *load) error {
 	if err := record.Each(batches, func(h record.Header, b []byte) error { s.replayBatch(l, h, b); return nil }); err != nil {
 		return err
 	}
-	l.buf = batches[:0]
+	s.runtime.keepBuffer(batches)
 	return nil
 }
 

@@ -91,10 +91,15 @@ func (s *Shard) readNext() (more bool) {
 		read.Then(read.visit(batches))
 	})
 
-	if cap(batches) <= s.runtime.cfg.LoadBytes {
-		s.runtime.readBuf = batches[:0]
-	}
+	s.runtime.keepBuffer(batches)
 	return more
+}
+
+// keepBuffer lets the next read or load reuse the memory of batches, unless a large batch has made it unusually large.
+func (r *Runtime) keepBuffer(batches []byte) {
+	if cap(batches) > cap(r.readBuf) && cap(batches) <= 2*r.cfg.LoadBytes {
+		r.readBuf = batches[:0]
+	}
 }
 
 // errEnough ends the iteration over batches.

@@ -1,9 +1,16 @@
 package txn
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"runtime"
 	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/coord"
+	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 func TestIndexAgreesWithAMap(t *testing.T) {
@@ -82,4 +89,39 @@ func TestCountedMemoryCoversIDsAndOpenTransactions(t *testing.T) {
 	if counted := s.memory.idle.used + s.memory.stored.used; taken > counted {
 		t.Errorf("%d ids take %d bytes, and %d are counted", len(s.ids), taken, counted)
 	}
+}
+
+// BenchmarkLoad measures what each idle id adds to a failover, apart from reading the disk.
+func BenchmarkLoad(b *testing.B) {
+	const ids = 100_000
+	log := &randomLog{term: 1}
+	f := newFacts(1)
+	f.epoch = 0
+	for i := range ids {
+		r := f.record(fmt.Sprintf("orders-sink-%d-%d", i%40, i/40))
+		builder := record.NewBuilder()
+		builder.Add(0, r.Key, r.Value)
+		batch, _ := builder.Build()
+		log.commit(batch)
+	}
+
+	replica := &randomReplica{l: log}
+	c, err := New(Config{
+		Clock: clock.NewSim(time.UnixMilli(0)), Partitions: func() int32 { return 1 }, Settings: defaultSettings(),
+		Log: func(int32) (coord.Log, bool) { return replica, true }, End: func(Partition, partition.Ending, func(error)) {},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	for b.Loop() {
+		log.term++
+		c.Observe()
+		for c.Step() {
+		}
+	}
+
+	if used := c.IDUsage().Used; used == 0 {
+		b.Fatal("nothing is loaded")
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/ids, "ns/id")
 }
