@@ -40,10 +40,10 @@ func (n *Node) openKafka(c *Core) (err error) {
 // partition commits no faster with a longer queue, and its leader may be a smaller node.
 func produceBytes(cfg *config.Node) int64 { return cfg.BaseSize(config.RequestBudget) / 3 }
 
-// fetchBytes bounds one Fetch response. It does not grow with the machine, because the response may pass through a smaller
-// node, and must fit into a message between nodes.
+// fetchBytes bounds one Fetch response, at 12 MiB or less. It does not grow with the machine. A client that reads 500 kB/s
+// must get it within Java's request timeout of 30 s, and it may pass through a smaller node.
 func fetchBytes(cfg *config.Node) int64 {
-	return max(cfg.BaseSize(config.FetchBudget)/4, request.MinFetchBytes)
+	return max(cfg.BaseSize(config.FetchBudget)/4, request.UsualBatchBytes)
 }
 
 // endpoints returns the addresses that clients are told to connect to. port returns the port of a

@@ -29,20 +29,41 @@ type FetchRequest struct {
 	Follower bool
 	// Buf is used for the records if it is large enough.
 	Buf []byte
-	// Span allows an answer with a part of a file instead of records.
-	Span bool
+	// SpanFrom, unless it is 0, asks for a Span if the records have this many bytes. Records that can't stay in a file
+	// then give ErrNoSpan.
+	SpanFrom int
+	// Measure, unless it is nil, asks for the size of the records instead of the records. The caller keeps it between
+	// fetches from the same offset, which then read nothing.
+	Measure *segment.Position
+	// CountDiskReads, unless it is nil, runs the functions with which a Span reads from the disk.
+	CountDiskReads func(read func())
 	// Class and Reserve are as in segment.Request.
 	Class   iosched.Class
 	Reserve func(bytes int) bool
 }
+
+// Span has records that stay in their file until they are sent. *segment.Span describes the methods.
+type Span interface {
+	Len() int
+	Send(socket uintptr) (int64, error)
+	AppendNext(b []byte) ([]byte, error)
+	Release()
+}
+
+// ErrNoSpan says that the records must be fetched without FetchRequest.SpanFrom. They are in object storage, need
+// filtering, or are in a corrupt segment, or too many files are being sent.
+var ErrNoSpan = segment.ErrNoSpan
 
 // FetchResult is a partition's answer.
 type FetchResult struct {
 	// Records holds complete batches, the first of which contains the offset. It is empty if the
 	// offset is the high watermark.
 	Records []byte
-	// Span has the records instead of Records if its File is not nil. The caller must release it.
-	Span segment.Span
+	// Span has the records instead of Records if it is not nil. The caller must release it.
+	Span Span
+	// Available is the size of the records, if FetchRequest.Measure was set. Records in object storage are not counted,
+	// and set More.
+	Available int
 	// More says that there are more records to be read after these, or after the offset if there
 	// are none here.
 	More bool
@@ -59,7 +80,7 @@ type FetchResult struct {
 
 // Fetch reads committed records. Errors: ErrFencedLeaderEpoch, ErrUnknownLeaderEpoch (checked
 // first), multiraft.ErrNotLeader, *OffsetOutOfRangeError, ErrOffsetNotAvailable (followers only),
-// ErrStorage, *integrity.DamageError (which matches ErrStorage). While records are on their way
+// ErrNoSpan, ErrStorage, *integrity.DamageError (which matches ErrStorage). While records are on their way
 // from object storage, the error has a *objformat.Pending, and the result's offsets are valid.
 //
 // A network-partitioned replica may still believe that it leads, and refuse an offset that exists on
@@ -71,7 +92,7 @@ func (p *Partition) Fetch(req FetchRequest) (res FetchResult, err error) {
 	}
 
 	for {
-		if p.mirror.mayHaveFillers(req.Offset) { // Only records that a cluster link has copied need filtering.
+		if req.Measure == nil && p.mirror.mayHaveFillers(req.Offset) { // Only records that a cluster link has copied need filtering.
 			res, err = p.mirror.fetchWithoutFillers(req)
 		} else {
 			res, err = p.fetch(req)
@@ -125,14 +146,34 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 		return res, nil
 	}
 
-	err = p.fetchLocal(&req, end, &res)
+	if req.Measure != nil {
+		err = p.measure(&req, end, &res)
+	} else {
+		err = p.fetchLocal(&req, end, &res)
+	}
+
 	switch {
-	case err == nil, errors.Is(err, errLogChanged):
+	case err == nil, errors.Is(err, errLogChanged), errors.Is(err, ErrNoSpan):
 		return res, err
 	case p.tier.lacks(err):
 		return p.tier.fetch(req, res, end)
 	}
 	return res, p.readError(req.Offset, res.HighWatermark, err)
+}
+
+// measure fills res with the size of the batches below the offset end.
+func (p *Partition) measure(req *FetchRequest, end int64, res *FetchResult) error {
+	return p.store.With(func(l *segment.Log) error {
+		q := segment.Request{Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Class: req.Class}
+		bytes, continues, err := l.Measure(q, req.Measure)
+		if err != nil {
+			return err
+		}
+
+		res.Available = int(min(bytes, int64(req.MaxBytes)))
+		res.More = continues || bytes > int64(req.MaxBytes)
+		return nil
+	})
 }
 
 // checkFetchOffset returns an error if the fetch offset is outside of the log, or else where the client's log diverges
@@ -172,22 +213,16 @@ func (p *Partition) fetchLocal(req *FetchRequest, end int64, res *FetchResult) e
 		})
 	}
 
-	var span *segment.Span
-	if req.Span {
-		span = new(segment.Span) // A pointer into res would move res to the heap, even for idle partitions.
-	}
 	var records []byte
+	var span *segment.Span
 	var next int64
 	err := p.store.With(func(l *segment.Log) (err error) {
-		records, next, err = l.Read(segment.Request{
+		records, span, next, err = l.ReadSpan(segment.Request{
 			Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact,
-			Buf: req.Buf, Span: span, Reserve: req.Reserve, Class: req.Class,
-		})
+			Buf: req.Buf, Reserve: req.Reserve, Class: req.Class,
+		}, req.SpanFrom)
 		return err
 	})
-	if span != nil {
-		res.Span = *span
-	}
 	if err != nil {
 		return p.health.Explain(err) // If the read has met corruption, this makes the replica ineligible to lead.
 	}
@@ -196,17 +231,33 @@ func (p *Partition) fetchLocal(req *FetchRequest, end int64, res *FetchResult) e
 	if mayHaveAborts {
 		res.Aborted, err = p.abortedBetween(req.Offset, next, before)
 		if err != nil {
-			if res.Span.File != nil {
-				res.Span.Release()
-				res.Span = segment.Span{}
+			if span != nil {
+				span.Release()
 			}
 			return err
 		}
 	}
 
+	if span != nil {
+		span.Verifying = p.spanReads(req.CountDiskReads)
+		res.Span = span
+	}
 	res.Records = records
 	res.More = next < end
 	return nil
+}
+
+// spanReads returns a segment.Span.Verifying with which corruption makes the replica ineligible to lead, as in a fetch.
+// count may be nil.
+func (p *Partition) spanReads(count func(read func())) func(read func() error) error {
+	return func(read func() error) (err error) {
+		if count == nil {
+			return p.health.Explain(read())
+		}
+
+		count(func() { err = read() })
+		return p.health.Explain(err)
+	}
 }
 
 // abortedBetween lists the aborted transactions with records in [from, to). It returns errLogChanged unless the log still

@@ -236,7 +236,10 @@ func (m *Mirror) mayHaveFillers(offset int64) bool {
 // fetchWithoutFillers wraps Partition.fetch and omits filler batches, on which some clients stall. If only fillers are
 // left, it returns the last one, which tells the client where the log ends.
 func (m *Mirror) fetchWithoutFillers(req FetchRequest) (FetchResult, error) {
-	req.Span = false // A range of a file can't be filtered.
+	if req.SpanFrom > 0 {
+		return FetchResult{}, ErrNoSpan // A range of a file can't be filtered.
+	}
+
 	for {
 		res, err := m.p.fetch(req)
 		if err != nil || len(res.Records) == 0 {

@@ -32,6 +32,14 @@ func (t *Tier) lacks(err error) bool {
 // fetch completes the answer to a fetch below the local start. No failure of the store becomes
 // ErrOffsetOutOfRange, because consumers would skip records.
 func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult, error) {
+	switch {
+	case req.Measure != nil:
+		res.More = true
+		return res, nil
+	case req.SpanFrom > 0:
+		return res, ErrNoSpan
+	}
+
 	v, err := t.view()
 	if err != nil {
 		return res, fmt.Errorf("%w: %w", ErrStorage, err)
@@ -49,7 +57,16 @@ func (t *Tier) fetch(req FetchRequest, res FetchResult, end int64) (FetchResult,
 		return t.p.fetch(req)
 	case got.Next > end: // The list has grown since the fetch began.
 		return res, errLogChanged
-	case req.Committed:
+	}
+
+	if len(got.Bytes) > req.MaxBytes && req.Reserve != nil {
+		reserved := req.Reserve(len(got.Bytes))
+		if !reserved {
+			res.More = true
+			return res, nil
+		}
+	}
+	if req.Committed {
 		res.Aborted = got.Aborted
 	}
 	res.Records, res.More = append(req.Buf[:0], got.Bytes...), got.Next < end

@@ -532,10 +532,24 @@ func TestAFetchDuringARepairNamesNoAbortWithoutItsMarker(t *testing.T) {
 	}
 	// The repair fetches the first block together with the gap in front of it.
 	name, at := l.position(2)
+	old, err := l.fs.OpenReadWrite(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer old.Close()
+
 	damage := func() {
+		intact := make([]byte, 1)
+		_, readErr := old.ReadAt(intact, at+record.BatchOverhead)
 		l.flip(name, at+record.BatchOverhead, 1)
 		l.scrub()
 		c.settle()
+
+		// The fetch gets the bytes of the old file from before the corruption.
+		_, writeErr := old.WriteAt(intact, at+record.BatchOverhead)
+		if err := errors.Join(readErr, writeErr); err != nil {
+			t.Fatal(err)
+		}
 	}
 	res, first := l.slowFetch(damage)
 	if len(res.Aborted) != 1 || len(l.p.Damage()) > 0 {

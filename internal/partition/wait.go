@@ -1,6 +1,9 @@
 package partition
 
-import "sync"
+import (
+	"sync"
+	"sync/atomic"
+)
 
 // Waiter waits for a change in one or many partitions, for a long poll. It fires when a high
 // watermark passes the offset that it was given, when a partition gains or loses the leadership
@@ -26,6 +29,8 @@ type waitNode struct {
 	offset     int64
 	committed  bool      // waits for the last stable offset
 	prev, next *waitNode // both nil unless the node is in the ring
+
+	fired atomic.Bool // It is read without the lock.
 }
 
 // waitNodesAtOnce is how many nodes a Waiter allocates together.
@@ -48,7 +53,9 @@ func (w *Waiter) C() <-chan struct{} { return w.c }
 // read, when the leadership changes, or when the partition closes. With committed it is the last
 // stable offset that must pass. If the record is there already, w fires at once. Waiting again for
 // the same partition replaces the offset.
-func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
+//
+// fired becomes true before w fires for this partition, and stays so until the next Wait for it.
+func (p *Partition) Wait(offset int64, committed bool, w *Waiter) (fired *atomic.Bool) {
 	l := &p.waiters
 	n := w.nodeFor(l)
 
@@ -57,6 +64,7 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	l.mu.Lock()
 	ready := p.Readable(committed) > offset || p.closed.Load()
 	n.unlink()
+	n.fired.Store(ready)
 	if !ready {
 		n.offset = offset
 		n.committed = committed
@@ -67,6 +75,7 @@ func (p *Partition) Wait(offset int64, committed bool, w *Waiter) {
 	if ready {
 		w.fire()
 	}
+	return &n.fired
 }
 
 // nodeFor returns the waiter's node for a list, and makes one if there is none.
@@ -152,6 +161,7 @@ func (l *waitList) wake(due func(n *waitNode) bool) {
 		next := n.next
 		if due(n) {
 			n.unlink()
+			n.fired.Store(true)
 			n.waiter.fire()
 		}
 		n = next

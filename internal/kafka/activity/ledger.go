@@ -79,14 +79,30 @@ func (c *Conn) Record(now time.Time, r *Request) {
 		done.counts.Error = failure.Message
 	}
 
+	r.Usage.diskBytes = 0
+	c.count(now, r, &done)
+}
+
+// RecordDiskReads counts the disk reads that the last request's usage has gained since Record.
+func (c *Conn) RecordDiskReads(now time.Time, usage *Usage) {
+	if usage.diskBytes == 0 {
+		return
+	}
+
+	done := tally{counts: adminapi.ClientCounts{DiskBytes: usage.diskBytes}}
+	usage.diskBytes = 0
+	c.count(now, &Request{User: c.name.User, ClientID: c.clientID}, &done)
+}
+
+func (c *Conn) count(now time.Time, r *Request, done *tally) {
 	number := intervalAt(now)
 	sameClient := c.row != nil && c.clientID == r.ClientID && c.name.User == r.User && c.name.Library == c.library
 	if sameClient && c.interval == number {
-		if counted := c.row.add(&done); counted {
+		if counted := c.row.add(done); counted {
 			return
 		}
 	}
-	c.recordInNewRow(number, r, &done)
+	c.recordInNewRow(number, r, done)
 }
 
 func (c *Conn) recordInNewRow(number uint64, r *Request, done *tally) {

@@ -68,8 +68,7 @@ func (c *call) accountUnanswered(now time.Time, err error) {
 // account counts a request whose response has bytesOut bytes.
 func (c *call) account(now time.Time, resp kmsg.Response, bytesOut int) {
 	rc := &c.rc
-	countedElsewhere := c.conn.virtual() && rc.Client() != adminapi.ConsoleClient
-	if countedElsewhere {
+	if c.countedElsewhere() {
 		return
 	}
 
@@ -89,6 +88,17 @@ func (c *call) account(now time.Time, resp kmsg.Response, bytesOut int) {
 		BytesIn: int(rc.Memory - c.decodedBytes), BytesOut: bytesOut,
 		Throttle: added + rc.Quota.Queued(), Usage: &rc.Usage,
 	})
+}
+
+func (c *call) countedElsewhere() bool {
+	return c.conn.virtual() && c.rc.Client() != adminapi.ConsoleClient
+}
+
+// accountLateDiskReads counts what a response has read from disk while it was sent.
+func (c *call) accountLateDiskReads() {
+	if !c.countedElsewhere() {
+		c.conn.activity.RecordDiskReads(c.conn.broker.env.Clock.Now(), &c.rc.Usage)
+	}
 }
 
 // coordinatorError returns the error code in a coordinator's response to a member or a producer, or 0. Behind a single

@@ -56,8 +56,8 @@ type Broker struct {
 	elector     *elector
 
 	// Limits of the bytes that requests hold.
-	fetchHeld *capacity.Limit // the records in unsent Fetch and ShareFetch responses
-	decoded   *capacity.Limit // large requests
+	fetchHeld *capacity.RecordMemory // the records of Fetch and ShareFetch responses that are not in files
+	decoded   *capacity.Limit        // large requests
 
 	// Limits of the number of requests.
 	lists   *capacity.Limit // ListGroups and ListTransactions requests that wait for a quorum (listHere)
@@ -80,7 +80,7 @@ func New(cfg Config) (*Broker, error) {
 		txnCalls: request.NewBackground(cfg.Clock),
 		clients:  newClientAccounts(cfg.Clock, adminWaits),
 
-		fetchHeld: capacity.NewLimit(cfg.Clock, int64(cfg.FetchHeldBytes)).ReportTo(cfg.Waits.Queue(waits.FetchMemory)),
+		fetchHeld: capacity.NewRecordMemory(cfg.Clock, int64(cfg.FetchHeldBytes), cfg.Waits.Queue(waits.FetchMemory)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)).ReportTo(cfg.Waits.Queue(waits.DecodedMemory)),
 		lists:     capacity.NewLimit(cfg.Clock, maxLists).ReportTo(adminWaits),
 		matches:   capacity.NewLimit(cfg.Clock, maxMatches).ReportTo(adminWaits),
@@ -174,7 +174,7 @@ func (b *Broker) startEngines() (err error) {
 	}
 
 	fetchConfig := fetch.Config{
-		Memory: b.fetchHeld, MemoryBytes: cfg.FetchHeldBytes, Fetched: b.metrics.fetched,
+		Memory: b.fetchHeld, Fetched: b.metrics.fetched,
 		MaxWait: cfg.MaxFetchWait, MaxBytes: cfg.MaxFetchBytes,
 		Sessions: cfg.FetchSessions, SessionPartitions: cfg.FetchSessionPartitions,
 		RackAware: cfg.RackAware,

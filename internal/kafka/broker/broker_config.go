@@ -110,9 +110,8 @@ type Config struct {
 
 	// MaxFetchBytes bounds one Fetch response, even if the client asks for more; default 64 MiB.
 	MaxFetchBytes int
-	// FetchHeldBytes bounds the records of all Fetch responses that have been read from the log and
-	// not yet been sent. Near this limit fetches return few records at a time; at the limit they
-	// wait for some seconds. Default 256 MiB.
+	// FetchHeldBytes bounds the records of Fetch and ShareFetch responses that can't stay in a file until they are sent
+	// (capacity.RecordMemory); default 256 MiB.
 	FetchHeldBytes int
 	// DecodedBytes bounds the memory of large requests from when they are decoded until they are
 	// answered. At this limit large requests wait, and their connections are closed if that takes

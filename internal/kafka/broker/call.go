@@ -185,6 +185,12 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 	parts, release := encode(resp)
 	size := bytesOf(parts)
 	c.account(now, resp, size)
+	if readsFiles(parts) {
+		return parts, func() {
+			release()
+			c.accountLateDiskReads()
+		}
+	}
 	if rc.Reserved() == 0 {
 		return parts, release
 	}

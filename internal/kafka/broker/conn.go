@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/produce"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -28,8 +29,9 @@ type conn struct {
 	produce *produce.Conn
 
 	eviction evictionState
-	relay    relayTarget    // Only the first stage uses it.
-	activity *activity.Conn // Only the login and the second stage use it.
+	relay    relayTarget     // Only the first stage uses it.
+	reader   capacity.Reader // Only the second stage uses it.
+	activity *activity.Conn  // Only the login and the second stage use it.
 }
 
 // The function types that server.Login, server.Begin and server.Finish describe.
@@ -58,6 +60,11 @@ func (b *Broker) Connect(client auth.Connection) (login loginFunc, begin beginFu
 	lacksPort := c.mode.ProxyMode && c.mode.Port == 0
 	if local, ok := client.Local.(*net.TCPAddr); ok && lacksPort {
 		c.mode.Port = int32(local.Port)
+	}
+
+	c.reader.Holder = client.Holder
+	if c.mode.Private() {
+		c.reader.Pace = capacity.Quick // The HTTP servers copy a response into memory of their own.
 	}
 
 	c.eviction.opened = b.env.Clock.Now()
@@ -124,6 +131,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 			Subject:  access.Subject{Who: c.session.Caller(), Policy: policy},
 			Session:  c.session,
 			Holder:   c.holder,
+			Reader:   &c.reader,
 			Quota:    c.session.Meter(r.clientID),
 			Memory:   int64(len(rest)) + r.decodedBytes,
 		},

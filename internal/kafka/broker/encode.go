@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -76,4 +77,9 @@ func bytesOf(parts []payload.Part) (n int) {
 		n += parts[i].Len()
 	}
 	return n
+}
+
+// readsFiles reports whether a response has records that are read while it is sent.
+func readsFiles(parts []payload.Part) bool {
+	return slices.ContainsFunc(parts, func(p payload.Part) bool { return p.Source != nil })
 }

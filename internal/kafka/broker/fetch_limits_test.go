@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -47,7 +45,7 @@ func sizes(r *kmsg.FetchResponse) (out []int) {
 	return out
 }
 
-// Large records are sent from the buffer that they were read into. The client gets the bytes of the
+// Large records are sent from their file, or from the buffer that they were read into. The client gets the bytes of the
 // log in every version, and recv checks that the answer has no byte more or less.
 func TestFetchedBytesAreTheLogsAtEveryVersionAndSize(t *testing.T) {
 	f := newFleet(t, 1)
@@ -55,11 +53,8 @@ func TestFetchedBytesAreTheLogsAtEveryVersionAndSize(t *testing.T) {
 	fillPart(t, f, topic, 0, 3, 100)
 	fillPart(t, f, topic, 1, 2, spliceMin)
 	fillPart(t, f, topic, 3, 3, 300<<10)
-	file, err := vfs.NewMem(1).Create("/records") // the middle one is sent from a file
-	if err != nil {
-		t.Fatal(err)
-	}
-	f.part("t", 1).file = file
+	fillPart(t, f, topic, 2, 40, 1000)
+	f.part("t", 2).inMemory = true
 	c := f.nodes[1].dial(t)
 	for v := int16(4); v <= 18; v++ {
 		for range 2 { // the second fetch uses the buffers of the first
@@ -120,119 +115,6 @@ func TestFetchMaxBytes(t *testing.T) {
 				t.Errorf("%s: %+v", name, p)
 			}
 		}
-	}
-}
-
-// The memory of responses is bounded, however much clients ask for and however slowly they read. At
-// the limit they get 1 MiB.
-func TestFetchHoldsBoundedMemory(t *testing.T) {
-	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = 12 << 20 })
-	topic := f.topic("t", 8)
-	for i := range int32(8) {
-		fillPart(t, f, topic, i, 2, 500<<10)
-	}
-	n := f.nodes[1]
-	c := n.dial(t)
-	all := 0
-	for _, s := range sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0, 0, 0, 0, 0, 0, 0, 0))) {
-		all += s
-	}
-	if all > 3<<20 || all < 2<<20 {
-		t.Errorf("%d bytes with nothing held by others", all)
-	}
-	// Others hold nearly all memory: the fetch gets little at a time.
-	n.b.fetchHeld.Add(12<<20 - request.MinFetchBytes)
-	all = 0
-	for _, s := range sizes(ask[*kmsg.FetchResponse](c, 12, fetchReq(topic, 0, 0, 0, 0, 0, 0, 0, 0, 0))) {
-		all += s
-	}
-	if all > request.MinFetchBytes || all == 0 {
-		t.Errorf("%d bytes with nearly all held by others", all)
-	}
-	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == 12<<20-request.MinFetchBytes })
-	// Others hold all memory: the fetch waits until some is released.
-	n.b.fetchHeld.Add(request.MinFetchBytes)
-	req := fetchReq(topic, 0, 0)
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "it waits", func() bool {
-		return n.b.fetchHeld.Waiting() == 1
-	})
-	n.b.fetchHeld.Release(12 << 20)
-	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); len(got) != 1 || got[0] == 0 {
-		t.Errorf("after the memory was released: %d", got)
-	}
-	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == 0 })
-}
-
-func TestALargeFirstBatchWaitsWhileAnotherExceedsTheMemory(t *testing.T) {
-	const limit = 12 << 20
-	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
-	topic := f.topic("t", 1)
-	fillPart(t, f, topic, 0, 1, 4<<20)
-	held := f.nodes[1].b.fetchHeld
-	f.part("t", 0).beforeLarge = sync.OnceFunc(func() { held.Add(limit) })
-	c, req := f.nodes[1].dial(t), fetchReq(topic, 0, 0)
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "it waits without memory", func() bool { return held.Waiting() == 1 && held.InUse() == limit })
-	held.Release(request.MinFetchBytes)
-	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[0] < 4<<20 {
-		t.Errorf("after some memory was released: %d", got)
-	}
-	poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
-}
-
-// Otherwise all waiting fetches would race for the memory again, and the same ones could lose every time.
-func TestALargeFirstBatchLosesItsTurnOnlyOnce(t *testing.T) {
-	const limit = 12 << 20
-	f := newFleet(t, 1, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
-	topic := f.topic("t", 1)
-	fillPart(t, f, topic, 0, 1, 4<<20)
-	held := f.nodes[1].b.fetchHeld
-	f.part("t", 0).beforeLarge = func() { held.Add(limit) }
-	c, req := f.nodes[1].dial(t), fetchReq(topic, 0, 0)
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "it waits", func() bool { return held.Waiting() == 1 })
-	held.Release(limit)
-	defer held.Release(limit)
-	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[0] < 4<<20 {
-		t.Errorf("in its turn: %d", got)
-	}
-}
-
-// fetchHolding returns the answer to a fetch of maxBytes, which still holds its memory, and the size
-// of its records.
-func fetchHolding(t *testing.T, b *Broker, req *kmsg.FetchRequest, maxBytes int32) (resp request.HeldResponse, size int) {
-	t.Helper()
-	req.Version, req.MaxBytes = 12, maxBytes
-	resp = b.fetches.Fetch(t.Context(), &request.Context{Key: 1, Version: 12}, req)
-	resp.SetVersion(12)
-	got := kmsg.FetchResponse{Version: 12}
-	if err := got.ReadFrom(resp.AppendTo(nil)); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range got.Topics[0].Partitions {
-		size += len(p.RecordBatches)
-	}
-	return resp, size
-}
-
-// A fetch of many partitions with few records holds the memory of those records, and not a buffer
-// for each partition.
-func TestFetchOfManySmallPartitionsHoldsLittle(t *testing.T) {
-	f := newFleet(t, 1)
-	topic := f.topic("t", 200)
-	offsets := make([]int64, 200)
-	for i := range int32(200) {
-		fillPart(t, f, topic, i, 1, 100)
-	}
-	n := f.nodes[1]
-	resp, size := fetchHolding(t, n.b, fetchReq(topic, 0, offsets...), 64<<20)
-	if held := n.b.fetchHeld.InUse(); size < 200*100 || held > 2*fetchPooledParts<<20 {
-		t.Errorf("%d bytes of records hold %d", size, held)
-	}
-	resp.Release()
-	if held := n.b.fetchHeld.InUse(); held != 0 {
-		t.Errorf("%d bytes were never given back", held)
 	}
 }
 
@@ -549,25 +431,6 @@ func TestDrainEndsLongPolls(t *testing.T) {
 	}
 	if p := firstFetched(t, recv[*kmsg.FetchResponse](c, corr, req)); p.ErrorCode != 0 {
 		t.Errorf("%+v", p)
-	}
-}
-
-// The memory of batches that do not fit into a response is released.
-func TestFetchKeepsNoBuffersOfWhatDidNotFit(t *testing.T) {
-	f := newFleet(t, 1)
-	topic := f.topic("t", 30)
-	offsets := make([]int64, 30)
-	for i := range int32(30) {
-		fillPart(t, f, topic, i, 1, 900<<10)
-	}
-	n := f.nodes[1]
-	resp, size := fetchHolding(t, n.b, fetchReq(topic, 0, offsets...), 2<<20)
-	if held := n.b.fetchHeld.InUse(); size < 1<<20 || held > 2*request.MinFetchBytes {
-		t.Errorf("%d bytes of records hold %d", size, held)
-	}
-	resp.Release()
-	if held := n.b.fetchHeld.InUse(); held != 0 {
-		t.Errorf("%d bytes were never given back", held)
 	}
 }
 

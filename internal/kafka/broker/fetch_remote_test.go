@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 // behind is the cluster as a node sees it whose metadata is out of date.
@@ -42,59 +40,15 @@ func TestProxyModeNamesADeletedTopicAsTheClientDoes(t *testing.T) {
 	}
 }
 
-// remoteRecords returns a node with 12 MiB for records, and a topic whose 3 MB are on another node.
+// remoteRecords returns a node, and a topic whose 3 MB are on another node.
 func remoteRecords(t *testing.T) (*fleetNode, *metadata.Topic) {
-	f := newFleet(t, 2, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = 12 << 20 })
+	f := newFleet(t, 2, stoppedClock)
 	topic := f.topic("t", 3, 2)
 	for i := range int32(3) {
 		fillPart(t, f, topic, i, 10, 100_000)
 	}
 	f.nodes[1].hosted = func(string, int32) bool { return false }
 	return f.nodes[1], topic
-}
-
-// The records of other nodes take this node's memory too.
-func TestAForwardedFetchKeepsToTheMemoryThatIsLeft(t *testing.T) {
-	n, topic := remoteRecords(t)
-	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-	const others = 12<<20 - request.MinFetchBytes
-	n.b.fetchHeld.Add(others + request.MinFetchBytes)
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "it waits", func() bool { return n.b.fetchHeld.Waiting() == 1 })
-	if more := n.b.fetchHeld.InUse() - 12<<20; more != 0 {
-		t.Fatalf("a fetch that waits for memory holds %d bytes beyond the limit", more)
-	}
-	n.b.fetchHeld.Release(request.MinFetchBytes)
-	got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
-	if all := got[0] + got[1] + got[2]; all == 0 || all > request.MinFetchBytes {
-		t.Errorf("%d bytes with nearly all memory held by others", all)
-	}
-	poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
-
-	n.b.fetchHeld.Add(request.MinFetchBytes)
-	n.b.Drain() // ends the wait for memory
-	for _, p := range ask[*kmsg.FetchResponse](c, 12, req).Topics[0].Partitions {
-		if p.ErrorCode != 0 || p.HighWatermark != 10 || len(p.RecordBatches) > 0 {
-			t.Errorf("without memory: error %d, end %d, %d bytes",
-				p.ErrorCode, p.HighWatermark, len(p.RecordBatches))
-		}
-	}
-}
-
-// Fetches whose records fill the memory would wait for each other until their time is over.
-func TestAForwardedFetchDoesNotWaitForTheMemoryThatItHolds(t *testing.T) {
-	n, topic := remoteRecords(t)
-	n.b.fetchHeld.Add(9 << 20)
-	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-	answered := func() bool { return n.counter(t, "chronik_broker_fetched_bytes_total") > 0 }
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "it ends or waits", func() bool { return answered() || n.b.fetchHeld.Waiting() > 0 })
-	if !answered() {
-		t.Fatal("the fetch has its records, and waits for memory")
-	}
-	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[2] == 0 {
-		t.Errorf("bytes of the partitions: %d", got)
-	}
 }
 
 func TestAForwardedFetchKeepsToTheQuota(t *testing.T) {
@@ -110,136 +64,6 @@ func TestAForwardedFetchKeepsToTheQuota(t *testing.T) {
 	p := firstFetched(t, ask[*kmsg.FetchResponse](other, 12, req))
 	if p.ErrorCode != 0 || len(p.RecordBatches) > 0 {
 		t.Errorf("above the quota: error %d, %d bytes", p.ErrorCode, len(p.RecordBatches))
-	}
-}
-
-// meanwhile calls a function while each call is under way.
-type meanwhile struct {
-	Forwarder
-	do func()
-}
-
-func (m meanwhile) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
-	m.do()
-	return m.Forwarder.Call(ctx, node, method, body)
-}
-
-// Fetches that ask at the same time all see the same free memory, and the first answers take it.
-func TestAForwardedFetchKeepsToTheMemoryThatIsLeftWhenItsAnswerComes(t *testing.T) {
-	const batch = 100_000 // and a header
-	for free, want := range map[int64]int{0: 0, 1: 1, 1_550_000: 15, 4 << 20: 30} {
-		n, topic := remoteRecords(t)
-		others := 12<<20 - free
-		n.b.env.Forwarder = meanwhile{n.b.env.Forwarder, func() { n.b.fetchHeld.Add(others) }}
-		c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-		corr := c.send(12, req)
-		if free == 0 {
-			poll.Until(t, time.Minute, "it waits for memory", func() bool { return n.b.fetchHeld.Waiting() == 1 })
-			n.b.Drain()
-		}
-		got := sizes(recv[*kmsg.FetchResponse](c, corr, req))
-		if batches := (got[0] + got[1] + got[2]) / batch; batches != want {
-			t.Errorf("with %d bytes free: %d batches, want %d", free, batches, want)
-		}
-		poll.Until(t, time.Minute, "given back", func() bool { return n.b.fetchHeld.InUse() == others })
-	}
-}
-
-// A fetch has the records of node 2, and waits for node 3, whose memory is full. The fetches that
-// fill it may wait for node 1 in the same way. Both nodes would then serve no records for seconds.
-func TestAForwardedFetchDoesNotHoldScarceMemoryForALateNode(t *testing.T) {
-	const limit = 12 << 20
-	f := newFleet(t, 3, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = limit })
-	topic, n := f.topic("t", 3), f.nodes[1]
-	for i := range int32(3) {
-		fillPart(t, f, topic, i, 10, 100_000)
-	}
-	n.hosted = func(_ string, index int32) bool { return index == 0 }
-	held, late := n.b.fetchHeld, f.nodes[3].b.fetchHeld
-	late.Add(limit)
-	defer late.Release(limit)
-	c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-	corr := c.send(12, req)
-	poll.Until(t, time.Minute, "node 3 waits for memory", func() bool { return late.Waiting() == 1 })
-	poll.Until(t, time.Minute, "the records of node 2 are held", func() bool { return held.InUse() > 0 })
-	held.Add(limit - request.MinFetchBytes)
-	other, local := n.dial(t, "one"), fetchReq(topic, 0, 0)
-	otherCorr := other.send(12, local)
-	poll.Until(t, time.Minute, "a local fetch waits for memory", func() bool { return held.Waiting() == 1 })
-
-	n.b.env.Clock.(*clock.Sim).Advance(time.Second)
-	poll.Until(t, time.Minute, "the local fetch gets memory", func() bool { return held.Waiting() == 0 })
-	if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[1] == 0 {
-		t.Errorf("bytes of the partitions: %d", got)
-	}
-	if got := sizes(recv[*kmsg.FetchResponse](other, otherCorr, local)); got[0] == 0 {
-		t.Error("the local fetch has no records")
-	}
-	poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == limit-request.MinFetchBytes })
-}
-
-// slow holds back the calls to one node until open is closed.
-type slow struct {
-	Forwarder
-	node int32
-	open chan struct{}
-}
-
-func (s slow) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
-	if node == s.node {
-		select {
-		case <-s.open:
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-	return s.Forwarder.Call(ctx, node, method, body)
-}
-
-// Clients and sessions put the partitions first that got no records. So no partition starves as
-// long as scarce memory goes to the first partition with records, however slow its node is.
-func TestScarceMemoryGoesToTheFirstPartitionWithRecords(t *testing.T) {
-	const limit, others = 12 << 20, 12<<20 - request.MinFetchBytes
-	for name, tc := range map[string]struct{ late, idle bool }{
-		"its node answers second":       {},
-		"its node is late":              {late: true},
-		"a late node before it is idle": {late: true, idle: true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			open := make(chan struct{})
-			f := newFleet(t, 3, stoppedClock, func(_ int32, c *Config) {
-				c.FetchHeldBytes, c.Forwarder = limit, slow{c.Forwarder, 3, open}
-			})
-			topic, n := f.topic("t", 3), f.nodes[1]
-			fillPart(t, f, topic, 1, 1, request.MinFetchBytes*2/3)
-			want := 1
-			if !tc.idle {
-				fillPart(t, f, topic, 2, 1, request.MinFetchBytes*2/3)
-				want = 0
-			}
-			n.hosted = func(string, int32) bool { return false }
-			held := n.b.fetchHeld
-			held.Add(others)
-			c, req := n.dial(t, "one"), fetchReq(topic, 0, 0, 0, 0)
-			req.Topics[0].Partitions = req.Topics[0].Partitions[1:]
-			slices.Reverse(req.Topics[0].Partitions) // those of the nodes 3 and 2
-			corr := c.send(12, req)
-			poll.Until(t, time.Minute, "the records of node 2 are held", func() bool {
-				used := held.InUse()
-				return others < used && used < limit
-			})
-			if tc.late {
-				go held.Acquire(t.Context(), limit, time.Hour, nil)
-				poll.Until(t, time.Minute, "another claim waits", func() bool { return held.Waiting() == 1 })
-				n.b.env.Clock.(*clock.Sim).Advance(latePeer)
-				poll.Until(t, time.Minute, "the records are given up", func() bool { return held.InUse() == others })
-			}
-			close(open)
-			if got := sizes(recv[*kmsg.FetchResponse](c, corr, req)); got[want] == 0 {
-				t.Errorf("bytes of the partitions: %d", got)
-			}
-			poll.Until(t, time.Minute, "given back", func() bool { return held.InUse() == others })
-		})
 	}
 }
 

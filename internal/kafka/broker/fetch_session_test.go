@@ -6,7 +6,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
@@ -133,15 +132,8 @@ func TestFetchSessionRotates(t *testing.T) {
 		f := newFleet(t, 1)
 		topic := f.topic("t", 4)
 		for i := range int32(4) {
-			fillPart(t, f, topic, i, 50, spliceMin)
-			if !fromFile {
-				continue
-			}
-			file, err := vfs.NewMem(1).Create("/records")
-			if err != nil {
-				t.Fatal(err)
-			}
-			f.part("t", i).file = file
+			fillPart(t, f, topic, i, 20, 40<<10)
+			f.part("t", i).inMemory = !fromFile
 		}
 		one := int32(len(f.part("t", 0).batches[0]))
 		s := &sessionClient{t: t, c: f.nodes[1].dial(t), version: 12}

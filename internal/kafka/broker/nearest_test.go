@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -249,11 +250,12 @@ func (closingPartition) Fetch(partition.FetchRequest) (partition.FetchResult, er
 
 type closingPoll struct{ c chan struct{} }
 
-func (p closingPoll) Wait(request.Partition, int64, bool) {
+func (p closingPoll) Wait(request.Partition, int64, bool) *atomic.Bool {
 	select {
 	case p.c <- struct{}{}:
 	default:
 	}
+	return new(atomic.Bool)
 }
 func (p closingPoll) C() <-chan struct{} { return p.c }
 func (p closingPoll) Cancel()            {}

@@ -77,7 +77,7 @@ func (b *Broker) handleForwarded(ctx context.Context, from int32, method uint16,
 	// The transport keeps the encoded response, so its buffer can't come from a pool.
 	if held, ok := resp.(request.HeldResponse); ok {
 		defer held.Release()
-		return holdUntilSent(ctx, b.fetchHeld, held.AppendTo(nil)), nil
+		return holdUntilSent(ctx, b.fetchHeld.Pool(capacity.Peer), held.AppendTo(nil)), nil
 	}
 
 	answer := resp.AppendTo(nil)

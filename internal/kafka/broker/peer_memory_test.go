@@ -17,6 +17,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -85,7 +86,7 @@ func TestAForwardedFetchLetsGoOfTheRecordsThatItCuts(t *testing.T) {
 	var whole weak.Pointer[byte]
 	n.b.env.Forwarder = observed{n.b.env.Forwarder, func(answer []byte) {
 		whole = weak.Make(&answer[0])
-		n.b.fetchHeld.Add(12<<20 - 1)
+		n.b.fetchHeld.Pool(capacity.Peer).Add(2 << 20)
 	}}
 	req := fetchReq(topic, 0, 0, 0)
 	req.SetVersion(12)
@@ -150,7 +151,7 @@ func gatedLink(t *testing.T, addr string, gate *sync.RWMutex) string {
 // for the link take the memory of the leader's node.
 func TestRecordsForAnotherNodeCountUntilTheyAreSent(t *testing.T) {
 	const batches, size = 10, 1_000_000 // more than a stream may send unconfirmed
-	f := newFleet(t, 2, stoppedClock)
+	f := newFleet(t, 2, stoppedClock, func(_ int32, c *Config) { c.FetchHeldBytes = 1 << 30 })
 	topic, front, leader := f.topic("t", 1, 2), f.nodes[1], f.nodes[2].b
 	fillPart(t, f, topic, 0, batches, size)
 	front.hosted = func(string, int32) bool { return false }

@@ -17,11 +17,9 @@ const (
 
 // These are the sizes and times of package fetch that its clients can observe.
 const (
-	spliceMin        = 4 << 10                // records of this size are sent without a copy
-	fetchPooledParts = 4                      // partitions of a response that keep a whole buffer
-	latePeer         = 500 * time.Millisecond // scarce memory is kept this long for a late node
-	fetchSizeLife    = time.Minute            // a slow node is asked for less for this long
-	catchUpTimeout   = 200 * time.Millisecond // a follower may take this long to catch up
+	spliceMin      = 4 << 10                // records of this size are sent without a copy
+	fetchSizeLife  = time.Minute            // a slow node is asked for less for this long
+	catchUpTimeout = 200 * time.Millisecond // a follower may take this long to catch up
 )
 
 // fetchedEnd returns the offset after the last complete batch.

@@ -1,12 +1,13 @@
 package broker
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -32,13 +33,12 @@ type partData struct {
 	stuck          bool                // transactions do not end here
 	unreadable     error               // the answer to a fetch
 	diverging      *partition.EpochEnd // the answer to a fetch with a last fetched epoch
-	file           vfs.File            // if it is not nil, large records are answered as a part of it
+	inMemory       bool                // the records can't stay in a file
+	reads, spans   int                 // how often records were read, and how many spans have not been released
 
 	// intercept takes a batch instead of the log if it returns true. It calls reject then, at any
 	// time.
 	intercept func(h record.Header, reject func(error)) bool
-
-	beforeLarge func() // is called before a batch beyond MaxBytes is read; may be nil
 }
 
 // fire wakes the polls that are due. mu must be held.
@@ -46,6 +46,7 @@ func (d *partData) fire(due func(int64) bool) {
 	for fp, o := range d.polls {
 		if due(o) {
 			delete(d.polls, fp)
+			fp.flag(d).Store(true)
 			select {
 			case fp.c <- struct{}{}:
 			default:
@@ -179,6 +180,20 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 		res.Diverging = d.diverging
 		return res, nil
 	}
+	if req.Measure != nil {
+		for _, b := range d.batches {
+			if h, _ := record.ParseHeader(b); h.LastOffset() >= req.Offset && h.BaseOffset < hw {
+				res.Available += len(b)
+			}
+		}
+		res.More = res.Available > req.MaxBytes
+		res.Available = min(res.Available, req.MaxBytes)
+		return res, nil
+	}
+	if d.inMemory && req.SpanFrom > 0 {
+		return res, partition.ErrNoSpan
+	}
+
 	out := req.Buf[:0]
 	next := hw
 	for _, b := range d.batches {
@@ -190,9 +205,6 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 			next = h.BaseOffset
 			break
 		}
-		if len(b) > req.MaxBytes && d.beforeLarge != nil {
-			d.beforeLarge()
-		}
 		if len(b) > req.MaxBytes && req.Reserve != nil && !req.Reserve(len(b)) {
 			next = h.BaseOffset
 			break
@@ -200,11 +212,13 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 		out = append(out, b...)
 	}
 	res.Records, res.More = out, next < hw
-	if d.file != nil && req.Span && len(out) >= spliceMin {
-		if _, err := d.file.WriteAt(out, 100); err != nil {
-			return res, err
-		}
-		res.Records, res.Span = nil, segment.Span{File: d.file, Off: 100, Size: int64(len(out))}
+	if len(out) > 0 {
+		d.reads++
+	}
+	if req.SpanFrom > 0 && len(out) >= req.SpanFrom {
+		d.spans++
+		res.Records = nil
+		res.Span = &fakeSpan{d, bytes.Clone(out)}
 	}
 	return res, nil
 }
@@ -315,4 +329,33 @@ func batch(t testing.TB, tag string, n int) []byte {
 		t.Fatal(err)
 	}
 	return out
+}
+
+// fakeSpan is a partition.Span that the kernel can't send.
+type fakeSpan struct {
+	d    *partData
+	rest []byte
+}
+
+func (s *fakeSpan) Len() int                    { return len(s.rest) }
+func (s *fakeSpan) Send(uintptr) (int64, error) { return 0, errors.ErrUnsupported }
+
+func (s *fakeSpan) AppendNext(b []byte) ([]byte, error) {
+	n := min(len(s.rest), segment.PieceBytes)
+	b = append(b, s.rest[:n]...)
+	s.rest = s.rest[n:]
+	return b, nil
+}
+
+func (s *fakeSpan) Release() {
+	s.d.mu.Lock()
+	defer s.d.mu.Unlock()
+	s.d.spans--
+}
+
+// counts returns d.reads and d.spans.
+func (d *partData) counts() (reads, spans int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.reads, d.spans
 }

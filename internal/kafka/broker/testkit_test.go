@@ -434,20 +434,29 @@ func (n *fleetNode) Replica(raftGroup uint64) (request.Partition, bool) {
 func (n *fleetNode) NewPoll() request.Poll { return &fakePoll{c: make(chan struct{}, 1)} }
 
 type fakePoll struct {
-	c  chan struct{}
-	on []*partData
+	c     chan struct{}
+	on    []*partData
+	fired sync.Map // *atomic.Bool by *partData
 }
 
-func (fp *fakePoll) Wait(p request.Partition, offset int64, _ bool) {
+func (fp *fakePoll) Wait(p request.Partition, offset int64, _ bool) *atomic.Bool {
 	d := p.(*fakePart).d
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	fired := fp.flag(d)
+	fired.Store(false)
 	d.polls[fp] = offset
 	fp.on = append(fp.on, d)
 	hw := p.(*fakePart).hwNow()
 	if hw > offset {
 		d.fire(func(o int64) bool { return o == offset })
 	}
+	return fired
+}
+
+func (fp *fakePoll) flag(d *partData) *atomic.Bool {
+	fired, _ := fp.fired.LoadOrStore(d, new(atomic.Bool))
+	return fired.(*atomic.Bool)
 }
 func (fp *fakePoll) C() <-chan struct{} { return fp.c }
 func (fp *fakePoll) Cancel() {

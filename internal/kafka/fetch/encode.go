@@ -52,8 +52,7 @@ func (f *fetchResponse) takeLarge() []payload.Part {
 			part := &f.Topics[t].Partitions[p]
 			switch {
 			case len(spans) > 0 && spans[0].topic == t && spans[0].part == p:
-				s := spans[0].span
-				out = append(out, payload.Part{File: s.File, Off: s.Off, Size: s.Size})
+				out = append(out, payload.Part{Source: spans[0].span})
 				spans = spans[1:]
 			case len(part.RecordBatches) >= spliceMin:
 				out = append(out, payload.Part{Bytes: part.RecordBatches})

@@ -14,11 +14,10 @@ import (
 
 // Config configures an Engine.
 type Config struct {
-	// Memory limits the bytes of records that have been read but not yet sent, and MemoryBytes is the size of that
-	// limit. Fetched counts the bytes of records that are sent. Memory and Fetched are shared with ShareFetch.
-	Memory      *capacity.Limit
-	MemoryBytes int
-	Fetched     prometheus.Counter
+	// Memory limits the records that can't stay in a file until they are sent. Fetched counts the bytes of records that
+	// are sent. Both are shared with ShareFetch.
+	Memory  *capacity.RecordMemory
+	Fetched prometheus.Counter
 	// MaxWait bounds a long poll, and MaxBytes one response, even if the client asks for more.
 	MaxWait  time.Duration
 	MaxBytes int
@@ -68,5 +67,6 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 
 	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
 	op.respond(resp)
+	op.memory.Sending()
 	return resp
 }

@@ -1,6 +1,8 @@
 package fetch
 
 import (
+	"sync/atomic"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // The oldest version of Fetch, and the first versions with a feature.
@@ -41,35 +44,32 @@ type fetchOp struct {
 	// committed is true if the client's isolation.level is read_committed. Such a client gets the records up to the
 	// last stable offset and the list of aborted transactions, and filters out the aborted records itself.
 	committed bool
-	overQuota bool // the client has used up its quota
+	overQuota bool // the client has used up its quota, and gets no records
 
 	reads  []fetchRead  // one for each of plan.parts, in that order
 	remote *remoteFetch // the partitions that other nodes must read, in proxy mode; nil if there are none
 
-	// The memory of the present or the last read.
-	memory   capacity.Read
-	maxBytes int  // wanted, or less if memory is short
-	starved  bool // there was no memory or quota for records; never cleared
+	// The memory of the records (memory.go).
+	memory         capacity.Lease
+	copies         *[copyBytes]byte // nil unless the fetch has read records
+	copied         int              // the used part of copies
+	lacksMemory    int              // the size of the response's first batch, if the last read had no memory for it
+	memoryTimedOut bool             // the fetch has given up waiting for that; never cleared
 
-	// Results of the last read.
+	// Results of the last read or measurement.
 	more    bool // there are records that were left out
 	urgent  bool // the client must be told something at once
 	repeats bool // there are errors that the client has been told of before
 	bytes   int
-	buffers int // the number of buffers taken from fetchBuffers
 
 	// downloaded receives when records have come from object storage. It is nil until a read needs a
 	// download.
 	downloaded chan struct{}
 }
 
-// fetchShare is a divisor: one fetch may hold a quarter of Config.MemoryBytes.
-const fetchShare = 4
-
 func (e *Engine) newOp(rc *request.Context, req *kmsg.FetchRequest, p *plan) *fetchOp {
 	clientLimit := max(int(req.MaxBytes), 0)
-	memoryLimit := max(e.cfg.MemoryBytes/fetchShare, request.MinFetchBytes)
-	wanted, overQuota := rc.Quota.FetchAllowance(min(clientLimit, e.cfg.MaxBytes, memoryLimit))
+	wanted, overQuota := rc.Quota.FetchAllowance(min(clientLimit, e.cfg.MaxBytes))
 
 	return &fetchOp{
 		engine:    e,
@@ -82,7 +82,7 @@ func (e *Engine) newOp(rc *request.Context, req *kmsg.FetchRequest, p *plan) *fe
 		locality:  e.locate(req.Rack),
 		committed: req.IsolationLevel == request.ReadCommitted,
 		overQuota: overQuota,
-		maxBytes:  wanted,
+		memory:    rc.LeaseRecords(e.cfg.Memory),
 	}
 }
 
@@ -105,8 +105,14 @@ type fetchRead struct {
 	err    *kerr.Error
 	leader proxy.Leader // the current leader, which the response reports with err
 	result partition.FetchResult
-	buf    *[]byte // the pooled buffer that has result.Records
-	held   int     // bytes held of Config.Memory
+	held   int // bytes of fetchOp.memory
+	// lacksMemory is the size of the first batch, if the result has no records because there was no memory for it.
+	lacksMemory int
+
+	// These fields let a waiting fetch look only at the partitions that have changed.
+	current  bool         // the result is that of a read or measurement, and nothing has changed since
+	fired    *atomic.Bool // see request.Poll.Wait; nil unless the partition is being watched
+	position segment.Position
 
 	// confirmed says that the leader's high watermark was seen during this fetch. leaderEnd has it if another node led.
 	confirmed bool
@@ -117,7 +123,12 @@ type fetchRead struct {
 }
 
 // size returns the bytes of the records that were read.
-func (r *fetchRead) size() int { return len(r.result.Records) + int(r.result.Span.Size) }
+func (r *fetchRead) size() int {
+	if r.result.Span != nil {
+		return r.result.Span.Len()
+	}
+	return len(r.result.Records)
+}
 
 // redirected reports whether the client is sent to a replica in its rack.
 func (r *fetchRead) redirected() bool { return proxy.IsNode(r.preferred) }

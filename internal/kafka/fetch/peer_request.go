@@ -27,8 +27,8 @@ func (rf *remoteFetch) request(node int32, wait time.Duration, minBytes, maxByte
 	req.SessionEpoch = epochNoSession
 	req.MaxWaitMillis = int32(wait / time.Millisecond)
 	req.MinBytes = int32(minBytes)
-	req.MaxBytes = int32(min(op.maxBytes, maxBytes))
-	if op.starved {
+	req.MaxBytes = int32(min(op.wanted, op.memory.Expected(), maxBytes))
+	if op.overQuota {
 		req.MaxBytes = 0 // The client still learns of the high watermark and of errors.
 	}
 

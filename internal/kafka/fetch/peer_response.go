@@ -24,6 +24,8 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 			continue
 		}
 
+		rf.op.drop(r)
+		r.lacksMemory = 0
 		r.err = kerr.NotLeaderForPartition
 		r.result = noResult()
 		if err != nil || resp == nil {
@@ -34,7 +36,7 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 		}
 	}
 
-	rf.hold(node)
+	rf.op.holdRemote()
 }
 
 // takePartition stores one partition of a node's response in its read.
@@ -68,60 +70,61 @@ func (rf *remoteFetch) takePartition(r *fetchRead, p *kmsg.FetchResponseTopicPar
 
 	// A node sends its first batch even if it exceeds the limit. An empty slice would keep the node's whole answer in
 	// memory.
-	if op.starved || !hasRecords {
+	if op.overQuota || !hasRecords {
 		r.result.Records = nil
 		r.result.Aborted = nil
 	}
 }
 
-// hold charges a node's new records to Config.Memory, and releases the memory of the node's previous records. Other
-// fetches may have taken the memory meanwhile, so it keeps only the batches that fit. While any memory is free, the
-// fetch's first batch is kept regardless of its size (KIP-74).
-func (rf *remoteFetch) hold(node int32) {
-	op := rf.op
-	memory := op.engine.cfg.Memory
-
-	// 1. Release the previous records, and measure the new ones.
+// holdRemote keeps as many of the other nodes' records as fit into memory, in the order of the partitions. Other fetches
+// may have taken the memory since the nodes were asked, and each node was asked for all of it.
+func (op *fetchOp) holdRemote() {
 	size := 0
-	firstWithRecords := 0
-	for _, i := range rf.parts[node] {
-		op.drop(&op.reads[i])
-		if size == 0 {
-			firstWithRecords = i
+	for i := range op.reads {
+		if r := &op.reads[i]; r.local == nil {
+			op.hold(r, 0)
+			size += len(r.result.Records)
 		}
-		size += len(op.reads[i].result.Records)
 	}
 
-	// 2. Take free memory. If that is not enough, take the memory of other nodes' records if these come later.
-	budget := int(memory.AcquireFree(int64(size)))
-	if budget < size && firstWithRecords < rf.firstHeld() {
-		budget += rf.dropRecords()
-	}
-
-	// 3. Keep the batches that fit.
-	short := budget < size
-	keepFirstBatch := budget > 0 && !op.holdsRemote()
-	for _, i := range rf.parts[node] {
+	space := op.memory.Offer(size)
+	short := space < size
+	first := true
+	for i := range op.reads {
 		r := &op.reads[i]
-		if records := r.result.Records; short && len(records) > 0 {
-			keep := wholeBatches(records, budget)
-			header, err := record.ParseHeader(records)
-			if keepFirstBatch && err == nil {
-				keep = max(keep, min(header.Size(), len(records)))
-				keepFirstBatch = false
-			}
-
-			// The records are copied, because a subslice would keep the node's whole response in memory.
-			r.result.Records = append([]byte(nil), records[:keep]...)
-			r.result.More = r.result.More || keep < len(records)
+		if r.local != nil || len(r.result.Records) == 0 {
+			continue
 		}
 
-		r.held = len(r.result.Records)
-		budget -= r.held
+		if short {
+			op.shortenRemote(r, space, first)
+		}
+		op.hold(r, len(r.result.Records))
+		space -= r.held
+		first = false
+	}
+}
+
+// shortenRemote keeps the batches of a partition that fit into space. If these are the first records of the response, it
+// tries to reserve memory for one batch (KIP-74).
+func (op *fetchOp) shortenRemote(r *fetchRead, space int, first bool) {
+	records := r.result.Records
+	keep := wholeBatches(records, space)
+
+	header, err := record.ParseHeader(records)
+	if keep == 0 && first && err == nil {
+		keep = min(header.Size(), len(records))
+		reserved := op.memory.Reserve(keep)
+		if !reserved {
+			r.lacksMemory = keep
+			r.result.Available = keep
+			keep = 0
+		}
 	}
 
-	// 4. Return the rest, which is negative after a first batch that did not fit.
-	memory.Release(int64(budget))
+	// The records are copied, because a subslice would keep the node's whole response in memory.
+	r.result.Records = append([]byte(nil), records[:keep]...)
+	r.result.More = r.result.More || keep < len(records)
 }
 
 // fitRemote truncates the records from another node to the space left in the response. They may not fit, because each

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
@@ -21,7 +22,8 @@ import (
 //   - There is nothing to wait for.
 //
 // Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A read_committed client
-// waits for the last stable offset to change instead of the high watermark.
+// waits for the last stable offset to change instead of the high watermark. A waiting fetch holds no records. If it needs
+// more than one byte, it measures the partitions that have changed, and reads once when that is enough.
 //
 // An answer has all errors that the fetch has met. But a client fetches again right after an answer, so
 // these errors do not end the wait:
@@ -30,7 +32,7 @@ import (
 //   - In a session, the last answer had the same error, and the client has not changed its request
 //     for the partition since. Such a wait lasts request.ErrorPause at most.
 
-// run reads until there is something to answer, and waits before it reads again.
+// run fills the reads, at once or after a wait.
 func (op *fetchOp) run(ctx context.Context) {
 	op.resolve()
 	op.confirmEnds(ctx)
@@ -38,9 +40,9 @@ func (op *fetchOp) run(ctx context.Context) {
 	op.findNearest(ctx)
 
 	if op.remote != nil {
-		op.remote.askAll(ctx)
+		op.remote.collect(ctx, op.remote.nodes)
 	}
-	op.read(ctx)
+	complete := op.attempt(ctx, op.req.MaxWaitMillis <= 0)
 
 	wait := time.Duration(max(op.req.MaxWaitMillis, 0)) * time.Millisecond
 	if op.awaitsBucket() {
@@ -49,25 +51,58 @@ func (op *fetchOp) run(ctx context.Context) {
 	}
 	wait = min(wait, op.engine.cfg.MaxWait)
 
-	if !op.enough() && wait > 0 {
+	if !complete && wait > 0 {
 		op.longPoll(ctx, wait)
 	}
 }
 
-// longPoll reads again after each change, until there is enough to answer or the request is as old as wait.
+// attempt reads if that may be enough to answer, or if the wait is over. It reports whether the fetch should respond now.
+// If not, the fetch holds no records.
+func (op *fetchOp) attempt(ctx context.Context, over bool) (complete bool) {
+	if op.minBytes > 1 && !over {
+		op.measure(ctx)
+		if !op.worthReading() {
+			op.dropRecords()
+			return false
+		}
+	}
+
+	op.read(ctx)
+	complete = op.enough() || over && op.bytes > 0
+	if !complete {
+		op.dropRecords()
+	}
+	return complete
+}
+
+// enough reports whether to respond with the last read instead of waiting, by the rules at the top of this file.
+func (op *fetchOp) enough() bool {
+	hasMinBytes := op.bytes >= op.minBytes && !op.awaitsBucket()
+	reachedLimit := op.more && op.bytes > 0
+	return hasMinBytes || reachedLimit || op.mustRespond()
+}
+
+// mustRespond reports whether the fetch must not wait, however few records it has.
+func (op *fetchOp) mustRespond() bool { return op.urgent || op.overQuota || op.memoryTimedOut }
+
+// longPoll makes an attempt after each change, until there is enough to answer or the request is as old as wait.
 func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 	poll := op.env.Partitions.NewPoll()
 	defer poll.Cancel()
 	deadline := op.rc.Received.Add(wait)
 
+	var calls *peerCalls
 	var peerAnswered <-chan struct{}
 	if op.remote != nil {
 		acquired := op.env.Polls.TryAcquire()
 		if acquired {
 			defer op.env.Polls.Release()
-			arrived, end := op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
-			defer end()
-			peerAnswered = arrived
+			op.rc.Holder.Add(waits.ForwardedFetches, 1)
+			defer op.rc.Holder.Add(waits.ForwardedFetches, -1)
+
+			calls = op.remote.longPoll(ctx, op.remote.nodes, wait, max(op.minBytes, 1))
+			defer calls.end()
+			peerAnswered = calls.arrived
 		} else {
 			deadline = op.shorten(deadline) // The client's next fetch asks the other nodes again.
 		}
@@ -93,22 +128,22 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 		expired, stop := clock.After(clk, deadline.Sub(clk.Now()))
 		event := clock.Select(clk, poll.C(), peerAnswered, expired, op.env.Draining, ctx.Done(), op.downloaded)
 		if event == onPeerAnswer {
-			op.remote.takeArrived()
+			op.remote.takeArrived(calls)
 			deadline = op.shorten(deadline) // The other nodes are not asked again in this fetch.
 		}
 		stop()
 
-		switch event {
-		case onDisconnect:
+		if event == onDisconnect {
+			op.bytes = 0
 			return
-		case onDeadline, onShutdown:
-			op.read(ctx)
+		}
+
+		over := event == onDeadline || event == onShutdown
+		op.noteChanges(over || event == onDownload)
+
+		complete := op.attempt(ctx, over)
+		if complete || over {
 			return
-		case onPartitionChange, onPeerAnswer, onDownload:
-			enough := op.readChanges(ctx)
-			if enough {
-				return
-			}
 		}
 	}
 }
@@ -122,47 +157,32 @@ func (op *fetchOp) shorten(deadline time.Time) time.Time {
 	return deadline
 }
 
-// watchPartitions adds the local partitions to a poll. It starts from the offsets that the last read saw, so that no
-// change since then is missed.
+// watchPartitions adds the local partitions to a poll, unless it has them. It starts from the offsets that were seen
+// last, so that no change since then is missed.
 func (op *fetchOp) watchPartitions(poll request.Poll) {
 	for i := range op.reads {
-		if r := &op.reads[i]; r.local != nil {
-			poll.Wait(r.local, op.awaited(r), op.committed)
+		if r := &op.reads[i]; r.local != nil && r.fired == nil {
+			r.fired = poll.Wait(r.local, op.awaited(r), op.committed)
 		}
 	}
 }
 
-// readChanges reads after a change, and reports whether to respond now.
-func (op *fetchOp) readChanges(ctx context.Context) bool {
-	anyRecordSuffices := op.minBytes <= 1
-	if anyRecordSuffices {
-		// Usually only one partition has new records. The next fetch finds any other change.
-		op.readExcept(ctx, op.idle)
-		if op.bytes > 0 {
-			return true
+// noteChanges marks the partitions for which the poll has fired, or all of them, as changed.
+func (op *fetchOp) noteChanges(all bool) {
+	for i := range op.reads {
+		r := &op.reads[i]
+		if r.fired != nil && (all || r.fired.Load()) {
+			r.fired = nil
+			r.current = false
 		}
 	}
-
-	op.read(ctx)
-	return op.enough()
-}
-
-// enough reports whether to respond now instead of waiting, by the rules at the top of this file.
-func (op *fetchOp) enough() bool {
-	if op.starved || op.urgent {
-		return true
-	}
-
-	hasMinBytes := op.bytes >= op.minBytes && !op.awaitsBucket()
-	reachedLimit := op.more && op.bytes > 0
-	return hasMinBytes || reachedLimit
 }
 
 // awaitsBucket reports whether a client's fetch has no records, and some are being downloaded from
 // object storage.
 func (op *fetchOp) awaitsBucket() bool {
 	hasBucket := op.engine.cfg.DownloadWait != nil
-	hasAnswer := op.bytes > 0 || op.starved || op.urgent
+	hasAnswer := op.bytes > 0 || op.mustRespond()
 	if !hasBucket || hasAnswer || op.rc.FromPeer {
 		return false
 	}

@@ -15,55 +15,36 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// read reads every local partition, replacing any earlier result, and trims the records that other nodes have sent to
-// the response's size limit.
+// read reads the records for the response. If there is no memory for its first batch, it waits for that.
 func (op *fetchOp) read(ctx context.Context) {
-	op.readExcept(ctx, func(*fetchRead) bool { return false })
-}
+	var deadline time.Time
+	for {
+		if op.remote != nil {
+			op.remote.collectDropped(ctx)
+		}
+		op.readOnce(ctx)
+		op.memory.Trim()
 
-// idle says whether the last read has found the client at the end of a local partition, and nothing
-// has become readable since.
-func (op *fetchOp) idle(r *fetchRead) bool {
-	if r.local == nil || r.err != nil {
-		return false
-	}
-	return r.part.offset == op.awaited(r) && r.part.offset == r.local.Readable(op.committed)
-}
-
-// readExcept is like read, but keeps the previous result of each partition for which skip returns true. Skipped
-// partitions must have no records.
-func (op *fetchOp) readExcept(ctx context.Context, skip func(*fetchRead) bool) {
-	op.resetMemory()
-	op.readOnce(ctx, skip)
-	if !op.memory.Denied() {
-		return
-	}
-
-	// Another fetch has exceeded the memory limit first, so the next read waits for memory.
-	deadline := op.env.Clock.Now().Add(request.FetchMemoryTimeout)
-	for op.memory.Denied() && !op.starved && op.bytes == 0 && !op.holdsRemote() {
-		op.starved = op.env.Clock.Now().After(deadline)
-		op.readOnce(ctx, skip)
+		if op.lacksMemory == 0 {
+			return
+		}
+		op.awaitMemory(ctx, &deadline)
 	}
 }
 
-// readOnce makes one pass over the partitions.
-func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
-	op.freeLocal()
+// readOnce makes one pass over the partitions. It reads the local ones, and trims the records that other nodes have sent
+// to the response's size limit. The fetch must hold no local records.
+func (op *fetchOp) readOnce(ctx context.Context) {
 	op.reauthorize(ctx)
 	op.bytes = 0
-	op.buffers = 0
 	op.more = false
-
-	// This memory is reserved during the read only. The records that were read are counted by hold.
-	op.reserve(ctx)
-	defer op.memory.Release()
+	op.lacksMemory = 0
 
 	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
 	for i := range op.reads {
 		r := &op.reads[i]
-		if r.excluded || skip(r) {
+		if r.excluded || op.idle(r) {
 			continue
 		}
 
@@ -74,6 +55,11 @@ func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 			op.fitRemote(r)
 		}
 
+		// Later partitions must not take the place of this one, or it could starve.
+		if op.bytes == 0 && r.lacksMemory > 0 && !op.memoryTimedOut {
+			op.lacksMemory = r.lacksMemory
+			break
+		}
 		op.more = op.more || r.result.More
 		op.bytes += r.size()
 	}
@@ -82,69 +68,106 @@ func (op *fetchOp) readOnce(ctx context.Context, skip func(*fetchRead) bool) {
 	op.classifyRead()
 }
 
+// idle says whether the client was found at the end of a local partition, and nothing has changed since.
+func (op *fetchOp) idle(r *fetchRead) bool {
+	if r.local == nil || !r.current || r.err != nil {
+		return false
+	}
+	return r.part.offset == op.awaited(r) && r.part.offset == r.local.Readable(op.committed)
+}
+
 // readLocal reads one partition. The first batch of a response is complete even if it exceeds the
 // limits (KIP-74), so that every client makes progress. No later batch exceeds the limit of its
 // partition or of the response. If the next batch of a partition would, only that partition is left
 // out.
 func (op *fetchOp) readLocal(r *fetchRead) {
-	r.err = nil
-	r.leader = proxy.NoLeader
-
+	r.lacksMemory = 0
 	end := r.local.Readable(op.committed)
 	hasRecords := end > r.part.offset
 	req := op.localRequest(r)
 
 	responseFull := req.Exact && req.MaxBytes < record.BatchOverhead
-	withoutRecords := op.starved || r.redirected() || responseFull
-	switch {
-	case withoutRecords:
-		// From a read at the end, the client still learns of the high watermark and of errors.
-		req.Offset = max(end, r.local.LogStart())
-		req.LastFetchedEpoch = noEpoch
-		req.Span = false
-	case hasRecords:
-		r.buf = fetchBuffers.Get().(*[]byte)
-		req.Buf = (*r.buf)[:0]
-		req.Reserve = op.memory.Reserve
+	withoutRecords := op.overQuota || r.redirected() || responseFull
+	if !withoutRecords && hasRecords {
+		result, err := op.fetchRecords(r, req)
+		op.setResult(r, &req, &result, err)
+		return
 	}
 
-	result, err := op.fetchCounted(r, &req, end)
+	// From a measurement at the end, the client still learns of the high watermark and of errors.
+	if withoutRecords {
+		req.Offset = max(end, r.local.LogStart())
+		req.LastFetchedEpoch = noEpoch
+	} else {
+		r.caughtUp = true
+	}
+	req.Measure = &r.position
+
+	result, err := r.local.Fetch(req)
+	if !withoutRecords && (result.Available > 0 || result.More) {
+		result, err = op.fetchRecords(r, op.localRequest(r)) // Records have arrived meanwhile.
+	} else {
+		result.Available = 0
+		result.More = hasRecords && !r.redirected()
+	}
+	op.setResult(r, &req, &result, err)
+}
+
+// fetchRecords reads a partition's records. Where possible, the records stay in their file.
+func (op *fetchOp) fetchRecords(r *fetchRead, req partition.FetchRequest) (partition.FetchResult, error) {
+	if !op.rc.FromPeer { // The transport between nodes needs a response in one piece.
+		inFile := req
+		inFile.Buf, inFile.SpanFrom = op.copySpace()
+		inFile.CountDiskReads = op.countDiskReads
+
+		result, err := op.fetchCounted(r, &inFile)
+		if !errors.Is(err, partition.ErrNoSpan) {
+			op.copied += len(result.Records)
+			return result, err
+		}
+	}
+
+	req.MaxBytes = op.memory.Offer(req.MaxBytes)
+	req.Reserve = func(bytes int) bool {
+		reserved := op.memory.Reserve(bytes)
+		if !reserved {
+			r.lacksMemory = bytes
+		}
+		return reserved
+	}
+
+	result, err := op.fetchCounted(r, &req)
+	op.hold(r, len(result.Records))
+	return result, err
+}
+
+// setResult stores what a local replica has answered to a request.
+func (op *fetchOp) setResult(r *fetchRead, req *partition.FetchRequest, result *partition.FetchResult, err error) {
+	r.err = nil
+	r.leader = proxy.NoLeader
+	r.current = true
+
 	if download, ok := errors.AsType[*objformat.Pending](err); ok {
 		op.watchDownload(download)
 		err = nil
 	}
-	if err == nil && !req.Follower {
-		r.confirmed = true // The fetch may continue here if this replica loses the leadership.
-	}
-
-	if result.Span.File != nil {
-		op.drop(r) // A span needs no buffer.
-		r.result = result
-		return
-	}
-
-	if withoutRecords {
-		result.Records = nil
-		result.More = hasRecords && !r.redirected()
-	}
-	result.Records = readableBy(op.req.Version, result.Records)
-	result.Records = op.hold(r, result.Records)
-	if len(result.Records) == 0 {
-		op.drop(r)
-	}
-
 	if err != nil {
 		op.failed(r, err)
 		return
 	}
-	r.result = result
+
+	if !req.Follower {
+		r.confirmed = true // The fetch may continue here if this replica loses the leadership.
+	}
+	r.result = *result
+	r.result.Records = readableBy(op.req.Version, result.Records)
 }
 
 // localRequest returns the request to a local replica, for the space that is left in the response.
 func (op *fetchOp) localRequest(r *fetchRead) partition.FetchRequest {
 	lacksConfirmation := op.standsIn() && !r.confirmed
 	follower := op.mayFollow(r.raftGroup) && !lacksConfirmation
-	space := min(int(r.part.maxBytes), op.maxBytes-op.bytes)
+	space := min(int(r.part.maxBytes), op.wanted-op.bytes)
 
 	return partition.FetchRequest{
 		Offset:             r.part.offset,
@@ -153,7 +176,6 @@ func (op *fetchOp) localRequest(r *fetchRead) partition.FetchRequest {
 		MaxBytes:           max(space, 0),
 		Exact:              op.bytes > 0,
 		Follower:           follower,
-		Span:               !op.rc.FromPeer,
 		Committed:          op.committed,
 	}
 }
@@ -166,18 +188,19 @@ func (op *fetchOp) watchDownload(download *objformat.Pending) {
 	download.Notify(op.downloaded)
 }
 
-// fetchCounted reads a partition that is readable up to end, and counts the disk reads for the client. That takes two
+// fetchCounted fetches from a partition, and counts the disk reads for the client. That takes two
 // system calls, so it is left out for records that have only just been written.
-func (op *fetchOp) fetchCounted(r *fetchRead, req *partition.FetchRequest, end int64) (res partition.FetchResult, err error) {
-	r.caughtUp = r.caughtUp || r.part.offset >= end
+func (op *fetchOp) fetchCounted(r *fetchRead, req *partition.FetchRequest) (res partition.FetchResult, err error) {
 	newInSession := r.part.highWatermark > 0 && r.part.offset >= r.part.highWatermark
-	if r.caughtUp || newInSession || req.Offset >= end {
+	if r.caughtUp || newInSession {
 		return r.local.Fetch(*req)
 	}
 
-	op.env.CountDiskReads(op.rc, func() { res, err = r.local.Fetch(*req) })
+	op.countDiskReads(func() { res, err = r.local.Fetch(*req) })
 	return res, err
 }
+
+func (op *fetchOp) countDiskReads(read func()) { op.env.CountDiskReads(op.rc, read) }
 
 // confirmRange makes sure that this replica leads before a client gets OFFSET_OUT_OF_RANGE for an offset beyond the end
 // of the log, because consumers reset their position then. An isolated replica may still believe that it leads, and
@@ -211,6 +234,7 @@ func (op *fetchOp) confirmRange(ctx context.Context, r *fetchRead, deadline *tim
 
 // failed records why a partition could not be read.
 func (op *fetchOp) failed(r *fetchRead, err error) {
+	op.drop(r)
 	r.result = noResult()
 	r.preferred = proxy.NoNode
 

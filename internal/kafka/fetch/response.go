@@ -4,10 +4,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/storage/segment"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// fetchResponse is a response whose records are in pooled buffers, or in files that are kept open,
+// fetchResponse is a response whose records are in memory, or in files that are kept open,
 // until it has been sent.
 type fetchResponse struct {
 	*kmsg.FetchResponse
@@ -20,13 +20,13 @@ type fetchResponse struct {
 // spanAt is a span with the records of one partition: Topics[topic].Partitions[part].
 type spanAt struct {
 	topic, part int
-	span        *segment.Span
+	span        partition.Span
 }
 
 // Release implements request.HeldResponse.
 func (f *fetchResponse) Release() {
 	if f.op != nil {
-		f.op.freeAll()
+		f.op.release()
 	}
 }
 
@@ -85,8 +85,8 @@ func (f *fetchResponse) addPartition(topics map[request.PartKey]int, r *fetchRea
 	}
 
 	topic := &f.Topics[at]
-	if r.result.Span.File != nil {
-		f.spans = append(f.spans, spanAt{topic: at, part: len(topic.Partitions), span: &r.result.Span})
+	if r.result.Span != nil {
+		f.spans = append(f.spans, spanAt{topic: at, part: len(topic.Partitions), span: r.result.Span})
 	}
 	topic.Partitions = append(topic.Partitions, *out)
 
@@ -163,7 +163,7 @@ func fillResult(out *kmsg.FetchResponseTopicPartition, r *fetchRead) {
 	}
 
 	switch {
-	case r.result.Span.File != nil:
+	case r.result.Span != nil:
 		out.RecordBatches = spliceMark
 	case len(r.result.Records) > 0:
 		out.RecordBatches = r.result.Records

@@ -1,43 +1,47 @@
 // Package payload represents the responses that internal/kafka/broker builds and internal/kafka/server
-// sends. The parts of a response are in memory or in files.
+// sends. The parts of a response are in memory, or are read from files as the client takes them.
 package payload
 
 import (
-	"io"
+	"slices"
 
-	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// Part is a piece of an answer: Bytes or, if File is not nil, Size bytes of that file from Off on.
-// The file stays open until the answer is released.
-type Part struct {
-	Bytes     []byte
-	File      vfs.File
-	Off, Size int64
+// PieceBytes is the most memory that Source.AppendNext needs.
+const PieceBytes = segment.PieceBytes
+
+// Source has records that stay in a file until they are sent. It can be read once, and is valid until its response is
+// released. *segment.Span is a Source, and describes the methods.
+type Source interface {
+	Len() int
+	Send(socket uintptr) (int64, error)
+	AppendNext(b []byte) ([]byte, error)
 }
 
-// Len returns the number of bytes of the part.
+// Part is a piece of a response: Bytes, or Source if that is not nil.
+type Part struct {
+	Bytes  []byte
+	Source Source
+}
+
+// Len returns the number of bytes that are left of the part.
 func (p *Part) Len() int {
-	if p.File != nil {
-		return int(p.Size)
+	if p.Source != nil {
+		return p.Source.Len()
 	}
 	return len(p.Bytes)
 }
 
-// AppendTo appends the part's bytes to b. Errors are those of the file, and io.ErrUnexpectedEOF if
-// it is too short.
-func (p *Part) AppendTo(b []byte) ([]byte, error) {
-	if p.File == nil {
+// AppendTo appends the part's bytes to b. Errors are those of the Source.
+func (p *Part) AppendTo(b []byte) (_ []byte, err error) {
+	if p.Source == nil {
 		return append(b, p.Bytes...), nil
 	}
-	at := len(b)
-	b = append(b, make([]byte, p.Size)...)
-	n, err := p.File.ReadAt(b[at:], p.Off)
-	switch {
-	case n == int(p.Size):
-		return b, nil
-	case err == io.EOF:
-		err = io.ErrUnexpectedEOF
+
+	b = slices.Grow(b, p.Source.Len())
+	for err == nil && p.Source.Len() > 0 {
+		b, err = p.Source.AppendNext(b)
 	}
-	return b[:at], err
+	return b, err
 }

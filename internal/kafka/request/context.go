@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 )
 
 // Context is a handler's information about a request besides its body.
@@ -37,6 +38,8 @@ type Context struct {
 	Session *access.Session
 	// Holder counts what the client holds of the node's shared limits. It may be nil.
 	Holder *waits.Holder
+	// Reader says how fast the connection reads records. It is nil for a forwarded request.
+	Reader *capacity.Reader
 	// Quota counts the request against the client's quotas.
 	Quota access.Meter
 	// Usage collects the topics, disk reads and errors that are counted for the client.
@@ -64,6 +67,14 @@ func (rc *Context) Host() string {
 		host = rc.Remote.String()
 	}
 	return "/" + host
+}
+
+// LeaseRecords returns an empty lease of memory for the records in the response.
+func (rc *Context) LeaseRecords(memory *capacity.RecordMemory) capacity.Lease {
+	if rc.Reader == nil {
+		return memory.Lease(&capacity.Reader{Pace: capacity.Peer})
+	}
+	return memory.Lease(rc.Reader)
 }
 
 // Reserved returns the bytes that are reserved for the answer.

@@ -2,6 +2,7 @@ package request
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
@@ -24,8 +25,9 @@ type Partitions interface {
 // Poll waits for changes of many partitions, for one long poll. It is used by one goroutine.
 type Poll interface {
 	// Wait makes C receive when p's Readable is above offset, which may be at once, when p's
-	// leadership changes on this node, or when p is closed.
-	Wait(p Partition, offset int64, committed bool)
+	// leadership changes on this node, or when p is closed. fired becomes true before that, and stays so until
+	// the next Wait for p.
+	Wait(p Partition, offset int64, committed bool) (fired *atomic.Bool)
 	// C receives after a change. Changes between two receives count as one.
 	C() <-chan struct{}
 	// Cancel ends all waits.

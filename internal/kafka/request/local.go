@@ -1,6 +1,10 @@
 package request
 
-import "github.com/chronik-go/chronik/internal/partition"
+import (
+	"sync/atomic"
+
+	"github.com/chronik-go/chronik/internal/partition"
+)
 
 // LocalPartitions returns the partitions of a partition.Manager, for Config.Partitions.
 func LocalPartitions(m *partition.Manager) Partitions { return localPartitions{m} }
@@ -22,8 +26,8 @@ func (l localPartitions) NewPoll() Poll { return localPoll{partition.NewWaiter()
 type localPoll struct{ w *partition.Waiter }
 
 // Wait implements Poll.
-func (l localPoll) Wait(p Partition, offset int64, committed bool) {
-	p.(*partition.Partition).Wait(offset, committed, l.w)
+func (l localPoll) Wait(p Partition, offset int64, committed bool) *atomic.Bool {
+	return p.(*partition.Partition).Wait(offset, committed, l.w)
 }
 
 // C implements Poll.

@@ -27,9 +27,8 @@ const ConfirmTimeout = 3 * time.Second
 // short because this node may not notice when the cause of the error ends.
 const ErrorPause = 250 * time.Millisecond
 
-// FetchMemoryTimeout is how long a fetch waits for memory. It is then answered without records.
+// FetchMemoryTimeout is how long a fetch waits for the memory of a large batch. It is then answered without that batch.
 const FetchMemoryTimeout = 5 * time.Second
 
-// MinFetchBytes is the amount that a fetch may read when other fetches hold nearly all memory. It is
-// a little more than the largest batch that a topic takes by default.
-const MinFetchBytes = 1<<20 + 64<<10
+// UsualBatchBytes is a little more than the largest batch that a topic takes by default.
+const UsualBatchBytes = 1<<20 + 64<<10

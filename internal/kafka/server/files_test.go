@@ -10,8 +10,8 @@ import (
 	"net"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -30,9 +30,65 @@ type fromFiles struct {
 
 func (f *fromFiles) Connect(auth.Connection) (Login, Begin, func(context.Context), func()) {
 	begin := func(context.Context, int16, int16, []byte) (Finish, bool, error) {
-		return func(context.Context) ([]payload.Part, func(), error) { return f.parts, func() { f.freed.Add(1) }, nil }, false, nil
+		return func(context.Context) ([]payload.Part, func(), error) {
+			return unread(f.parts), func() { f.freed.Add(1) }, nil
+		}, false, nil
 	}
 	return nil, begin, nil, func() { f.closed.Add(1) }
+}
+
+// filePart is a payload.Source. Every third attempt to send it fails, as for bytes that are not verified.
+type filePart struct {
+	file      vfs.File
+	off, size int64
+	attempts  int
+}
+
+func inFile(f vfs.File, off, size int64) payload.Part {
+	return payload.Part{Source: &filePart{file: f, off: off, size: size}}
+}
+
+// unread returns a copy of parts, because a source can be read only once.
+func unread(parts []payload.Part) []payload.Part {
+	parts = slices.Clone(parts)
+	for i := range parts {
+		if p, ok := parts[i].Source.(*filePart); ok {
+			parts[i] = inFile(p.file, p.off, p.size)
+		}
+	}
+	return parts
+}
+
+func (p *filePart) Len() int { return int(p.size) }
+
+func (p *filePart) advance(n int64) {
+	p.off += n
+	p.size -= n
+}
+
+func (p *filePart) Send(socket uintptr) (int64, error) {
+	p.attempts++
+	if p.attempts%3 == 0 {
+		return 0, errors.ErrUnsupported
+	}
+
+	n, err := vfs.Send(socket, p.file, p.off, p.size)
+	p.advance(max(n, 0))
+	return n, err
+}
+
+func (p *filePart) AppendNext(b []byte) ([]byte, error) {
+	n := int(min(p.size, payload.PieceBytes))
+	if len(b)+n > cap(b) {
+		return b, errors.New("the piece does not fit")
+	}
+
+	read, err := p.file.ReadAt(b[len(b):len(b)+n], p.off)
+	if read < n {
+		return b, err
+	}
+	p.advance(int64(n))
+	return b[:len(b)+n], nil
 }
 
 // plain hides the socket of a connection, as TLS does.
@@ -60,8 +116,8 @@ func TestAnswersFromFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			h := &fromFiles{echo: newEcho(), parts: []payload.Part{
-				{Bytes: []byte("begin")}, {File: f, Off: 3, Size: 8 << 20}, {File: f, Off: 11, Size: 5}, {Bytes: []byte("mid")}, {Bytes: []byte("dle")},
-				{File: f, Off: 1 << 20, Size: 100 << 10}, {Bytes: []byte("end")},
+				{Bytes: []byte("begin")}, inFile(f, 3, 8<<20), inFile(f, 11, 5), {Bytes: []byte("mid")}, {Bytes: []byte("dle")},
+				inFile(f, 1<<20, 100<<10), {Bytes: []byte("end")},
 			}}
 			want := bytes.Join([][]byte{[]byte("begin"), data[3 : 3+8<<20], data[11:16], []byte("middle"), data[1<<20 : 1<<20+100<<10], []byte("end")}, nil)
 			s := start(t, h, nil)
@@ -82,7 +138,7 @@ func TestAnswersFromFiles(t *testing.T) {
 			var out output
 			out.init(s, plain{ours}, nil, nil)
 			sent := make(chan error, 1)
-			go func() { sent <- out.answer(1, h.parts) }()
+			go func() { sent <- out.answer(1, unread(h.parts)) }()
 			got := make([]byte, 8+len(want))
 			if _, err := io.ReadFull(theirs, got); err != nil || !bytes.Equal(got[8:], want) {
 				t.Fatalf("without a socket: %v", err)
@@ -97,7 +153,7 @@ func TestAnswersFromFiles(t *testing.T) {
 // Parts of any kind may follow each other, and the connection is then ready for the next answer. A Fetch response
 // before version 12 ends with its records, so that its last part is empty.
 func TestAnswersWithPartsInEveryOrder(t *testing.T) {
-	data := bytes.Repeat([]byte("records"), ioBufferBytes)
+	data := bytes.Repeat([]byte("records"), payload.PieceBytes)
 	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {
 		t.Fatal(err)
@@ -108,8 +164,8 @@ func TestAnswersWithPartsInEveryOrder(t *testing.T) {
 	}
 
 	var kinds []payload.Part
-	for _, size := range []int64{0, 5, ioBufferBytes + 1} {
-		kinds = append(kinds, payload.Part{Bytes: data[:size]}, payload.Part{File: f, Size: size})
+	for _, size := range []int64{0, 5, payload.PieceBytes + 1} {
+		kinds = append(kinds, payload.Part{Bytes: data[:size]}, inFile(f, 0, size))
 	}
 
 	n := len(kinds)
@@ -143,43 +199,45 @@ func TestAnAnswerFromATruncatedFileEndsTheConnection(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt(make([]byte, 10000), 0); err != nil {
+	if _, err := f.WriteAt(make([]byte, 100_000), 0); err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, &fromFiles{echo: newEcho(), parts: []payload.Part{{File: f, Size: 20000}}}, nil)
+	s := start(t, &fromFiles{echo: newEcho(), parts: []payload.Part{inFile(f, 0, 200_000)}}, nil)
 	nc := dial(t, s)
 	send(t, nc, request(7, 1, nil))
 	got, err := io.ReadAll(nc)
-	if !errors.Is(err, syscall.ECONNRESET) || len(got) != 8+10000 || binary.BigEndian.Uint32(got) != 20004 {
+	if !errors.Is(err, syscall.ECONNRESET) || len(got) > 8+100_000 || binary.BigEndian.Uint32(got) != 200_004 {
 		t.Fatalf("%d bytes, %v", len(got), err)
 	}
 }
 
-// Bytes in a file are not counted as memory that a slow client holds.
+// A response from files holds nothing that others need. So its client is never disconnected for their sake, however
+// slowly it reads, and gets its response although other responses exceed the limit.
 func TestAnswersFromFilesHoldNoMemory(t *testing.T) {
 	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "f"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	const size = 64 << 20
+	const size = 16 << 20
 	if err := f.Truncate(size); err != nil {
 		t.Fatal(err)
 	}
-	var most atomic.Int64
-	h := &fromFiles{echo: newEcho(), parts: []payload.Part{{Bytes: make([]byte, 100)}, {File: f, Size: size}}}
-	s := start(t, h, func(c *Config) { c.MaxResponseBytes = 1 << 20 })
+
+	h := &fromFiles{echo: newEcho(), parts: []payload.Part{{Bytes: make([]byte, 100)}, inFile(f, 0, size)}}
+	s := start(t, h, func(c *Config) {
+		c.MaxResponseBytes = 1 << 20
+		c.writeStep = time.Millisecond
+		c.MinRate = 1 << 40
+	})
+	s.responses.Add(2 << 20)
+
 	nc := dial(t, s)
-	send(t, nc, append(request(7, 1, nil), request(7, 2, nil)...))
-	poll.Until(t, bound, "the answer is on its way", func() bool { most.Store(max(most.Load(), s.responses.Load())); return most.Load() > 0 })
-	for range 2 {
-		if _, got := answer(t, nc); len(got) != 100+size {
-			t.Fatalf("%d bytes", len(got))
-		}
-		most.Store(max(most.Load(), s.responses.Load()))
-	}
-	if n := most.Load(); n > 200 {
-		t.Errorf("%d bytes of memory were counted", n)
+	send(t, nc, request(7, 1, nil))
+	began := time.Now()
+	poll.Until(t, bound, "the client has used up its grace", func() bool { return time.Since(began) > 20*graceSteps*time.Millisecond })
+	if _, got := answer(t, nc); len(got) != 100+size {
+		t.Fatalf("%d bytes", len(got))
 	}
 }
 

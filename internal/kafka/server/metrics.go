@@ -27,6 +27,7 @@ const (
 	cutSlowFrame  = "request too slow"
 	cutSlowReader = "answer not read"
 	cutMemory     = "out of memory"
+	cutUnreadable = "records unreadable"
 	cutBad        = "bad request"
 	cutTLS        = "no TLS connection"
 	cutLogin      = "not logged in"
@@ -38,7 +39,7 @@ const (
 // All reasons of each kind.
 var (
 	refusals = []string{refusedAll, refusedAddr, refusedStopping}
-	cuts     = []string{cutIdle, cutSilent, cutSlowFrame, cutSlowReader, cutMemory, cutBad, cutTLS, cutLogin, cutQuota, cutEvicted, cutStopping}
+	cuts     = []string{cutIdle, cutSilent, cutSlowFrame, cutSlowReader, cutMemory, cutUnreadable, cutBad, cutTLS, cutLogin, cutQuota, cutEvicted, cutStopping}
 )
 
 // cutError ends a connection on the server's initiative.

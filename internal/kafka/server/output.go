@@ -1,28 +1,29 @@
 package server
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/chronik-go/chronik/internal/base/socket"
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
 const (
 	// keptParts is the number of parts for which an idle connection keeps memory: enough for a fetch of five partitions.
 	keptParts = 16
-	// fileCopyBytes is how much of a file is copied at a time where the kernel can't send it.
-	fileCopyBytes = 256 << 10
+	// uncountedBytes is how much memory a response may hold without counting against Config.MaxResponseBytes. It covers
+	// the buffers of a fetch whose other records are in files. The limit on connections bounds such responses.
+	uncountedBytes = 128 << 10
+	// holdingBytes is the size above which a response may hold memory that the handler's requests wait for.
+	holdingBytes = 64 << 10
 )
 
 // output sends the answers of a connection. It is used by one goroutine at a time.
@@ -43,6 +44,11 @@ type output struct {
 	// The unsent bytes of the current response are buffers, followed by parts.
 	buffers net.Buffers
 	parts   []payload.Part
+	piece   *[payload.PieceBytes]byte // has the bytes of files that buffers refer to; nil if there are none
+
+	deadline      time.Time   // of the current response; the time in which files are read does not count
+	holding       atomic.Bool // the current response holds memory that others may need
+	unsentLimited bool        // see limitUnsent
 
 	// Memory that is reused, so that sending a response allocates nothing.
 	header       [prefixBytes + correlationIDBytes]byte
@@ -70,14 +76,19 @@ func (o *output) init(s *Server, stream net.Conn, raw syscall.RawConn, tls *secu
 // or earlier if others need the memory of its answer.
 func (o *output) answer(correlationID int32, parts []payload.Part) error {
 	size, inMemory := responseSize(parts)
-
-	// A response may exceed the node's limit only if it is the only one.
-	total := o.server.responses.Add(inMemory)
-	defer o.server.responses.Add(-inMemory)
-	others := total - inMemory
-	if total > o.server.cfg.MaxResponseBytes && others > 0 {
-		err := fmt.Errorf("clients have yet to read %d bytes of responses, and this response has %d more", others, inMemory)
-		return &cutError{cutMemory, err}
+	if inMemory > uncountedBytes {
+		// A response may exceed the node's limit only if it is the only one.
+		total := o.server.responses.Add(inMemory)
+		defer o.server.responses.Add(-inMemory)
+		others := total - inMemory
+		if total > o.server.cfg.MaxResponseBytes && others > 0 {
+			err := fmt.Errorf("clients have yet to read %d bytes of responses, and this response has %d more", others, inMemory)
+			return &cutError{cutMemory, err}
+		}
+	}
+	o.holding.Store(inMemory > holdingBytes)
+	if size > unsentBytes {
+		o.limitUnsent(int64(size)-inMemory > unsentBytes)
 	}
 
 	binary.BigEndian.PutUint32(o.header[:], uint32(size))
@@ -90,7 +101,7 @@ func (o *output) answer(correlationID int32, parts []payload.Part) error {
 	small := prefixBytes+size <= ioBufferBytes
 	switch {
 	case o.tls != nil:
-		return o.writeSecured(o.parts, size)
+		return o.writeSecured(size)
 	case small && o.raw != nil:
 		return o.writeSmall(size)
 	default:
@@ -114,6 +125,7 @@ func (o *output) reset() {
 	clear(o.partsArray)
 	o.parts = nil // Even an empty slice would keep its array alive.
 	o.buffers = nil
+	o.releasePiece()
 
 	if cap(o.partsArray) > keptParts {
 		o.partsArray = nil
@@ -131,7 +143,7 @@ func (o *output) writeSmall(size int) error {
 		var err error
 		response, err = o.parts[i].AppendTo(response)
 		if err != nil {
-			return err
+			return &cutError{cutUnreadable, err}
 		}
 	}
 
@@ -172,10 +184,10 @@ func (o *output) writeOnce(fd uintptr) (done bool) {
 // write writes parts, the rest of an answer of size bytes, as fast as the client reads. It checks the client's progress
 // after each Config.writeStep.
 func (o *output) write(size int) error {
-	deadline := time.Now().Add(o.server.ioTime(size))
+	o.deadline = time.Now().Add(o.server.ioTime(size))
 	for {
 		began := time.Now()
-		o.stream.SetWriteDeadline(minTime(deadline, began.Add(o.server.cfg.writeStep)))
+		o.stream.SetWriteDeadline(minTime(o.deadline, began.Add(o.server.cfg.writeStep)))
 
 		written, err := o.send()
 		o.rate.note(&o.server.cfg, written, time.Since(began))
@@ -185,7 +197,7 @@ func (o *output) write(size int) error {
 			return nil
 		}
 
-		if err := o.checkStalled(deadline, err); err != nil {
+		if err := o.checkStalled(o.deadline, err); err != nil {
 			return err
 		}
 	}
@@ -193,13 +205,13 @@ func (o *output) write(size int) error {
 
 // checkStalled decides whether to continue after a step of a write has failed with err. It returns nil to allow another
 // step. It returns an error if err is not a timeout, if the deadline of the whole response has passed, or if the client
-// reads too slowly while other connections need memory.
+// reads too slowly while other connections need the memory of its response.
 func (o *output) checkStalled(deadline time.Time, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
 
-	memoryShort := o.server.shortOfMemory()
+	memoryShort := o.holding.Load() && o.server.shortOfMemory()
 	slow := o.rate.tooSlow(&o.server.cfg)
 	expired := !time.Now().Before(deadline)
 	if expired || (memoryShort && slow) {
@@ -218,92 +230,63 @@ func (s *Server) shortOfMemory() bool {
 
 // send writes buffers and parts until the write deadline. It may be called again after a timeout.
 func (o *output) send() (total int64, err error) {
-	for {
+	for err == nil {
+		var written int64
 		switch {
 		case len(o.buffers) > 0:
-			written, err := o.buffers.WriteTo(o.stream) // It removes and clears what it has written.
-			total += written
-			if err != nil {
-				return total, err
-			}
+			written, err = o.buffers.WriteTo(o.stream) // It removes and clears what it has written.
 
 		case len(o.parts) == 0:
 			return total, nil
 
-		case o.parts[0].File != nil:
-			written, err := o.sendFile(&o.parts[0])
-			total += written
-			if err != nil {
-				return total, err
-			}
-			o.parts = o.parts[1:]
+		case o.parts[0].Len() == 0:
+			o.parts = o.parts[1:] // A socket does not consume buffers if all of them are empty.
+
+		case o.kernelSends(&o.parts[0]):
+			written, err = o.sendFile(o.parts[0].Source)
 
 		default:
-			o.gatherBuffers()
+			err = o.gatherBuffers()
 		}
+		total += written
 	}
+	return total, err
 }
 
-// gatherBuffers moves the parts before the next file to buffers, so that one system call writes them.
-func (o *output) gatherBuffers() {
+// gatherBuffers moves parts to buffers, so that one system call writes them. It reads those in files until its buffer is
+// full, and stops at one that the kernel should send.
+func (o *output) gatherBuffers() error {
+	o.releasePiece()
 	o.buffersArray = o.buffersArray[:0]
-	for len(o.parts) > 0 && o.parts[0].File == nil {
-		// A socket does not consume buffers if all of them are empty, so send would never end.
-		if data := o.parts[0].Bytes; len(data) > 0 {
-			o.buffersArray = append(o.buffersArray, data)
+	defer func() { o.buffers = o.buffersArray }()
+
+	var read []byte
+	for len(o.parts) > 0 {
+		part := &o.parts[0]
+		switch {
+		case part.Len() == 0:
+			o.parts = o.parts[1:]
+
+		case part.Source == nil:
+			o.buffersArray = append(o.buffersArray, part.Bytes)
+			o.parts = o.parts[1:]
+
+		case o.kernelSends(part) || !fits(read, part.Source):
+			return nil
+
+		default:
+			if read == nil {
+				read = o.takePiece()
+			}
+			grown, err := o.readFile(read, part.Source)
+			if err != nil {
+				return err
+			}
+			o.buffersArray = append(o.buffersArray, grown[len(read):])
+			read = grown
 		}
-		o.parts = o.parts[1:]
 	}
-	o.buffers = o.buffersArray
-}
-
-// sendFile sends a part that is in a file, and moves the part's beginning past the bytes sent.
-func (o *output) sendFile(part *payload.Part) (total int64, err error) {
-	for part.Size > 0 {
-		sent, err := o.sendFileChunk(part)
-		if sent <= 0 {
-			return total, cmp.Or(err, io.ErrUnexpectedEOF)
-		}
-
-		total += sent
-		part.Off += sent
-		part.Size -= sent
-		if err != nil {
-			return total, err
-		}
-	}
-	return total, nil
-}
-
-// sendFileChunk sends the first bytes of a part. Where possible, the kernel sends them directly from the file.
-func (o *output) sendFileChunk(part *payload.Part) (sent int64, err error) {
-	if o.raw == nil {
-		return o.copyFileChunk(part)
-	}
-
-	pollErr := o.raw.Write(func(fd uintptr) (done bool) {
-		sent, err = vfs.Send(fd, part.File, part.Off, part.Size)
-		return err != vfs.ErrWouldBlock
-	})
-	if pollErr != nil {
-		return 0, pollErr
-	}
-	if errors.Is(err, errors.ErrUnsupported) {
-		return o.copyFileChunk(part)
-	}
-	return sent, err
-}
-
-// copyFileChunk sends the first bytes of a part through a buffer.
-func (o *output) copyFileChunk(part *payload.Part) (int64, error) {
-	buf := make([]byte, min(part.Size, fileCopyBytes))
-	read, err := part.File.ReadAt(buf, part.Off)
-	if read < len(buf) {
-		return 0, cmp.Or(err, io.ErrUnexpectedEOF)
-	}
-
-	sent, err := o.stream.Write(buf)
-	return int64(sent), err
+	return nil
 }
 
 func minTime(a, b time.Time) time.Time {

@@ -60,8 +60,10 @@ func TestSmallAnswersSurviveAClientThatReadsLate(t *testing.T) {
 	}()
 	// The sockets are full, and the writer waits with one answer.
 	var stuck time.Time
+	var traffic uint64
 	poll.Until(t, bound, "an answer waits", func() bool {
-		if s.responses.Load() == 0 {
+		if now := s.Traffic(); now != traffic || now == 0 {
+			traffic = now
 			stuck = time.Now()
 		}
 		return time.Since(stuck) > 100*time.Millisecond

@@ -95,6 +95,7 @@ func TestTheLimitsOfAResponseSpanItsTLSWrites(t *testing.T) {
 			cfg := Config{MinRate: minRate, writeStep: time.Second, MemoryPressure: func() bool { return c.memoryShort }}
 			socket := &steadySocket{rate: c.rate, free: 2 * c.rate}
 			below := &ciphertext{Conn: socket, o: &output{server: &Server{cfg: cfg}}}
+			below.o.holding.Store(true)
 
 			below.begin(time.Now().Add(2*time.Minute), true)
 			for range 32 {
@@ -144,12 +145,13 @@ func TestATLSMessageWaitsForAFullSocket(t *testing.T) {
 func TestTheMinimumRateSpansPipelinedResponses(t *testing.T) {
 	const minRate = 64 << 10
 	for _, c := range []struct {
-		rate    int
-		wantCut bool
+		rate, size int
+		wantCut    bool
 	}{
-		{rate: 10 * minRate},
-		{rate: minRate},
-		{rate: minRate / 2, wantCut: true},
+		{rate: 10 * minRate, size: holdingBytes},
+		{rate: minRate, size: holdingBytes},
+		{rate: minRate / 2, size: holdingBytes, wantCut: true},
+		{rate: minRate / 2, size: holdingBytes / 2}, // Others gain nothing from its end.
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			cfg := Config{
@@ -162,7 +164,7 @@ func TestTheMinimumRateSpansPipelinedResponses(t *testing.T) {
 
 			var err error
 			for id := int32(0); id < 100 && err == nil; id++ {
-				err = o.answer(id, []payload.Part{{Bytes: make([]byte, minRate/2)}})
+				err = o.answer(id, []payload.Part{{Bytes: make([]byte, c.size)}})
 			}
 
 			if _, cut := errors.AsType[*cutError](err); cut != c.wantCut {

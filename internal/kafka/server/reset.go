@@ -48,7 +48,8 @@ func (c *conn) close(why error) {
 func causedByClient(why error) bool {
 	if cut, ok := errors.AsType[*cutError](why); ok {
 		stalled := cut.reason != cutIdle && errors.Is(why, os.ErrDeadlineExceeded)
-		return cut.reason != cutMemory && !isOverloaded(why) && !stalled
+		ours := cut.reason == cutMemory || cut.reason == cutUnreadable || isOverloaded(why)
+		return !ours && !stalled
 	}
 	return errors.Is(why, io.EOF)
 }

@@ -62,7 +62,8 @@ func TestAStoppingServerResetsAFirstRequestThatItCuts(t *testing.T) {
 	}
 }
 
-// The same holds for a first answer that finds no memory, because other clients read slowly.
+// The same holds for a first answer that finds no memory, because other clients read slowly. A small answer needs
+// none.
 func TestAFirstAnswerWithoutMemoryEndsInAReset(t *testing.T) {
 	s := start(t, newEcho(), func(c *Config) { c.MaxResponseBytes, c.writeStep = 1<<20, bound })
 	slow, served := dial(t, s), dial(t, s)
@@ -72,16 +73,18 @@ func TestAFirstAnswerWithoutMemoryEndsInAReset(t *testing.T) {
 	poll.Until(t, bound, "the answer is sent", func() bool { return s.responses.Load() == 0 })
 	send(t, slow, request(2, 1, binary.BigEndian.AppendUint32(nil, 64<<20)))
 	poll.Until(t, bound, "the slow client holds the memory", func() bool { return s.responses.Load() > 1<<20 })
+
+	send(t, served, request(0, 2, nil))
+	answer(t, served)
+
 	for name, c := range map[string]struct {
 		nc   net.Conn
-		key  int16
 		want error
 	}{
-		"ApiVersions":     {dial(t, s), apiVersions, syscall.ECONNRESET},
-		"first request":   {dial(t, s), 0, syscall.ECONNRESET},
-		"answered before": {served, 0, io.EOF},
+		"first request":   {dial(t, s), syscall.ECONNRESET},
+		"answered before": {served, io.EOF},
 	} {
-		send(t, c.nc, request(c.key, 2, nil))
+		send(t, c.nc, request(2, 3, binary.BigEndian.AppendUint32(nil, uncountedBytes)))
 		_ = c.nc.SetReadDeadline(time.Now().Add(bound))
 		if _, err := c.nc.Read(make([]byte, 1)); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)

@@ -129,10 +129,10 @@ type Config struct {
 	MaxBytes int64
 	// Spool takes slow frames beyond half of MaxBytes. If it is nil, they stay in memory.
 	Spool *spool.Spool
-	// MaxResponseBytes bounds the bytes of responses on this node that clients have not read yet;
-	// default 256 MiB. Above half of it, a client that reads slower than MinRate is disconnected
-	// once it is three seconds behind that rate. Above the limit, a client is disconnected instead of
-	// being sent another response.
+	// MaxResponseBytes bounds the memory of the large responses on this node that clients have not read yet; default
+	// 256 MiB. Records in files do not count. Above half of it, a client that reads such a response slower than MinRate
+	// is disconnected once it is three seconds behind that rate. Above the limit, a client is disconnected instead of
+	// being sent another one.
 	MaxResponseBytes int64
 	// MemoryPressure says whether requests of the handler wait for memory that responses hold. Slow clients are then
 	// disconnected as if unread responses exceeded half of MaxResponseBytes. nil means never.

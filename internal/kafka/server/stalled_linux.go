@@ -24,3 +24,10 @@ func breakStalled(nc net.Conn, d time.Duration) error {
 	}
 	return err
 }
+
+// setUnsentLimit sets how many unsent bytes make a socket refuse more. If that fails, the socket only buffers more.
+func setUnsentLimit(nc net.Conn, bytes int) {
+	if raw := rawConn(nc); raw != nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes) })
+	}
+}

@@ -2,6 +2,7 @@ package server
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -229,9 +230,12 @@ func (t *ciphertext) SetWriteDeadline(time.Time) error { return nil }
 // SetDeadline implements net.Conn.
 func (t *ciphertext) SetDeadline(d time.Time) error { return t.Conn.SetReadDeadline(d) }
 
-// gathered is how many bytes of an answer are encrypted, and how many encrypted bytes are written,
-// at a time.
-const gathered = 64 << 10
+// gathered is how many encrypted bytes are written at a time: one piece of a response, and the overhead of its TLS
+// records.
+const gathered = payload.PieceBytes + 2<<10
+
+// tlsRecordBytes is the most that one TLS record carries (RFC 8446, section 5.1).
+const tlsRecordBytes = 16 << 10
 
 var gatherers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, gathered) }}
 
@@ -251,61 +255,55 @@ type socketWriter struct{ t *ciphertext }
 
 func (w socketWriter) Write(p []byte) (int, error) { return w.t.write(p) }
 
-// writeSecured writes an answer through TLS. Small parts are joined, because each write makes a TLS record.
-func (o *output) writeSecured(parts []payload.Part, size int) error {
-	t := o.tls.below
-	t.begin(time.Now().Add(o.server.ioTime(size)), size > gathered/4)
-	err := encrypt(o.tls, parts)
-	if flushed := t.finish(); err == nil {
-		err = flushed
-	}
-	if err == nil {
-		o.server.metrics.bytesOut.Add(float64(size + 4))
-	}
-	return err
-}
-
-func encrypt(w io.Writer, parts []payload.Part) error {
-	plain := gatherer(w)
-	defer release(plain)
-	for i := range parts {
-		if err := copyPart(plain, &parts[i]); err != nil {
+// writeSecured writes parts, an answer of size bytes, through TLS. It encrypts one piece at a time, and holds only that
+// ciphertext while it waits for the client.
+func (o *output) writeSecured(size int) error {
+	o.deadline = time.Now().Add(o.server.ioTime(size))
+	for len(o.parts) > 0 {
+		plain, err := o.nextPlaintext()
+		if err != nil {
 			return err
 		}
-	}
-	return plain.Flush()
-}
 
-// copyPart writes a part to w. A part that is in a file is read directly into w's buffer.
-func copyPart(w *bufio.Writer, p *payload.Part) error {
-	if p.File == nil {
-		_, err := w.Write(p.Bytes)
-		return err
-	}
-	for off, left := p.Off, p.Size; left > 0; {
-		if w.Available() == 0 {
-			if err := w.Flush(); err != nil {
-				return err
-			}
-		}
-		buf := w.AvailableBuffer()
-		buf = buf[:min(int64(cap(buf)), left)]
-		n, err := p.File.ReadAt(buf, off)
-		if n < len(buf) {
-			return firstOf(err, io.ErrUnexpectedEOF)
-		}
-		if _, err := w.Write(buf); err != nil {
+		t := o.tls.below
+		t.begin(o.deadline, len(plain) > tlsRecordBytes)
+		_, err = o.tls.Write(plain)
+		o.releasePiece()
+
+		flushErr := t.finish()
+		if err := cmp.Or(err, flushErr); err != nil {
 			return err
 		}
-		off, left = off+int64(n), left-int64(n)
+		o.server.metrics.bytesOut.Add(float64(len(plain)))
 	}
 	return nil
 }
 
-// firstOf returns err, or other if err is nil or says that a file has ended.
-func firstOf(err, other error) error {
-	if err == nil || errors.Is(err, io.EOF) {
-		return other
+// nextPlaintext removes up to a piece from parts. Small parts are joined, because each write makes a TLS record.
+func (o *output) nextPlaintext() (plain []byte, err error) {
+	if large := o.parts[0].Bytes; len(large) > payload.PieceBytes {
+		o.parts[0].Bytes = large[payload.PieceBytes:]
+		return large[:payload.PieceBytes], nil
 	}
-	return err
+
+	plain = o.takePiece()
+	for err == nil && len(o.parts) > 0 && len(plain) < payload.PieceBytes {
+		part := &o.parts[0]
+		switch {
+		case part.Len() == 0:
+			o.parts = o.parts[1:]
+
+		case part.Source == nil:
+			n := min(len(part.Bytes), payload.PieceBytes-len(plain))
+			plain = append(plain, part.Bytes[:n]...)
+			part.Bytes = part.Bytes[n:]
+
+		case !fits(plain, part.Source):
+			return plain, nil
+
+		default:
+			plain, err = o.readFile(plain, part.Source)
+		}
+	}
+	return plain, err
 }

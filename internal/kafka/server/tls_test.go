@@ -96,7 +96,7 @@ func TestAnswersOverTLS(t *testing.T) {
 	}{
 		{"small", []payload.Part{{Bytes: []byte("a")}, {Bytes: []byte("b")}}, []byte("ab")},
 		{"memory", []payload.Part{{Bytes: []byte("a")}, {Bytes: data}, {Bytes: []byte("b")}}, append(append([]byte("a"), data...), 'b')},
-		{"file", []payload.Part{{Bytes: []byte("a")}, {File: f, Off: 1, Size: int64(len(data) - 1)}, {Bytes: data[:70_000]}},
+		{"file", []payload.Part{{Bytes: []byte("a")}, inFile(f, 1, int64(len(data)-1)), {Bytes: data[:70_000]}},
 			append(append([]byte("a"), data[1:]...), data[:70_000]...)},
 	} {
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {

@@ -20,7 +20,7 @@ import (
 type Config struct {
 	// Memory bounds the bytes of records in answers that have not been sent, and Fetched counts them.
 	// Both are shared with Fetch.
-	Memory  *capacity.Limit
+	Memory  *capacity.RecordMemory
 	Fetched prometheus.Counter
 	// MaxWait bounds a long poll.
 	MaxWait time.Duration

@@ -26,7 +26,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 	}
 	err := op.begin()
 	return func(ctx context.Context) (kmsg.Response, error) {
-		t := &shareTake{shareRequest: op}
+		t := &shareTake{shareRequest: op, memory: rc.LeaseRecords(e.cfg.Memory)}
 		switch err {
 		case nil:
 			op.finishAcks(ctx)
@@ -38,11 +38,17 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())
 		}
 		op.salvageAcks(ctx, err)
-		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: e.cfg.Memory, held: t.held}
+		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: &t.memory}
+		for _, p := range op.parts {
+			p.records = nil // The connection keeps op until the response has been sent.
+		}
+
 		if rc.FromPeer {
+			t.putNeeded(&resp.UnknownTags)
 			resp.Release() // The broker counts the encoded answer.
 			return resp.ShareFetchResponse, nil
 		}
+		t.memory.Sending()
 		return resp, nil
 	}
 }
@@ -89,14 +95,15 @@ func (e *Engine) StartAcknowledge(rc *request.Context, req *kmsg.ShareAcknowledg
 // heldResponse is a response whose records count against a limit until it has been sent.
 type heldResponse struct {
 	*kmsg.ShareFetchResponse
-	memory *capacity.Limit
-	held   int64 // bytes
+	memory *capacity.Lease
 }
 
-// AppendParts implements request.HeldResponse. It copies all records.
+// AppendParts implements request.HeldResponse. It copies all records, and drops the originals.
 func (r *heldResponse) AppendParts(dst []byte) (encoded []byte, parts []payload.Part) {
-	return r.AppendTo(dst), nil
+	encoded = r.AppendTo(dst)
+	r.Topics = nil
+	return encoded, nil
 }
 
 // Release implements request.HeldResponse.
-func (r *heldResponse) Release() { r.memory.Release(r.held) }
+func (r *heldResponse) Release() { r.memory.Release() }

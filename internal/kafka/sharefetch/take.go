@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
@@ -28,10 +29,12 @@ type shareTake struct {
 	*shareRequest
 	waiter   *partition.Waiter
 	maxBytes int
-	minBytes int   // the minimum to acquire from a node, unless a limit of the request is reached
-	bytes    int   // of the records that were taken
-	held     int64 // the bytes reserved in Config.Memory
-	waited   bool  // another node has ended its wait, perhaps to get the member's acks
+	minBytes int  // the minimum to acquire from a node, unless a limit of the request is reached
+	bytes    int  // of the records that were taken
+	waited   bool // another node has ended its wait, perhaps to get the member's acks
+
+	memory      capacity.Lease
+	lacksMemory int // the size of a first batch that the last attempt has left out (memory.go)
 }
 
 // maxShareBytes bounds the records of an answer. Their lock timeouts keep running during the transfer.
@@ -137,36 +140,42 @@ func (t *shareTake) takeAny(ctx context.Context) bool {
 
 // takeFrom is takeAny for the partitions of one node.
 func (t *shareTake) takeFrom(ctx context.Context, parts []*sharePart) bool {
-	memory, clk := t.engine.cfg.Memory, t.engine.env.Clock
-	late := clk.Now().Add(request.FetchMemoryTimeout)
-	read := capacity.Read{Limit: memory, Usual: request.MinFetchBytes}
-	for read.Acquire(ctx, request.FetchMemoryTimeout, t.engine.env.Draining) {
-		extra := memory.AcquireUpTo(int64(t.maxBytes) - request.MinFetchBytes)
-		read.Held += extra
-		most, local := min(t.maxBytes, request.MinFetchBytes+int(extra)), !parts[0].forwarded()
-		var got []localDelivery
-		if local {
-			t.engine.env.CountDiskReads(t.rc, func() { got = t.lockHere(parts, most, &read) })
-		}
-		// Nothing stays reserved during a wait: two nodes could wait for each other's memory.
-		if read.Release(); local {
-			t.confirm(ctx, got)
+	env := t.engine.env
+	deadline := env.Clock.Now().Add(request.FetchMemoryTimeout)
+	defer t.memory.Trim()
+
+	for firstBatch := 0; ; {
+		t.lacksMemory = 0
+		if parts[0].forwarded() {
+			wanted := max(min(t.maxBytes, request.UsualBatchBytes), firstBatch)
+			t.takeRemote(ctx, parts, t.memory.Offer(wanted))
 		} else {
-			t.takeRemote(ctx, parts, min(most, request.MinFetchBytes))
+			t.takeHere(ctx, parts, t.memory.Offer(t.maxBytes))
 		}
-		if len(got) > 0 || !read.Denied() {
+		if t.bytes > 0 || t.lacksMemory == 0 {
 			return true
 		}
-		if clk.Now().After(late) {
-			break
+
+		firstBatch = t.lacksMemory
+		left := deadline.Sub(env.Clock.Now())
+		if left <= 0 || t.exceedsPeerLimit(firstBatch) {
+			return false
+		}
+
+		t.unwatch() // Other members must not queue behind this request meanwhile.
+		granted := t.memory.Await(ctx, firstBatch, left, env.Draining)
+		if !granted {
+			return false
 		}
 	}
-	return false
 }
 
-func (t *shareTake) hold(n int) {
-	t.held += int64(n)
-	t.engine.cfg.Memory.Add(int64(n))
+func (t *shareTake) takeHere(ctx context.Context, parts []*sharePart, maxBytes int) {
+	var got []localDelivery
+	t.engine.env.CountDiskReads(t.rc, func() { got = t.lockHere(parts, maxBytes) })
+
+	t.memory.Trim()
+	t.confirm(ctx, got)
 }
 
 type localDelivery struct {
@@ -177,13 +186,17 @@ type localDelivery struct {
 
 // lockHere locks records in the partitions that this node leads, and starts to confirm the leadership. It undoes the
 // locks and returns nil if the records are too few for minBytes.
-func (t *shareTake) lockHere(parts []*sharePart, maxBytes int, read *capacity.Read) (got []localDelivery) {
+func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
 	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
 	member := t.member
-	member.Reserve = read.Reserve
+	member.Reserve = t.reserve
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
+		if t.lacksMemory > 0 && len(got) == 0 {
+			break // Later partitions must not take the place of one with a large batch, or it could starve.
+		}
+
 		var d partition.Delivery
 		if d, p.err = p.local.Lock(&member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
 			continue
@@ -201,7 +214,7 @@ func (t *shareTake) lockHere(parts []*sharePart, maxBytes int, read *capacity.Re
 		return nil
 	}
 	for _, d := range got {
-		t.hold(cap(d.Records))
+		t.memory.Use(cap(d.Records))
 		d.part.local.Confirm(d.Delivery, d.part.ticket, d.confirmed.done)
 	}
 	return got
@@ -220,6 +233,7 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 		p := d.part
 		if p.err = cmp.Or(d.confirmed.wait(bounded, t.engine.env), ctx.Err()); p.err != nil {
 			p.local.Withdraw(d.Delivery)
+			t.memory.Use(-cap(d.Records))
 			continue
 		}
 		p.local.Sent(d.Delivery)
@@ -244,6 +258,7 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	t.unwatch() // Other members must not queue behind this request during the call.
 	req := t.forPeer(parts)
 	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
+	req.UnknownTags.Set(batchSizeTag, nil)
 	if t.epoch == NoSession {
 		// If an HTTP worker leaves now, the gateway must still learn which records are locked, so that it can withdraw them.
 		ctx = context.WithoutCancel(ctx)
@@ -262,12 +277,13 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 
 	resp := answer.(*kmsg.ShareFetchResponse)
 	t.rc.Usage.TakeDiskBytes(&resp.UnknownTags)
+	t.takeNeeded(&resp.UnknownTags)
 	for _, topic := range resp.Topics {
 		for _, got := range topic.Partitions {
 			if p := t.byKey[consumer.Partition{Topic: topic.TopicID, Index: got.Partition}]; p != nil {
 				p.err, p.records, p.locked = kerr.ErrorForCode(got.ErrorCode), got.Records, got.AcquiredRecords
 				t.bytes += len(got.Records)
-				t.hold(len(got.Records))
+				t.memory.Use(len(got.Records))
 			}
 		}
 	}
@@ -299,6 +315,9 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 		default:
 			calls.Go(func() {
 				defer e.env.Polls.Release()
+				t.rc.Holder.Add(waits.ForwardedFetches, 1)
+				defer t.rc.Holder.Add(waits.ForwardedFetches, -1)
+
 				req := t.forPeer(parts)
 				req.MaxWaitMillis = int32(left.Milliseconds()) + 1
 				_, _ = e.env.AskPeer(remote, t.may, parts[0].node, req) // takeRemote will get the same error

@@ -62,12 +62,12 @@ func BenchmarkAppend(b *testing.B) {
 func BenchmarkReadSequential(b *testing.B) {
 	for _, size := range []int{1 << 10, 64 << 10} {
 		r := warm(b, size, 256<<20)
-		for _, span := range []*files.Span{nil, {}} {
-			b.Run(fmt.Sprintf("%dKiB/span=%v", size>>10, span != nil), func(b *testing.B) {
-				q, records := Request{Limit: r.State().End, MaxBytes: 1 << 20, Buf: make([]byte, 1<<20), Span: span}, int64(0)
+		for _, spanFrom := range []int{0, MinSpan} {
+			b.Run(fmt.Sprintf("%dKiB/span=%v", size>>10, spanFrom > 0), func(b *testing.B) {
+				q, records := Request{Limit: r.State().End, MaxBytes: 1 << 20, Buf: make([]byte, 1<<20)}, int64(0)
 				b.ReportAllocs()
 				for b.Loop() {
-					_, next, err := r.Read(q)
+					_, span, next, err := r.ReadSpan(q, spanFrom)
 					if check(err); span != nil {
 						span.Release()
 					}

@@ -32,7 +32,8 @@
 //   - log.go: the Log and its locks; segment.go: one segment and its files; open.go: startup
 //   - append.go: appends and extents; roll.go: when a segment ends; flush.go: checkpoints
 //   - reader.go: the one reader of batches; damage.go: its reaction to a bad block or page
-//   - read.go: fetches; cursors.go: what they remember; lookup.go: timestamps and aborts
+//   - read.go: fetches; span.go: records that stay in their file; measure.go: what a waiting fetch asks
+//   - cursors.go: what fetches remember; lookup.go: timestamps and aborts
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair
 //   - legacy.go: the segments of older releases, until they have segment indexes

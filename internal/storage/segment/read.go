@@ -1,10 +1,11 @@
 package segment
 
 import (
+	"errors"
+
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
 
@@ -16,11 +17,8 @@ type Request struct {
 	Exact    bool          // MaxBytes applies to the first batch too
 	Buf      []byte        // gets the batches if its capacity is enough
 	Class    iosched.Class // of the reads that miss the page cache
-	// Span, if it is not nil, lets Read return a range of the segment file for a zero-copy send, instead of the
-	// batches. The caller releases the Span.
-	Span *files.Span
-	// Reserve, if it is not nil, is called with the size of each block that MaxBytes may not cover, before that block is
-	// read. If it returns false, the response ends there, perhaps without a batch. It must not wait.
+	// Reserve, if it is not nil, is called with the size of a first batch above MaxBytes, before that is read into
+	// memory. If it returns false, the response has no batch. It must not wait.
 	Reserve func(bytes int) bool
 }
 
@@ -32,20 +30,37 @@ type Request struct {
 //
 // Errors are *OffsetError, *files.DamageError, *files.IOError and ErrClosed.
 func (l *Log) Read(q Request) (batches []byte, next int64, err error) {
-	f := fetch{Request: q}
-	if err := l.withView(f.run); err != nil {
-		return nil, 0, err
-	}
-	return f.out, f.next, nil
+	batches, _, next, err = l.ReadSpan(q, 0)
+	return batches, next, err
 }
 
-// fetch is the state of one Read.
+// ErrNoSpan says that batches can't stay in their file, because the segment is flagged or too many files are being sent.
+// Read can still return them.
+var ErrNoSpan = errors.New("segment: these batches must be read into memory")
+
+// ReadSpan is like Read, but if the batches have spanFrom bytes or more, it leaves them in their file and returns a
+// Span, which the caller must release. It may then use only half of q.MaxBytes. With a spanFrom of 0 it is Read.
+//
+// Errors are ErrNoSpan and those of Read.
+func (l *Log) ReadSpan(q Request, spanFrom int) (batches []byte, span *Span, next int64, err error) {
+	f := fetch{Request: q, spanFrom: int64(spanFrom)}
+	if err := l.withView(f.run); err != nil {
+		return nil, nil, 0, err
+	}
+	return f.out, f.span, f.next, nil
+}
+
+// fetch is the state of one read. It first finds the marks between which the batches lie, and then either copies these
+// or returns their span.
 type fetch struct {
 	Request
-	reader reader // of the segment that is being read
-	out    []byte // the batches of the response
-	next   int64  // see Log.Read
-	ended  bool   // no further batch belongs in the response
+	spanFrom int64
+
+	reader reader // of the segment that is being read; it stays before the first batch until the batches are copied
+	out    []byte // the batches of the response, unless it has a span
+	span   *Span
+	next   int64 // see Log.Read
+	ended  bool  // no further batch belongs in the response
 }
 
 // run makes one attempt. It goes on to a later segment only if the earlier ones have nothing but a gap left.
@@ -73,43 +88,232 @@ func (f *fetch) run(v view) error {
 // readSegment fills the response from the reader's segment, unless only a gap is left there.
 func (f *fetch) readSegment() error {
 	r := &f.reader
+	if err := r.resume(f.Offset); err != nil {
+		return err
+	}
+	r.noticeEviction()
+
+	ends, stoppedBy := f.locate(make([]index.Mark, 0, usualBlocks))
+	if len(ends) == 0 {
+		return stoppedBy
+	}
+
+	from := r.at
+	err := f.deliver(ends)
+	r.remember(from)
+
+	switch {
+	case len(f.out) > 0 || f.span != nil:
+		return nil // The batches before an error are served. The next fetch begins where the error was.
+	case err != nil:
+		return err
+	}
+	return stoppedBy
+}
+
+// resume moves to an offset if a fetch has begun or ended there, and otherwise to the start of its block.
+func (r *reader) resume(offset int64) error {
 	if err := r.ensureIndex(); err != nil {
 		return err
 	}
 
-	usesCursors := r.legacy == nil // A legacy segment may be indexed again, which would invalidate its cursors.
-	if usesCursors {
-		r.log.cursors.resume(r, f.Offset)
+	if r.usesCursors() {
+		r.log.cursors.resume(r, offset)
 	}
-	if err := r.seek(f.Offset); err != nil {
-		return err
-	}
-
-	var err error
-	from := r.at
-	zeroCopy := f.trySpan()
-	if !zeroCopy {
-		err = f.copyBatches()
-	}
-
-	if usesCursors && r.at.Pos > from.Pos {
-		r.log.cursors.put(r, from)
-	}
-	return err
+	return r.seek(offset)
 }
 
-// copyBatches reads batches into the response until it is full, or reaches the limit or the segment's end.
-func (f *fetch) copyBatches() (err error) {
+// remember lets later fetches resume at from, and at the reader's position.
+func (r *reader) remember(from index.Mark) {
+	if r.usesCursors() && r.at.Pos > from.Pos {
+		r.log.cursors.put(r, from)
+	}
+}
+
+// usesCursors is false for a legacy segment. It may be indexed again, which would invalidate its cursors.
+func (r *reader) usesCursors() bool { return r.legacy == nil }
+
+// noticeEviction forgets the segment's verified bytes if the next ones have left the page cache. Otherwise a read would
+// reload them from the disk, and its read-ahead would make further bytes look cached and verified to the next fetch.
+func (r *reader) noticeEviction() {
+	if r.seg.checked.from(r.at.Pos) < MinSpan {
+		return
+	}
+
+	file, err := r.seg.log.Acquire(false)
+	if err != nil {
+		return // The read fails too, and reports that.
+	}
+	defer r.seg.log.Release()
+
+	if !vfs.Resident(file, r.at.Pos, MinSpan) {
+		r.seg.checked.forget()
+	}
+}
+
+// locate moves the reader before the first batch of the response. It appends the marks at which the response's blocks
+// end to ends, the last of which may lie within a block. With an error, the marks before the fault are still valid.
+func (f *fetch) locate(ends []index.Mark) ([]index.Mark, error) {
+	r := &f.reader
+	for at := r.at; !f.ended && at.Offset < min(f.Limit, r.index.End.Offset); {
+		_, blockEnd, err := r.block(at.Offset)
+		if err != nil {
+			return ends, err
+		}
+
+		end, err := f.endInBlock(at, blockEnd)
+		if err != nil {
+			return ends, err
+		}
+		if end.Pos > r.at.Pos || end == blockEnd {
+			ends = append(ends, end)
+		}
+		at = end
+	}
+	return ends, nil
+}
+
+// endInBlock returns up to where the block between two marks belongs in the response. If that is not its end, the
+// response has ended.
+func (f *fetch) endInBlock(at, blockEnd index.Mark) (index.Mark, error) {
+	taken := int(at.Pos - f.reader.at.Pos)
+	blockSize := int(blockEnd.Pos - at.Pos)
+	allRequested := f.Offset <= at.Offset && blockEnd.Offset <= f.Limit
+	if allRequested && taken+blockSize <= f.MaxBytes {
+		return blockEnd, nil
+	}
+
+	// The whole block must be read to verify any part of it, so first see whether that is of use.
+	largeSpan := f.spanFrom > 0 && taken >= max(f.MaxBytes/2, MinSpan)
+	if largeSpan || f.exceedsBudget(taken, record.BatchOverhead) {
+		f.endEarly()
+		return at, nil
+	}
+
+	if allRequested {
+		batchSize := f.peekSize(at, blockEnd)
+		if batchSize != unknownSize && f.exceedsBudget(taken, batchSize) {
+			f.endEarly()
+			return at, nil
+		}
+		if batchSize == blockSize { // This is the response's first batch, which may exceed MaxBytes.
+			return blockEnd, nil
+		}
+	}
+	return f.scanBlock(at, blockEnd)
+}
+
+// unknownSize stands for the size of a batch whose header can't be read.
+const unknownSize = 0
+
+// peekSize returns the unverified size of the batch at a mark, or unknownSize. When the response is full, this avoids
+// reading another block, which may have megabytes. A wrong size only makes the response shorter.
+func (f *fetch) peekSize(at, blockEnd index.Mark) int {
+	var header [record.BatchOverhead]byte
+	if err := f.reader.readFull(header[:], at.Pos); err != nil {
+		return unknownSize
+	}
+
+	h, err := record.CheckHeader(header[:])
+	if err != nil || int64(h.Size()) > blockEnd.Pos-at.Pos {
+		return unknownSize
+	}
+	return h.Size()
+}
+
+// exceedsBudget reports whether MaxBytes excludes a further batch of a size, after taken bytes.
+func (f *fetch) exceedsBudget(taken, size int) bool {
+	limited := f.Exact || taken > 0
+	return limited && taken+size > f.MaxBytes
+}
+
+// endEarly ends the response before a batch that does not fit. If there are earlier batches, deliver advances next.
+func (f *fetch) endEarly() {
+	f.next = f.Offset
+	f.ended = true
+}
+
+// scanBlock is endInBlock for a block of which only some batches may belong in the response. It verifies the block, and
+// moves the reader past the batches before the requested offset.
+func (f *fetch) scanBlock(at, blockEnd index.Mark) (index.Mark, error) {
+	r := &f.reader
+	pick := selection{Request: f.Request, start: r.at, end: at}
+	err := r.verify(&index.Checker{At: at, To: blockEnd, Visit: pick.visit}, nil)
+	if err != nil {
+		return at, err
+	}
+	r.at = pick.start
+
+	switch {
+	case pick.full:
+		f.endEarly()
+	case pick.atLimit || blockEnd.Offset > f.Limit:
+		f.ended = true
+	default:
+		return blockEnd, nil
+	}
+	return pick.end, nil
+}
+
+// selection finds the batches of a block that belong in a response.
+type selection struct {
+	Request
+	start, end    index.Mark
+	full, atLimit bool // why the next batch was left out
+}
+
+func (s *selection) visit(h record.Header, after index.Mark) {
+	mayExceed := !s.Exact && s.end.Pos == s.start.Pos
+	switch {
+	case s.full || s.atLimit:
+	case h.LastOffset() < s.Offset:
+		s.start = after
+		s.end = after
+	case h.LastOffset() >= s.Limit:
+		s.atLimit = true
+	case after.Pos-s.start.Pos > int64(s.MaxBytes) && !mayExceed:
+		s.full = true
+	default:
+		s.end = after
+	}
+}
+
+// deliver puts the batches up to the last of ends into the response, and moves the reader past them.
+func (f *fetch) deliver(ends []index.Mark) (err error) {
+	r := &f.reader
+	end := ends[len(ends)-1]
+	size := end.Pos - r.at.Pos
+
+	if f.spanFrom > 0 && size >= f.spanFrom {
+		f.span, err = newSpan(r, ends)
+		if err != nil {
+			return err
+		}
+		r.at = end
+		f.next = end.Offset
+		f.ended = true
+		return nil
+	}
+
+	if size > max(int64(f.MaxBytes), 0) && f.Reserve != nil {
+		reserved := f.Reserve(int(size))
+		if !reserved {
+			f.endEarly()
+			return nil
+		}
+	}
+	return f.copyBatches(ends)
+}
+
+// copyBatches reads the batches up to the last of ends, or up to a corrupt block.
+func (f *fetch) copyBatches(ends []index.Mark) (err error) {
 	r := &f.reader
 	from := r.at.Pos
-	for err == nil && !f.ended && !r.done() && r.at.Offset < f.Limit {
-		err = f.addBlocks()
-	}
+	f.out, err = r.readTo(f.out, ends)
 	if len(f.out) == 0 {
 		return err
 	}
 
-	// The batches before an error are served. The next fetch begins where the error was.
 	r.seg.checked.add(from, r.at.Pos)
 	f.next = r.at.Offset
 	if r.done() { // The segment may end in a gap.
@@ -117,166 +321,5 @@ func (f *fetch) copyBatches() (err error) {
 			f.next = h.LastOffset() + 1
 		}
 	}
-	return nil
-}
-
-// trySpan responds with a range of the file for a zero-copy send, if enough whole blocks have been verified and are
-// still in the page cache. It reports whether it has done so.
-//
-// It checks the page cache even if the range is too small to send, in order to notice evictions. Otherwise the read
-// that follows would reload evicted bytes from the disk, and its read-ahead would make them look cached and verified to
-// the next fetch.
-func (f *fetch) trySpan() bool {
-	r := &f.reader
-	verified := r.seg.checked.from(r.at.Pos)
-	if verified < files.MinSpan {
-		return false
-	}
-
-	to := f.spanEnd(verified)
-	size := to.Pos - r.at.Pos
-	span := r.seg.log.Span(r.at.Pos, size, r.log.env.Clock.Now, func(file vfs.File) bool {
-		inPageCache := vfs.Cached
-		if size < files.MinSpan {
-			inPageCache = vfs.Resident
-		}
-		cached := inPageCache(file, r.at.Pos, max(size, files.MinSpan))
-		if !cached {
-			r.seg.checked.forget()
-		}
-		return cached && size >= files.MinSpan
-	})
-	if span.File == nil {
-		return false
-	}
-
-	*f.Span = span
-	f.next = to.Offset
-	f.ended = true
-	r.at = to
-	return true
-}
-
-// spanEnd returns where a zero-copy response would end, given how many of the next bytes are verified. It returns the
-// reader's position if the batches should be copied.
-func (f *fetch) spanEnd(verified int64) index.Mark {
-	r := &f.reader
-	wanted := min(int64(f.MaxBytes), r.index.End.Pos-r.at.Pos)
-	beginsTooEarly := r.at.Offset < f.Offset
-	mostlyUnverified := verified < wanted/2
-	if f.Span == nil || beginsTooEarly || mostlyUnverified {
-		return r.at
-	}
-
-	ends := r.blockEnds(make([]index.Mark, 0, usualBlocks), min(wanted, verified), f.Limit)
-	if len(ends) == 0 {
-		return r.at
-	}
-	return ends[len(ends)-1]
-}
-
-// addBlocks adds the next blocks. Blocks that belong in the response entirely are read straight into it.
-func (f *fetch) addBlocks() error {
-	r := &f.reader
-	_, blockEnd, err := r.block(r.at.Offset)
-	if err != nil {
-		return err
-	}
-	blockSize := int(blockEnd.Pos - r.at.Pos)
-	budget := f.MaxBytes - len(f.out)
-
-	allRequested := f.Offset <= r.at.Offset && blockEnd.Offset <= f.Limit
-	if allRequested && blockSize <= budget {
-		f.out, err = r.read(f.out, int64(budget), f.Limit)
-		return err
-	}
-
-	// The whole block must be read to verify any part of it, so first see whether that is of use, and allowed.
-	batchSize := unknownSize
-	if allRequested {
-		batchSize = f.peekSize(blockEnd)
-	}
-	if f.exceedsBudget(batchSize) {
-		f.endEarly()
-		return nil
-	}
-	if f.Reserve != nil {
-		reserved := f.Reserve(blockSize)
-		if !reserved {
-			f.endEarly()
-			return nil
-		}
-	}
-
-	if batchSize == blockSize { // This is the response's first batch, which may exceed MaxBytes.
-		f.out, err = r.read(f.out, oneBlock, f.Limit)
-		return err
-	}
-	return f.addPartOfBlock()
-}
-
-// unknownSize stands for the size of a batch whose header was not read.
-const unknownSize = 0
-
-// peekSize returns the unverified size of the next batch, or unknownSize. When the response is full, this avoids
-// reading another block, which may have megabytes. A wrong size only makes the response shorter.
-func (f *fetch) peekSize(blockEnd index.Mark) int {
-	r := &f.reader
-	var header [record.BatchOverhead]byte
-	if err := r.readFull(header[:], r.at.Pos); err != nil {
-		return unknownSize
-	}
-
-	h, err := record.CheckHeader(header[:])
-	if err != nil || int64(h.Size()) > blockEnd.Pos-r.at.Pos {
-		return unknownSize
-	}
-	return h.Size()
-}
-
-// exceedsBudget reports whether MaxBytes excludes a further batch of a size.
-func (f *fetch) exceedsBudget(size int) bool {
-	limited := f.Exact || len(f.out) > 0
-	return limited && size != unknownSize && len(f.out)+size > f.MaxBytes
-}
-
-// endEarly ends the response before a batch that does not fit. If there are earlier batches, copyBatches advances next.
-func (f *fetch) endEarly() {
-	f.next = f.Offset
-	f.ended = true
-}
-
-// addPartOfBlock checks the rest of a block, and adds those of its batches that belong in the response. The reader stays
-// after the last of them, with their partial checksum.
-func (f *fetch) addPartOfBlock() (err error) {
-	r := &f.reader
-	buf := scratch.Get().(*[]byte)
-	defer scratch.Put(buf)
-
-	consumed := r.at // after the last batch that was added or skipped
-	*buf, err = r.read((*buf)[:0], oneBlock, f.Limit)
-	if err != nil {
-		return err
-	}
-
-	for h, b := range batchesOf(*buf) {
-		if h.LastOffset() >= f.Offset {
-			if h.LastOffset() >= f.Limit {
-				f.ended = true
-				break
-			}
-			if f.exceedsBudget(len(b)) {
-				f.endEarly()
-				break
-			}
-			f.out = append(f.out, b...)
-		}
-		consumed = consumed.After(h, r.at.Time)
-	}
-
-	if f.ended || r.at.Offset > f.Limit {
-		r.at = consumed
-		f.ended = true
-	}
-	return nil
+	return err
 }

@@ -25,6 +25,8 @@ type reader struct {
 	index index.Index // a snapshot, so the reader does not see later appends
 	at    index.Mark  // where the next read begins
 	class iosched.Class
+	// flagged says that corruption had been found in the segment.
+	flagged bool
 
 	// The rest is zero, unless an older release wrote the segment without an index (legacy.go).
 
@@ -50,6 +52,7 @@ const usualBlocks = 32
 func newReader(l *Log, s *segment) reader {
 	snapshot := index.Index{Geometry: l.head.Geometry, State: s.row.State, File: s.indexFile, Recent: s.recent}
 	r := reader{log: l, seg: s, index: snapshot, at: snapshot.Start(), legacy: s.legacy, lacksIndex: s.lacksIndex()}
+	r.flagged = s.damage != nil
 	if s.legacy != nil {
 		r.unknownAborts = s.legacy.unknownAborts
 	}
@@ -109,31 +112,80 @@ func (r *reader) read(b []byte, maxBytes, limit int64) ([]byte, error) {
 		ends = append(ends, to)
 	}
 
+	from := r.at.Offset
+	b, err := r.readTo(b, ends)
+	if r.at.Offset > from {
+		return b, nil // The next read begins where the error was.
+	}
+	return b, err
+}
+
+// readTo appends the checked batches up to the last of some ascending marks to b. It stops at the last mark before a
+// fault, and returns the batches up to there with the error.
+func (r *reader) readTo(b []byte, ends []index.Mark) ([]byte, error) {
 	// The bytes go into b's spare capacity, and become part of b only once they are verified.
-	from := r.at.Pos
-	size := int(ends[len(ends)-1].Pos - from)
+	size := int(ends[len(ends)-1].Pos - r.at.Pos)
 	b = slices.Grow(b, size)
-	raw := b[len(b) : len(b)+size]
-	if err := r.readFull(raw, from); err != nil {
-		if len(ends) > 1 {
-			return r.read(b, oneBlock, limit) // The fault may lie in a later block.
-		}
+	err := r.readFull(b[len(b):len(b)+size], r.at.Pos)
+	if err != nil && len(ends) == 1 {
 		return b, r.classifyError(err)
 	}
+	if err != nil {
+		return r.readSingly(b, ends)
+	}
 
-	for i, to := range ends {
-		block := raw[r.at.Pos-from : to.Pos-from]
-		if err := index.Check(block, r.at, to); err != nil {
-			err = r.classifyError(err) // This flags the segment, even if earlier blocks are returned.
-			if i == 0 {
-				return b, err
-			}
-			break
+	for _, to := range ends {
+		end := len(b) + int(to.Pos-r.at.Pos)
+		if err := index.Check(b[len(b):end], r.at, to); err != nil {
+			return b, r.classifyError(err)
 		}
+		b = b[:end]
 		r.at = to
 	}
-	verified := int(r.at.Pos - from)
-	return b[:len(b)+verified], nil
+	return b, nil
+}
+
+// readSingly is readTo with one read for each mark, because the fault of a longer read may lie in a later block.
+func (r *reader) readSingly(b []byte, ends []index.Mark) (_ []byte, err error) {
+	for i := 0; i < len(ends) && err == nil; i++ {
+		b, err = r.readTo(b, ends[i:i+1])
+	}
+	return b, err
+}
+
+// PieceBytes is how much of a file is in memory at a time while it is verified or copied to a client.
+const PieceBytes = 64 << 10
+
+var pieces = sync.Pool{New: func() any { return new([PieceBytes]byte) }}
+
+// verify checks the bytes of the file between c.At and c.To, piece by piece. If each is not nil, it is called with
+// every piece.
+func (r *reader) verify(c *index.Checker, each func(piece []byte)) error {
+	from := c.At.Pos
+	err := r.scheduled(from, c.To.Pos, func() error {
+		buf := pieces.Get().(*[PieceBytes]byte) // A read that waits for its turn holds no buffer.
+		defer pieces.Put(buf)
+
+		for pos := from; pos < c.To.Pos; pos += PieceBytes {
+			piece := buf[:min(c.To.Pos-pos, PieceBytes)]
+			if err := r.seg.log.ReadFull(piece, pos); err != nil {
+				return err
+			}
+			if err := c.Add(piece); err != nil {
+				return err
+			}
+			if each != nil {
+				each(piece)
+			}
+		}
+		return c.Finish()
+	})
+	if err != nil {
+		return r.classifyError(err)
+	}
+
+	r.seg.checked.add(from, c.To.Pos)
+	return nil
 }
 
 // tailBytes is the size of a segment's end that is read without a look at the page cache. It is nearly always cached, and
@@ -142,8 +194,13 @@ const tailBytes = 32 << 10
 
 // readFull fills b from a position of the segment's file. Bytes that are not cached come through the I/O scheduler.
 func (r *reader) readFull(b []byte, pos int64) error {
+	return r.scheduled(pos, pos+int64(len(b)), func() error { return r.seg.log.ReadFull(b, pos) })
+}
+
+// scheduled calls read, which reads the bytes [pos, end) of the segment's file, when it is their turn.
+func (r *reader) scheduled(pos, end int64, read func() error) error {
 	if r.log.env.IO == nil || pos >= r.index.End.Pos-tailBytes {
-		return r.seg.log.ReadFull(b, pos)
+		return read()
 	}
 
 	f, err := r.seg.log.Acquire(false)
@@ -152,16 +209,15 @@ func (r *reader) readFull(b []byte, pos int64) error {
 	}
 	defer r.seg.log.Release()
 
-	end := pos + int64(len(b))
 	if r.class == iosched.Scrub { // The scrubber would drop what was read ahead.
 		cold := r.log.env.IO.Load(r.class, f, pos, end)
 		if cold {
 			r.seg.checked.forgetWithin(pos, end)
 		}
-		return r.seg.log.ReadFull(b, pos)
+		return read()
 	}
 
-	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, r.index.End.Pos, func() error { return r.seg.log.ReadFull(b, pos) })
+	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, r.index.End.Pos, read)
 	if cold {
 		r.seg.checked.forgetWithin(end, end+iosched.ReadAhead)
 	}

@@ -16,8 +16,6 @@ type (
 	IOError = files.IOError
 	// OldFile is the file of a deleted segment, which may be written over.
 	OldFile = files.OldFile
-	// Span is a checked part of a file, which the kernel may send.
-	Span = files.Span
 	// AbortedTxn is an aborted transaction.
 	AbortedTxn = index.Aborted
 )

@@ -2,12 +2,11 @@
 // are open at a time. It knows nothing about the files' contents.
 //
 // A Slot stands for one file, whether it is open or not. A file is dirty if it has unsynced writes, and clean
-// otherwise. A Span is a range of a file that the kernel sends to a client without a copy.
+// otherwise. A file is pinned while a part of it is on its way to a client.
 package files
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -31,12 +30,12 @@ type Cache struct {
 	maxOpen       int                                    // clean files are closed above this
 	take          func(path string, sent time.Time) bool // see SetReuse
 	capacityCheck func(bytes int64, canWait bool) error  // see SetCapacityCheck
-	spans         atomic.Int32                           // number of Spans that have not been released
 	hardMax       int                                    // dirty files are closed, too, above this
 
 	mu     sync.Mutex
 	ready  sync.Cond // a slot is no longer busy
 	open   int
+	pinned int   // the files with pins
 	clean  Slot  // ring of the open, unused files; next is the most recently used, prev the least
 	dirty  Slot  // the same for files that must be synced before they are closed
 	failed error // the error of a sync before closing a file: from then on nothing may be taken for durable

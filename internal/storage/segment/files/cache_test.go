@@ -3,6 +3,7 @@ package files
 import (
 	"errors"
 	"io/fs"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -155,30 +156,34 @@ func TestAMissingFileIsDamageUnlessItWasForgotten(t *testing.T) {
 	n.want(t, 0, 1)
 }
 
-func spanOf(s *Slot) *Span { return new(s.Span(0, 1, time.Now, func(vfs.File) bool { return true })) }
-
-// Slow clients must not hold all files that may be open.
-func TestSpansHoldHalfOfTheFiles(t *testing.T) {
+// Slow clients must not hold all files that may be open. Any number of them may read the same files.
+func TestPinsHoldHalfOfTheFiles(t *testing.T) {
 	n := newNode().write(10)
 	for range 2 {
-		var held []*Span
-		for _, s := range n.slots {
-			if span := spanOf(s); span.File != nil {
-				held = append(held, span)
+		var held []*Slot
+		for _, s := range slices.Repeat(n.slots, 100) {
+			_, err := s.Pin(time.Now())
+			if err == nil {
+				held = append(held, s)
+			} else if !errors.Is(err, ErrPins) {
+				t.Fatal(err)
 			}
 		}
-		if len(held) != 8 {
-			t.Fatalf("%d spans, want 8", len(held))
+		if len(held) != 8*100 {
+			t.Fatalf("%d pins, want 100 of each of 8 files", len(held))
 		}
-		for _, span := range held {
-			span.Release()
+
+		for _, s := range held {
+			s.Unpin(time.Now())
 		}
 	}
 }
 
 func TestAJumpOfTheWallClockDoesNotFreeAFileThatIsBeingSent(t *testing.T) {
 	s := newNode().write(1).slots[0]
-	spanOf(s).Release()
+	_, err := s.Pin(time.Now())
+	check(err)
+	s.Unpin(time.Now())
 	if sent := s.Old().Sent; !strings.Contains(sent.String(), " m=") {
 		t.Errorf("%v has no monotonic reading", sent)
 	}

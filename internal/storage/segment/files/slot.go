@@ -25,6 +25,7 @@ type Slot struct {
 	next, prev *Slot // in one of the rings of Cache, if the file is open and unused
 	file       vfs.File
 	refs       int32 // how many have acquired the file and not yet released it
+	pins       int32 // how many of these are sending a part of it
 	busy       bool  // the file is being opened, or synced and closed: everyone else waits
 	gone       bool  // the file was removed or replaced: it is not opened again, and its last user closes it
 	closing    bool  // its last user closes it, but it may be opened again
