@@ -22,6 +22,13 @@ import (
 // Kafka's min.incremental.fetch.session.eviction.ms.
 const sessionIdle = 2 * time.Minute
 
+// keptSessions and keptPartitions are how many sessions and partitions a cache keeps even if they are idle. A larger cache
+// would otherwise fill up with the sessions of consumers that have left without ending them.
+const (
+	keptSessions   = 2000
+	keptPartitions = 500_000
+)
+
 // sessionCache bounds the number of sessions and of their partitions. A client is served without a session if the cache
 // is full, or if its request has a topic name longer than capacity.MaxKeptName.
 type sessionCache struct {
@@ -139,18 +146,19 @@ func (sc *sessionCache) create(parts []fetchPart, byID bool) *session {
 
 // evictLocked drops idle sessions until a new one with that many partitions fits, and reports whether it does.
 func (sc *sessionCache) evictLocked(parts int, now time.Time) bool {
-	for len(sc.byID) >= sc.maxSessions || sc.parts+parts > sc.maxParts {
-		if sc.lru.Len() == 0 {
-			return false
-		}
-
+	for !sc.hasRoom(parts, min(sc.maxSessions, keptSessions), min(sc.maxParts, keptPartitions)) && sc.lru.Len() > 0 {
 		oldest := sc.lru.Front().Value.(*session)
 		if now.Sub(oldest.used) < sessionIdle {
-			return false
+			break
 		}
 		sc.dropLocked(oldest)
 	}
-	return true
+	return sc.hasRoom(parts, sc.maxSessions, sc.maxParts)
+}
+
+// hasRoom reports whether a further session with that many partitions is within the given limits. mu must be held.
+func (sc *sessionCache) hasRoom(parts, maxSessions, maxParts int) bool {
+	return len(sc.byID) < maxSessions && sc.parts+parts <= maxParts
 }
 
 // randomID returns a positive number that can't be guessed, so that no client uses the session of

@@ -132,3 +132,19 @@ func liveHeap() int64 {
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc)
 }
+
+func TestALargeCacheDoesNotFillUpWithAbandonedSessions(t *testing.T) {
+	clk := clock.NewSim(time.Unix(1_700_000_000, 0))
+	sc := newSessionCache(clk, 10*keptSessions, 10*keptPartitions)
+	for range 2 * keptSessions {
+		if p, _ := sc.plan(sessionReq(0, 0, 1)); p.session == nil {
+			t.Fatalf("no session beside %d active ones", len(sc.byID))
+		}
+	}
+
+	clk.Advance(sessionIdle)
+	sc.plan(sessionReq(0, 0, 1))
+	if len(sc.byID) != keptSessions {
+		t.Errorf("%d sessions are kept, want %d", len(sc.byID), keptSessions)
+	}
+}
