@@ -14,12 +14,12 @@ type sender struct {
 	size       float64       // of each request
 	pause      time.Duration // between a throttle's end and the next request
 	reconnects bool          // for each request, so that it waits only for what it inherits
+	fetches    bool          // so that a request over quota gets nothing
 
 	conn    Conn
 	next    time.Time
 	waited  bool // its new connection has waited for the inherited debt
 	longest time.Duration
-	sent    float64
 }
 
 // runSenders lets the senders use perSecond for some time, and returns the sum of their requests.
@@ -43,9 +43,13 @@ func runSenders(senders []*sender, length time.Duration) (sum float64) {
 			continue
 		}
 
+		if wait := b.Wait(now, ProduceRate, perSecond, &s.conn); s.fetches && wait > 0 {
+			s.next = now.Add(wait)
+			continue
+		}
+
 		wait := b.Spend(now, ProduceRate, perSecond, &s.conn, s.size)
 		s.longest = max(s.longest, wait)
-		s.sent += s.size
 		sum += s.size
 		if s.reconnects {
 			b.Close(&s.conn)
@@ -74,6 +78,8 @@ func TestSteadyTrafficKeepsToItsQuota(t *testing.T) {
 		"many that pause between batches":   several(30, sender{size: 9, pause: time.Minute}),
 		"large batches beside small ones":   append(several(1, sender{size: 40}), several(1, sender{size: 0.2})...),
 		"large batches beside a trickle":    append(several(2, sender{size: 100}), several(5, sender{size: 0.1, pause: 3 * time.Second})...),
+		"many consumers":                    several(6, sender{size: 4.5, fetches: true}),
+		"many consumers of large batches":   several(6, sender{size: 40, fetches: true}),
 		"a connection for each request":     several(1, sender{size: 9, reconnects: true}),
 	} {
 		// Each connection may be one request ahead.
