@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/throttle"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
@@ -80,7 +81,10 @@ func newTiers(c *Core) *tiers {
 	for _, s := range stores {
 		client := &objstore.Client{Store: s, Clock: c.env.Clock, Timeout: c.tune.StoreTimeout, Up: up, Down: down}
 		t.clients = append(t.clients, client)
-		t.caches = append(t.caches, objformat.NewElasticCache(client, c.env.Clock, baseCache, maxCache))
+
+		cache := objformat.NewElasticCache(client, c.env.Clock, baseCache, maxCache)
+		cache.Waits = c.env.Waits.Queue(waits.Downloads)
+		t.caches = append(t.caches, cache)
 	}
 	return t
 }

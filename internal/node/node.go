@@ -93,6 +93,8 @@ type Node struct {
 	log *slog.Logger
 	fs  vfs.FS
 	reg *history.Registry
+	// waits learns of the waits for the limits that clients share.
+	waits *waits.Monitor
 	// flushLog writes the lines that log holds back.
 	flushLog func()
 	// diagnostics produces the files for a debug bundle.
@@ -158,6 +160,8 @@ func Open(o Options) (*Node, error) {
 		status: status{ready: make(chan struct{}), failed: make(chan struct{})}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.diagnostics = &diagnostics.Collector{Settings: n.cfg.Given, Metrics: n.reg, Log: recent}
+	n.waits = waits.NewMonitor(clock.System{})
+	n.io.ColdReadWaits = n.waits.Queue(waits.DiskReads)
 	n.consoleData.of = n
 	n.singleSignOn.node = n
 	n.initialUsers = o.InitialUsers
@@ -405,7 +409,7 @@ func (n *Node) run() error {
 	n.waitingFor("the cluster's metadata")
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, IO: &n.io,
-		Peers: n.client, PeerCalls: n.client.MaxCalls, Logger: n.log, Audit: n.audit, Waits: waits.NewMonitor(clock.System{}),
+		Peers: n.client, PeerCalls: n.client.MaxCalls, Logger: n.log, Audit: n.audit, Waits: n.waits,
 		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder,
 		Current: n.notCurrent, Opened: n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),

@@ -19,6 +19,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 const (
@@ -39,6 +41,9 @@ type Stats struct {
 
 // Scheduler schedules the I/O of one node. The zero value is ready for use.
 type Scheduler struct {
+	// ColdReadWaits learns how long clients' reads queue. It may be nil, and must be set before the first use.
+	ColdReadWaits *waits.Queue
+
 	mu        sync.Mutex
 	window    window
 	inFlight  int64 // the cost of all background operations that run
@@ -142,6 +147,9 @@ func (s *Scheduler) begin(op *operation) {
 	}
 	s.mu.Unlock()
 
+	if op.class == ColdRead {
+		defer s.ColdReadWaits.Begin().End()
+	}
 	<-op.granted
 	op.began = time.Now()
 }

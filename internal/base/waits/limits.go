@@ -12,6 +12,8 @@ const (
 	DecodedMemory
 	ResponseMemory
 	FetchMemory
+	DiskReads
+	Downloads
 	Decompression
 	PartitionWrites
 	ForwardedWrites
@@ -61,6 +63,10 @@ var descriptions = [Count]Description{
 		"Have that client ask for fewer topics or groups at a time. " + moreMemory},
 	FetchMemory: {"fetch_memory", "memory for fetched records",
 		"Lower that client's fetch.max.bytes. " + moreMemory},
+	DiskReads: {"disk_reads", "disk throughput for old records",
+		"chronik client list --sort disk shows who reads them. Set a quota for that client, or use a faster disk."},
+	Downloads: {"downloads", "capacity for downloads from object storage",
+		"chronik client list --sort out shows who reads the most. Replay fewer partitions at a time, or raise --remote-memory."},
 	Decompression: {"decompression", "decompression memory",
 		"Lower that client's compression level. " + moreMemory},
 	PartitionWrites: {"partition_writes", "write capacity in a partition",

@@ -480,6 +480,18 @@ func TestProxyModeProxiesProduceWithoutEnd(t *testing.T) {
 	}
 }
 
+func TestALightProducerDoesNotQueueForAFullStream(t *testing.T) {
+	f := newFleet(t, 2)
+	topic := f.topic("t", 1, 2)
+	b := f.nodes[1].b
+	b.produce.Limits.Streams.Add(2, int64(b.cfg.ForwardBytes))
+
+	resp := ask[*kmsg.ProduceResponse](f.nodes[1].dial(t, "one"), 11, produceReq(topic, 0, batch(t, "a", 1), -1))
+	if p := firstProduced(resp); p.ErrorCode != 0 {
+		t.Errorf("%+v", p)
+	}
+}
+
 // A batch that waits in vain for the stream to its leader's node does not count as a quick one,
 // which would make the partition's limit grow.
 func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
@@ -490,6 +502,7 @@ func TestATimeoutOnTheStreamDoesNotRaiseTheLimit(t *testing.T) {
 	b.produce.Limits.InFlight = capacity.NewAdaptive(b.env.Clock, limit, limit, 100*limit)
 	b.produce.Limits.Streams = capacity.NewAdaptive(b.env.Clock, 1, 1, 1)
 	b.produce.Limits.Streams.Add(2, 1) // the stream is full
+	b.produce.Limits.LightStreams = b.produce.Limits.Streams
 	b.produce.Limits.InFlight.Add(raftGroup, 1)
 	var wg sync.WaitGroup
 	for range 3 { // one waits for the stream, and the others for the partition's capacity

@@ -103,6 +103,16 @@ func (a *Adaptive) Acquire(ctx context.Context, key uint64, n int64, timeout fun
 	return Share{}, false
 }
 
+// TryAcquire is like Acquire, but does not wait.
+func (a *Adaptive) TryAcquire(key uint64, n int64) (Share, bool) {
+	s := a.share(key, n)
+	if s.l.TryAcquire(n) {
+		return s, true
+	}
+	s.unref()
+	return Share{}, false
+}
+
 // Add takes n bytes even beyond the limit, for a batch that has waited before.
 func (a *Adaptive) Add(key uint64, n int64) Share {
 	s := a.share(key, n)

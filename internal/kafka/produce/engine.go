@@ -17,6 +17,12 @@ import (
 // connectionForwardBytes is where the limits of Limits.Connections begin. They grow while batches are written quickly.
 const connectionForwardBytes = 2 << 20
 
+// Limits.LightStreams has an eighth of Config.ForwardBytes, and a connection may use a quarter of that.
+const (
+	lightStreamDivisor     = 8
+	lightConnectionDivisor = 4 * lightStreamDivisor
+)
+
 // Config configures an Engine.
 type Config struct {
 	// Timeout bounds every request, even if the client allows more time.
@@ -24,7 +30,7 @@ type Config struct {
 	// LeaderWait is how long batches wait for the next leader of their partition.
 	LeaderWait time.Duration
 	// PartitionBytes bounds the bytes of batches in flight from this node's clients to one partition,
-	// and ForwardBytes those in flight to another node.
+	// and ForwardBytes those in flight to another node. Those have a reserve of an eighth.
 	PartitionBytes, ForwardBytes int
 	// WaitingBytes bounds the total memory of the requests that wait in awaitQuota.
 	WaitingBytes int
@@ -38,10 +44,12 @@ type Config struct {
 type Limits struct {
 	// Connections bounds the bytes that each client connection has in flight to each other node.
 	Connections *capacity.Adaptive
-	InFlight    *capacity.Adaptive  // the bytes of batches, by Raft group
-	Streams     *capacity.Adaptive  // the bytes of forwarded batches, by destination node
-	Waiting     atomic.Int64        // the bytes of the requests that wait for a quota
-	Leaderless  proxy.LeaderChanges // while a change is recent, batches wait for the next leader
+	InFlight    *capacity.Adaptive // the bytes of batches, by Raft group
+	Streams     *capacity.Adaptive // the bytes of forwarded batches, by destination node
+	// LightStreams is the reserve of Streams, for connections that forward few bytes.
+	LightStreams *capacity.Adaptive
+	Waiting      atomic.Int64        // the bytes of the requests that wait for a quota
+	Leaderless   proxy.LeaderChanges // while a change is recent, batches wait for the next leader
 }
 
 // The limit of a partition's bytes in flight begins at startBytes, and never falls below minBytes
@@ -78,16 +86,19 @@ func New(env *request.Env, cfg Config) (*Engine, error) {
 	}
 
 	forwardBytes := int64(cfg.ForwardBytes)
+	lightBytes := forwardBytes / lightStreamDivisor
+	streamWaits := env.Waits.Queue(waits.ForwardedWrites)
 	partitionWaits := env.Waits.Queue(waits.PartitionWrites)
 	e := &Engine{
 		env:       env,
 		cfg:       cfg,
 		forwarded: proxy.NewReceiver(env.Clock),
 		Limits: Limits{
-			InFlight:    capacity.NewAdaptive(env.Clock, startBytes, minBytes, int64(cfg.PartitionBytes)).ReportTo(partitionWaits),
-			Connections: capacity.NewAdaptive(env.Clock, connectionForwardBytes, connectionForwardBytes, forwardBytes),
-			Streams:     capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes).ReportTo(env.Waits.Queue(waits.ForwardedWrites)),
-			Leaderless:  proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
+			InFlight:     capacity.NewAdaptive(env.Clock, startBytes, minBytes, int64(cfg.PartitionBytes)).ReportTo(partitionWaits),
+			Connections:  capacity.NewAdaptive(env.Clock, connectionForwardBytes, connectionForwardBytes, forwardBytes),
+			Streams:      capacity.NewAdaptive(env.Clock, forwardBytes, forwardBytes, forwardBytes).ReportTo(streamWaits),
+			LightStreams: capacity.NewAdaptive(env.Clock, lightBytes, lightBytes, lightBytes).ReportTo(streamWaits),
+			Leaderless:   proxy.LeaderChanges{Clock: env.Clock, Age: cfg.LeaderWait, Lapse: failuresLapse},
 		},
 		metrics: metrics{
 			produced: counter("produced_bytes_total", "Bytes of record batches received from clients."),
@@ -118,7 +129,8 @@ type Conn struct {
 
 	// These fields are safe for concurrent use.
 	routes         proxy.Routes
-	unacknowledged atomic.Bool // a request had acks=0
+	forwarding     atomic.Int64 // the bytes of the batches in flight to other nodes
+	unacknowledged atomic.Bool  // a request had acks=0
 
 	// Only Start uses these fields.
 	unknownParts unknownPartitions // partitions whose batches were rejected because of stale metadata

@@ -120,6 +120,8 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 		return
 	}
 
+	forwarding := &c.conn.forwarding
+	forwarding.Add(try.bytes)
 	try.holder.Add(waits.ForwardedWrites, try.bytes)
 	c.engine.metrics.forwarded.Inc()
 	batch := &proxy.Batch{
@@ -143,6 +145,7 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 		took := env.Clock.Now().Sub(try.began)
 		written := o.Err == nil
 		stream.release(took, written)
+		forwarding.Add(-try.bytes)
 		try.holder.Add(waits.ForwardedWrites, -try.bytes)
 		try.release(took, written)
 
@@ -204,7 +207,17 @@ func (c *produceCall) acquireStream(ctx context.Context, node int32, n int64, ad
 		return s, false
 	}
 
-	s.stream, ok = c.acquire(ctx, c.engine.Limits.Streams, nodeKey, n, admit)
+	limit := c.engine.Limits.Streams
+	isLight := c.conn.forwarding.Load()+n <= int64(c.engine.cfg.ForwardBytes/lightConnectionDivisor)
+	if isLight { // It uses the reserve instead of queueing behind bulk loads.
+		s.stream, ok = limit.TryAcquire(nodeKey, n)
+		if ok {
+			return s, true
+		}
+		limit = c.engine.Limits.LightStreams
+	}
+
+	s.stream, ok = c.acquire(ctx, limit, nodeKey, n, admit)
 	if !ok {
 		s.connection.Release(0, false)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
 
@@ -16,6 +17,10 @@ import (
 // download continues after its reader has given up, because with a slow store it would otherwise
 // restart forever. It is safe for concurrent use.
 type Cache struct {
+	// Waits learns for how long readers keep finding the cache at capacity. It may be nil, and must be set before the
+	// first use.
+	Waits *waits.Queue
+
 	store  objstore.Store
 	clock  clock.Clock
 	most   int64
@@ -29,8 +34,10 @@ type Cache struct {
 	bytes     int64
 	downloads clock.Group
 	running   int
-	backoff   *Pending // shared by the readers that found the cache at capacity
-	failure   error    // of the last download that failed
+	backoff   *Pending    // shared by the readers that found the cache at capacity
+	saturated *waits.Wait // nil unless a reader has backed off within reliefTime
+	relief    clock.Timer // ends saturated
+	failure   error       // of the last download that failed
 	failedAt  time.Time
 	trimmer   clock.Timer // calls trim again; nil while there is nothing to trim
 }
@@ -51,6 +58,8 @@ const (
 	proofTime = 10 * time.Second
 	// backoffTime is how long a reader waits after it has found the cache at capacity.
 	backoffTime = 20 * time.Millisecond
+	// reliefTime is how long no reader must have backed off before all count as served.
+	reliefTime = 5 * backoffTime
 )
 
 // request asks for bytes of an object.
@@ -166,6 +175,7 @@ func (c *Cache) download(r request, now time.Time) error {
 		if c.backoff == nil || c.backoff.Ended() {
 			c.backoff = &Pending{}
 			c.clock.AfterFunc(backoffTime, c.backoff.end)
+			c.noteSaturation()
 		}
 		return c.backoff
 	}
@@ -188,6 +198,25 @@ func (c *Cache) download(r request, now time.Time) error {
 		p.value, p.err, p.pending, c.running = value, err, nil, c.running-1
 	})
 	return p.pending
+}
+
+// noteSaturation begins or prolongs the wait of the readers that back off. mu is held.
+func (c *Cache) noteSaturation() {
+	switch {
+	case c.Waits == nil:
+	case c.saturated != nil:
+		c.relief.Reset(reliefTime)
+	default:
+		c.saturated = c.Waits.Begin()
+		c.relief = c.clock.AfterFunc(reliefTime, c.endSaturation)
+	}
+}
+
+func (c *Cache) endSaturation() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.saturated.End()
+	c.saturated = nil
 }
 
 // shrink evicts parts until at most the given number of bytes are left. If that is not possible, it evicts
