@@ -28,6 +28,26 @@ func slowConsumers(n, rate int) func(*rig) {
 	}
 }
 
+// slowTieredConsumers replay a topic from object storage.
+func slowTieredConsumers(n, rate int) func(*rig) {
+	return func(r *rig) {
+		r.createArchive("backlog")
+		r.crowd.add(n, consuming(rate, kgo.ConsumeTopics("backlog")))
+	}
+}
+
+// archiveReader is a bystander that looks up old records in object storage, each time in another partition.
+func archiveReader(r *rig) round {
+	r.createArchive("archive")
+
+	var partition int32
+	return func(ctx context.Context) error {
+		partition = (partition + 1) % backlogPartitions
+		oldest := map[string]map[int32]kgo.Offset{"archive": {partition: kgo.NewOffset().AtStart()}}
+		return pollOnce(ctx, r, kgo.ConsumePartitions(oldest))
+	}
+}
+
 // slowShareConsumers work through a queue of large jobs.
 func slowShareConsumers(n, rate int) func(*rig) {
 	return func(r *rig) {
@@ -114,13 +134,16 @@ func abandonedFetchSessions(r *rig) {
 // newConsumers is a bystander that starts a consumer for each round.
 func newConsumers(r *rig) round {
 	harness.Within(r.t, setupTimeout, newProducers(r))
-	return func(ctx context.Context) error {
-		consumer, err := r.newClient(ctx, "bystander", link{}, kgo.ConsumeTopics("live"), kgo.FetchMaxWait(10*time.Millisecond))
-		if err != nil {
-			return err
-		}
-		defer consumer.Close()
+	return func(ctx context.Context) error { return pollOnce(ctx, r, kgo.ConsumeTopics("live")) }
+}
 
-		return consumer.PollFetches(ctx).Err()
+// pollOnce starts a consumer, and waits for its first records.
+func pollOnce(ctx context.Context, r *rig, from kgo.Opt) error {
+	consumer, err := r.newClient(ctx, "bystander", link{}, from, kgo.FetchMaxWait(10*time.Millisecond))
+	if err != nil {
+		return err
 	}
+	defer consumer.Close()
+
+	return consumer.PollFetches(ctx).Err()
 }

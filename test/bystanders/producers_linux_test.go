@@ -49,9 +49,6 @@ func stalledProducers(n int) func(*rig) { return slowProducers(n, 32*kB) }
 func bulkProducers(n int) func(*rig) {
 	return func(r *rig) {
 		r.createTopic("bulk", 8)
-		retention := []kadm.AlterConfig{{Name: "retention.bytes", Value: new("32000000")}, {Name: "segment.bytes", Value: new("16000000")}}
-		_, err := r.admin.AlterTopicConfigs(r.context(), retention, "bulk")
-		harness.Check(r.t, err)
 		r.crowd.add(n, producing(0, bulkValue))
 	}
 }

@@ -36,10 +36,11 @@ type setup struct {
 	// configs are broker configs that Chronik and Kafka both have.
 	configs []string
 
-	// Kafka has none of these, so it skips their rows.
+	// Kafka has none of these without plugins, so it skips their rows.
 	singleEndpoint bool // clients connect to node 2 only, which forwards their requests to node 1
 	gateway        bool
 	registry       bool
+	tiered         bool // a directory serves as object storage
 }
 
 // commonConfigs put all groups, and all transactional ids, on one partition, so that they share its queue.
@@ -79,6 +80,10 @@ func (r *rig) startChronik(server string) {
 	if r.setup.singleEndpoint {
 		flags = append(flags, "--one-address")
 	}
+	if r.setup.tiered {
+		flags = append(flags, "--remote-url", "file://"+r.t.TempDir())
+		flags = append(flags, harness.ConfigFlags("remote.upload.interval.ms=1000", "log.retention.check.interval.ms=1000")...)
+	}
 	r.cluster = harness.NewForTest(r.t, server, r.setup.nodes, flags...)
 
 	if r.setup.tls {
@@ -96,7 +101,7 @@ func (r *rig) startChronik(server string) {
 }
 
 func (r *rig) startKafka() {
-	if r.setup.singleEndpoint || r.setup.gateway || r.setup.registry {
+	if r.setup.singleEndpoint || r.setup.gateway || r.setup.registry || r.setup.tiered {
 		r.t.Skip("Kafka lacks this feature")
 	}
 
@@ -169,11 +174,18 @@ func (r *rig) createTopic(name string, partitions int, replicas ...int32) {
 	})
 }
 
-// createBacklog creates a topic with 64 MB in records of the given size.
-func (r *rig) createBacklog(name string, recordBytes int) {
-	const partitions, backlogBytes = 8, 64_000_000
-	r.createTopic(name, partitions)
+const (
+	backlogPartitions = 8
+	backlogBytes      = 64 * MB
+)
 
+// createBacklog creates a topic with backlogBytes in records of the given size.
+func (r *rig) createBacklog(name string, recordBytes int) {
+	r.createTopic(name, backlogPartitions)
+	r.fill(name, recordBytes)
+}
+
+func (r *rig) fill(name string, recordBytes int) {
 	value := randomValue(recordBytes)
 	var records []*kgo.Record
 	for range backlogBytes / recordBytes {
@@ -181,6 +193,31 @@ func (r *rig) createBacklog(name string, recordBytes int) {
 	}
 	producer := r.client("setup", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	harness.Check(r.t, producer.ProduceSync(r.context(), records...).FirstErr())
+}
+
+// createArchive is like createBacklog, and waits until the oldest records are only in object storage.
+func (r *rig) createArchive(name string) {
+	r.createTopic(name, backlogPartitions)
+	r.configure(name, map[string]string{"remote.storage.enable": "true", "local.retention.bytes": "1", "segment.bytes": "2000000"})
+	r.fill(name, 10*kB)
+
+	poll.Until(r.t, setupTimeout, name+" has dropped its local copies", func() bool {
+		starts, err := r.admin.ListLocalLogStartOffsets(r.context(), name)
+		dropped := err == nil
+		starts.Each(func(start kadm.ListedOffset) { dropped = dropped && start.Offset > 0 })
+		return dropped
+	})
+}
+
+func (r *rig) configure(topic string, configs map[string]string) {
+	var changes []kadm.AlterConfig
+	for name, value := range configs {
+		changes = append(changes, kadm.AlterConfig{Name: name, Value: &value})
+	}
+
+	results, err := r.admin.AlterTopicConfigs(r.context(), changes, topic)
+	harness.Check(r.t, err)
+	harness.Check(r.t, results[0].Err)
 }
 
 // startAtEarliest makes a share group begin with the oldest records.

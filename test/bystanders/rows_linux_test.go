@@ -12,7 +12,7 @@ var rows = []row{
 	{name: "stalled-senders", load: stalledProducers(30), bystander: liveTraffic(100 * kB), reached: spooled, sample: true},
 	{name: "bulk-producers", load: bulkProducers(30), bystander: liveTraffic(100 * kB)},
 	{name: "forwarded-producers", setup: singleEndpoint, load: bulkProducers(30), bystander: liveTraffic(100 * kB)},
-	{name: "stalled-partition", setup: setup{nodes: 3}, load: producersOfStalledPartition(40), bystander: liveTraffic(100 * kB)},
+	{name: "stalled-partition", setup: setup{nodes: 3}, load: producersOfStalledPartition(40), bystander: liveTraffic(100 * kB), reached: writesWaited},
 	{name: "compressing-producers", load: compressingProducers(16), bystander: compressedTraffic},
 	{name: "throttled-producers", load: throttledProducers(40), bystander: liveTraffic(100 * kB)},
 
@@ -20,6 +20,7 @@ var rows = []row{
 	{name: "slow-consumers", load: slowConsumers(20, MB), bystander: liveTraffic(kB)},
 	{name: "slow-consumers-tls", setup: setup{tls: true}, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
 	{name: "forwarded-consumers", setup: singleEndpoint, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
+	{name: "tiered-consumers", setup: setup{tiered: true}, load: slowTieredConsumers(20, 200*kB), bystander: archiveReader, reached: downloaded},
 	{name: "waiting-consumers", load: waitingConsumers(32), bystander: liveTraffic(kB)},
 	{name: "slow-share-consumers", load: slowShareConsumers(30, 200*kB), bystander: liveTraffic(kB)},
 	{name: "wide-consumers", load: wideConsumers(120), bystander: wideOffsetLookup},
@@ -28,18 +29,18 @@ var rows = []row{
 	// Connections and admin clients.
 	{name: "leaked-connections", load: leakedConnections, bystander: newProducers, reached: evicted},
 	{name: "reconnecting-clients", setup: setup{tls: true}, load: reconnectingClients(16), bystander: newProducers},
-	{name: "large-responses", load: slowConfigReaders(30, 100*kB), bystander: configReader},
+	{name: "large-responses", load: slowConfigReaders(30, 100*kB), bystander: configReader, reached: spooled},
 
 	// Coordinators.
 	{name: "committing-consumers", load: committingConsumers(50), bystander: committer},
-	{name: "one-off-groups", load: oneOffGroups, bystander: committer},
+	{name: "one-off-groups", load: oneOffGroups, bystander: committer, reached: groupsRejected},
 	{name: "one-off-transactional-ids", load: oneOffTransactionalIDs, bystander: checkpoints},
-	{name: "one-off-producers", load: oneOffProducers, bystander: newProducers},
+	{name: "one-off-producers", load: oneOffProducers, bystander: newProducers, reached: producersRejected},
 
 	// HTTP.
 	{name: "slow-http-readers", setup: gateway, load: slowHTTPReaders(60, 50*kB), bystander: httpTraffic(200 * kB), reached: spooled},
 	{name: "slow-http-readers-beside-kafka", setup: gateway, load: slowHTTPReaders(60, 50*kB), bystander: liveTraffic(kB), reached: spooled},
-	{name: "waiting-http-readers", setup: gateway, load: waitingHTTPReaders(1400), bystander: httpTraffic(kB)},
+	{name: "waiting-http-readers", setup: gateway, load: waitingHTTPReaders(1400), bystander: httpTraffic(kB), reached: pollsRejected},
 	{name: "slow-http-workers", setup: gateway, load: slowHTTPWorkers(40, 50*kB), bystander: httpJobs, reached: spooled},
 	{name: "slow-http-writers", setup: gateway, load: slowHTTPWriters(40, 50*kB), bystander: httpTraffic(200 * kB), reached: spooled},
 	{name: "schema-listers", setup: setup{registry: true}, load: slowSchemaListers(30, 100*kB), bystander: schemaUser},
@@ -52,6 +53,11 @@ var (
 
 // These metrics show that a limit was reached.
 const (
-	spooled = "chronik_server_spooled_bytes_total"
-	evicted = `chronik_server_connections_cut_total{reason="idle while others needed its place"}`
+	downloaded        = "chronik_remote_received_bytes_total"
+	groupsRejected    = `chronik_budget_rejections_total{budget="groups"}`
+	producersRejected = `chronik_budget_rejections_total{budget="producers"}`
+	pollsRejected     = `chronik_limit_rejections_total{limit="http_polls"}`
+	writesWaited      = `chronik_limit_long_waits_total{limit="request_memory"}`
+	spooled           = "chronik_server_spooled_bytes_total"
+	evicted           = `chronik_server_connections_cut_total{reason="idle while others needed its place"}`
 )
