@@ -243,7 +243,9 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 		LogError: func() error { return env.WAL.Stats().SpaceErr },
 		OnFull:   c.balancer.DiskFull,
 	})
-	c.spool = c.newSpool()
+	if env.RealThreads { // The simulator has no real disk, and no slow sockets.
+		c.spool = c.newSpool()
+	}
 	if c.Registry, err = newRegistry(c); err != nil {
 		return nil, err
 	}

@@ -43,7 +43,12 @@ type Spool struct {
 func New(cfg Config) *Spool { return &Spool{cfg: cfg} }
 
 // Total returns the bytes of all regions so far.
-func (s *Spool) Total() int64 { return s.total.Load() }
+func (s *Spool) Total() int64 {
+	if s == nil {
+		return 0
+	}
+	return s.total.Load()
+}
 
 // Reserve returns an empty region of size bytes, which the caller must close. It never waits for room.
 func (s *Spool) Reserve(size int) (*Region, error) {

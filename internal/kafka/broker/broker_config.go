@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -59,6 +60,8 @@ type Config struct {
 	Notes func() []adminapi.Note
 	// Waits learns of the waits for shared limits. It may be nil.
 	Waits *waits.Monitor
+	// Spool takes large responses while their memory is short. It may be nil.
+	Spool *spool.Spool
 	// SigningKeys describes the node's keys of each token issuer. It may be nil.
 	SigningKeys func() []adminapi.SigningKeys
 	// Registerer registers the metrics; nil disables that.

@@ -197,6 +197,11 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 
 	// The reservation was an estimate for both the response struct and its encoding. Only the encoding is still needed.
 	env.ReleaseAbove(rc, int64(size))
+	if region := c.spoolResponse(parts); region != nil {
+		release()
+		env.ReleaseAbove(rc, 0)
+		return []payload.Part{{Source: spooledResponse{region}}}, region.Close
+	}
 	return parts, func() {
 		release()
 		env.ReleaseAbove(rc, 0)
