@@ -2,6 +2,7 @@ package txn
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/coord"
@@ -72,6 +73,10 @@ func (c *Coordinator) List(onlyOpen bool, done func([]Cursor, error)) {
 		done(cursors, nil)
 	})
 }
+
+// MaxListed returns how many ids a caller should collect in one list. A listed id takes several times the memory of
+// an index entry, so a list of a full index would not fit into the node.
+func (c *Coordinator) MaxListed() int { return int(min(c.cfg.IDBytes/256, math.MaxInt32)) }
 
 // Page is a part of a list. It may be empty although more pages follow.
 type Page struct {

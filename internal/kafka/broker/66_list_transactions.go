@@ -168,6 +168,7 @@ type transactionList struct {
 	filter transactionFilter
 	began  time.Time
 	pages  [][]listedTransaction
+	count  int
 	bytes  int64
 	isLong bool // it holds Broker.longLists
 }
@@ -191,9 +192,14 @@ func (l *transactionList) add(ctx context.Context, rc *request.Context, ids []tx
 	}
 	if len(page) > 0 {
 		l.pages = append(l.pages, slices.Clone(page))
+		l.count += len(page)
 	}
 
-	if err := env.CheckAnswerSize(rc, l.bytes); err != nil {
+	err := env.CheckAnswerSize(rc, l.bytes)
+	if most := l.b.coordinators.transactions.MaxListed(); l.count > most {
+		err = fmt.Errorf("the node has memory for a list of %d transactional ids", most)
+	}
+	if err != nil {
 		env.WarnRateLimited("too many transactional ids for one list; filter them by state, producer id or pattern", "error", err)
 		return fmt.Errorf("%w: %v", txn.ErrNotAvailable, err)
 	}

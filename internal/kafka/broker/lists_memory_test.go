@@ -34,6 +34,9 @@ func (*waitingLog) PauseCompaction() func()                            { return 
 func (*waitingLog) Append(_ uint64, _ []byte, done func(int64, error)) { done(0, nil) }
 func (l *waitingLog) Barrier(done func(error))                         { l.barriers = append(l.barriers, done) }
 
+// maxListed is txn.Coordinator.MaxListed in these tests.
+const maxListed = 3000
+
 // withTransactionalIDs returns a broker that coordinates so many ids.
 func withTransactionalIDs(t *testing.T, log coord.Log, prefix string, ids int64, edit ...func(int32, *Config)) *Broker {
 	co, err := txn.New(txn.Config{
@@ -41,6 +44,7 @@ func withTransactionalIDs(t *testing.T, log coord.Log, prefix string, ids int64,
 		Log:      func(int32) (coord.Log, bool) { return log, true },
 		End:      func(txn.Partition, partition.Ending, func(error)) {},
 		Settings: txn.Settings{MaxTimeout: time.Hour, Expiration: time.Hour, ExpireInterval: time.Hour},
+		IDBytes:  maxListed * 256,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -88,6 +92,19 @@ func listMatching(b *Broker, ctx context.Context, pattern string) *kmsg.ListTran
 	req.Version, req.TransactionalIDPattern = 2, &pattern
 	resp, _ := handleListTransactions(b, ctx, &request.Context{Key: req.Key(), Version: 2}, req)
 	return resp.(*kmsg.ListTransactionsResponse)
+}
+
+func TestAListOfTooManyTransactionalIDsMustBeFiltered(t *testing.T) {
+	b := withTransactionalIDs(t, &promptLog{}, "", maxListed+1)
+	if resp := listMatching(b, t.Context(), ""); resp.ErrorCode != kerr.CoordinatorNotAvailable.Code {
+		t.Errorf("%d ids are listed, error %d", len(resp.TransactionStates), resp.ErrorCode)
+	}
+	if resp := listMatching(b, t.Context(), "[1-9].*"); len(resp.TransactionStates) != maxListed {
+		t.Errorf("%d ids are listed, error %d", len(resp.TransactionStates), resp.ErrorCode)
+	}
+	if n := b.longLists.InUse(); n != 0 {
+		t.Errorf("%d long lists still count", n)
+	}
 }
 
 // Matching all these ids takes many seconds. The request has a copy of the list meanwhile.
