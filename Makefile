@@ -294,6 +294,9 @@ bench-vanished: ## how long three clients wait for a machine that has vanished, 
 bench-zones: ## distant nodes, slow fsyncs, low bandwidth and a distant link, with the same needs and options
 	$(FAULTS) zones
 
+bench-consumers: ## a live consumer's latency beside 300 slow and 300 waiting ones (needs Linux); ONLY=pattern SERVER=kafka or a chronik-server
+	CHRONIK_MANY_CONSUMERS=$(or $(SERVER),chronik) $(GO) test ./test/bystanders -run 'TestManyConsumers/$(ONLY)' -count=1 -v -timeout 30m
+
 bench-http: ## compare produce over HTTP with the Kafka protocol, and measure idle streams, in under a minute
 	CHRONIK_HTTP_SPEED=1 $(GO) test ./test/gateway -run TestSpeed -count=1 -v
 

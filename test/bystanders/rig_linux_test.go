@@ -1,6 +1,7 @@
 package bystanders
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"net"
@@ -31,6 +32,8 @@ const (
 type setup struct {
 	// nodes is 1 by default. All topics are led by node 1, unless a row places them itself.
 	nodes int
+	// memory is the limit of a Chronik node, memoryLimit by default.
+	memory string
 	// tls makes all clients use TLS and SCRAM.
 	tls bool
 	// configs are broker configs that Chronik and Kafka both have.
@@ -76,7 +79,7 @@ func newRig(t *testing.T, server string, s setup) *rig {
 }
 
 func (r *rig) startChronik(server string) {
-	flags := append(harness.ConfigFlags(slices.Concat(commonConfigs, r.setup.configs)...), "--memory-limit", memoryLimit)
+	flags := append(harness.ConfigFlags(slices.Concat(commonConfigs, r.setup.configs)...), "--memory-limit", cmp.Or(r.setup.memory, memoryLimit))
 	if r.setup.singleEndpoint {
 		flags = append(flags, "--one-address")
 	}
