@@ -2,13 +2,12 @@
 // that they hold no memory which other clients need.
 //
 // All of them share one file, which has no name and exists only while it is in use. It is never synced, and most of its
-// bytes never leave the page cache.
+// bytes never leave the page cache. They are verified against checksums in memory, because the disk may corrupt them.
 package spool
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"sync"
@@ -144,48 +143,4 @@ func (s *Spool) remove(r *Region) (last bool) {
 	s.file = nil
 	s.size = 0
 	return true
-}
-
-// Region holds one request or response. It is written once and read once, by one goroutine at a time. A read returns
-// only bytes that were written to this region, and never those of an earlier one in its place.
-type Region struct {
-	spool *Spool
-	file  *os.File
-
-	// These are offsets in the file: start <= read <= written <= end.
-	start, end    int64
-	read, written int64
-}
-
-// Write appends p. It fails if that exceeds the region's size.
-func (r *Region) Write(p []byte) (int, error) {
-	if int64(len(p)) > r.end-r.written {
-		return 0, io.ErrShortWrite
-	}
-
-	n, err := r.file.WriteAt(p, r.written)
-	r.written += int64(n)
-	return n, err
-}
-
-// Read returns the next bytes that were written, or io.EOF.
-func (r *Region) Read(p []byte) (int, error) {
-	if r.Len() == 0 {
-		return 0, io.EOF
-	}
-
-	n, err := r.file.ReadAt(p[:min(len(p), r.Len())], r.read)
-	r.read += int64(n)
-	return n, err
-}
-
-// Len returns the number of bytes that were written and not read.
-func (r *Region) Len() int { return int(r.written - r.read) }
-
-// Close frees the region. It must be called once.
-func (r *Region) Close() {
-	last := r.spool.remove(r)
-	if last {
-		r.file.Close() // Nothing in the file is needed any more, so an error does not matter.
-	}
 }

@@ -80,3 +80,23 @@ func TestSpoolIsFullAtItsLimitAndWithItsDisk(t *testing.T) {
 		}
 	}
 }
+
+func TestARegionReturnsNoCorruptByte(t *testing.T) {
+	want := bytes.Repeat([]byte("records"), 2000)
+	for _, at := range []int{0, blockBytes - 1, blockBytes, len(want) - 1} {
+		s := New(Config{Dir: t.TempDir(), MaxBytes: 1 << 20, CheckDisk: roomyDisk})
+		region, err := s.Store(want)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := region.file.WriteAt([]byte{0}, int64(at)); err != nil {
+			t.Fatal(err)
+		}
+
+		got, err := io.ReadAll(region)
+		if !errors.Is(err, ErrCorrupt) || len(got) > at || !bytes.HasPrefix(want, got) {
+			t.Errorf("byte %d: read %d bytes: %v", at, len(got), err)
+		}
+		region.Close()
+	}
+}
