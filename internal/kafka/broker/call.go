@@ -106,8 +106,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 		return nil, nil, err
 	}
 
-	parts, release := c.encodeResponse(now, resp)
-	return parts, release, nil
+	return c.encodeResponse(now, resp)
 }
 
 // takesAdminTurn reports whether a request may count against one of the limits that waits.AdminRequests stands for.
@@ -173,7 +172,7 @@ func (c *call) admitResponse(resp kmsg.Response) error {
 
 // encodeResponse encodes a response and counts it for its client. The function that it returns releases the response's
 // memory, and must be called when the response has been sent.
-func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part, func()) {
+func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part, func(), error) {
 	env := c.conn.broker.env
 	rc := &c.rc
 
@@ -185,27 +184,31 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 	parts, release := encode(resp)
 	size := bytesOf(parts)
 	c.account(now, resp, size)
-	if readsFiles(parts) {
-		return parts, func() {
-			release()
-			c.accountLateDiskReads()
-		}
-	}
-	if rc.Reserved() == 0 {
-		return parts, release
+	holdsRecords := rc.Records.Holds()
+	if rc.Reserved() == 0 && !holdsRecords && !readsFiles(parts) {
+		return parts, release, nil
 	}
 
 	// The reservation was an estimate for both the response struct and its encoding. Only the encoding is still needed.
 	env.ReleaseAbove(rc, int64(size))
-	if region := c.spoolResponse(parts); region != nil {
+	releaseMemory := func() {
 		release()
 		env.ReleaseAbove(rc, 0)
-		return []payload.Part{{Source: spooledResponse{region}}}, region.Close
 	}
+
+	parts, releaseParts, err := c.spoolIfCrowding(parts, releaseMemory)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	return parts, func() {
-		release()
-		env.ReleaseAbove(rc, 0)
-	}
+		releaseParts()
+		c.accountLateDiskReads()
+		if holdsRecords {
+			sent := env.Clock.Now()
+			c.conn.reader.Note(sent, sent.Sub(now))
+		}
+	}, nil
 }
 
 // ceilMillis rounds d up to whole milliseconds, as far as the protocol can express them.

@@ -1,15 +1,20 @@
 package broker
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
+	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
@@ -177,6 +182,46 @@ func TestResponsesInMemoryShrinkInsteadOfWaiting(t *testing.T) {
 	}
 }
 
+// Batches can't shrink. Their responses leave the memory instead, so that no number of slow clients makes another wait.
+func TestUnreadLargeBatchesDelayNobody(t *testing.T) {
+	for name, setUp := range inMemoryCases {
+		f, listener := setUp(t)
+		n, topic := f.nodes[1], f.img.Topics.At("t")
+		n.b.cfg.Spool = spool.New(spool.Config{Dir: t.TempDir(), MaxBytes: 1 << 30, CheckDisk: func(int64) error { return nil }})
+		fillPart(t, f, topic, 0, 1, 1_000_000)
+		f.part("t", 1).inMemory = false
+		fillPart(t, f, topic, 1, 1, 100_000)
+
+		req := fetchReq(topic, 0, 0, 0)
+		req.SetVersion(11)
+		var unread [][]payload.Part
+		for range 20 {
+			_, begin, _, closed := n.b.Connect(auth.Connection{Listener: listener})
+			defer closed()
+			finish, _, err := begin(t.Context(), req.Key(), req.Version, req.AppendTo([]byte{0xff, 0xff}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			parts, release, err := finish(t.Context()) // The clock stands still, so a wait would never end.
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer release()
+			unread = append(unread, parts)
+		}
+
+		for _, parts := range unread {
+			var body bytes.Buffer
+			resp := kmsg.FetchResponse{Version: 11}
+			err := errors.Join(payload.Copy(&body, parts), resp.ReadFrom(body.Bytes()))
+			if err != nil || !bytes.Equal(firstFetched(t, &resp).RecordBatches, f.part("t", 0).batches[0]) {
+				t.Fatalf("%s: a response has changed: %v", name, err)
+			}
+		}
+	}
+}
+
+// These nodes have no spool.
 func TestALargeBatchWaitsOnlyForConnectionsOfItsPace(t *testing.T) {
 	for name, setUp := range inMemoryCases {
 		f, listener := setUp(t)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/spool"
@@ -9,18 +10,45 @@ import (
 )
 
 // A large response holds its memory until the client has read it, which takes seconds on a slow link. So once such
-// responses hold half of their budget, further ones are sent from the node's spool.
+// responses hold much of their budget, further ones are sent from the node's spool.
 
-// spoolResponse returns a copy of an encoded response in the spool, or nil if it is sent from memory.
-func (c *call) spoolResponse(parts []payload.Part) *spool.Region {
-	b := c.conn.broker
-	crowded := b.env.Answers.InUse() > b.env.Answers.Size()/2 || b.env.Answers.Waiting() > 0
-	if !crowded || c.conn.mode.Private() || len(parts) != 1 { // The HTTP servers copy a response at once.
-		return nil
+// crowding reports whether other responses may soon need the memory of the call's response.
+func (c *call) crowding() bool {
+	if c.conn.mode.Private() {
+		return false // The HTTP servers copy a response at once.
 	}
 
-	region, _ := b.cfg.Spool.Store(parts[0].Bytes) // After an error the region is nil.
-	return region
+	answers := c.conn.broker.env.Answers
+	answersCrowded := c.rc.Reserved() > 0 && (answers.InUse() > answers.Size()/2 || answers.Waiting() > 0)
+	return answersCrowded || c.rc.Records.Crowding()
+}
+
+// spoolIfCrowding returns the parts to send for an encoded response, and the function that releases them. If it has moved
+// the response to the spool, or fails, it has called release.
+func (c *call) spoolIfCrowding(parts []payload.Part, release func()) ([]payload.Part, func(), error) {
+	if !c.crowding() {
+		return parts, release, nil
+	}
+	region, err := c.conn.broker.cfg.Spool.Reserve(bytesOf(parts))
+	if err != nil {
+		return parts, release, nil
+	}
+
+	// Records in files can be read only once, so a response that has any can't fall back on its memory.
+	mayFallBack := !readsFiles(parts)
+	err = payload.Copy(region, parts)
+	if err != nil {
+		region.Close()
+	}
+	if err != nil && mayFallBack {
+		return parts, release, nil
+	}
+
+	release()
+	if err != nil {
+		return nil, nil, fmt.Errorf("buffering a response for a slow client: %w", err)
+	}
+	return []payload.Part{{Source: spooledResponse{region}}}, region.Close, nil
 }
 
 // spooledResponse implements payload.Source.

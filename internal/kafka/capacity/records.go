@@ -15,8 +15,9 @@ import (
 //  1. A response may hold UnreservedBytes without asking anybody.
 //  2. Beyond that it gets a part of what is free, and never waits for it. So responses shrink as the memory fills. This
 //     is the dynamic threshold of network switches (Choudhury and Hahne, IEEE/ACM Transactions on Networking, 1998).
-//  3. Only a first batch that is larger than this may have to wait, and only for connections of the same Pace. Each
-//     pace has a pool of its own.
+//     Each Pace has a pool of its own, so slow connections do not make the responses of quick ones smaller.
+//  3. A first batch that is larger than this uses the last quarter of the pool. Its response is Crowding, and the broker
+//     moves it to a temporary file at once. Only without room for that do large batches wait for each other's clients.
 
 // UnreservedBytes is how many bytes of records a response may hold without counting against a pool.
 const UnreservedBytes = 64 << 10
@@ -37,13 +38,12 @@ var poolEighths = [...]int64{Unknown: 1, Slow: 2, Quick: 3, Peer: 2}
 
 // RecordMemory bounds the records in responses that have not been sent. It is safe for concurrent use.
 type RecordMemory struct {
-	clk   clock.Clock
 	pools [len(poolEighths)]*Limit
 }
 
 // NewRecordMemory returns a RecordMemory of so many bytes, which reports its waits to queue. queue may be nil.
 func NewRecordMemory(clk clock.Clock, bytes int64, queue *waits.Queue) *RecordMemory {
-	m := &RecordMemory{clk: clk}
+	m := &RecordMemory{}
 	for pace, eighths := range poolEighths {
 		m.pools[pace] = NewLimit(clk, bytes/8*eighths).ReportTo(queue)
 	}
@@ -72,8 +72,11 @@ func (m *RecordMemory) Waiting() (n int) {
 // allowance returns how many bytes of a pool one response may take, if the others hold so many. The last quarter of the
 // pool is left for large first batches.
 func allowance(poolBytes, others int64) int64 {
-	return max(poolBytes/4*3-others, 0) / 4
+	return max(sharedBytes(poolBytes)-others, 0) / 4
 }
+
+// sharedBytes returns the part of a pool that responses may hold until their clients have read them.
+func sharedBytes(poolBytes int64) int64 { return poolBytes / 4 * 3 }
 
 const (
 	// quickWithin is the time in which a quick connection reads a response.
@@ -93,8 +96,8 @@ type Reader struct {
 	slowAt time.Time
 }
 
-// note records that the connection has just finished a response, after the time took.
-func (r *Reader) note(now time.Time, took time.Duration) {
+// Note records that the connection has just read a response that Lease.Holds, in the time took.
+func (r *Reader) Note(now time.Time, took time.Duration) {
 	switch {
 	case r.Pace == Peer:
 	case took > quickWithin:
@@ -107,18 +110,16 @@ func (r *Reader) note(now time.Time, took time.Duration) {
 
 // Lease is the memory of one response. It is used by one goroutine, which must call Release.
 type Lease struct {
-	memory *RecordMemory
 	reader *Reader
 	pool   *Limit
 
-	held    int64     // bytes taken from the pool
-	used    int64     // bytes of records; at most held + UnreservedBytes
-	sending time.Time // when the response was complete; zero unless it holds memory of the pool
+	held int64 // bytes taken from the pool
+	used int64 // bytes of records; at most held + UnreservedBytes
 }
 
 // Lease returns an empty lease for a response to a connection.
 func (m *RecordMemory) Lease(reader *Reader) Lease {
-	return Lease{memory: m, reader: reader, pool: m.pools[reader.Pace]}
+	return Lease{reader: reader, pool: m.pools[reader.Pace]}
 }
 
 // free returns how many more bytes of records the lease covers.
@@ -203,22 +204,17 @@ func (l *Lease) Trim() {
 	}
 }
 
-// Sending says that the response is complete. The time until Release decides the connection's pace.
-func (l *Lease) Sending() {
-	l.Trim()
-	if l.held > 0 {
-		l.sending = l.memory.clk.Now()
-	}
+// Holds reports whether the lease has memory of its pool. A zero Lease has none.
+func (l *Lease) Holds() bool { return l.held > 0 }
+
+// Crowding reports whether the lease should not wait for its client, because others may need its memory for their first
+// batches.
+func (l *Lease) Crowding() bool {
+	return l.Holds() && (l.pool.InUse() > sharedBytes(l.pool.Size()) || l.pool.Waiting() > 0)
 }
 
 // Release gives all memory back.
 func (l *Lease) Release() {
-	if !l.sending.IsZero() {
-		now := l.memory.clk.Now()
-		l.reader.note(now, now.Sub(l.sending))
-		l.sending = time.Time{}
-	}
-
 	l.used = 0
 	l.Trim()
 }

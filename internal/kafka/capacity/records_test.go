@@ -39,7 +39,7 @@ func TestPace(t *testing.T) {
 		{Peer, 0, slowly, Peer},
 	} {
 		r := Reader{Pace: c.before, slowAt: slowAt}
-		r.note(slowAt.Add(c.since), c.took)
+		r.Note(slowAt.Add(c.since), c.took)
 		if r.Pace != c.want {
 			t.Errorf("%+v: %d", c, r.Pace)
 		}
@@ -66,7 +66,7 @@ func TestLeasesStayWithinTheirPool(t *testing.T) {
 		if batch <= offered || l.Reserve(batch) {
 			l.Use(batch)
 		}
-		l.Sending()
+		l.Trim()
 
 		if pool.InUse() > pool.Size()+largest || memory.InUse() != pool.InUse() {
 			t.Fatalf("%d bytes are held of a pool of %d, and %d in all", pool.InUse(), pool.Size(), memory.InUse())

@@ -67,6 +67,5 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 
 	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))
 	op.respond(resp)
-	op.memory.Sending()
 	return resp
 }

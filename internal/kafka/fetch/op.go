@@ -50,7 +50,7 @@ type fetchOp struct {
 	remote *remoteFetch // the partitions that other nodes must read, in proxy mode; nil if there are none
 
 	// The memory of the records (memory.go).
-	memory         capacity.Lease
+	memory         *capacity.Lease
 	copies         *[copyBytes]byte // nil unless the fetch has read records
 	copied         int              // the used part of copies
 	lacksMemory    int              // the size of the response's first batch, if the last read had no memory for it

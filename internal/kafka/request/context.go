@@ -38,8 +38,10 @@ type Context struct {
 	Session *access.Session
 	// Holder counts what the client holds of the node's shared limits. It may be nil.
 	Holder *waits.Holder
-	// Reader says how fast the connection reads records. It is nil for a forwarded request.
-	Reader *capacity.Reader
+	// Reader says how fast the connection reads records. It is nil for a forwarded request. Records is the memory of
+	// the records in a HeldResponse, which releases it.
+	Reader  *capacity.Reader
+	Records capacity.Lease
 	// Quota counts the request against the client's quotas.
 	Quota access.Meter
 	// Usage collects the topics, disk reads and errors that are counted for the client.
@@ -69,12 +71,15 @@ func (rc *Context) Host() string {
 	return "/" + host
 }
 
-// LeaseRecords returns an empty lease of memory for the records in the response.
-func (rc *Context) LeaseRecords(memory *capacity.RecordMemory) capacity.Lease {
-	if rc.Reader == nil {
-		return memory.Lease(&capacity.Reader{Pace: capacity.Peer})
+// LeaseRecords begins rc.Records, and returns it.
+func (rc *Context) LeaseRecords(memory *capacity.RecordMemory) *capacity.Lease {
+	reader := rc.Reader
+	if reader == nil {
+		reader = &capacity.Reader{Pace: capacity.Peer}
 	}
-	return memory.Lease(rc.Reader)
+
+	rc.Records = memory.Lease(reader)
+	return &rc.Records
 }
 
 // Reserved returns the bytes that are reserved for the answer.

@@ -38,7 +38,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())
 		}
 		op.salvageAcks(ctx, err)
-		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: &t.memory}
+		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: t.memory}
 		for _, p := range op.parts {
 			p.records = nil // The connection keeps op until the response has been sent.
 		}
@@ -48,7 +48,6 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			resp.Release() // The broker counts the encoded answer.
 			return resp.ShareFetchResponse, nil
 		}
-		t.memory.Sending()
 		return resp, nil
 	}
 }

@@ -33,7 +33,7 @@ type shareTake struct {
 	bytes    int  // of the records that were taken
 	waited   bool // another node has ended its wait, perhaps to get the member's acks
 
-	memory      capacity.Lease
+	memory      *capacity.Lease
 	lacksMemory int // the size of a first batch that the last attempt has left out (memory.go)
 }
 
