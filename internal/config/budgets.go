@@ -9,7 +9,7 @@ const (
 	baseBudget Budget = iota
 	RequestBudget
 	largestRequestBudget
-	decodedBudget
+	DecodedBudget
 	inflateBudget
 	FetchBudget
 	ResponseBudget
@@ -85,8 +85,8 @@ var budgetRules = [budgetCount]budgetRule{
 	largestRequestBudget: {name: "one more request of the largest size", flag: "max-request-bytes",
 		divisor: 12, least: LeastFrameBytes, usual: defaultMaxFrameBytes,
 		limit: func(l *Limits) *int64 { return &l.MaxFrameBytes }},
-	decodedBudget: {name: "large requests after decoding",
-		divisor: 20, usual: defaultDecodedMemory, grows: true,
+	DecodedBudget: {name: "large requests after decoding",
+		divisor: 20, usual: defaultDecodedMemory, grows: true, reservePercent: 100, // The reserve is for fetches.
 		limit: func(l *Limits) *int64 { return &l.DecodedMemory }},
 	inflateBudget: {name: "decompression",
 		divisor: 16, least: leastInflateMemory, usual: defaultInflateMemory, grows: true,

@@ -56,8 +56,9 @@ type Broker struct {
 	elector     *elector
 
 	// Limits of the bytes that requests hold.
-	fetchHeld *capacity.RecordMemory // the records of Fetch and ShareFetch responses that are not in files
-	decoded   *capacity.Limit        // large requests
+	fetchHeld      *capacity.RecordMemory // the records of Fetch and ShareFetch responses that are not in files
+	decoded        *capacity.Limit        // large requests, other than fetches
+	decodedFetches *capacity.Limit        // large Fetch requests
 
 	// Limits of the number of requests.
 	lists   *capacity.Limit // ListGroups and ListTransactions requests that wait for a quorum (listHere)
@@ -82,6 +83,8 @@ func New(cfg Config) (*Broker, error) {
 
 		fetchHeld: capacity.NewRecordMemory(cfg.Clock, int64(cfg.FetchHeldBytes), cfg.Waits.Queue(waits.FetchMemory)),
 		decoded:   capacity.NewLimit(cfg.Clock, int64(cfg.DecodedBytes)).ReportTo(cfg.Waits.Queue(waits.DecodedMemory)),
+		decodedFetches: capacity.NewLimit(cfg.Clock, config.DecodedBudget.Reserve(int64(cfg.DecodedBytes))).
+			ReportTo(cfg.Waits.Queue(waits.DecodedMemory)),
 		lists:     capacity.NewLimit(cfg.Clock, maxLists).ReportTo(adminWaits),
 		matches:   capacity.NewLimit(cfg.Clock, maxMatches).ReportTo(adminWaits),
 		longLists: capacity.NewLimit(cfg.Clock, 1).ReportTo(adminWaits),

@@ -26,7 +26,7 @@ type call struct {
 	complete completeFunc
 	handle   Handler
 
-	decodedBytes int64 // held of Broker.decoded until the second stage ends
+	decodedBytes int64 // held of Broker.decodedMemory until the second stage ends
 	quick        bool  // The second stage waits for nothing.
 }
 
@@ -76,7 +76,7 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 	b := c.conn.broker
 	rc := &c.rc
 	if c.decodedBytes > 0 {
-		defer c.conn.releaseDecoded(c.decodedBytes)
+		defer c.conn.releaseDecoded(c.req, c.decodedBytes)
 	}
 	if takesAdminTurn(c.req) {
 		rc.Holder.Add(waits.AdminRequests, 1)

@@ -138,7 +138,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 	}
 	c.holder.Identify(call.rc.Who.Principal.Name(), call.rc.Client())
 	if err := call.begin(ctx, a, &r); err != nil {
-		c.releaseDecoded(r.decodedBytes)
+		c.releaseDecoded(r.req, r.decodedBytes)
 		return nil, false, err
 	}
 
@@ -172,7 +172,7 @@ func (c *conn) reserveDecoded(ctx context.Context, r *walked) error {
 		return nil
 	}
 
-	acquired := c.broker.decoded.Acquire(ctx, r.decodedBytes, request.MemoryTimeout, nil)
+	acquired := c.broker.decodedMemory(r.req).Acquire(ctx, r.decodedBytes, request.MemoryTimeout, nil)
 	if !acquired {
 		c.broker.env.CountStarved(r.req.Key())
 		return fmt.Errorf("%s: %w", r.name(), request.ErrBusy)
@@ -182,7 +182,7 @@ func (c *conn) reserveDecoded(ctx context.Context, r *walked) error {
 }
 
 // releaseDecoded undoes reserveDecoded.
-func (c *conn) releaseDecoded(bytes int64) {
-	c.broker.decoded.Release(bytes)
+func (c *conn) releaseDecoded(req kmsg.Request, bytes int64) {
+	c.broker.decodedMemory(req).Release(bytes)
 	c.holder.Add(waits.DecodedMemory, -bytes)
 }

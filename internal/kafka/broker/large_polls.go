@@ -1,33 +1,35 @@
 package broker
 
 import (
-	"math"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/kafka/capacity"
 )
 
-// A consumer of hundreds of partitions without a fetch session names them all in each request, and holds their memory in
-// Broker.decoded while it waits for records. So the fuller that budget is, the sooner such a fetch returns. Its client
-// then asks again, behind the requests that wait for the budget.
+// A consumer of hundreds of partitions without a fetch session names them all in each request, and holds their memory
+// while it waits for records. So fetches have a budget apart from other large requests. In its last quarter they wait
+// only briefly. Their clients then ask again, behind the fetches that wait for the budget.
 
-// longestPollMillis returns how long a large fetch may wait while used of limit bytes are held.
-func longestPollMillis(used, limit int64) int32 {
-	switch {
-	case used <= limit/2:
-		return math.MaxInt32
-	case used <= limit/8*7:
-		return 250
+// crowdedPollMillis is how long a fetch in that quarter may wait for records.
+const crowdedPollMillis = 250
+
+// decodedMemory returns the budget for a request that is large once decoded.
+func (b *Broker) decodedMemory(req kmsg.Request) *capacity.Limit {
+	if _, isFetch := req.(*kmsg.FetchRequest); isFetch {
+		return b.decodedFetches
 	}
-	return 50
+	return b.decoded
 }
 
-// shortenLargePoll applies longestPollMillis to a request.
+// shortenLargePoll limits the wait of a large fetch if its budget is crowded.
 func (c *call) shortenLargePoll() {
 	req, isFetch := c.req.(*kmsg.FetchRequest)
 	if !isFetch || c.decodedBytes == 0 {
 		return
 	}
 
-	decoded := c.conn.broker.decoded
-	req.MaxWaitMillis = min(req.MaxWaitMillis, longestPollMillis(decoded.InUse(), decoded.Size()))
+	memory := c.conn.broker.decodedFetches
+	if memory.InUse() > memory.Size()/4*3 {
+		req.MaxWaitMillis = min(req.MaxWaitMillis, crowdedPollMillis)
+	}
 }
