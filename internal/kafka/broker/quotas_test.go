@@ -183,9 +183,9 @@ func TestABurstDelaysOthersForElevenSeconds(t *testing.T) {
 				return allowed == 500
 			})
 
-			later := n.dial(t, listener)
-			written = ask[*kmsg.ProduceResponse](later, 9, produceReq(small, 0, batch(t, "a", 1), 1))
-			read = ask[*kmsg.FetchResponse](later, 11, fetchReq(small, 1000, 0))
+			// The writer's connection may not have ended yet. A short throttle would then hold a second request.
+			written = ask[*kmsg.ProduceResponse](n.dial(t, listener), 9, produceReq(small, 0, batch(t, "a", 1), 1))
+			read = ask[*kmsg.FetchResponse](n.dial(t, listener), 11, fetchReq(small, 1000, 0))
 			if len(read.Topics[0].Partitions[0].RecordBatches) == 0 || written.ThrottleMillis > 1000 || read.ThrottleMillis > 0 {
 				t.Errorf("a later client gets %+v and %+v", written, read)
 			}
