@@ -70,7 +70,7 @@ func TestAStoppingNodeForwardsAcks0UntilTheClientCloses(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The client will retry this batch at another node, so writing it here would duplicate it.
-	c.send(9, produceReq(topic, -1, batch(t, "retried", 10), 0))
+	c.send(9, produceReq(topic, 0, batch(t, "retried", 10), -1))
 	c.send(0, kmsg.NewPtrApiVersionsRequest())
 	c.send(9, produceReq(topic, 0, batch(t, "after", 1), 0))
 	c.nc.Close()
