@@ -1,5 +1,7 @@
 package bystanders
 
+import "time"
+
 const (
 	kB = 1000
 	MB = 1000 * kB
@@ -20,7 +22,8 @@ var rows = []row{
 	{name: "slow-consumers", load: slowConsumers(20, MB), bystander: liveTraffic(kB)},
 	{name: "slow-consumers-tls", setup: setup{tls: true}, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
 	{name: "forwarded-consumers", setup: singleEndpoint, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
-	{name: "tiered-consumers", setup: setup{tiered: true}, load: slowTieredConsumers(20, 200*kB), bystander: archiveReader, reached: downloaded},
+	{name: "tiered-consumers", setup: setup{tiered: true}, load: slowTieredConsumers(20, 200*kB), bystander: archiveReader,
+		reached: downloaded, worst: 4 * time.Second}, // The crowd's first downloads may hold the whole cache for two seconds.
 	{name: "waiting-consumers", load: waitingConsumers(32), bystander: liveTraffic(kB)},
 	{name: "slow-share-consumers", load: slowShareConsumers(30, 200*kB), bystander: liveTraffic(kB)},
 	{name: "wide-consumers", load: wideConsumers(120), bystander: wideOffsetLookup},

@@ -47,7 +47,7 @@ const (
 	// partOverhead is about the memory of a part without its bytes.
 	partOverhead = 512
 	// claimTime is how long a chunk that has not been read to its end is protected from eviction.
-	// Without it, many readers would evict each other's chunks before any is read.
+	// Without it, many readers would evict each other's chunks before any is read. A large read ends it early.
 	claimTime = 2 * time.Second
 	// unreadTime is how long read-ahead does not evict such a chunk. Otherwise slow readers of many
 	// partitions would have each chunk downloaded again and again.
@@ -65,11 +65,12 @@ const (
 // request asks for bytes of an object.
 type request struct {
 	partKey
-	size   int64
-	decode func([]byte) (any, error) // verifies and decodes the bytes
-	claims bool                      // protect the bytes from eviction for claimTime
-	ahead  bool                      // the request is read-ahead: no reader needs the bytes yet
-	proof  bool                      // download again if the cached copy is older than proofTime
+	size    int64
+	decode  func([]byte) (any, error) // verifies and decodes the bytes
+	claims  bool                      // protect the bytes from eviction for claimTime
+	ahead   bool                      // the request is read-ahead: no reader needs the bytes yet
+	lingers bool                      // the reader takes the bytes in small pieces
+	proof   bool                      // download again if the cached copy is older than proofTime
 }
 
 // partKey identifies a part by its object and byte position.
@@ -149,13 +150,16 @@ func (c *Cache) try(r request) (any, error) {
 		c.evict(p)
 		return nil, c.download(r, now)
 	}
+	if r.claims && !r.lingers && !r.ahead && p.err == nil {
+		p.until = time.Time{} // The download has paid off, even if the rest must be downloaded again.
+	}
 	p.used = now
 	c.order.MoveToBack(p.at)
 	return p.value, p.err
 }
 
 // download starts a download if the cache has capacity. Read-ahead may use only half of the
-// capacity. The caller holds mu.
+// capacity, and lingering readers three quarters, so that they leave room for quick ones. The caller holds mu.
 func (c *Cache) download(r request, now time.Time) error {
 	if err := c.ctx.Err(); err != nil {
 		return err
@@ -165,6 +169,9 @@ func (c *Cache) download(r request, now time.Time) error {
 		p.cost += 3 * r.size // Varints grow when they are decoded.
 	}
 	bytes, downloads := c.most, maxDownloads
+	if r.lingers {
+		bytes = bytes / 4 * 3
+	}
 	if r.ahead {
 		bytes, downloads, now = bytes/2, downloads/2, now.Add(-unreadTime)
 	}

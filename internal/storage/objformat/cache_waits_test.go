@@ -31,3 +31,37 @@ func TestOnlyLastingSaturationIsReported(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowReadersLeaveRoomInTheCache(t *testing.T) {
+	const chunkBytes, chunks = 1 << 20, 8
+	clk := clock.NewSim(time.Unix(1_800_000_000, 0))
+	c := NewCache(nil, clk, chunks*chunkBytes)
+	chunk := func(from int64, lingers bool) request {
+		return request{partKey: partKey{from: from}, size: chunkBytes - partOverhead, claims: true, lingers: lingers}
+	}
+	downloaded := func(r request) {
+		p := &part{partKey: r.partKey, cost: chunkBytes, until: clk.Now().Add(claimTime)}
+		p.at = c.order.PushBack(p)
+		c.parts[p.partKey] = p
+		c.bytes += p.cost
+	}
+
+	for from := range int64(chunks / 4 * 3) {
+		downloaded(chunk(from, true))
+		if _, err := c.try(chunk(from, true)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := c.try(chunk(chunks, true)); c.backoff == nil || err != error(c.backoff) {
+		t.Errorf("another slow reader does not back off: %v", err)
+	}
+
+	quick := chunk(chunks, false)
+	downloaded(quick)
+	if _, err := c.try(quick); err != nil {
+		t.Fatal(err)
+	}
+	if !c.shrink(c.bytes-chunkBytes, clk.Now()) || c.parts[quick.partKey] != nil {
+		t.Error("a chunk is still protected after a large read")
+	}
+}

@@ -17,6 +17,10 @@ type Batches struct {
 	Aborted []index.Aborted
 }
 
+// A reader that needs more than lingeringReads reads for a chunk keeps it in the cache for long. Slow consumers do,
+// because their responses shrink.
+const lingeringReads = 4
+
 // Read returns batches of one chunk from an offset on, of at most maxBytes. The first one may be
 // larger, unless exact is set.
 func (v View) Read(offset int64, maxBytes int, exact bool) (Batches, error) {
@@ -35,6 +39,7 @@ func (v View) Read(offset int64, maxBytes int, exact bool) (Batches, error) {
 			continue
 		}
 		r := v.chunk(o, x, i)
+		r.lingers = int64(maxBytes) < r.size/lingeringReads
 		b, err := as[[]byte](v.get(r))
 		if err != nil {
 			return Batches{}, err
