@@ -152,6 +152,9 @@ type Limits struct {
 	// ElectionTimeout is how long followers wait to hear from their leader before they elect
 	// another. HeartbeatInterval is how often a leader tells them that it is alive.
 	ElectionTimeout, HeartbeatInterval time.Duration
+
+	// SpoolBytes bounds the temporary file for slow clients. 0 derives it from MemoryLimit. Only tests set it.
+	SpoolBytes int64
 }
 
 // Node is the configuration of a node and of its cluster membership. Set its fields, or use Flags

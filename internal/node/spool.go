@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/base/spool"
@@ -13,7 +15,7 @@ const leastSpoolBytes = 1 << 30
 func (c *Core) newSpool() *spool.Spool {
 	return spool.New(spool.Config{
 		Dir:       c.cfg.DataDir,
-		MaxBytes:  max(c.cfg.Limits.MemoryLimit, leastSpoolBytes),
+		MaxBytes:  cmp.Or(c.cfg.Limits.SpoolBytes, max(c.cfg.Limits.MemoryLimit, leastSpoolBytes)),
 		CheckDisk: func(bytes int64) error { return c.space.CheckCapacity(bytes, true) },
 	})
 }

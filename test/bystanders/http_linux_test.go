@@ -84,7 +84,7 @@ func waitingHTTPReaders(n int) func(*rig) {
 // slowHTTPWorkers take large jobs.
 func slowHTTPWorkers(n, rate int) func(*rig) {
 	return func(r *rig) {
-		r.createBacklog("backlog", 500*kB)
+		r.createBacklog("backlog", 900*kB)
 		r.startAtEarliest("workers")
 		r.crowd.add(n, calling(rate, "POST", r.gateway+"/groups/workers/take?topic=backlog&wait=20s", nil))
 	}

@@ -41,11 +41,11 @@ var rows = []row{
 	{name: "one-off-producers", load: oneOffProducers, bystander: newProducers, reached: producersRejected},
 
 	// HTTP.
-	{name: "slow-http-readers", setup: gateway, load: slowHTTPReaders(60, 50*kB), bystander: httpTraffic(200 * kB), reached: spooled},
+	{name: "slow-http-readers", setup: gateway, load: slowHTTPReaders(60, 50*kB), bystander: httpTraffic(900 * kB), reached: spooled},
 	{name: "slow-http-readers-beside-kafka", setup: gateway, load: slowHTTPReaders(60, 50*kB), bystander: liveTraffic(kB), reached: spooled},
 	{name: "waiting-http-readers", setup: gateway, load: waitingHTTPReaders(1400), bystander: httpTraffic(kB), reached: pollsRejected},
-	{name: "slow-http-workers", setup: gateway, load: slowHTTPWorkers(40, 50*kB), bystander: httpJobs, reached: spooled},
-	{name: "slow-http-writers", setup: gateway, load: slowHTTPWriters(40, 50*kB), bystander: httpTraffic(200 * kB), reached: spooled},
+	{name: "slow-http-workers", setup: gateway, load: slowHTTPWorkers(60, 50*kB), bystander: httpJobs, reached: spooled},
+	{name: "slow-http-writers", setup: gateway, load: slowHTTPWriters(40, 50*kB), bystander: httpTraffic(900 * kB), reached: spooled},
 	{name: "schema-listers", setup: setup{registry: true}, load: slowSchemaListers(30, 100*kB), bystander: schemaUser},
 }
 

@@ -38,7 +38,7 @@ func TestJobsThatDoNotFitIntoAResponseKeepTheirAttempts(t *testing.T) {
 // The first worker reads nothing, so the second waits for memory after it has locked its job.
 func TestAJobKeepsItsAttemptsIfItsWorkerLeavesBeforeTheResponse(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1, leastMemory)
+	s := start(t, 1, leastMemory, fullSpool)
 	s.queue("g")
 	for _, topic := range []string{"stalled", "left"} {
 		s.create(topic, 1, "max.message.bytes=10000000")

@@ -16,6 +16,9 @@ import (
 
 func leastMemory(c *config.Node) { c.Limits.MemoryLimit = config.MinMemory }
 
+// fullSpool makes stalled clients hold memory, as they do on a node whose disk is nearly full.
+func fullSpool(c *config.Node) { c.Limits.SpoolBytes = 1 }
+
 func (s site) reserved() float64 { return s.metric("chronik_http_memory_bytes") }
 
 // stall sends a request, reads the start of the response, and leaves the rest unread.
@@ -30,7 +33,7 @@ func (s site) stall(line, rest string) net.Conn {
 
 func TestATakeWithoutMemoryLocksNoJob(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1, leastMemory)
+	s := start(t, 1, leastMemory, fullSpool)
 	s.oneJob()
 	s.want("POST /topics/t/records", strings.Repeat("x", 100_000), 200)
 	s.create("large", 1, "max.message.bytes=10000000")
@@ -55,7 +58,7 @@ func TestATakeWithoutMemoryLocksNoJob(t *testing.T) {
 
 func TestStalledReadersBlockOnlyReadsOfLargeRecords(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1, leastMemory)
+	s := start(t, 1, leastMemory, fullSpool)
 	s.oneJob()
 	s.create("large", 1, "max.message.bytes=10000000")
 	large := strings.Repeat("x", 5800<<10)
@@ -98,7 +101,7 @@ func TestConcurrentWritesOfManyRecordsTakeTurns(t *testing.T) {
 
 func TestTakesBehindAStalledWorkerLeaveFetchMemoryToReaders(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1, leastMemory, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
+	s := start(t, 1, leastMemory, fullSpool, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
 	s.oneJob()
 	s.create("large", 1, "max.message.bytes=10000000")
 	for range 3 {
@@ -147,7 +150,7 @@ func TestLargeJobsTakeTurnsWithoutLosingAnAttempt(t *testing.T) {
 
 func TestLongPollsOfStalledWorkersLeaveFetchMemoryToReaders(t *testing.T) {
 	long.Test(t)
-	s := start(t, 1, leastMemory, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
+	s := start(t, 1, leastMemory, fullSpool, func(c *config.Node) { c.Limits.FetchMemory = 12 << 20 })
 	s.oneJob()
 	s.create("large", 1, "max.message.bytes=10000000")
 	s.gets("POST /groups/g/take?topic=large")

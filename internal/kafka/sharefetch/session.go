@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -29,8 +30,9 @@ type sessionKey struct{ group, member string }
 type shareSession struct {
 	sessionKey
 	conn    *access.Session
-	epoch   int32  // of the next request
-	number  uint32 // distinguishes the member's successive sessions on this node (share.Via)
+	holder  *waits.Holder // of conn
+	epoch   int32         // of the next request
+	number  uint32        // distinguishes the member's successive sessions on this node (share.Via)
 	fetches int
 	// parts has the partitions in which the member may hold records. fetched is true for the partitions that the member
 	// still fetches, and false for the partitions that it has listed as forgotten.
@@ -169,10 +171,13 @@ func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
 	c.opened++
 	se.number = max(c.opened, 1)
 	se.conn, c.byConn[on] = on, append(c.byConn[on], se)
+	se.holder = op.rc.Holder
+	se.holder.Add(waits.ShareSessions, 1)
 	return se
 }
 
 func (c *shareSessions) detach(se *shareSession) {
+	se.holder.Add(waits.ShareSessions, -1)
 	c.byConn[se.conn] = slices.DeleteFunc(c.byConn[se.conn], func(x *shareSession) bool { return x == se })
 	if len(c.byConn[se.conn]) == 0 {
 		delete(c.byConn, se.conn)
