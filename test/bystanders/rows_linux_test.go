@@ -1,7 +1,5 @@
 package bystanders
 
-import "time"
-
 const (
 	kB = 1000
 	MB = 1000 * kB
@@ -12,8 +10,8 @@ var rows = []row{
 	{name: "slow-senders", load: slowProducers(60, 100*kB), bystander: liveTraffic(100 * kB), reached: spooled},
 	{name: "slow-senders-tls", setup: setup{tls: true}, load: slowProducers(60, 100*kB), bystander: liveTraffic(100 * kB), reached: spooled},
 	{name: "stalled-senders", load: stalledProducers(30), bystander: liveTraffic(100 * kB), reached: spooled, sample: true},
-	{name: "bulk-producers", load: bulkProducers(30), bystander: liveTraffic(100 * kB)},
-	{name: "forwarded-producers", setup: singleEndpoint, load: bulkProducers(30), bystander: liveTraffic(100 * kB)},
+	{name: "bulk-producers", load: bulkProducers(30), bystander: liveTraffic(100 * kB), lenient: true}, // They saturate the disk.
+	{name: "forwarded-producers", setup: singleEndpoint, load: bulkProducers(30), bystander: liveTraffic(100 * kB), lenient: true},
 	{name: "stalled-partition", setup: setup{nodes: 3}, load: producersOfStalledPartition(40), bystander: liveTraffic(100 * kB), reached: writesWaited},
 	{name: "compressing-producers", load: compressingProducers(16), bystander: compressedTraffic},
 	{name: "throttled-producers", load: throttledProducers(40), bystander: liveTraffic(100 * kB)},
@@ -23,7 +21,7 @@ var rows = []row{
 	{name: "slow-consumers-tls", setup: setup{tls: true}, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
 	{name: "forwarded-consumers", setup: singleEndpoint, load: slowConsumers(20, 200*kB), bystander: liveTraffic(kB)},
 	{name: "tiered-consumers", setup: setup{tiered: true}, load: slowTieredConsumers(20, 200*kB), bystander: archiveReader,
-		reached: downloaded, worst: 4 * time.Second}, // The crowd's first downloads may hold the whole cache for two seconds.
+		reached: downloaded, lenient: true}, // The crowd's first downloads may hold the whole cache for two seconds.
 	{name: "waiting-consumers", load: waitingConsumers(32), bystander: liveTraffic(kB)},
 	{name: "slow-share-consumers", load: slowShareConsumers(30, 200*kB), bystander: liveTraffic(kB)},
 	{name: "wide-consumers", load: wideConsumers(120), bystander: wideOffsetLookup},

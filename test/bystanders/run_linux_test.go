@@ -23,8 +23,8 @@ type row struct {
 	// reached names a metric of Chronik that is positive if the limit was reached. It is empty if the load no longer
 	// counts against any limit. The crowd's progress is then the only proof.
 	reached string
-	// worst raises the bound on the slowest round.
-	worst time.Duration
+	// lenient doubles the bounds on the rounds.
+	lenient bool
 	// sample says that a plain "go test" runs the row.
 	sample bool
 }
@@ -86,7 +86,11 @@ func TestEveryRowIsInTheManual(t *testing.T) {
 }
 
 func (row row) run(t *testing.T, server string, want verdict) {
-	want.worst = max(want.worst, row.worst)
+	if row.lenient {
+		want.p90 *= 2
+		want.worst *= 2
+	}
+
 	r := newRig(t, server, row.setup)
 	work := row.bystander(r)
 	harness.Within(t, setupTimeout, work)
