@@ -49,6 +49,7 @@ type output struct {
 	deadline      time.Time   // of the current response; the time in which files are read does not count
 	holding       atomic.Bool // the current response holds memory that others may need
 	unsentLimited bool        // see limitUnsent
+	keptUp        bool        // the client has read the last large response within Config.writeStep
 
 	// Memory that is reused, so that sending a response allocates nothing.
 	header       [prefixBytes + correlationIDBytes]byte
@@ -88,7 +89,9 @@ func (o *output) answer(correlationID int32, parts []payload.Part) error {
 	}
 	o.holding.Store(inMemory > holdingBytes)
 	if size > unsentBytes {
-		o.limitUnsent(int64(size)-inMemory > unsentBytes)
+		inFiles := int64(size)-inMemory > unsentBytes
+		o.limitUnsent(inFiles && !o.keptUp)
+		defer o.notePace(time.Now())
 	}
 
 	binary.BigEndian.PutUint32(o.header[:], uint32(size))

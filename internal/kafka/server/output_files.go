@@ -90,9 +90,14 @@ func (o *output) sendFile(source payload.Source) (sent int64, err error) {
 	return 0, nil
 }
 
+// notePace records how fast the client has read a large response, whose sending began at a time.
+func (o *output) notePace(began time.Time) {
+	o.keptUp = time.Since(began) < o.server.cfg.writeStep
+}
+
 // limitUnsent sets whether the socket takes only unsentBytes ahead of the network. Otherwise the kernel buffers
-// megabytes for each slow client, which count against a container's memory. That is of use only for a response that is
-// in memory anyway, because the socket's buffer then lets the node release it.
+// megabytes for each slow client, which count against a container's memory. The buffer is of use for a fast client,
+// whose writer wakes less often, and for a response in memory, which the node can then release.
 func (o *output) limitUnsent(limited bool) {
 	if limited == o.unsentLimited {
 		return
