@@ -32,6 +32,8 @@ type FetchRequest struct {
 	// SpanFrom, unless it is 0, asks for a Span if the records have this many bytes. Records that can't stay in a file
 	// then give ErrNoSpan.
 	SpanFrom int
+	// VerifySpan makes the fetch read a Span's records from the disk, so that its caller can copy them without a wait.
+	VerifySpan bool
 	// Measure, unless it is nil, asks for the size of the records instead of the records. The caller keeps it between
 	// fetches from the same offset, which then read nothing.
 	Measure *segment.Position
@@ -225,6 +227,15 @@ func (p *Partition) fetchLocal(req *FetchRequest, end int64, res *FetchResult) e
 	})
 	if err != nil {
 		return p.health.Explain(err) // If the read has met corruption, this makes the replica ineligible to lead.
+	}
+
+	if span != nil && req.VerifySpan {
+		err := span.Verify()
+		if err != nil {
+			span.Release()
+			_ = p.health.Explain(err) // A read into memory gets the batches before the fault, or reports it.
+			return ErrNoSpan
+		}
 	}
 
 	mayHaveAborts := req.Committed && next > req.Offset && p.lastAbort.Load() > req.Offset

@@ -313,6 +313,9 @@ func (a *appender) publish(batches []byte, end int64) {
 	builder.End.Offset = max(builder.End.Offset, end)
 	a.next = builder.End.Offset
 
+	if a.now.Sub(s.appended) > evictableAfter {
+		s.checked.forget() // The append may have brought the last page back from the disk.
+	}
 	if a.at.Cached() {
 		s.checked.add(s.row.End.Pos, builder.End.Pos)
 	} else {

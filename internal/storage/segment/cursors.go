@@ -3,6 +3,7 @@ package segment
 import (
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
@@ -69,6 +70,9 @@ type checked struct {
 }
 
 type run struct{ from, to int64 }
+
+// evictableAfter is the time after an append from which the kernel may have written the page back, and evicted it.
+const evictableAfter = 2 * time.Second
 
 // maxRuns limits the verified byte ranges that a segment remembers. The appender and each independent reader need one.
 const maxRuns = 8

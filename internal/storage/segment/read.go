@@ -136,7 +136,9 @@ func (r *reader) usesCursors() bool { return r.legacy == nil }
 // noticeEviction forgets the segment's verified bytes if the next ones have left the page cache. Otherwise a read would
 // reload them from the disk, and its read-ahead would make further bytes look cached and verified to the next fetch.
 func (r *reader) noticeEviction() {
-	if r.seg.checked.from(r.at.Pos) < MinSpan {
+	const pageBytes = 4 << 10 // A consumer at the end of a busy log reads less, and is spared the system call.
+	verified := r.seg.checked.from(r.at.Pos)
+	if verified < pageBytes {
 		return
 	}
 
@@ -146,7 +148,7 @@ func (r *reader) noticeEviction() {
 	}
 	defer r.seg.log.Release()
 
-	if !vfs.Resident(file, r.at.Pos, MinSpan) {
+	if !vfs.Resident(file, r.at.Pos, min(verified, MinSpan)) {
 		r.seg.checked.forget()
 	}
 }

@@ -36,6 +36,7 @@ type Span struct {
 	reader reader   // its position is the start of the present window
 	file   vfs.File // pinned
 	pos    int64    // the next byte to deliver
+	small  bool     // it had less than MinSpan bytes, which are always verified
 
 	windows []index.Mark // the ends of the present window and the later ones
 	sums    []uint32     // the CRCs of the present window's pieces, once it has been verified
@@ -56,6 +57,7 @@ func newSpan(r *reader, ends []index.Mark) (*Span, error) {
 	}
 
 	s := &Span{reader: *r, file: file, pos: r.at.Pos, windows: windowEnds(r.at.Pos, ends)}
+	s.small = s.Len() < MinSpan
 	s.reader.index = index.Index{State: index.State{End: r.index.End}} // The index's pages need not stay in memory.
 	return s, nil
 }
@@ -95,6 +97,10 @@ func (s *Span) Send(socket uintptr) (int64, error) {
 
 // trusted returns how many of the next n bytes are verified and have stayed in the page cache since.
 func (s *Span) trusted(n int64) int64 {
+	if s.small {
+		return 0 // A file's last pages may have come back from the disk unnoticed.
+	}
+
 	checked := &s.reader.seg.checked
 	n = min(n, checked.from(s.pos))
 	if n > 0 && !vfs.Cached(s.file, s.pos, n) {
@@ -125,7 +131,7 @@ func (s *Span) AppendNext(b []byte) ([]byte, error) {
 
 	read := s.readTrusted(unsent)
 	if !read {
-		if err := s.readUntrusted(piece, from); err != nil {
+		if err := s.verifying(func() error { return s.readPiece(piece, from) }); err != nil {
 			return b, err
 		}
 	}
@@ -140,11 +146,15 @@ func (s *Span) AppendNext(b []byte) ([]byte, error) {
 // readTrusted fills b with the next bytes if they need no verification, and reports whether it has done so.
 func (s *Span) readTrusted(b []byte) bool {
 	size := int64(len(b))
-	return s.trusted(size) == size && s.reader.seg.log.ReadFull(b, s.pos) == nil
+	if s.trusted(size) < size {
+		return false
+	}
+
+	n, _ := s.file.ReadAt(b, s.pos) // After an error the bytes are read again, and that read reports it.
+	return n == len(b)
 }
 
-func (s *Span) readUntrusted(piece []byte, from int64) error {
-	read := func() error { return s.readPiece(piece, from) }
+func (s *Span) verifying(read func() error) error {
 	if s.Verifying == nil {
 		return read()
 	}
@@ -156,6 +166,13 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // readPiece fills piece from a position in the present window, and verifies it.
 func (s *Span) readPiece(piece []byte, from int64) error {
 	r := &s.reader
+	wholeWindow := int64(len(piece)) == s.windows[0].Pos-r.at.Pos
+	if wholeWindow {
+		window := *r // The span's reader stays at the window's start.
+		_, err := window.readTo(piece[:0], s.windows[:1])
+		return err
+	}
+
 	if len(s.sums) == 0 {
 		if err := s.verifyWindow(); err != nil {
 			return err
@@ -169,6 +186,24 @@ func (s *Span) readPiece(piece []byte, from int64) error {
 		return r.classifyError(fmt.Errorf("%w: the bytes from %d on have changed since they were verified", index.ErrDamaged, from))
 	}
 	return nil
+}
+
+// Verify reads and checks the batches of a span that has not been begun, for a caller that will copy them at once. They
+// then come from the page cache.
+func (s *Span) Verify() error {
+	size := int64(s.Len())
+	if s.trusted(size) == size {
+		return nil
+	}
+
+	return s.verifying(func() (err error) {
+		from := s.reader.at
+		for i := 0; i < len(s.windows) && err == nil; i++ {
+			err = s.reader.verify(&index.Checker{At: from, To: s.windows[i]}, nil)
+			from = s.windows[i]
+		}
+		return err
+	})
 }
 
 func (s *Span) verifyWindow() error {
