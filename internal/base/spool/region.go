@@ -23,10 +23,63 @@ type Region struct {
 	file  *os.File
 
 	// These are offsets in the file: start <= read <= written <= end.
-	start, end    int64
+	place
 	read, written int64
 
 	sums []uint32 // of the blocks from start to written; the last may be incomplete
+}
+
+// A client that only announces a large request must not take its size from the spool. So a region for it begins with
+// firstBytes, and grows to growthFactor times the bytes that have arrived.
+const (
+	firstBytes   = 128 << 10
+	growthFactor = 4
+)
+
+// ReserveArriving is Reserve for a request of size bytes, of which so many have arrived. Receive gets the others.
+func (s *Spool) ReserveArriving(size, arrived int) (*Region, error) {
+	return s.Reserve(min(size, max(firstBytes, growthFactor*arrived)))
+}
+
+// Receive appends bytes from a client through buffer, until the region has size bytes or the spool has no room for more.
+// The caller then reads the region, and the rest from the client. Errors are those of from and of the file.
+func (r *Region) Receive(from io.Reader, size int, buffer []byte) error {
+	for r.Len() < size {
+		if r.written == r.end {
+			err := r.grow(size, buffer)
+			if errors.Is(err, ErrFull) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+		}
+
+		piece := buffer[:min(int64(len(buffer)), r.end-r.written)]
+		if _, err := io.ReadFull(from, piece); err != nil {
+			return err
+		}
+		if _, err := r.Write(piece); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// grow moves the unread region's bytes to a larger place, for a request of size bytes.
+func (r *Region) grow(size int, buffer []byte) error {
+	larger, err := r.spool.ReserveArriving(size, r.Len())
+	if err != nil {
+		return err
+	}
+	if _, err := io.CopyBuffer(larger, r, buffer); err != nil {
+		larger.Close()
+		return err
+	}
+
+	r.Close()
+	*r = *larger
+	return nil
 }
 
 // Write appends p. It fails if that exceeds the region's size.

@@ -33,10 +33,13 @@ type Spool struct {
 	total atomic.Int64
 
 	mu      sync.Mutex
-	file    *os.File  // nil while there are no regions
-	size    int64     // the highest end that a region of this file has had
-	regions []*Region // in the order of their offsets
+	file    *os.File // nil while there are no regions
+	size    int64    // the highest end that a region of this file has had
+	regions []place  // in the order of their offsets
 }
+
+// place is where a region is in the file. Its end is exclusive.
+type place struct{ start, end int64 }
 
 // New returns a Spool. It holds no resources once all its regions are closed.
 func New(cfg Config) *Spool { return &Spool{cfg: cfg} }
@@ -64,8 +67,8 @@ func (s *Spool) Reserve(size int) (*Region, error) {
 		return nil, err
 	}
 
-	r := &Region{spool: s, file: s.file, start: start, end: end, read: start, written: start}
-	s.regions = slices.Insert(s.regions, index, r)
+	r := &Region{spool: s, file: s.file, place: place{start, end}, read: start, written: start}
+	s.regions = slices.Insert(s.regions, index, r.place)
 	s.total.Add(int64(size))
 	return r, nil
 }
@@ -136,7 +139,8 @@ func (s *Spool) remove(r *Region) (last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	s.regions = slices.DeleteFunc(s.regions, func(other *Region) bool { return other == r })
+	at := slices.Index(s.regions, r.place)
+	s.regions = slices.Delete(s.regions, at, at+1)
 	if len(s.regions) > 0 {
 		return false
 	}

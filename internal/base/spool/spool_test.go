@@ -100,3 +100,28 @@ func TestARegionReturnsNoCorruptByte(t *testing.T) {
 		region.Close()
 	}
 }
+
+func TestARequestTakesRoomAsItArrives(t *testing.T) {
+	want := bytes.Repeat([]byte("request"), 1<<18)
+	for room, complete := range map[int64]bool{1 << 30: true, 1 << 20: false, firstBytes: false} {
+		s := New(Config{Dir: t.TempDir(), MaxBytes: room, CheckDisk: roomyDisk})
+		region, err := s.ReserveArriving(len(want), 0)
+		if err != nil || s.Total() != firstBytes {
+			t.Fatalf("an announcement takes %d bytes: %v", s.Total(), err)
+		}
+
+		client := bytes.NewReader(want)
+		err = region.Receive(client, len(want), make([]byte, 10_000))
+		if err != nil || (client.Len() == 0) != complete {
+			t.Fatalf("with %d bytes of room, %d were not received: %v", room, client.Len(), err)
+		}
+		if got, err := io.ReadAll(io.MultiReader(region, client)); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("with %d bytes of room: %d bytes, or wrong ones: %v", room, len(got), err)
+		}
+
+		region.Close()
+		if len(s.regions) > 0 {
+			t.Errorf("regions are left: %v", s.regions)
+		}
+	}
+}

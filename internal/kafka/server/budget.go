@@ -72,8 +72,19 @@ func (c *conn) takeMemory(n int64) error {
 	if acquired {
 		return nil
 	}
+
 	account.Source = reserve
-	return account.Grow(c.ctx, size)
+	if reserve == c.server.reserve {
+		return account.Grow(c.ctx, size)
+	}
+
+	// Parked requests may hold the light reserve for long after the main budget has room again.
+	acquired = account.TryGrow(size)
+	if acquired {
+		return nil
+	}
+	account.Source = c.server.budget
+	return account.Grow(c.ctx, n)
 }
 
 // releaseFrame gives back the memory of a frame that no request has taken over.

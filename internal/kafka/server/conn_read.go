@@ -115,6 +115,9 @@ func (c *conn) checkPrefix(prefix [prefixBytes]byte, firstFrame bool) (int, erro
 
 // readRequest reads a frame of the given size and begins its request. The request is finished here or by the writer.
 func (c *conn) readRequest(size int) error {
+	c.receiving.Store(true)
+	defer c.receiving.Store(false)
+
 	frame, err := c.receive(size)
 	c.account.Settle()
 	if err != nil {

@@ -18,7 +18,8 @@ const spoolPieceBytes = 16 << 10
 
 // arrival is the state of the frame that a connection reads.
 type arrival struct {
-	size int
+	size    int
+	arrived int // bytes that were read into memory
 	// maySlowDown says that the read deadline is Config.slowAfter instead of due.
 	maySlowDown bool
 	due         time.Time     // when the present step must be complete
@@ -32,7 +33,6 @@ var errMoveToSpool = errors.New("the frame arrives slowly")
 // receive reads a frame of size bytes, whose memory is in c.account afterwards.
 func (c *conn) receive(size int) ([]byte, error) {
 	c.arrival = arrival{size: size, maySlowDown: size > smallFrame}
-	c.receiving.Store(true)
 	defer c.endArrival()
 
 	frame, err := readFrame(arrivingFrame{c}, size, c)
@@ -44,10 +44,13 @@ func (c *conn) receive(size int) ([]byte, error) {
 		return nil, err
 	}
 	c.releaseFrame(waits.RequestMemory)
-	if err := c.spoolRest(); err != nil {
+
+	// If the spool runs out of room, the rest arrives in memory after all.
+	rest := &timedFrame{conn: c, began: time.Now(), arrived: len(frame)}
+	if err := c.arrival.region.Receive(rest, size, make([]byte, spoolPieceBytes)); err != nil {
 		return nil, err
 	}
-	return readFrame(c.arrival.region, size, c)
+	return readFrame(io.MultiReader(c.arrival.region, c), size, c)
 }
 
 func (c *conn) endArrival() {
@@ -58,7 +61,6 @@ func (c *conn) endArrival() {
 		c.arrival.region.Close()
 	}
 	c.arrival = arrival{}
-	c.receiving.Store(false)
 }
 
 // expect sets the deadline for the next n bytes of a frame.
@@ -79,6 +81,7 @@ type arrivingFrame struct{ conn *conn }
 func (f arrivingFrame) Read(p []byte) (int, error) {
 	c := f.conn
 	n, err := c.Read(p)
+	c.arrival.arrived += n
 	hasSlowedDown := timedOut(n, err) && c.arrival.maySlowDown && !c.draining.Load()
 	if !hasSlowedDown {
 		return n, err
@@ -106,29 +109,25 @@ func (c *conn) placeSlowFrame() {
 	}
 	s.slowBytes.Add(-size)
 
-	region, err := s.cfg.Spool.Reserve(c.arrival.size)
+	region, err := s.cfg.Spool.ReserveArriving(c.arrival.size, c.arrival.arrived)
 	if err != nil && !errors.Is(err, spool.ErrFull) {
 		s.log.Warn("a slow request stays in memory, because the spool file can't be created", "error", err)
 	}
 	c.arrival.region = region
 }
 
-// spoolRest reads the missing bytes of a frame into its region. The deadline advances with the bytes that have arrived,
-// so a client gains no time by announcing a large frame.
-func (c *conn) spoolRest() error {
-	region := c.arrival.region
-	buffer := make([]byte, spoolPieceBytes)
-	began := time.Now()
+// timedFrame reads the missing bytes of a frame. The deadline advances with the bytes that have arrived, so a client
+// gains no time by announcing a large frame.
+type timedFrame struct {
+	conn    *conn
+	began   time.Time
+	arrived int
+}
 
-	for region.Len() < c.arrival.size {
-		piece := buffer[:min(len(buffer), c.arrival.size-region.Len())]
-		c.setDeadline(began.Add(c.server.ioTime(region.Len() + len(piece))))
-		if _, err := io.ReadFull(c, piece); err != nil {
-			return err
-		}
-		if _, err := region.Write(piece); err != nil {
-			return err
-		}
-	}
-	return nil
+// Read implements io.Reader.
+func (f *timedFrame) Read(p []byte) (int, error) {
+	f.conn.setDeadline(f.began.Add(f.conn.server.ioTime(f.arrived + len(p))))
+	n, err := f.conn.Read(p)
+	f.arrived += n
+	return n, err
 }

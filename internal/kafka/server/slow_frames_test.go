@@ -55,7 +55,7 @@ func TestSlowSendersLeaveMemoryToOthers(t *testing.T) {
 		slow = append(slow, sendPart(t, s, prefixBytes+i*firstStepBytes/20))
 	}
 	poll.Until(t, bound, "only one of them holds memory", func() bool {
-		return s.cfg.Spool.Total() >= 31*slowBody && s.budget.InUse() <= s.cfg.MaxBytes/2
+		return arriving(s) == len(slow) && s.budget.Waiting() == 0 && s.budget.InUse() <= s.cfg.MaxBytes/2
 	})
 
 	sendPart(t, s, 0).finish(t)

@@ -80,7 +80,7 @@ func (x *exchange) readSized(from io.Reader, size int) ([]byte, error) {
 	}
 	if region != nil {
 		defer region.Close()
-		from = region
+		from = io.MultiReader(region, from)
 	}
 
 	if err := x.transferMemory.add(x.ctx, size); err != nil {

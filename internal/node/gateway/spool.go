@@ -1,7 +1,9 @@
 package gateway
 
 import (
+	"errors"
 	"io"
+	"io/fs"
 	"net/http"
 
 	"github.com/chronik-go/chronik/internal/base/spool"
@@ -43,7 +45,7 @@ func (x *exchange) sendSpooled(region *spool.Region) error {
 }
 
 // spoolUpload receives a body of size bytes in the spool. It returns nil and no error if the caller is to receive the body
-// in memory. Otherwise the caller must close the region.
+// in memory. Otherwise the caller must close the region, which lacks the end of the body if the spool ran out of room.
 func (x *exchange) spoolUpload(from io.Reader, size int) (*spool.Region, error) {
 	memory := &x.transferMemory
 	fitsIntoMemory := memory.tryCover(memory.used+size) && !memory.crowds()
@@ -52,22 +54,19 @@ func (x *exchange) spoolUpload(from io.Reader, size int) (*spool.Region, error) 
 	}
 	memory.set(memory.used)
 
-	region, err := x.g.cfg.Spool.Reserve(size)
+	region, err := x.g.cfg.Spool.ReserveArriving(size, 0)
 	if err != nil {
 		return nil, nil
 	}
 
-	buffer := make([]byte, freeBytes)
-	for region.Len() < size {
-		piece := buffer[:min(len(buffer), size-region.Len())]
-		if _, err := io.ReadFull(from, piece); err != nil {
-			region.Close()
-			return nil, bodyError(err)
-		}
-		if _, err := region.Write(piece); err != nil {
-			region.Close()
-			return nil, Refuse(http.StatusServiceUnavailable, "the body can't be buffered: %v: try again", err)
-		}
+	err = region.Receive(from, size, make([]byte, freeBytes))
+	if err == nil {
+		return region, nil
 	}
-	return region, nil
+
+	region.Close()
+	if errors.As(err, new(*fs.PathError)) || errors.Is(err, spool.ErrCorrupt) {
+		return nil, Refuse(http.StatusServiceUnavailable, "the body can't be buffered: %v: try again", err)
+	}
+	return nil, bodyError(err)
 }
