@@ -106,7 +106,8 @@ func (c *call) finish(ctx context.Context) ([]payload.Part, func(), error) {
 		return nil, nil, err
 	}
 
-	return c.encodeResponse(now, resp)
+	parts, release := c.encodeResponse(now, resp)
+	return parts, release, nil
 }
 
 // takesAdminTurn reports whether a request may count against one of the limits that waits.AdminRequests stands for.
@@ -172,7 +173,7 @@ func (c *call) admitResponse(resp kmsg.Response) error {
 
 // encodeResponse encodes a response and counts it for its client. The function that it returns releases the response's
 // memory, and must be called when the response has been sent.
-func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part, func(), error) {
+func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part, func()) {
 	env := c.conn.broker.env
 	rc := &c.rc
 
@@ -186,7 +187,7 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 	c.account(now, resp, size)
 	holdsRecords := rc.Records.Holds()
 	if rc.Reserved() == 0 && !holdsRecords && !readsFiles(parts) {
-		return parts, release, nil
+		return parts, release
 	}
 
 	// The reservation was an estimate for both the response struct and its encoding. Only the encoding is still needed.
@@ -196,11 +197,7 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 		env.ReleaseAbove(rc, 0)
 	}
 
-	parts, releaseParts, err := c.spoolIfCrowding(parts, releaseMemory)
-	if err != nil {
-		return nil, nil, err
-	}
-
+	parts, releaseParts := c.spoolIfCrowding(resp, parts, releaseMemory)
 	return parts, func() {
 		releaseParts()
 		c.accountLateDiskReads()
@@ -208,7 +205,7 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 			sent := env.Clock.Now()
 			c.conn.reader.Note(sent, sent.Sub(now))
 		}
-	}, nil
+	}
 }
 
 // ceilMillis rounds d up to whole milliseconds, as far as the protocol can express them.

@@ -13,21 +13,30 @@ import (
 // encoded is the pooled buffer of a response. Large records are not copied into it.
 type encoded struct {
 	buf     []byte
-	payload [1]payload.Part      // saves an allocation for a response that is all in buf
+	payload [1]payload.Part // saves an allocation for a response that is all in buf
+	pool    *bufferPool
 	held    request.HeldResponse // is released with the buffer; nil if the response holds nothing
 	release func()               // e.free, bound once because a method value is allocated
 }
 
-var buffers sync.Pool // of *encoded
+// bufferPool has buffers for responses.
+type bufferPool struct {
+	sync.Pool     // of *encoded
+	maxBytes  int // the size of the largest buffer that goes back to the pool
+}
 
-// pooledMax is the size of the largest buffer that goes back to the pool.
-const pooledMax = 4 << 20
+// A slow client keeps the buffer of a response with records for a long time. So that must not be the large buffer of an
+// earlier response.
+var (
+	buffers       = bufferPool{maxBytes: 4 << 20}
+	recordBuffers = bufferPool{maxBytes: 128 << 10}
+)
 
-// newEncoded returns a buffer from the pool, or a new one.
-func newEncoded() *encoded {
-	e, ok := buffers.Get().(*encoded)
+// get returns a buffer from the pool, or a new one.
+func (p *bufferPool) get() *encoded {
+	e, ok := p.Get().(*encoded)
 	if !ok {
-		e = &encoded{buf: make([]byte, 0, 512)}
+		e = &encoded{buf: make([]byte, 0, 512), pool: p}
 		e.release = e.free
 	}
 	return e
@@ -40,15 +49,20 @@ func (e *encoded) free() {
 	e.held = nil
 	e.payload[0].Bytes = nil
 
-	if cap(e.buf) <= pooledMax {
-		buffers.Put(e)
+	if cap(e.buf) <= e.pool.maxBytes {
+		e.pool.Put(e)
 	}
 }
 
 // encode returns the bytes after the correlation id of a response. release must be called when it
 // has been sent.
 func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
-	e := newEncoded()
+	held, isHeld := resp.(request.HeldResponse)
+	pool := &buffers
+	if isHeld {
+		pool = &recordBuffers
+	}
+	e := pool.get()
 	buf := e.buf[:0]
 
 	// The header of a flexible response ends with a section of tagged fields, which is empty.
@@ -58,7 +72,7 @@ func encode(resp kmsg.Response) (parts []payload.Part, release func()) {
 		buf = append(buf, 0)
 	}
 
-	if held, ok := resp.(request.HeldResponse); ok {
+	if isHeld {
 		e.held = held
 		e.buf, parts = held.AppendParts(buf)
 	} else {

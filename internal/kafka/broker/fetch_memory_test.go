@@ -10,9 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/base/spool"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -187,7 +185,7 @@ func TestUnreadLargeBatchesDelayNobody(t *testing.T) {
 	for name, setUp := range inMemoryCases {
 		f, listener := setUp(t)
 		n, topic := f.nodes[1], f.img.Topics.At("t")
-		n.b.cfg.Spool = spool.New(spool.Config{Dir: t.TempDir(), MaxBytes: 1 << 30, CheckDisk: func(int64) error { return nil }})
+		n.b.cfg.Spool = spoolOf(t, 1<<30)
 		fillPart(t, f, topic, 0, 1, 1_000_000)
 		f.part("t", 1).inMemory = false
 		fillPart(t, f, topic, 1, 1, 100_000)
@@ -196,24 +194,23 @@ func TestUnreadLargeBatchesDelayNobody(t *testing.T) {
 		req.SetVersion(11)
 		var unread [][]payload.Part
 		for range 20 {
-			_, begin, _, closed := n.b.Connect(auth.Connection{Listener: listener})
-			defer closed()
-			finish, _, err := begin(t.Context(), req.Key(), req.Version, req.AppendTo([]byte{0xff, 0xff}))
-			if err != nil {
-				t.Fatal(err)
+			r := respondTo(t, n.b, listener, req) // The clock stands still, so a wait would never end.
+			if r.err != nil {
+				t.Fatal(r.err)
 			}
-			parts, release, err := finish(t.Context()) // The clock stands still, so a wait would never end.
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer release()
-			unread = append(unread, parts)
+			defer r.release()
+			unread = append(unread, r.parts)
 		}
 
 		for _, parts := range unread {
-			var body bytes.Buffer
+			var body []byte
+			var err error
+			for i := 0; i < len(parts) && err == nil; i++ {
+				body, err = parts[i].AppendTo(body)
+			}
+
 			resp := kmsg.FetchResponse{Version: 11}
-			err := errors.Join(payload.Copy(&body, parts), resp.ReadFrom(body.Bytes()))
+			err = errors.Join(err, resp.ReadFrom(body))
 			if err != nil || !bytes.Equal(firstFetched(t, &resp).RecordBatches, f.part("t", 0).batches[0]) {
 				t.Fatalf("%s: a response has changed: %v", name, err)
 			}

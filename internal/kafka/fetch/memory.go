@@ -42,16 +42,21 @@ func (op *fetchOp) awaitMemory(ctx context.Context, deadline *time.Time) {
 		*deadline = now.Add(request.FetchMemoryTimeout)
 	}
 
-	bytes := op.lacksMemory
+	first := op.lacksMemory
 	op.dropRecords()
-	granted := now.Before(*deadline) && op.memory.Await(ctx, bytes, deadline.Sub(now), op.env.Draining)
+	granted := now.Before(*deadline) && op.memory.Await(ctx, first.lacksMemory, deadline.Sub(now), op.env.Draining)
 	if !granted {
 		op.memoryTimedOut = true
 		return
 	}
 
+	// The memory is for that batch. So the other nodes are not asked again, and their records wait for the next fetch.
+	first.lacksMemory = 0
 	for i := range op.reads {
-		op.reads[i].lacksMemory = 0
+		if r := &op.reads[i]; r != first && r.local == nil && r.result.Available > 0 {
+			r.result.Available = 0
+			r.result.More = true
+		}
 	}
 }
 

@@ -53,7 +53,7 @@ type fetchOp struct {
 	memory         *capacity.Lease
 	copies         *[copyBytes]byte // nil unless the fetch has read records
 	copied         int              // the used part of copies
-	lacksMemory    int              // the size of the response's first batch, if the last read had no memory for it
+	lacksMemory    *fetchRead       // the read with the response's first batch, if there was no memory for that
 	memoryTimedOut bool             // the fetch has given up waiting for that; never cleared
 
 	// Results of the last read or measurement.

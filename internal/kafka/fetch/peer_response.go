@@ -35,8 +35,6 @@ func (rf *remoteFetch) take(node int32, resp *kmsg.FetchResponse, err error) {
 			rf.takePartition(r, p)
 		}
 	}
-
-	rf.op.holdRemote()
 }
 
 // takePartition stores one partition of a node's response in its read.
@@ -78,7 +76,10 @@ func (rf *remoteFetch) takePartition(r *fetchRead, p *kmsg.FetchResponseTopicPar
 
 // holdRemote keeps as many of the other nodes' records as fit into memory, in the order of the partitions. Other fetches
 // may have taken the memory since the nodes were asked, and each node was asked for all of it.
-func (op *fetchOp) holdRemote() {
+//
+// A fetch that waits on for a node, which may hang, takes none of the memory for large first batches. It asks for such a
+// batch again when it has all responses.
+func (op *fetchOp) holdRemote(waitsOn bool) {
 	size := 0
 	for i := range op.reads {
 		if r := &op.reads[i]; r.local == nil {
@@ -97,7 +98,7 @@ func (op *fetchOp) holdRemote() {
 		}
 
 		if short {
-			op.shortenRemote(r, space, first)
+			op.shortenRemote(r, space, first, waitsOn)
 		}
 		op.hold(r, len(r.result.Records))
 		space -= r.held
@@ -107,14 +108,14 @@ func (op *fetchOp) holdRemote() {
 
 // shortenRemote keeps the batches of a partition that fit into space. If these are the first records of the response, it
 // tries to reserve memory for one batch (KIP-74).
-func (op *fetchOp) shortenRemote(r *fetchRead, space int, first bool) {
+func (op *fetchOp) shortenRemote(r *fetchRead, space int, first, waitsOn bool) {
 	records := r.result.Records
 	keep := wholeBatches(records, space)
 
 	header, err := record.ParseHeader(records)
 	if keep == 0 && first && err == nil {
 		keep = min(header.Size(), len(records))
-		reserved := op.memory.Reserve(keep)
+		reserved := !waitsOn && op.memory.Reserve(keep)
 		if !reserved {
 			r.lacksMemory = keep
 			r.result.Available = keep

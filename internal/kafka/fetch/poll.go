@@ -128,7 +128,7 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 		expired, stop := clock.After(clk, deadline.Sub(clk.Now()))
 		event := clock.Select(clk, poll.C(), peerAnswered, expired, op.env.Draining, ctx.Done(), op.downloaded)
 		if event == onPeerAnswer {
-			op.remote.takeArrived(calls)
+			op.remote.takeArrived(calls, false)
 			deadline = op.shorten(deadline) // The other nodes are not asked again in this fetch.
 		}
 		stop()

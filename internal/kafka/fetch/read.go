@@ -25,7 +25,7 @@ func (op *fetchOp) read(ctx context.Context) {
 		op.readOnce(ctx)
 		op.memory.Trim()
 
-		if op.lacksMemory == 0 {
+		if op.lacksMemory == nil {
 			return
 		}
 		op.awaitMemory(ctx, &deadline)
@@ -38,7 +38,7 @@ func (op *fetchOp) readOnce(ctx context.Context) {
 	op.reauthorize(ctx)
 	op.bytes = 0
 	op.more = false
-	op.lacksMemory = 0
+	op.lacksMemory = nil
 
 	began := op.rc.Quota.Begin()
 	var confirmBy time.Time
@@ -57,7 +57,7 @@ func (op *fetchOp) readOnce(ctx context.Context) {
 
 		// Later partitions must not take the place of this one, or it could starve.
 		if op.bytes == 0 && r.lacksMemory > 0 && !op.memoryTimedOut {
-			op.lacksMemory = r.lacksMemory
+			op.lacksMemory = r
 			break
 		}
 		op.more = op.more || r.result.More
@@ -119,6 +119,7 @@ func (op *fetchOp) fetchRecords(r *fetchRead, req partition.FetchRequest) (parti
 		inFile := req
 		inFile.Buf, inFile.SpanFrom = op.copySpace()
 		inFile.CountDiskReads = op.countDiskReads
+		inFile.VerifySpan = op.rc.Mode.Private() // The HTTP servers hold memory of their own while they copy a span.
 
 		result, err := op.fetchCounted(r, &inFile)
 		if !errors.Is(err, partition.ErrNoSpan) {

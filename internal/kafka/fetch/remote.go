@@ -38,9 +38,9 @@ func (rf *remoteFetch) collect(ctx context.Context, nodes []int32) {
 	calls := rf.longPoll(ctx, nodes, 0, 0)
 	defer calls.end()
 
-	for range nodes {
+	for pending := len(nodes); pending > 0; pending-- {
 		clock.Select(rf.op.env.Clock, calls.arrived) // Each call ends with ctx, or after its grace.
-		rf.takeArrived(calls)
+		rf.takeArrived(calls, pending > 1)
 	}
 }
 
@@ -112,8 +112,9 @@ func (rf *remoteFetch) longPoll(ctx context.Context, nodes []int32, wait time.Du
 	return calls
 }
 
-// takeArrived stores the next response that has arrived in op.reads.
-func (rf *remoteFetch) takeArrived(calls *peerCalls) {
+// takeArrived stores the next response that has arrived in op.reads. waitsOn says that the fetch will wait for further nodes.
+func (rf *remoteFetch) takeArrived(calls *peerCalls, waitsOn bool) {
 	a := <-calls.answers
 	rf.take(a.node, a.resp, a.err)
+	rf.op.holdRemote(waitsOn)
 }

@@ -30,6 +30,17 @@ func (f *fetchResponse) Release() {
 	}
 }
 
+// ReleaseMemory implements request.FileResponse.
+func (f *fetchResponse) ReleaseMemory() {
+	f.Topics = nil
+	for i := range f.op.reads {
+		if r := &f.op.reads[i]; r.result.Span == nil {
+			f.op.drop(r)
+		}
+	}
+	f.op.memory.Release()
+}
+
 // respond fills the response: with every partition, or in an incremental fetch with those that have
 // changed.
 func (op *fetchOp) respond(resp *fetchResponse) {

@@ -3,7 +3,6 @@
 package payload
 
 import (
-	"io"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -45,25 +44,4 @@ func (p *Part) AppendTo(b []byte) (_ []byte, err error) {
 		b, err = p.Source.AppendNext(b)
 	}
 	return b, err
-}
-
-// Copy writes parts to w, with one piece of their files in memory at a time.
-func Copy(w io.Writer, parts []Part) (err error) {
-	var piece []byte
-	for _, p := range parts {
-		if _, err := w.Write(p.Bytes); err != nil {
-			return err
-		}
-
-		for p.Source != nil && p.Source.Len() > 0 {
-			piece, err = p.Source.AppendNext(piece[:0])
-			if err != nil {
-				return err
-			}
-			if _, err := w.Write(piece); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

@@ -47,6 +47,12 @@ type HeldResponse interface {
 	Release()
 }
 
+// FileResponse is a HeldResponse that may have records both in files and in memory.
+type FileResponse interface {
+	// ReleaseMemory releases those in memory, once the caller has a copy of them. Release must still be called.
+	ReleaseMemory()
+}
+
 // answerMemory returns the limit that a request's answer counts against. A client's request may
 // hold memory while it asks another node. So the requests of other nodes have a limit of their own,
 // or two nodes could wait for each other's memory.
