@@ -35,8 +35,7 @@ func (n *Node) Fit(m Machine) (notes []string) {
 func (n *Node) fit(m Machine) (notes []string) {
 	notes = n.fitMemory(m.Memory)
 	notes = append(notes, n.fitFiles(m.Files)...)
-	n.grow(m.Files)
-	return notes
+	return append(notes, n.grow(m.Files)...)
 }
 
 func (n *Node) fitPerAddr() {

@@ -1,6 +1,9 @@
 package config
 
-import "math"
+import (
+	"fmt"
+	"math"
+)
 
 // This file lets defaults grow with the machine. Growth comes after the check at startup, and takes only the memory and
 // file descriptors that are left then. So it can't make a start fail, and it takes nothing from another limit.
@@ -23,11 +26,12 @@ func (c growingCap) at(memory int64) int {
 	return int(min(scaled(int64(c.usual), memory), math.MaxInt32))
 }
 
-// grow raises the defaults of a node with more than usualMemory. files is the process's limit on descriptors, or 0.
-func (n *Node) grow(files int64) {
+// grow raises the defaults of a node with more than usualMemory. files is the process's limit on descriptors, or 0. It
+// returns a note if that limit holds the connections back.
+func (n *Node) grow(files int64) (notes []string) {
 	l := &n.Limits
 	if l.MemoryLimit <= usualMemory {
-		return
+		return nil
 	}
 
 	memory := n.growthMemory()
@@ -48,6 +52,13 @@ func (n *Node) grow(files int64) {
 
 	n.growConnections(memory, files)
 	n.growOpenFiles(memory, files)
+
+	byMemory := growingCap{usual: defaultMaxConnections}.at(memory)
+	if files > 0 && !n.given["max-connections"] && defaultMaxConnections <= l.MaxConnections && l.MaxConnections < byMemory {
+		notes = append(notes, fmt.Sprintf("--max-connections is %d, to fit into %d file descriptors (ulimit -n); the memory would allow %d",
+			l.MaxConnections, files, byMemory))
+	}
+	return notes
 }
 
 // growingBudgets returns the budgets that the check at startup counts, that may grow, and that still have their usual size.

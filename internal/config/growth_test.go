@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -222,6 +223,15 @@ func TestAHugeMemoryLimitOverflowsNothing(t *testing.T) {
 	for _, count := range []int{l.MaxConnections, l.MaxConnectionsPerAddr, l.HTTPConnections, l.SessionPartitions, l.PeerCalls, l.MaxOpenFiles} {
 		if count <= 0 || count > math.MaxInt32 || len(n.problems) > 0 {
 			t.Fatalf("%+v, %v", l, n.problems)
+		}
+	}
+}
+
+func TestANoteSaysWhenDescriptorsHoldConnectionsBack(t *testing.T) {
+	for files, want := range map[int64]bool{20_000: true, 1 << 20: false} {
+		notes := strings.Join(Default().Fit(Machine{Memory: 64 << 30, Files: files}), "\n")
+		if strings.Contains(notes, "the memory would allow 160000") != want {
+			t.Errorf("%d descriptors: %q", files, notes)
 		}
 	}
 }
