@@ -6,6 +6,7 @@ type Limit uint8
 // The limits. Each has a row in descriptions.
 const (
 	Connections Limit = iota
+	ConnectionsPerAddress
 	AuthenticationMemory
 	PasswordChecks
 	RequestMemory
@@ -50,7 +51,9 @@ const (
 
 var descriptions = [Count]Description{
 	Connections: {"connections", "connection slots",
-		"Have that client reuse its connections, or raise --max-connections or --max-connections-per-addr."},
+		"Have that client reuse its connections, or raise --max-connections."},
+	ConnectionsPerAddress: {"connections_per_address", "connection slots for one address",
+		"Raise --max-connections-per-addr if many clients share that address, or have them reuse their connections."},
 	AuthenticationMemory: {"authentication_memory", "memory for authentication requests",
 		"Find out why that client sends large SASL requests slowly."},
 	PasswordChecks: {"password_checks", "CPU time for password checks",

@@ -149,6 +149,18 @@ func (q *Queue) Reject() {
 	q.episode.Rejections++
 }
 
+// RejectAddress is Reject for a limit that each IP address has for itself. It names the address as the holder.
+func (q *Queue) RejectAddress(address string) {
+	if q == nil {
+		return
+	}
+	q.Reject()
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.episode.Largest = Share{Client: Client{Address: address}, Percent: 100, Holders: 1}
+}
+
 // noteFullLocked starts or prolongs an episode, and finds its largest holder.
 func (q *Queue) noteFullLocked() {
 	now := q.monitor.clk.Now()

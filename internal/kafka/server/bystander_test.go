@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
@@ -108,5 +110,24 @@ func TestAConnectionWhoseRequestIsInItsFirstStageIsNotIdle(t *testing.T) {
 	h.Drain()
 	for _, nc := range producers {
 		answer(t, nc)
+	}
+}
+
+// The client with the most connections may be at another address, and holds nothing of this limit.
+func TestTheLimitPerAddressNamesTheAddress(t *testing.T) {
+	monitor := waits.NewMonitor(clock.System{})
+	s := start(t, newEcho(), func(c *Config) {
+		c.MaxConnectionsPerAddr = 1
+		c.Waits = monitor
+	})
+	monitor.Open("127.0.0.3").Add(waits.Connections, 15)
+
+	dial(t, s)
+	dial(t, s)
+	poll.Until(t, bound, "the second connection is rejected", func() bool {
+		return monitor.Queue(waits.ConnectionsPerAddress).Status().Recent.Largest.Client.Address == "127.0.0.1"
+	})
+	if all := monitor.Queue(waits.Connections).Status(); all.Totals.Rejections != 0 {
+		t.Errorf("the limit on all connections: %+v", all)
 	}
 }

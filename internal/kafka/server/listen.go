@@ -90,8 +90,11 @@ func (s *Server) admit(l *boundListener, nc net.Conn) {
 	if reason != "" {
 		s.mu.Unlock()
 		s.metrics.refused.WithLabelValues(reason).Inc()
-		if reason != refusedStopping {
+		switch reason {
+		case refusedAll:
 			s.cfg.Waits.Queue(waits.Connections).Reject()
+		case refusedAddr:
+			s.cfg.Waits.Queue(waits.ConnectionsPerAddress).RejectAddress(addr)
 		}
 		s.log.Warn("connection refused", "remote", addr, "reason", reason)
 		resetOnClose(nc, reason == refusedStopping) // at a connection limit, close gracefully, as Kafka does
