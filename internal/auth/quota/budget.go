@@ -14,6 +14,10 @@ const (
 	// maxInherited bounds the debt that a connection inherits from the others, in seconds. Kafka forgets traffic after
 	// that time (quota.window.num).
 	maxInherited = 11
+	// competitorWeight is how many shares of the rate a connection leaves to each competitor. A new connection does not
+	// know the muted ones yet, so its first throttles are too short. Its later ones make up for that, or jobs of a few
+	// batches would exceed the quota. It costs no throughput, because no throttle outlasts the whole debt.
+	competitorWeight = 3
 )
 
 // budget is the token bucket of one limit. It may go into debt, so that a request of any size is served. Kafka instead
@@ -24,14 +28,14 @@ const (
 //
 //  1. It inherits the debt that all connections have caused, but at most maxInherited seconds of it. So a burst delays
 //     nobody else for longer, and a client that reconnects for each request is still throttled.
-//  2. It pays for its own request in full, at an equal share of the rate among the open connections that are in debt.
+//  2. It pays for its own request in full, at the share of the rate that its competitors leave (see competesWith).
 //     At the whole rate, N connections with large batches would get N times the quota.
 type budget struct {
 	kind Kind
 	rate float64
 	at   time.Time // of the last refill
-	// tokens counts all use, except for the debts of closed connections. shared counts all use too, but its debt is
-	// bounded by maxInherited. It is never below tokens.
+	// tokens counts all use, except for what closed connections have not served. shared counts all use too, but its debt
+	// is bounded by maxInherited. It is never below tokens.
 	tokens, shared float64
 	// debtors are the open connections that have added to the debt since tokens went below 0.
 	debtors []*debtor
@@ -41,7 +45,10 @@ type budget struct {
 type debtor struct {
 	budget *budget   // nil unless the connection is among its debtors
 	used   float64   // since it became a debtor
+	since  time.Time // when it became a debtor
+	last   time.Time // of its last request
 	until  time.Time // when its last throttle ends
+	owed   float64   // the part of used that it serves from last to until
 }
 
 func newBudget(now time.Time, k Kind, rate float64) *budget {
@@ -115,7 +122,7 @@ func (x *budget) spend(d *debtor, n float64) time.Duration {
 	x.charge(d, n)
 	wait := whole
 	if x.tokens < x.shared { // Otherwise the connection inherits the whole debt.
-		wait = earlier + min(x.timeToEarn(x.spentBeside(n)), whole-earlier)
+		wait = earlier + min(x.timeToEarn(x.cost(d, n)), whole-earlier)
 	}
 	d.until = x.at.Add(wait)
 	return wait
@@ -124,31 +131,59 @@ func (x *budget) spend(d *debtor, n float64) time.Duration {
 // charge adds n to a connection's part in the debt. A connection owes one budget of each kind at most.
 func (x *budget) charge(d *debtor, n float64) {
 	if d.budget != x {
-		d.leave()
+		d.leave(x.at)
 		d.budget = x
+		d.since = x.at
 		x.debtors = append(x.debtors, d)
 	}
+
 	d.used += n
+	d.owed = d.unserved(x.at) + n
+	d.last = x.at
 }
 
-// spentBeside returns how much all debtors together get while one of them gets n, if they share the rate equally.
-// A debtor that has used less than n needs no full share.
-func (x *budget) spentBeside(n float64) (sum float64) {
-	for _, d := range x.debtors {
-		sum += min(d.used, n)
+// unserved returns the part of a debtor's use whose throttle has not passed yet.
+func (d *debtor) unserved(now time.Time) float64 {
+	if !now.Before(d.until) {
+		return 0
 	}
-	return sum
+	return d.owed * min(float64(d.until.Sub(now))/float64(d.until.Sub(d.last)), 1)
 }
 
-// leave removes a connection from its budget's debtors. Of its debt, only the part that all inherit remains.
-func (d *debtor) leave() {
+// cost returns the tokens whose time a debtor must wait for a request of n. They include a share for each competitor. One
+// that has used less than n needs no full share.
+func (x *budget) cost(d *debtor, n float64) float64 {
+	var others float64
+	for _, other := range x.debtors {
+		if other != d && other.competesWith(d, x.at) {
+			others += min(other.used, n)
+		}
+	}
+	return n + float64(competitorWeight*others) // The conversion prevents a fused operation.
+}
+
+// competesWith reports whether a debtor takes a share of the rate from another. Silence alone does not tell a finished
+// burst from steady traffic that is muted. So after maxInherited seconds of it, a debtor counts only if it has come back
+// for more before, and only for those who were in debt before it fell silent.
+func (d *debtor) competesWith(other *debtor, now time.Time) bool {
+	silent := d.last.Add(maxInherited * time.Second)
+	cameBack := d.last.After(d.since)
+	return !now.After(silent) || cameBack && !other.since.After(silent)
+}
+
+// leave removes a connection from its budget's debtors. It cancels the debt that the connection has not served,
+// except for the part that all inherit. The rest is paid already, and a refund would give those tokens out twice.
+func (d *debtor) leave(now time.Time) {
 	x := d.budget
 	if x == nil {
 		return
 	}
 
-	x.tokens = min(x.tokens+d.used, x.shared)
+	x.tokens = min(x.tokens+d.unserved(now), x.shared)
 	x.debtors = slices.DeleteFunc(x.debtors, func(other *debtor) bool { return other == d })
+	if len(x.debtors) == 0 {
+		x.tokens = x.shared
+	}
 	*d = debtor{}
 }
 

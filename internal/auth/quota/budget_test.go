@@ -52,7 +52,7 @@ func runSenders(senders []*sender, length time.Duration) (sum float64) {
 		s.longest = max(s.longest, wait)
 		sum += s.size
 		if s.reconnects {
-			b.Close(&s.conn)
+			b.Close(now, &s.conn)
 			s.waited = false
 			wait = 0
 		}
@@ -118,7 +118,8 @@ func TestWhatAConnectionInheritsFromABurst(t *testing.T) {
 		"later, with a large batch":      {kind: ProduceRate, closed: true, after: 15 * second, size: 40, want: 36 * second},
 		"beside open connections":        {kind: ProduceRate, want: 11 * second},
 		"later, beside open connections": {kind: ProduceRate, after: 15 * second},
-		"its share among open ones":      {kind: ProduceRate, after: 15 * second, size: 0.125, want: 30 * second / 8},
+		"its share among open ones":      {kind: ProduceRate, after: 11 * second, size: 0.125, want: (1 + 29*competitorWeight) * second / 8},
+		"no share for silent ones":       {kind: ProduceRate, after: 15 * second, size: 9, want: 9 * second},
 		"fetches":                        {kind: FetchRate, closed: true, after: 15 * second, size: 1},
 		"request time":                   {kind: RequestTime, closed: true, after: 15 * second, size: 1},
 		"partition changes, as in Kafka": {kind: MutationRate, closed: true, after: 15 * second, want: 245 * second},
@@ -131,7 +132,7 @@ func TestWhatAConnectionInheritsFromABurst(t *testing.T) {
 		}
 		if c.closed {
 			for i := range burst {
-				b.Close(&burst[i])
+				b.Close(now, &burst[i])
 			}
 		}
 
@@ -166,7 +167,7 @@ func TestBudgetsKeepNoClosedConnections(t *testing.T) {
 		b.Spend(now, ProduceRate, perSecond, &c, 20)
 		b.Spend(now, ProduceRate, Limit{Rate: 1, Of: Entity{User: Named("bob")}}, &c, 20)
 		b.Spend(now, FetchRate, perSecond, nil, 20)
-		b.Close(&c)
+		b.Close(now, &c)
 	}
 
 	for key, x := range b.by {
