@@ -19,7 +19,17 @@ func (c *Core) notes() []adminapi.Note {
 			notes = append(notes, waitNote(limit, recent))
 		}
 	}
+
+	if c.transactions.TooManyForLegacyNodes() {
+		notes = append(notes, unfinishedUpgradeNote)
+	}
 	return notes
+}
+
+var unfinishedUpgradeNote = adminapi.Note{
+	Severity: adminapi.SeverityNote,
+	Text:     "there are more transactional ids than a node of release 0.7.0 or earlier can load",
+	Advice:   "Finish the upgrade. A node of such a release may run out of memory if it takes over these ids.",
 }
 
 // waitNote words the recent long waits and rejections of a limit.

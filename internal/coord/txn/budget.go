@@ -58,8 +58,7 @@ type budgets struct {
 	idle    pool // idle ids in memory; when it is full, they are evicted
 	busy    pool // busy ids; when it is full, requests for other ids are told to retry
 	markers pool // when it is full, wide transactions wait before their markers are sent
-	// legacy counts what the ids would take on a node of release 0.7.0. While the cluster has such a node, it limits new
-	// ids too, so that this node can still load them.
+	// legacy counts what the ids would take on a node of release 0.7.0. It limits nothing, and only warns the operator.
 	legacy pool
 
 	countRejections budget.Rejections // because of Config.IDsPerShard
@@ -72,7 +71,7 @@ func (b *budgets) setLimits(ids, open int64) {
 	b.stored.floor = ids / 16
 
 	// That release allows 7/16 of the memory with its reserve, and ids is a third of the memory.
-	b.legacy.floor = ids / 16 * 21
+	b.legacy.limit = ids / 16 * 21
 
 	for _, p := range []*pool{&b.idle, &b.busy, &b.markers} {
 		p.limit = open / 2
@@ -103,23 +102,22 @@ var (
 // admitNew returns an error if there is no room for another transactional id.
 func (s *shard) admitNew(id string) error {
 	c := s.coordinator
-	tooManyForLegacy := s.memory.legacy.isFull() && c.hasLegacyNodes()
-	if !s.memory.stored.isFull() && !tooManyForLegacy {
+	if !s.memory.stored.isFull() {
 		return s.admitBusy(id)
 	}
 
 	due := c.budgets.stored.rejections.Add(c.Now())
-	switch {
-	case due && tooManyForLegacy:
-		s.log.Warn("no memory for another transactional id on nodes of an earlier release: finish the upgrade", "id", id)
-	case due:
+	if due {
 		s.log.Warn("no memory for another transactional id", "id", id, "bytes", s.memory.stored.fill(), "limit", c.budgets.stored.limit)
 	}
 	return errNoMemory
 }
 
-func (c *Coordinator) hasLegacyNodes() bool {
-	return c.cfg.HasLegacyNodes != nil && c.cfg.HasLegacyNodes()
+// TooManyForLegacyNodes reports whether the cluster has a node of release 0.7.0 or earlier, and such a node with the memory
+// of this one could not load the ids that this one coordinates.
+func (c *Coordinator) TooManyForLegacyNodes() bool {
+	legacy := &c.budgets.legacy
+	return legacy.used.Load() > legacy.limit && c.cfg.HasLegacyNodes != nil && c.cfg.HasLegacyNodes()
 }
 
 // admitBusy returns an error if a request may not bring another id into memory now. Busy ids become idle without any
@@ -148,10 +146,6 @@ func (s *shard) busyIDs() int { return len(s.ids) - s.idle.Len() }
 // IDUsage describes the budget Config.IDBytes, as if all partitions were as full as the fullest one that this node leads.
 func (c *Coordinator) IDUsage() budget.Usage {
 	u := budget.Usage{Limit: c.budgets.stored.limit, Used: c.fullest(func(s *shard) int64 { return s.memory.stored.fill() })}
-	if legacy := &c.budgets.legacy; c.hasLegacyNodes() {
-		ratio := float64(legacy.used.Load()) / float64(legacy.floor)
-		u.Used = max(u.Used, int64(ratio*float64(u.Limit)))
-	}
 	u.Largest = func() budget.Holder { return c.mainHolder(u.Used) }
 	return c.budgets.stored.rejections.Describe(u, c.Now())
 }

@@ -164,7 +164,7 @@ func TestWhatAClusterHasAdmittedFitsAfterTheLossOfNodes(t *testing.T) {
 	}
 }
 
-func TestNoMoreIDsAreAdmittedThanANodeOfTheLastReleaseCanLoad(t *testing.T) {
+func TestMoreIDsThanANodeOfTheLastReleaseCanLoadAreAdmittedAndReported(t *testing.T) {
 	const memory = 1 << 20
 	upgrading := true
 	w := newWorld(t, 1, func(c *Config) {
@@ -172,13 +172,19 @@ func TestNoMoreIDsAreAdmittedThanANodeOfTheLastReleaseCanLoad(t *testing.T) {
 		c.HasLegacyNodes = func() bool { return upgrading }
 	})
 
-	n := w.leaveIDsBehind(sinkID)
-	if want := int(memory / 16 * 7 / legacySize(sinkID(100))); n < want || n > want+2 || w.nodes[0].IDUsage().Used < w.nodes[0].cfg.IDBytes {
-		t.Errorf("%d ids are admitted, want %d: %+v", n, want, w.nodes[0].IDUsage())
+	n := 0
+	for ; n < 10_000 && !w.nodes[0].TooManyForLegacyNodes(); n++ {
+		w.init(sinkID(n), anew).ok()
 	}
+	if want := int(memory / 16 * 7 / legacySize(sinkID(100))); n < want || n > want+2 {
+		t.Errorf("%d ids are reported as too many, want %d", n, want)
+	}
+	w.transact(sinkID(n))
 
 	upgrading = false
-	w.transact(sinkID(n))
+	if w.nodes[0].TooManyForLegacyNodes() {
+		t.Error("the ids are still too many after the upgrade")
+	}
 }
 
 func TestThreeNodesHoldTenTimesTheIDsOfTheLastRelease(t *testing.T) {
