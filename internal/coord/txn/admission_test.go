@@ -102,3 +102,24 @@ func TestALeakThatTheLastReleaseContainsLocksNobodyOutDuringAnUpgrade(t *testing
 		t.Errorf("Flink gets %d of 40 ids", n)
 	}
 }
+
+// A careless or hostile client may choose its ids, and so their digests.
+func TestTheSampleOfNamesIsBoundedWhateverTheIDs(t *testing.T) {
+	const room = 10_000
+	w := newWorld(t, 1, limits(room, 10_000))
+	oneIn := newSample(room).oneIn
+
+	created := 0
+	for i := 0; created < room/4; i++ {
+		if d := digestOf(sinkID(i)); d.prefix()%oneIn == 0 {
+			w.init(sinkID(i), anew).ok()
+			created++
+		}
+	}
+
+	w.nodes[0].Each(func(st coord.State) {
+		if n := len(st.(*shard).sample.names); n > 4*sampleIDs {
+			t.Errorf("%d names are in memory, and no budget counts them", n)
+		}
+	})
+}

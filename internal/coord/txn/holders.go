@@ -7,9 +7,11 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// A sample has about sampleIDs names when its partition is full, of up to sampleNameBytes each.
+// A sample has about sampleIDs names when its partition is full, of up to sampleNameBytes each. It never has more than
+// maxSampleIDs, however the digests fall.
 const (
 	sampleIDs       = 128
+	maxSampleIDs    = 4 * sampleIDs
 	sampleNameBytes = 200
 )
 
@@ -26,7 +28,7 @@ func newSample(ids int64) sample {
 }
 
 func (s *sample) add(d digest, id string) {
-	if d.prefix()%s.oneIn != 0 {
+	if d.prefix()%s.oneIn != 0 || len(s.names) >= maxSampleIDs {
 		return
 	}
 	if len(id) > sampleNameBytes {
