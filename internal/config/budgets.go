@@ -24,6 +24,7 @@ const (
 
 	replicaBudget
 	pendingWriteBudget
+	dormantGroupBudget
 	TransactionalIDBudget
 	OpenTransactionBudget
 	JobScheduleBudget
@@ -50,6 +51,9 @@ const (
 	// usualMemory is the memory limit up to which no budget exceeds its usual size.
 	usualMemory = 4 << 30
 )
+
+// DormantGroupDivisor is how many times GroupBudget is larger than the memory for the ids of expired groups without offsets.
+const DormantGroupDivisor = 4
 
 // budgetRule says how large a budget is. Sizes are in bytes.
 type budgetRule struct {
@@ -126,6 +130,8 @@ var budgetRules = [budgetCount]budgetRule{
 
 	replicaBudget:      {name: "partition replicas", divisor: 2, overcommitted: true},
 	pendingWriteBudget: {name: "uncommitted and timed-out writes", divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
+	// It follows GroupBudget (Node.Budget).
+	dormantGroupBudget: {name: "ids of stopped groups without offsets", divisor: 32 * DormantGroupDivisor, overcommitted: true},
 	// A healthy Flink job keeps an id for each subtask and checkpoint of a week, so this share is large.
 	TransactionalIDBudget: {name: "transactional ids", divisor: 3, overcommitted: true,
 		limit: func(l *Limits) *int64 { return &l.TransactionalIDMemory }},

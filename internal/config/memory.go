@@ -162,6 +162,8 @@ func (n *Node) Budget(b Budget) int64 {
 		return int64(l.MaxConnections) * connectionMemory
 	case b == adminHeaderBudget:
 		return int64(n.MaxAdminConnections()) * LargeHeaderMemory
+	case b == dormantGroupBudget:
+		return l.GroupMemory / DormantGroupDivisor
 	case b == pendingWriteBudget:
 		_, bytes := n.PendingWrites()
 		return bytes

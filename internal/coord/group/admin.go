@@ -143,8 +143,8 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
 		}
 		records = append(records, g.kind().tombstones()...)
-		if lastUsed, isDormant := s.dormant[g.id]; isDormant {
-			records = append(records, dormantRecord(g.id, lastUsed))
+		if d, isDormant := s.dormant[g.id]; isDormant {
+			records = append(records, dormantRecord(g.id, d))
 		} else if g.returned && !g.classic.hasRecord() {
 			records = append(records, coord.Record{Key: groupKey(g.id)}) // The log may still have it as dormant.
 		}

@@ -2,9 +2,11 @@ package group
 
 import (
 	"cmp"
+	"encoding/binary"
 	"maps"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
@@ -12,30 +14,32 @@ import (
 // Connect workers. Its application is established all the same, so a full budget must not reject it as a new group. The
 // shard therefore remembers its id for the offset retention time. Clients see nothing of such a dormant group.
 //
-// The log has a dormant group as a classic group of generation 0, with the time of its last use. Releases up to 0.7.0
-// delete that record when they load it.
+// The log has a dormant group as a classic group of generation 0, with the time of its last use. The duration of its
+// use follows the value, where Kafka reads no further. Releases up to 0.7.0 delete that record when they load it.
 
-const (
-	// dormantBytes estimates the memory of a dormant group without its id.
-	dormantBytes = 64
-	// dormantShare is how many times the groups' budget is larger than the memory for dormant groups. They do not count
-	// against the budget, which their ids would otherwise fill within the retention time.
-	dormantShare = 4
-)
+// dormantBytes estimates the memory of a dormant group without its id. Dormant groups do not count against the groups'
+// budget, which their ids would otherwise fill within the retention time.
+const dormantBytes = 64
 
-// dormantGroups has when each dormant group was last used, in ms since 1970. An id stays when its group returns.
-type dormantGroups map[string]int64
+// dormantGroup is what a shard remembers of a group.
+type dormantGroup struct {
+	lastUsed int64 // in ms since 1970
+	usedFor  int64 // how long it has been in use, in ms; the evidence that it is established
+}
 
-// surplus returns the ids that were last used at or before a time, and then the least recently used ones that do not
-// fit into maxBytes.
+// dormantGroups has the dormant groups by id. An id stays when its group returns.
+type dormantGroups map[string]dormantGroup
+
+// surplus returns the ids that were last used at or before a time, and those that do not fit into maxBytes. The groups with
+// the longest use stay. Of equal ones the earlier stay, so that a flood does not replace what was there before it.
 func (d dormantGroups) surplus(expired, maxBytes int64) (ids []string) {
-	latestFirst := slices.SortedFunc(maps.Keys(d), func(a, b string) int {
-		return cmp.Or(cmp.Compare(d[b], d[a]), cmp.Compare(a, b))
+	bestFirst := slices.SortedFunc(maps.Keys(d), func(a, b string) int {
+		return cmp.Or(cmp.Compare(d[b].usedFor, d[a].usedFor), cmp.Compare(d[a].lastUsed, d[b].lastUsed), cmp.Compare(a, b))
 	})
 
-	for _, id := range latestFirst {
+	for _, id := range bestFirst {
 		size := int64(dormantBytes + len(id))
-		if d[id] <= expired || size > maxBytes {
+		if d[id].lastUsed <= expired || size > maxBytes {
 			ids = append(ids, id)
 			continue
 		}
@@ -44,11 +48,18 @@ func (d dormantGroups) surplus(expired, maxBytes int64) (ids []string) {
 	return ids
 }
 
+// creditEarlierUse notes that a group is older than g.created, because it was loaded or has returned. The log does not say
+// when a group began, so it gets the time between two expiry checks. That ranks it above the groups of short tasks.
+func (s *shard) creditEarlierUse(g *group) {
+	g.usedBefore = s.dormant[g.id].usedFor + s.coordinator.cfg.Settings.RetentionInterval.Milliseconds()
+}
+
 // deleteExpired deletes the groups that an expiry check has found unused. Those without offsets become dormant.
 func (s *shard) deleteExpired(unused []*group, now int64) {
 	for _, g := range unused {
 		if len(g.offsets) == 0 {
-			s.dormant[g.id] = g.lastUsed()
+			last := g.lastUsed()
+			s.dormant[g.id] = dormantGroup{lastUsed: last, usedFor: g.usedBefore + max(last-g.created, 0)}
 		}
 	}
 	s.pruneDormant(now)
@@ -62,7 +73,7 @@ func (s *shard) deleteExpired(unused []*group, now int64) {
 // so that a node which takes over shards forgets nothing.
 func (s *shard) pruneDormant(now int64) {
 	cfg := &s.coordinator.cfg
-	maxBytes := cfg.Limits.Bytes / dormantShare / int64(max(cfg.Partitions(), 1))
+	maxBytes := cfg.Limits.Bytes / config.DormantGroupDivisor / int64(max(cfg.Partitions(), 1))
 
 	var tombstones []coord.Record
 	for _, id := range s.dormant.surplus(now-cfg.Settings.OffsetsRetention.Milliseconds(), maxBytes) {
@@ -83,6 +94,16 @@ func (s *shard) pruneDormant(now int64) {
 }
 
 // dormantRecord returns the record that stores a dormant group.
-func dormantRecord(id string, lastUsed int64) coord.Record {
-	return (&classicGroup{since: lastUsed}).record(id)
+func dormantRecord(id string, d dormantGroup) coord.Record {
+	r := (&classicGroup{since: d.lastUsed}).record(id)
+	r.Value = binary.BigEndian.AppendUint64(r.Value, uint64(d.usedFor))
+	return r
+}
+
+// parseUsedFor returns dormantGroup.usedFor from the bytes that follow a record's value, or 0 if they do not have it.
+func parseUsedFor(rest []byte) int64 {
+	if len(rest) != 8 {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(rest))
 }

@@ -7,21 +7,28 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
 func TestWhichDormantGroupsAreForgotten(t *testing.T) {
 	const size = dormantBytes + 1
 	long := strings.Repeat("x", 3*size)
-	d := dormantGroups{"a": 10, "b": 20, "c": 30, long: 40}
+	d := dormantGroups{
+		"a":  {lastUsed: 10, usedFor: 1},
+		"b":  {lastUsed: 20, usedFor: 1},
+		"c":  {lastUsed: 30, usedFor: 2},
+		long: {lastUsed: 40, usedFor: 3},
+	}
 
 	for name, c := range map[string]struct {
 		expired, maxBytes int64
 		want              []string
 	}{
 		"none":                      {expired: 9, maxBytes: 10 * size},
-		"the expired ones":          {expired: 20, maxBytes: 10 * size, want: []string{"b", "a"}},
-		"the least recently used":   {maxBytes: 6 * size, want: []string{"a"}},
+		"the expired ones":          {expired: 20, maxBytes: 10 * size, want: []string{"a", "b"}},
+		"the later of equal ones":   {maxBytes: 6 * size, want: []string{"b"}},
+		"those of the shortest use": {maxBytes: 5 * size, want: []string{"a", "b"}},
 		"an id that fits in no way": {maxBytes: 3 * size, want: []string{long}},
 	} {
 		if got := d.surplus(c.expired, c.maxBytes); !slices.Equal(got, c.want) {
@@ -128,7 +135,7 @@ func TestDormantGroupsTakeNoBudgetAndAreBounded(t *testing.T) {
 	w.clock.Advance(time.Hour)
 
 	kept := w.dormantIDs()
-	if used := w.lead().Memory(); used != 0 || kept == 0 || kept*dormantBytes > limit/dormantShare {
+	if used := w.lead().Memory(); used != 0 || kept == 0 || kept*dormantBytes > limit/config.DormantGroupDivisor {
 		t.Errorf("%d groups are dormant, and %d bytes of the budget are used", kept, used)
 	}
 	w.move(1)

@@ -30,6 +30,8 @@ type group struct {
 	idleBytes int
 	// created is when this node created or loaded the group, in ms since 1970.
 	created int64
+	// usedBefore is how long the group counts as having been in use before created, in ms.
+	usedBefore int64
 	// returned says that the group was dormant before, so that it does not count as new.
 	returned bool
 

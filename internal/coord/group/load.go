@@ -117,10 +117,11 @@ func (s *shard) Loaded(end int64) {
 		}
 		if g.consumer == nil && g.classic.consumersLeft > 0 && !g.hasOffsets() {
 			// Without offsets, a record of generation 0 is that of a dormant group.
-			s.dormant[g.id] = g.classic.consumersLeft
+			s.dormant[g.id] = dormantGroup{lastUsed: g.classic.consumersLeft, usedFor: g.usedBefore}
 			g.returned = true
 			g.classic = s.newClassicGroup(g, -1)
 		}
+		s.creditEarlierUse(g)
 		if !g.hasOffsets() && g.hasOnlyOffsets() {
 			s.discard(g) // Nothing is left of the group.
 		} else {
@@ -179,6 +180,7 @@ func (s *shard) replayGroup(key, value []byte) error {
 	c.generation, c.protocolType = v.Generation, v.ProtocolType
 	if c.generation == 0 {
 		c.consumersLeft = max(c.since, 0)
+		g.usedBefore = parseUsedFor(value[min(len(v.AppendTo(nil)), len(value)):])
 	}
 	if v.Protocol != nil {
 		c.protocol = *v.Protocol

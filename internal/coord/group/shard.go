@@ -96,6 +96,7 @@ func (s *shard) findOrCreate(id string) (*group, error) {
 	if _, isDormant := s.dormant[id]; isDormant && s.coordinator.room().reserve() >= groupBytes {
 		g = s.create(id)
 		g.returned = true
+		s.creditEarlierUse(g)
 		return g, nil
 	}
 	if len(s.groups) >= s.coordinator.cfg.Limits.GroupsPerShard {
