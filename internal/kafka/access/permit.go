@@ -76,6 +76,21 @@ func (g *Guard) TopicsSeenBy(s Subject) func(topic string) bool {
 	}
 }
 
+// TransactionalIDsSeenBy returns a filter for the transactional ids that a client may describe. It also works for a
+// request that another node has forwarded with the client's principal.
+func (g *Guard) TransactionalIDsSeenBy(s Subject) func(id string) bool {
+	p := s.Policy
+	if p == nil {
+		p = g.Policy()
+	}
+	if s.Who == nil || !Enforced(p) {
+		return func(string) bool { return true }
+	}
+	return func(id string) bool {
+		return p.Allowed(s.Who.Identity, s.Who.Host, auth.TransactionalID, id).Has(auth.Describe)
+	}
+}
+
 // MayProduceIdempotently says whether the client may get a producer id: permission to write to one
 // topic is enough (KIP-679).
 func (g *Guard) MayProduceIdempotently(s Subject) bool {

@@ -72,12 +72,13 @@ func patternOf(req *kmsg.ListTransactionsRequest) string {
 
 type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
-// listTransactions returns the transactional ids that match a request. It checks no permissions.
+// listTransactions returns the transactional ids that match a request. Its caller must check the permissions, because a node
+// of an earlier release lists ids that the client may not see.
 func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
 	text := func(t *listedTransaction) int { return len(t.TransactionalID) }
 	return listAll(b, ctx, rc, txn.Topic, text, func(ctx context.Context, node int32) ([]listedTransaction, error) {
 		if node != b.env.Cluster.NodeID() {
-			answer, err := b.env.AskPeer(ctx, access.ListPermit, node, req)
+			answer, err := b.env.AskPeerAs(ctx, rc, access.ListPermit, node, req)
 			resp, _ := answer.(*kmsg.ListTransactionsResponse)
 			if err != nil || resp.ErrorCode != 0 {
 				return nil, fmt.Errorf("%w: node %d has not listed its transactions", txn.ErrNotAvailable, node)
@@ -171,18 +172,23 @@ type transactionList struct {
 	count  int
 	bytes  int64
 	isLong bool // it holds Broker.longLists
+	// matching is the time spent on filtering pages. Reading the log may take much longer, and does not count.
+	matching time.Duration
 }
 
-// add adds the ids of a page. It fails if the list gets too large for a response, or its client has gone.
+// add adds the ids of a page that the client may see. It fails if the list gets too large for a response, or its client has gone.
 func (l *transactionList) add(ctx context.Context, rc *request.Context, ids []txn.Description) error {
 	env := l.b.env
+	sees := l.b.guard.TransactionalIDsSeenBy(rc.Subject)
+	pageBegan := env.Clock.Now()
+
 	var page []listedTransaction
 	for i := range ids {
 		d := &ids[i]
-		if !l.filter.admits(d, l.began.UnixMilli()) {
+		if !l.filter.admits(d, l.began.UnixMilli()) || !sees(d.ID) {
 			continue
 		}
-		if l.filter.pattern != nil && (ctx.Err() != nil || env.Clock.Now().Sub(l.began) > env.RequestTimeout) {
+		if l.filter.pattern != nil && (ctx.Err() != nil || l.matching+env.Clock.Now().Sub(pageBegan) > env.RequestTimeout) {
 			return fmt.Errorf("%w: matching the pattern takes too long", txn.ErrNotAvailable)
 		}
 		if l.filter.pattern == nil || l.filter.pattern.MatchString(d.ID) {
@@ -190,6 +196,8 @@ func (l *transactionList) add(ctx context.Context, rc *request.Context, ids []tx
 			l.bytes += int64(itemBytes + len(d.ID))
 		}
 	}
+	l.matching += env.Clock.Now().Sub(pageBegan)
+
 	if len(page) > 0 {
 		l.pages = append(l.pages, slices.Clone(page))
 		l.count += len(page)

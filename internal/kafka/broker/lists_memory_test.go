@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"runtime"
 	"strings"
 	"sync"
@@ -13,9 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/txn"
+	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -104,6 +107,37 @@ func TestAListOfTooManyTransactionalIDsMustBeFiltered(t *testing.T) {
 	}
 	if n := b.longLists.InUse(); n != 0 {
 		t.Errorf("%d long lists still count", n)
+	}
+}
+
+func TestOtherUsersTransactionalIDsDoNotFailAShortList(t *testing.T) {
+	b := withTransactionalIDs(t, &promptLog{}, "", 2*maxListed)
+	describe := auth.ACL{
+		Resource:  auth.Resource{Type: auth.TransactionalID, Name: "7", Pattern: auth.Literal},
+		Principal: "User:ann", Host: auth.Wildcard, Operation: auth.Describe, Permission: auth.Allow,
+	}
+	ann := access.Subject{
+		Who:    access.NewCaller(auth.User("ann").Alone(), "127.0.0.1"),
+		Policy: &auth.Policy{ACLs: (*auth.ACLs)(nil).With([]auth.ACL{describe}, nil)},
+	}
+
+	req := kmsg.NewPtrListTransactionsRequest()
+	answer, _ := handleListTransactions(b, t.Context(), &request.Context{Key: req.Key(), Subject: ann}, req)
+	if resp := answer.(*kmsg.ListTransactionsResponse); len(resp.TransactionStates) != 1 {
+		t.Errorf("%d ids are listed, error %d", len(resp.TransactionStates), resp.ErrorCode)
+	}
+}
+
+func TestReadingTheLogDoesNotCountAsMatchingAPattern(t *testing.T) {
+	b := withTransactionalIDs(t, &promptLog{}, "", 0)
+	list := transactionList{
+		b:      b,
+		filter: transactionFilter{minAge: -1, pattern: regexp.MustCompile("billing")},
+		began:  b.env.Clock.Now().Add(-2 * b.env.RequestTimeout),
+	}
+	err := list.add(t.Context(), &request.Context{}, []txn.Description{{ID: "billing"}})
+	if err != nil || list.count != 1 {
+		t.Errorf("%d ids are listed: %v", list.count, err)
 	}
 }
 

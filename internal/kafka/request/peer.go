@@ -75,11 +75,11 @@ func (e *Env) AskPeerAs(ctx context.Context, rc *Context, may access.Permit, nod
 	return e.ask(ctx, may, node, client, req)
 }
 
-// peerNeedsPrincipal reports whether the other node must authorize topics for the client, or charge the topics that it
-// creates to the client's quota.
+// peerNeedsPrincipal reports whether the other node must authorize topics or transactional ids for the client, or charge
+// the topics that it creates to the client's quota.
 func (e *Env) peerNeedsPrincipal(rc *Context, key kmsg.Key) bool {
 	switch key {
-	case kmsg.ConsumerGroupHeartbeat:
+	case kmsg.ConsumerGroupHeartbeat, kmsg.ListTransactions:
 		return e.Cluster.Image().Secured() && e.Guard.HidesTopics()
 	case kmsg.StreamsGroupHeartbeat:
 		return e.Guard.HidesTopics() || rc.Quota.Budget(quota.MutationRate).Limited()
