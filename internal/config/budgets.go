@@ -82,15 +82,17 @@ type budgetRule struct {
 
 var budgetRules = [budgetCount]budgetRule{
 	baseBudget: {name: "the node itself", usual: baseMemory},
-	// The reserve is the most by which a semaphore.Semaphore exceeds its limit, while partly read requests wait.
+	// The reserve has three parts, and is rounded up. A semaphore.Semaphore exceeds its limit by up to a half while partly
+	// read requests wait. Small frames, and connections with little in flight, each have a sixteenth (kafka/server).
 	RequestBudget: {name: "requests in flight", flag: "request-memory",
-		divisor: 12, usual: defaultRequestMemory, grows: true, reservePercent: 50,
+		divisor: 12, usual: defaultRequestMemory, grows: true, reservePercent: 63,
 		limit: func(l *Limits) *int64 { return &l.RequestMemory }},
 	largestRequestBudget: {name: "one more request of the largest size", flag: "max-request-bytes",
 		divisor: 12, least: LeastFrameBytes, usual: defaultMaxFrameBytes,
 		limit: func(l *Limits) *int64 { return &l.MaxFrameBytes }},
+	// The reserve is the budget for large fetches, which may wait for records and so are kept apart.
 	DecodedBudget: {name: "large requests after decoding",
-		divisor: 20, usual: defaultDecodedMemory, grows: true, reservePercent: 100, // The reserve is for fetches.
+		divisor: 20, usual: defaultDecodedMemory, grows: true, reservePercent: 100,
 		limit: func(l *Limits) *int64 { return &l.DecodedMemory }},
 	inflateBudget: {name: "decompression",
 		divisor: 16, least: leastInflateMemory, usual: defaultInflateMemory, grows: true,
