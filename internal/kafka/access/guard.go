@@ -49,11 +49,13 @@ type Guard struct {
 	budgets quota.Budgets // the quota usage of each client that has a quota
 	// passwordChecks is a semaphore for concurrent password checks.
 	passwordChecks chan struct{}
+	// passwords spares PLAIN clients that reconnect the wait for passwordChecks.
+	passwords *auth.PasswordCache
 }
 
 // New returns a Guard, which must be closed.
 func New(cfg Config) *Guard {
-	return &Guard{cfg: cfg, current: newRecency(cfg.Clock), passwordChecks: newPasswordChecks()}
+	return &Guard{cfg: cfg, current: newRecency(cfg.Clock), passwordChecks: newPasswordChecks(), passwords: auth.NewPasswordCache()}
 }
 
 // Close ends a call of Config.Confirm that is under way, and waits for it.

@@ -190,13 +190,22 @@ var errBadToken = errors.New("the token was refused")
 
 // checkPlain checks the user name and password in a SASL/PLAIN message.
 func (l *Login) checkPlain(ctx context.Context, token []byte) (user string, err error) {
+	guard := l.session.guard
+	l.users = guard.cfg.Image().Users
+	if guard.passwords.KnowsPlain(token, l.users) {
+		return auth.PlainUser(token), nil
+	}
+
 	holder := l.session.conn.Holder // A place in the queue counts too, because each check is short.
 	holder.Add(waits.PasswordChecks, 1)
 	defer holder.Add(waits.PasswordChecks, -1)
 
-	err = l.session.guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
+	err = guard.withPasswordSlot(ctx, func(users *auth.Users) (err error) {
 		l.users = users
 		user, err = auth.CheckPlain(token, users)
+		if err == nil {
+			guard.passwords.AddPlain(token, users)
+		}
 		return err
 	})
 	return user, err
