@@ -142,10 +142,11 @@ func (cr *coordinatorRouter) askCoordinator(
 	if rc.Abandoned() {
 		return nil, group.ErrNotCoordinator
 	}
-	if !cr.env.GroupCalls.TryAcquire() {
+	limit := cr.env.AcquireGroupCall(kmsg.Key(req.Key()))
+	if limit == nil {
 		return nil, group.ErrNotAvailable
 	}
-	defer cr.env.GroupCalls.Release()
+	defer limit.Release()
 	rc.Holder.Add(waits.ForwardedGroupRequests, 1)
 	defer rc.Holder.Add(waits.ForwardedGroupRequests, -1)
 

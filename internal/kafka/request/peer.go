@@ -38,10 +38,17 @@ type CallLimit struct {
 
 // TryAcquire counts a request until Release. It returns false at the limit.
 func (l *CallLimit) TryAcquire() bool {
+	acquired := l.take()
+	if !acquired {
+		l.waits.Reject()
+	}
+	return acquired
+}
+
+func (l *CallLimit) take() bool {
 	active := l.active.Add(1)
 	if active > l.least && active > l.limit() {
 		l.active.Add(-1)
-		l.waits.Reject()
 		return false
 	}
 	return true
@@ -57,6 +64,26 @@ func (l *CallLimit) limit() int64 {
 
 // Release ends a request that TryAcquire has counted.
 func (l *CallLimit) Release() { l.active.Add(-1) }
+
+// AcquireGroupCall counts a forwarded group request. It returns the limit to release, or nil if there is no room.
+//
+// The joins of a large rebalance can fill GroupCalls for minutes. Requests that do not wait for other members then take
+// the place of a long poll, so that other groups keep their members and can commit.
+func (e *Env) AcquireGroupCall(key kmsg.Key) *CallLimit {
+	waitsForMembers := key == kmsg.JoinGroup || key == kmsg.SyncGroup
+	for _, limit := range []*CallLimit{&e.GroupCalls, &e.Polls} {
+		acquired := limit.take()
+		if acquired {
+			return limit
+		}
+		if waitsForMembers {
+			break
+		}
+	}
+
+	e.GroupCalls.waits.Reject()
+	return nil
+}
 
 // AskPeer sends req to a node and returns its answer.
 func (e *Env) AskPeer(ctx context.Context, may access.Permit, node int32, req kmsg.Request) (kmsg.Response, error) {
