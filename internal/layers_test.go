@@ -30,7 +30,7 @@ var folders = []folder{
 	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil}},
 	{"base", map[string][]string{
 		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "iosched": {"vfs", "waits"}, "loglines": nil,
-		"netlimit": nil, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
+		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
 		"throttle": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
 	{"config", map[string][]string{".": nil, "charset": {"."}}},

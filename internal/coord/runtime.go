@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // State is a coordinator's state in memory for one partition. A State is created for each replay of
@@ -53,9 +54,10 @@ type Config struct {
 
 // Runtime runs a coordinator on the partitions that this node leads. It is safe for concurrent use.
 type Runtime struct {
-	cfg  Config
-	base time.Time // when the runtime was created; Now counts from this time
-	wake chan struct{}
+	cfg       Config
+	base      time.Time // when the runtime was created; Now counts from this time
+	wake      chan struct{}
+	lockWaits *waits.Queue // may be nil
 
 	changed atomic.Bool  // Wake was called since Run last called Observe
 	leading atomic.Int32 // the shards that have a State
@@ -81,6 +83,9 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 	defaults.Set(&cfg.LoadBytes, 1<<20)
 	return &Runtime{cfg: cfg, base: cfg.Clock.Now(), wake: make(chan struct{}, 1), shards: map[int32]*Shard{}}, nil
 }
+
+// ReportWaitsTo reports the waits for the shards' locks to queue. It must be called before the Runtime is used.
+func (r *Runtime) ReportWaitsTo(queue *waits.Queue) { r.lockWaits = queue }
 
 // Now returns the time since the runtime was created. The deadlines of timers are on this clock.
 func (r *Runtime) Now() time.Duration { return r.cfg.Clock.Now().Sub(r.base) }

@@ -72,7 +72,13 @@ func (s *Shard) Term() uint64 { return s.run.term }
 // do calls f with mu held, and then runs the inbox and sends the answers. The caller must not hold
 // mu.
 func (s *Shard) do(f func()) {
-	s.mu.Lock()
+	locked := s.mu.TryLock()
+	if !locked {
+		wait := s.runtime.lockWaits.Begin()
+		s.mu.Lock()
+		wait.End()
+	}
+
 	f()
 	s.unlock()
 }

@@ -53,7 +53,7 @@ func apiConfig(n *Node, c *Core, api config.API) httpserver.APIConfig {
 	cfg := httpserver.APIConfig{
 		Addr: api.Addr, Logger: n.log, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(),
 		Open: api.For(n.cfg) == config.ForEveryone, Refuses: identities{n}.refusedBy(api.AsConsole(n.cfg)),
-		Users: n.Users, Policy: c.broker.Guard().CurrentPolicy, LargeHeaders: n.readsGroups(),
+		Users: n.Users, Policy: c.broker.Guard().CurrentPolicy, LargeHeaders: n.readsGroups(), Waits: c.env.Waits,
 		HasCredentials: func() bool { return n.tokens != nil || c.metadata.Image().Users.Len() > 0 },
 	}
 	if n.cfg.CertsDir != "" {

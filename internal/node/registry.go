@@ -76,7 +76,7 @@ func openRegistry(n *Node, c *Core) error {
 		return nil
 	}
 	cfg := httpserver.RegistryConfig{
-		APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit, Waits: c.env.Waits,
+		APIConfig: apiConfig(n, c, n.cfg.Registry), Registry: c.Registry, MemoryLimit: n.cfg.Limits.MemoryLimit,
 		Connections: n.cfg.Limits.RegistryConnections,
 	}
 	s, err := httpserver.StartRegistry(cfg)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -27,7 +28,12 @@ func (c *Core) openTransactions() (err error) {
 			ExpireInterval: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),
 		},
 	}))
-	return err
+	if err != nil {
+		return err
+	}
+
+	c.transactions.ReportWaitsTo(c.env.Waits.Queue(waits.Coordinators))
+	return nil
 }
 
 // joinTransaction asks the transaction coordinator to add a partition of this node to a transaction. done receives

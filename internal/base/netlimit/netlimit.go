@@ -9,6 +9,8 @@ import (
 	"net"
 	"sync"
 	"syscall"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // Config has the bounds of a listener. 0 means no bound.
@@ -17,6 +19,9 @@ type Config struct {
 	// Refused is called for every connection that is closed because it exceeds a limit, with the
 	// reason. It must not block. May be nil.
 	Refused func(remote net.Addr, reason string)
+	// Waits learns of the connections and of their rejections, as those of Limit. May be nil.
+	Waits *waits.Monitor
+	Limit waits.Limit
 }
 
 // Reasons for refusing a connection.
@@ -51,8 +56,12 @@ func (l *Listener) Accept() (net.Conn, error) {
 		addr := host(nc.RemoteAddr())
 		reason := l.admit(addr)
 		if reason == "" {
-			return &conn{Conn: nc, l: l, addr: addr}, nil
+			holder := l.cfg.Waits.Open(addr)
+			holder.Add(l.cfg.Limit, 1)
+			return &conn{Conn: nc, l: l, addr: addr, holder: holder}, nil
 		}
+
+		l.cfg.Waits.Queue(l.cfg.Limit).Reject()
 		if l.cfg.Refused != nil {
 			l.cfg.Refused(nc.RemoteAddr(), reason)
 		}
@@ -105,15 +114,19 @@ func (l *Listener) closed(addr string) {
 
 type conn struct {
 	net.Conn
-	l    *Listener
-	addr string
-	once sync.Once
+	l      *Listener
+	addr   string
+	holder *waits.Holder
+	once   sync.Once
 }
 
 // Close implements net.Conn.
 func (c *conn) Close() error {
 	err := c.Conn.Close()
-	c.once.Do(func() { c.l.closed(c.addr) })
+	c.once.Do(func() {
+		c.holder.Close()
+		c.l.closed(c.addr)
+	})
 	return err
 }
 

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 )
 
@@ -98,5 +100,17 @@ func TestConnectionsBeyondTheLimitAreClosedAndCounted(t *testing.T) {
 				t.Errorf("%d refused, counted %d and %d", refused.Load(), l.Refused(TooMany), l.Refused(TooManyFromAddr))
 			}
 		})
+	}
+}
+
+func TestARejectionNamesTheAddressWithTheConnections(t *testing.T) {
+	monitor := waits.NewMonitor(clock.System{})
+	l := serve(t, Config{Total: 1, Waits: monitor, Limit: waits.HTTPConnections})
+	served(t, l)
+	served(t, l)
+
+	got := monitor.Queue(waits.HTTPConnections).Status().Recent
+	if got.Rejections != 1 || got.Largest.Client.Address != "127.0.0.1" {
+		t.Errorf("got %+v, want one rejection and the holder 127.0.0.1", got)
 	}
 }

@@ -22,12 +22,15 @@ const (
 	ForwardedFetches
 	ShareSessions
 	AdminRequests
+	Coordinators
+	HTTPConnections
 	HTTPUploads
 	HTTPWrites
 	HTTPReads
 	HTTPResponses
 	HTTPJobs
 	HTTPPolls
+	RegistryConnections
 	RegistryRequests
 
 	// Count is the number of limits.
@@ -45,8 +48,9 @@ type Description struct {
 }
 
 const (
-	moreMemory = "Give the node more memory, or add nodes."
-	useLeaders = "Let that client use a listener that is not a single endpoint, or add nodes."
+	moreMemory       = "Give the node more memory, or add nodes."
+	reuseConnections = "Have that client reuse its connections. " + moreMemory
+	useLeaders       = "Let that client use a listener that is not a single endpoint, or add nodes."
 )
 
 var descriptions = [Count]Description{
@@ -81,12 +85,16 @@ var descriptions = [Count]Description{
 		"Run fewer workers, or raise group.share.max.share.sessions."},
 	AdminRequests: {"admin_requests", "capacity for lists of groups, transactions or clients, or for elections",
 		"Have that client send these requests less often."},
-	HTTPUploads:   {"http_uploads", "memory for HTTP request bodies", "Have that client send smaller requests. " + moreMemory},
-	HTTPWrites:    {"http_writes", "memory for HTTP writes", "Have that client send smaller requests. " + moreMemory},
-	HTTPReads:     {"http_reads", "memory for HTTP reads", moreMemory},
-	HTTPResponses: {"http_responses", "memory for unread HTTP responses", "Check that client's network. " + moreMemory},
-	HTTPJobs:      {"http_jobs", "memory for HTTP jobs", "Have that client take fewer jobs at a time. " + moreMemory},
-	HTTPPolls:     {"http_polls", "slots for HTTP streams and long polls", "Have that client keep fewer of them open. " + moreMemory},
+	Coordinators: {"coordinators", "a turn at a group or transaction coordinator",
+		"Look for a very large group that rebalances, or for an expensive regular expression in a subscription."},
+	HTTPConnections:     {"http_connections", "connection slots on the HTTP gateway", reuseConnections},
+	HTTPUploads:         {"http_uploads", "memory for HTTP request bodies", "Have that client send smaller requests. " + moreMemory},
+	HTTPWrites:          {"http_writes", "memory for HTTP writes", "Have that client send smaller requests. " + moreMemory},
+	HTTPReads:           {"http_reads", "memory for HTTP reads", moreMemory},
+	HTTPResponses:       {"http_responses", "memory for unread HTTP responses", "Check that client's network. " + moreMemory},
+	HTTPJobs:            {"http_jobs", "memory for HTTP jobs", "Have that client take fewer jobs at a time. " + moreMemory},
+	HTTPPolls:           {"http_polls", "slots for HTTP streams and long polls", "Have that client keep fewer of them open. " + moreMemory},
+	RegistryConnections: {"registry_connections", "connection slots on the schema registry", reuseConnections},
 	RegistryRequests: {"registry_requests", "capacity in the schema registry",
 		"Have that client cache its schemas, and list them less often."},
 }

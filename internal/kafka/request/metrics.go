@@ -5,6 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // MetricOpts returns the options of a metric whose name begins with chronik_broker_.
@@ -33,6 +35,9 @@ func (e *Env) CountRefusal(rc *Context, err *kerr.Error) {
 
 // CountDiskReads calls read, and counts what it reads from disk for the request's client.
 func (e *Env) CountDiskReads(rc *Context, read func()) {
+	rc.Holder.Add(waits.DiskReads, 1) // A read from the page cache is over too soon to matter.
+	defer rc.Holder.Add(waits.DiskReads, -1)
+
 	if e.RealThreads {
 		rc.Usage.MeasureDisk(read)
 	} else {

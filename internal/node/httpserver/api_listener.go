@@ -2,8 +2,6 @@ package httpserver
 
 import (
 	"context"
-	"crypto/rand"
-	"crypto/sha256"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -11,15 +9,12 @@ import (
 	"net"
 	"net/http"
 	"strings"
-	"sync"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/netlimit"
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 )
-
-// maxLogins is how many checked passwords are remembered.
-const maxLogins = 4096
 
 // APIConfig configures the listener of an HTTP API: the schema registry or the gateway. Fields without a
 // comment are as in Config.
@@ -31,6 +26,8 @@ type APIConfig struct {
 	Audit        *auth.Audit
 	Hosts        []string
 	LargeHeaders bool
+	// Waits learns of the limits that clients share. It may be nil.
+	Waits *waits.Monitor
 	// Origins lists the origins of the web pages that may use the API from other sites.
 	Origins []string
 	// Open admits unauthenticated clients as auth.Anonymous.
@@ -56,13 +53,11 @@ type apiListener struct {
 	ln      *netlimit.Listener
 	origins http.CrossOriginProtection
 
-	salt   string
-	mu     sync.Mutex
-	logins map[[sha256.Size]byte][]byte // caches SCRAM ClientKeys by the salted hash of user and password
+	passwords *auth.PasswordCache
 }
 
 // listenAPI opens an apiListener with a connection limit.
-func listenAPI(cfg APIConfig, port, title string, connections int) (*apiListener, error) {
+func listenAPI(cfg APIConfig, port, title string, connections int, limit waits.Limit) (*apiListener, error) {
 	inner, err := net.Listen("tcp", cfg.Addr)
 	if err != nil {
 		return nil, fmt.Errorf("%s address %s: %w (another --%s-addr, or none)", title, cfg.Addr, err, port)
@@ -70,8 +65,8 @@ func listenAPI(cfg APIConfig, port, title string, connections int) (*apiListener
 	server := &Config{Logger: cfg.Logger, TLS: cfg.TLS, Identities: cfg.Identities, Audit: cfg.Audit, Hosts: cfg.Hosts, LargeHeaders: cfg.LargeHeaders}
 	return &apiListener{
 		APIConfig: cfg, port: port, title: "the " + title, server: server, guard: newGuard(server),
-		ln:   netlimit.New(inner, netlimit.Config{Total: connections, PerAddr: connections * 3 / 4}),
-		salt: rand.Text(), logins: map[[sha256.Size]byte][]byte{},
+		ln:        netlimit.New(inner, netlimit.Config{Total: connections, PerAddr: connections * 3 / 4, Waits: cfg.Waits, Limit: limit}),
+		passwords: auth.NewPasswordCache(),
 	}, nil
 }
 
@@ -149,23 +144,13 @@ func (d *apiListener) methodRejected() error {
 // checkPassword verifies a password, which takes milliseconds. It caches a success for as long as the user
 // keeps that password.
 func (d *apiListener) checkPassword(r *http.Request, user, password string) error {
-	login := sha256.Sum256([]byte(d.salt + user + ":" + password))
-	d.mu.Lock()
-	key := d.logins[login]
-	d.mu.Unlock()
-	if key != nil && d.Users().Proves(user, key) {
+	if d.passwords.Knows(user, password, d.Users()) {
 		return nil
 	}
 	if err := d.guard.check(r.Context(), user, password); err != nil {
 		return err
 	}
 	d.Audit.LoggedIn(d.guard.attempt(auth.User(user), r), "a password for "+d.title)
-	key = d.Users().ClientKey(user, password)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if len(d.logins) >= maxLogins {
-		clear(d.logins)
-	}
-	d.logins[login] = key
+	d.passwords.Add(user, password, d.Users())
 	return nil
 }

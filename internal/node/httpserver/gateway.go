@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/gateway"
 )
@@ -18,7 +19,7 @@ type gatewayHandler struct {
 
 // StartGateway serves records and jobs until Close.
 func StartGateway(cfg APIConfig, g *gateway.Gateway) (*Server, error) {
-	d, err := listenAPI(cfg, config.HTTPPort, "HTTP gateway", g.MaxConnections())
+	d, err := listenAPI(cfg, config.HTTPPort, "HTTP gateway", g.MaxConnections(), waits.HTTPConnections)
 	if err != nil {
 		return nil, err
 	}

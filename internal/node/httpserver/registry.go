@@ -18,7 +18,6 @@ import (
 // RegistryConfig configures the address of the schema registry.
 type RegistryConfig struct {
 	APIConfig
-	Waits *waits.Monitor // may be nil
 	// Registry answers the requests.
 	Registry *registry.Registry
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
@@ -47,7 +46,7 @@ type registryHandler struct {
 
 // StartRegistry serves the REST API of the schema registry until Close.
 func StartRegistry(cfg RegistryConfig) (*Server, error) {
-	d, err := listenAPI(cfg.APIConfig, config.RegistryPort, "schema registry", cfg.maxConnections())
+	d, err := listenAPI(cfg.APIConfig, config.RegistryPort, "schema registry", cfg.maxConnections(), waits.RegistryConnections)
 	if err != nil {
 		return nil, err
 	}
