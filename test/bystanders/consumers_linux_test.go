@@ -59,11 +59,12 @@ func slowShareConsumers(n, rate int) func(*rig) {
 	}
 }
 
-// fetchWatcher counts each Fetch request that a member sends as progress.
+// fetchWatcher counts each Fetch or ShareFetch request that a member sends as progress.
 type fetchWatcher struct{ *member }
 
 func (w fetchWatcher) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.Duration, err error) {
-	if key == int16(kmsg.Fetch) && err == nil {
+	fetches := key == int16(kmsg.Fetch) || key == int16(kmsg.ShareFetch)
+	if fetches && err == nil {
 		w.advance()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -141,4 +142,89 @@ func oneOffProducers(r *rig) {
 			return rejected || n > producers/(leftoverMembers/4), nil
 		})
 	})
+}
+
+// groupListers are consoles and exporters that list thousands of groups without a pause.
+func groupListers(n int) func(*rig) {
+	return func(r *rig) {
+		const groups = 2000
+		client := r.client("setup")
+		var creating sync.WaitGroup
+		for creator := range leftoverMembers {
+			creating.Go(func() {
+				for i := range groups / leftoverMembers {
+					if err := commit(r.context(), client, fmt.Sprint("service-", creator, "-", i), 1, 1); err != nil {
+						r.t.Error(err)
+						return
+					}
+				}
+			})
+		}
+		creating.Wait()
+
+		r.crowd.add(n, func(m *member) error {
+			return m.repeat(0, nil, func(client *kgo.Client) error {
+				_, err := kmsg.NewPtrListGroupsRequest().RequestWith(m.ctx, client.Broker(1))
+				return err
+			})
+		})
+	}
+}
+
+// wideTransactions are the subtasks of a job that all commit at each checkpoint, in every partition of a wide topic.
+// They send no records, whose cost would saturate the CPUs before the markers fill their memory.
+func wideTransactions(n int) func(*rig) {
+	return func(r *rig) {
+		const interval = 4 * time.Second
+		r.createTopic("wide", widePartitions)
+
+		r.crowd.add(n, func(m *member) error {
+			return m.repeat(0, []kgo.Opt{kgo.RetryTimeout(setupTimeout)}, func(client *kgo.Client) error {
+				end, err := beginWide(m.ctx, client, m.name())
+				if err != nil {
+					return err
+				}
+
+				time.Sleep(time.Until(time.Now().Truncate(interval).Add(interval)))
+				resp, err := end.RequestWith(m.ctx, client)
+				if err != nil {
+					return err
+				}
+				return kerr.ErrorForCode(resp.ErrorCode)
+			})
+		})
+		r.awaitMetric(transactionsFill, 1)
+	}
+}
+
+// beginWide begins a transaction in all partitions of the topic "wide", and returns the request that commits it.
+func beginWide(ctx context.Context, client *kgo.Client, id string) (*kmsg.EndTxnRequest, error) {
+	init := kmsg.NewPtrInitProducerIDRequest()
+	init.TransactionalID = &id
+	init.TransactionTimeoutMillis = 60_000
+	producer, err := init.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	if producer.ErrorCode == kerr.ConcurrentTransactions.Code { // The last commit still has markers to write.
+		time.Sleep(roundPause)
+		return beginWide(ctx, client, id)
+	}
+	if err := kerr.ErrorForCode(producer.ErrorCode); err != nil {
+		return nil, err
+	}
+
+	wide := kmsg.AddPartitionsToTxnRequestTopic{Topic: "wide"}
+	for p := range int32(widePartitions) {
+		wide.Partitions = append(wide.Partitions, p)
+	}
+	add := &kmsg.AddPartitionsToTxnRequest{TransactionalID: id, ProducerID: producer.ProducerID, ProducerEpoch: producer.ProducerEpoch}
+	add.Topics = append(add.Topics, wide)
+	added, err := add.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+
+	end := &kmsg.EndTxnRequest{TransactionalID: id, ProducerID: producer.ProducerID, ProducerEpoch: producer.ProducerEpoch, Commit: true}
+	return end, kerr.ErrorForCode(added.Topics[0].Partitions[0].ErrorCode)
 }

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/sasl"
 	"golang.org/x/sys/unix"
 )
 
@@ -33,6 +34,8 @@ type link struct {
 	// carried is called whenever a limited connection has carried bulk data.
 	carried func()
 	tls     *tls.Config
+	// sasl replaces SCRAM in a row with TLS.
+	sasl sasl.Mechanism
 }
 
 func (l link) dial(ctx context.Context, network, address string) (net.Conn, error) {

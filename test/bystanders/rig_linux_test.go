@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"fmt"
 	"net"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -38,12 +40,17 @@ type setup struct {
 	tls bool
 	// configs are broker configs that Chronik and Kafka both have.
 	configs []string
+	// flags are further flags of Chronik. Kafka runs without them.
+	flags []string
 
 	// Kafka has none of these without plugins, so it skips their rows.
 	singleEndpoint bool // clients connect to node 2 only, which forwards their requests to node 1
 	gateway        bool
 	registry       bool
 	tiered         bool // a directory serves as object storage
+	plain          bool // PLAIN checks the passwords of SCRAM users
+	tokens         bool // OAUTHBEARER accepts the tokens of rig.provider
+	delays         bool // share groups delay jobs or their retries
 }
 
 // commonConfigs put all groups, and all transactional ids, on one partition, so that they share its queue.
@@ -51,13 +58,14 @@ var commonConfigs = []string{"offsets.topic.num.partitions=1", "transaction.stat
 
 // rig is the running cluster of a row.
 type rig struct {
-	t       *testing.T
-	setup   setup
-	isKafka bool
-	cluster *harness.Cluster
-	admin   *kadm.Client
-	gateway string // the URL of node 1's HTTP gateway
-	crowd   *crowd
+	t        *testing.T
+	setup    setup
+	isKafka  bool
+	cluster  *harness.Cluster
+	admin    *kadm.Client
+	gateway  string // the URL of node 1's HTTP gateway
+	provider *tokenstest.Provider
+	crowd    *crowd
 }
 
 func newRig(t *testing.T, server string, s setup) *rig {
@@ -87,7 +95,12 @@ func (r *rig) startChronik(server string) {
 		flags = append(flags, "--remote-url", "file://"+r.t.TempDir())
 		flags = append(flags, harness.ConfigFlags("remote.upload.interval.ms=1000", "log.retention.check.interval.ms=1000")...)
 	}
-	r.cluster = harness.NewForTest(r.t, server, r.setup.nodes, flags...)
+	if r.setup.tokens {
+		r.provider = tokenstest.New(r.t)
+		flags = append(flags, harness.ConfigFlags("sasl.oauthbearer.jwks.endpoint.url="+r.provider.File(),
+			"sasl.oauthbearer.expected.issuer="+tokenstest.Issuer, "sasl.oauthbearer.expected.audience="+tokenstest.Audience)...)
+	}
+	r.cluster = harness.NewForTest(r.t, server, r.setup.nodes, append(flags, r.setup.flags...)...)
 
 	if r.setup.tls {
 		harness.Check(r.t, r.cluster.Secure(filepath.Join(r.t.TempDir(), "certs")))
@@ -104,7 +117,7 @@ func (r *rig) startChronik(server string) {
 }
 
 func (r *rig) startKafka() {
-	if r.setup.singleEndpoint || r.setup.gateway || r.setup.registry || r.setup.tiered {
+	if s := r.setup; s.singleEndpoint || s.gateway || s.registry || s.tiered || s.plain || s.tokens || s.delays {
 		r.t.Skip("Kafka lacks this feature")
 	}
 
@@ -145,7 +158,7 @@ func (r *rig) newClient(ctx context.Context, id string, over link, opts ...kgo.O
 	if r.setup.tls {
 		over.tls = r.cluster.TLS.ClientConfig()
 		over.tls.ServerName, _, _ = net.SplitHostPort(r.cluster.TLS.Addrs[0])
-		all = append(all, kgo.SeedBrokers(r.cluster.TLS.Addrs...), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+		all = append(all, kgo.SeedBrokers(r.cluster.TLS.Addrs...), kgo.SASL(cmp.Or(over.sasl, scram.Auth{User: user, Pass: password}.AsSha512Mechanism())))
 	}
 
 	all = append(all, kgo.Dialer(over.dial))
@@ -194,7 +207,7 @@ func (r *rig) fill(name string, recordBytes int) {
 	for range backlogBytes / recordBytes {
 		records = append(records, &kgo.Record{Topic: name, Value: value})
 	}
-	producer := r.client("setup", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
+	producer := r.client("setup", kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.BrokerMaxWriteBytes(16*MB))
 	harness.Check(r.t, producer.ProduceSync(r.context(), records...).FirstErr())
 }
 
@@ -225,11 +238,15 @@ func (r *rig) configure(topic string, configs map[string]string) {
 
 // startAtEarliest makes a share group begin with the oldest records.
 func (r *rig) startAtEarliest(group string) {
+	r.configureGroup(group, "share.auto.offset.reset", "earliest")
+}
+
+func (r *rig) configureGroup(group, name, value string) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: group,
-		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+		Configs:      []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: name, Value: &value}},
 	}}
 	resp, err := req.RequestWith(r.context(), r.client("setup"))
 	harness.Check(r.t, err)
@@ -257,7 +274,7 @@ func (r *rig) checkNode(reached string) {
 	harness.Check(r.t, err)
 
 	for name, value := range metrics {
-		if strings.HasPrefix(name, "chronik_limit_") && value > 0 {
+		if (strings.HasPrefix(name, "chronik_limit_") || name == reached) && value > 0 {
 			r.t.Logf("%s %v", name, value)
 		}
 	}
@@ -265,6 +282,21 @@ func (r *rig) checkNode(reached string) {
 	if reached != "" && metrics[reached] <= 0 {
 		r.t.Errorf("the limit was not reached: %s is not positive", reached)
 	}
+}
+
+// awaitMetric returns when a gauge of node 1 has reached a value. On Kafka it returns at once.
+func (r *rig) awaitMetric(name string, least float64) {
+	if r.isKafka {
+		return
+	}
+
+	poll.Every(roundPause).For(setupTimeout).NoError(r.t, func() error {
+		metrics, err := r.cluster.Node(1).Metrics(r.t.Context())
+		if err == nil && metrics[name] < least {
+			return fmt.Errorf("the limit was not reached: %s is %v", name, metrics[name])
+		}
+		return err
+	})
 }
 
 // awaitCrowd returns when each member of the crowd has made progress.

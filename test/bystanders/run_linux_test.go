@@ -20,8 +20,8 @@ type row struct {
 	bystander func(*rig) round
 	// load starts the crowd. The bystander is measured once each member has made progress.
 	load func(*rig)
-	// reached names a metric of Chronik that is positive if the limit was reached. It is empty if the load no longer
-	// counts against any limit. The crowd's progress is then the only proof.
+	// reached names a metric of Chronik that is positive if the limit was reached. It is empty if load itself waits
+	// for a gauge, or if no metric shows it. The crowd's progress is then the only proof.
 	reached string
 	// lenient doubles the bounds on the rounds.
 	lenient bool
