@@ -1,6 +1,7 @@
 package waits
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -100,11 +101,19 @@ func TestRequestThatDoesNotWaitAllocatesNothing(t *testing.T) {
 }
 
 func TestEveryLimitIsDescribed(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/limits.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	labels := map[string]bool{}
 	for limit := range Count {
 		d := limit.Describe()
 		if d.Label == "" || d.What == "" || d.Advice == "" || labels[d.Label] {
 			t.Errorf("limit %d: %+v", limit, d)
+		}
+		if !strings.Contains(string(manual), "`"+d.Label+"`") {
+			t.Errorf("docs/limits.md lacks the label %s", d.Label)
 		}
 		labels[d.Label] = true
 	}
