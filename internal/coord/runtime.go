@@ -165,8 +165,15 @@ func (r *Runtime) Step() (more bool) {
 
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.loading) > 0 || len(r.reading) > 0
+	more = len(r.loading) > 0 || len(r.reading) > 0
+	if !more && cap(r.readBuf) > idleBufferBytes {
+		r.readBuf = nil
+	}
+	return more
 }
+
+// idleBufferBytes is the largest buffer that a Runtime keeps while it has nothing to read.
+const idleBufferBytes = 32 << 10
 
 // stepLoad loads one chunk of the partition whose turn it is.
 func (r *Runtime) stepLoad() {

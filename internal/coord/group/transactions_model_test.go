@@ -1,6 +1,7 @@
 package group
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -367,6 +368,10 @@ func (m *txnModel) record(batch []byte) {
 		return
 	}
 	err = record.Records(batch, 1<<20, func(r record.Record) error {
+		if bytes.HasPrefix(r.Key, groupKey("")[:2]) {
+			return nil // The model is about offsets, and this is the record of a dormant group.
+		}
+
 		var k kmsg.OffsetCommitKey
 		if err := k.ReadFrom(r.Key); err != nil {
 			return err
