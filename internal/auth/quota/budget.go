@@ -14,69 +14,66 @@ const (
 	// maxInherited bounds the debt that a connection inherits from the others, in seconds. Kafka forgets traffic after
 	// that time (quota.window.num).
 	maxInherited = 11
-	// competitorWeight is how many shares of the rate a connection leaves to each competitor. A new connection does not
-	// know the muted ones yet, so its first throttles are too short. Its later ones make up for that, or jobs of a few
-	// batches would exceed the quota. It costs no throughput, because no throttle outlasts the whole debt.
-	competitorWeight = 3
 )
 
 // budget is the token bucket of one limit. It may go into debt, so that a request of any size is served. Kafka instead
 // sums the use of the last eleven seconds, so that a client whose batches exceed the allowed sum either keeps exceeding
 // its quota or gets nothing.
 //
-// A connection's throttle has two parts, and never exceeds the time that pays off the whole debt:
-//
-//  1. It inherits the debt that all connections have caused, but at most maxInherited seconds of it. So a burst delays
-//     nobody else for longer, and a client that reconnects for each request is still throttled.
-//  2. It pays for its own request in full, at the share of the rate that its competitors leave (see competesWith).
-//     At the whole rate, N connections with large batches would get N times the quota.
+// All connections inherit the bucket's debt, which is bounded by maxInherited seconds. That alone would let many
+// connections with large batches exceed the quota. So each also keeps an account of its own (debtor), and its throttle is
+// the larger of the two debts.
 type budget struct {
-	kind Kind
-	rate float64
-	at   time.Time // of the last refill
-	// tokens counts all use, except for what closed connections have not served. shared counts all use too, but its debt
-	// is bounded by maxInherited. It is never below tokens.
-	tokens, shared float64
-	// debtors are the open connections that have added to the debt since tokens went below 0.
-	debtors []*debtor
+	kind   Kind
+	rate   float64
+	at     time.Time // of the last refill
+	tokens float64
+
+	// spent and earned count all tokens since the budget last had no debtors.
+	spent, earned float64
+	debtors       []*debtor
 }
 
-// debtor is one connection's part in the debt of a budget.
+// debtor is the account of an open connection that has been throttled. From then on it pays for the traffic of all
+// connections, but for no more than if each had used as much as itself. So the largest senders keep the total within
+// the quota, small ones pass, and nobody pays for what happened before, apart from the inherited debt.
 type debtor struct {
-	budget *budget   // nil unless the connection is among its debtors
-	used   float64   // since it became a debtor
-	since  time.Time // when it became a debtor
-	last   time.Time // of its last request
-	until  time.Time // when its last throttle ends
-	owed   float64   // the part of used that it serves from last to until
+	budget *budget // nil unless the connection is among its debtors
+
+	// The budget's debt and counters when the account was opened.
+	inherited, spentBefore, earnedBefore float64
+
+	used      float64 // by this connection since then
+	spentLast float64 // budget.spent after its last request
 }
 
 func newBudget(now time.Time, k Kind, rate float64) *budget {
-	return &budget{kind: k, rate: rate, at: now, tokens: window * rate, shared: window * rate}
+	return &budget{kind: k, rate: rate, at: now, tokens: window * rate}
 }
 
-// full reports whether the token bucket has refilled, so that it is equivalent to a new one.
+// full reports whether the token bucket has refilled and has no debtors, so that it is equivalent to a new one.
 func (x *budget) full(now time.Time) bool {
-	return x.tokens+throttle.Earned(now.Sub(x.at), x.rate) >= window*x.rate
+	return len(x.debtors) == 0 && x.tokens+throttle.Earned(now.Sub(x.at), x.rate) >= window*x.rate
 }
 
-// advance refills the budget up to now, and then applies the quota's present rate.
+// advance refills the budget up to now, and then applies the quota's present rate. A new rate closes all accounts.
 func (x *budget) advance(now time.Time, rate float64) {
 	var earned float64
 	if now.After(x.at) {
 		earned = throttle.Earned(now.Sub(x.at), x.rate)
 		x.at = now
 	}
-
+	x.earned += earned
 	x.tokens = rescale(x.tokens+earned, x.rate, rate)
-	x.shared = rescale(x.shared+earned, x.rate, rate)
+
+	for rate != x.rate && len(x.debtors) > 0 {
+		x.debtors[len(x.debtors)-1].leave()
+	}
 	x.rate = rate
 
-	if x.tokens >= 0 {
-		for _, d := range x.debtors {
-			*d = debtor{}
-		}
-		x.debtors = nil
+	if len(x.debtors) == 0 {
+		x.spent = 0
+		x.earned = 0
 	}
 }
 
@@ -92,8 +89,8 @@ func rescale(tokens, from, to float64) float64 {
 
 // subtract takes n tokens.
 func (x *budget) subtract(n float64) {
-	x.tokens -= n
-	x.shared = max(x.shared-n, -x.maxSharedDebt())
+	x.spent += n
+	x.tokens = max(x.tokens-n, -x.maxSharedDebt())
 }
 
 // maxSharedDebt returns how many tokens of the debt a connection inherits at most.
@@ -108,83 +105,51 @@ func (x *budget) maxSharedDebt() float64 {
 
 // spend takes n tokens for a connection, and returns its throttle.
 func (x *budget) spend(d *debtor, n float64) time.Duration {
-	earlier := x.timeToEarn(-x.shared)
-	if d.budget == x {
-		earlier = max(earlier, d.until.Sub(x.at))
+	savedUp := d.budget == x && x.debt(d) <= -window*x.rate
+	if savedUp {
+		d.leave()
 	}
-
+	if d.budget != x && n > 0 && n > x.tokens {
+		x.open(d)
+	}
 	x.subtract(n)
-	whole := x.timeToEarn(-x.tokens)
-	if n == 0 || whole == 0 {
-		return min(earlier, whole)
-	}
 
-	x.charge(d, n)
-	wait := whole
-	if x.tokens < x.shared { // Otherwise the connection inherits the whole debt.
-		wait = earlier + min(x.timeToEarn(x.cost(d, n)), whole-earlier)
-	}
-	d.until = x.at.Add(wait)
-	return wait
-}
-
-// charge adds n to a connection's part in the debt. A connection owes one budget of each kind at most.
-func (x *budget) charge(d *debtor, n float64) {
 	if d.budget != x {
-		d.leave(x.at)
-		d.budget = x
-		d.since = x.at
-		x.debtors = append(x.debtors, d)
+		return x.timeToEarn(-x.tokens)
 	}
-
-	d.used += n
-	d.owed = d.unserved(x.at) + n
-	d.last = x.at
+	if n > 0 {
+		d.used += n
+		d.spentLast = x.spent
+	}
+	return x.timeToEarn(max(x.debt(d), -x.tokens))
 }
 
-// unserved returns the part of a debtor's use whose throttle has not passed yet.
-func (d *debtor) unserved(now time.Time) float64 {
-	if !now.Before(d.until) {
-		return 0
-	}
-	return d.owed * min(float64(d.until.Sub(now))/float64(d.until.Sub(d.last)), 1)
+// open begins a connection's account. A connection owes one budget of each kind at most.
+func (x *budget) open(d *debtor) {
+	d.leave()
+	*d = debtor{budget: x, inherited: -x.tokens, spentBefore: x.spent, earnedBefore: x.earned}
+	x.debtors = append(x.debtors, d)
 }
 
-// cost returns the tokens whose time a debtor must wait for a request of n. They include a share for each competitor. One
-// that has used less than n needs no full share.
-func (x *budget) cost(d *debtor, n float64) float64 {
-	var others float64
+// debt returns the tokens that a debtor owes. It may be negative.
+func (x *budget) debt(d *debtor) float64 {
+	senders := 1.0 // The connections without an account count as one.
 	for _, other := range x.debtors {
-		if other != d && other.competesWith(d, x.at) {
-			others += min(other.used, n)
+		if other == d || other.spentLast > d.spentBefore {
+			senders++
 		}
 	}
-	return n + float64(competitorWeight*others) // The conversion prevents a fused operation.
+
+	charged := min(x.spent-d.spentBefore, float64(senders*d.used)) // The conversion prevents a fused operation.
+	return d.inherited + charged - (x.earned - d.earnedBefore)
 }
 
-// competesWith reports whether a debtor takes a share of the rate from another. Silence alone does not tell a finished
-// burst from steady traffic that is muted. So after maxInherited seconds of it, a debtor counts only if it has come back
-// for more before, and only for those who were in debt before it fell silent.
-func (d *debtor) competesWith(other *debtor, now time.Time) bool {
-	silent := d.last.Add(maxInherited * time.Second)
-	cameBack := d.last.After(d.since)
-	return !now.After(silent) || cameBack && !other.since.After(silent)
-}
-
-// leave removes a connection from its budget's debtors. It cancels the debt that the connection has not served,
-// except for the part that all inherit. The rest is paid already, and a refund would give those tokens out twice.
-func (d *debtor) leave(now time.Time) {
-	x := d.budget
-	if x == nil {
-		return
+// leave closes a connection's account, if it has one.
+func (d *debtor) leave() {
+	if x := d.budget; x != nil {
+		x.debtors = slices.DeleteFunc(x.debtors, func(other *debtor) bool { return other == d })
+		*d = debtor{}
 	}
-
-	x.tokens = min(x.tokens+d.unserved(now), x.shared)
-	x.debtors = slices.DeleteFunc(x.debtors, func(other *debtor) bool { return other == d })
-	if len(x.debtors) == 0 {
-		x.tokens = x.shared
-	}
-	*d = debtor{}
 }
 
 // timeToEarn returns how long the budget takes to earn some tokens, or 0 for none.

@@ -52,7 +52,7 @@ func runSenders(senders []*sender, length time.Duration) (sum float64) {
 		s.longest = max(s.longest, wait)
 		sum += s.size
 		if s.reconnects {
-			b.Close(now, &s.conn)
+			b.Close(&s.conn)
 			s.waited = false
 			wait = 0
 		}
@@ -69,7 +69,7 @@ func several(n int, like sender) (senders []*sender) {
 }
 
 func TestSteadyTrafficKeepsToItsQuota(t *testing.T) {
-	const length = 20_000 * time.Second
+	const length = 100_000 * time.Second
 	for name, senders := range map[string][]*sender{
 		"one connection":                    several(1, sender{size: 0.7}),
 		"one connection with large batches": several(1, sender{size: 40}),
@@ -82,10 +82,10 @@ func TestSteadyTrafficKeepsToItsQuota(t *testing.T) {
 		"many consumers of large batches":   several(6, sender{size: 40, fetches: true}),
 		"a connection for each request":     several(1, sender{size: 9, reconnects: true}),
 	} {
-		// Each connection may be one request ahead.
+		// Each connection may be three requests ahead, because it does not pay for what was sent before its first.
 		most := length.Seconds() + window + maxInherited
 		for _, s := range senders {
-			most += s.size
+			most += 3 * s.size
 		}
 
 		if sum := runSenders(senders, length); sum > most || sum < 0.99*length.Seconds() {
@@ -118,8 +118,8 @@ func TestWhatAConnectionInheritsFromABurst(t *testing.T) {
 		"later, with a large batch":      {kind: ProduceRate, closed: true, after: 15 * second, size: 40, want: 36 * second},
 		"beside open connections":        {kind: ProduceRate, want: 11 * second},
 		"later, beside open connections": {kind: ProduceRate, after: 15 * second},
-		"its share among open ones":      {kind: ProduceRate, after: 11 * second, size: 0.125, want: (1 + 29*competitorWeight) * second / 8},
-		"no share for silent ones":       {kind: ProduceRate, after: 15 * second, size: 9, want: 9 * second},
+		"a small batch beside open ones": {kind: ProduceRate, after: 11 * second, size: 0.125, want: second / 8},
+		"a large batch beside open ones": {kind: ProduceRate, after: 15 * second, size: 9, want: 5 * second},
 		"fetches":                        {kind: FetchRate, closed: true, after: 15 * second, size: 1},
 		"request time":                   {kind: RequestTime, closed: true, after: 15 * second, size: 1},
 		"partition changes, as in Kafka": {kind: MutationRate, closed: true, after: 15 * second, want: 245 * second},
@@ -132,7 +132,7 @@ func TestWhatAConnectionInheritsFromABurst(t *testing.T) {
 		}
 		if c.closed {
 			for i := range burst {
-				b.Close(now, &burst[i])
+				b.Close(&burst[i])
 			}
 		}
 
@@ -167,7 +167,7 @@ func TestBudgetsKeepNoClosedConnections(t *testing.T) {
 		b.Spend(now, ProduceRate, perSecond, &c, 20)
 		b.Spend(now, ProduceRate, Limit{Rate: 1, Of: Entity{User: Named("bob")}}, &c, 20)
 		b.Spend(now, FetchRate, perSecond, nil, 20)
-		b.Close(now, &c)
+		b.Close(&c)
 	}
 
 	for key, x := range b.by {

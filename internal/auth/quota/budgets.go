@@ -52,7 +52,7 @@ func (b *Budgets) Spend(now time.Time, k Kind, l Limit, c *Conn, n float64) time
 
 	if c == nil {
 		c = &Conn{}
-		defer c.debtors[k].leave(now)
+		defer c.debtors[k].leave()
 	}
 	return b.get(now, k, l).spend(&c.debtors[k], n)
 }
@@ -86,13 +86,13 @@ func (b *Budgets) Left(now time.Time, k Kind, l Limit) float64 {
 	return max(0, b.get(now, k, l).tokens)
 }
 
-// Close cancels the unserved debts of a connection that has ended, except for the part that all connections inherit.
-func (b *Budgets) Close(now time.Time, c *Conn) {
+// Close cancels the debts of a connection that has ended, except for the part that all connections inherit.
+func (b *Budgets) Close(c *Conn) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
 	for k := range c.debtors {
-		c.debtors[k].leave(now)
+		c.debtors[k].leave()
 	}
 }
 

@@ -48,7 +48,8 @@ func TestAnIdleBurstOfSeveralBatchesDelaysNoBatchOfALaterProducer(t *testing.T) 
 }
 
 // Each worker runs one job after another. A job connects, sends some batches, serves every throttle in full, and closes.
-func TestJobsThatServeTheirThrottlesKeepToTheQuota(t *testing.T) {
+// A new connection inherits little, so jobs exceed the quota, but by less the longer they are.
+func TestShortJobsStayThrottled(t *testing.T) {
 	const length = 20_000 * time.Second
 	type worker struct {
 		conn Conn
@@ -58,13 +59,14 @@ func TestJobsThatServeTheirThrottlesKeepToTheQuota(t *testing.T) {
 
 	for name, c := range map[string]struct {
 		workers, batches int
-		size             float64
+		size, most       float64 // most is a multiple of the quota
 	}{
-		"jobs of one batch":     {workers: 30, batches: 1, size: 1},
-		"jobs of three batches": {workers: 30, batches: 3, size: 1},
-		"jobs of ten batches":   {workers: 30, batches: 10, size: 1},
-		"large batches":         {workers: 10, batches: 3, size: 9},
-		"many workers":          {workers: 200, batches: 10, size: 1},
+		"jobs of one batch":     {workers: 30, batches: 1, size: 1, most: 2},
+		"jobs of three batches": {workers: 30, batches: 3, size: 1, most: 1.6},
+		"jobs of ten batches":   {workers: 30, batches: 10, size: 1, most: 1.2},
+		"long jobs":             {workers: 30, batches: 100, size: 1, most: 1.05},
+		"large batches":         {workers: 10, batches: 3, size: 9, most: 2},
+		"many workers":          {workers: 200, batches: 10, size: 1, most: 1.6},
 	} {
 		var b Budgets
 		begin := time.Unix(1e9, 0)
@@ -83,7 +85,7 @@ func TestJobsThatServeTheirThrottlesKeepToTheQuota(t *testing.T) {
 			}
 
 			if w.sent == c.batches {
-				b.Close(now, &w.conn)
+				b.Close(&w.conn)
 				w.sent = 0
 				w.next = now.Add(b.Wait(now, ProduceRate, perSecond, &w.conn))
 				continue
@@ -93,8 +95,7 @@ func TestJobsThatServeTheirThrottlesKeepToTheQuota(t *testing.T) {
 			sum += c.size
 		}
 
-		// Each worker may be two batches ahead, because a new job does not wait for the connections that are muted.
-		if most := length.Seconds() + window + maxInherited + float64(2*c.workers)*c.size; sum > most {
+		if sum > c.most*length.Seconds() {
 			t.Errorf("%s: %.2f times the quota", name, sum/length.Seconds())
 		}
 	}

@@ -48,7 +48,7 @@ func (s *Session) Hold(ctx context.Context) {
 }
 
 // Close ends the session's part in its quotas. Any goroutine may call it.
-func (s *Session) Close() { s.guard.budgets.Close(s.guard.cfg.Clock.Now(), &s.debts) }
+func (s *Session) Close() { s.guard.budgets.Close(&s.debts) }
 
 // nextTry is the shortest time that a new connection above the quota waits before it tries again.
 const nextTry = 250 * time.Millisecond
