@@ -35,7 +35,8 @@ func (n *Node) Fit(m Machine) (notes []string) {
 func (n *Node) fit(m Machine) (notes []string) {
 	notes = n.fitMemory(m.Memory)
 	notes = append(notes, n.fitFiles(m.Files)...)
-	return append(notes, n.grow(m.Files)...)
+	n.grow(m.Files)
+	return notes
 }
 
 func (n *Node) fitPerAddr() {

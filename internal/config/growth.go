@@ -1,9 +1,6 @@
 package config
 
-import (
-	"fmt"
-	"math"
-)
+import "math"
 
 // This file lets defaults grow with the machine. Growth comes after the check at startup, and takes only the memory and
 // file descriptors that are left then. So it can't make a start fail, and it takes nothing from another limit.
@@ -26,12 +23,11 @@ func (c growingCap) at(memory int64) int {
 	return int(min(scaled(int64(c.usual), memory), math.MaxInt32))
 }
 
-// grow raises the defaults of a node with more than usualMemory. files is the process's limit on descriptors, or 0. It
-// returns a note if that limit holds the connections back.
-func (n *Node) grow(files int64) (notes []string) {
+// grow raises the defaults of a node with more than usualMemory. files is the process's limit on descriptors, or 0.
+func (n *Node) grow(files int64) {
 	l := &n.Limits
 	if l.MemoryLimit <= usualMemory {
-		return nil
+		return
 	}
 
 	memory := n.growthMemory()
@@ -55,10 +51,8 @@ func (n *Node) grow(files int64) (notes []string) {
 
 	byMemory := growingCap{usual: defaultMaxConnections}.at(memory)
 	if files > 0 && !n.given["max-connections"] && defaultMaxConnections <= l.MaxConnections && l.MaxConnections < byMemory {
-		notes = append(notes, fmt.Sprintf("--max-connections is %d, to fit into %d file descriptors (ulimit -n); the memory would allow %d",
-			l.MaxConnections, files, byMemory))
+		n.connectionsByMemory = byMemory
 	}
-	return notes
 }
 
 // growingBudgets returns the budgets that the check at startup counts, that may grow, and that still have their usual size.

@@ -227,10 +227,12 @@ func TestAHugeMemoryLimitOverflowsNothing(t *testing.T) {
 	}
 }
 
-func TestANoteSaysWhenDescriptorsHoldConnectionsBack(t *testing.T) {
+func TestTheReportSaysWhenDescriptorsHoldConnectionsBack(t *testing.T) {
 	for files, want := range map[int64]bool{20_000: true, 1 << 20: false} {
-		notes := strings.Join(Default().Fit(Machine{Memory: 64 << 30, Files: files}), "\n")
-		if strings.Contains(notes, "the memory would allow 160000") != want {
+		n := Default()
+		n.Fit(Machine{Memory: 64 << 30, Files: files})
+		notes := strings.Join(n.MemoryReport(), "\n")
+		if strings.Contains(notes, "would allow 160000") != want {
 			t.Errorf("%d descriptors: %q", files, notes)
 		}
 	}

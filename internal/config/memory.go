@@ -246,6 +246,9 @@ func (n *Node) describeBudget(b Budget) string {
 	if r.flag != "" {
 		text += " (--" + r.flag + ")"
 	}
+	if b == connectionBudget && n.connectionsByMemory > 0 {
+		text += fmt.Sprintf("; more file descriptors (ulimit -n) would allow %d", n.connectionsByMemory)
+	}
 	return text
 }
 

@@ -250,6 +250,8 @@ type Node struct {
 	Limits              Limits
 
 	grownBy [budgetCount]int64 // the bytes that grow has added to each budget
+	// connectionsByMemory is the default of --max-connections that too few file descriptors have prevented, or 0.
+	connectionsByMemory int
 
 	problems []Problem         // found while flags, environment and file were read; for Validate
 	notes    []string          // warnings from the same reading; for the log
