@@ -2,6 +2,7 @@ package waits
 
 import (
 	"cmp"
+	"maps"
 	"strings"
 	"sync/atomic"
 )
@@ -76,9 +77,10 @@ type Share struct {
 	Holders int
 }
 
-// largestHolder returns the client that holds the most of a limit.
-func (m *Monitor) largestHolder(limit Limit) Share {
+// largestHolder returns the client that holds the most of a limit. If address is not empty, only the clients there count.
+func (m *Monitor) largestHolder(limit Limit, address string) Share {
 	byClient := m.heldByClient(limit)
+	maps.DeleteFunc(byClient, func(c Client, _ int64) bool { return address != "" && c.Address != address })
 	if len(byClient) == 0 {
 		return Share{}
 	}

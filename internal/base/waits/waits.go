@@ -54,6 +54,7 @@ type Queue struct {
 
 	mu       sync.Mutex
 	long     map[*Wait]struct{} // the waits that are long and have not ended
+	address  string             // the last one of RejectAddress, or empty
 	totals   Counts
 	episode  Episode
 	last     time.Time // when a long wait last began or ended, or a request was rejected
@@ -144,21 +145,25 @@ func (q *Queue) Reject() {
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.noteFullLocked()
-	q.totals.Rejections++
-	q.episode.Rejections++
+	q.rejectLocked()
 }
 
-// RejectAddress is Reject for a limit that each IP address has for itself. It names the address as the holder.
+// RejectAddress is Reject for the limit on the connections of one IP address. Only the clients there hold it.
 func (q *Queue) RejectAddress(address string) {
 	if q == nil {
 		return
 	}
-	q.Reject()
 
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.episode.Largest = Share{Client: Client{Address: address}, Percent: 100, Holders: 1}
+	q.address = address
+	q.rejectLocked()
+}
+
+func (q *Queue) rejectLocked() {
+	q.noteFullLocked()
+	q.totals.Rejections++
+	q.episode.Rejections++
 }
 
 // noteFullLocked starts or prolongs an episode, and finds its largest holder.
@@ -173,7 +178,7 @@ func (q *Queue) noteFullLocked() {
 		return
 	}
 	q.compared = now
-	if largest := q.monitor.largestHolder(q.limit); largest.Holders > 0 {
+	if largest := q.monitor.largestHolder(q.limit, q.address); largest.Holders > 0 {
 		q.episode.Largest = largest
 	}
 }

@@ -120,7 +120,7 @@ func TestTheLimitPerAddressNamesTheAddress(t *testing.T) {
 		c.MaxConnectionsPerAddr = 1
 		c.Waits = monitor
 	})
-	monitor.Open("127.0.0.3").Add(waits.Connections, 15)
+	monitor.Open("127.0.0.3").Add(waits.ConnectionsPerAddress, 15)
 
 	dial(t, s)
 	dial(t, s)

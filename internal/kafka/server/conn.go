@@ -69,6 +69,7 @@ func newConn(s *Server, listener *boundListener, addr string, socket net.Conn) *
 		account:  semaphore.Account{Source: s.budget},
 	}
 	c.holder.Add(waits.Connections, 1)
+	c.holder.Add(waits.ConnectionsPerAddress, 1)
 	if cfg := listener.cfg.TLS; cfg != nil {
 		c.tls = newSecured(&c.out, socket, cfg)
 		c.stream = c.tls
