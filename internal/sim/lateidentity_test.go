@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -17,11 +18,11 @@ func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
 	long.TestOrRace(t)
 	s := newTrial(t, 3)
 	s.w.Config.Current = true // so that there are transactions
-	for _, slow := range [][2]int32{{1, 2}, {2, 3}, {3, 1}} {
+	for round, slow := range slices.Repeat([][2]int32{{1, 2}, {2, 3}, {3, 1}}, 4) {
 		var topics []*clients.Numbered
 		s.asClient(func(c *clients.Client) {
 			for i := range 4 {
-				topics = append(topics, c.NewNumbered(fmt.Sprintf("t%d-%d", slow[0], i), "only life", 1, 3))
+				topics = append(topics, c.NewNumbered(fmt.Sprintf("t%d-%d", round, i), "only life", 1, 3))
 			}
 		})
 		delay := func(d time.Duration) {
