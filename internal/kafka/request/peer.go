@@ -106,7 +106,9 @@ func (e *Env) AskPeerAs(ctx context.Context, rc *Context, may access.Permit, nod
 // the topics that it creates to the client's quota.
 func (e *Env) peerNeedsPrincipal(rc *Context, key kmsg.Key) bool {
 	switch key {
-	case kmsg.ConsumerGroupHeartbeat, kmsg.ListTransactions:
+	case kmsg.ListTransactions: // The other node may have other super users.
+		return e.Cluster.Image().Secured() && e.Guard.HidesTopics() && !e.Guard.Super(rc.Who.Identity)
+	case kmsg.ConsumerGroupHeartbeat:
 		return e.Cluster.Image().Secured() && e.Guard.HidesTopics()
 	case kmsg.StreamsGroupHeartbeat:
 		return e.Guard.HidesTopics() || rc.Quota.Budget(quota.MutationRate).Limited()
