@@ -110,13 +110,19 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 		return nil, errIsShareGroup
 	case g.streams != nil:
 		return nil, errIsStreamsGroup
-	case hb.Epoch == 0 && g.classic.state != Empty && len(g.classic.members) == 0:
-		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
-	case hb.Epoch != 0 || g.classic.state != Empty && !s.mayUpgrade(g):
+	case hb.Epoch != 0:
 		return nil, ErrGroupNotFound // There is no consumer group with this id.
-	case !g.deleteLeftovers(s):
+	case g.classic.state != Empty && len(g.classic.members) == 0:
+		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
+	case g.classic.state != Empty:
+		if err := g.classic.checkUpgrade(&s.coordinator.cfg.Settings); err != nil {
+			return nil, err
+		}
+	}
+	if !g.deleteLeftovers(s) {
 		return nil, ErrNotAvailable
 	}
+
 	g.consumer = newConsumerGroup(s, g)
 	g.consumer.replacesClassic = true
 	return g, nil

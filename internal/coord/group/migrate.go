@@ -10,7 +10,7 @@ import (
 // A group can change its protocol while it has members (KIP-848, group.consumer.migration.policy):
 //
 //   - A classic group becomes a consumer group when the first member joins with the consumer
-//     protocol (upgrade).
+//     protocol (upgrade), unless upgradable.go forbids it.
 //   - A consumer group becomes a classic group when the last of these members has left (downgrade).
 //
 // In between the group has members of both protocols. Classic members join, sync and send
@@ -23,12 +23,6 @@ var (
 	errNoMembers  = errors.New("the consumer group has no members now")
 	errNowClassic = errors.New("the consumer group is a classic group now")
 )
-
-// mayUpgrade reports whether a classic group with members may become a consumer group.
-func (s *shard) mayUpgrade(g *group) bool {
-	c, set := g.classic, &s.coordinator.cfg.Settings
-	return set.ConsumerUpgrade && c.protocolType == consumerProtocol && len(c.members) > 0 && len(c.members) <= set.ConsumerMaxSize
-}
 
 // upgrade adds the members of the classic group to the consumer group, if that has not happened
 // yet.
@@ -55,7 +49,7 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	}
 	if err := c.state.Upgrade(ch, s.coordinator.env(), g.classic.generation, members); err != nil {
 		s.log.Info("a classic group can't become a consumer group", "group", g.id, "error", err)
-		return ErrGroupNotFound
+		return notUpgradable("its members' subscriptions or assignments are malformed or too large")
 	}
 	return nil
 }

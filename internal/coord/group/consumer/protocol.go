@@ -30,7 +30,7 @@ const (
 // in them. ReadSubscription therefore allocates no memory by these lengths.
 func ReadSubscription(b []byte, topic func(name string), owned func(name string, partition int32)) (rack *string, err error) {
 	r := kbin.Reader{Src: b}
-	version := readTopics(&r, topic)
+	version, _ := readTopics(&r, topic)
 	if version >= 1 {
 		readNamed(&r, owned)
 	}
@@ -52,15 +52,30 @@ func ReadTopics(b []byte, topic func(name string)) error {
 }
 
 // readTopics reads the fields that all versions of a subscription have.
-func readTopics(r *kbin.Reader, topic func(name string)) (version int16) {
+func readTopics(r *kbin.Reader, topic func(name string)) (version int16, userData []byte) {
 	version = r.Int16()
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
 		if name := r.UnsafeString(); r.Ok() && topic != nil {
 			topic(name)
 		}
 	}
-	r.NullableBytes()
-	return version
+	return version, r.NullableBytes()
+}
+
+// SubscriptionHasUserData reports whether a classic member's subscription is well-formed and carries user data.
+func SubscriptionHasUserData(b []byte) bool {
+	r := kbin.Reader{Src: b}
+	_, userData := readTopics(&r, nil)
+	return r.Ok() && len(userData) > 0
+}
+
+// AssignmentHasUserData reports whether a classic member's assignment is well-formed and carries user data.
+func AssignmentHasUserData(b []byte) bool {
+	r := kbin.Reader{Src: b}
+	r.Int16() // version
+	readNamed(&r, nil)
+	userData := r.NullableBytes()
+	return r.Ok() && len(userData) > 0
 }
 
 // readAssignment reads the assignment of a consumer by a classic group's leader, which is Kafka's
