@@ -344,7 +344,6 @@ func (m *Member) size() (n int) {
 
 // same reports whether both are equal.
 func (m *Member) same(o *Member) bool {
-	eq := func(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 	if (m.Classic == nil) != (o.Classic == nil) {
 		return false
 	}
@@ -352,9 +351,12 @@ func (m *Member) same(o *Member) bool {
 		func(a, b Protocol) bool { return a.Name == b.Name && string(a.Metadata) == string(b.Metadata) })) {
 		return false
 	}
-	return m.ID == o.ID && eq(m.Instance, o.Instance) && eq(m.Rack, o.Rack) && m.ClientID == o.ClientID && m.ClientHost == o.ClientHost &&
-		m.sameSubscription(o) && m.RebalanceTimeout == o.RebalanceTimeout && eq(m.Assignor, o.Assignor)
+	return m.ID == o.ID && equalOptional(m.Instance, o.Instance) && equalOptional(m.Rack, o.Rack) &&
+		m.ClientID == o.ClientID && m.ClientHost == o.ClientHost &&
+		m.sameSubscription(o) && m.RebalanceTimeout == o.RebalanceTimeout && equalOptional(m.Assignor, o.Assignor)
 }
+
+func equalOptional(a, b *string) bool { return a == b || a != nil && b != nil && *a == *b }
 
 func (m *Member) sameSubscription(o *Member) bool {
 	return slices.Equal(m.Topics, o.Topics) && m.Regex == o.Regex

@@ -242,7 +242,8 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 	return &m
 }
 
-// update updates a member from its heartbeat. A change of its subscription begins a new epoch.
+// update updates a member from its heartbeat. A change of its subscription, or of the group's assignor, begins a new
+// epoch.
 func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	m := *old
 	m.ClientID, m.ClientHost, m.Classic = hb.ClientID, hb.ClientHost, hb.Classic
@@ -285,8 +286,16 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	if more > 0 && more > env.MaxBytes-g.bytes {
 		return fmt.Errorf("%w: its members' subscriptions are too large", ErrGroupFull)
 	}
+
+	sameSubscription := m.sameSubscription(old)
+	var assignor string // Counting the votes reads all members, so it is done only if the result matters.
+	if sameSubscription && !equalOptional(m.Assignor, old.Assignor) {
+		assignor = g.Assignor(env.Assignors)
+	}
+
 	ch.member(g, m.ID, &m)
-	if !m.sameSubscription(old) {
+	assignorChanged := assignor != "" && assignor != g.Assignor(env.Assignors)
+	if !sameSubscription || assignorChanged {
 		ch.needEpoch(g)
 	}
 	return nil
