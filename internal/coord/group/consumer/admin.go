@@ -16,7 +16,8 @@ type Description struct {
 // DescribedMember describes a member.
 type DescribedMember struct {
 	*Member
-	Epoch            int32
+	Epoch int32
+	// Assigned includes the partitions that the member has yet to revoke.
 	Assigned, Target Assignment
 }
 
@@ -25,7 +26,7 @@ func (g *Group) Describe(assignors []string) Description {
 	d := Description{State: g.State(), Epoch: g.epoch, TargetEpoch: g.targetEpoch, Assignor: g.Assignor(assignors)}
 	for _, id := range g.ids {
 		c := g.Current(id)
-		d.Members = append(d.Members, DescribedMember{Member: g.members[id], Epoch: c.Epoch, Assigned: c.Assigned, Target: g.target[id]})
+		d.Members = append(d.Members, DescribedMember{Member: g.members[id], Epoch: c.Epoch, Assigned: c.held(), Target: g.target[id]})
 	}
 	return d
 }

@@ -293,8 +293,7 @@ func (g *Group) Upgrade(ch *Change, env *Env, generation int32, members []Classi
 func (g *Group) Downgrade(env *Env) (generation int32, members []ClassicMember) {
 	for _, id := range g.ids {
 		m, c := g.members[id], g.Current(id)
-		has := NewAssignment(slices.Concat(c.Assigned, c.Revoking))
-		members = append(members, ClassicMember{*m, encodeClassic(has, env.Topics, m.Classic.Protocols[0].Metadata), c.Epoch})
+		members = append(members, ClassicMember{*m, encodeClassic(c.held(), env.Topics, m.Classic.Protocols[0].Metadata), c.Epoch})
 	}
 	return g.epoch, members
 }

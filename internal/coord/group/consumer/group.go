@@ -362,6 +362,15 @@ func (m *Member) sameSubscription(o *Member) bool {
 	return slices.Equal(m.Topics, o.Topics) && m.Regex == o.Regex
 }
 
+// held returns the partitions that no other member can get: those that the member may use, and those that it has yet to
+// revoke.
+func (c *Current) held() Assignment {
+	if len(c.Revoking) == 0 {
+		return c.Assigned
+	}
+	return NewAssignment(slices.Concat(c.Assigned, c.Revoking))
+}
+
 // reconciled reports whether the member has reached the target of an epoch.
 func (c *Current) reconciled(targetEpoch int32) bool {
 	return c.State == Stable && c.Epoch == targetEpoch
