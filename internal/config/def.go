@@ -118,8 +118,10 @@ type Def struct {
 	ReadOnly bool
 	// ForAll marks a broker config that can be changed only for all brokers at once.
 	ForAll bool
-	// Internal marks a config that is accepted, but that DescribeConfigs never lists.
+	// Internal marks a config that DescribeConfigs lists only if it is set.
 	Internal bool
+	// removed marks a config that Kafka no longer has.
+	removed bool
 	// ChronikOnly marks a config that Kafka lacks.
 	ChronikOnly bool
 	// Extra implies ChronikOnly. Such a config is listed only if it is set or asked for by

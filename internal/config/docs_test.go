@@ -33,7 +33,7 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// A config that has an effect is in the reference, even if DescribeConfigs does not list it.
+// A config that has an effect is in the reference, even if DescribeConfigs lists it only if it is set.
 func TestDocsNameEveryConfigWithAnEffect(t *testing.T) {
 	flags := flagNames()
 	tables := topicsTable() + brokersTable() + groupsTable()
@@ -85,7 +85,7 @@ func accepts(d *Def) string {
 // meaning returns the description of a config that has an effect.
 func meaning(d *Def) string {
 	if d.Internal {
-		return d.Doc + " As in Kafka, DescribeConfigs does not list it."
+		return d.Doc + " As in Kafka, DescribeConfigs lists it only if it is set."
 	}
 	return d.Doc
 }

@@ -74,12 +74,12 @@ func validateGroup(set map[string]string, l Layers) error {
 		least, err := strconv.ParseInt(l.BrokerValue("group."+kind+".min."+what), 10, 64)
 		if err == nil && n < least {
 			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
-				Reason: fmt.Sprintf("%s must be at least %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
+				Reason: fmt.Sprintf("%s must be greater than or equal to %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
 		}
 		most, err := strconv.ParseInt(l.BrokerValue("group."+kind+".max."+what), 10, 64)
 		if err == nil && n > most {
 			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
-				Reason: fmt.Sprintf("%s must be at most %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
+				Reason: fmt.Sprintf("%s must be less than or equal to %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
 		}
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {

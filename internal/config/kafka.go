@@ -269,6 +269,7 @@ zookeeper.ssl.truststore.location zookeeper.ssl.truststore.password zookeeper.ss
 func removedDefs() (defs []*Def) {
 	for _, name := range strings.Fields(removedNames) {
 		d := &Def{Name: name, Type: String, NullDefault: true, Inert: true, Internal: true, Doc: "Without effect: it was removed from Kafka."}
+		d.removed = true
 		d.Secret, d.Security = strings.Contains(name, "secret") || strings.Contains(name, "password"), ofSecurity(name)
 		if strings.HasPrefix(name, "zookeeper.") {
 			d.Doc = "Without effect: it was removed from Kafka. Nodes find each other through --peers."

@@ -134,12 +134,22 @@ func (l Layers) DescribeClusterDefault(names []string) []Entry {
 func (l Layers) describe(t *Table, set map[string]string, names []string) []Entry {
 	var out []Entry
 	for _, d := range t.Defs() {
-		if _, isSet := set[d.Name]; d.Internal || !wanted(names, d.Name) || d.Extra && !isSet && names == nil {
+		if _, isSet := set[d.Name]; !wanted(names, d.Name) || d.Extra && !isSet && names == nil {
 			continue
 		}
-		out = append(out, l.entry(d, set))
+		if e := l.entry(d, set); e.listed() {
+			out = append(out, e)
+		}
 	}
 	return out
+}
+
+// listed reports whether DescribeConfigs shows the entry. As in Kafka, an internal config is shown once it is set. A
+// config that Kafka has removed stays hidden if only the node's file has it, so that admin UIs do not mistake the cluster
+// for an old one.
+func (e Entry) listed() bool {
+	isLeftover := e.Def.removed && e.Source == SourceStatic
+	return !e.Def.Internal || e.Source != SourceDefault && !isLeftover
 }
 
 func wanted(names []string, name string) bool { return names == nil || slices.Contains(names, name) }

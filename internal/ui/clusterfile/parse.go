@@ -154,7 +154,9 @@ func configValue(table *config.Table, name string, typed []string) (string, erro
 	switch {
 	case err != nil:
 		return "", err
-	case def.Internal || def.Secret:
+	case def.Internal:
+		return "", fmt.Errorf("%s can't be kept in a file, because it is one of Kafka's internal configs", name)
+	case def.Secret:
 		return "", fmt.Errorf("%s can't be kept in a file, because the cluster does not show its value", name)
 	case table == config.Brokers && def.ReadOnly:
 		return "", fmt.Errorf("%s can't be changed while the cluster runs: put it into the nodes' settings", name)

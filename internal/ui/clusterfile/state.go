@@ -121,7 +121,7 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 	s.defaults = config.Layers{Broker: map[string]string{}, Cluster: map[string]string{}, Static: map[string]string{}}
 	configs := map[string]map[string]string{}
 	err = c.DescribeEach(ctx, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(replicas)), func(name string, all client.Described) {
-		configs[name] = all.From(kmsg.ConfigSourceDynamicTopicConfig)
+		configs[name] = withoutInternal(config.Topics, all.From(kmsg.ConfigSourceDynamicTopicConfig))
 		all.AddDefaults(s.defaults)
 	})
 	s.topics = map[string]topicState{}
@@ -196,8 +196,18 @@ func (c *Cluster) readGroups(ctx context.Context, f *File, s *State) error {
 	slices.Sort(names)
 	s.groups = map[string]map[string]string{}
 	return c.DescribeEach(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names), func(name string, all client.Described) {
-		s.groups[name] = all.From(kmsg.ConfigSource(config.SourceGroup))
+		s.groups[name] = withoutInternal(config.Groups, all.From(kmsg.ConfigSource(config.SourceGroup)))
 	})
+}
+
+// withoutInternal removes the internal configs from set, and returns set. A file can't have them, so they must be neither
+// exported nor pruned.
+func withoutInternal(table *config.Table, set map[string]string) map[string]string {
+	maps.DeleteFunc(set, func(name, _ string) bool {
+		def, known := table.Lookup(name)
+		return known && def.Internal
+	})
+	return set
 }
 
 func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
