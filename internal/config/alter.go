@@ -44,8 +44,8 @@ func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]strin
 		return nil, err
 	}
 	for _, op := range ops {
-		d := Brokers.index[op.Name]
-		if d.lenient() && op.Kind == OpDelete {
+		d, known := Brokers.Lookup(op.Name)
+		if op.Kind == OpDelete && (!known || d.lenient()) {
 			continue // Kafka's tools remove configs that they have not set
 		}
 		if err := d.fixed(op.Name, next[op.Name]); err != nil {
@@ -77,6 +77,9 @@ func alter(t *Table, set map[string]string, ops []Op, current func(*Def) string)
 	for _, op := range ops {
 		if op.Value == nil && op.Kind != OpDelete {
 			return nil, &Error{Name: op.Name, kind: ErrNullValue, Reason: "Null value not supported for : " + clip(op.Name)}
+		}
+		if _, isSet := set[op.Name]; op.Kind == OpDelete && !isSet {
+			continue // As in Kafka, the name need not exist.
 		}
 		d, err := t.Find(op.Name)
 		if err != nil {

@@ -241,16 +241,16 @@ func brokerOwnDefs() []*Def {
 			"Without effect: the load factor of the deduplication buffer is fixed at 0.75."), 0, 1)),
 		dynamic(ranged(ro(CleanerBackoff, Long, "15000",
 			"How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
-		// kafka-reassign-partitions sets the first two of the next three configs for its --throttle. Its --verify
-		// deletes all three, whether they are set or not (AlterBroker).
+		// kafka-reassign-partitions sets the next three configs for its throttles. Its --verify deletes all three,
+		// whether they are set or not.
 		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "The outbound replication throttle for replicas that "+
 			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
 			"leader.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
 		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "The inbound replication throttle for replicas that "+
 			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
 			"follower.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
-		inert(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, "9223372036854775807",
-			"Without effect: a node has one data directory."), 0, maxLong)),
+		inert(dynamic(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, longMax,
+			"Without effect: a node has one data directory."), 0, maxLong))),
 		shouldAgree(dynamic(ranged(ro(ProducerExpiry, Int, "86400000", "How long a partition retains an idempotent producer's "+
 			"state after its last batch, in milliseconds. The state deduplicates retries, so this should exceed the "+
 			"clients' delivery.timeout.ms."), 1, maxInt))),

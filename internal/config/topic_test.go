@@ -266,7 +266,6 @@ func TestAlterTopic(t *testing.T) {
 		{Op{OpSubtract, "retention.ms", val("1")}, ErrInvalidValue},
 		{Op{OpAppend, "cleanup.policy", val("squeeze")}, ErrInvalidValue},
 		{Op{OpSet, "no.such", val("1")}, ErrUnknownName},
-		{Op{OpDelete, "no.such", nil}, ErrUnknownName},
 		{Op{OpKind(9), "retention.ms", val("1")}, ErrNullValue},
 	} {
 		if next, err := AlterTopic(set, []Op{c.op}, Layers{}); !errors.Is(err, c.kind) {

@@ -116,3 +116,12 @@ func TestInternalConfigsAreShownButNeitherExportedNorPruned(t *testing.T) {
 
 	applied(t, must(t, "", "export"), "--check --prune", 0, "matches")
 }
+
+func TestUnsettingAnUnknownConfigSucceedsWithANote(t *testing.T) {
+	beside(t)
+	single(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	for _, command := range []string{"topic alter t", "config alter brokers", "config alter broker:1", "config alter group:app"} {
+		answers(t, command+" --unset retention.m", 0, "retention.m is not a known config")
+	}
+}

@@ -136,11 +136,17 @@ func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) erro
 	return errors.Join(errs...)
 }
 
-// NoteInert prints a note for each config that is set and has no effect.
+// NoteInert prints a note for each config that is set and has no effect. It also notes the deletion of an unknown config,
+// which the cluster accepts, and which may be a typo.
 func (s *Cluster) NoteInert(table *config.Table, ops []kadm.AlterConfig) {
 	for _, op := range ops {
-		if d, ok := table.Lookup(op.Name); ok && d.Inert && op.Op != kadm.DeleteConfig {
+		d, known := table.Lookup(op.Name)
+		deletes := op.Op == kadm.DeleteConfig
+		switch {
+		case known && d.Inert && !deletes:
 			s.Note(fmt.Sprintf("%s: %s", op.Name, d.Doc))
+		case !known && deletes:
+			s.Note(fmt.Sprintf("%s is not a known config: check its spelling", op.Name))
 		}
 	}
 }
