@@ -125,9 +125,9 @@ func TestClassicGroupIsUpgradedAndDowngradedWithLiveMembers(t *testing.T) {
 			if each[0] != nil {
 				t.Error(each[0])
 			}
-			if _, err := w.commit(CommitRequest{Generation: gen[ids[0]] - 1, Member: ids[0], Version: 8,
+			if _, err := w.commit(CommitRequest{Generation: generation - 1, Member: ids[0], Version: 8,
 				Partitions: at("t", 0, 7)}).get(); !errors.Is(err, ErrIllegalGeneration) {
-				t.Errorf("a commit of an old generation: %v", err)
+				t.Errorf("a commit of a generation before the member had the partition: %v", err)
 			}
 			// The last member by the consumer protocol leaves. The group is a classic group again,
 			// and rebalances.

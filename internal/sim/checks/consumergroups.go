@@ -295,7 +295,7 @@ func (n *consumerState) assign(at int64, member string, c *currentAssignment, ha
 		}
 		n.owners[p] = member
 	}
-	for _, p := range c.assigned {
+	for _, p := range slices.Concat(c.assigned, c.revoking) {
 		if c.since[p] = c.epoch; old != nil {
 			if since, ok := old.since[p]; ok {
 				c.since[p] = since
@@ -347,7 +347,7 @@ func (n *consumerState) mayCommit(o *OffsetOp) (why string) {
 		return "it is no member"
 	case c == nil || o.generation == c.epoch:
 		return ""
-	case m.classic || o.generation > c.epoch:
+	case o.generation > c.epoch:
 		return fmt.Sprintf("it is in epoch %d", c.epoch)
 	}
 	if since, ok := c.since[o.part]; !ok || o.generation < since {

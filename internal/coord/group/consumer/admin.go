@@ -36,7 +36,7 @@ const flexibleCommit = 9
 
 // CheckCommit returns nil if the sender of a commit may commit offsets of the partitions at. epoch
 // is the sender's member epoch, below 0 if it is not a member. An earlier epoch of the member is
-// accepted for partitions that the member has had since then (KIP-1251).
+// accepted for partitions that the member has had since then, even if it is revoking them (KIP-1251).
 func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partition) error {
 	if epoch < 0 && len(g.members) == 0 {
 		return nil // The sender is an administrator, or a consumer that does not use membership.
@@ -52,11 +52,12 @@ func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partitio
 	if epoch == c.Epoch {
 		return nil
 	}
+	stale := ErrStaleMemberEpoch
 	if m.Classic != nil {
-		return fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, epoch)
+		stale = ErrIllegalGeneration
 	}
 	if epoch > c.Epoch || slices.ContainsFunc(at, func(p Partition) bool { since := c.since(p); return since < 0 || epoch < since }) {
-		return fmt.Errorf("%w: expected %d, got %d", ErrStaleMemberEpoch, c.Epoch, epoch)
+		return fmt.Errorf("%w: expected %d, got %d", stale, c.Epoch, epoch)
 	}
 	return nil
 }

@@ -104,8 +104,9 @@ type Current struct {
 	// of them, and is nil if the epochs are not known.
 	Assigned Assignment
 	Since    []int32
-	// Revoking has the partitions that the member must give up.
-	Revoking Assignment
+	// Revoking has the partitions that the member must give up. RevokingSince is like Since for them.
+	Revoking      Assignment
+	RevokingSince []int32
 }
 
 // Resolved has the topics that a regular expression matches. It is immutable.

@@ -324,7 +324,8 @@ func (g *Group) leave(ch *Change, hb *Heartbeat) (Answer, error) {
 	if hb.Epoch == leavesTemporarily {
 		// The member keeps its partitions until its session ends.
 		c := *g.Current(id)
-		c.Epoch, c.Revoking = leavesTemporarily, nil
+		c.Epoch = leavesTemporarily
+		c.Revoking, c.RevokingSince = nil, nil
 		ch.current(g, id, &c)
 		return Answer{Member: id, Epoch: leavesTemporarily}, nil
 	}

@@ -54,24 +54,45 @@ func (c *Current) advance(state MemberState, epoch int32, assigned, revoking Ass
 	if state == c.State && epoch == c.Epoch && assigned.Equal(c.Assigned) && revoking.Equal(c.Revoking) {
 		return c
 	}
-	n := &Current{Epoch: epoch, Previous: c.Epoch, State: state, Assigned: assigned, Revoking: revoking, Since: make([]int32, len(assigned))}
-	for i, p := range assigned {
-		n.Since[i] = since
-		if at := c.since(p); at >= 0 {
-			n.Since[i] = at
-		}
+	return &Current{
+		Epoch: epoch, Previous: c.Epoch, State: state,
+		Assigned: assigned, Since: c.sinceEach(assigned, since),
+		Revoking: revoking, RevokingSince: c.sinceEach(revoking, since),
 	}
-	return n
 }
 
-// since returns the epoch in which the member got a partition, -1 if it does not have it.
+// sinceEach returns the epoch in which the member got each of the partitions. fresh is the epoch of those that it does
+// not have yet.
+func (c *Current) sinceEach(partitions Assignment, fresh int32) []int32 {
+	if len(partitions) == 0 {
+		return nil
+	}
+
+	epochs := make([]int32, len(partitions))
+	for i, p := range partitions {
+		epochs[i] = fresh
+		if at := c.since(p); at >= 0 {
+			epochs[i] = at
+		}
+	}
+	return epochs
+}
+
+// since returns the epoch in which the member got a partition that it may use or has yet to revoke. It returns -1 for
+// any other partition.
 func (c *Current) since(p Partition) int32 {
+	epochs := c.Since
 	at, ok := slices.BinarySearchFunc(c.Assigned, p, comparePartitions)
+	if !ok {
+		epochs = c.RevokingSince
+		at, ok = slices.BinarySearchFunc(c.Revoking, p, comparePartitions)
+	}
+
 	switch {
 	case !ok:
 		return -1
-	case c.Since == nil:
+	case epochs == nil:
 		return c.Epoch
 	}
-	return c.Since[at]
+	return epochs[at]
 }

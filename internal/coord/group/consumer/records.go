@@ -243,7 +243,7 @@ func ReadPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 func (c *Current) encode() []byte {
 	b := kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, c.Epoch), c.Previous)
 	b = AppendPartitions(append(b, byte(c.State)), c.Assigned, c.Since)
-	return noTags(AppendPartitions(b, c.Revoking, nil))
+	return noTags(AppendPartitions(b, c.Revoking, c.RevokingSince))
 }
 
 func decodeCurrent(b []byte) (*Current, error) {
@@ -254,7 +254,7 @@ func decodeCurrent(b []byte) (*Current, error) {
 	c := &Current{Epoch: r.Int32(), Previous: r.Int32(), State: MemberState(r.Int8())}
 	var err2 error
 	c.Assigned, c.Since, err = ReadPartitions(r)
-	c.Revoking, _, err2 = ReadPartitions(r)
+	c.Revoking, c.RevokingSince, err2 = ReadPartitions(r)
 	if err := errors.Join(err, err2, ReadTags(r, nil), complete(r)); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"errors"
 	"testing"
 )
 
@@ -29,5 +30,60 @@ func TestMemberIsDescribedAsTheOwnerUntilItHasRevoked(t *testing.T) {
 	m = w.g.Describe(w.env.Assignors).Members[0]
 	if !m.Assigned.Equal(a.Assignment) {
 		t.Errorf("after the revocation it has %v", m.Assigned)
+	}
+}
+
+func TestDelayedCommitIsAcceptedWhileItsPartitionIsRevoked(t *testing.T) {
+	w := newWorld(t, topic(1, 1))
+	first := w.ok(joinOf("a", "t1"))
+	w.topics(topic(1, 2))
+	second := w.ok(heartbeatOf("a", first.Epoch, first.Assignment))
+
+	unsubscribe := heartbeatOf("a", second.Epoch, second.Assignment)
+	unsubscribe.Topics = []string{}
+	w.ok(unsubscribe)
+
+	check := func(when string, at Assignment, want error) {
+		t.Helper()
+		if err := w.g.CheckCommit("a", first.Epoch, flexibleCommit, at); !errors.Is(err, want) {
+			t.Errorf("%s, a commit of %v gets %v, want %v", when, at, err, want)
+		}
+	}
+	check("during the revocation", parts(1, 0), nil)
+	check("during the revocation", parts(1, 1), ErrStaleMemberEpoch) // The member got it in a later epoch.
+
+	w.reload()
+	check("after a coordinator change", parts(1, 0), nil)
+	check("after a coordinator change", parts(1, 1), ErrStaleMemberEpoch)
+
+	w.ok(heartbeatOf("a", second.Epoch, nil))
+	check("after the revocation", parts(1, 0), ErrStaleMemberEpoch)
+}
+
+func TestDelayedCommitOfAClassicMemberIsAcceptedForPartitionsThatItKept(t *testing.T) {
+	w := newWorld(t, topic(1, 1))
+	first, err := w.joinClassic(classicJoin("a", nil, "t1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.topics(topic(1, 2))
+	second, err := w.joinClassic(classicJoin("a", []int32{0}, "t1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, c := range []struct {
+		generation int32
+		at         Assignment
+		want       error
+	}{
+		{first.Epoch, parts(1, 0), nil},
+		{first.Epoch, parts(1, 0, 1), ErrIllegalGeneration},
+		{first.Epoch - 1, parts(1, 0), ErrIllegalGeneration},
+		{second.Epoch + 1, parts(1, 0), ErrIllegalGeneration},
+	} {
+		if err := w.g.CheckCommit("a", c.generation, 8, c.at); !errors.Is(err, c.want) {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }
