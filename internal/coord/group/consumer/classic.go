@@ -55,6 +55,9 @@ func (g *Group) JoinClassic(ch *Change, env *Env, j *ClassicJoin) (a Answer, err
 		if err != nil {
 			return err
 		}
+		if !g.members[j.Member].sameSubscription(m) {
+			next = g.revokeUnsubscribed(env.Topics, j.Member, next)
+		}
 		if next != g.Current(j.Member) {
 			ch.current(g, j.Member, next)
 		}

@@ -143,6 +143,7 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		return nil, err
 	}
 	ch.match(g, env, g.members[id].Regex)
+	resubscribed := !g.members[id].sameSubscription(m)
 	return func(ch *Change) (Answer, error) {
 		if g.members[id] == nil { // Another request has removed it since.
 			return Answer{}, fmt.Errorf("%w: %s", ErrUnknownMember, id)
@@ -150,6 +151,9 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		next, err := g.reconcile(id, hb.Owned, hb.HasOwned)
 		if err != nil {
 			return Answer{}, err
+		}
+		if resubscribed {
+			next = g.revokeUnsubscribed(env.Topics, id, next)
 		}
 		if next != g.Current(id) {
 			ch.current(g, id, next)

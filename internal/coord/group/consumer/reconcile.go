@@ -22,6 +22,27 @@ func (g *Group) reconcile(id string, owned Assignment, hasOwned bool) (*Current,
 	return g.next(id, c, g.targetEpoch, holds), nil
 }
 
+// revokeUnsubscribed adjusts the result of reconcile for a member that has just changed its subscription. If the member is
+// still revoking partitions, those of its former topics are added to them. It would otherwise keep these until its next
+// step.
+func (g *Group) revokeUnsubscribed(topics *Topics, id string, c *Current) *Current {
+	if c.State != Unrevoked {
+		return c
+	}
+
+	subscribed := g.topicsOf(g.members[id])
+	kept := slices.DeleteFunc(slices.Clone(c.Assigned), func(p Partition) bool {
+		t := topics.WithID(p.Topic)
+		if t == nil {
+			return true
+		}
+		_, found := slices.BinarySearch(subscribed, t.Name)
+		return !found
+	})
+	kept = slices.Clone(kept) // Drop the spare capacity, which memory accounting would miss.
+	return c.advance(Unrevoked, c.Epoch, kept, c.held().minus(kept), c.Epoch)
+}
+
 // next returns a member's next step:
 //   - If the member still uses partitions that are not in its target, it must give them up first.
 //     It gets the given epoch.

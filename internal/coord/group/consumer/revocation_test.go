@@ -87,3 +87,32 @@ func TestDelayedCommitOfAClassicMemberIsAcceptedForPartitionsThatItKept(t *testi
 		}
 	}
 }
+
+func TestMemberThatUnsubscribesDuringARevocationLosesTheTopicAtOnce(t *testing.T) {
+	w, before := revoking(t, "t1", "t2")
+	all := w.g.Current("a").held()
+	want := before.Assignment.intersect(parts(2, 0, 1, 2, 3))
+	dropped := before.Assignment.minus(want)
+	if len(dropped) == 0 {
+		t.Fatalf("the member keeps nothing of the first topic: %v", before.Assignment)
+	}
+
+	hb := heartbeatOf("a", before.Epoch, all)
+	hb.Topics = []string{"t2"}
+	a := w.ok(hb)
+	if !a.Changed || !a.Assignment.Equal(want) || a.Epoch != before.Epoch {
+		t.Fatalf("the member is told %+v, want %v in epoch %d", a, want, before.Epoch)
+	}
+
+	w.ok(heartbeatOf("a", a.Epoch, before.Assignment)) // It has completed only the first revocation.
+	b := w.ok(heartbeatOf("b", w.g.Current("b").Epoch, nil))
+	if taken := b.Assignment.intersect(dropped); len(taken) > 0 {
+		t.Errorf("the other member gets %v, which are still in use", taken)
+	}
+
+	w.ok(heartbeatOf("a", a.Epoch, a.Assignment))
+	b = w.ok(heartbeatOf("b", b.Epoch, b.Assignment))
+	if missing := dropped.minus(b.Assignment); len(missing) > 0 {
+		t.Errorf("the other member does not get %v", missing)
+	}
+}
