@@ -81,10 +81,8 @@ func (b *Broker) deleteOffsets(ctx context.Context, rc *request.Context, may acc
 			ask, at = append(ask, record.TopicPartition{Topic: rt.Topic, Partition: op.Partition}), append(at, op)
 		}
 	}
-	if len(ask) == 0 && len(topics) > 0 {
-		resp.Topics = topics // all refused, so that the coordinator need not be asked
-		return resp, nil
-	}
+
+	// The coordinator is asked even without a partition, because an error of the group takes precedence.
 	var each []error
 	if err == nil {
 		each, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]error, error)) {

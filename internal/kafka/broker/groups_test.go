@@ -491,7 +491,18 @@ func TestOffsetDelete(t *testing.T) {
 		if r := ask[*kmsg.OffsetDeleteResponse](c, 0, req); r.ErrorCode != 69 || len(r.Topics) != 0 {
 			t.Errorf("%+v", r)
 		}
+
+		unknownTopic := kmsg.NewPtrOffsetDeleteRequest()
+		unknownTopic.Group = id
+		unknownTopic.Topics = []kmsg.OffsetDeleteRequestTopic{{Topic: "none", Partitions: req.Topics[0].Partitions}}
+		if r := ask[*kmsg.OffsetDeleteResponse](c, 0, unknownTopic); r.ErrorCode != 69 || len(r.Topics) != 0 {
+			t.Errorf("neither the group nor the topic exists: %+v", r)
+		}
+
 		joined(c, id)
+		if r := ask[*kmsg.OffsetDeleteResponse](c, 0, unknownTopic); r.ErrorCode != 0 || r.Topics[0].Partitions[0].ErrorCode != 3 {
+			t.Errorf("only the group exists: %+v", r)
+		}
 		r := ask[*kmsg.OffsetDeleteResponse](c, 0, req)
 		// The member's subscription is not in the consumer format, so that it may be for any topic.
 		if r.ErrorCode != 0 || r.Topics[0].Partitions[0].ErrorCode != 86 || r.Topics[0].Partitions[1].ErrorCode != 3 {
