@@ -67,7 +67,7 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 	l.counts = propagate(t, maps.Clone(given))
 	for _, s := range t.Subtopologies {
 		for _, c := range s.CopartitionGroups {
-			if l.problem = l.equalize(joined(&s, c), given); l.problem != nil {
+			if l.problem = l.equalize(joined(&s, c), given, topics); l.problem != nil {
 				return l
 			}
 		}
@@ -99,12 +99,18 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 }
 
 // equalize gives all topics of a copartition group the same partition count. That is the count which given fixes for
-// one of them, or else the largest of their counts.
-func (l *layout) equalize(topics []string, given map[string]int32) *Status {
+// one of them, or else the largest of their counts. As in Kafka, a topic that exists counts with its present partitions,
+// so a join of repartition topics survives the growth of a source topic.
+func (l *layout) equalize(topics []string, given map[string]int32, existing *consumer.Topics) *Status {
 	var fixed, largest int32
 	var by string
 	for _, name := range topics {
-		largest = max(largest, l.counts[name])
+		count := l.counts[name]
+		if topic := existing.Named(name); topic != nil {
+			count = topic.Partitions
+		}
+		largest = max(largest, count)
+
 		switch n := given[name]; {
 		case fixed == 0:
 			fixed, by = n, name

@@ -42,6 +42,34 @@ func TestPartitionCountsFollowFromTheTopics(t *testing.T) {
 	}
 }
 
+func TestJoinOfRepartitionTopicsKeepsItsPartitionCountWhenASourceGrows(t *testing.T) {
+	topology := &Topology{Subtopologies: []Subtopology{
+		{SubtopologyID: "0", SourceTopics: []string{"in"}, RepartitionSinkTopics: []string{"left", "right"}},
+		{SubtopologyID: "1", RepartitionSourceTopics: infos("left", "right"), StateChangelogTopics: infos("log"),
+			CopartitionGroups: []copartition{{RepartitionSourceTopics: []int16{0, 1}}}},
+	}}
+	for name, c := range map[string]struct {
+		topics map[string]int32
+		status int8 // 0 if the application runs
+		joined int32
+	}{
+		"new":           {map[string]int32{"in": 5}, StatusMissingInternal, 5},
+		"source grown":  {map[string]int32{"in": 5, "left": 3, "right": 3, "log": 3}, 0, 3},
+		"unequal sides": {map[string]int32{"in": 5, "left": 3, "right": 4, "log": 4}, StatusWrongPartitions, 4},
+		"one side lost": {map[string]int32{"in": 5, "left": 3, "log": 3}, StatusWrongPartitions, 5},
+	} {
+		w := newWorld(t, 1)
+		w.setTopics(c.topics)
+
+		l := derive(topology, w.env.Topics, 1)
+		var status int8
+		if l.problem != nil {
+			status = l.problem.StatusCode
+		}
+		w.want(name, []any{status, l.counts["left"], l.counts["right"]}, []any{c.status, c.joined, c.joined})
+	}
+}
+
 func TestInvalidTopologiesAreRefused(t *testing.T) {
 	for name, change := range map[string]func([]Subtopology){
 		"cycle":           func(s []Subtopology) { s[0].RepartitionSinkTopics, s[1].RepartitionSinkTopics = nil, []string{"re"} },
