@@ -13,6 +13,10 @@ import (
 // It adds warnings for the operator to notes, and errors that prevent startup to problems. hostname is
 // os.Hostname.
 func (n *Node) adopt(hostname func() (string, error)) {
+	// adoptListeners removes these configs, and reports their errors.
+	bound, _ := parseListeners(n.Kafka["listeners"])
+	advertised, _ := parseListeners(n.Kafka["advertised.listeners"])
+
 	n.adoptListeners(hostname)
 	n.takeName("log.dirs", "log.dir")
 	n.takeName("node.id", "broker.id")
@@ -48,7 +52,7 @@ func (n *Node) adopt(hostname func() (string, error)) {
 		}
 		delete(n.Kafka, name)
 	}
-	n.requirePeers()
+	n.checkPeers(slices.Concat(bound, advertised), hostname)
 }
 
 // takeName moves the value of one config to another.
@@ -73,19 +77,6 @@ func (n *Node) note(format string, args ...any) {
 // Notes returns lines for the log about settings that were given and are not used as given.
 func (n *Node) Notes() []string {
 	return slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), unusedConfigs(n.Kafka))
-}
-
-// requirePeers refuses to start a node without --peers if Kafka's configs say that it forms a
-// cluster with others: each node would bootstrap a cluster of its own.
-func (n *Node) requirePeers() {
-	for _, name := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
-		if others := SplitList(n.Kafka[name]); len(others) > 1 && len(n.Peers) == 0 {
-			n.problem("peers", "missing: %s names %d nodes, but without --peers this node would form a cluster of its "+
-				"own. Give every node the same --peers 1@host:port,2@host:port,…, and its own --raft-addr",
-				name, len(others))
-			return
-		}
-	}
 }
 
 // listener is an element of Kafka's listeners: NAME://host:port.

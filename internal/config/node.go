@@ -253,6 +253,8 @@ type Node struct {
 	// connectionsByMemory is the default of --max-connections that too few file descriptors have prevented, or 0.
 	connectionsByMemory int
 
+	mayLackPeers bool // see MayLackPeers
+
 	problems []Problem         // found while flags, environment and file were read; for Validate
 	notes    []string          // warnings from the same reading; for the log
 	unserved []unserved        // listeners that are configured but not opened; for Notes

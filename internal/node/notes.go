@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // notes returns the facts that this node adds to the cluster's status. A new kind of fact is added here.
@@ -23,6 +24,10 @@ func (c *Core) notes() []adminapi.Note {
 	if c.transactions.TooManyForLegacyNodes() {
 		notes = append(notes, unfinishedUpgradeNote)
 	}
+
+	if c.cfg.MayLackPeers() && len(c.metadata.Image().Nodes) == 1 {
+		notes = append(notes, aloneNote)
+	}
 	return notes
 }
 
@@ -30,6 +35,14 @@ var unfinishedUpgradeNote = adminapi.Note{
 	Severity: adminapi.SeverityNote,
 	Text:     "there are more transactional ids than a node of release 0.7.0 or earlier can load",
 	Advice:   "Finish the upgrade. A node of such a release may run out of memory if it takes over these ids.",
+}
+
+// aloneNote is for a single node whose Kafka configs suggest other brokers. Only the log names the config, because
+// reading configs needs another permission.
+var aloneNote = adminapi.Note{
+	Severity: adminapi.SeverityNote,
+	Text:     "it has no --peers and forms a cluster of its own, although its Kafka configs suggest other brokers",
+	Advice:   config.PeersAdvice + " If this is the only broker, remove the config that chronik-server --check names.",
 }
 
 // waitNote words the recent long waits and rejections of a limit.
