@@ -28,11 +28,11 @@ func (d *Def) Canonical(value string) string {
 	switch {
 	case d.Type == Boolean || d.anyCase:
 		return strings.ToLower(value)
+	case d.Name == ConsumerAssignors: // The order matters, because the first assignor is the default.
+		return strings.Join(AssignorNames(value), ",")
 	case d.Type == List:
 		list := SplitList(value)
-		if d.Name != "group.consumer.assignors" { // the first assignor is the default
-			slices.Sort(list)
-		}
+		slices.Sort(list)
 		return strings.Join(list, ",")
 	}
 	return value

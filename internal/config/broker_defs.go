@@ -195,8 +195,9 @@ func brokerOwnDefs() []*Def {
 		anyCase(among(ro("group.consumer.migration.policy", String, "bidirectional",
 			"Which online protocol migrations a group may make: classic to consumer (upgrade), consumer to classic "+
 				"(downgrade), both (bidirectional) or neither (disabled)."), "disabled", "upgrade", "downgrade", "bidirectional")),
-		among(ro("group.consumer.assignors", List, "uniform,range",
-			"The server-side assignors available to consumer groups. The first one is the default."), "uniform", "range"),
+		among(ro(ConsumerAssignors, List, "uniform,range",
+			"The server-side assignors available to consumer groups, by name or by Kafka's class. The first one is the default."),
+			"uniform", "range", uniformClass, rangeClass),
 		clamped(ranged(ro("transaction.state.log.num.partitions", Int, "50", "The partition count of __transaction_state, "+
 			"across which transactional ids are distributed. It applies when the first transactional producer creates "+
 			"the topic, and can't be changed afterwards."), 1, MaxPartitionsPerTopic)),

@@ -30,3 +30,12 @@ func TestTheStatusNotesABrokerThatMayLackItsPeers(t *testing.T) {
 		}
 	}
 }
+
+func TestAnAssignorsClassSelectsThatAssignor(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1, fromProperties(t, "group.consumer.assignors=org.apache.kafka.coordinator.group.assignor.RangeAssignor"))
+	n.start()
+	if got := n.core.Load().groupSettings().ConsumerAssignors; !slices.Equal(got, []string{"range"}) {
+		t.Errorf("the assignors are %q", got)
+	}
+}
