@@ -42,14 +42,19 @@ func parseConfig(path string, raw []byte) (f configFile, err error) {
 	return f, err
 }
 
-// checkName reports a broker config that is set twice, and removes one that does not exist. An unknown name is only a
-// warning in a properties file, because Kafka ignores unknown names, such as those of plugins.
+// checkName reports a broker config that is set twice, and removes one that does not exist or has several lines. An
+// unknown name is only a warning in a properties file, because Kafka ignores unknown names, such as those of plugins.
 func (f *configFile) checkName(name string, properties bool) {
 	at, lines := "", f.lines[name]
 	if len(lines) > 0 {
 		at = fmt.Sprintf("line %d: ", lines[len(lines)-1])
 	}
 	_, err := Brokers.Find(name)
+	if err == nil && !ofSecurity(name) && strings.ContainsAny(f.kafka[name], "\n\r") {
+		f.problems = append(f.problems, fmt.Sprintf("%sthe value of %s must be one line", at, clip(name)))
+		delete(f.kafka, name)
+		return
+	}
 	if err == nil || ofSecurity(name) {
 		if len(lines) > 1 {
 			f.notes = append(f.notes, fmt.Sprintf("%s%s is set in line %d too, and only one value is used", at, name, lines[0]))
@@ -168,6 +173,9 @@ func meantConfig(name string) string {
 	}
 	if d, ok := Topics.Lookup(name); ok && len(d.Synonyms) > 0 {
 		return fmt.Sprintf(" (it is a topic config, whose default is set by %s)", d.Synonyms[0].Name)
+	}
+	if replacement := pluginReplacement(name); replacement != "" {
+		return " (it configures a plugin, so remove it; " + replacement + ")"
 	}
 	return ""
 }

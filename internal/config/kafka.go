@@ -239,12 +239,8 @@ func refuseSecurity(name, value string) error {
 	if !ofSecurity(name) || !protects(name, value) {
 		return nil
 	}
-	if ofTLS(name) {
-		return &Error{Name: name, kind: ErrInvalidValue, Reason: fmt.Sprintf("%s has no effect here, so that listeners would be less protected than it says: "+
-			"remove it, and give the node its certificates with --certs-dir", clip(name))}
-	}
 	return &Error{Name: name, kind: ErrInvalidValue, Reason: fmt.Sprintf("%s has no effect here, so that listeners would be less protected than it says: "+
-		"remove it, and enable authentication with --kafka-addr sasl_ssl://host:port (--bootstrap-user-file)", clip(name))}
+		"remove it, and %s", clip(name), securityReplacement(name))}
 }
 
 // removedNames are broker configs that Kafka had in version 2.8 or later and no longer has in 4.4.

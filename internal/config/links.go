@@ -14,6 +14,6 @@ func ClientProperties(raw []byte) (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, _, err := scanProperties(text, true)
+	out, _, err := parseProperties(text)
 	return out, err
 }

@@ -12,10 +12,6 @@ import (
 // before the end of a line that continues. Errors name a line and never show a value. The last
 // value of a name counts, and at has all lines that set it.
 func parseProperties(text string) (out map[string]string, at map[string][]int, err error) {
-	return scanProperties(text, false)
-}
-
-func scanProperties(text string, multiline bool) (out map[string]string, at map[string][]int, err error) {
 	out, at = map[string]string{}, map[string][]int{}
 	lines := strings.Split(strings.ReplaceAll(strings.ReplaceAll(text, "\r\n", "\n"), "\r", "\n"), "\n")
 	for i := 0; i < len(lines); i++ {
@@ -37,9 +33,6 @@ func scanProperties(text string, multiline bool) (out map[string]string, at map[
 		value, errs[1] = unescape(value)
 		if err := errors.Join(errs[:]...); err != nil {
 			return nil, nil, fmt.Errorf("line %d: %w", first, err)
-		}
-		if !multiline && strings.ContainsAny(value, "\n\r") {
-			return nil, nil, fmt.Errorf("line %d: the value of %s must be one line", first, clip(name))
 		}
 		out[name], at[name] = strings.TrimSpace(value), append(at[name], first)
 	}

@@ -52,6 +52,9 @@ func unusedFlags(n *Node) (lines []string) {
 			lines = append(lines, fmt.Sprintf("--%s is not used without %s", c.flag, c.needs))
 		}
 	}
+	if tiered, _ := parseBool(n.Kafka[RemoteSystem]); tiered && n.Remote.URL == "" {
+		lines = append(lines, RemoteSystem+" is not used without --remote-url, so no topic can be tiered")
+	}
 	return append(lines, n.OIDC.notes()...)
 }
 
