@@ -13,6 +13,10 @@ import (
 // It adds warnings for the operator to notes, and errors that prevent startup to problems. hostname is
 // os.Hostname.
 func (n *Node) adopt(hostname func() (string, error)) {
+	for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
+		n.setBroker(name, n.Kafka[name])
+	}
+
 	// adoptListeners removes these configs, and reports their errors.
 	bound, _ := parseListeners(n.Kafka["listeners"])
 	advertised, _ := parseListeners(n.Kafka["advertised.listeners"])
@@ -76,7 +80,7 @@ func (n *Node) note(format string, args ...any) {
 
 // Notes returns lines for the log about settings that were given and are not used as given.
 func (n *Node) Notes() []string {
-	return slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), unusedConfigs(n.Kafka))
+	return n.Conceal(slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), unusedConfigs(n.Kafka)))
 }
 
 // listener is an element of Kafka's listeners: NAME://host:port.

@@ -39,14 +39,14 @@ func (n *Node) Given() (lines []string) {
 		if _, given := n.origins[s.name]; !given || s.name == kafkaSetting {
 			continue
 		}
-		line := fmt.Sprintf("--%s=%s", s.name, s.get(n))
+		line := fmt.Sprintf("--%s=%s", s.name, n.shown(n.origins[s.name], s.get(n)))
 		if from := n.origins[s.name]; from != "" {
 			line += " (from " + from + ")"
 		}
 		lines = append(lines, line)
 	}
 	for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
-		value := n.Kafka[name]
+		value := n.shown(name, n.Kafka[name])
 		if d, ok := Brokers.Lookup(name); ok && d.Secret {
 			value = "(not shown)"
 		}

@@ -18,6 +18,8 @@ type configFile struct {
 	flags map[string]string // the settings, by their flags' names
 	kafka map[string]string // the broker configs
 	lines map[string][]int  // the lines that set each broker config, from 1
+	// providers has the configs that enable config providers.
+	providers map[string]string
 	// problems describe the keys that can't be used, and notes those that are ignored.
 	problems, notes []string
 }
@@ -36,7 +38,13 @@ func parseConfig(path string, raw []byte) (f configFile, err error) {
 	} else {
 		f, err = parseFile(text)
 	}
+	f.providers = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(f.kafka)) {
+		if name == configProviders || strings.HasPrefix(name, configProviders+".") {
+			f.providers[name] = f.kafka[name]
+			delete(f.kafka, name)
+			continue
+		}
 		f.checkName(name, isProperties(path))
 	}
 	return f, err

@@ -28,7 +28,7 @@ const (
 // for the log.
 func (n *Node) Fit(m Machine) (notes []string) {
 	yieldKafkaLimits(n, m)
-	return n.fit(m)
+	return n.Conceal(n.fit(m))
 }
 
 // fit is Fit after it has decided which of Kafka's configs count as explicit.

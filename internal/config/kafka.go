@@ -144,8 +144,9 @@ var inertReasons = map[string]string{
 	"queued.max.": "a node stops reading from its clients while their requests use up --request-memory",
 	"socket.":     "the operating system sizes socket buffers",
 
-	"alter.config.policy.": noClasses, "config.providers": noClasses, "create.topic.policy.": noClasses, "group.consumer.assignor.": noClasses,
+	"alter.config.policy.": noClasses, "create.topic.policy.": noClasses, "group.consumer.assignor.": noClasses,
 	"kafka.metrics.": metrics, "metric": metrics, "telemetry.": metrics,
+	configProviders:           "only the file of --config can enable config providers",
 	"log.flush.":              "the write-ahead log has the checkpoints",
 	"cordoned.":               "a node has one data directory",
 	"log.dir.failure.":        "a node has one data directory, and stops if that fails",

@@ -128,7 +128,8 @@ func (n *Node) setBroker(name, value string) {
 	}
 	if plain, err := d.FromTyped(value); err == nil && plain != value { // Validate reports an error
 		n.Kafka[name] = plain
-		if unit, counts := d.unit(); counts && unit == 0 {
+		_, hidden := n.concealed(name)
+		if unit, counts := d.unit(); counts && unit == 0 && !hidden {
 			n.understood(name, value)
 		}
 	}
@@ -203,20 +204,19 @@ func LoadWith(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string
 	if err != nil {
 		return nil, err
 	}
+	n.placeholders = map[string]placeholder{}
+	n.resolvePlaceholders(providers{configs: file.providers, environ: environ, readFile: readFile})
 	ofKafka := kafkaVariables(environ)
 	if n.KafkaEnv {
 		ofKafka = kafkaEnv()
 	}
-	for _, name := range slices.Sorted(maps.Keys(n.Kafka)) {
-		n.setBroker(name, n.Kafka[name])
-	}
-	n.adopt(os.Hostname)
+	n.adoptResolved(os.Hostname)
 	ExpandPaths(n)
 	noteVariables(n)
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		warnings = append(warnings, "the environment variable "+name+" is ignored: Chronik has no such setting")
 	}
-	return append(warnings, ofKafka...), nil
+	return n.Conceal(append(warnings, ofKafka...)), nil
 }
 
 func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]string, path string) {

@@ -227,7 +227,7 @@ func (n *Node) MemoryReport() []string {
 	lines = append(lines, counted...)
 	lines = append(lines, "overcommitted ceilings, which share the rest and whatever the budgets above leave unused:")
 	lines = append(lines, overcommitted...)
-	return append(lines, line(n.reserves(), "reserves for established clients"))
+	return n.Conceal(append(lines, line(n.reserves(), "reserves for established clients")))
 }
 
 // describeBudget returns a budget's name, with its flag and with what fits into it.

@@ -263,6 +263,8 @@ type Node struct {
 	origins  map[string]string // each given setting's source: a variable, a file, a Kafka config, or "" for a flag
 	fromFile map[string]bool   // the configs in the field Kafka whose value comes from the file
 	written  map[string]string // for a config in the field Kafka, the name that the operator used, if it differs
+
+	placeholders map[string]placeholder // by the name of their broker config
 }
 
 // Default returns the configuration of a single node: Kafka clients connect to localhost:9092, data

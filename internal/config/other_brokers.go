@@ -31,6 +31,7 @@ func (n *Node) checkPeers(listeners []listener, hostname func() (string, error))
 	}
 	for _, name := range []string{quorumVoters, quorumServers} {
 		if others := SplitList(n.Kafka[name]); len(others) > 1 {
+			n.mayLackPeers = true
 			n.problem("peers", "missing: %s names %d nodes, but without --peers this node would form a cluster of its "+
 				"own. Give every node the same --peers 1@host:port,2@host:port,…, and its own --raft-addr",
 				name, len(others))

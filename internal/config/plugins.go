@@ -25,6 +25,7 @@ var pluginReplacements = map[string]string{
 	"cruise.control.":            builtInBalance,
 	"confluent.cluster.link.":    "cluster links are built in: see --links-dir and chronik link",
 	"confluent.schema.registry.": "a schema registry is built in: see --schema-registry-addr",
+	configProviders + ".":        "only the file of --config can enable config providers",
 	"client.quota.callback.":     "set quotas with chronik quota",
 }
 

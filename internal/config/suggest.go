@@ -30,6 +30,11 @@ func (n *Node) SuggestKafka(name, value, origin string) {
 	n.Kafka[name] = value
 	n.fromFile[name] = true
 	n.written[name] = origin
+
+	delete(n.placeholders, name)
+	if HasPlaceholder(value) {
+		n.keepPlaceholder(name, value, errNotInFile)
+	}
 }
 
 // IsRefusedSecurity reports whether a broker config asks for a protection that a node would not give.

@@ -59,6 +59,9 @@ func (n *Node) Validate() error {
 	v.groups()
 	v.oidc()
 	v.limits()
+	for i, p := range v.out {
+		v.out[i] = n.explain(p)
+	}
 	if len(v.out) > 0 {
 		return &ValidationError{Problems: v.out}
 	}

@@ -41,6 +41,19 @@ func (v Values) String(name string) string {
 	return ""
 }
 
+// Placeholder returns the placeholder that DescribeConfigs has shown in place of the effective value, or "". The other
+// methods skip such a value as invalid.
+func (v Values) Placeholder(name string) string {
+	d, ok := v.table.Lookup(name)
+	if !ok {
+		return ""
+	}
+	if e := v.layers.entry(d, v.set); e.Source == SourceStatic && HasPlaceholder(e.Value) {
+		return e.Value
+	}
+	return ""
+}
+
 // Int returns a Short, Int or Long.
 func (v Values) Int(name string) int64 {
 	n, _ := strconv.ParseInt(v.String(name), 10, 64) // String returns a value that parses, or ""

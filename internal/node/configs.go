@@ -25,6 +25,8 @@ type configs struct {
 	cfg    *config.Node
 	source metadata.Source
 	static map[string]string
+	// placeholders has the values that clients see in place of some in static.
+	placeholders map[string]string
 	// outdated is set from startup until the node's metadata image has caught up.
 	outdated atomic.Bool
 	// behind reports whether a peer has newer metadata than this node. A node that can't reach the leader of the
@@ -46,7 +48,7 @@ func newConfigs(cfg *config.Node, source metadata.Source) *configs {
 	static := cfg.Static()
 	static[config.NodeVersion], static[config.NodePorts] = version.This().Exact(), config.FormatPorts(cfg.Ports())
 	return &configs{
-		cfg: cfg, source: source, static: static, cache: map[uuid.UUID]cachedTopic{},
+		cfg: cfg, source: source, static: static, placeholders: cfg.Placeholders(), cache: map[uuid.UUID]cachedTopic{},
 		behind: func() bool { return false },
 	}
 }

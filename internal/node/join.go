@@ -120,7 +120,7 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	if err := c.tiers.registered(ctx, c); err != nil {
 		return err
 	}
-	for _, line := range layers(c.cfg, c.cfg.Kafka, c.metadata.Image()).OverriddenAtRunTime() {
+	for _, line := range c.cfg.Conceal(layers(c.cfg, c.cfg.Kafka, c.metadata.Image()).OverriddenAtRunTime()) {
 		c.log.Warn(line)
 	}
 	c.configs.outdated.Store(false)

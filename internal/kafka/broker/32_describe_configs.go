@@ -104,6 +104,10 @@ func (b *Broker) configsOfFront(
 	one := *req
 	one.Resources = []kmsg.DescribeConfigsRequestResource{*in}
 	one.Resources[0].ResourceName = b.front.nodeNamed(rc, b.env.Cluster.Image(), in.ResourceName)
+	if isSuperUsersQuery(in.ConfigNames) {
+		// A client's request must differ from a node's own. No config has an empty name.
+		one.Resources[0].ConfigNames = []string{config.SuperUsers, ""}
+	}
 	answer, forwarded, err := b.front.route(ctx, rc, may, &one)
 	if !forwarded {
 		return nil, false, err
@@ -135,7 +139,10 @@ func configBytes(c *kmsg.DescribeConfigsResponseResourceConfig) int64 {
 
 // describeConfigs returns the configs of a resource.
 func (b *Broker) describeConfigs(rc *request.Context, img *metadata.Image, in *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
-	layers := b.nodeConfigs.configLayers(img)
+	layers := b.nodeConfigs.shownLayers(img)
+	if rc.FromPeer && isSuperUsersQuery(in.ConfigNames) {
+		layers = b.nodeConfigs.configLayers(img)
+	}
 	names := in.ConfigNames
 	if len(names) == 0 {
 		names = nil

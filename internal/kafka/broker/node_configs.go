@@ -40,6 +40,24 @@ func (nc *nodeConfigs) configLayers(img *metadata.Image) config.Layers {
 	return l
 }
 
+// placeholders is implemented by a Cluster whose static configs may come from config providers
+// (config.Node.Placeholders).
+type placeholders interface{ Placeholders() map[string]string }
+
+// shownLayers is configLayers for responses to clients, who see placeholders and not their values.
+func (nc *nodeConfigs) shownLayers(img *metadata.Image) config.Layers {
+	l := nc.configLayers(img)
+	if p, ok := nc.env.Cluster.(placeholders); ok && len(p.Placeholders()) > 0 {
+		l.Static = maps.Clone(l.Static)
+		maps.Copy(l.Static, p.Placeholders())
+	}
+	return l
+}
+
+// isSuperUsersQuery reports whether the config names of a request are those with which a node asks another for its
+// super users (mayChangeUsers). That node needs the resolved value. Earlier releases mark the request in no other way.
+func isSuperUsersQuery(names []string) bool { return slices.Equal(names, []string{config.SuperUsers}) }
+
 // configOfNodes returns the values that a broker config has been given on each live node, whether
 // they are in force or not. It returns an error as well if a live node does not answer in time.
 func (nc *nodeConfigs) configOfNodes(ctx context.Context, img *metadata.Image, name string) (all map[int32][]string, silent error) {

@@ -65,6 +65,8 @@ type fleetNode struct {
 	hosted func(topic string, p int32) bool // nil for all partitions
 	old    *metadata.Image                  // the node's image if its metadata is out of date, otherwise nil; f.mu guards it
 	health atomic.Pointer[health.Status]    // nil stands for allHealthy
+
+	static, placeholders map[string]string // f.mu guards them
 }
 
 func newFleet(t testing.TB, n int, edit ...func(id int32, c *Config)) *fleet {
@@ -231,6 +233,18 @@ func (f *fleet) lead(p *partData, node, epoch int32) {
 // fleetNode implements Cluster ...
 
 func (n *fleetNode) NodeID() int32 { return n.id }
+
+func (n *fleetNode) StaticConfigs() map[string]string {
+	n.f.mu.Lock()
+	defer n.f.mu.Unlock()
+	return n.static
+}
+
+func (n *fleetNode) Placeholders() map[string]string {
+	n.f.mu.Lock()
+	defer n.f.mu.Unlock()
+	return n.placeholders
+}
 
 var allHealthy = &health.Status{}
 

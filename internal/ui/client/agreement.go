@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -76,6 +77,8 @@ func (a *agreement) addConfigs(node int32, described []kmsg.DescribeConfigsRespo
 	if _, ok := values[config.AuthorizerMode]; ok {
 		values[config.AuthorizerMode] = AuthorizerMode(values)
 	}
+	// A placeholder hides the value in force, which therefore can't be compared.
+	maps.DeleteFunc(values, func(_, value string) bool { return config.HasPlaceholder(value) })
 	a.configs[node] = values
 }
 

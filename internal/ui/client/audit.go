@@ -63,6 +63,11 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		for _, p := range ports {
 			a.port(n.ID, p)
 		}
+		for _, name := range slices.Sorted(maps.Keys(configs)) {
+			if config.HasPlaceholder(configs[name]) {
+				a.Note("Check the value on that node.", "node %d has a placeholder in %s, so its value was not audited", n.ID, name)
+			}
+		}
 		mode := AuthorizerMode(configs)
 		modes[mode] = append(modes[mode], n.ID)
 		maps.Copy(super, auth.ParseSuperUsers(configs[config.SuperUsers]))

@@ -46,15 +46,25 @@ func Topic(before, after config.Values) Losses {
 }
 
 func deletesRecords(name string, before, after config.Values) bool {
+	// The value behind a placeholder is unknown, so replacing it, or falling back to it, may lose records.
+	unknown := before.Placeholder(name) != after.Placeholder(name)
+	mayHave := func(policy string) bool {
+		return after.Has("cleanup.policy", policy) || after.Placeholder("cleanup.policy") != ""
+	}
+	lower := func() bool {
+		unlimited := after.Placeholder(name) == "" && limit(after, name) == math.MaxInt64
+		return !unlimited && (unknown || limit(after, name) < limit(before, name))
+	}
+
 	switch name {
 	case "cleanup.policy":
-		return slices.ContainsFunc(after.List(name), func(policy string) bool { return !before.Has(name, policy) })
+		return unknown || slices.ContainsFunc(after.List(name), func(policy string) bool { return !before.Has(name, policy) })
 	case config.RemoteEnable:
 		return before.Bool(name) && !after.Bool(name)
 	case "retention.ms", "retention.bytes":
-		return after.Has("cleanup.policy", "delete") && limit(after, name) < limit(before, name)
+		return mayHave("delete") && lower()
 	case "min.compaction.lag.ms", "delete.retention.ms":
-		return after.Has("cleanup.policy", "compact") && limit(after, name) < limit(before, name)
+		return mayHave("compact") && lower()
 	}
 	return false
 }
@@ -87,18 +97,31 @@ func Brokers(before, after config.Layers, topics map[string]Losses) Losses {
 			losses[synonym] = Loss{"records", "the new default may delete records of " + Some(topics)}
 		}
 	}
-	if after.BrokerNumber(config.BackupKeep) < before.BrokerNumber(config.BackupKeep) {
+	if mayFall(config.BackupKeep, before, after) {
 		losses[config.BackupKeep] = Loss{"backups", "the oldest backups may be deleted"}
 	}
-	if after.BrokerNumber(config.ClockJumpDelay) < before.BrokerNumber(config.ClockJumpDelay) {
+	if mayFall(config.ClockJumpDelay, before, after) {
 		losses[config.ClockJumpDelay] = Loss{"records", "a node whose clock has jumped may delete records and committed offsets at once"}
 	}
-	interval := after.BrokerNumber(config.BackupInterval)
-	moreOften := interval > 0 && interval < before.BrokerNumber(config.BackupInterval)
-	if moreOften && backupWindow(after) < backupWindow(before) {
+	unknown := func(name string) bool { return hasPlaceholder(name, before, after) }
+	scheduled := after.BrokerNumber(config.BackupInterval) > 0 || config.HasPlaceholder(after.BrokerValue(config.BackupInterval))
+	shorter := backupWindow(after) < backupWindow(before) || unknown(config.BackupInterval) || unknown(config.BackupKeep)
+	if scheduled && mayFall(config.BackupInterval, before, after) && shorter {
 		losses[config.BackupInterval] = Loss{"backups", "the oldest backups are replaced sooner, unless you raise " + config.BackupKeep}
 	}
 	return losses
+}
+
+// mayFall reports whether a change lowers a numeric broker config, or may do so because a placeholder hides a value.
+func mayFall(name string, before, after config.Layers) bool {
+	if hasPlaceholder(name, before, after) {
+		return before.BrokerValue(name) != after.BrokerValue(name)
+	}
+	return after.BrokerNumber(name) < before.BrokerNumber(name)
+}
+
+func hasPlaceholder(name string, before, after config.Layers) bool {
+	return config.HasPlaceholder(before.BrokerValue(name)) || config.HasPlaceholder(after.BrokerValue(name))
 }
 
 // backupWindow returns how many milliseconds the scheduled backups reach back. An int64 could overflow.

@@ -171,3 +171,25 @@ func TestRulesAgreeWithDefinitions(t *testing.T) {
 		}
 	}
 }
+
+func TestAValueBehindAPlaceholderMayBeAny(t *testing.T) {
+	static := map[string]string{"log.retention.hours": "${env:HOURS}", "log.cleanup.policy": "${env:POLICY}", config.BackupKeep: "${env:KEEP}"}
+	defaults := config.Layers{Static: static}
+	check(t, []change{
+		{"", "retention.ms=99999999999", "retention.ms"},
+		{"retention.ms=5", "", "retention.ms"},
+		{"", "retention.ms=-1", ""},
+		{"", "segment.ms=5", ""},
+		{"", "cleanup.policy=delete", "cleanup.policy"},
+		{"", "delete.retention.ms=1", "delete.retention.ms"},
+	}, func(before, after map[string]string) Losses {
+		return Topic(defaults.Topic(before), defaults.Topic(after))
+	})
+	check(t, []change{
+		{"", "backup.keep=100", "backup.keep"},
+		{"", "backup.interval.ms=10", ""},
+		{"backup.interval.ms=10", "backup.interval.ms=5", "backup.interval.ms"},
+	}, func(before, after map[string]string) Losses {
+		return Brokers(config.Layers{Static: static, Cluster: before}, config.Layers{Static: static, Cluster: after}, nil)
+	})
+}

@@ -175,3 +175,21 @@ func TestStoresBecomeCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheMountedFilesPlaceholdersAreResolved(t *testing.T) {
+	mounted := files{"mnt/shared/config/server.properties": "config.providers=env\n" +
+		"config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider\n" +
+		"broker.rack=${env:ZONE}\nlog.retention.hours=${env:HOURS}\n"}
+	for variables, want := range map[string][]string{
+		"": {"--rack=a ", "log.retention.hours=${env:HOURS}"},
+		"KAFKA_BROKER_RACK=${env:ZONE}|KAFKA_LOG_RETENTION_HOURS=2": {"--rack=${env:ZONE} ", "log.retention.hours=2", "taken literally"},
+	} {
+		n, report, err := load(t, "ZONE=a|HOURS=5|"+variables, mounted)
+		report += fmt.Sprint(n.Notes())
+		for _, part := range want {
+			if err != nil || !strings.Contains(report, part) {
+				t.Errorf("%s: %q is missing in %s: %v", variables, part, report, err)
+			}
+		}
+	}
+}
