@@ -133,7 +133,7 @@ func (c *Conn) begin(ctx context.Context, s *settings) error {
 		cfg.ServerName, _, _ = net.SplitHostPort(c.addr)
 		secure := tls.Client(c.conn, cfg)
 		if err := secure.HandshakeContext(ctx); err != nil {
-			return fmt.Errorf("TLS with %s: %w: check security.protocol and ssl.truststore.location", c.addr, err)
+			return handshakeError(c.addr, err)
 		}
 		c.conn = secure
 	}

@@ -142,7 +142,12 @@ func (p properties) path(file string) string {
 
 // readPEM returns the certificates and keys in the file that a property names, as PEM.
 func (p properties) readPEM(name string) (string, error) {
-	raw, err := readFile(p.path(p.get(name)))
+	path := p.path(p.get(name))
+	if info, err := os.Stat(path); err == nil && info.IsDir() && name == caLocation {
+		return readCADirectory(path)
+	}
+
+	raw, err := readFile(path)
 	if err != nil {
 		return "", err
 	}
@@ -181,7 +186,7 @@ func (p properties) certificates(names ...string) (all []byte, err error) {
 
 // truststore returns the trusted certificates as PEM, or nil if the machine's apply.
 func (p properties) truststore() ([]byte, error) {
-	return p.certificates("ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem")
+	return p.certificates("ssl.truststore.location", "ssl.truststore.certificates", caLocation, "ssl.ca.pem")
 }
 
 // keystore returns the client's certificate chain and key as PEM, or nil if it has none.
