@@ -170,7 +170,7 @@ func brokerOwnDefs() []*Def {
 			"consumer groups are distributed. It applies when the first group creates the topic, and can't be "+
 			"changed afterwards."), 1, MaxPartitionsPerTopic)),
 		ranged(ro("offsets.topic.replication.factor", Short, "3",
-			"The replication factor of __consumer_offsets, capped at the number of nodes."), 1, math.MaxInt16),
+			"The replication factor of __consumer_offsets, capped at the number of nodes. 2 counts as 3."), 1, math.MaxInt16),
 		clamped(ranged(ro("offsets.topic.segment.bytes", Int, "104857600", "The segment.bytes of __consumer_offsets."), 1<<20, maxInt)),
 		ranged(ro("offsets.retention.minutes", Int, "10080",
 			"How long the committed offsets of an empty group are retained, in minutes."), 1, maxInt),
@@ -202,7 +202,7 @@ func brokerOwnDefs() []*Def {
 			"across which transactional ids are distributed. It applies when the first transactional producer creates "+
 			"the topic, and can't be changed afterwards."), 1, MaxPartitionsPerTopic)),
 		ranged(ro("transaction.state.log.replication.factor", Short, "3",
-			"The replication factor of __transaction_state, capped at the number of nodes."), 1, math.MaxInt16),
+			"The replication factor of __transaction_state, capped at the number of nodes. 2 counts as 3."), 1, math.MaxInt16),
 		clamped(ranged(ro("transaction.state.log.segment.bytes", Int, "104857600", "The segment.bytes of __transaction_state."),
 			1<<20, maxInt)),
 		ranged(ro("transaction.max.timeout.ms", Int, "900000", "The maximum transaction timeout that a producer may "+

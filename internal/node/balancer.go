@@ -21,8 +21,8 @@ func (c *Core) openBalancer() {
 		},
 		Factors: func() map[string]int {
 			factors := map[string]int{
-				group.Topic: int(c.brokerInt("offsets.topic.replication.factor")),
-				txn.Topic:   int(c.brokerInt("transaction.state.log.replication.factor")),
+				group.Topic: c.internalReplication("offsets.topic."),
+				txn.Topic:   c.internalReplication("transaction.state.log."),
 			}
 			if c.metadata.Image().Topics.At(metadata.SchemasTopic).OfRegistry() {
 				factors[metadata.SchemasTopic] = factors[group.Topic]

@@ -2,6 +2,8 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -75,5 +77,37 @@ func TestInternalTopicsKeepACleanupPolicy(t *testing.T) {
 		if got := core.configs.topic(topic); got.Compaction.Only != step.only {
 			t.Errorf("%s: configs %v, retention after %v", step.name, n.image().Topics.At(topic).Configs, got.Segment.RetentionAge)
 		}
+	}
+}
+
+// Two replicas survive the loss of a broker in Kafka, and only three do here.
+func TestInternalTopicsWithAFactorOfTwoGetThreeReplicas(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 3, func(c *config.Node) {
+		c.Kafka = map[string]string{
+			"offsets.topic.replication.factor": "2", "offsets.topic.num.partitions": "1",
+			"transaction.state.log.replication.factor": "2", "transaction.state.log.num.partitions": "1",
+		}
+	})
+	startAll(nodes)
+	if _, replicas, _, _ := nodes[0].core.Load().internalTopic("offsets.topic.")(); replicas != 3 {
+		t.Errorf("a new internal topic gets %d replicas", replicas)
+	}
+
+	// An earlier release has created the topics with two replicas.
+	createTopics(t, client(t, nodes), 1, 2, "orders", metadata.OffsetsTopic, metadata.TransactionTopic)
+	poll.NoError(t, bound, func() error {
+		for name, want := range map[string]int{metadata.OffsetsTopic: 3, metadata.TransactionTopic: 3, "orders": 2} {
+			topic := nodes[0].image().Topics.At(name)
+			if topic == nil || topic.Partitions[0].Change != nil || len(topic.Partitions[0].Replicas) != want {
+				return fmt.Errorf("%s lacks %d replicas: %+v", name, want, topic)
+			}
+		}
+		return nil
+	})
+
+	logs := nodes[0].log.String() + nodes[1].log.String() + nodes[2].log.String()
+	if !strings.Contains(logs, "chronik reassign plan orders -r 3") {
+		t.Error("no node has warned of the topic with two replicas")
 	}
 }

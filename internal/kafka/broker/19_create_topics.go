@@ -88,6 +88,9 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 			b.failCreate(rc, out, err)
 			continue
 		}
+		if caveat := config.ReplicationCaveat(out.Topic, int(res.ReplicationFactor)); caveat != "" && !req.ValidateOnly {
+			b.env.WarnRateLimited("a topic was created with a replication factor of 2", "name", out.Topic, "why", caveat)
+		}
 		describeCreated(out, res, layers.DescribeTopic(ask[i].Configs, nil))
 		if !b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Topic, out.Topic) {
 			out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}

@@ -137,7 +137,13 @@ func TestProxyModeIsNotTakenForTheCluster(t *testing.T) {
 			t.Errorf("the plan changes the number of replicas: %+v", p)
 		}
 	}
-	must(t, "", "reassign", "plan", "wide", "--to", "1,2", "-r", "2")
+	for _, line := range []string{
+		"reassign plan wide --to 1,2 -r 2", "reassign start --topic wide --partition 0 --replicas 1,2 --wait", "topic create pair -r 2 --dry-run",
+	} {
+		if code, _, errs := chronik(t, "", strings.Fields(line)...); code != 0 || !strings.Contains(errs, "-r 3 | chronik reassign start") {
+			t.Errorf("%s does not warn of two replicas: code %d, %s", line, code, errs)
+		}
+	}
 	must(t, "", "cluster", "restart-ready", "2", "--wait")
 	if _, out, _ := chronik(t, "", "cluster", "status"); !strings.Contains(out, nodes[1].KafkaAddr()) {
 		t.Errorf("the status lacks node 2:\n%s", out)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -81,6 +82,7 @@ func reassignPlan(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			s.Note(config.ReplicationCaveat(strings.Join(names, " "), replication))
 			e := json.NewEncoder(s.out)
 			e.SetIndent("", "  ")
 			return e.Encode(p)
@@ -163,6 +165,9 @@ func reassignStart(o *options) *cobra.Command {
 				return err
 			}
 			fmt.Fprintf(s.errs, "started to move %d partitions\n", len(p.Partitions))
+			if i := slices.IndexFunc(p.Partitions, func(e planElement) bool { return len(e.Replicas) == 2 }); i >= 0 {
+				s.Note(config.ReplicationCaveat(p.Partitions[i].Topic, 2))
+			}
 			if !wait {
 				return nil
 			}

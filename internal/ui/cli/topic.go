@@ -86,6 +86,9 @@ func topicCreate(o *options) *cobra.Command {
 				default:
 					fmt.Fprintf(s.errs, "%s created: %d partitions, replication factor %d\n", r.Topic, r.NumPartitions, r.ReplicationFactor)
 				}
+				if r.Err == nil {
+					s.Note(config.ReplicationCaveat(r.Topic, int(r.ReplicationFactor)))
+				}
 			}
 			return errors.Join(errs...)
 		})}

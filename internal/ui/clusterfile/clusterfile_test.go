@@ -181,6 +181,7 @@ func TestLinesWithoutTheirLikelyEffectGetANote(t *testing.T) {
 		"acls: [{principal: u, deny: read, topic: 'a, b'}]":       "matches no topic",
 		"acls: [{principal: u*, deny: read, topic: a}]":           "exactly this name",
 		"acls: [{principal: 'User: u', deny: read, topic: a}]":    "exactly this name",
+		"topics: [{name: a, replicas: 2}]":                        "write replicas: 3",
 		"users: [{name: 'User:v'}]":                               "without User:",
 		"acls:":                                                   "write acls: []",
 	}) {

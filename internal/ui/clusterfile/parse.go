@@ -116,11 +116,15 @@ func (p *parser) topic(n *yaml.Node) {
 	if plain := strings.ReplaceAll(name, ".", "_"); p.seen["topic "+name] == p.at(n) {
 		p.once(n, "a topic that differs from "+plain+" only in . and _")
 	}
-	p.file.topics = append(p.file.topics, topic{
+	t := topic{
 		configured: configured{p.at(n), name, p.configs(fields["configs"], config.Topics)},
 		partitions: p.count(fields["partitions"], config.MaxPartitionsPerTopic),
 		replicas:   p.count(fields["replicas"], math.MaxInt16),
-	})
+	}
+	if t.replicas == 2 {
+		p.note(n, config.TwoReplicas+": with three nodes, write replicas: 3, and run chronik apply again")
+	}
+	p.file.topics = append(p.file.topics, t)
 }
 
 func (p *parser) group(n *yaml.Node) {

@@ -23,7 +23,7 @@ func TestTopicsVariable(t *testing.T) {
 		value, separator, want string
 		warnings               int
 	}{
-		{`"a:3:1, b:1:2:compact,"`, "", "a 3 1 ;b 1 2 compact;", 0},
+		{`"a:3:1, b:1:2:compact,"`, "", "a 3 1 ;b 1 2 compact;", 1},
 		{"a:1:1:compact,delete b", " ", "a 1 1 compact,delete;b -1 -1 ;", 0},
 		{"a:2\nb::3\n", "$'\n'", "a 2 -1 ;b -1 3 ;", 0},
 		{"a:x:1,b:1:65537,c:1:1", "", "c 1 1 ;", 2},

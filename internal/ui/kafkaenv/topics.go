@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 const (
@@ -49,6 +50,9 @@ func (t *translation) readTopics() {
 		topic := controller.NewTopic{Name: m[1], Partitions: int32(partitions), ReplicationFactor: int16(replicas)}
 		if m[4] != "" {
 			topic.Configs = map[string]string{"cleanup.policy": m[4]}
+		}
+		if caveat := config.ReplicationCaveat(topic.Name, replicas); caveat != "" {
+			t.warnings = append(t.warnings, topicsVariable+": "+caveat)
 		}
 		t.topics = append(t.topics, topic)
 	}

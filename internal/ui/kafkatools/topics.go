@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -93,6 +94,9 @@ func (t *topicsTool) create(ctx context.Context) error {
 		return fmt.Errorf("TopicExistsException: Topic '%s' already exists", t.topic)
 	case err == nil:
 		fmt.Fprintf(t.out, "Created topic %s.\n", t.topic)
+		if caveat := config.ReplicationCaveat(t.topic, int(t.replicas)); caveat != "" {
+			t.note(caveat)
+		}
 	}
 	return client.Refusal(err, result.ErrMessage)
 }
