@@ -209,21 +209,9 @@ func readPlan(file string, stdin io.Reader, topic string, partition int32, repli
 	if err != nil {
 		return plan{}, err
 	}
-	text, err := config.PlainText(raw)
+	p, err := parsePlan(raw)
 	if err != nil {
 		return plan{}, fmt.Errorf("%s: %w", file, err)
-	}
-	var p plan
-	if err := json.Unmarshal([]byte(text), &p); err != nil {
-		return plan{}, fmt.Errorf("%s is not a plan: %w (chronik reassign plan prints one)", file, err)
-	}
-	if p.Version != 1 || len(p.Partitions) == 0 {
-		return plan{}, fmt.Errorf("%s is not a plan of version 1 with partitions (chronik reassign plan prints one)", file)
-	}
-	for _, e := range p.Partitions {
-		if len(e.Replicas) == 0 { // the cluster would treat that as a cancellation
-			return plan{}, fmt.Errorf("%s: %s-%d has no replicas in this plan; to stop a move, use: chronik reassign cancel", file, e.Topic, e.Partition)
-		}
 	}
 	return p, nil
 }

@@ -121,12 +121,13 @@ func TestKcatsJSON(t *testing.T) {
 }
 
 func TestFilesOfOffsets(t *testing.T) {
-	for _, file := range []string{"t,1,20", "t 1 20\n\n", "\ufeffTopic;Partition;Offset\r\n\"t\";1;20\r\n"} {
+	for _, file := range []string{"t,1,20", "t 1 20\n\n", ",t, 1 ,20,,\n,,,", "\ufeffTopic;Partition;Offset\r\n\"t\";1;20\r\n"} {
 		if all, err := Offsets([]byte(file)); err != nil || all["t"][1].At != 20 {
 			t.Errorf("%q: %v, %v", file, all, err)
 		}
 	}
-	for _, file := range []string{"t,1", "t,1,-1", `t,1,"1,200"`, "t,1,2\nt,1,3", `[{"topic":"t","partition":1}]`, "TOPIC PARTITION FROM TO\nt 1 2 3"} {
+	for _, file := range []string{"t,1", "t,1,-1", `t,1,"1,200"`, "t,1,2\nt,1,3", `[{"topic":"t","partition":1}]`, "TOPIC PARTITION FROM TO\nt 1 2 3",
+		"t,,1,20", "topic,partition,offset,end,lag\nt,1,,20,5", `[{"topic":"t","offset":1}]`} {
 		if all, err := Offsets([]byte(file)); err == nil {
 			t.Errorf("%q gives %v", file, all)
 		}

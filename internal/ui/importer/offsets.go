@@ -3,6 +3,7 @@ package importer
 import (
 	"encoding/json"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode"
@@ -34,8 +35,8 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 			rows = append(rows, []string{e.Topic, e.Partition.String(), e.Offset.String()})
 		}
 	} else {
-		for line := range strings.Lines(text) { // no name of a topic has any of these characters
-			rows = append(rows, strings.FieldsFunc(line, func(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(`,;"`, c) }))
+		for line := range strings.Lines(text) {
+			rows = append(rows, offsetFields(line))
 		}
 	}
 	all, wide := kadm.Offsets{}, false
@@ -61,4 +62,17 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 		all.AddOffset(row[0], int32(partition), int64(offset), -1)
 	}
 	return all, nil
+}
+
+// offsetSeparator matches what lies between two fields. No topic's name has any of these characters.
+var offsetSeparator = regexp.MustCompile(`[\s\pZ]*[,;][\s\pZ]*|[\s\pZ]+`)
+
+// offsetFields splits a line. An empty cell between two others stays, so that the next column does not take its place.
+func offsetFields(line string) []string {
+	line = strings.ReplaceAll(line, `"`, " ")
+	line = strings.TrimFunc(line, func(c rune) bool { return unicode.IsSpace(c) || c == ',' || c == ';' })
+	if line == "" {
+		return nil
+	}
+	return offsetSeparator.Split(line, -1)
 }
