@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	mathrand "math/rand/v2"
 	"reflect"
 	"slices"
@@ -134,6 +135,9 @@ func upgrade(t *testing.T, p plan) {
 func (r *round) goBack(kill bool) {
 	r.t.Helper()
 	r.configs = r.cluster.configs() // The reassignment's throttle has been removed since the last check.
+
+	// Releases up to 0.7.0 keep Kafka's internal configs, but do not describe them.
+	maps.DeleteFunc(r.configs, func(name, _ string) bool { return strings.Contains(name, `" internal.`) })
 
 	for _, n := range r.Nodes {
 		r.stop(n, kill)
