@@ -32,17 +32,17 @@ type row struct {
 // round is one request of a bystander, or a few that belong together.
 type round func(context.Context) error
 
-// verdict says how long a bystander is measured, and how long its rounds may take.
-type verdict struct {
+// latencyBounds says how long a bystander is measured, and how long its rounds may take.
+type latencyBounds struct {
 	duration   time.Duration
 	p90, worst time.Duration
 }
 
 var (
 	// A round takes milliseconds. The bounds leave room for a crowd that shares two cores with the node.
-	fullVerdict = verdict{duration: 8 * time.Second, p90: 500 * time.Millisecond, worst: 2 * time.Second}
+	fullBounds = latencyBounds{duration: 8 * time.Second, p90: 500 * time.Millisecond, worst: 2 * time.Second}
 	// The sample runs beside other packages' tests. Its crowds would block a bystander for far longer than this.
-	sampleVerdict = verdict{duration: time.Second, p90: 10 * time.Second, worst: 10 * time.Second}
+	sampleBounds = latencyBounds{duration: time.Second, p90: 10 * time.Second, worst: 10 * time.Second}
 )
 
 const (
@@ -55,7 +55,7 @@ func TestSample(t *testing.T) {
 	server := harness.BuildForTest(t)
 	for _, r := range rows {
 		if r.sample {
-			t.Run(r.name, func(t *testing.T) { r.run(t, server, sampleVerdict) })
+			t.Run(r.name, func(t *testing.T) { r.run(t, server, sampleBounds) })
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestEveryLimit(t *testing.T) {
 	}
 
 	for _, r := range rows {
-		t.Run(r.name, func(t *testing.T) { r.run(t, server, fullVerdict) })
+		t.Run(r.name, func(t *testing.T) { r.run(t, server, fullBounds) })
 	}
 }
 
@@ -85,7 +85,7 @@ func TestEveryRowIsInTheManual(t *testing.T) {
 	}
 }
 
-func (row row) run(t *testing.T, server string, want verdict) {
+func (row row) run(t *testing.T, server string, want latencyBounds) {
 	if row.lenient {
 		want.p90 *= 2
 		want.worst *= 2
