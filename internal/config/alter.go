@@ -76,7 +76,7 @@ func alter(t *Table, set map[string]string, ops []Op, current func(*Def) string)
 	}
 	for _, op := range ops {
 		if op.Value == nil && op.Kind != OpDelete {
-			return nil, &Error{Name: op.Name, kind: ErrNullValue, Reason: "Null value not supported for : " + clip(op.Name)}
+			return nil, &Error{Name: op.Name, kind: ErrNullValue, Reason: "Null value not supported for : " + bare(op.Name)}
 		}
 		if _, isSet := set[op.Name]; op.Kind == OpDelete && !isSet {
 			continue // As in Kafka, the name need not exist.
@@ -92,8 +92,7 @@ func alter(t *Table, set map[string]string, ops []Op, current func(*Def) string)
 			delete(next, op.Name)
 		case OpAppend, OpSubtract:
 			if d.Type != List {
-				return nil, &Error{Name: op.Name, Value: *op.Value, kind: ErrInvalidValue,
-					Reason: fmt.Sprintf("Can't append to or subtract from %s: it is not a list", op.Name)}
+				return nil, notList(op)
 			}
 			now, ok := next[op.Name]
 			if !ok {
@@ -105,6 +104,17 @@ func alter(t *Table, set map[string]string, ops []Op, current func(*Def) string)
 		}
 	}
 	return next, nil
+}
+
+// notList returns the error for appending to or subtracting from a config that is not a list.
+func notList(op Op) *Error {
+	verb := "APPEND"
+	if op.Kind == OpSubtract {
+		verb = "SUBTRACT"
+	}
+
+	reason := fmt.Sprintf("Can't %s to key %s because its type is not LIST.", verb, op.Name)
+	return &Error{Name: op.Name, Value: *op.Value, kind: ErrInvalidValue, Reason: reason}
 }
 
 func mergeList(now, value string, add bool) string {

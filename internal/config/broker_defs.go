@@ -24,6 +24,9 @@ const (
 	FollowerThrottledRate = "follower.replication.throttled.rate"
 )
 
+// FetchMaxBytes is the broker config that limits a Fetch response (KIP-541).
+const FetchMaxBytes = "fetch.max.bytes"
+
 // Broker configs of idempotent producers, as Kafka names them.
 const (
 	ProducerExpiry      = "producer.id.expiration.ms"
@@ -146,6 +149,7 @@ func brokerOwnDefs() []*Def {
 	inert := func(d *Def) *Def { d.Inert = true; return d }
 	null := func(d *Def) *Def { d.NullDefault = true; return d }
 	unlisted := func(d *Def) *Def { d.Internal = true; return d }
+	onRequest := func(d *Def) *Def { d.OnRequest = true; return d }
 	clamped := func(d *Def) *Def { d.clamped = true; return d }
 	chronikOnly := func(d *Def) *Def { d.ChronikOnly = true; return d }
 	shouldAgree := func(d *Def) *Def { d.Agreement = ShouldAgree; return d }
@@ -243,15 +247,18 @@ func brokerOwnDefs() []*Def {
 		dynamic(ranged(ro(CleanerBackoff, Long, "15000",
 			"How long compaction pauses when there is nothing to compact, in milliseconds."), 0, maxLong)),
 		// kafka-reassign-partitions sets the next three configs for its throttles. Its --verify deletes all three,
-		// whether they are set or not.
-		dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "The outbound replication throttle for replicas that "+
+		// whether they are set or not. Tools take a throttle that is listed for one that is set.
+		onRequest(dynamic(ranged(ro(LeaderThrottledRate, Long, longMax, "The outbound replication throttle for replicas that "+
 			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
-			"leader.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
-		dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "The inbound replication throttle for replicas that "+
+			"leader.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong))),
+		onRequest(dynamic(ranged(ro(FollowerThrottledRate, Long, longMax, "The inbound replication throttle for replicas that "+
 			"are catching up, in bytes per second for this node. It applies to the partitions in each topic's "+
-			"follower.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong)),
-		inert(dynamic(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, longMax,
-			"Without effect: a node has one data directory."), 0, maxLong))),
+			"follower.replication.throttled.replicas, and never delays acknowledgements."), 0, maxLong))),
+		onRequest(inert(dynamic(ranged(ro("replica.alter.log.dirs.io.max.bytes.per.second", Long, longMax,
+			"Without effect: a node has one data directory."), 0, maxLong)))),
+		ranged(ro(FetchMaxBytes, Int, "57671680", "The largest size of the records in a Fetch response, in bytes. A larger "+
+			"first batch is still returned. Whatever the value, the limit is at most a quarter of the fetch budget, and at "+
+			"most 12 MiB."), 1024, maxInt),
 		shouldAgree(dynamic(ranged(ro(ProducerExpiry, Int, "86400000", "How long a partition retains an idempotent producer's "+
 			"state after its last batch, in milliseconds. The state deduplicates retries, so this should exceed the "+
 			"clients' delivery.timeout.ms."), 1, maxInt))),

@@ -120,6 +120,8 @@ type Def struct {
 	ForAll bool
 	// Internal marks a config that DescribeConfigs lists only if it is set.
 	Internal bool
+	// OnRequest marks a broker config that DescribeConfigs lists only if it is set or asked for by name.
+	OnRequest bool
 	// removed marks a config that Kafka no longer has.
 	removed bool
 	// ChronikOnly marks a config that Kafka lacks.
@@ -219,7 +221,7 @@ func (d *Def) Validate(value string) error {
 	if reason == "" {
 		return nil
 	}
-	shown := clip(value)
+	shown := bare(value)
 	if d.Secret {
 		value, shown = "", "(not shown)"
 	}
@@ -233,6 +235,15 @@ func clip(v string) string {
 		return strconv.Quote(v[:most]) + "..."
 	}
 	return strconv.Quote(v)
+}
+
+// bare is clip for the messages in which Kafka has no quotes. It keeps them if the value would be hard to make out.
+func bare(v string) string {
+	quoted := clip(v)
+	if v == "" || strings.Contains(v, " ") || quoted != `"`+v+`"` {
+		return quoted
+	}
+	return v
 }
 
 // refuse returns why a value does not fit the config's type, range or OneOf, or "" if it fits.
@@ -249,7 +260,7 @@ func (d *Def) refuse(value string) string {
 			value = strings.ToLower(value)
 		}
 		if len(d.OneOf) > 0 && !slices.Contains(d.OneOf, value) {
-			return "must be " + d.Valid()
+			return "String must be one of: " + strings.Join(d.OneOf, ", ")
 		}
 	case List:
 		seen := make(map[string]bool)
@@ -289,10 +300,16 @@ func (d *Def) refuseNumber(value string) string {
 		}
 		f = float64(n)
 	}
-	if f < d.Min || f > d.Max {
+
+	switch {
+	case f >= d.Min && f <= d.Max:
+		return ""
+	case d.check != nil:
 		return "must be " + d.Valid()
+	case f < d.Min:
+		return "Value must be at least " + number(d.Min)
 	}
-	return ""
+	return "Value must be no more than " + number(d.Max)
 }
 
 // SplitList splits the value of a List. A blank value is an empty list.
@@ -369,12 +386,14 @@ func (t *Table) Validate(name, value string) error {
 
 // fixed returns an error if the config can't be changed while the broker runs.
 func (d *Def) fixed(name, value string) error {
-	switch {
-	case d.Inert && d.ReadOnly:
-		return &Error{Name: name, Value: value, kind: ErrReadOnly, Reason: fmt.Sprintf("Cannot update %s, which would change nothing. %s", name, d.Doc)}
-	case d.ReadOnly:
-		return &Error{Name: name, Value: value, kind: ErrReadOnly,
-			Reason: fmt.Sprintf("Cannot update %s while the broker runs: change its flag, variable or file, and restart the broker", name)}
+	if !d.ReadOnly {
+		return nil
 	}
-	return nil
+
+	advice := "Change its flag, variable or file, and restart the broker."
+	if d.Inert {
+		advice = d.Doc
+	}
+	reason := fmt.Sprintf("Cannot update these configs dynamically: [%s]. %s", name, advice)
+	return &Error{Name: name, Value: value, kind: ErrReadOnly, Reason: reason}
 }

@@ -154,7 +154,6 @@ var inertReasons = map[string]string{
 	"consumer.assignment.":    "a new assignment is computed at once",
 	"max.decompressed.":       "a batch may decompress to 1 GiB, a record to 64 MiB",
 	"max.incremental.fetch.":  "a node keeps 2,000 fetch sessions, and more above 4 GiB of memory",
-	"fetch.max.":              "a fetch response is limited to a quarter of the fetch budget, so to 12 MiB at most",
 	"max.connections.per.ip.": "--max-connections-per-addr applies to all addresses",
 	"listener.security.":      "listener protocols are set in --kafka-addr",
 }

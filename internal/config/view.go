@@ -137,7 +137,10 @@ func (l Layers) describe(t *Table, set map[string]string, names []string) []Entr
 		if _, isSet := set[d.Name]; !wanted(names, d.Name) || d.Extra && !isSet && names == nil {
 			continue
 		}
-		if e := l.entry(d, set); e.listed() {
+
+		e := l.entry(d, set)
+		notRequested := d.OnRequest && names == nil && e.Source == SourceDefault
+		if e.listed() && !notRequested {
 			out = append(out, e)
 		}
 	}

@@ -56,6 +56,28 @@ func TestSingleNodeServesAndKeeps(t *testing.T) {
 	}
 }
 
+func TestFetchMaxBytesLimitsAResponse(t *testing.T) {
+	n, c := startSingle(t, map[string]string{"fetch.max.bytes": "1024"})
+	for range 5 {
+		produce(t, c, "t", 0, string(make([]byte, 400)))
+	}
+
+	part := kmsg.NewFetchRequestTopicPartition()
+	part.PartitionMaxBytes = 1 << 20
+	req := kmsg.NewPtrFetchRequest()
+	req.Topics = []kmsg.FetchRequestTopic{{
+		Topic: "t", TopicID: n.image().Topics.At("t").ID, Partitions: []kmsg.FetchRequestTopicPartition{part},
+	}}
+	resp, err := req.RequestWith(t.Context(), c.Broker(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	if got := len(resp.Topics[0].Partitions[0].RecordBatches); got < 800 || got > 1024 {
+		t.Errorf("the response has %d bytes of records, want two batches", got)
+	}
+}
+
 // When the Raft groups of a deleted topic are removed from the write-ahead log, the metadata's
 // checkpoint there must already have the deletion. Otherwise a node that restarts could begin with
 // an older image and create the Raft groups again, without their votes. Then a term could have two

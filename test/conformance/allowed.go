@@ -122,7 +122,7 @@ var allowed = []allowance{
 		reason: "Chronik's default is three replicas, or one on each node if there are fewer, which no number expresses."},
 	{keys: []int16{32}, paths: []string{"Resources.Configs[follower.replication.throttled.rate]",
 		"Resources.Configs[leader.replication.throttled.rate]", "Resources.Configs[replica.alter.log.dirs.io.max.bytes.per.second]"},
-		reason: "Kafka lists them only if they are set, Chronik always."},
+		reason: "Kafka lists them only if they are set, Chronik also if they are asked for by name."},
 	{keys: []int16{32}, paths: ownBrokerConfigs(),
 		reason: "These configs are Chronik's own."},
 	{keys: []int16{33}, paths: []string{""}, kafka: "error: no answer", steps: []string{"a topic twice"},

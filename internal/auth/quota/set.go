@@ -66,18 +66,21 @@ type Entity struct{ User, Client, IP Part }
 // maxName bounds the bytes of a name.
 const maxName = 1 << 10
 
+// invalidCombination is Kafka's text for an entity whose parts do not go together.
+const invalidCombination = "Invalid quota entity combination"
+
 // Check returns an error if an entity is invalid.
 func (e Entity) Check() error {
 	switch {
 	case !e.User.Set && !e.Client.Set && !e.IP.Set:
 		return errors.New("a quota is for a user, a client id, both, or an IP address, and none is given")
 	case e.IP.Set && (e.User.Set || e.Client.Set):
-		return errors.New("a quota for an IP address can't be for a user or a client id as well")
+		return errors.New(invalidCombination + ": a quota for an IP address can't be for a user or a client id as well")
 	case max(len(e.User.Name), len(e.Client.Name), len(e.IP.Name)) > maxName:
 		return fmt.Errorf("a name has more than %d bytes", maxName)
 	case e.IP.Name != "":
 		if _, err := netip.ParseAddr(e.IP.Name); err != nil {
-			return fmt.Errorf("%q is not an IP address", e.IP.Name)
+			return fmt.Errorf("%q is not a valid IP address", e.IP.Name)
 		}
 	}
 	return nil

@@ -162,7 +162,7 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refu
 			return nil, fmt.Errorf("topic %q with id %x and %d partitions", t.Name, t.Id, len(t.Partitions))
 		}
 		if b.Topic(t.Name) != nil || names[t.Name] {
-			return refuse(ErrTopicExists, "topic %q exists", t.Name), nil
+			return refuseExisting(t.Name), nil
 		}
 		if b.TopicByID(id) != nil || ids[id] {
 			return fmt.Errorf("%w: topic id %s is taken", errStale, id), nil

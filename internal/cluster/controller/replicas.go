@@ -139,8 +139,8 @@ func (r *round) slotsOn(a *controllerpb.AskReassign_Partition, p *metadata.Parti
 		return bad("no brokers are named")
 	}
 	if keepFactor && len(a.Nodes) != len(p.Target()) {
-		return nil, refuse(ErrInvalidReplicationFactor, "%s-%d has %d replicas and the request names %d, but does not allow a replication factor change",
-			a.Topic, a.Partition, len(p.Target()), len(a.Nodes))
+		return nil, refuse(ErrInvalidReplicationFactor, "The replication factor is changed from %d to %d",
+			len(p.Target()), len(a.Nodes))
 	}
 	places := r.placer()
 	var out []*controllerpb.ChangeReplicas_Slot

@@ -91,6 +91,11 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 	return &controllerpb.Command{Op: &controllerpb.Command_CreateTopics{CreateTopics: op}}
 }
 
+// refuseExisting refuses to create a topic again. The text is Kafka's, because scripts match it.
+func refuseExisting(topic string) *Error {
+	return refuse(ErrTopicExists, "Topic '%s' already exists.", topic)
+}
+
 // newTopic decides whether a topic can be created, and on which nodes.
 func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id uuid.UUID) (*controllerpb.NewTopic, *Error) {
 	if t.Name == metadata.MetadataTopic {
@@ -108,7 +113,7 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		return nil, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
 	}
 	if r.b.Topic(t.Name) != nil {
-		return nil, refuse(ErrTopicExists, "topic %q exists", t.Name)
+		return nil, refuseExisting(t.Name)
 	}
 	if other := r.collision(t.Name); other != "" {
 		return nil, refuse(ErrInvalidTopic,
@@ -196,16 +201,8 @@ func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int)
 		if len(p.Nodes) == 0 {
 			return refuse(ErrInvalidAssignment, "topic %q: the assignment leaves partition %d without a replica", topic, i)
 		}
-		if len(p.Nodes) != factor {
-			return refuse(ErrInvalidAssignment, "topic %q: partition %d of the assignment has %d replicas, another has %d", topic, i, len(p.Nodes), factor)
-		}
-		for j, node := range p.Nodes {
-			if r.b.Node(node) == nil {
-				return refuse(ErrInvalidAssignment, "topic %q: the assignment names broker %d, which is not known", topic, node)
-			}
-			if slices.Contains(p.Nodes[:j], node) {
-				return refuse(ErrInvalidAssignment, "topic %q: the assignment names broker %d twice for one partition", topic, node)
-			}
+		if err := r.checkReplicas(p.Nodes, factor); err != nil {
+			return err
 		}
 		if live := places.liveOf(p.Nodes); live < factor/2+1 {
 			return refuse(ErrInvalidAssignment,
@@ -214,6 +211,26 @@ func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int)
 		}
 	}
 	places.count(ps, 1)
+	return nil
+}
+
+// checkReplicas checks that an assignment gives a partition factor distinct, registered nodes. The messages and the order
+// of the checks are Kafka's.
+func (r *round) checkReplicas(nodes []int32, factor int) *Error {
+	const includes = "The manual partition assignment includes "
+	for i, node := range nodes {
+		if r.b.Node(node) == nil {
+			return refuse(ErrInvalidAssignment, includes+"broker %d, but no such broker is registered.", node)
+		}
+		if slices.Contains(nodes[:i], node) {
+			return refuse(ErrInvalidAssignment, includes+"the broker %d more than once.", node)
+		}
+	}
+
+	if len(nodes) != factor {
+		return refuse(ErrInvalidAssignment, includes+"a partition with %d replica(s), but this is not consistent with "+
+			"previous partitions, which have %d replica(s).", len(nodes), factor)
+	}
 	return nil
 }
 
@@ -292,7 +309,7 @@ func (r *round) createPartitions(d *decision, asked []*controllerpb.AskCreatePar
 
 func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_Topic, have *metadata.Topic) (*controllerpb.MorePartitions, *Error) {
 	if have == nil {
-		return nil, refuse(ErrUnknownTopic, "there is no topic %q", t.Name)
+		return nil, refuse(ErrUnknownTopic, "This server does not host this topic-partition.")
 	}
 	if d.dups[t.Name] {
 		return nil, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
@@ -307,8 +324,12 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 		return nil, refuseForRegistry("get more partitions")
 	}
 	n := len(have.Partitions)
-	if int(t.Count) <= n {
-		return nil, refuse(ErrInvalidPartitions, "topic %q has %d partitions; their number can only grow, %d were asked for", t.Name, n, t.Count)
+	if int(t.Count) == n { // Applications match Kafka's text to tell this case from the next.
+		return nil, refuse(ErrInvalidPartitions, "Topic already has %d partition(s).", n)
+	}
+	if int(t.Count) < n {
+		return nil, refuse(ErrInvalidPartitions, "The topic %s currently has %d partition(s); %d would not be an increase.",
+			t.Name, n, t.Count)
 	}
 	more := &controllerpb.MorePartitions{Id: have.ID[:], Have: int32(n)}
 	added := int(t.Count) - n

@@ -236,6 +236,38 @@ func TestCreatePartitions(t *testing.T) {
 	}
 }
 
+// Applications and scripts match these messages.
+func TestRefusalsAboutTopicsHaveKafkasText(t *testing.T) {
+	c := newFakeCluster(t, testImage(3), 1).ctl(1)
+	topic := NewTopic{Name: "t", Partitions: 2, ReplicationFactor: 1}
+	mustCreate(t, c, topic)
+
+	check := func(err error, want string) {
+		t.Helper()
+		if err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+	grow := func(name string, count int32, assignments ...[]int32) error {
+		ask := []NewPartitions{{Name: name, Count: count, Assignments: assignments}}
+		return c.CreatePartitions(testContext(t), ask, false)[0].Err
+	}
+
+	check(c.CreateTopics(testContext(t), []NewTopic{topic}, false)[0].Err, "Topic 't' already exists.")
+	check(grow("nope", 3), "This server does not host this topic-partition.")
+	check(grow("t", 2), "Topic already has 2 partition(s).")
+	check(grow("t", -22), "The topic t currently has 2 partition(s); -22 would not be an increase.")
+
+	const includes = "The manual partition assignment includes "
+	check(grow("t", 3, []int32{1, 1}), includes+"the broker 1 more than once.")
+	check(grow("t", 3, []int32{12}), includes+"broker 12, but no such broker is registered.")
+	check(grow("t", 3, []int32{1, 2}), includes+"a partition with 2 replica(s), but this is not consistent with "+
+		"previous partitions, which have 1 replica(s).")
+
+	moves := []Reassignment{{Topic: "t", Nodes: []int32{1, 2}}}
+	check(c.Reassign(testContext(t), moves, true)[0].Err, "The replication factor is changed from 1 to 2")
+}
+
 // A request for 2,000 topics is one decision, takes bounded memory, and reaches every node
 // completely. On a machine so slow that the request times out and is repeated, the test tries
 // again.

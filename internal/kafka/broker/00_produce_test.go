@@ -135,7 +135,11 @@ func TestProduceErrorsOfThePartitionReachTheWire(t *testing.T) {
 			req.TimeoutMillis = 50 // until then it is sent again
 		}
 		p := firstProduced(ask[*kmsg.ProduceResponse](c, 12, req))
-		if p.ErrorCode != e.code || p.ErrorMessage == nil || !strings.Contains(*p.ErrorMessage, "wrapped") {
+		message := "wrapped"
+		if e.code == kerr.InvalidTimestamp.Code {
+			message = "One or more records have been rejected due to invalid timestamp"
+		}
+		if p.ErrorCode != e.code || p.ErrorMessage == nil || !strings.Contains(*p.ErrorMessage, message) {
 			t.Errorf("%v: %+v, want %d", e.err, p, e.code)
 		}
 		if e.code == 32 && (len(p.ErrorRecords) != 1 || p.ErrorRecords[0].RelativeOffset != 2 || *p.ErrorRecords[0].ErrorMessage != "in 2040") {

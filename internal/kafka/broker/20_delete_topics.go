@@ -72,6 +72,9 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 			err = errTopicAccess
 			if b.guard.Sees(rc.Subject, auth.Describe, auth.Topic, name) {
 				out.Topic = &name
+				if img.Topics.At(name) == nil { // As in Kafka, a client that may describe the topic learns this first.
+					err = kerr.UnknownTopicOrPartition
+				}
 			}
 		}
 		if err == nil && metadata.IsInternal(name) {

@@ -30,12 +30,17 @@ func init() {
 	})
 }
 
+// The topics of a request and of a response.
+type (
+	epochQuestion = kmsg.OffsetForLeaderEpochRequestTopic
+	epochAnswer   = kmsg.OffsetForLeaderEpochResponseTopic
+)
+
 func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.OffsetForLeaderEpochRequest)
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
-	may, restore := withhold[kmsg.OffsetForLeaderEpochRequestTopic, kmsg.OffsetForLeaderEpochResponseTopic](b, rc, auth.Describe, &req.Topics,
-		func(t *kmsg.OffsetForLeaderEpochRequestTopic) (string, bool) { return t.Topic, true })
+	may, restore := b.withholdEpochs(rc, req)
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	resp.Topics = make([]kmsg.OffsetForLeaderEpochResponseTopic, len(req.Topics))
 	img := b.env.Cluster.Image()
@@ -67,6 +72,20 @@ func handleOffsetForLeaderEpoch(b *Broker, ctx context.Context, rc *request.Cont
 		return out
 	})
 	return resp, nil
+}
+
+// withholdEpochs is withhold for this API. As in Kafka, CLUSTER_ACTION on the cluster covers all topics.
+func (b *Broker) withholdEpochs(rc *request.Context, req *kmsg.OffsetForLeaderEpochRequest) (
+	access.Permit, func(*[]epochAnswer, func(*epochQuestion) epochAnswer),
+) {
+	// Trial mode allows everything, and must log the permissions on topics that the client lacks.
+	if access.Enforced(rc.Policy) && b.guard.Sees(rc.Subject, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
+		may := b.guard.Permit(rc.Subject, auth.ClusterAction, auth.Cluster, auth.ClusterName)
+		return may, func(*[]epochAnswer, func(*epochQuestion) epochAnswer) {}
+	}
+
+	name := func(t *epochQuestion) (string, bool) { return t.Topic, true }
+	return withhold[epochQuestion, epochAnswer](b, rc, auth.Describe, &req.Topics, name)
 }
 
 func (b *Broker) epochEnd(

@@ -100,9 +100,6 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 // controller checks the rest.
 func (b *Broker) newPartitions(t *kmsg.CreatePartitionsRequestTopic) (controller.NewPartitions, error) {
 	np := controller.NewPartitions{Name: t.Topic, Count: t.Count}
-	if t.Count < 1 {
-		return np, request.Coded(kerr.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
-	}
 	for i, a := range t.Assignment {
 		if len(a.Replicas) == 0 {
 			return np, request.Coded(kerr.InvalidReplicaAssignment,

@@ -29,7 +29,7 @@ func TestCreatePartitions(t *testing.T) {
 	everyVersion(t, 37, func(t *testing.T, v int16) {
 		c := newAdminCluster()
 		c.edit(func(img *metadata.Image) {
-			for _, n := range []string{"a", "dup", "same", "wrong", "placed", "nobody", "empty"} {
+			for _, n := range []string{"a", "dup", "same", "wrong", "placed", "nobody", "zero", "empty"} {
 				c.addTopic(img, n, 2, 1, 2)
 			}
 		})
@@ -38,9 +38,9 @@ func TestCreatePartitions(t *testing.T) {
 		req := kmsg.NewPtrCreatePartitionsRequest()
 		req.TimeoutMillis = 3_600_000
 		req.Topics = append(req.Topics, growTopic("a", 5), growTopic("missing", 3), growTopic("same", 2), growTopic("dup", 3), growTopic("dup", 4),
-			growTopic("wrong", 4, []int32{1}), growTopic("placed", 4, []int32{1, 2}, []int32{2, 3}), growTopic("nobody", 3, []int32{}), growTopic("a2", 0), empty)
+			growTopic("wrong", 4, []int32{1}), growTopic("placed", 4, []int32{1, 2}, []int32{2, 3}), growTopic("nobody", 3, []int32{}), growTopic("zero", 0), empty)
 		resp := callAdmin[*kmsg.CreatePartitionsResponse](t, c.broker(t), v, req)
-		want := map[string]int16{"a": 0, "missing": 3, "same": 37, "dup": 42, "wrong": 39, "placed": 0, "nobody": 39, "a2": 37, "empty": 39}
+		want := map[string]int16{"a": 0, "missing": 3, "same": 37, "dup": 42, "wrong": 39, "placed": 0, "nobody": 39, "zero": 37, "empty": 39}
 		if len(resp.Topics) != len(want) {
 			t.Fatalf("%d topics answered: %+v", len(resp.Topics), resp.Topics)
 		}

@@ -79,6 +79,54 @@ func TestPermissionsCountFromTheNextRequestOn(t *testing.T) {
 	}
 }
 
+// restrictedClient returns a connection of the user alice, who has no ACLs yet.
+func restrictedClient(t *testing.T, f *fleet) *client {
+	f.addUser("alice", "x")
+	f.set(config.SASLMechanisms, "PLAIN")
+	f.set(config.AuthorizerMode, config.AuthorizerEnforce)
+
+	c := f.nodes[1].dial(t, "sasl")
+	c.loginPlain("alice", "x")
+	return c
+}
+
+func TestClusterActionAllowsAskingForEpochs(t *testing.T) {
+	f := newFleet(t, 1)
+	c := restrictedClient(t, f)
+	code := func() int16 {
+		req := kmsg.NewPtrOffsetForLeaderEpochRequest()
+		req.Topics = []epochQuestion{{Topic: "missing", Partitions: make([]kmsg.OffsetForLeaderEpochRequestTopicPartition, 1)}}
+		return ask[*kmsg.OffsetForLeaderEpochResponse](c, 4, req).Topics[0].Partitions[0].ErrorCode
+	}
+
+	if got := code(); got != kerr.TopicAuthorizationFailed.Code {
+		t.Errorf("without an ACL: %d", got)
+	}
+	f.allow("alice", auth.ClusterAction, auth.Cluster, auth.ClusterName)
+	if got := code(); got != kerr.UnknownTopicOrPartition.Code {
+		t.Errorf("with an ACL: %d", got)
+	}
+}
+
+func TestDeleteTopicsReportsAMissingTopicToWhoMayDescribeIt(t *testing.T) {
+	f := newFleet(t, 1)
+	f.topic("seen", 1)
+	c := restrictedClient(t, f)
+	f.allow("alice", auth.Describe, auth.Topic, "seen")
+
+	for name, want := range map[string]*kerr.Error{
+		"seen":           kerr.TopicAuthorizationFailed,
+		"seen-missing":   kerr.UnknownTopicOrPartition,
+		"hidden-missing": kerr.TopicAuthorizationFailed,
+	} {
+		req := kmsg.NewPtrDeleteTopicsRequest()
+		req.TopicNames = []string{name}
+		if got := ask[*kmsg.DeleteTopicsResponse](c, 5, req).Topics[0].ErrorCode; got != want.Code {
+			t.Errorf("%s: code %d, want %v", name, got, want)
+		}
+	}
+}
+
 func TestTopicsWithoutACLsCanBeOpen(t *testing.T) {
 	f := newFleet(t, 1)
 	topic := f.topic("t", 1)

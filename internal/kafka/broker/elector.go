@@ -54,8 +54,11 @@ func (el *elector) everyPartition(img *metadata.Image) []kmsg.ElectLeadersReques
 // leads.
 func (el *elector) elect(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, topic string, index int32, kind int8) error {
 	t := img.Topics.At(topic)
-	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
-		return request.Coded(kerr.UnknownTopicOrPartition, "The partition does not exist.")
+	if t == nil {
+		return request.Coded(kerr.UnknownTopicOrPartition, "No such topic as "+topic)
+	}
+	if index < 0 || int(index) >= len(t.Partitions) {
+		return request.Coded(kerr.UnknownTopicOrPartition, fmt.Sprintf("No such partition as %s-%d", topic, index))
 	}
 	p := t.Partitions[index]
 	racks := el.nodeConfigs.configLayers(img).Topic(t.Configs).List(config.LeaderRacks)
@@ -77,14 +80,13 @@ func (el *elector) elect(ctx context.Context, rc *request.Context, may access.Pe
 	case leader == preferred:
 		return request.Coded(kerr.ElectionNotNeeded, "Leader election not needed for topic partition.")
 	case !el.env.Cluster.Live(preferred):
-		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, can't be reached.", preferred))
+		return preferredUnavailable("Broker %d can't be reached.", preferred)
 	case el.env.Cluster.Health().IsDegraded(preferred):
-		return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("The preferred leader, broker %d, is degraded: see chronik cluster status.", preferred))
+		return preferredUnavailable("Broker %d is degraded: see chronik cluster status.", preferred)
 	case slices.Contains(img.Avoided(), preferred):
-		return request.Coded(kerr.PreferredLeaderNotAvailable,
-			fmt.Sprintf("The preferred leader, broker %d, lacks a listener that the other brokers have.", preferred))
+		return preferredUnavailable("Broker %d lacks a listener that the other brokers have.", preferred)
 	case leader < 0:
-		return request.Coded(kerr.PreferredLeaderNotAvailable, "The partition has no leader to transfer leadership from. Try again when one is elected.")
+		return preferredUnavailable("The partition has no leader to transfer leadership from. Try again when one is elected.")
 	}
 	for range transferAttempts {
 		if leader >= 0 {
@@ -105,7 +107,13 @@ func (el *elector) elect(ctx context.Context, rc *request.Context, may access.Pe
 			break
 		}
 	}
-	return request.Coded(kerr.PreferredLeaderNotAvailable, fmt.Sprintf("Broker %d did not become the leader in time; it may lag behind.", preferred))
+	return preferredUnavailable("Broker %d did not become the leader in time; it may lag behind.", preferred)
+}
+
+// preferredUnavailable returns the error of a failed preferred election, with Kafka's text and then the cause.
+func preferredUnavailable(format string, args ...any) error {
+	cause := fmt.Sprintf(format, args...)
+	return request.Coded(kerr.PreferredLeaderNotAvailable, "The preferred leader was not available. "+cause)
 }
 
 // transferLeadership makes the current leader's node begin the transfer.
@@ -127,7 +135,7 @@ func (el *elector) transferLeadership(
 	ask.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: topic, Partitions: []int32{p.Index}}}
 	answer, err := el.env.AskPeer(ctx, may, leader, ask)
 	if err != nil {
-		return request.Coded(kerr.PreferredLeaderNotAvailable, err.Error())
+		return preferredUnavailable("%v", err)
 	}
 	for _, t := range answer.(*kmsg.ElectLeadersResponse).Topics {
 		for _, r := range t.Partitions {

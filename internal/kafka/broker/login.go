@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -75,7 +76,10 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 		expected = key == int16(kmsg.SASLAuthenticate)
 	}
 	if !expected || lookupAPI(key, version) == nil {
-		return nil, false, fmt.Errorf("%w: API key %d, version %d, before the client has authenticated", access.ErrLogin, key, version)
+		if resp := outOfTurn(key, version); resp != nil {
+			answer = reply(resp)
+		}
+		return answer, false, fmt.Errorf("%w: API key %d, version %d, before the client has authenticated", access.ErrLogin, key, version)
 	}
 	r, err := walkRequest(key, version, frame[8:])
 	if err == nil {
@@ -105,4 +109,23 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 		return reply(resp), in, err
 	}
 	return nil, false, access.ErrLogin
+}
+
+// outOfTurn returns the answer to an ApiVersions or SaslHandshake request that follows the handshake. As in Kafka, the
+// client gets ILLEGAL_SASL_STATE before its connection is closed. For other requests it returns nil.
+func outOfTurn(key, version int16) kmsg.Response {
+	if lookupAPI(key, version) == nil {
+		return nil
+	}
+
+	switch kmsg.Key(key) {
+	case kmsg.ApiVersions:
+		resp := kmsg.NewPtrApiVersionsResponse()
+		resp.Version = version
+		resp.ErrorCode = kerr.IllegalSaslState.Code
+		return resp
+	case kmsg.SASLHandshake:
+		return &kmsg.SASLHandshakeResponse{Version: version, ErrorCode: kerr.IllegalSaslState.Code}
+	}
+	return nil
 }

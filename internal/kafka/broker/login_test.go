@@ -171,7 +171,16 @@ func TestOnlyALoginPassesBeforeTheLogin(t *testing.T) {
 
 	c = n.dial(t, "sasl")
 	c.handshake(1, auth.SCRAMSHA256)
-	c.send(3, kmsg.NewPtrApiVersionsRequest()) // too late
+	if resp := ask[*kmsg.ApiVersionsResponse](c, 3, kmsg.NewPtrApiVersionsRequest()); resp.ErrorCode != kerr.IllegalSaslState.Code {
+		t.Errorf("ApiVersions after the handshake: %+v", resp)
+	}
+	c.closed()
+
+	c = n.dial(t, "sasl")
+	c.handshake(1, auth.SCRAMSHA256)
+	if resp := c.handshake(1, auth.SCRAMSHA256); resp.ErrorCode != kerr.IllegalSaslState.Code {
+		t.Errorf("a second handshake: %+v", resp)
+	}
 	c.closed()
 
 	c = n.dial(t, "sasl")

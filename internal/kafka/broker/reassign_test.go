@@ -146,6 +146,31 @@ func TestMetadataOfAMovingPartition(t *testing.T) {
 	}
 }
 
+// Scripts match these messages.
+func TestFailedElectionsHaveKafkasText(t *testing.T) {
+	c, b := newMoving(t)
+	c.edit(func(img *metadata.Image) { c.addTopic(img, "a", 1, 2, 1) })
+	c.mu.Lock()
+	c.dead[2] = true
+	c.mu.Unlock()
+
+	req := kmsg.NewPtrElectLeadersRequest()
+	req.Topics = []kmsg.ElectLeadersRequestTopic{{Topic: "a", Partitions: []int32{0, 9}}, {Topic: "b", Partitions: []int32{0}}}
+	var got []string
+	for _, topic := range callAdmin[*kmsg.ElectLeadersResponse](t, b, 2, req).Topics {
+		for _, p := range topic.Partitions {
+			got = append(got, *p.ErrorMessage)
+		}
+	}
+
+	want := []string{
+		"The preferred leader was not available. Broker 2 can't be reached.", "No such partition as a-9", "No such topic as b",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestElectLeaders(t *testing.T) {
 	everyVersion(t, 43, func(t *testing.T, v int16) {
 		c, b := newMoving(t)

@@ -47,6 +47,9 @@ func (e *Engine) outcomeOf(r partition.ProduceResult, img *metadata.Image, mode 
 	}
 	if invalid, ok := errors.AsType[*partition.RecordErrors](r.Err); ok {
 		o.Records = invalid.Records
+		if o.Err == kerr.InvalidTimestamp { // The text is Kafka's. The records' messages have the details.
+			o.Message = "One or more records have been rejected due to invalid timestamp"
+		}
 	}
 	if o.Err == kerr.NotLeaderForPartition {
 		o.Leader = e.env.OtherLeader(img, mode, raftGroup)

@@ -26,6 +26,9 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	if got := configs(t, "broker:1"); got["node.id"] != "1" || got["group.initial.rebalance.delay.ms"] != "0" || got["log.retention.ms"] != "" {
 		t.Errorf("what the broker was started with: %v", got)
 	}
+	if got := configs(t, "broker:1", "--all"); got["leader.replication.throttled.rate"] != "9223372036854775807" {
+		t.Errorf("--all lacks the throttle that is not set: %v", got)
+	}
 	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=3d", "--set", "log.scrub.bytes.per.second=16MiB")
 	must(t, "", "config", "alter", "broker:1", "--set", "log.retention.ms=1d")
 	if got := configs(t, "brokers"); len(got) != 2 || got["log.retention.ms"] != "259200000" || got["log.scrub.bytes.per.second"] != "16777216" {
@@ -64,7 +67,7 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 		"chronik topic alter":                       {"alter", "topic:t", "--set", "retention.ms=1"},
 		`there is no config "log.retenton.ms"`:      {"show", "broker:1", "log.retenton.ms"},
 		"nothing to change":                         {"alter", "brokers"},
-		"INVALID_REQUEST: Cannot update node.id":    {"alter", "broker:1", "--set", "node.id=2"},
+		"INVALID_REQUEST: Cannot update these":      {"alter", "broker:1", "--set", "node.id=2"},
 		"consumer.session.timeout.ms must be less ": {"alter", "group:readers", "--set", "consumer.session.timeout.ms=1h"},
 	} {
 		if code, _, errs := chronik(t, "", append([]string{"config"}, args...)...); code != 1 || !strings.Contains(errs, want) {

@@ -89,6 +89,13 @@ func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all boo
 			}
 		}
 	}
+	if all && len(names) == 0 && of.Kind == kmsg.ConfigResourceTypeBroker && of.Name != "" {
+		unlisted, err := s.unlistedConfigs(ctx, of, rows)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, unlisted...)
+	}
 	for _, name := range names {
 		if slices.ContainsFunc(rows, func(r OwnedConfig) bool { return r.Name == name }) {
 			continue
@@ -100,6 +107,17 @@ func (s *Cluster) Configs(ctx context.Context, of Owner, names []string, all boo
 	}
 	sortBy(rows, func(r OwnedConfig) string { return r.Name })
 	return rows, nil
+}
+
+// unlistedConfigs asks a broker for the configs that it describes only on request, unless they are among listed.
+func (s *Cluster) unlistedConfigs(ctx context.Context, of Owner, listed []OwnedConfig) ([]OwnedConfig, error) {
+	names := of.Table.Names(func(d *config.Def) bool {
+		return d.OnRequest && !slices.ContainsFunc(listed, func(c OwnedConfig) bool { return c.Name == d.Name })
+	})
+	if len(names) == 0 {
+		return nil, nil
+	}
+	return s.Configs(ctx, of, names, false)
 }
 
 // String returns the name of the owner in the form that parseOwner reads.
