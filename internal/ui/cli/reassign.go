@@ -147,7 +147,9 @@ func reassignStart(o *options) *cobra.Command {
 				req.Assign(e.Topic, e.Partition, e.Replicas)
 				set.Add(e.Topic, e.Partition)
 			}
-			s.noteMissingTopics(ctx, set.Topics()...)
+			if err := s.checkPlan(ctx, p, file == "" && !cmd.Flags().Changed("partition")); err != nil {
+				return err
+			}
 			if throttle != "" {
 				rate, err := s.ParseRate(throttle)
 				if err != nil {
@@ -162,7 +164,7 @@ func reassignStart(o *options) *cobra.Command {
 				}
 			}
 			if err := s.Reassign(ctx, req); err != nil {
-				return err
+				return withStarted(err, len(p.Partitions))
 			}
 			fmt.Fprintf(s.errs, "started to move %d partitions\n", len(p.Partitions))
 			if i := slices.IndexFunc(p.Partitions, func(e planElement) bool { return len(e.Replicas) == 2 }); i >= 0 {
@@ -189,7 +191,7 @@ func reassignStart(o *options) *cobra.Command {
 	f := cmd.Flags()
 	f.StringVar(&file, "plan", "", "a plan file from chronik reassign plan; - reads standard input")
 	f.StringVar(&topic, "topic", "", "the topic to reassign, instead of --plan")
-	f.Int32Var(&partition, "partition", 0, "the partition to reassign, instead of --plan")
+	f.Int32Var(&partition, "partition", 0, "the partition to reassign, instead of --plan; required if the topic has several")
 	f.Int32SliceVar(&replicas, "replicas", nil, "the target replicas as node ids, with the preferred leader first")
 	f.BoolVar(&wait, "wait", false, "wait for completion, showing progress; then remove the throttle, unless other "+
 		"reassignments are in progress")
