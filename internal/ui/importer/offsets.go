@@ -35,7 +35,11 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 			rows = append(rows, []string{e.Topic, e.Partition.String(), e.Offset.String()})
 		}
 	} else {
+		cells := hasTabbedCells(text)
 		for line := range strings.Lines(text) {
+			if cells {
+				line = strings.ReplaceAll(line, "\t", ",")
+			}
 			rows = append(rows, offsetFields(line))
 		}
 	}
@@ -62,6 +66,23 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 		all.AddOffset(row[0], int32(partition), int64(offset), -1)
 	}
 	return all, nil
+}
+
+// hasTabbedCells reports whether each tab of a text ends a cell, as in rows that were copied from a spreadsheet. All
+// lines then have equally many tabs, and the first has one between each two fields. Other tabs only align columns.
+func hasTabbedCells(text string) bool {
+	first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
+	tabs := strings.Count(first, "\t")
+	if tabs == 0 || strings.Contains(first, "\t\t") || strings.ContainsAny(first, ",;") {
+		return false
+	}
+
+	for line := range strings.Lines(text) {
+		if strings.TrimSpace(line) != "" && strings.Count(line, "\t") != tabs {
+			return false
+		}
+	}
+	return true
 }
 
 // offsetSeparator matches what lies between two fields. No topic's name has any of these characters.
