@@ -140,6 +140,10 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 		return
 	}
 	if len(listeners)+len(advertised) == 0 {
+		if n.Kafka["zookeeper.connect"] != "" || n.Kafka["process.roles"] != "" { // Kafka needs one of these to start.
+			n.note("listeners is not set: Kafka then listens on all interfaces, and this node only on %s. "+
+				"For clients on other machines, add listeners=PLAINTEXT://:9092", n.KafkaAddr)
+		}
 		return
 	}
 	at := listener{"", "", "9092"} // Kafka's default, where only advertised.listeners is set

@@ -71,6 +71,8 @@ func (f *configFile) checkName(name string, properties bool) {
 	}
 	delete(f.kafka, name)
 	switch flag := meantFlag(name); {
+	case properties && isListenerOverride(name):
+		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: a broker config can't be set for a single listener", at, clip(name)))
 	case properties:
 		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: Kafka has no such broker config%s", at, clip(name), meantConfig(name)))
 	case flag != "":
@@ -80,6 +82,14 @@ func (f *configFile) checkName(name string, properties bool) {
 	default:
 		f.problems = append(f.problems, at+err.Error()+meantConfig(name))
 	}
+}
+
+// isListenerOverride reports whether a name is a broker config behind Kafka's prefix listener.name.NAME.
+func isListenerOverride(name string) bool {
+	rest, prefixed := strings.CutPrefix(name, "listener.name.")
+	_, config, _ := strings.Cut(rest, ".")
+	_, exists := Brokers.Lookup(config)
+	return prefixed && exists
 }
 
 // kafkaLines returns the lines of the keys of the table kafka-config in a valid TOML text.
@@ -193,7 +203,8 @@ func tomlError(err error) error {
 	var bad *toml.DecodeError
 	if errors.As(err, &bad) {
 		row, col := bad.Position()
-		return fmt.Errorf("line %d, column %d: %w (a text needs quotes: log-level = \"warn\")", row, col, err)
+		return fmt.Errorf("line %d, column %d: %w (a text needs quotes: log-level = \"warn\"; "+
+			"a file in Kafka's format needs a name that ends in .properties)", row, col, err)
 	}
 	return err
 }

@@ -26,7 +26,11 @@ func (n *Node) MayLackPeers() bool { return n.mayLackPeers }
 // problem. All other signs get only a warning, because the files of single brokers have them too. It must run after
 // the node's id is known. listeners has all of Kafka's listeners and advertised listeners.
 func (n *Node) checkPeers(listeners []listener, hostname func() (string, error)) {
-	if len(n.Peers) > 0 {
+	if len(n.Peers) > 1 {
+		return
+	}
+	if len(n.Peers) == 1 {
+		n.checkOnlyPeer()
 		return
 	}
 	for _, name := range []string{quorumVoters, quorumServers} {
@@ -47,6 +51,16 @@ func (n *Node) checkPeers(listeners []listener, hostname func() (string, error))
 		n.mayLackPeers = true
 		n.note("%s, but without --peers this node does not look for other brokers, and forms a cluster of its own. "+
 			"%s If this is the only broker, remove that config", sign, PeersAdvice)
+	}
+}
+
+// checkOnlyPeer warns if --peers names only this node, although Kafka's configs name several controllers.
+func (n *Node) checkOnlyPeer() {
+	for _, name := range []string{quorumVoters, quorumServers} {
+		if others := SplitList(n.Kafka[name]); len(others) > 1 && n.Peers[0].ID == n.ID() {
+			n.note("%s names %d nodes, but --peers only this one, which therefore forms a cluster of its own", name, len(others))
+			return
+		}
 	}
 }
 

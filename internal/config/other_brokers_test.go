@@ -31,3 +31,16 @@ func TestABrokerOfALargerClusterIsWarnedOfPeers(t *testing.T) {
 		}
 	}
 }
+
+func TestAFileThatMeansSomethingElseHereIsWarnedOf(t *testing.T) {
+	for _, c := range []struct{ file, args, want string }{
+		{"zookeeper.connect=localhost:2181", "", "Kafka then listens on all interfaces"},
+		{"listener.name.outside.max.connections=5", "", "can't be set for a single listener"},
+		{"controller.quorum.voters=1@localhost:9093,2@localhost:9094", "--node-id=1 --peers=1@localhost:5001 --raft-addr=localhost:5001",
+			"--peers only this one"},
+	} {
+		if notes := said(t, loadProperties(t, c.file, strings.Fields(c.args)...)); !strings.Contains(notes, c.want) {
+			t.Errorf("%+v: %s", c, notes)
+		}
+	}
+}
