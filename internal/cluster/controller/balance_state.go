@@ -46,7 +46,7 @@ func (c *Controller) rulesOf(img *metadata.Image, t *metadata.Topic) placement.P
 		Pinned:      hasPinConfig(t.Configs) && configs.Bool(config.ReplicasPinned),
 		Assigned:    c.pins.has(t.ID),
 		Internal:    metadata.IsInternal(t.Name) || t.OfRegistry(),
-		Shrinks:     metadata.IsInternal(t.Name),
+		Shrinks:     metadata.IsInternal(t.Name) || t.OfRegistry(),
 		LeaderRacks: configs.List(config.LeaderRacks),
 	}
 }
