@@ -63,7 +63,7 @@ func (n *Node) concealIn(text, subject string) string {
 		p, ok := n.concealed(name)
 		flag, own := ownFlags[name]
 		named := strings.Contains(subject, name) || own && strings.Contains(subject, "--"+flag)
-		if ok && named {
+		if ok && named && name != "process.roles" { // No message shows the roles, but many have the word broker.
 			text = replaceWords(text, spellings(name, p.resolved), p.written)
 		}
 	}

@@ -159,3 +159,10 @@ func TestNoMessageShowsAResolvedValue(t *testing.T) {
 		}
 	}
 }
+
+func TestConcealingLeavesTheOtherWordsOfAWarningAlone(t *testing.T) {
+	notes := said(t, loadResolved(t, "process.roles=${env:V}", "broker"))
+	if !strings.Contains(notes, "If this is the only broker, remove that config") {
+		t.Errorf("the warning is: %s", notes)
+	}
+}

@@ -5,10 +5,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -43,7 +47,7 @@ func TestAnAssignorsClassSelectsThatAssignor(t *testing.T) {
 	}
 }
 
-func TestClientsSeePlaceholdersWhoseValuesAreInForce(t *testing.T) {
+func TestABrokerShowsPlaceholdersAndItsTopicsTheValuesInForce(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1, fromProperties(t, `config.providers=env
 config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
@@ -61,7 +65,7 @@ group.consumer.heartbeat.interval.ms=${env:N}
 	if err != nil {
 		t.Fatal(err)
 	}
-	shown := []any{created.Topics[0].Configs}
+	shown := map[string]any{"the new topic": created.Topics[0].Configs}
 	for kind, name := range map[kmsg.ConfigResourceType]string{
 		kmsg.ConfigResourceTypeBroker: "1", kmsg.ConfigResourceTypeTopic: "t", kmsg.ConfigResourceTypeGroupConfig: "g",
 	} {
@@ -72,17 +76,44 @@ group.consumer.heartbeat.interval.ms=${env:N}
 		if err != nil {
 			t.Fatal(err)
 		}
-		shown = append(shown, described.Resources)
+		shown[name] = described.Resources
 	}
 
-	for _, response := range shown {
+	for name, response := range shown {
 		raw, _ := json.Marshal(response)
 		text := string(raw)
-		if !strings.Contains(text, `"${env:N}"`) || strings.Contains(text, `"7349"`) || strings.Contains(text, `"26456400000"`) {
-			t.Errorf("a client sees %s", text)
+		hasValue := strings.Contains(text, `"7349"`) || strings.Contains(text, `"26456400000"`)
+		isBroker := name == "1"
+		if strings.Contains(text, `"${env:N}"`) != isBroker || hasValue == isBroker {
+			t.Errorf("for %s, a client sees %s", name, text)
 		}
 	}
 	if hours := n.core.Load().configs.topic("t").Segment.RetentionAge.Hours(); hours != 7349 || n.cfg.Rack != "zone-a" {
 		t.Errorf("the retention is %v hours, and the rack %q", hours, n.cfg.Rack)
+	}
+}
+
+func TestTheLogOfARefusedTokenShowsNoResolvedValue(t *testing.T) {
+	t.Parallel()
+	p := tokenstest.New(t)
+	file := `config.providers=env
+config.providers.env.class=org.apache.kafka.common.config.provider.EnvVarConfigProvider
+sasl.oauthbearer.expected.audience=${env:AUDIENCE}
+` + config.OAuthKeys + "=" + p.File() + "\n" + config.OAuthIssuer + "=" + tokenstest.Issuer
+	n := newTestNode(t, 1, fromProperties(t, file, "AUDIENCE=hunter2"), func(c *config.Node) {
+		c.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
+		c.Kafka[config.SASLMechanisms] = config.OAuthBearer
+	})
+	n.start()
+
+	token := p.Token(tokenstest.Claims("billing", time.Now(), time.Hour))
+	c := client(t, []*testNode{n}, kgo.SASL(oauth.Auth{Token: token}.AsMechanism()), kgo.RequestRetries(0))
+	if c.Ping(testContext(t)) == nil {
+		t.Fatal("a token for another audience is accepted")
+	}
+	for line := range strings.Lines(n.log.String()) {
+		if strings.Contains(line, "hunter2") {
+			t.Errorf("the log has %s", line)
+		}
 	}
 }

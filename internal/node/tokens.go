@@ -26,6 +26,7 @@ func (n *Node) readTokenKeys() (err error) {
 		URL:             l.BrokerValue(config.OAuthKeys),
 		Roots:           n.providerRoots,
 		Audience:        config.SplitList(l.BrokerValue(config.OAuthAudience)),
+		ShownAudience:   n.cfg.Placeholders()[config.OAuthAudience],
 		Clients:         flags.Clients(),
 		AdmitLogins:     n.AdmitLogins,
 		LoginsNeedACLs:  !flags.WithoutACLs,

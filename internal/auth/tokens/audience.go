@@ -1,6 +1,7 @@
 package tokens
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -32,7 +33,8 @@ func (v *Verifier) checkLoginAudience(c *claims) error {
 	audience := strings.Join(c.audience(), ",")
 	switch {
 	case len(v.cfg.Clients) == 0:
-		return refuse("it is for %.200q, and %s is %q", audience, config.OAuthAudience, strings.Join(v.cfg.Audience, ","))
+		expected := cmp.Or(v.cfg.ShownAudience, strings.Join(v.cfg.Audience, ","))
+		return refuse("it is for %.200q, and %s is %q", audience, config.OAuthAudience, expected)
 	case !slices.ContainsFunc(v.cfg.Clients, c.Audience.Contains):
 		return refuse("it is for %.200q, which is neither in %s nor the OIDC client %q", audience, config.OAuthAudience, strings.Join(v.cfg.Clients, ","))
 	}

@@ -25,6 +25,8 @@ type Config struct {
 	Roots *x509.CertPool
 	// Audience has the audiences of its tokens for services.
 	Audience []string
+	// ShownAudience, if it is not empty, is the placeholder that errors show in place of Audience.
+	ShownAudience string
 	// Clients are the single sign-on clients. People's tokens for them are accepted while AdmitLogins returns nil.
 	// AdmitLogins may be nil if there are no Clients.
 	Clients     []string

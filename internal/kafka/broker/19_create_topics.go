@@ -40,7 +40,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	defer cancel()
 
 	img := b.env.Cluster.Image()
-	layers := b.nodeConfigs.shownLayers(img)
+	layers := b.nodeConfigs.configLayers(img)
 	exceeded := mayMutate(rc, 6)
 	seen := make(map[string]int, len(req.Topics))
 	for i := range req.Topics {

@@ -139,10 +139,7 @@ func configBytes(c *kmsg.DescribeConfigsResponseResourceConfig) int64 {
 
 // describeConfigs returns the configs of a resource.
 func (b *Broker) describeConfigs(rc *request.Context, img *metadata.Image, in *kmsg.DescribeConfigsRequestResource) ([]config.Entry, error) {
-	layers := b.nodeConfigs.shownLayers(img)
-	if rc.FromPeer && isSuperUsersQuery(in.ConfigNames) {
-		layers = b.nodeConfigs.configLayers(img)
-	}
+	layers := b.nodeConfigs.configLayers(img)
 	names := in.ConfigNames
 	if len(names) == 0 {
 		names = nil
@@ -167,6 +164,9 @@ func (b *Broker) describeConfigs(rc *request.Context, img *metadata.Image, in *k
 		}
 		if self := b.env.Cluster.NodeID(); int32(id) != self && !(rc.Mode.ProxyMode && int32(id) == frontID(img)) {
 			return nil, request.Coded(kerr.InvalidRequest, fmt.Sprintf("Unexpected broker id, expected %d or empty string, but received %d", self, id))
+		}
+		if !rc.FromPeer || !isSuperUsersQuery(in.ConfigNames) {
+			layers = b.nodeConfigs.shownLayers(img)
 		}
 		return layers.DescribeBroker(names), nil
 	case kmsg.ConfigResourceTypeGroupConfig:

@@ -70,7 +70,9 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 		}
 		mode := AuthorizerMode(configs)
 		modes[mode] = append(modes[mode], n.ID)
-		maps.Copy(super, auth.ParseSuperUsers(configs[config.SuperUsers]))
+		if !config.HasPlaceholder(configs[config.SuperUsers]) {
+			maps.Copy(super, auth.ParseSuperUsers(configs[config.SuperUsers]))
+		}
 		if strings.EqualFold(configs[config.AllowWithoutACL], "true") {
 			a.Note("Set allow.everyone.if.no.acl.found to false once each topic has the ACLs that it needs.",
 				"on node %d every client may use the topics and groups that no ACL covers", n.ID)

@@ -62,6 +62,11 @@ func (d *differ) diffUsers() {
 		if name == d.state.self || d.state.super[auth.User(name)] || coming[auth.User(name)] || !d.prunes("user "+name) {
 			continue
 		}
+		if d.state.superHidden {
+			d.note("the user %s stays, because a placeholder hides whether it is in super.users: chronik user delete removes it", name)
+			continue
+		}
+
 		changes := []Change{{Action: remove, Kind: "user", Name: name}}
 		d.administer(revoking, d.file.sections[usersSection], changes, func(ctx context.Context, c *Cluster) error {
 			return c.DeleteUsers(ctx, []string{name})

@@ -46,6 +46,7 @@ type State struct {
 	selfGroups    []auth.Principal
 	groupsEnabled bool
 	super         map[auth.Principal]bool
+	superHidden   bool // A node shows a placeholder in place of its super users.
 	acls          []auth.ACL
 	aclsOff       bool
 	quotas        []client.Quota
@@ -224,18 +225,19 @@ func (c *Cluster) readUsers(ctx context.Context, _ *File, s *State) error {
 
 func (c *Cluster) readSuperUsers(ctx context.Context, _ *File, s *State) error {
 	s.super = map[auth.Principal]bool{}
-	err := c.DescribeEachBroker(ctx, func(_ string, all client.Described) { addSuperUsers(all, s.super) })
+	err := c.DescribeEachBroker(ctx, func(_ string, all client.Described) { s.addSuperUsers(all) })
 	if errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		return nil // This user is not a super user, so the cluster would not let it delete a super user.
 	}
 	return err
 }
 
-func addSuperUsers(all client.Described, to map[auth.Principal]bool) {
+func (s *State) addSuperUsers(all client.Described) {
 	for _, c := range all {
-		for _, s := range c.ConfigSynonyms {
-			if s.Name == config.SuperUsers && s.Value != nil {
-				maps.Copy(to, auth.ParseSuperUsers(*s.Value))
+		for _, synonym := range c.ConfigSynonyms {
+			if synonym.Name == config.SuperUsers && synonym.Value != nil {
+				maps.Copy(s.super, auth.ParseSuperUsers(*synonym.Value))
+				s.superHidden = s.superHidden || config.HasPlaceholder(*synonym.Value)
 			}
 		}
 	}
