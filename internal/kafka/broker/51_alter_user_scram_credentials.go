@@ -38,6 +38,9 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 		if times[name]++; times[name] == 1 {
 			order = append(order, name)
 		}
+		if errs[name] != nil {
+			return // As in Kafka, a user's first error stands.
+		}
 		changes[name], errs[name] = change, err
 		if times[name] > 1 {
 			errs[name] = request.Coded(kerr.DuplicateResource, "A user credential cannot be altered twice in the same request")
