@@ -178,6 +178,9 @@ SERVER ?= chronik
 bystanders: ## ordinary clients fill each shared limit while another must go on; ONLY=regexp, SERVER=kafka or a program (needs Linux)
 	CHRONIK_BYSTANDERS=$(SERVER) $(GO) test -vet=off ./test/bystanders -run 'TestEveryLimit/($(ONLY))' -count=1 -v -timeout 40m
 
+kafka-tests: ## Apache Kafka's own integration tests; ONLY=regexp, SERVER=kafka or a program, LANES=, RESULTS=directory to continue in, SOFT=1 (needs Linux, Java and Maven)
+	$(GO) run ./test/kafka-tests -server '$(SERVER)' -only '$(value ONLY)' -results '$(RESULTS)' $(if $(LANES),-lanes $(LANES)) $(if $(SOFT),-soft)
+
 guarantees-kafka: ## the client guarantees, checked on Apache Kafka (needs Java and Maven)
 	bash test/kafka/kafka.sh with bash -c 'CHRONIK_PROMISES_BROKERS=$$KAFKA_BROKERS $(GO) test ./test/guarantees -run TestEveryClient -count=1 -v'
 
