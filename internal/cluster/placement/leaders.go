@@ -1,6 +1,16 @@
 package placement
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
+
+// newLeaderPlanner returns a planner that has no State and no limit of moves. It can only balance leaders.
+func newLeaderPlanner(c *cluster, parts []Partition) *planner {
+	p := &planner{cluster: c, most: math.MaxInt}
+	p.addPartitions(parts)
+	return p
+}
 
 // balanceLeaders reorders replicas, so that nodes lead equally many partitions of each topic, and then in total.
 func (p *planner) balanceLeaders() {

@@ -35,7 +35,8 @@ func (p *Placer) Load(id int32) (replicas, leaders int) {
 // to the load. factor must be between 1 and the number of nodes. Ties are broken by a rotation that starts at rotate.
 //
 // Each node gets its share of the new partitions, however many others it has. So an added node does not get all of a
-// new topic's traffic.
+// new topic's traffic. A node shares its partitions with as many others as possible, so that its leaderships can
+// spread over them when it fails.
 func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 	if p.shares[factor] == nil {
 		d := make(demand, factor+1)
@@ -43,22 +44,36 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 		p.shares[factor] = p.cluster.divide(d, nil)
 	}
 
-	plan := &planner{cluster: p.cluster, most: math.MaxInt}
-	plan.addPartitions(make([]Partition, count))
+	plan := newLeaderPlanner(p.cluster, make([]Partition, count))
+	follows := make(following, len(p.cluster.nodes))
 	for i, part := range plan.parts {
 		progress := func(n *node) float64 {
 			return quotaProgress(int(part.topic.on(n).replicas), float64(count)*p.shares[factor][n.index])
 		}
 		nodes := make([]*node, 0, factor)
+		tie := func(n *node) float64 {
+			turn := p.cluster.turn(n, rotate+i)
+			if len(nodes) == 0 {
+				return turn
+			}
+			return follows.count(nodes[0], n)*float64(len(p.cluster.nodes)) + turn // The first node usually leads.
+		}
 		for range factor {
-			nodes = append(nodes, p.cluster.nextReplica(nodes, rotate+i, progress))
+			nodes = append(nodes, p.cluster.nextReplica(nodes, progress, tie))
 		}
 
 		var leader choice[*node]
 		for _, n := range nodes {
-			leader.offer(n, rank{n.unfitness(), float64(part.topic.on(n).leaders), float64(n.leaders), p.cluster.turn(n, rotate+i)})
+			leader.offer(n, rank{
+				n.unfitness(),
+				float64(part.topic.on(n).leaders),
+				float64(n.leaders),
+				follows.count(n, nodes...),
+				p.cluster.turn(n, rotate+i),
+			})
 		}
 		part.assign(ledBy(nodes, leader.value))
+		follows.add(part.on)
 	}
 	plan.repeat(plan.balanceLeaders)
 
@@ -66,7 +81,52 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 	for i, part := range plan.parts {
 		placed[i] = idsOf(part.on)
 	}
+	p.putSuccessorsSecond(placed)
 	return placed
+}
+
+// putSuccessorsSecond varies the order of the followers. That order decides the next leader in earlier releases.
+func (p *Placer) putSuccessorsSecond(placed [][]int32) {
+	// The number of partitions in the cluster is a seed that differs between topics.
+	var seed uint64
+	for _, n := range p.cluster.nodes {
+		seed += uint64(n.leaders)
+	}
+
+	rack := func(id int32) string { return p.cluster.node(id).Rack }
+	for i, id := range Successors(placed, rack, seed) {
+		if id < 0 || p.cluster.node(id).unfitness() > 0 {
+			continue
+		}
+		at := slices.Index(placed[i], id)
+		placed[i] = slices.Insert(slices.Delete(placed[i], at, at+1), 1, id)
+	}
+}
+
+// following counts the partitions in which one node follows another. It is indexed by the node.index of the leader, and
+// then by that of the follower.
+type following [][]int
+
+// add counts a partition with these nodes, the leader first.
+func (f following) add(nodes []*node) {
+	leader := nodes[0].index
+	if f[leader] == nil {
+		f[leader] = make([]int, len(f))
+	}
+	for _, n := range nodes[1:] {
+		f[leader][n.index]++
+	}
+}
+
+// count returns how often the followers follow the leader, in total.
+func (f following) count(leader *node, followers ...*node) (sum float64) {
+	if f[leader.index] == nil {
+		return 0
+	}
+	for _, n := range followers {
+		sum += float64(f[leader.index][n.index])
+	}
+	return sum
 }
 
 // quotaProgress ranks a node that has some replicas of a new topic. The result is below 1 until the node has the
@@ -83,8 +143,9 @@ func quotaProgress(has int, share float64) float64 {
 // node that is down or leaving.
 func (p *Placer) Extend(ids []int32, factor, rotate int) []int32 {
 	nodes := p.cluster.resolve(ids)
+	tie := func(n *node) float64 { return p.cluster.turn(n, rotate) }
 	for len(nodes) < factor {
-		n := p.cluster.nextReplica(nodes, rotate, func(*node) float64 { return 0 })
+		n := p.cluster.nextReplica(nodes, func(*node) float64 { return 0 }, tie)
 		if n == nil || !n.Up || n.Leaving {
 			break
 		}
@@ -96,16 +157,16 @@ func (p *Placer) Extend(ids []int32, factor, rotate int) []int32 {
 }
 
 // nextReplica returns the best node for one more replica of a partition, or nil if all are taken. topicLoad ranks the
-// nodes by how much they have of the partition's topic.
-func (c *cluster) nextReplica(taken []*node, rotate int, topicLoad func(*node) float64) *node {
-	best := c.bestReplica(taken, rotate, topicLoad, func(*node) float64 { return 0 })
+// nodes by how much they have of the partition's topic, and tie ranks those that are otherwise equal.
+func (c *cluster) nextReplica(taken []*node, topicLoad, tie func(*node) float64) *node {
+	best := c.bestReplica(taken, topicLoad, tie, func(*node) float64 { return 0 })
 	if best == nil || len(taken) > 0 {
 		return best
 	}
 
 	// One of a partition's nodes must be short of leaderships, or the leaders of small topics drift apart. That is
 	// worth one replica more than the emptiest node has, which the followers of later partitions even out.
-	return c.bestReplica(taken, rotate, topicLoad, func(n *node) float64 {
+	return c.bestReplica(taken, topicLoad, tie, func(n *node) float64 {
 		if n.fillWith(-1) > best.fillWith(0) {
 			return math.MaxFloat64
 		}
@@ -117,7 +178,7 @@ func (c *cluster) nextReplica(taken []*node, rotate int, topicLoad func(*node) f
 func (n *node) fillWith(more float64) float64 { return (n.load[replicaCount] + more + 0.5) / n.weight }
 
 // bestReplica is nextReplica with a further criterion, which takes precedence over the nodes' total replica counts.
-func (c *cluster) bestReplica(taken []*node, rotate int, topicLoad, criterion func(*node) float64) *node {
+func (c *cluster) bestReplica(taken []*node, topicLoad, tie, criterion func(*node) float64) *node {
 	var best choice[*node]
 	for _, n := range c.nodes {
 		if slices.Contains(taken, n) {
@@ -133,7 +194,7 @@ func (c *cluster) bestReplica(taken []*node, rotate int, topicLoad, criterion fu
 			topicLoad(n),
 			criterion(n),
 			n.fillWith(0),
-			c.turn(n, rotate),
+			tie(n),
 		})
 	}
 	return best.value

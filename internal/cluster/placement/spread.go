@@ -40,8 +40,9 @@ func (p *planner) resized(part *partition, factor, rotate int) []*node {
 	}
 
 	topicLoad := func(n *node) float64 { return float64(part.topic.on(n).replicas) }
+	tie := func(n *node) float64 { return p.turn(n, rotate) }
 	for len(nodes) < factor {
-		nodes = append(nodes, p.nextReplica(nodes, rotate, topicLoad))
+		nodes = append(nodes, p.nextReplica(nodes, topicLoad, tie))
 	}
 	return nodes
 }
