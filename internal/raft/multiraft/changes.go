@@ -15,6 +15,9 @@ type succession struct {
 	from     int32             // the node of the last known leader, or noNode
 	campaign leadership.Reason // why this replica would be elected
 	transfer leadership.Reason // why it has last begun a transfer
+	named    uint64            // the replica that HandOver has named in this term, or 0
+	// earlyPreVote is the last pre-vote request that arrived while this replica followed its current leader, or nil.
+	earlyPreVote *raftpb.Message
 }
 
 // LeaderChanges returns how many elections the replicas here have won for a reason, since the start.
@@ -59,6 +62,10 @@ func (r *Replica) noteLeader(old, v *view) {
 		if s.campaign != leadership.Startup {
 			r.logger.Info("leader changed", "reason", s.campaign.String(), "from_node", s.from, "term", v.term)
 		}
+	}
+	if old.term != v.term {
+		s.named = 0
+		s.earlyPreVote = nil
 	}
 	s.from = v.leaderNode
 	s.campaign = leadership.Timeout

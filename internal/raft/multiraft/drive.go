@@ -112,6 +112,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 		r.caching.vote(r, m)
 		r.learnCommit(m)
 	case raftpb.MsgPreVote:
+		r.keepEarlyPreVote(m)
 		r.step(m)
 		r.acceptCommit(m)
 	default:

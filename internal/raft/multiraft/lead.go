@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -184,11 +185,17 @@ func (r *Replica) replaceLeader(node int32) {
 	if r.view.Load().leaderNode != node {
 		return
 	}
-	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
+
+	o := r.observe()
+	o.Successor = r.plannedSuccessor()
+	if d := r.lead.LeaderGone(o, node); d.Do != leadership.Nothing {
 		if r.succession.campaign == leadership.Timeout { // A transfer may have arrived just before.
 			r.succession.campaign = leadership.LeaderLost
 		}
 		r.act(d)
+		if !d.Do.Has(leadership.Campaign) {
+			r.answerEarlyPreVote()
+		}
 		r.shard.activate(r)
 	}
 }
@@ -228,9 +235,15 @@ func (r *Replica) observe() *leadership.Observation {
 		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
 		Members: r.Members(), Nodes: r.shard.peers, NodeHealth: r.shard.nodeHealth, Others: o.Others[:0],
 	}
+	yields := v.isLeader && (o.Health != leadership.Eligible || len(o.Faster) > 0)
+	if yields || slices.Contains(o.Degraded, v.leaderNode) {
+		o.Successor = r.plannedSuccessor()
+	}
 	if !v.isLeader {
 		return o
 	}
+
+	o.Successor = cmp.Or(r.succession.named, o.Successor)
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		if id != r.id {
 			o.Others = append(o.Others, leadership.Progress{

@@ -158,6 +158,9 @@ func (sh *shard) peerChanged(node int32, state leadership.NodeState) {
 			case slept && was == leadership.Alive: // it hangs
 				r.wake()
 				r.replaceLeader(node)
+			case was == leadership.Alive && r.lead.JustWoke():
+				// A follower that has noticed the hang sooner may have woken this one, and needs its vote.
+				r.replaceLeader(node)
 			case slept && was == leadership.Down:
 				r.wake() // the replica there may lack something
 			}

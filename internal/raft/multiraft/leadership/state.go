@@ -44,6 +44,7 @@ type State struct {
 	silent    uint64 // ticks since then
 	heardNode int32
 	heardTerm uint64 // 0 once that leader is known to have stopped leading
+	justWoke  bool   // it has not been heard since this replica woke
 
 	// From tick campaignFrom until campaignUntil the replica campaigns while there is no leader.
 	campaignFrom, campaignUntil uint64
@@ -67,6 +68,9 @@ type State struct {
 
 	// The replica was last busy at tick idleSince, with lastIndex as its log's last index.
 	idleSince, lastIndex uint64
+
+	// The log's last index at the latest tick, and at the tick before that.
+	tickIndex, earlierIndex uint64
 }
 
 // wantedTransfer is a transfer that was asked for and has found no successor yet.
@@ -88,6 +92,7 @@ func New(c Config) State {
 // HeardLeader records an append, heartbeat or snapshot from the leader of a current term.
 func (s *State) HeardLeader(node int32, term uint64) {
 	s.silent, s.heardNode, s.heardTerm = 0, node, term
+	s.justWoke = false
 }
 
 // HeardFollower records an answer to this leader. Learners do not count for a majority.
@@ -132,7 +137,15 @@ func (s *State) LeaderChanged(term, leader uint64) {
 }
 
 // Woke records the end of a sleep, in which the leader was silent on purpose.
-func (s *State) Woke(now uint64) { s.idleSince, s.silent = now, 0 }
+func (s *State) Woke(now uint64) {
+	s.idleSince = now
+	s.silent = 0
+	s.justWoke = true
+}
+
+// JustWoke reports whether the replica has heard no leader since its sleep ended. It then knows no more about its
+// leader than a sleeping replica does.
+func (s *State) JustWoke() bool { return s.justWoke }
 
 // NeedsTicks says whether a campaign, a transfer, a report or a degraded leader keeps the replica
 // from sleeping.

@@ -2,7 +2,7 @@ package leadership
 
 import "slices"
 
-// anyNode asks for the most advanced follower that can be reached.
+// anyNode leaves the choice of the follower to takesOverBefore.
 const anyNode int32 = -1
 
 // TransferAsked decides about a request to transfer the leadership to the replica on a node.
@@ -67,19 +67,20 @@ func (s *State) yield(o *Observation) Decision {
 	return s.transfer(o, anyNode, why)
 }
 
-// transfer chooses the successor: the active voter with the longest log on the given node, or on any node with anyNode.
-// The lowest id wins a tie. An ineligible or sidelined voter is chosen only if its node was named and this leader is
-// leaving the group.
+// transfer chooses the successor: the best active voter on the given node, or on any node with anyNode. The lowest id
+// wins a tie. An ineligible or sidelined voter is chosen only if its node was named and this leader is leaving the
+// group.
 func (s *State) transfer(o *Observation, node int32, why Reason) (d Decision) {
-	var match uint64
+	var best Progress
 	for _, p := range o.Others {
 		on, known := o.NodeOf(p.Replica)
 		switch {
 		case p.Learner || !p.Active || !o.stays(p.Replica):
 		case !known || node != anyNode && on != node:
 		case s.passesOver(o, p.Replica) && (on != node || o.stays(s.self)):
-		case d.Do == Nothing || p.Match > match:
-			d, match = Decision{Do: Transfer, To: p.Replica, Why: why}, p.Match
+		case d.Do == Nothing || s.takesOverBefore(o, p, best, why):
+			d = Decision{Do: Transfer, To: p.Replica, Why: why}
+			best = p
 		}
 	}
 	return d

@@ -68,6 +68,8 @@ type Observation struct {
 	Nodes   map[int32]NodeState
 	Others  []Progress // by ascending id; empty unless Leads
 	NodeHealth
+	// Successor is the replica that should lead next, so that a node's leaderships spread. 0: there is none.
+	Successor uint64
 
 	// Only Tick reads the rest.
 	LastIndex   uint64
