@@ -80,7 +80,7 @@ var folders = []folder{
 		"controller/controllerpb": nil,
 		"controller":              {"adminapi", "controller/controllerpb", "gossip", "metadata", "placement", "quorum"},
 		"controller/bootstrap":    {"controller", "metadata"},
-		"balancer":                {"controller", "gossip", "health", "metadata"},
+		"balancer":                {"controller", "gossip", "health", "metadata", "placement"},
 		"health":                  nil,
 		"quorum":                  {"metadata"},
 		"timesync":                nil,

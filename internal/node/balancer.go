@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"strings"
 	"time"
 
@@ -38,6 +39,12 @@ func (c *Core) preferLeaders() {
 		interval = time.Duration(min(c.configs.number(config.LeaderCheck), 1<<30)) * time.Second
 	}
 	c.balancer.PreferLeaders(c.ctx, interval)
+}
+
+// TransferLeaderships gives this node's leaderships to other nodes before it stops. It returns how many are left when
+// ctx ends.
+func (c *Core) TransferLeaderships(ctx context.Context) (left int) {
+	return c.balancer.TransferLeaderships(ctx, c.cfg.Limits.ElectionTimeout)
 }
 
 // report describes this node's disk and replicas.

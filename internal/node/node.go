@@ -488,7 +488,7 @@ func first(err error) error {
 func (n *Node) drain(ctx context.Context, c *Core) {
 	if n.Err() == nil {
 		handover, done := context.WithTimeout(ctx, 4*time.Second)
-		if left := c.balancer.TransferLeaderships(handover, n.cfg.Limits.ElectionTimeout); left > 0 {
+		if left := c.TransferLeaderships(handover); left > 0 {
 			n.log.Warn("not all leadership transfers completed", "left", left)
 		}
 		done()

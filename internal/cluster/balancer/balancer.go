@@ -2,7 +2,7 @@
 //
 // On the metadata leader it collects the nodes' reports, and has the controller start the reassignments that package
 // placement plans. On every node it transfers leaderships: periodically to the preferred leaders, and all of them
-// when the node stops or becomes ineligible to lead.
+// when the node stops or becomes ineligible to lead. It spreads the leaderships of unavailable nodes over the others.
 //
 // An image is an immutable snapshot of the cluster metadata. A node's report describes its disk usage and its
 // replicas. A node is degraded while it runs much slower than its peers (package health).
@@ -53,7 +53,8 @@ type Balancer struct {
 	LeaderRacks func(*metadata.Image, *metadata.Topic) []string
 
 	ineligible reasons
-	racks      racksByTopic // a cache that only PreferLeaders uses
+	racks      racksByTopic
+	successors successorsByTopic
 }
 
 const (

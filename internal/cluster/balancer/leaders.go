@@ -7,7 +7,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 )
 
 // TransferLeaderships transfers all leaderships that this node has now to other replicas, and returns how many
@@ -28,7 +27,7 @@ func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time
 		}
 	}
 	var asked time.Time
-	round := 0
+	successors := b.newRound().handOver()
 	for {
 		all = slices.DeleteFunc(all, func(l held) bool {
 			st := l.replica.Status()
@@ -37,38 +36,20 @@ func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time
 		if len(all) == 0 || !slices.ContainsFunc(b.Peers.Peers(), b.Peers.Connected) {
 			return 0
 		}
-		// Raft aborts a transfer after an election timeout. Then another replica is tried.
+		// Raft aborts a transfer after an election timeout. The next attempt goes to the most advanced replica.
 		if b.Clock.Now().Sub(asked) > electionTimeout {
 			asked = b.Clock.Now()
-			for i, l := range all {
-				l.replica.TransferFor(leadership.Shutdown, b.successor(l.replica, i+round))
+			for _, l := range all {
+				to, planned := successors[l.replica.GroupID()]
+				if !planned {
+					to = -1
+				}
+				l.replica.HandOver(to)
 			}
-			round++
+			clear(successors)
 		}
 		if clock.Sleep(ctx, b.Clock, 5*time.Millisecond) != nil {
 			return len(all)
 		}
 	}
-}
-
-// successor picks the target of a leadership transfer. If all members are reachable it returns -1, which lets Raft
-// choose the most up-to-date replica. Otherwise it returns a reachable member, because Raft notices a dead replica
-// only after an election timeout, and could choose it until then. Consecutive values of turn rotate through the
-// reachable members, because a member may be a learner, or ineligible to lead.
-func (b *Balancer) successor(r *multiraft.Replica, turn int) int32 {
-	var reachable []int32
-	all := true
-	for _, m := range r.Members() {
-		switch {
-		case m.Node == b.Node:
-		case b.Peers.Connected(m.Node):
-			reachable = append(reachable, m.Node)
-		default:
-			all = false
-		}
-	}
-	if all || len(reachable) == 0 {
-		return -1
-	}
-	return reachable[turn%len(reachable)]
 }

@@ -3,6 +3,7 @@ package balancer
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -23,20 +24,28 @@ const (
 
 // PreferLeaders transfers this node's leaderships back to the preferred leaders once per interval. An interval of 0
 // disables these periodic transfers. A leadership is transferred sooner if it belongs in another rack, or if its
-// preferred leader has recently recovered from being degraded.
+// preferred leader has recently recovered from being degraded. Unless the interval is 0, PreferLeaders also evens out
+// the leaderships of unavailable nodes.
 func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	pause := promptInterval
 	if interval > 0 {
 		pause = min(pause, interval)
 	}
 	var waited time.Duration
+	var outages outageWatch
 	for clock.Sleep(ctx, b.Clock, pause) == nil {
 		waited += pause
-		r := round{img: b.Image(), self: b.Node, rebalances: interval > 0, due: interval > 0 && waited >= interval}
+		r := b.newRound()
+		r.rebalances = interval > 0
+		r.due = r.rebalances && waited >= interval
 		if r.due {
 			waited = 0
 		}
-		b.prefer(ctx, r)
+
+		preferred := b.prefer(ctx, r)
+		if r.rebalances && outages.spreadsNow(r.unavailable(), r.due) && preferred == 0 {
+			b.spread(ctx, r)
+		}
 	}
 }
 
@@ -46,18 +55,51 @@ type round struct {
 	self int32
 	// rebalances means that automatic leader rebalancing is enabled, and due that its interval has elapsed.
 	rebalances, due bool
-	// able says whether a node's replica can lead. share returns the percentage of its preferred leaderships that a
-	// node should hold now (health.Status.Share).
-	able  func(raftGroup uint64, node int32) bool
-	share func(node int32) (percent int, returning bool)
+	// racks has the preferred leader racks of the topics that configure any.
+	racks map[string][]string
+	// serves says whether a node is reachable, and neither drained nor avoided. lags says whether its replica is out of
+	// sync. share returns the percentage of its preferred leaderships that it should hold now (health.Status.Share).
+	serves func(node int32) bool
+	lags   func(raftGroup uint64, node int32) bool
+	share  func(node int32) (percent int, returning bool)
+	// leader returns the node that leads a Raft group, or -1.
+	leader func(raftGroup uint64) int32
+}
+
+func (b *Balancer) newRound() *round {
+	img := b.Image()
+	unwanted := unwantedLeaders(img)
+	return &round{
+		img: img, self: b.Node, racks: b.leaderRacks(img), lags: b.View.Lags,
+		serves: func(node int32) bool { return !slices.Contains(unwanted, node) && b.View.Live(node) },
+		share:  func(node int32) (int, bool) { return b.Health().Share(node, b.Clock.Now()) },
+		leader: func(raftGroup uint64) int32 {
+			node, _ := b.View.Leader(raftGroup)
+			return node
+		},
+	}
+}
+
+// unwantedLeaders returns the nodes that are drained, or lack a listener of the others.
+func unwantedLeaders(img *metadata.Image) []int32 {
+	nodes := slices.Clone(img.Avoided())
+	for id := range img.Nodes {
+		if controller.Drains(img.BrokerConfigs[id]) {
+			nodes = append(nodes, id)
+		}
+	}
+	return nodes
+}
+
+// takes reports whether a node may get the leadership of a partition now.
+func (r *round) takes(p *metadata.Partition, node int32) bool {
+	percent, _ := r.share(node)
+	return percentileOf(p.Group) < percent && r.serves(node) && !r.lags(p.Group, node)
 }
 
 // successor returns the node that should take over a partition now, or -1.
 func (r *round) successor(p *metadata.Partition, racks []string) int32 {
-	takes := func(node int32) bool {
-		percent, _ := r.share(node)
-		return node == r.self || percentileOf(p.Group) < percent && r.able(p.Group, node)
-	}
+	takes := func(node int32) bool { return node == r.self || r.takes(p, node) }
 	to := r.img.PreferredLeader(p, racks, takes)
 	if p.Change != nil || to == r.self || !takes(to) {
 		return -1
@@ -72,47 +114,54 @@ func (r *round) successor(p *metadata.Partition, racks []string) int32 {
 // percentileOf maps a Raft group to a number from 0 to 99. Even a few consecutive ids spread over that range.
 func percentileOf(raftGroup uint64) int { return int(raftGroup * 61 % 100) }
 
-// prefer runs one round, and starts the leadership transfers that are due.
-func (b *Balancer) prefer(ctx context.Context, r round) {
-	racks := b.leaderRacks(r.img)
-	if !r.due && len(racks) == 0 && !b.Health().AnyReturning() {
-		return
+// prefer starts the transfers to preferred leaders that are due, and returns their number.
+func (b *Balancer) prefer(ctx context.Context, r *round) int {
+	if !r.due && len(r.racks) == 0 && !b.Health().AnyReturning() {
+		return 0
 	}
-	avoided := r.img.Avoided()
-	r.able = func(raftGroup uint64, node int32) bool {
-		unwanted := slices.Contains(avoided, node) || controller.Drains(r.img.BrokerConfigs[node])
-		return !unwanted && b.View.Live(node) && !b.View.Lags(raftGroup, node)
+
+	n := b.transfer(ctx, r.img, func(ref metadata.PartitionRef) int32 {
+		return r.successor(ref.Partition, r.racks[ref.Topic.Name])
+	})
+	if n > 0 {
+		b.Logger.Info("transferring leadership to the preferred leaders", "partitions", n)
 	}
-	r.share = func(node int32) (int, bool) { return b.Health().Share(node, b.Clock.Now()) }
-	n := 0
+	return n
+}
+
+// transfer starts a transfer for each partition that this node leads, unless target returns -1 for it. It returns
+// their number.
+func (b *Balancer) transfer(ctx context.Context, img *metadata.Image, target func(metadata.PartitionRef) int32) (n int) {
 	for _, replica := range b.RaftGroups.Replicas() {
-		ref, ok := r.img.Groups.Get(replica.GroupID())
+		ref, ok := img.Groups.Get(replica.GroupID())
 		if !ok || !replica.Status().Ready {
 			continue
 		}
-		to := r.successor(ref.Partition, racks[ref.Topic.Name])
+		to := target(ref)
 		if to < 0 {
 			continue
 		}
 		replica.TransferFor(leadership.Rebalance, to)
 		if n++; n%transferBatch == 0 && clock.Sleep(ctx, b.Clock, transferPause) != nil {
-			return
+			break
 		}
 	}
-	if n > 0 {
-		b.Logger.Info("transferring leadership to the preferred leaders", "partitions", n)
-	}
+	return n
 }
 
 // racksByTopic caches the preferred leader racks for one image. It has only the topics that configure such racks.
 type racksByTopic struct {
+	mu    sync.Mutex
 	img   *metadata.Image
 	racks map[string][]string
 }
 
 func (b *Balancer) leaderRacks(img *metadata.Image) map[string][]string {
+	b.racks.mu.Lock()
+	defer b.racks.mu.Unlock()
 	if b.racks.img != img {
-		b.racks = racksByTopic{img, map[string][]string{}}
+		b.racks.img = img
+		b.racks.racks = map[string][]string{}
 		for name, t := range img.Topics.All() {
 			if racks := b.LeaderRacks(img, t); len(racks) > 0 {
 				b.racks.racks[name] = racks

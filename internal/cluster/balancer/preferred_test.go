@@ -32,7 +32,8 @@ func TestWhereALeadershipGoes(t *testing.T) {
 		{name: "an unknown rack changes nothing", racks: "x", due: true, want: 1},
 	} {
 		r := round{img: img, self: 2, rebalances: !c.off, due: c.due}
-		r.able = func(_ uint64, node int32) bool { return node != c.unable }
+		r.serves = func(node int32) bool { return node != c.unable }
+		r.lags = func(uint64, int32) bool { return false }
 		r.share = func(node int32) (int, bool) {
 			if node == 1 && c.returned > 0 {
 				return c.returned, true
