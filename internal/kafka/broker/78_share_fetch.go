@@ -15,7 +15,8 @@ import (
 //
 // A member of a share group acknowledges records, and acquires more. The session and the acks take
 // effect in the first stage, which also ends the session's long poll. A request with acks does not wait
-// for records, because the client's callbacks wait for its answer. BatchSize has no effect.
+// for records, because the client's callbacks wait for its answer. BatchSize only divides the ranges of acquired
+// records.
 func init() {
 	serve(api{
 		key: 78, min: 1, max: 2, start: startShareFetch, handle: handleShareFetch,

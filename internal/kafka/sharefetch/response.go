@@ -66,6 +66,9 @@ func (op *shareRequest) answerPartition(p *sharePart, leaders *request.NodeSet) 
 	if p.records == nil {
 		out.Records = []byte{}
 	}
+	if op.fetch != nil && op.fetch.ShareAcquireMode != recordLimitMode {
+		out.AcquiredRecords = splitAcquired(p.locked, p.records, int64(op.fetch.BatchSize))
+	}
 	if topic := leaders.Image.TopicsByID.At(p.Topic); topic != nil && len(p.records) > 0 {
 		op.rc.Usage.Fetched(topic.Name, len(p.records))
 	}

@@ -188,7 +188,7 @@ type localDelivery struct {
 // locks and returns nil if the records are too few for minBytes.
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
-	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == 1}
+	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == recordLimitMode}
 	member := t.member
 	member.Reserve = t.reserve
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
