@@ -211,9 +211,10 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 		out.Topics = allOffsets(img, byID, got)
 		return
 	}
+	var unknown []kmsg.OffsetFetchResponseGroupTopic // As in Kafka, these come last.
 	for i, t := range rg.Topics {
 		if byID && names[i] == "" {
-			out.Topics = append(out.Topics, failedOffsets(t, kerr.UnknownTopicID.Code))
+			unknown = append(unknown, failedOffsets(t, kerr.UnknownTopicID.Code))
 			continue
 		}
 		ot := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID, Partitions: []kmsg.OffsetFetchResponseGroupTopicPartition{}}
@@ -223,6 +224,7 @@ func (b *Broker) fetchOffsets(ctx context.Context, rc *request.Context, rg *kmsg
 		}
 		out.Topics = append(out.Topics, ot)
 	}
+	out.Topics = append(out.Topics, unknown...)
 }
 
 // imageNaming returns a metadata image that resolves topic ids to names, which authorization needs. Outside proxy mode

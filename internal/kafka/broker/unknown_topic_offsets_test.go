@@ -88,3 +88,19 @@ func (c lagsUntilAwaited) Await(ctx context.Context, cond func() bool) error {
 	c.keep(nil)
 	return c.fleetNode.Await(ctx, cond)
 }
+
+func TestOffsetFetchListsUnknownTopicIDsLast(t *testing.T) {
+	f := newGroupFleet(t, 1)
+	topic := f.topic("t", 1)
+	f.loadGroups(t)
+
+	fetch := kmsg.NewPtrOffsetFetchRequest()
+	fetch.Groups = []kmsg.OffsetFetchRequestGroup{{Group: "g", MemberEpoch: -1, Topics: []kmsg.OffsetFetchRequestGroupTopic{
+		{TopicID: [16]byte{9, 9}, Partitions: []int32{0}},
+		{TopicID: topic.ID, Partitions: []int32{0}},
+	}}}
+	g := ask[*kmsg.OffsetFetchResponse](f.nodes[1].dial(t, "one"), 10, fetch).Groups[0]
+	if len(g.Topics) != 2 || g.Topics[0].TopicID != topic.ID || g.Topics[1].Partitions[0].ErrorCode != kerr.UnknownTopicID.Code {
+		t.Errorf("got %+v", g)
+	}
+}
