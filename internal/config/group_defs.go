@@ -3,6 +3,7 @@ package config
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,12 +29,20 @@ func groupDefs() []*Def {
 	return append(defs, inertDefs("group", defs)...)
 }
 
-// groupBrokerDefs returns the broker configs that bound the configs of groups.
+// ConsumerRegexRefresh is the broker config for how often subscriptions by regular expression are authorized again.
+const ConsumerRegexRefresh = "group.consumer.regex.refresh.interval.ms"
+
+// groupBrokerDefs returns the broker configs that bound the configs of groups, and others that concern groups.
 func groupBrokerDefs() []*Def {
 	of := func(name, def, doc string) *Def {
 		return &Def{Name: name, Type: Int, Default: def, Doc: doc, ReadOnly: true, Min: 1, Max: maxInt}
 	}
 	defs := append(shareDefs("broker"), streamsDefs("broker")...)
+	defs = append(defs, &Def{
+		Name: ConsumerRegexRefresh, Type: Int, Default: "600000", Min: 10_000, Max: maxInt, ReadOnly: true, Internal: true,
+		Doc: "How often a consumer group checks that its members may still describe the topics that their regular " +
+			"expressions match, in milliseconds.",
+	})
 	for _, c := range []struct{ what, least, most string }{{"session.timeout.ms", "45000", "60000"},
 		{"heartbeat.interval.ms", "5000", "15000"}} {
 		defs = append(defs,
@@ -57,37 +66,78 @@ func AlterGroup(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	if err != nil {
 		return nil, err
 	}
-	return next, validateGroup(next, l)
+	return next, validateGroup(set, next, l)
 }
 
-// validateGroup checks all configs of a group: names, values, the bounds that the broker configs
-// set, and that the session timeout is longer than the heartbeat interval.
-func validateGroup(set map[string]string, l Layers) error {
-	v := l.Group(set)
+// validateGroup checks all configs of a group after a change: names, values, the bounds that the broker configs set, and
+// that the session timeout is longer than the heartbeat interval. The messages begin like Kafka's.
+func validateGroup(before, set map[string]string, l Layers) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		if err := Groups.Validate(name, set[name]); err != nil {
+		value := set[name]
+		err := Groups.Validate(name, value)
+		if old, had := before[name]; err != nil && name == StreamsAssignor {
+			if had && old == value {
+				continue // Earlier releases stored any name, which must not prevent other changes.
+			}
+			return &Error{Name: name, Value: value, kind: ErrInvalidValue, Reason: fmt.Sprintf(
+				"%s '%.200s' is not a registered task assignor. Registered assignors are: [%s].", name, value, stickyAssignor)}
+		}
+		if err != nil {
 			return err
 		}
-		n := v.Int(name)
-		kind, what, _ := strings.Cut(name, ".")
-		what = strings.TrimPrefix(what, "num.")
-		least, err := strconv.ParseInt(l.BrokerValue("group."+kind+".min."+what), 10, 64)
-		if err == nil && n < least {
-			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
-				Reason: fmt.Sprintf("%s must be greater than or equal to %d (group.%s.min.%s), and is %d", name, least, kind, what, n)}
-		}
-		most, err := strconv.ParseInt(l.BrokerValue("group."+kind+".max."+what), 10, 64)
-		if err == nil && n > most {
-			return &Error{Name: name, Value: set[name], kind: ErrInvalidValue,
-				Reason: fmt.Sprintf("%s must be less than or equal to %d (group.%s.max.%s), and is %d", name, most, kind, what, n)}
+
+		n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
+		if b := l.groupBounds(name); err == nil && b.clamp(n) != n {
+			return &Error{Name: name, Value: value, kind: ErrInvalidValue, Reason: name + " must be " + b.describe(n)}
 		}
 	}
+
+	v := l.Group(set)
 	for _, kind := range []string{"consumer", "share", "streams"} {
 		name := kind + ".session.timeout.ms"
 		if session, heartbeat := v.Int(name), v.Int(kind+".heartbeat.interval.ms"); session <= heartbeat {
-			return &Error{Name: name, Value: strconv.FormatInt(session, 10), kind: ErrInvalidValue,
-				Reason: fmt.Sprintf("%s (%d) must be above %s.heartbeat.interval.ms (%d)", name, session, kind, heartbeat)}
+			return &Error{Name: name, Value: strconv.FormatInt(session, 10), kind: ErrInvalidValue, Reason: fmt.Sprintf(
+				"%s must be greater than %s.heartbeat.interval.ms, but they are %d and %d", name, kind, session, heartbeat)}
 		}
 	}
 	return nil
+}
+
+// groupBounds are the inclusive bounds that broker configs set for a group config.
+type groupBounds struct {
+	least, most      int64
+	minName, maxName string // the broker configs; "" if there is no such bound
+}
+
+// groupBounds returns the bounds of a group config.
+func (l Layers) groupBounds(name string) groupBounds {
+	kind, what, _ := strings.Cut(name, ".")
+	what = strings.TrimPrefix(what, "num.")
+	bound := func(side string, fallback int64) (int64, string) {
+		name := "group." + kind + "." + side + "." + what
+		n, err := strconv.ParseInt(l.BrokerValue(name), 10, 64)
+		if err != nil {
+			return fallback, ""
+		}
+		return n, name
+	}
+
+	var b groupBounds
+	b.least, b.minName = bound("min", math.MinInt64)
+	b.most, b.maxName = bound("max", math.MaxInt64)
+	return b
+}
+
+// clamp returns the nearest value to n that is within the bounds.
+func (b groupBounds) clamp(n int64) int64 { return min(max(n, b.least), b.most) }
+
+// describe says what a value must be, given one that is out of bounds.
+func (b groupBounds) describe(n int64) string {
+	switch {
+	case b.minName == "":
+		return fmt.Sprintf("less than or equal to %d (%s), and is %d", b.most, b.maxName, n)
+	case b.maxName == "":
+		return fmt.Sprintf("greater than or equal to %d (%s), and is %d", b.least, b.minName, n)
+	}
+	return fmt.Sprintf("in the range %d to %d inclusive.", b.least, b.most)
 }

@@ -11,6 +11,9 @@ var differs = map[string]map[string]string{
 	"topic": {
 		"internal.segment.bytes": "values", // for Kafka's own tests; a segment can't have no bytes
 	},
+	"group": {
+		StreamsAssignor: "default values", // Kafka looks both up in group.streams.assignors.
+	},
 	"broker": {
 		// Chronik's defaults for the directory and the listener need no administrator.
 		"log.dir": "default", "log.dirs": "default", "listeners": "default dynamic",

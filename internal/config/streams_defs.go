@@ -12,8 +12,12 @@ const (
 	StreamsWarmups           = "streams.num.warmup.replicas"
 	StreamsAcceptableLag     = "streams.acceptable.recovery.lag"
 	StreamsTags              = "streams.rack.aware.assignment.tags"
+	StreamsAssignor          = "streams.assignor.name"
 	StreamsMaxSize           = "group.streams.max.size"
 )
+
+// stickyAssignor is the name of the one assignor of streams groups.
+const stickyAssignor = "sticky"
 
 // streamsDefs returns the group or broker configs of streams groups, with Kafka's types, defaults
 // and bounds.
@@ -47,6 +51,10 @@ func streamsDefs(kind string) (defs []*Def) {
 			}
 			defs = append(defs, &d)
 		}
+	}
+	if kind == "group" {
+		defs = append(defs, &Def{Name: StreamsAssignor, Type: String, Default: stickyAssignor, OneOf: []string{stickyAssignor},
+			Doc: "The task assignor of a streams group. There is only one."})
 	}
 	return defs
 }

@@ -116,8 +116,6 @@ var allowed = []allowance{
 	{keys: []int16{32}, paths: slices.Concat(brokerConfigs("Value", "log.retention.check.interval.ms"),
 		brokerConfigs("ConfigSynonyms[log.retention.check.interval.ms].Value", "log.retention.check.interval.ms")),
 		kafka: "300000", ours: "60000", reason: "Chronik applies retention more often, so that who purges a topic waits for at most a minute instead of five."},
-	{keys: []int16{32}, paths: []string{"Resources.Configs[streams.assignor.name].Value"}, kafka: "sticky", steps: []string{"groups, "},
-		reason: "Streams groups have one assignor, so this config has no effect."},
 	{keys: []int16{32}, paths: brokerConfigs("ConfigSynonyms.Value", "default.replication.factor"), kafka: "1", ours: "0",
 		reason: "Chronik's default is three replicas, or one on each node if there are fewer, which no number expresses."},
 	{keys: []int16{32}, paths: []string{"Resources.Configs[follower.replication.throttled.rate]",

@@ -61,14 +61,14 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	}
 	for want, args := range map[string][]string{
 		"there is no broker 7, or it is down: the brokers are 1": {"show", "broker:7"},
-		"the brokers are 1":                         {"alter", "broker:7", "--set", "log.retention.ms=1h"},
-		"is not a broker's id":                      {"show", "broker:one"},
-		"WHAT is broker:ID":                         {"show", "readers"},
-		"chronik topic alter":                       {"alter", "topic:t", "--set", "retention.ms=1"},
-		`there is no config "log.retenton.ms"`:      {"show", "broker:1", "log.retenton.ms"},
-		"nothing to change":                         {"alter", "brokers"},
-		"INVALID_REQUEST: Cannot update these":      {"alter", "broker:1", "--set", "node.id=2"},
-		"consumer.session.timeout.ms must be less ": {"alter", "group:readers", "--set", "consumer.session.timeout.ms=1h"},
+		"the brokers are 1":                    {"alter", "broker:7", "--set", "log.retention.ms=1h"},
+		"is not a broker's id":                 {"show", "broker:one"},
+		"WHAT is broker:ID":                    {"show", "readers"},
+		"chronik topic alter":                  {"alter", "topic:t", "--set", "retention.ms=1"},
+		`there is no config "log.retenton.ms"`: {"show", "broker:1", "log.retenton.ms"},
+		"nothing to change":                    {"alter", "brokers"},
+		"INVALID_REQUEST: Cannot update these": {"alter", "broker:1", "--set", "node.id=2"},
+		"must be in the range 45000 to 60000":  {"alter", "group:readers", "--set", "consumer.session.timeout.ms=1h"},
 	} {
 		if code, _, errs := chronik(t, "", append([]string{"config"}, args...)...); code != 1 || !strings.Contains(errs, want) {
 			t.Errorf("%s: code %d, %s does not say %q", args, code, errs, want)
