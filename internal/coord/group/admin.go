@@ -2,7 +2,6 @@ package group
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 	"strings"
 
@@ -34,8 +33,10 @@ func (c *Coordinator) Describe(id string, done func(Description, error)) {
 		done(d, err)
 	}, func(s *shard, done func(Description, error)) {
 		g, err := s.find(id)
-		if errors.Is(err, ErrNotAvailable) || err == nil && !g.isClassic() {
-			err = ErrGroupNotFound // There is no classic group with this id.
+		if err != nil { // The group may be being deleted.
+			err = NotFound(id)
+		} else if !g.isClassic() {
+			err = wrongType(id, TypeClassic)
 		}
 		if err != nil {
 			s.Reply(func() { done(Description{}, err) })
@@ -70,8 +71,8 @@ type Listed struct {
 }
 
 // List answers with the groups that this node coordinates, sorted by id. If states or types are
-// given, it lists only groups that have one of them; upper and lower case do not matter. The answer
-// is ErrLoading while a partition is still loading, because its groups are not known yet.
+// given, it lists only groups that have one of them; case and surrounding white space do not matter.
+// The answer is ErrLoading while a partition is still loading, because its groups are not known yet.
 func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 	hasState, hasType := among(states), among(types)
 	var out []Listed
@@ -97,7 +98,8 @@ func among(filter []string) func(name string) bool {
 	passes := map[string]bool{}
 	return func(name string) bool {
 		if _, known := passes[name]; !known {
-			passes[name] = len(filter) == 0 || slices.ContainsFunc(filter, func(x string) bool { return strings.EqualFold(x, name) })
+			matches := func(wanted string) bool { return strings.EqualFold(strings.TrimSpace(wanted), name) }
+			passes[name] = len(filter) == 0 || slices.ContainsFunc(filter, matches)
 		}
 		return passes[name]
 	}

@@ -25,7 +25,7 @@ type consumerGroup struct {
 func (c *Coordinator) env() *consumer.Env {
 	set := &c.cfg.Settings
 	return &consumer.Env{Topics: c.topics(), Now: c.WallTime(), MaxSize: set.ConsumerMaxSize, MaxBytes: c.cfg.Limits.GroupBytes,
-		FreeBytes: c.room().free(), ReserveBytes: c.room().reserve(),
+		FreeBytes: c.room().free(), ReserveBytes: c.room().reserve(), RegexRefresh: set.ConsumerRegexRefresh,
 		Assignors: set.ConsumerAssignors, NewID: c.cfg.NewID, NoNewTopics: c.cfg.HidesTopics != nil && c.cfg.HidesTopics()}
 }
 
@@ -135,10 +135,12 @@ func (c *Coordinator) DescribeConsumer(id string, done func(consumer.Description
 	}
 	ask(c, id, done, func(s *shard, done func(consumer.Description, error)) {
 		g, err := s.find(id)
-		if errors.Is(err, ErrNotAvailable) || err == nil && g.consumer == nil {
-			err = ErrGroupNotFound
-		}
-		if err == nil && g.consumer.queueFull() {
+		switch {
+		case err != nil: // The group may be being deleted.
+			err = NotFound(id)
+		case g.consumer == nil:
+			err = wrongType(id, TypeConsumer)
+		case g.consumer.queueFull():
 			err = ErrNotAvailable
 		}
 		if err != nil {

@@ -106,16 +106,12 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 		return nil, err
 	case g.consumer != nil:
 		return g, nil
-	case g.share != nil:
-		return nil, errIsShareGroup
-	case g.streams != nil:
-		return nil, errIsStreamsGroup
-	case hb.Epoch != 0:
-		return nil, ErrGroupNotFound // There is no consumer group with this id.
+	case !g.isClassic() || hb.Epoch != 0:
+		return nil, wrongType(g.id, TypeConsumer)
 	case g.classic.state != Empty && len(g.classic.members) == 0:
 		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
 	case g.classic.state != Empty:
-		if err := g.classic.checkUpgrade(&s.coordinator.cfg.Settings); err != nil {
+		if err := g.classic.checkUpgrade(g.id, &s.coordinator.cfg.Settings); err != nil {
 			return nil, err
 		}
 	}

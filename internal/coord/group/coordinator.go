@@ -35,6 +35,7 @@ type Settings struct {
 	ConsumerSessionTimeout    time.Duration // group.consumer.session.timeout.ms
 	ConsumerHeartbeatInterval time.Duration // group.consumer.heartbeat.interval.ms
 	ConsumerMaxSize           int           // group.consumer.max.size
+	ConsumerRegexRefresh      time.Duration // group.consumer.regex.refresh.interval.ms
 	ConsumerUpgrade           bool          // group.consumer.migration.policy allows a classic group to become a consumer group
 	ConsumerDowngrade         bool          // the policy allows a consumer group to become a classic group
 	ConsumerAssignors         []string      // group.consumer.assignors, by name; the first is the default
@@ -49,7 +50,7 @@ func DefaultSettings() Settings {
 		MaxGroupSize: 1<<31 - 1, MaxOffsetMetadata: 4096, OffsetsRetention: 7 * 24 * time.Hour, RetentionInterval: 10 * time.Minute,
 		ConsumerSessionTimeout: 45 * time.Second, ConsumerHeartbeatInterval: 5 * time.Second, ConsumerMaxSize: 1<<31 - 1,
 		ConsumerAssignors: []string{consumer.Uniform, consumer.Range}, ConsumerUpgrade: true, ConsumerDowngrade: true,
-		ShareMaxSize: 200,
+		ConsumerRegexRefresh: 10 * time.Minute, ShareMaxSize: 200,
 	}
 }
 

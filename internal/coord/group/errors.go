@@ -2,6 +2,7 @@ package group
 
 import (
 	"errors"
+	"fmt"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
@@ -60,3 +61,15 @@ var (
 	// ErrSubscribed: a member of the group subscribes to the topic (GROUP_SUBSCRIBED_TO_TOPIC).
 	ErrSubscribed = errors.New("the group subscribes to the topic")
 )
+
+// NotFound returns the ErrGroupNotFound for a group that does not exist. Applications and scripts match its message,
+// which is Kafka's.
+func NotFound(id string) error { return consumer.Errorf(ErrGroupNotFound, "Group %s not found.", id) }
+
+// errWrongType matches the errors of wrongType.
+var errWrongType = fmt.Errorf("%w of this type", ErrGroupNotFound)
+
+// wrongType returns the ErrGroupNotFound for a group that is not of the wanted type, with Kafka's message.
+func wrongType(id, wanted string) error {
+	return consumer.Errorf(errWrongType, "Group %s is not a %s group.", id, wanted)
+}

@@ -6,6 +6,14 @@ import (
 	"testing"
 )
 
+func TestListFiltersIgnoreCaseAndWhiteSpace(t *testing.T) {
+	w := newWorld(t, 1)
+	w.commit(CommitRequest{Generation: -1, Partitions: at("t", 0, 1)}).ok()
+	if list, err := w.list([]string{" EMPTY "}, nil); err != nil || len(list) != 1 {
+		t.Errorf("got %v and error %v, want the empty group", list, err)
+	}
+}
+
 // A client needs no permission to send a filter of 250,000 names. While a list is made, the
 // partition answers no heartbeat, and its members' sessions run out.
 func BenchmarkListWithALongFilter(b *testing.B) {

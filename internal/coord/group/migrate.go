@@ -49,7 +49,7 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	}
 	if err := c.state.Upgrade(ch, s.coordinator.env(), g.classic.generation, members); err != nil {
 		s.log.Info("a classic group can't become a consumer group", "group", g.id, "error", err)
-		return notUpgradable("its members' subscriptions or assignments are malformed or too large")
+		return notUpgradable(g.id, "the embedded consumer protocol is malformed. It may also be too large.")
 	}
 	return nil
 }

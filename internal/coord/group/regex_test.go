@@ -66,6 +66,26 @@ func TestARegexMatchesATopicThatIsPermittedLater(t *testing.T) {
 	a.has("after the permission", 3)
 }
 
+func TestARegexLosesATopicThatIsDeniedLater(t *testing.T) {
+	w, _ := newWorldWithACLs(t, map[string]int{"t1": 1, "t2": 2})
+	a := w.matching("a", "t.", "t1", "t2")
+	a.sees = []string{"t1"}
+	for range 9 {
+		w.beatForAMinute(a)
+	}
+	a.has("before the refresh", 3)
+
+	w.beatForAMinute(a)
+	w.beatForAMinute(a)
+	a.has("after the refresh", 1)
+
+	a.sees = []string{"t1", "t2"}
+	w.beatForAMinute(a)
+	if got := len(w.describeConsumer().Members[0].Target); got != 3 {
+		t.Errorf("with the permission back, the target has %d partitions, want 3", got)
+	}
+}
+
 func TestARegexIsNotMatchedWithThePermissionsOfAnotherSubscription(t *testing.T) {
 	w, c := newWorldWithACLs(t, map[string]int{"a1": 1, "b1": 2})
 	a, b := w.matching("a", "a.", "a1", "b3"), w.matching("b", "b.", "b1", "b2")
@@ -84,11 +104,13 @@ func TestMembersWithOneRegexAndOtherPermissionsComeToRest(t *testing.T) {
 	a, b := w.matching("a", "t.", "t1"), w.matching("b", "t.", "t2")
 	w.beatForAMinute(a, b)
 	w.beatForAMinute(b, a)
-	epoch := a.last.Epoch
-	w.beatForAMinute(a, b)
-	w.beatForAMinute(b, a)
-	if a.last.Epoch != epoch {
-		t.Errorf("the epoch went from %d to %d", epoch, a.last.Epoch)
+	epoch := w.describeConsumer().Epoch
+	for range 15 { // This covers several checks of the permissions.
+		w.beatForAMinute(a, b)
+		w.beatForAMinute(b, a)
+	}
+	if now := w.describeConsumer().Epoch; now != epoch {
+		t.Errorf("the epoch went from %d to %d", epoch, now)
 	}
 }
 

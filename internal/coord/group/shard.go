@@ -80,7 +80,7 @@ func (s *shard) find(id string) (*group, error) {
 	g := s.groups[id]
 	switch {
 	case g == nil:
-		return nil, ErrGroupNotFound
+		return nil, NotFound(id)
 	case g.deleting:
 		return nil, ErrNotAvailable
 	}

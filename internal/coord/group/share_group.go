@@ -29,10 +29,8 @@ type shareGroup struct {
 	pause   time.Duration // the current backoff of retry, 0 after a success
 }
 
-var (
-	errIsShareGroup = fmt.Errorf("%w of this type: the id belongs to a share group", ErrGroupNotFound)
-	errNoShareGroup = fmt.Errorf("%w of this type: the id belongs to a group that is not a share group", ErrGroupNotFound)
-)
+// errIsShareGroup rejects requests about committed offsets, which a share group does not have.
+var errIsShareGroup = fmt.Errorf("%w: the id belongs to a share group", errWrongType)
 
 func newShareGroup(s *shard, g *group) *shareGroup {
 	sg := &shareGroup{state: share.New(g.id)}
@@ -54,7 +52,7 @@ func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
 	case err != nil:
 		return nil, err
 	case g.share == nil:
-		return nil, errNoShareGroup
+		return nil, wrongType(id, TypeShare)
 	case g.share.queueFull():
 		return nil, ErrNotAvailable
 	}

@@ -44,7 +44,7 @@ func CopyStarts(c *Coordinator, id string, topics []CopiedStarts, done func(kept
 		return
 	}
 	answer := func(kept []string, err error) {
-		if !errors.Is(err, errNoShareGroup) {
+		if !errors.Is(err, errWrongType) {
 			done(kept, err)
 			return
 		}

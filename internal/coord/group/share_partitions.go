@@ -114,7 +114,7 @@ func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 func (sg *shareGroup) administer(change func(*consumer.Change) error, then func(), failed func(error)) {
 	sg.changeAlone(func(ch *consumer.Change) error {
 		if sg.size() > 0 {
-			return ErrNonEmptyGroup
+			return consumer.Errorf(ErrNonEmptyGroup, "The group is not empty.")
 		}
 		sg.altered++
 		return change(ch)

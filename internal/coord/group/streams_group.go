@@ -3,7 +3,6 @@ package group
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"time"
 
@@ -20,11 +19,6 @@ type streamsGroup struct {
 	state *streams.Group
 	env   *streams.Env // the inputs of the change that is being made
 }
-
-var (
-	errIsStreamsGroup = fmt.Errorf("%w of this type: the id belongs to a streams group", ErrGroupNotFound)
-	errNoStreamsGroup = fmt.Errorf("%w of this type: it is not a streams group, and only an empty classic group can become one", ErrGroupNotFound)
-)
 
 func newStreamsGroup(s *shard, g *group) *streamsGroup {
 	sg := &streamsGroup{state: streams.New(g.id)}
@@ -47,7 +41,7 @@ func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
 		return nil, ErrNotAvailable
 	case g.streams != nil:
 	case !joins || !g.isClassic() || len(g.classic.members) > 0:
-		return nil, errNoStreamsGroup
+		return nil, wrongType(id, TypeStreams)
 	case !g.classic.deletable() || !g.deleteLeftovers(s):
 		return nil, ErrNotAvailable
 	default:
@@ -148,7 +142,7 @@ func (c *Coordinator) DescribeStreams(id string, done func(streams.Description, 
 		}
 		sg.enqueue(operation{run: func(*consumer.Change) error {
 			if d = sg.state.Describe(sg.env); !sg.state.Written() {
-				return ErrGroupNotFound
+				return NotFound(id)
 			}
 			return nil
 		}, done: func(err error) { done(d, err) }})

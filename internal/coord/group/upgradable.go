@@ -8,39 +8,32 @@ import (
 
 // This file decides whether a classic group with members may become a consumer group (migrate.go).
 
-// Reasons to reject the consumer that would cause the upgrade. Clients show the message, and do not retry.
-var (
-	errUpgradeDisabled = notUpgradable("group.consumer.migration.policy forbids its upgrade")
-	errNotConsumers    = notUpgradable("its members are not consumers")
-	errUpgradeTooLarge = notUpgradable("it has more members than group.consumer.max.size")
-	errCustomAssignor  = notUpgradable("its members need the user data of a custom assignor, as Kafka Streams does")
-)
-
 // errAssignorUnknown makes the consumer retry until the classic group's leader has sent its assignments.
 var errAssignorUnknown = fmt.Errorf("%w: the classic group is rebalancing, and may have a custom assignor", ErrNotAvailable)
 
-func notUpgradable(why string) error {
-	return fmt.Errorf("%w of this type: the id belongs to a classic group, and %s; use group.protocol=classic or another group.id",
-		ErrGroupNotFound, why)
+// notUpgradable returns the error for a consumer that would cause a forbidden upgrade. Clients show its message, which
+// is Kafka's, and do not retry.
+func notUpgradable(id, why string) error {
+	return consumer.Errorf(errWrongType, "Cannot upgrade classic group %s to consumer group because %s", id, why)
 }
 
 // checkUpgrade returns nil if the group, which has members, may become a consumer group.
-func (c *classicGroup) checkUpgrade(set *Settings) error {
+func (c *classicGroup) checkUpgrade(id string, set *Settings) error {
 	switch {
 	case !set.ConsumerUpgrade:
-		return errUpgradeDisabled
+		return notUpgradable(id, "online upgrade is disabled. See group.consumer.migration.policy.")
 	case c.protocolType != consumerProtocol:
-		return errNotConsumers
+		return notUpgradable(id, "the group does not use the consumer embedded protocol.")
 	case len(c.members) > set.ConsumerMaxSize:
-		return errUpgradeTooLarge
+		return notUpgradable(id, "the group size exceeds the consumer group maximum size. See group.consumer.max.size.")
 	}
-	return c.checkUserData()
+	return c.checkUserData(id)
 }
 
 // checkUserData returns an error if the members may need user data in their assignments, which the server's assignors
 // can't provide. During a rebalance the assignments may be missing. User data in a subscription then postpones the
 // decision.
-func (c *classicGroup) checkUserData() error {
+func (c *classicGroup) checkUserData(id string) error {
 	var undecided error
 	for _, m := range c.order {
 		protocol := c.protocol
@@ -52,7 +45,8 @@ func (c *classicGroup) checkUserData() error {
 		}
 
 		if consumer.AssignmentHasUserData(m.assignment) || consumer.AssignmentHasUserData(m.last) {
-			return errCustomAssignor
+			return notUpgradable(id, "an unsupported custom assignor is in use. Please refer to the documentation or "+
+				"switch to a default assignor before re-attempting the upgrade.")
 		}
 		if c.state != Stable && consumer.SubscriptionHasUserData(m.metadata(protocol)) {
 			undecided = errAssignorUnknown

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -92,8 +91,6 @@ func (b *Broker) describeGroup(
 		out.State = group.Dead.String()
 		if rc.Version < 6 {
 			err = nil
-		} else {
-			err = request.Coded(kerr.GroupIDNotFound, fmt.Sprintf("Group %s not found.", id))
 		}
 	}
 	if err != nil {

@@ -94,7 +94,7 @@ func shareDescription[G any](
 	if err != nil {
 		noShareGroups := b.features.neverRequired(ctx, transport.ShareVersion)
 		if noShareGroups {
-			err = group.ErrGroupNotFound
+			err = group.NotFound(id)
 		}
 		return share.Description{}, false, err
 	}

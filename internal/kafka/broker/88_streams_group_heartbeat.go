@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -86,7 +87,7 @@ func (b *Broker) streamsHeartbeat(
 		if err := b.createStreamsTopics(ctx, rc, a.Create); err != nil {
 			b.env.WarnRateLimited("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
 			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
-			a.Status[i].StatusDetail += fmt.Sprintf(" They were not created: %.500s", err)
+			a.Status[i].StatusDetail += fmt.Sprintf("; %.500s", err)
 		} else {
 			a.HeartbeatIntervalMillis = min(a.HeartbeatIntervalMillis, afterCreationMillis)
 		}
@@ -120,7 +121,7 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, t
 	var ask []controller.NewTopic
 	for _, t := range topics {
 		if !b.authorizer.mayCreate(rc, t.Topic) {
-			return fmt.Errorf("the client lacks the permission Create on topic %s", t.Topic)
+			return request.Coded(kerr.TopicAuthorizationFailed, "Unauthorized to CREATE on topics "+t.Topic+".")
 		}
 		nt := controller.NewTopic{Name: t.Topic, Partitions: t.NumPartitions, ReplicationFactor: cmp.Or(t.ReplicationFactor, -1), Configs: map[string]string{}}
 		for _, c := range t.Configs {

@@ -72,7 +72,7 @@ func (b *Broker) describeStreamsGroup(ctx context.Context, rc *request.Context, 
 		return r.(*kmsg.StreamsGroupDescribeResponse).Groups
 	})
 	if err != nil && b.features.neverRequired(ctx, transport.StreamsVersion) {
-		return nil, group.ErrGroupNotFound
+		return nil, group.NotFound(id)
 	}
 	if forwarded || err != nil {
 		return answer, err

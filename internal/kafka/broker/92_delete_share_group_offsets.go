@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -73,9 +74,17 @@ func (b *Broker) deleteStarts(
 		id, ok := ids[t.Topic]
 		out := kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, TopicID: id}
 		if !ok {
-			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, request.Coded(kerr.UnknownTopicOrPartition, "the group has no offsets of this topic"))
+			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, noStartsToDelete(b.env.Cluster.Image(), t.Topic))
 		}
 		resp.Topics = append(resp.Topics, out)
 	}
 	return resp, nil
+}
+
+// noStartsToDelete returns the error for a topic in which a share group has no offsets. Kafka's tool prints the message.
+func noStartsToDelete(img *metadata.Image, topic string) error {
+	if img.Topics.At(topic) == nil {
+		return request.Coded(kerr.UnknownTopicOrPartition, kerr.UnknownTopicOrPartition.Description)
+	}
+	return request.Coded(kerr.UnknownTopicOrPartition, "There is no offset information to delete.")
 }

@@ -39,7 +39,7 @@ func TestInternalTopicsNeedCreateThroughEveryNode(t *testing.T) {
 			if resp.ErrorCode == kerr.NotCoordinator.Code && !strings.Contains(d.mode, "one address") {
 				continue
 			}
-			refused, exists := strings.Contains(fmt.Sprint(resp.Status), "permission Create"), d.node.b.env.Cluster.Image().Topics.At(name) != nil
+			refused, exists := strings.Contains(fmt.Sprint(resp.Status), "Unauthorized to CREATE"), d.node.b.env.Cluster.Image().Topics.At(name) != nil
 			if may := granted == len(needs); refused == may || exists != may {
 				t.Fatalf("%s, with Create: %t: the topic exists: %t: %+v", d, may, exists, resp)
 			}

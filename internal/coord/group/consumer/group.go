@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 )
@@ -187,7 +186,7 @@ func (g *Group) checkGrowth(env *Env, bytes, members int) error {
 	free := env.ReserveBytes
 	if g.Size() > members {
 		if members >= env.MaxSize {
-			return fmt.Errorf("%w: it has %d members", ErrGroupFull, members)
+			return GroupFull("consumer", env.MaxSize)
 		}
 		free = env.FreeBytes
 	}

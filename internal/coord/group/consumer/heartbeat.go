@@ -3,6 +3,8 @@ package consumer
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 )
 
 // Env has the inputs of a group's decisions besides the group.
@@ -26,6 +28,9 @@ type Env struct {
 	// NoNewTopics is set when ACLs may hide topics and there is no requesting member to authorize.
 	// Regular expressions then match no additional topics until the next heartbeat.
 	NoNewTopics bool
+	// RegexRefresh is how often the permissions for the topics of a regular expression are checked again
+	// (group.consumer.regex.refresh.interval.ms). 0 means never.
+	RegexRefresh time.Duration
 }
 
 // Heartbeat is a heartbeat of a member. It also has the fields that have changed since the last
@@ -65,35 +70,31 @@ type Answer struct {
 	Left bool
 }
 
-// invalid returns an ErrInvalidRequest with details.
-func invalid(format string, args ...any) error {
-	return fmt.Errorf("%w: "+format, append([]any{ErrInvalidRequest}, args...)...)
-}
-
 // Check returns an error if a heartbeat is invalid for every group.
 func (hb *Heartbeat) Check(env *Env) error {
 	empty := func(s *string) bool { return s != nil && *s == "" }
 	switch {
 	case (hb.Version >= 1 || hb.Epoch > 0 || hb.Epoch == leaves || hb.Epoch == leavesTemporarily) && hb.Member == "":
-		return invalid("the member id is empty")
+		return EmptyField("MemberId")
 	case hb.Group == "":
-		return invalid("the group id is empty")
+		return EmptyField("GroupId")
 	case empty(hb.Instance):
-		return invalid("the instance id is empty")
+		return EmptyField("InstanceId")
 	case empty(hb.Rack):
-		return invalid("the rack id is empty")
+		return EmptyField("RackId")
 	case hb.Epoch < leavesTemporarily:
-		return invalid("the member epoch %d is not allowed", hb.Epoch)
+		return Invalid("MemberEpoch is invalid.")
 	case hb.Epoch == leavesTemporarily && hb.Instance == nil:
-		return invalid("only a static member, with an instance id, can leave temporarily")
+		return Invalid("InstanceId can't be null.")
 	case hb.Epoch == 0 && hb.RebalanceTimeout == -1:
-		return invalid("the first heartbeat must have a rebalance timeout")
+		return Invalid("RebalanceTimeoutMs must be provided in first request.")
 	case hb.Epoch == 0 && (!hb.HasOwned || len(hb.Owned) > 0):
-		return invalid("the first heartbeat must have an empty list of owned partitions")
+		return Invalid("TopicPartitions must be empty when (re-)joining.")
 	case hb.Epoch == 0 && hb.Topics == nil && hb.Regex == nil:
-		return invalid("the first heartbeat must have topics or a regular expression")
+		return Invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
 	case hb.Assignor != nil && !slices.Contains(env.Assignors, *hb.Assignor):
-		return fmt.Errorf("%w: %q is not one of %q", ErrUnsupportedAssignor, *hb.Assignor, env.Assignors)
+		return Errorf(ErrUnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.",
+			*hb.Assignor, strings.Join(env.Assignors, ", "))
 	}
 	return nil
 }
@@ -143,10 +144,11 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		return nil, err
 	}
 	ch.match(g, env, g.members[id].Regex)
+	ch.recheck(g, env, g.members[id].Regex)
 	resubscribed := !g.members[id].sameSubscription(m)
 	return func(ch *Change) (Answer, error) {
 		if g.members[id] == nil { // Another request has removed it since.
-			return Answer{}, fmt.Errorf("%w: %s", ErrUnknownMember, id)
+			return Answer{}, UnknownMember(g.ID, id)
 		}
 		next, err := g.reconcile(id, hb.Owned, hb.HasOwned)
 		if err != nil {
@@ -190,19 +192,19 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 			// The static member was restarted. The new incarnation has everything that the old one
 			// had.
 			if had := g.Current(old); had.Epoch != leavesTemporarily && g.members[old].Classic == nil {
-				return nil, nil, fmt.Errorf("%w: %s, instance %s", ErrUnreleasedInstance, old, *hb.Instance)
+				return nil, nil, UnreleasedInstance(id, *hb.Instance, old)
 			}
 			return g.replace(ch, old, id), justJoined, nil
 		case old == "":
-			return nil, nil, fmt.Errorf("%w: the instance %s is not known", ErrUnknownMember, *hb.Instance)
+			return nil, nil, UnknownInstance(*hb.Instance)
 		case old != id:
-			return nil, nil, fmt.Errorf("%w: %s, instance %s", ErrFencedInstance, old, *hb.Instance)
+			return nil, nil, FencedInstance(id, *hb.Instance, old)
 		}
 	}
 	m = g.members[id]
 	if m == nil {
 		if !joins {
-			return nil, nil, fmt.Errorf("%w: %s", ErrUnknownMember, id)
+			return nil, nil, UnknownMember(g.ID, id)
 		}
 		return &Member{ID: id, RebalanceTimeout: -1}, justJoined, nil
 	}
@@ -216,7 +218,7 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	// is accepted if the member has no other partitions than those that it may use.
 	missedAnswer := hb.Epoch == cur.Previous && hb.Epoch < cur.Epoch && hb.HasOwned && len(hb.Owned.minus(cur.Assigned)) == 0
 	if hb.Epoch != cur.Epoch && !missedAnswer {
-		return nil, nil, fmt.Errorf("%w: expected %d, got %d", ErrFencedMemberEpoch, cur.Epoch, hb.Epoch)
+		return nil, nil, FencedEpoch("consumer", hb.Epoch, cur.Epoch)
 	}
 	return m, cur, nil
 }
@@ -317,13 +319,13 @@ func (g *Group) leave(ch *Change, hb *Heartbeat) (Answer, error) {
 	if hb.Instance != nil {
 		switch old := g.statics[*hb.Instance]; {
 		case old == "":
-			return Answer{}, fmt.Errorf("%w: the instance %s is not known", ErrUnknownMember, *hb.Instance)
+			return Answer{}, UnknownInstance(*hb.Instance)
 		case old != id:
-			return Answer{}, fmt.Errorf("%w: %s, instance %s", ErrFencedInstance, old, *hb.Instance)
+			return Answer{}, FencedInstance(id, *hb.Instance, old)
 		}
 	}
 	if g.members[id] == nil {
-		return Answer{}, fmt.Errorf("%w: %s", ErrUnknownMember, id)
+		return Answer{}, UnknownMember(g.ID, id)
 	}
 	if hb.Epoch == leavesTemporarily {
 		// The member keeps its partitions until its session ends.

@@ -108,22 +108,21 @@ type Heartbeat struct {
 // Check returns consumer.ErrInvalidRequest for a heartbeat that no group would accept.
 func (hb *Heartbeat) Check() error {
 	blank := func(s string) bool { return strings.TrimSpace(s) == "" }
-	var why string
 	switch {
-	case blank(hb.Group) || len(hb.Group) > math.MaxInt16:
-		why = "the group id is empty or too long"
-	case blank(hb.ID) || len(hb.ID) > consumer.MaxName:
-		why = "the member id is empty or too long"
+	case blank(hb.ID):
+		return consumer.EmptyField("MemberId")
+	case blank(hb.Group):
+		return consumer.EmptyField("GroupId")
 	case hb.Rack != nil && blank(*hb.Rack):
-		why = "the rack is empty"
+		return consumer.EmptyField("RackId")
+	case len(hb.Group) > math.MaxInt16 || len(hb.ID) > consumer.MaxName:
+		return consumer.Invalid("GroupId or MemberId is too long.")
 	case hb.Epoch < -1:
-		why = "the member epoch is below -1"
+		return consumer.Invalid("MemberEpoch is invalid.")
 	case hb.Epoch == 0 && len(hb.Topics) == 0:
-		why = "a member that joins must subscribe to topics"
-	default:
-		return nil
+		return consumer.Invalid("SubscribedTopicNames must be set in first request.")
 	}
-	return fmt.Errorf("%w: %s", consumer.ErrInvalidRequest, why)
+	return nil
 }
 
 // Begin handles a heartbeat that has passed Check. After an error it has changed nothing. Otherwise
@@ -132,14 +131,14 @@ func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	old, cur := g.members[hb.ID], g.current[hb.ID]
 	switch {
 	case old == nil && hb.Epoch != 0:
-		return consumer.ErrUnknownMember
+		return consumer.UnknownMember(g.id, hb.ID)
 	case old == nil && len(g.members) >= env.MaxSize:
-		return fmt.Errorf("%w: it has %d members (group.share.max.size)", consumer.ErrGroupFull, len(g.members))
+		return consumer.GroupFull("share", env.MaxSize)
 	case hb.Epoch < 0:
 		g.Remove(ch, hb.ID)
 		return nil
 	case hb.Epoch != 0 && hb.Epoch != cur.epoch && hb.Epoch != cur.previous:
-		return consumer.ErrFencedMemberEpoch
+		return consumer.FencedEpoch("share", hb.Epoch, cur.epoch)
 	case hb.Topics == nil && hb.Rack == nil:
 		g.markUsed(ch, env, old.Topics)
 		return nil

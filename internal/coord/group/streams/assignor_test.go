@@ -105,3 +105,18 @@ func TestStaticRestartMovesNothing(t *testing.T) {
 	w.g = w.load()
 	w.want("their epoch at a new coordinator", w.beat(a).EndpointInformationEpoch, answer.EndpointInformationEpoch)
 }
+
+func TestStaticMemberInANewProcessGetsItsTasksBack(t *testing.T) {
+	w := newWorld(t, 6)
+	a := w.add("b", "c", "a1")
+	a.instance = kmsg.StringPtr("i")
+	w.rest()
+	had := a.owned
+
+	w.leave(a, away)
+	a.id = "d1"
+	a.process = "d"
+	a.epoch = 0
+	w.beat(a)
+	w.want("its tasks", a.owned, had)
+}

@@ -41,34 +41,11 @@ type Heartbeat struct {
 
 // Check returns an error for a heartbeat that no group would accept. It needs no lock.
 func (hb *Heartbeat) Check() error {
-	bad := func(s *string, most int) bool { return s != nil && (strings.TrimSpace(*s) == "" || len(*s) > most) }
-	joins, listed, longest := hb.MemberEpoch == 0, 0, 0
-	lists := slices.Concat(hb.ActiveTasks, hb.StandbyTasks, hb.WarmupTasks)
-	for _, ids := range lists {
-		listed, longest = listed+len(ids.Partitions), max(longest, len(ids.SubtopologyID))
+	if err := cmp.Or(hb.checkIDs(), hb.checkFields(), hb.checkSizes()); err != nil {
+		return err
 	}
-	var why string
-	switch {
-	case bad(&hb.Group, math.MaxInt16):
-		why = "the group id is empty or too long"
-	case bad(&hb.MemberID, consumer.MaxName) || bad(hb.InstanceID, consumer.MaxName) || bad(hb.RackID, consumer.MaxName):
-		why = "the member id, instance id or rack is empty or too long"
-	case hb.oversized():
-		why = "its process id, endpoint or tags are too long"
-	case hb.MemberEpoch < away || hb.MemberEpoch == away && hb.InstanceID == nil:
-		why = "the member epoch is below -1, and only a static member may send -2"
-	case (hb.ActiveTasks == nil) != (hb.StandbyTasks == nil) || (hb.ActiveTasks == nil) != (hb.WarmupTasks == nil):
-		why = "the three lists of tasks must all be null, or none"
-	case joins && (hb.RebalanceTimeoutMillis < 0 || hb.ActiveTasks == nil || len(lists) > 0):
-		why = "a member that joins must send a rebalance timeout and empty lists of tasks"
-	case joins != (hb.Topology != nil):
-		why = "a member must send its topology when it joins, and only then"
-	case max(listed, len(hb.TaskOffsets), len(hb.TaskEndOffsets)) > maxTasks || longest > consumer.MaxName:
-		why = "it lists tasks that no group can have"
-	}
-	if why != "" {
-		return fmt.Errorf("%w: %s", consumer.ErrInvalidRequest, why)
-	}
+
+	joins := hb.MemberEpoch == 0
 	if hb.owned = ownedBy(hb); !joins {
 		return nil
 	}
@@ -79,6 +56,69 @@ func (hb *Heartbeat) Check() error {
 		return err
 	}
 	hb.shape = shape(hb.Topology)
+	return nil
+}
+
+// checkIDs returns an error if an id is blank.
+func (hb *Heartbeat) checkIDs() error {
+	blank := func(s *string) bool { return s != nil && strings.TrimSpace(*s) == "" }
+	switch {
+	case blank(&hb.MemberID):
+		return consumer.EmptyField("MemberId")
+	case blank(&hb.Group):
+		return consumer.EmptyField("GroupId")
+	case blank(hb.InstanceID):
+		return consumer.EmptyField("InstanceId")
+	case blank(hb.RackID):
+		return consumer.EmptyField("RackId")
+	}
+	return nil
+}
+
+// checkFields returns an error if the heartbeat's fields do not fit its epoch, or each other.
+func (hb *Heartbeat) checkFields() error {
+	joins := hb.MemberEpoch == 0
+	emptyList := func(list []kmsg.TaskIDs) bool { return list != nil && len(list) == 0 }
+	switch {
+	case hb.MemberEpoch < away:
+		return consumer.Invalid("MemberEpoch is %d, but must be greater than or equal to -2.", hb.MemberEpoch)
+	case hb.MemberEpoch == away && hb.InstanceID == nil:
+		return consumer.Invalid("InstanceId can't be null.")
+	case joins && hb.RebalanceTimeoutMillis < 0:
+		return consumer.Invalid("RebalanceTimeoutMs must be provided in first request.")
+	case joins && !emptyList(hb.ActiveTasks):
+		return consumer.Invalid("ActiveTasks must be empty when (re-)joining.")
+	case joins && !emptyList(hb.StandbyTasks):
+		return consumer.Invalid("StandbyTasks must be empty when (re-)joining.")
+	case joins && !emptyList(hb.WarmupTasks):
+		return consumer.Invalid("WarmupTasks must be empty when (re-)joining.")
+	case joins && hb.Topology == nil:
+		return consumer.Invalid("Topology must be non-null when (re-)joining.")
+	case (hb.ActiveTasks == nil) != (hb.StandbyTasks == nil) || (hb.ActiveTasks == nil) != (hb.WarmupTasks == nil):
+		return consumer.Invalid("If one task-type is non-null, all must be non-null.")
+	case !joins && hb.Topology != nil:
+		return consumer.Invalid("Topology can only be provided when (re-)joining.")
+	}
+	return nil
+}
+
+// checkSizes returns an error if the heartbeat exceeds a limit.
+func (hb *Heartbeat) checkSizes() error {
+	var listed, longest int
+	for _, ids := range slices.Concat(hb.ActiveTasks, hb.StandbyTasks, hb.WarmupTasks) {
+		listed += len(ids.Partitions)
+		longest = max(longest, len(ids.SubtopologyID))
+	}
+
+	long := func(s *string) bool { return s != nil && len(*s) > consumer.MaxName }
+	switch {
+	case len(hb.Group) > math.MaxInt16 || long(&hb.MemberID) || long(hb.InstanceID) || long(hb.RackID):
+		return consumer.Invalid("GroupId, MemberId, InstanceId or RackId is too long.")
+	case hb.oversized():
+		return consumer.Invalid("ProcessId, UserEndpoint or ClientTags are too long.")
+	case max(listed, len(hb.TaskOffsets), len(hb.TaskEndOffsets)) > maxTasks || longest > consumer.MaxName:
+		return consumer.Invalid("The heartbeat lists tasks that no group can have.")
+	}
 	return nil
 }
 
@@ -142,15 +182,15 @@ func (g *Group) identify(hb *Heartbeat) error {
 		switch holder := g.statics[*hb.InstanceID]; {
 		case holder == id, joins && (holder == "" || g.current[holder].epoch == away):
 		case joins:
-			return consumer.ErrUnreleasedInstance
+			return consumer.UnreleasedInstance(id, *hb.InstanceID, holder)
 		case holder == "":
-			return consumer.ErrUnknownMember
+			return consumer.UnknownInstance(*hb.InstanceID)
 		default:
-			return consumer.ErrFencedInstance
+			return consumer.FencedInstance(id, *hb.InstanceID, holder)
 		}
 	}
 	if !joins && !g.Has(id) {
-		return consumer.ErrUnknownMember
+		return consumer.UnknownMember(g.id, id)
 	}
 	c := g.current[id]
 	if hb.MemberEpoch <= 0 || hb.MemberEpoch == c.epoch {
@@ -159,7 +199,7 @@ func (g *Group) identify(hb *Heartbeat) error {
 	// The member may have missed the answer with its epoch.
 	beyond := func(t task, r role) bool { return c.role(t) == none || r == active && c.role(t) != active }
 	if hb.MemberEpoch != c.previous || c.epoch == away || hb.owned == nil || hb.owned.some(beyond) {
-		return fmt.Errorf("%w: expected %d, got %d", consumer.ErrFencedMemberEpoch, c.epoch, hb.MemberEpoch)
+		return consumer.FencedEpoch("streams", hb.MemberEpoch, c.epoch)
 	}
 	return nil
 }
@@ -195,8 +235,11 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 	if g.described > described && g.Bytes() > max(bytes, env.MaxBytes) {
 		return consumer.ErrNoMemory
 	}
-	if most := min(env.MaxSize, maxPairs/max(l.total, 1)); len(g.members) > max(size, most) {
-		return fmt.Errorf("%w: with %d tasks it takes %d members (group.streams.max.size)", consumer.ErrGroupFull, l.total, most)
+	if len(g.members) > max(size, env.MaxSize) {
+		return consumer.GroupFull("streams", env.MaxSize)
+	}
+	if most := maxPairs / max(l.total, 1); len(g.members) > max(size, most) {
+		return fmt.Errorf("%w: with %d tasks it takes %d members", consumer.ErrGroupFull, l.total, most)
 	}
 	if (l.problem != nil || l.shrunk) && !hb.Confirmed {
 		return ErrUnconfirmed
@@ -209,11 +252,17 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 }
 
 // adopt makes a joining member's topology the group's topology, unless other members run a topology of another shape.
-// So the member that joined last decides the configs of missing internal topics.
+// So the member that joined last decides the configs of missing internal topics. A member with an earlier topology
+// epoch may join running members, and gets StatusStaleTopology.
 func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
 	if hb.shape != g.shape {
-		if !g.allAway(hb.MemberID) {
-			return fmt.Errorf("%w: the group's members run another topology; stop them all first", consumer.ErrInvalidRequest)
+		othersRun := !g.allAway(hb.MemberID)
+		if othersRun && hb.Topology.Epoch < g.topology.Epoch {
+			return nil
+		}
+		if othersRun {
+			return consumer.Invalid("Topology updates are not supported yet. " +
+				"The group's members run another topology; stop them all first.")
 		}
 		for _, id := range g.Members() {
 			g.Remove(ch, id)
@@ -274,12 +323,15 @@ type Answer struct {
 func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, err error) {
 	id := hb.MemberID
 	if !g.Has(id) { // Another heartbeat of the change has replaced it.
-		return a, consumer.ErrUnknownMember
+		return a, consumer.UnknownMember(g.id, id)
 	}
 	old := g.current[id]
 	a.Create, a.Stepped = g.layout.create, g.reconcile(ch, hb)
 	c := g.current[id]
 	a.MemberID, a.MemberEpoch, a.Status = id, c.epoch, g.statuses(env)
+	if s := g.members[id].staleTopology(g.topology.Epoch); s != nil {
+		a.Status = slices.Insert(a.Status, 0, *s)
+	}
 	a.HeartbeatIntervalMillis = int32(g.interval(env, c).Milliseconds())
 	a.TaskOffsetIntervalMillis, a.AcceptableRecoveryLag = int32(env.OffsetInterval.Milliseconds()), env.AcceptableLag
 	if c.warming {
@@ -306,15 +358,25 @@ func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, 
 func (g *Group) statuses(env *Env) []Status {
 	all := []Status{}
 	if env.Now < g.delayUntil {
-		all = append(all, *status(StatusDelayed, "The group waits for more members (streams.initial.rebalance.delay.ms)."))
+		all = append(all, *status(StatusDelayed, "Assignment delayed due to the configured initial rebalance delay."))
 	}
 	if g.layout.problem != nil {
 		all = append(all, *g.layout.problem)
 	}
 	if g.shutdownBy != "" {
-		all = append(all, *status(StatusShutdown, "Member %q has asked the application to shut down.", g.shutdownBy))
+		all = append(all, *status(StatusShutdown,
+			"Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", g.shutdownBy))
 	}
 	return all
+}
+
+// staleTopology returns the status of a member whose topology is older than the group's, or nil.
+func (m member) staleTopology(groupEpoch int32) *Status {
+	if m.topologyEpoch >= groupEpoch {
+		return nil
+	}
+	return status(StatusStaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
+		m.topologyEpoch, groupEpoch)
 }
 
 func (m member) missingTags(env *Env) *Status {

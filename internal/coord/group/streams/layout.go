@@ -14,9 +14,11 @@ import (
 // Status tells members and administrators why a group does not work as usual.
 type Status = kmsg.StreamsGroupHeartbeatResponseStatus
 
-// Codes of a Status. The Java client stops the application when it gets one of the first two, or StatusShutdown.
+// Codes of a Status. The Java client stops the application when it gets StatusMissingSources, StatusWrongPartitions or
+// StatusShutdown. Its exception has the status detail, so the common details are Kafka's.
 const (
-	StatusMissingSources = iota + 1
+	StatusStaleTopology = iota
+	StatusMissingSources
 	StatusWrongPartitions
 	StatusMissingInternal
 	StatusShutdown
@@ -61,7 +63,7 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 		return 0
 	})
 	if len(missing) > 0 {
-		l.problem = status(StatusMissingSources, "Source topics are missing: %s.", few(sortedSet(missing)))
+		l.problem = status(StatusMissingSources, "Source topics %s are missing.", few(sortedSet(missing)))
 		return l
 	}
 	l.counts = propagate(t, maps.Clone(given))
@@ -115,7 +117,8 @@ func (l *layout) equalize(topics []string, given map[string]int32, existing *con
 		case fixed == 0:
 			fixed, by = n, name
 		case n != 0 && n != fixed:
-			return status(StatusWrongPartitions, "Joined topics need equal numbers of partitions, but %s has %d and %s has %d.", by, fixed, name, n)
+			return status(StatusWrongPartitions, "Following topics do not have the same number of partitions: [{%s=%d, %s=%d}]",
+				by, fixed, name, n)
 		}
 	}
 	for _, name := range topics {
@@ -132,12 +135,12 @@ func (l *layout) compare(internal map[string]kmsg.TopicInfo, topics *consumer.To
 			create = append(create, want)
 		} else if have.Partitions != want.NumPartitions {
 			return status(StatusWrongPartitions,
-				"The internal topic %s has %d partitions and needs %d. Reset the application.", name, have.Partitions,
-				want.NumPartitions)
+				"Existing topic %s has different number of partitions: expected %d, found %d. Reset the application.",
+				name, want.NumPartitions, have.Partitions)
 		}
 	}
 	if l.create = create; create != nil {
-		return status(StatusMissingInternal, "Internal topics are missing: %s.", few(names(create)))
+		return status(StatusMissingInternal, "Internal topics are missing: %s", few(names(create)))
 	}
 	return nil
 }

@@ -139,3 +139,21 @@ func TestLargestGroupTakesTheMemoryThatItCounts(t *testing.T) {
 	w.env.MaxBytes = w.g.Bytes()
 	w.refused(w.request(w.add("b")), consumer.ErrNoMemory)
 }
+
+func TestMemberWithAnEarlierTopologyEpochIsToldSo(t *testing.T) {
+	w := newWorld(t, 2)
+	w.topology.Epoch = 2
+	current := w.add("a")
+	w.rest()
+
+	w.topology = counting()
+	w.topology.Epoch = 1
+	statuses := w.beat(w.add("b")).Status
+	w.want("the number of its statuses", len(statuses), 1)
+	w.want("its status", statuses[0].StatusCode, StatusStaleTopology)
+	w.want("the statuses of the other member", len(w.beat(current).Status), 0)
+	w.want("the group's topology epoch", w.load().topology.Epoch, 2)
+
+	w.topology.Epoch = 3
+	w.refused(w.request(w.add("c")), consumer.ErrInvalidRequest)
+}
