@@ -1,13 +1,17 @@
 package node
 
 import (
+	"math"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
@@ -32,6 +36,31 @@ func TestShareSessionsOfOneConnectionLeaveRoomForOthers(t *testing.T) {
 		hostile.openWithUnknown("other-"+strconv.Itoa(i), 50_000)
 	}
 	j.want("a member of another group", j.worker(j.nodes[0], "w").fetch(1), "[0-0#1]")
+}
+
+func TestARejectedShareSessionIsToldToRetryOnceAnotherHasEnded(t *testing.T) {
+	oneSession := func(c *config.Node) {
+		quickShares(c)
+		c.Kafka[config.ShareMaxSessions] = "1"
+	}
+	j := startJobs(t, newTestCluster(t, 1, oneSession), 1)
+	first := j.worker(j.nodes[0], "first")
+	first.openWithUnknown("g", 1)
+
+	second := j.worker(j.nodes[0], "second")
+	second.write(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: &second.id, MaxWaitMillis: math.MaxInt32})
+	node := j.nodes[0].core.Load()
+	p, _ := node.partitions.Lookup("jobs", 0)
+	j.await("the limit", share.SessionLimit, func() any { return node.broker.Shares().Limit(p, "g") })
+
+	closed := time.Now()
+	first.conn.Close()
+	var resp kmsg.ShareFetchResponse
+	second.read(&resp)
+	j.want("the error", resp.ErrorCode, kerr.ShareSessionLimitReached.Code)
+	if waited := time.Since(closed); waited > 10*time.Second {
+		t.Errorf("the rejection came %v after the session had ended", waited)
+	}
 }
 
 // Each request has about 60 bytes, and its client reads no answer.

@@ -55,6 +55,7 @@ type Engine struct {
 func New(env *request.Env, cfg Config) *Engine {
 	e := &Engine{env: env, cfg: cfg, tasks: request.NewBackground(env.Clock)}
 	e.sessions.all = map[sessionKey]*shareSession{}
+	e.sessions.freed = make(chan struct{}, 1)
 	e.sessions.opened = uint32(env.Clock.Now().UnixMicro())
 	e.sessions.byConn = map[*access.Session][]*shareSession{}
 	e.dlq.Engine = e

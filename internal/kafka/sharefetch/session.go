@@ -56,6 +56,8 @@ type shareSessions struct {
 	// opened is the counter that numbers the sessions. It is initialized from the clock, so that the numbers differ
 	// after a restart.
 	opened uint32
+	// freed gets a value when a client has given up a session. That ends the delay of one rejected request.
+	freed chan struct{}
 }
 
 // Sessions returns the number of share sessions on this node.
@@ -87,6 +89,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	case op.epoch == epochClose:
 		se.closed = true
 		c.end(se)
+		c.signalFreed()
 		for _, p := range se.parts {
 			op.part(p)
 		}
@@ -192,6 +195,14 @@ func (c *shareSessions) end(se *shareSession) {
 	close(se.next)
 }
 
+// signalFreed lets one client that was rejected at the session limit try again.
+func (c *shareSessions) signalFreed() {
+	select {
+	case c.freed <- struct{}{}:
+	default:
+	}
+}
+
 // Disconnected ends the sessions of a connection, and releases the records of their members.
 func (e *Engine) Disconnected(on *access.Session, mode request.ListenerConfig) {
 	c := &e.sessions
@@ -199,6 +210,7 @@ func (e *Engine) Disconnected(on *access.Session, mode request.ListenerConfig) {
 	ended := slices.Clone(c.byConn[on])
 	for _, se := range ended {
 		c.end(se)
+		c.signalFreed()
 	}
 	c.mu.Unlock()
 	for _, se := range ended {

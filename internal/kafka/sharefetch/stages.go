@@ -35,7 +35,7 @@ func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) fu
 			e.env.Waits.Queue(waits.ShareSessions).Reject()
 			over, stop := clock.After(e.env.Clock, op.maxWait())
 			defer stop()
-			clock.Select(e.env.Clock, over, e.env.Draining, ctx.Done())
+			clock.Select(e.env.Clock, over, e.sessions.freed, e.env.Draining, ctx.Done())
 		}
 		op.salvageAcks(ctx, err)
 		resp := &heldResponse{ShareFetchResponse: op.answer(err), memory: t.memory}
