@@ -10,6 +10,8 @@ const (
 	// PartitionBalance and PartitionAbsence control automatic partition reassignment. Kafka does not have them.
 	PartitionBalance = "auto.partition.balance.enable"
 	PartitionAbsence = "auto.partition.balance.absence.ms"
+	// PartitionBalanceDelay is how long an imbalance must last before data are copied for it.
+	PartitionBalanceDelay = "auto.partition.balance.delay.ms"
 	// SickNodeDetection and SickNodeDelay control when leadership moves away from a degraded node.
 	SickNodeDetection = "sick.node.detection.enable"
 	SickNodeDelay     = "sick.node.delay.ms"
@@ -41,6 +43,10 @@ func balanceDefs() []*Def {
 		{Name: PartitionAbsence, Type: Long, Default: "900000", Min: 10_000, Max: math.MaxInt64, ForAll: true,
 			ChronikOnly: true,
 			Doc:         "How long a node may be offline before its replicas are rebuilt on other nodes, in milliseconds."},
+		{Name: PartitionBalanceDelay, Type: Long, Default: "86400000", Min: 0, Max: math.MaxInt64, ForAll: true,
+			ChronikOnly: true,
+			Doc: "How long an uneven load must last before data are copied to even it out, in milliseconds. Added nodes, " +
+				"drains and nearly full disks do not wait. 0 balances at once."},
 		{Name: SickNodeDetection, Type: Boolean, Default: "true", ForAll: true,
 			ChronikOnly: true,
 			Doc: "Whether to detect a degraded node (gray failure), which is one that is much slower than its peers, " +

@@ -6,6 +6,11 @@ type Placement struct {
 	Nodes map[int32]NodeCapacity `json:"nodes"`
 	// Topics lacks the topics for which there is nothing to report.
 	Topics map[string]TopicPlacement `json:"topics,omitempty"`
+	// RackWaitMillis and DiskWaitMillis are the waits of placement.State.
+	RackWaitMillis int64 `json:"rack_wait_ms,omitempty"`
+	DiskWaitMillis int64 `json:"disk_wait_ms,omitempty"`
+	// ManualPauseMillis is how much longer balancing pauses after a manual reassignment.
+	ManualPauseMillis int64 `json:"manual_pause_ms,omitempty"`
 }
 
 // NodeCapacity has the fields of placement.Node with the same names.
@@ -14,6 +19,8 @@ type NodeCapacity struct {
 	MostReplicas    int   `json:"most_replicas"`
 	DiskReserve     int64 `json:"disk_reserve_bytes"`
 	Absent          bool  `json:"absent,omitempty"`
+	Degraded        bool  `json:"degraded,omitempty"`
+	WaitMillis      int64 `json:"wait_ms,omitempty"`
 }
 
 // TopicPlacement has the fields of placement.Partition with the same names.
@@ -22,6 +29,4 @@ type TopicPlacement struct {
 	Assigned    bool     `json:"assigned,omitempty"`
 	Internal    bool     `json:"internal,omitempty"`
 	LeaderRacks []string `json:"leader_racks,omitempty"`
-	// PeakBytes has the partitions that were recently larger than they are now.
-	PeakBytes map[int32]int64 `json:"peak_bytes,omitempty"`
 }

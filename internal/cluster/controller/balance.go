@@ -30,6 +30,8 @@ type balancing struct {
 	toldAt  time.Time
 	stalls  stallDetector
 
+	measured time.Time // when the nodes' imbalances were last measured
+
 	deferred int // the last logged number of partitions that wait for an offline rack
 }
 
@@ -67,16 +69,39 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	use.absent = slices.DeleteFunc(slices.Clone(leaving), func(id int32) bool { return Drains(img.BrokerConfigs[id]) })
 	c.usage.Store(new(use))
 
-	// Balancing must not undo an operator's reassignments, which may prepare the removal of a node.
-	orderedAt := c.orderedAt.Load()
-	ordered := orderedAt != nil && now.Sub(*orderedAt) < c.cfg.ManualMovePause
-	onlyEmpty := !enabled || ordered || now.Sub(b.since) < c.cfg.Settling
-	if onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval {
-		return false, nil
+	history := c.observe(img, &use, now)
+	onlyEmpty := !enabled || c.manualPause(now) > 0 || now.Sub(b.since) < c.cfg.Settling
+	rests := onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval
+	if !rests {
+		more, err = c.startMoves(ctx, img, use, history, onlyEmpty)
 	}
+	if err != nil {
+		return more, err
+	}
+	return more, c.storeHistory(ctx, img, history)
+}
 
+// manualPause returns how much longer balancing pauses after an operator's reassignment, which may prepare the removal
+// of a node and must not be undone.
+func (c *Controller) manualPause(now time.Time) time.Duration {
+	orderedAt := c.orderedAt.Load()
+	if orderedAt == nil {
+		return 0
+	}
+	return max(0, c.cfg.ManualMovePause-now.Sub(*orderedAt))
+}
+
+// startMoves makes a plan and starts its moves, or with onlyEmpty those off leaving nodes. It updates history, and
+// reports whether any reassignments are in progress.
+func (c *Controller) startMoves(
+	ctx context.Context, img *metadata.Image, use Usage, history placement.History, onlyEmpty bool,
+) (more bool, err error) {
+	b := &c.balancing
+	now := c.cfg.Clock.Now()
 	use.stalled = b.stalls.observe(img, &use, now)
-	state := c.balanceState(img, live, &use)
+	state := c.balanceState(img, b.live, &use)
+	history.Postpone(&state, now, c.balanceDelay(img))
+
 	changing := 0
 	for i := range state.Partitions {
 		if p := &state.Partitions[i]; p.Changing && !state.Waits(p) {
@@ -90,6 +115,8 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	plan := placement.Make(state, movesAtOnce-changing)
 	if onlyEmpty {
 		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })
+	} else if plan.Complete {
+		history.Finish(state)
 	}
 	c.tellStuck(plan.Stuck)
 	c.logDeferred(plan)

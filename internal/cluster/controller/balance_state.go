@@ -17,7 +17,10 @@ func (c *Controller) lastUsage() *Usage { return cmp.Or(c.usage.Load(), &Usage{}
 
 // BalanceState describes the cluster as the balancer sees it. Only the leader knows disks and sizes.
 func (c *Controller) BalanceState(live []int32) placement.State {
-	return c.balanceState(c.machine.Image(), live, c.lastUsage())
+	img := c.machine.Image()
+	s := c.balanceState(img, live, c.lastUsage())
+	c.postpone(img, &s)
+	return s
 }
 
 // capacityOf describes a node's disk and memory. A node that has not reported its memory is assumed to be like this
@@ -51,9 +54,8 @@ func (c *Controller) rulesOf(img *metadata.Image, t *metadata.Topic) placement.P
 	}
 }
 
-// balanceState describes the cluster to package placement.
-func (c *Controller) balanceState(img *metadata.Image, live []int32, use *Usage) placement.State {
-	s := placement.State{Partitions: make([]placement.Partition, 0, img.Groups.Len())}
+// nodeStates describes the nodes to package placement, without the bytes that are on their way.
+func (c *Controller) nodeStates(img *metadata.Image, live []int32, use *Usage) (nodes []placement.Node) {
 	avoided := img.Avoided()
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		n := c.capacityOf(img.Nodes[id], use)
@@ -61,9 +63,15 @@ func (c *Controller) balanceState(img *metadata.Image, live []int32, use *Usage)
 		n.Absent = slices.Contains(use.absent, id)
 		n.Leaving = n.Absent || Drains(img.BrokerConfigs[id])
 		n.Avoided = slices.Contains(avoided, id)
-		s.Nodes = append(s.Nodes, n)
+		n.Degraded = c.cfg.Degraded != nil && c.cfg.Degraded(id)
+		nodes = append(nodes, n)
 	}
+	return nodes
+}
 
+// balanceState describes the cluster to package placement, without the waits.
+func (c *Controller) balanceState(img *metadata.Image, live []int32, use *Usage) placement.State {
+	s := placement.State{Nodes: c.nodeStates(img, live, use), Partitions: make([]placement.Partition, 0, img.Groups.Len())}
 	incoming := map[int32]int64{}
 	staying := map[int32]int64{}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
@@ -101,7 +109,6 @@ func (c *Controller) balanceState(img *metadata.Image, live []int32, use *Usage)
 func (u *Usage) describe(p *metadata.Partition, part placement.Partition) placement.Partition {
 	part.Index = p.Index
 	part.Bytes = u.Bytes[p.Group]
-	part.PeakBytes = u.peak[p.Group]
 	part.Rate = u.Rate[p.Group]
 	for _, r := range p.Target() {
 		part.Nodes = append(part.Nodes, r.Node)
@@ -128,27 +135,26 @@ func (c *Controller) DescribePlacement() *adminapi.Placement {
 
 	img := c.machine.Image()
 	use := c.lastUsage()
-	out := &adminapi.Placement{Nodes: map[int32]adminapi.NodeCapacity{}, Topics: map[string]adminapi.TopicPlacement{}}
-	for id, registered := range img.Nodes {
-		n := c.capacityOf(registered, use)
-		out.Nodes[id] = adminapi.NodeCapacity{
+	s := placement.State{Nodes: c.nodeStates(img, nil, use)}
+	c.postpone(img, &s)
+
+	out := &adminapi.Placement{
+		Nodes: map[int32]adminapi.NodeCapacity{}, Topics: map[string]adminapi.TopicPlacement{},
+		RackWaitMillis: s.RackWait.Milliseconds(), DiskWaitMillis: s.DiskWait.Milliseconds(),
+		ManualPauseMillis: c.manualPause(c.cfg.Clock.Now()).Milliseconds(),
+	}
+	for _, n := range s.Nodes {
+		out.Nodes[n.ID] = adminapi.NodeCapacity{
 			ReplicaCapacity: n.ReplicaCapacity, MostReplicas: n.MostReplicas, DiskReserve: n.DiskReserve,
-			Absent: slices.Contains(use.absent, id),
+			Absent: n.Absent, Degraded: n.Degraded, WaitMillis: n.Wait.Milliseconds(),
 		}
 	}
 
 	for name, t := range img.Topics.All() {
-		peaks := map[int32]int64{}
-		for _, p := range t.Partitions {
-			if peak, shrunk := use.peak[p.Group]; shrunk {
-				peaks[p.Index] = peak
-			}
-		}
-
 		r := c.rulesOf(img, t)
-		if r.Pinned || r.Assigned || r.Internal || len(r.LeaderRacks) > 0 || len(peaks) > 0 {
+		if r.Pinned || r.Assigned || r.Internal || len(r.LeaderRacks) > 0 {
 			out.Topics[name] = adminapi.TopicPlacement{
-				Pinned: r.Pinned, Assigned: r.Assigned, Internal: r.Internal, LeaderRacks: r.LeaderRacks, PeakBytes: peaks,
+				Pinned: r.Pinned, Assigned: r.Assigned, Internal: r.Internal, LeaderRacks: r.LeaderRacks,
 			}
 		}
 	}

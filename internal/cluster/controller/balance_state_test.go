@@ -115,34 +115,3 @@ func TestRetentionDoesNotKeepReplicasMoving(t *testing.T) {
 		b.step(use)
 	}
 }
-
-// By default, a quiet partition rolls one segment a week, and so holds between one and two weeks of records.
-func TestWeeklySegmentsHardlyChangeTheSizeThatIsBalanced(t *testing.T) {
-	const hoursPerWeek = 7 * 24
-	const largest = 2 * hoursPerWeek << 20
-
-	peak := int64(largest)
-	for hour := range int64(hoursPerWeek) {
-		peak = recentPeak(peak, (hoursPerWeek+hour)<<20, time.Hour)
-		if percent := 100 * peak / largest; percent < 85 {
-			t.Fatalf("%d hours after a deletion, the partition counts for %d%% of its peak", hour, percent)
-		}
-	}
-}
-
-func TestRecentPeak(t *testing.T) {
-	for name, c := range map[string]struct {
-		last, bytes int64
-		passed      time.Duration
-		want        int64
-	}{
-		"growth counts at once":  {100, 200, 0, 200},
-		"a drop does not":        {800, 100, 0, 800},
-		"one half-life later":    {800, 100, peakHalfLife, 400},
-		"most data were deleted": {1 << 40, 100, 0, 100 + maxPeakExcess},
-	} {
-		if got := recentPeak(c.last, c.bytes, c.passed); got != c.want {
-			t.Errorf("%s: %d, want %d", name, got, c.want)
-		}
-	}
-}

@@ -92,6 +92,9 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 			}
 		}
 		have = r.b.BrokerConfigs(u.Node)
+		if d.planned != nil {
+			return historyUpdate(u.Node, ch), nil
+		}
 		layers.Broker = nil // Appending to or subtracting from a list must not start from the leader's own value.
 	case ResourceGroup:
 		if ch.Resource == "" {
@@ -120,6 +123,9 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 		}
 		if err := r.keepPreviousClaim(have, want); err != nil {
 			return nil, err
+		}
+		if history, stored := have[metadata.BalancerHistory]; stored {
+			want[metadata.BalancerHistory] = history // A client that replaces all configs does not know of it.
 		}
 		free = max(free, freeBrokerConfigBytes)
 	}

@@ -26,7 +26,7 @@ type decision struct {
 	// term is the latest Raft term in which the sender of this attempt knew a leader, or 0 if the request names no
 	// term.
 	term uint64
-	// planned is the image from which the leader planned automatic reassignments, or nil for a client's request. A
+	// planned is the image from which the leader planned its own request, or nil for a client's request. A
 	// partition that has changed since that image, for example by a client's reassignment, is skipped.
 	planned *metadata.Image
 	// cleared is set if the request may retire a data directory.

@@ -22,7 +22,6 @@ type Usage struct {
 	held      map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 	unhealthy map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
 	memory    map[int32]memory           // by node; older releases do not report it
-	peak      map[uint64]int64           // the result of recentPeak, by Raft group, where it exceeds Bytes
 	hanging   []int32                    // the nodes whose write-ahead log is stalled
 
 	// heldBefore and bytesBefore are the values of held and Bytes from the previous round of reports.
@@ -35,21 +34,6 @@ type Usage struct {
 
 // memory has the fields of placement.Node with the same names.
 type memory struct{ replicaCapacity, mostReplicas int }
-
-const (
-	// peakHalfLife is how quickly the balancer forgets that a partition was larger. It is well above the default
-	// segment.ms of a week, which is the time between two deletions in a quiet partition.
-	peakHalfLife = 30 * 24 * time.Hour
-	// maxPeakExcess is the default size of a segment. A partition that shrinks by more has probably done so for good.
-	maxPeakExcess = 1 << 30
-)
-
-// recentPeak returns the size that a partition counts for in balancing, from the last result and its present size.
-// Retention deletes whole segments, so sizes rise and fall all the time. Following them would move replicas forever.
-func recentPeak(last, bytes int64, passed time.Duration) int64 {
-	decayed := float64(last) * math.Exp2(-max(0, passed.Seconds())/peakHalfLife.Seconds())
-	return min(max(bytes, int64(decayed)), bytes+maxPeakExcess)
-}
 
 // Disk is the disk of a node, in bytes.
 type Disk struct{ Size, Free int64 }
@@ -94,13 +78,6 @@ func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
 			if _, reported := next.Bytes[g]; !reported {
 				next.Bytes[g] = u.Bytes[g]
 			}
-		}
-	}
-
-	next.peak = map[uint64]int64{}
-	for g, bytes := range next.Bytes {
-		if peak := recentPeak(max(u.peak[g], u.Bytes[g]), bytes, now.Sub(u.At)); peak > bytes {
-			next.peak[g] = peak
 		}
 	}
 

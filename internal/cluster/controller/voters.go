@@ -89,12 +89,18 @@ func (c *Controller) votersInForce(ctx context.Context, img *metadata.Image) boo
 	return err == nil && inForce
 }
 
+// failureDomain is a rack, or a node without one.
+type failureDomain struct {
+	rack string
+	node int32
+}
+
 // mostAreLive reports whether a majority of the nodes is live, or of the racks. One lost rack may have had most nodes.
-// Nodes that were drained and stopped do not count.
+// Nodes that were drained and stopped do not count. As in package quorum, a node without a rack forms its own.
 func mostAreLive(img *metadata.Image, live []int32) bool {
 	nodes := 0
-	racks := map[string]bool{}
-	liveRacks := map[string]bool{}
+	racks := map[failureDomain]bool{}
+	liveRacks := map[failureDomain]bool{}
 	for id, n := range img.Nodes {
 		isLive := slices.Contains(live, id)
 		if !isLive && Drains(img.BrokerConfigs[id]) {
@@ -102,9 +108,13 @@ func mostAreLive(img *metadata.Image, live []int32) bool {
 		}
 
 		nodes++
-		racks[n.Rack] = true
+		rack := failureDomain{rack: n.Rack}
+		if n.Rack == "" {
+			rack.node = id
+		}
+		racks[rack] = true
 		if isLive {
-			liveRacks[n.Rack] = true
+			liveRacks[rack] = true
 		}
 	}
 

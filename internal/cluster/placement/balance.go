@@ -12,7 +12,7 @@ const (
 	// sampleStride is the distance between two sampled replicas. It is a prime above any number of replicas, so the
 	// search visits each replica once, and mixes the topics.
 	sampleStride = 15_485_863
-	// negligibleBytes is the size up to which a replica counts as empty when it overshoots a share.
+	// negligibleBytes is the size up to which a replica counts as empty. It may overshoot a share, and need not wait.
 	negligibleBytes = 1 << 20
 )
 
@@ -21,6 +21,7 @@ const (
 // replica that suits both best. Its slices are indexed by node.index.
 type replicaBalancer struct {
 	*planner
+	measures  bool // it only looks for moves, and disregards what postpones them
 	movable   [][]replica
 	settled   [][resources]bool // the node has no partner left for the resource
 	exhausted [][]bool          // no move helps from the first node to the second
@@ -58,6 +59,53 @@ func (p *planner) balanceReplicas() {
 		}
 		b.transfer(from, to, i, r)
 	}
+}
+
+// imbalances reports, by node.index and resource, whether a node is beyond lastingTolerance and a move would help. An
+// imbalance that no move reduces must not make a node due, or its other replicas would follow each passing change.
+func (p *planner) imbalances() [][resources]bool {
+	b := replicaBalancer{planner: p, measures: true}
+	uneven := make([][resources]bool, len(p.nodes))
+	for i, n := range p.nodes {
+		for r := range resources {
+			uneven[i][r] = n.receives() && math.Abs(n.deviation(r)) > lastingTolerance && b.canImprove(n, r)
+		}
+	}
+	return uneven
+}
+
+// canImprove reports whether a move helps a node with a resource.
+func (b *replicaBalancer) canImprove(n *node, r resource) bool {
+	if b.movable == nil {
+		b.prepare()
+	}
+
+	for from, to := b.pair(n, r); from != nil; from, to = b.pair(n, r) {
+		if b.pick(from, to) >= 0 {
+			return true
+		}
+		b.exhausted[from.index][to.index] = true
+	}
+	return false
+}
+
+// waits reports whether no data may be copied between two nodes yet.
+func (b *replicaBalancer) waits(from, to *node) bool {
+	return !b.measures && from.Wait > 0 && to.Wait > 0
+}
+
+// mayPair reports whether replicas may move between two nodes for the sake of a resource. Nodes that wait may still
+// even out their counts with empty replicas, which is cheaper now than later.
+func (b *replicaBalancer) mayPair(from, to *node, r resource) bool {
+	switch {
+	case b.exhausted[from.index][to.index] || !from.receives() || !to.accepts(0):
+		return false
+	case to.Degraded && !b.measures:
+		return false
+	case b.waits(from, to):
+		return r == replicaCount && b.state.DiskWait == 0
+	}
+	return true
 }
 
 // prepare builds the tables that a balanced cluster does not need.
@@ -108,11 +156,11 @@ func (b *replicaBalancer) pair(n *node, r resource) (from, to *node) {
 		source := ends[0]
 		sink := ends[1]
 
-		if !b.uneven(source, sink, r) || b.exhausted[source.index][sink.index] || !source.receives() || !sink.accepts(0) {
+		if !b.uneven(source, sink, r) || !b.mayPair(source, sink, r) {
 			continue
 		}
 		helpsBoth := source.excess(r) >= 0.5 && sink.excess(r) <= -0.5
-		best.offer(ends, rank{penalty(!helpsBoth || source.rack != sink.rack), sink.deviation(r) - source.deviation(r)})
+		best.offer(ends, rank{penalty(!helpsBoth || source.Rack != sink.Rack), sink.deviation(r) - source.deviation(r)})
 	}
 	return best.value[0], best.value[1]
 }
@@ -139,12 +187,13 @@ func (b *replicaBalancer) pick(from, to *node) int {
 	best := choice[int]{value: -1}
 	held := b.movable[from.index]
 	start := int64(from.replicas()+2*to.replicas()) * sampleSize
+	onlyEmpty := b.waits(from, to)
 	sampled := 0
 	for step := 0; step < len(held) && sampled < sampleSize; step++ {
 		i := int((start + int64(step)) * sampleStride % int64(len(held)))
 		part := held[i].part
 		size := held[i].size
-		if !b.reducesImbalance(from, to, size) {
+		if (onlyEmpty && size > negligibleBytes) || !b.reducesImbalance(from, to, size) {
 			continue
 		}
 

@@ -69,6 +69,10 @@ func (p *planner) against(part *partition, n *node) string {
 		return "the topic's replicas are pinned"
 	case p.away() != nil:
 		return fmt.Sprintf("nothing moves for balance while node %d can't be reached", p.away().ID)
+	case p.state.RackWait > 0:
+		return "nothing moves for balance until the rack labels have stopped changing"
+	case n.Degraded:
+		return "it is degraded"
 	case slices.ContainsFunc(part.on, func(from *node) bool { return p.maySpread(part, from, n) }):
 		return "a replica may move here soon, because the partition would be in more racks"
 	case !n.hasMemory():
@@ -86,6 +90,9 @@ func (p *planner) against(part *partition, n *node) string {
 		reason = "moving would bring nothing"
 		uneven := p.uneven(from, n, replicaCount) || p.uneven(from, n, storedBytes)
 		if uneven && from.receives() && part.mayRebalance(from, n) && p.reducesImbalance(from, n, part.size()) {
+			if from.Wait > 0 && n.Wait > 0 && part.Bytes > negligibleBytes {
+				return "it holds less of its share, but data are copied only for a large imbalance that lasts"
+			}
 			return "a replica may move here soon, because it holds less of its share"
 		}
 	}

@@ -21,7 +21,7 @@ type amounts [resources]float64
 type cluster struct {
 	nodes []*node // sorted by id
 	byID  map[int32]*node
-	racks [][]*node // the nodes that receive replicas, by node.rack; an element may be empty
+	racks [][]*node // the nodes that receive replicas, by node.rack; a node without a rack forms its own
 }
 
 // node is a Node with the load that it has after the moves planned so far.
@@ -54,7 +54,7 @@ func newCluster(nodes []Node) *cluster {
 
 	racks := map[string]int{}
 	for i, n := range c.nodes {
-		if _, known := racks[n.Rack]; !known {
+		if _, known := racks[n.Rack]; !known || n.Rack == "" {
 			racks[n.Rack] = len(c.racks)
 			c.racks = append(c.racks, nil)
 		}
@@ -134,7 +134,7 @@ type partition struct {
 }
 
 // size returns the bytes that a replica counts for in a node's load.
-func (p *partition) size() float64 { return float64(max(p.Bytes, p.PeakBytes)) }
+func (p *partition) size() float64 { return float64(p.Bytes) }
 
 func (p *partition) has(n *node) bool { return slices.Contains(p.on, n) }
 
@@ -288,7 +288,7 @@ func (t *topic) on(n *node) (sum tally) {
 }
 
 // rank orders candidates by several criteria. The first difference decides, and lower is better.
-type rank [9]float64
+type rank [10]float64
 
 // before reports whether r is the better rank. Unlike slices.Compare, it is inlined into the planner's inner loops.
 func (r *rank) before(other *rank) bool {

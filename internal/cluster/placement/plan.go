@@ -13,7 +13,8 @@ type planner struct {
 	topics []*topic
 
 	totalShare, totalScale amounts // the sums over all nodes
-	rebuildsRack           bool    // a rack has been offline for a long time
+	rebuildsNode           bool    // a node has been offline for a long time
+	rebuildsRack           bool    // so has a rack
 
 	tolerance float64
 	most      int // the maximum number of moves
@@ -25,24 +26,33 @@ type planner struct {
 func Make(s State, most int) Plan { return newPlanner(s, most).run() }
 
 func (p *planner) run() Plan {
-	p.evacuate()
-	p.relieveDisks()
-	if p.away() != nil {
-		return p.plan // The node will probably return, which may restore the balance.
-	}
-
-	p.spreadRacks()
-	p.balanceReplicas()
-
-	if !slices.ContainsFunc(p.parts, p.advances) {
+	p.placeReplicas()
+	if p.away() == nil && !slices.ContainsFunc(p.parts, p.advances) {
+		p.plan.Complete = p.state.RackWait == 0
 		p.balanceLeaders()
 		p.balanceTraffic()
 	}
 	return p.plan
 }
 
+// placeReplicas plans the moves that copy data.
+func (p *planner) placeReplicas() {
+	p.evacuate()
+	p.relieveDisks()
+	if p.away() != nil {
+		return // The node will probably return, which may restore the balance.
+	}
+	if p.state.RackWait > 0 {
+		return // Half of a new layout may need quite different moves than all of it.
+	}
+
+	p.spreadRacks()
+	p.balanceReplicas()
+}
+
 func newPlanner(s State, most int) *planner {
 	p := &planner{cluster: newCluster(s.Nodes), state: &s, most: most, tolerance: tolerance}
+	p.rebuildsNode = slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Absent })
 	p.rebuildsRack = slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Absent && s.rackOffline(n.Rack) })
 	p.addPartitions(s.Partitions)
 	p.setShares()
@@ -123,7 +133,11 @@ func (p *planner) move(part *partition, nodes []*node, goal Goal, format string,
 }
 
 // target returns the best eligible node for the replica that has to leave the node from, or nil.
+//
+// Rack safety comes first, except in the rebuild of a single offline node. All of its data could go to the one other
+// node of its rack, whose disk nothing could relieve afterwards.
 func (p *planner) target(part *partition, from *node, eligible func(*node) bool) *node {
+	rebuilds := from.Absent && !part.Internal && !p.state.rackOffline(from.Rack)
 	var best choice[*node]
 	for _, n := range p.nodes {
 		if part.has(n) || !eligible(n) {
@@ -135,10 +149,11 @@ func (p *planner) target(part *partition, from *node, eligible func(*node) bool)
 		exceedsShare := n.excess(replicaCount) >= 0 || bytesAfter > p.tolerance
 		hasTopicShare := float64(part.topic.on(n).replicas) >= p.topicShare(part.topic, n)
 		best.offer(n, rank{
-			penalty(n.Avoided),
+			2*penalty(n.Avoided) + penalty(rebuilds && n.Degraded),
 			penalty(!slices.Contains(part.Losing, n.ID)),
+			penalty(rebuilds) * n.overfill(part.toCopy(n.ID)),
 			float64(part.crowding(from, n)),
-			penalty(!n.accepts(part.toCopy(n.ID))),
+			penalty(n.Degraded || !n.accepts(part.toCopy(n.ID))),
 			penalty(part.losesLeaderRack(from, n)),
 			penalty(exceedsShare),
 			penalty(exceedsShare || n.rack != from.rack),

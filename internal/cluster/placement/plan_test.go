@@ -71,7 +71,7 @@ func (s *State) reassign(part *Partition, nodes []int32) (copied int64) {
 func (s *State) crowding(nodes []int32) (pairs int) {
 	for i, a := range nodes {
 		for _, b := range nodes[:i] {
-			if s.node(a).Rack == s.node(b).Rack {
+			if s.node(a).Rack != "" && s.node(a).Rack == s.node(b).Rack {
 				pairs++
 			}
 		}

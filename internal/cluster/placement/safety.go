@@ -82,7 +82,7 @@ func (p *planner) spreadPartition(part *partition) {
 // maySpread reports whether a move improves rack safety, and the node to has room for it.
 func (p *planner) maySpread(part *partition, from, to *node) bool {
 	hasRoom := to.hasMemory() && to.fits(part.Bytes, p.markToSpread(part))
-	return hasRoom && to.receives() && part.crowding(from, to) < 0
+	return hasRoom && to.receives() && !to.Degraded && part.crowding(from, to) < 0
 }
 
 // markToSpread returns the usage, in percent, up to which disks take a partition for the sake of rack safety. That
@@ -93,6 +93,8 @@ func (p *planner) markToSpread(part *partition) int64 {
 		return TargetMark
 	case part.Internal:
 		return evacuationMark
+	case p.rebuildsNode:
+		return TargetMark // The rebuild has filled a disk to FullMark, which must not get more whenever its usage dips.
 	}
 	return FullMark
 }

@@ -78,3 +78,60 @@ func TestAPinnedPartitionKeepsItsLeaderWhenItShrinks(t *testing.T) {
 		}
 	}
 }
+
+// Node 1 leaves, and node 4 is the other node of its rack. The partition takes 5 % of a disk.
+func TestTheTargetOfARebuild(t *testing.T) {
+	for name, c := range map[string]struct {
+		full     [3]int64 // the disks of nodes 4, 5 and 6, in percent
+		degraded []int32
+		drained  bool
+		internal bool
+		want     int32
+	}{
+		"a rack-safe disk has room":     {full: [3]int64{74, 10, 20}, want: 4},
+		"it would be too full":          {full: [3]int64{76, 60, 72}, want: 5},
+		"all would be too full":         {full: [3]int64{82, 81, 78}, want: 6},
+		"it is degraded":                {full: [3]int64{10, 82, 83}, degraded: []int32{4}, want: 5},
+		"only a degraded node has room": {full: [3]int64{10, 88, 88}, degraded: []int32{4}, want: 4},
+		"a drain":                       {full: [3]int64{84, 10, 10}, degraded: []int32{4}, drained: true, want: 4},
+		"an internal topic":             {full: [3]int64{84, 10, 10}, internal: true, want: 4},
+	} {
+		s := zoned(6)
+		s.Partitions = []Partition{{Topic: "t", Nodes: []int32{2, 3, 1}, Bytes: tebibyte / 20, Internal: c.internal}}
+		for i, percent := range c.full {
+			n := &s.Nodes[3+i]
+			n.DiskFree -= tebibyte * percent / 100
+			n.Degraded = slices.Contains(c.degraded, n.ID)
+		}
+		s.lose(1)
+		s.node(1).Absent = !c.drained
+
+		if moves := Make(*s, 1).Moves; len(moves) != 1 || !slices.Contains(moves[0].Nodes, c.want) {
+			t.Errorf("%s: %+v, want node %d", name, moves, c.want)
+		}
+	}
+}
+
+func TestALostNodeFillsNoDiskAndItsRackIsUsedAgain(t *testing.T) {
+	s := zoned(6)
+	s.create(NewPlacer(s.Nodes), "t", 260, each(tebibyte/200))
+
+	s.lose(4)
+	settle(t, s)
+	for _, n := range s.Nodes {
+		if n.Full() >= FullMark || (n.ID == 4 && n.used() > 0) {
+			t.Errorf("the disk of node %d is %d%% full", n.ID, n.Full())
+		}
+	}
+
+	s.node(1).DiskFree += tebibyte / 20
+	if moves := settle(t, s); len(moves) > 0 {
+		t.Errorf("the disk of node 1 is filled again as soon as it has some room: %+v", moves[0])
+	}
+
+	s.growTo(7)
+	settle(t, s)
+	if slices.ContainsFunc(s.Partitions, func(p Partition) bool { return s.crowding(p.Nodes) > 0 }) {
+		t.Error("replicas share a rack after the node was replaced")
+	}
+}

@@ -107,6 +107,9 @@ func drawCluster(t *testing.T, seed uint64) (s *State, racks int) {
 	s.fill(r, 50*nodes, 256<<20)
 	settleBy(t, s, 64)
 
+	for i := range s.Nodes {
+		s.Nodes[i].Wait = day // Only the added nodes are due.
+	}
 	growTo(nodes)
 	s.Nodes[nodes-1].Leaving = old == nodes
 	return s, racks

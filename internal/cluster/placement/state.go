@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"slices"
+	"time"
 )
 
 // The disk usage watermarks, in percent.
@@ -19,7 +20,8 @@ const (
 
 // Node is a node of the cluster.
 type Node struct {
-	ID   int32
+	ID int32
+	// Rack may be empty. As in package quorum, a node without a rack fails independently of all others.
 	Rack string
 	// Up says that the node can be reached, and that its write-ahead log is not stalled.
 	Up bool
@@ -30,6 +32,10 @@ type Node struct {
 	// Avoided says that some clients can't use the node. It keeps its replicas, and gets no further leadership. It
 	// gets a new replica only to replace an unreachable replica that no other node can accept.
 	Avoided bool
+	// Degraded says that the node is much slower than its peers. It gets only replicas that have to move.
+	Degraded bool
+	// Wait is the least time until the node is due (see History), or 0 if it is.
+	Wait time.Duration
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
 	// DiskReserve is the free space, in bytes, below which the node rejects writes.
@@ -79,15 +85,16 @@ type Partition struct {
 	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0
 	// if not known.
 	Bytes, Rate int64
-	// PeakBytes is the largest recent value of Bytes, or 0. Balancing uses it, because Bytes drops whenever retention
-	// deletes a segment.
-	PeakBytes int64
 }
 
 // State is the input of a plan. Partitions in the same order give the same plan.
 type State struct {
 	Nodes      []Node
 	Partitions []Partition
+	// RackWait and DiskWait are positive for a while after a node's rack or disk size has changed, because the other
+	// nodes may follow. During RackWait replicas move only off leaving nodes and full disks. During DiskWait not even
+	// empty replicas move between nodes that wait.
+	RackWait, DiskWait time.Duration
 }
 
 // Goal is the purpose of a move.
@@ -123,6 +130,8 @@ type Plan struct {
 	// Deferred describes each partition whose replica in an offline rack is not rebuilt, because that would fill a
 	// disk beyond TargetMark.
 	Deferred []string
+	// Complete says that nothing is left to copy for the nodes that are due.
+	Complete bool
 }
 
 // StuckAdvice tells an operator how to free the partitions in Plan.Stuck. Fewer replicas do not
@@ -157,6 +166,15 @@ func (n *Node) fits(bytes, mark int64) bool {
 
 	free := n.DiskFree - n.Incoming - bytes
 	return free >= n.DiskReserve && (n.DiskSize-free)*100 <= n.DiskSize*mark
+}
+
+// overfill returns the fraction of the disk that the given bytes would leave in use, or 0 if that is below FullMark.
+func (n *Node) overfill(bytes int64) float64 {
+	used := n.DiskSize - n.DiskFree + n.Incoming + bytes
+	if n.DiskSize <= 0 || used*100 < n.DiskSize*FullMark {
+		return 0
+	}
+	return float64(used) / float64(n.DiskSize)
 }
 
 // outOfSpace reports whether the node rejects writes because its disk is full.

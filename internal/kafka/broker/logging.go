@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -97,6 +98,7 @@ func (l *changeLog) configs(a alteration, before, after map[string]string) {
 		names = map[string]string{}
 	}
 	maps.Copy(names, after)
+	delete(names, metadata.BalancerHistory) // The controller keeps it when a client replaces all configs.
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		old, was := before[name]
 		now, is := after[name]

@@ -287,10 +287,12 @@ func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) 
 }
 
 func clusterBalance(o *options) *cobra.Command {
-	var stop, resume bool
+	var stop, resume, postponed bool
 	cmd := &cobra.Command{Use: "balance", Short: "Show, pause or resume automatic partition balancing", Args: cobra.NoArgs,
-		Long: "Show the reassignments that the balancer plans next, and why. --pause stops balancing for the whole " +
-			"cluster; reassignments in progress still finish, and drains continue.",
+		Long: "Show the reassignments that the balancer plans next, and why. An uneven load must last for " +
+			"auto.partition.balance.delay.ms before data are copied for it; --postponed lists the reassignments that " +
+			"wait. --pause stops balancing for the whole cluster; reassignments in progress still finish, and drains " +
+			"continue.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			if stop || resume {
 				value := fmt.Sprint(!stop)
@@ -304,19 +306,27 @@ func clusterBalance(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return s.printPlan(view)
+			return s.printPlan(view, postponed)
 		})}
 	cmd.Flags().BoolVar(&stop, "pause", false, "pause automatic balancing")
 	cmd.Flags().BoolVar(&resume, "resume", false, "resume automatic balancing")
-	cmd.MarkFlagsMutuallyExclusive("pause", "resume")
+	cmd.Flags().BoolVar(&postponed, "postponed", false, "list the postponed reassignments instead of the next ones")
+	cmd.MarkFlagsMutuallyExclusive("pause", "resume", "postponed")
 	return cmd
 }
 
-func (s *session) printPlan(view *client.Overview) error {
+// printPlan lists the next moves, or the postponed ones, and sums up both.
+func (s *session) printPlan(view *client.Overview, postponed bool) error {
 	rows, bytes, stuck := view.Plan()
-	return s.print(rows, func() {
+	forecast := view.Forecast(bytes)
+	listed := rows
+	if postponed {
+		listed = forecast.Postponed
+	}
+
+	return s.print(listed, func() {
 		var lines [][]string
-		for _, r := range rows {
+		for _, r := range listed {
 			lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.From), client.List(r.To), client.Size(r.Bytes), r.Why})
 		}
 		s.table("TOPIC PARTITION FROM TO SIZE WHY", lines)
@@ -324,6 +334,13 @@ func (s *session) printPlan(view *client.Overview) error {
 			fmt.Fprintln(s.errs, "this waits for: chronik cluster balance --resume")
 		}
 		fmt.Fprintf(s.errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
+		for _, text := range forecast.Notes {
+			fmt.Fprintln(s.errs, text)
+		}
+		if len(forecast.Postponed) > 0 {
+			fmt.Fprintf(s.errs, "--postponed lists what waits. To start it now, set the broker config %s to 0 for a while.\n",
+				config.PartitionBalanceDelay)
+		}
 		for _, text := range stuck {
 			fmt.Fprintln(s.errs, "stuck: "+text)
 		}

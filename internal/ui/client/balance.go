@@ -3,12 +3,75 @@ package client
 import (
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/placement"
+	"github.com/chronik-go/chronik/internal/config"
 )
+
+// previewed is how many moves a preview has at most.
+const previewed = 1000
+
+// Plan returns the next moves, the bytes that they copy, and the partitions that can't be moved.
+func (o *Overview) Plan() (rows []PlannedMove, bytes int64, stuck []string) {
+	state := o.PlanningState()
+	plan := placement.Make(state, previewed)
+	rows, bytes = describeMoves(state, plan.Moves)
+	return rows, bytes, append(plan.Stuck, plan.Deferred...)
+}
+
+func describeMoves(state placement.State, moves []placement.Move) (rows []PlannedMove, bytes int64) {
+	rows = []PlannedMove{}
+	for _, m := range moves {
+		i := slices.IndexFunc(state.Partitions, func(p placement.Partition) bool { return p.Topic == m.Topic && p.Index == m.Index })
+		row := PlannedMove{m.Topic, m.Index, state.Partitions[i].Nodes, m.Nodes, 0, m.Why}
+		if m.Copies {
+			row.Bytes = state.Partitions[i].Bytes
+		}
+		bytes += row.Bytes
+		rows = append(rows, row)
+	}
+	return rows, bytes
+}
+
+// Forecast is what the balancer does after the moves that Plan returns.
+type Forecast struct {
+	// Postponed are the moves that follow if the cluster stays as it is.
+	Postponed []PlannedMove
+	// Notes say in words how much is copied, what is postponed, and why.
+	Notes []string
+}
+
+// Forecast completes a result of Plan that copies plannedBytes.
+func (o *Overview) Forecast(plannedBytes int64) (out Forecast) {
+	state := o.PlanningState()
+	f := placement.Foresee(state, previewed)
+	out.Postponed, _ = describeMoves(state, f.Postponed)
+	note := func(format string, args ...any) { out.Notes = append(out.Notes, fmt.Sprintf(format, args...)) }
+
+	if f.Bytes > plannedBytes {
+		note("further replicas of the same partitions move afterwards, which copies %s in all", Size(f.Bytes))
+	}
+	if pause := o.placement.ManualPauseMillis; pause > 0 {
+		note("after a manual reassignment, replicas move only off draining or offline nodes for another %s", wholeSeconds(pause))
+	}
+
+	switch {
+	case len(f.Postponed) > 0:
+		wait := ""
+		if f.Wait >= time.Minute {
+			wait = ", for at least " + strings.TrimSuffix(f.Wait.Truncate(time.Minute).String(), "0s")
+		}
+		note("copying %s is postponed until %s%s", Size(f.PostponedBytes), f.Until, wait)
+	case f.Until != "":
+		note("balancing is postponed until %s", f.Until)
+	}
+	return out
+}
 
 // addPlacement stores the balancer's inputs, if the response is from the metadata leader.
 func (o *Overview) addPlacement(resp *kmsg.DescribeLogDirsResponse) {
@@ -19,12 +82,16 @@ func (o *Overview) addPlacement(resp *kmsg.DescribeLogDirsResponse) {
 
 // completeState adds what only the metadata leader knows.
 func (o *Overview) completeState(s *placement.State) {
+	s.RackWait = config.Milliseconds(o.placement.RackWaitMillis)
+	s.DiskWait = config.Milliseconds(o.placement.DiskWaitMillis)
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		known := o.placement.Nodes[n.ID]
 		n.ReplicaCapacity = known.ReplicaCapacity
 		n.MostReplicas = known.MostReplicas
 		n.DiskReserve = known.DiskReserve
+		n.Degraded = known.Degraded
+		n.Wait = config.Milliseconds(known.WaitMillis)
 	}
 
 	for i := range s.Partitions {
@@ -34,7 +101,6 @@ func (o *Overview) completeState(s *placement.State) {
 		p.Assigned = known.Assigned
 		p.Internal = known.Internal
 		p.LeaderRacks = known.LeaderRacks
-		p.PeakBytes = known.PeakBytes[p.Index]
 	}
 }
 

@@ -49,3 +49,36 @@ func TestTheStatusCountsTheReplicasThatWaitForARack(t *testing.T) {
 		t.Error(found)
 	}
 }
+
+func TestAForecastSaysWhatWaitsAndWhy(t *testing.T) {
+	waiting := map[int32]adminapi.NodeCapacity{}
+	for id := range int32(4) {
+		waiting[id+1] = adminapi.NodeCapacity{WaitMillis: 5_430_000}
+	}
+
+	for _, c := range []struct {
+		inputs             adminapi.Placement
+		planned, postponed int
+		note               string
+	}{
+		{adminapi.Placement{}, 5, 0, ""},
+		{adminapi.Placement{Nodes: waiting}, 0, 5, "copying 5.0 GiB is postponed until the imbalance has lasted, for at least 1h30m"},
+		{adminapi.Placement{RackWaitMillis: 1000}, 0, 5, "copying 5.0 GiB is postponed until the rack labels have stopped changing"},
+		{adminapi.Placement{ManualPauseMillis: 9000}, 5, 0,
+			"after a manual reassignment, replicas move only off draining or offline nodes for another 9s"},
+	} {
+		o := withEmptyNode(c.inputs)
+		for _, n := range o.nodes {
+			n.DiskSize = 0
+		}
+		for p := range o.bytes {
+			o.bytes[p] = 1 << 30
+		}
+
+		rows, bytes, _ := o.Plan()
+		f := o.Forecast(bytes)
+		if len(rows) != c.planned || len(f.Postponed) != c.postponed || strings.Join(f.Notes, "\n") != c.note {
+			t.Errorf("%+v: %d moves are planned and %d postponed: %q", c.inputs, len(rows), len(f.Postponed), f.Notes)
+		}
+	}
+}

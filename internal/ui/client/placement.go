@@ -16,9 +16,6 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// previewed is how many moves a preview has at most.
-const previewed = 1000
-
 // PlannedMove is a move that would be made.
 type PlannedMove struct {
 	Topic     string  `json:"topic"`
@@ -241,23 +238,6 @@ func (o *Overview) NeedsVote(node int32) bool {
 		}
 	}
 	return n != nil && n.Up && (o.headless || n.Votes && others <= len(o.quorum)/2)
-}
-
-// Plan returns the next moves, the bytes that they copy, and the partitions that can't be moved.
-func (o *Overview) Plan() (rows []PlannedMove, bytes int64, stuck []string) {
-	state := o.PlanningState()
-	plan := placement.Make(state, previewed)
-	rows = []PlannedMove{}
-	for _, m := range plan.Moves {
-		i := slices.IndexFunc(state.Partitions, func(p placement.Partition) bool { return p.Topic == m.Topic && p.Index == m.Index })
-		row := PlannedMove{m.Topic, m.Index, state.Partitions[i].Nodes, m.Nodes, 0, m.Why}
-		if m.Copies {
-			row.Bytes = state.Partitions[i].Bytes
-		}
-		bytes += row.Bytes
-		rows = append(rows, row)
-	}
-	return rows, bytes, append(plan.Stuck, plan.Deferred...)
 }
 
 // missing returns the nodes whose replica of a partition should be in sync and is not.

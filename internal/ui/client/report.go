@@ -276,8 +276,8 @@ func (o *Overview) checkDisks(j *checker) {
 	}
 }
 
-// checkRacks reports nodes that have no rack while others do, because replicas are then spread over racks that do not
-// exist. It also reports preferred leader racks that no node has.
+// checkRacks reports nodes that have no rack while others do, because each of them then counts as a rack of its
+// own. It also reports preferred leader racks that no node has.
 func (o *Overview) checkRacks(j *checker) {
 	for _, rack := range o.health.UnknownRacks {
 		j.note(suggestion{advice: "Correct leader.racks or default.leader.racks, which list the nodes' --rack with commas.", step: ShowNodes},

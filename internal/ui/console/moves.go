@@ -17,6 +17,7 @@ type movesPage struct {
 	Stuck  []string
 	Paused bool
 	More   int
+	client.Forecast
 }
 
 // moves shows which partitions move, and which would move next, and why.
@@ -34,6 +35,8 @@ func moves(r *request) (view, error) {
 	p := movesPage{Moving: o.Moving[:min(len(o.Moving), perPage)], Paused: o.Paused, More: max(len(o.Moving)-perPage, 0)}
 	next, bytes, stuck := o.Plan()
 	p.Next, p.Bytes, p.Stuck = next[:min(len(next), perPage)], bytes, stuck
+	p.Forecast = o.Forecast(bytes)
+	p.Postponed = p.Postponed[:min(len(p.Postponed), perPage)]
 	return view{Title: "Moves", Nav: "Moves", Live: true, Data: p}, nil
 }
 

@@ -1,0 +1,153 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/cluster/gossip"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// pass balances for some time, in steps of five minutes, and returns how many replicas were copied. gibibytes returns
+// the size of a partition of topic t.
+func (b *balanced) pass(span time.Duration, gibibytes func(partition int) uint64) (copied int) {
+	b.t.Helper()
+	for range span / measureInterval {
+		reports := map[int32]*gossip.Report{}
+		for _, id := range b.live {
+			reports[id] = &gossip.Report{}
+		}
+		for i, p := range b.c.machine.Image().Topics.At("t").Partitions {
+			if c := p.Change; c != nil {
+				copied += len(c.Adding)
+				wantErr(b.t, "ending", b.c.EndChange(testContext(b.t), p.Group, c.Number, c.Target), nil)
+			}
+			for _, replica := range p.Target() {
+				r := reports[replica.Node]
+				r.Replicas = append(r.Replicas, gossip.ReplicaReport{RaftGroup: p.Group, Bytes: gibibytes(i) << 30})
+			}
+		}
+
+		b.clk.ahead.Add(int64(measureInterval))
+		var use Usage
+		use.Add(b.clk.Now(), reports)
+		b.step(use)
+	}
+	return copied
+}
+
+// restart replaces the controller by one that knows only the stored metadata.
+func (b *balanced) restart() {
+	old := b.c.cfg
+	img := *b.c.machine.Image()
+	img.Index = 1 // The new log begins here.
+	img.Requests = nil
+	b.c = newFakeCluster(b.t, &img, len(b.live), func(c *Config) {
+		c.Clock = old.Clock
+		c.Live = old.Live
+	}).ctl(1)
+}
+
+func even(int) uint64 { return 2 }
+
+// uneven makes the partitions larger that alternating puts on node 1.
+func uneven(partition int) uint64 { return uint64(3 - 2*(partition%2)) }
+
+// alternating returns a balanced cluster of two nodes, whose history has begun.
+func alternating(t *testing.T) *balanced {
+	assignments := slices.Repeat([][]int32{{1}, {2}}, 20)
+	b := newBalanced(t, 2, NewTopic{Name: "t", Partitions: -1, ReplicationFactor: -1, Assignments: assignments})
+	b.pass(time.Hour, even)
+	return b
+}
+
+func TestTheWaitForAnImbalanceSurvivesRestarts(t *testing.T) {
+	b := alternating(t)
+	for range 3 {
+		if n := b.pass(8*time.Hour, uneven); n > 0 {
+			t.Fatalf("%d replicas were copied on the first day", n)
+		}
+
+		b.restart()
+		replace := ConfigChange{Resource: Resource{ResourceBroker, "1"}, Replace: true}
+		wantErr(t, "replacing the configs", b.c.AlterConfigs(testContext(t), []ConfigChange{replace}, false)[0].Err, nil)
+	}
+
+	if b.pass(time.Hour, uneven) == 0 {
+		t.Error("nothing was copied after a day")
+	}
+	index := b.c.machine.Image().Index
+	if b.pass(time.Hour, uneven); b.c.machine.Image().Index != index {
+		t.Error("the metadata of a balanced cluster keep changing")
+	}
+	if b.pass(time.Hour, func(partition int) uint64 { return uneven(partition + 1) }) > 0 {
+		t.Error("the next imbalance does not wait")
+	}
+}
+
+func TestAnImbalanceThatVanishesWaitsAgain(t *testing.T) {
+	b := alternating(t)
+	for day := range 3 {
+		if n := b.pass(23*time.Hour, uneven) + b.pass(time.Hour, even); n > 0 {
+			t.Fatalf("%d replicas were copied on day %d", n, day)
+		}
+	}
+}
+
+func TestADelayOfZeroBalancesAtOnce(t *testing.T) {
+	b := alternating(t)
+	wantErr(t, "configuring", b.configure("", set(config.PartitionBalanceDelay, "0")), nil)
+
+	if b.pass(2*measureInterval, uneven) == 0 {
+		t.Error("nothing was copied")
+	}
+}
+
+// An upgrade is ordinary maintenance too.
+func TestAClusterWithoutAHistoryWaits(t *testing.T) {
+	assignments := slices.Repeat([][]int32{{1}, {2}}, 20)
+	b := newBalanced(t, 2, NewTopic{Name: "t", Partitions: -1, ReplicationFactor: -1, Assignments: assignments})
+
+	if n := b.pass(time.Hour, uneven); n > 0 {
+		t.Errorf("%d replicas were copied", n)
+	}
+}
+
+func TestANodeThatIsAddedDuringAPauseStaysDue(t *testing.T) {
+	b := alternating(t)
+	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
+	added := metadata.Node{ID: 3, Dir: [16]byte{15: 3}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: "h:3"}
+	_, err := b.c.Register(testContext(t), added)
+	wantErr(t, "registering", err, nil)
+	b.live = []int32{1, 2, 3}
+	b.pass(time.Hour, even)
+
+	b.restart()
+	wantErr(t, "resuming", b.configure("", unset(config.PartitionBalance)), nil)
+	if b.pass(time.Hour, even); b.held()[3] != 13 {
+		t.Errorf("replicas by node: %v", b.held())
+	}
+}
+
+func TestMostAreLive(t *testing.T) {
+	for name, c := range map[string]struct {
+		racks []string
+		live  []int32
+		want  bool
+	}{
+		"most nodes":           {[]string{"", "", ""}, []int32{0, 1}, true},
+		"most racks":           {[]string{"a", "a", "a", "b", "c"}, []int32{3, 4}, true},
+		"nodes without a rack": {[]string{"a", "a", "a", "", ""}, []int32{3, 4}, true},
+		"one of many without":  {[]string{"a", "b", "", "", "", ""}, []int32{0, 2}, false},
+	} {
+		img := metadata.Empty()
+		for id, rack := range c.racks {
+			img.Nodes[int32(id)] = &metadata.Node{ID: int32(id), Rack: rack}
+		}
+		if got := mostAreLive(img, c.live); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}

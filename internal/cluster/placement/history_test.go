@@ -1,0 +1,171 @@
+package placement
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestNote(t *testing.T) {
+	const now = 5000
+	known := NodeHistory{Rack: "a", DiskSize: 1000}
+	for name, c := range map[string]struct {
+		past History
+		node Node
+		want NodeHistory
+	}{
+		"no change":        {History{0: known}, Node{Rack: "a", DiskSize: 1000}, known},
+		"a missing report": {History{0: known}, Node{Rack: "a"}, known},
+		"a varying size":   {History{0: known}, Node{Rack: "a", DiskSize: 950}, known},
+		"the first report": {History{0: {Rack: "a"}}, Node{Rack: "a", DiskSize: 1000}, known},
+		"an added node":    {History{}, Node{Rack: "a"}, NodeHistory{Rack: "a", Due: true}},
+		"a leaving node":   {History{0: {}}, Node{Leaving: true}, NodeHistory{Due: true}},
+		"a first rack":     {History{0: {}}, Node{Rack: "a"}, NodeHistory{Rack: "a", RackChanged: now}},
+		"a larger disk":    {History{0: {DiskSize: 1000}}, Node{DiskSize: 1100}, NodeHistory{DiskSize: 1100, DiskChanged: now}},
+		"a clock that was ahead": {
+			History{0: {RackChanged: 9000, DiskChanged: 9000, Imbalances: [resources]Imbalance{{Since: 9000}}}}, Node{},
+			NodeHistory{RackChanged: now, DiskChanged: now, Imbalances: [resources]Imbalance{{Since: now}}},
+		},
+	} {
+		if c.past.Note([]Node{c.node}, time.UnixMilli(now)); c.past[0] != c.want {
+			t.Errorf("%s: %+v, want %+v", name, c.past[0], c.want)
+		}
+	}
+}
+
+// twoNodes has twenty partitions on each node, with the given MiB each.
+func twoNodes(first, second int64) State {
+	s := State{Nodes: up(1, 2), Partitions: topicOn("t", 40, 1, 1, 2)}
+	for i := range s.Partitions {
+		s.Partitions[i].Bytes = []int64{first, second}[i%2] << 20
+	}
+	return s
+}
+
+func TestBeginTakesNearlyEmptyNodesAsAdded(t *testing.T) {
+	s := twoNodes(140, 60)
+	s.Nodes = up(1, 2, 3)
+	h := History{}
+
+	if h.Begin(s); h[1].Due || h[2].Due || !h[3].Due {
+		t.Errorf("%+v", h)
+	}
+}
+
+func TestMeasure(t *testing.T) {
+	above := func(ago time.Duration) NodeHistory {
+		return NodeHistory{Imbalances: [resources]Imbalance{storedBytes: {Above: true, Since: epoch.Add(-ago).UnixMilli()}}}
+	}
+	with := func(past NodeHistory, change func(*NodeHistory)) NodeHistory {
+		change(&past)
+		return past
+	}
+	due := with(above(day), func(h *NodeHistory) { h.Due = true })
+	below := with(above(day), func(h *NodeHistory) { h.Imbalances[storedBytes].Above = false })
+	resized := with(above(day), func(h *NodeHistory) { h.DiskChanged = epoch.Add(-time.Hour).UnixMilli() })
+
+	uneven := twoNodes(130, 70)
+	offline := twoNodes(100, 100)
+	offline.Nodes[1].Up = false
+	degraded := twoNodes(130, 70)
+	degraded.Nodes[1].Degraded = true
+	pinned := twoNodes(130, 70)
+	for i := range pinned.Partitions {
+		pinned.Partitions[i].Pinned = true
+	}
+
+	for name, c := range map[string]struct {
+		state      State
+		past, want NodeHistory
+	}{
+		"a small imbalance":       {twoNodes(108, 92), NodeHistory{}, NodeHistory{}},
+		"it begins":               {uneven, NodeHistory{}, above(0)},
+		"it goes on":              {uneven, above(day - time.Minute), above(day - time.Minute)},
+		"it has lasted":           {uneven, above(day), due},
+		"it vanishes":             {twoNodes(100, 100), above(day), NodeHistory{}},
+		"it is reversed":          {uneven, below, above(0)},
+		"no move helps":           {pinned, above(day), NodeHistory{}},
+		"a node is offline":       {offline, above(day), above(day)},
+		"a node is degraded":      {degraded, above(time.Hour), above(time.Hour)},
+		"a disk has been resized": {uneven, resized, resized},
+	} {
+		h := History{1: c.past}
+		if h.Measure(c.state, epoch, day); h[1] != c.want {
+			t.Errorf("%s: %+v, want %+v", name, h[1], c.want)
+		}
+	}
+}
+
+func TestFinishLeavesNodesDueThatCouldGetNothing(t *testing.T) {
+	s := State{Nodes: []Node{{ID: 1, Up: true}, {ID: 2, Up: true, Leaving: true}, {ID: 3, Up: true, Degraded: true}}}
+	h := History{1: {Due: true, Imbalances: [resources]Imbalance{{Since: 1}}}, 2: {Due: true}, 3: {Due: true}}
+
+	if h.Finish(s); h[1] != (NodeHistory{}) || !h[2].Due || !h[3].Due {
+		t.Errorf("%+v", h)
+	}
+}
+
+// All replicas are on the first of two nodes.
+func TestWhatMovesWhileNodesWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes  int64
+		change func(*State)
+		moves  bool
+		until  string
+	}{
+		"data":             {gibibyte, func(*State) {}, false, "imbalance has lasted"},
+		"to a due node":    {gibibyte, func(s *State) { s.Nodes[1].Wait = 0 }, true, ""},
+		"off a due node":   {gibibyte, func(s *State) { s.Nodes[0].Wait = 0 }, true, ""},
+		"empty replicas":   {0, func(*State) {}, true, ""},
+		"to a slow node":   {0, func(s *State) { s.Nodes[1].Degraded = true }, false, ""},
+		"new disk sizes":   {0, func(s *State) { s.DiskWait = time.Hour }, false, "disk sizes"},
+		"new racks":        {0, func(s *State) { s.RackWait = time.Hour }, false, "rack labels"},
+		"an offline node":  {0, func(s *State) { s.Nodes[1].Up = false }, false, "node 2 is back"},
+		"a drain":          {gibibyte, func(s *State) { s.RackWait = time.Hour; s.Nodes[0].Leaving = true }, true, ""},
+		"a well-used disk": {gibibyte, func(s *State) { s.RackWait = time.Hour; s.Nodes[0].DiskFree = 0 }, true, ""},
+	} {
+		s := zoned(2)
+		s.Partitions = topicOn("t", 10, 1, 1)
+		for i := range s.Partitions {
+			s.Partitions[i].Bytes = c.bytes
+		}
+		s.Nodes[0].Wait = time.Hour
+		s.Nodes[1].Wait = day
+		c.change(s)
+
+		if moves := Make(*s, 16).Moves; (len(moves) > 0) != c.moves {
+			t.Errorf("%s: %d moves", name, len(moves))
+		}
+		if f := Foresee(*s, 16); !strings.Contains(f.Until, c.until) || (c.until == "") != (f.Until == "") {
+			t.Errorf("%s: moves wait until %q", name, f.Until)
+		}
+	}
+}
+
+func TestAForecastCountsEachReplicaThatMoves(t *testing.T) {
+	s := zoned(3)
+	s.create(NewPlacer(s.Nodes), "t", 12, each(gibibyte))
+	s.growTo(6)
+	if f := Foresee(*s, 100); f.Bytes != 18*gibibyte || f.Until != "" {
+		t.Errorf("with added nodes: %+v", f)
+	}
+
+	for i := range s.Nodes {
+		s.Nodes[i].Wait = time.Duration(1+i) * time.Hour
+	}
+	if f := Foresee(*s, 100); f.Bytes != 0 || f.PostponedBytes != 18*gibibyte || f.Wait != time.Hour {
+		t.Errorf("with nodes that wait: %+v", f)
+	}
+}
+
+func TestNodesWithoutARackAreIndependent(t *testing.T) {
+	s := &State{Nodes: up(1, 2, 3, 4, 5, 6, 7, 8, 9)}
+	s.node(9).Rack = "a"
+	s.create(NewPlacer(s.Nodes), "t", 36, each(0))
+
+	moves := slices.DeleteFunc(settle(t, s), func(m Move) bool { return !m.Copies })
+	if replicas, _ := s.counts(); replicas[9] != 12 || len(moves) > 0 {
+		t.Errorf("after %d moves, the replicas are %v", len(moves), replicas)
+	}
+}
