@@ -16,6 +16,8 @@ type Forecast struct {
 	// Until is the condition that they wait for, in words, or empty. Wait is the least time that this takes, if known.
 	Until string
 	Wait  time.Duration
+	// Crowded is how many partitions keep several replicas in one rack, because the other racks have no room.
+	Crowded int
 }
 
 // Foresee returns the forecast for the plan that Make returns for the same arguments. While a node is offline, it is not
@@ -25,6 +27,7 @@ func Foresee(s State, most int) (f Forecast) {
 	before := p.incoming()
 	p.placeReplicas()
 	f.Bytes = p.incoming() - before
+	f.Crowded = p.crowded
 	planned := len(p.plan.Moves)
 
 	switch {
@@ -45,7 +48,7 @@ func Foresee(s State, most int) (f Forecast) {
 
 	p.balanceReplicas()
 	if len(p.plan.Moves) == planned {
-		return Forecast{Bytes: f.Bytes}
+		return Forecast{Bytes: f.Bytes, Crowded: f.Crowded}
 	}
 	f.Postponed = p.plan.Moves[planned:]
 	f.PostponedBytes = p.incoming() - before - f.Bytes

@@ -19,6 +19,7 @@ type planner struct {
 	tolerance float64
 	most      int // the maximum number of moves
 	plan      Plan
+	crowded   int // the partitions that no node has room to spread over more racks
 }
 
 // Make plans the next reassignments, with most as their approximate limit. A plan has at most one move for each

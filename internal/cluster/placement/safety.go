@@ -74,9 +74,11 @@ func (p *planner) spreadPartition(part *partition) {
 	}
 
 	to := p.target(part, from, func(n *node) bool { return p.maySpread(part, from, n) })
-	if to != nil {
-		p.move(part, part.replacing(from, to), Racks, "rack %q has several of its replicas, and rack %q fewer", from.Rack, to.Rack)
+	if to == nil {
+		p.crowded++
+		return
 	}
+	p.move(part, part.replacing(from, to), Racks, "rack %q has several of its replicas, and rack %q fewer", from.Rack, to.Rack)
 }
 
 // maySpread reports whether a move improves rack safety, and the node to has room for it.

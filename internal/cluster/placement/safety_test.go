@@ -124,6 +124,10 @@ func TestALostNodeFillsNoDiskAndItsRackIsUsedAgain(t *testing.T) {
 		}
 	}
 
+	if f := Foresee(*s, 16); f.Crowded == 0 {
+		t.Errorf("the forecast does not count the partitions that share a rack: %+v", f)
+	}
+
 	s.node(1).DiskFree += tebibyte / 20
 	if moves := settle(t, s); len(moves) > 0 {
 		t.Errorf("the disk of node 1 is filled again as soon as it has some room: %+v", moves[0])

@@ -56,6 +56,9 @@ func (o *Overview) Forecast(plannedBytes int64) (out Forecast) {
 	if f.Bytes > plannedBytes {
 		note("further replicas of the same partitions move afterwards, which copies %s in all", Size(f.Bytes))
 	}
+	if f.Crowded > 0 {
+		note("partitions with several replicas in one rack, until a healthy node in another rack has room: %d", f.Crowded)
+	}
 	if pause := o.placement.ManualPauseMillis; pause > 0 {
 		note("after a manual reassignment, replicas move only off draining or offline nodes for another %s", wholeSeconds(pause))
 	}
