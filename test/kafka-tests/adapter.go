@@ -16,12 +16,13 @@ import (
 
 // An adapter is the compiled Java program that lists and runs the tests.
 type adapter struct {
-	dir  string   // the directory of the run
-	java []string // the JVM's path and options
+	dir     string   // the directory of the run
+	java    []string // the JVM's path and options
+	classes []class
 }
 
 // prepareAdapter fetches the jars, and builds the adapter and the server into dir.
-func prepareAdapter(ctx context.Context, source, dir string, opts options) (*adapter, error) {
+func prepareAdapter(ctx context.Context, source, dir string, classes []class, opts options) (*adapter, error) {
 	for _, program := range []string{"java", "javac", "mvn", "setsid"} {
 		if _, err := exec.LookPath(program); err != nil {
 			return nil, fmt.Errorf("%w (Debian and Ubuntu: apt-get install default-jdk-headless maven util-linux)", err)
@@ -37,9 +38,9 @@ func prepareAdapter(ctx context.Context, source, dir string, opts options) (*ada
 		return nil, fmt.Errorf("the jars of %s lack Byte Buddy's agent", source)
 	}
 
-	classes := filepath.Join(dir, "classes")
-	classPath := strings.Join(append([]string{classes}, jars...), string(os.PathListSeparator))
-	if err := compile(ctx, filepath.Join(source, "adapter"), classPath, classes); err != nil {
+	compiled := filepath.Join(dir, "classes")
+	classPath := strings.Join(append([]string{compiled}, jars...), string(os.PathListSeparator))
+	if err := compile(ctx, filepath.Join(source, "adapter"), classPath, compiled); err != nil {
 		return nil, err
 	}
 
@@ -60,7 +61,7 @@ func prepareAdapter(ctx context.Context, source, dir string, opts options) (*ada
 		fmt.Sprintf("-Dadapter.kafka=%t", opts.server == "kafka"),
 		fmt.Sprintf("-Dadapter.soft=%t", opts.soft),
 	}
-	return &adapter{dir: dir, java: java}, nil
+	return &adapter{dir: dir, java: java, classes: classes}, nil
 }
 
 // fetchJars returns the paths of a POM's dependencies. They are fetched once for each version of that file.
@@ -122,10 +123,10 @@ func execute(ctx context.Context, program string, args ...string) error {
 	return nil
 }
 
-// list returns the test methods that the jars have for these classes.
-func (a *adapter) list(ctx context.Context, classes []class) ([]method, error) {
+// list returns the test methods that the jars have for the classes.
+func (a *adapter) list(ctx context.Context) ([]method, error) {
 	var names []string
-	for _, c := range classes {
+	for _, c := range a.classes {
 		names = append(names, c.name)
 	}
 
@@ -133,7 +134,7 @@ func (a *adapter) list(ctx context.Context, classes []class) ([]method, error) {
 	if err := os.RemoveAll(file); err != nil {
 		return nil, err
 	}
-	if err := a.call(ctx, resultDir(a.dir), 1, "list", names, file); err != nil {
+	if err := a.call(ctx, resultDir(a.dir), 1, "list", names); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(file)
@@ -150,7 +151,7 @@ func (a *adapter) list(ctx context.Context, classes []class) ([]method, error) {
 }
 
 // complete runs those of the methods that have no result in dir yet, and returns the results of all.
-func (a *adapter) complete(ctx context.Context, dir resultDir, classes []class, methods []method, lanes int) (results, error) {
+func (a *adapter) complete(ctx context.Context, dir resultDir, methods []method, lanes int) (results, error) {
 	earlier, err := dir.read(methods)
 	if err != nil {
 		return nil, err
@@ -161,7 +162,7 @@ func (a *adapter) complete(ctx context.Context, dir resultDir, classes []class, 
 	}
 
 	ended := make(chan error, 1)
-	go func() { ended <- a.call(ctx, dir, lanes, "run", plan(classes, methods, earlier)) }()
+	go func() { ended <- a.call(ctx, dir, lanes, "run", plan(a.classes, methods, earlier)) }()
 	for {
 		select {
 		case err := <-ended:
@@ -195,8 +196,8 @@ func plan(classes []class, methods []method, done results) []string {
 	return lines
 }
 
-// call runs a command of Main.java in namespaces of its own. The command's first argument is a file with the input.
-func (a *adapter) call(ctx context.Context, output resultDir, lanes int, command string, input []string, more ...string) error {
+// call runs a command of Main.java in namespaces of its own. It gets the lines of its input in a file.
+func (a *adapter) call(ctx context.Context, output resultDir, lanes int, command string, input []string) error {
 	tmp := filepath.Join(a.dir, "tmp")
 	for _, dir := range []string{tmp, string(output)} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -209,5 +210,5 @@ func (a *adapter) call(ctx context.Context, output resultDir, lanes int, command
 	}
 
 	properties := []string{"-Dadapter.output=" + string(output), fmt.Sprintf("-Dadapter.lanes=%d", max(lanes, 1))}
-	return isolate(ctx, tmp, slices.Concat(a.java, properties, []string{"adapter.Main", command, file}, more))
+	return isolate(ctx, tmp, slices.Concat(a.java, properties, []string{"adapter.Main", command, file}))
 }

@@ -54,7 +54,8 @@ func runIsolated(tmp string, program []string) error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return notIsolated(fmt.Errorf("making mounts private: %w", err))
 	}
-	if err := syscall.Mount("proc", "/proc", "proc", syscall.MS_NOSUID|syscall.MS_NODEV|syscall.MS_NOEXEC, ""); err != nil {
+	const procFlags = syscall.MS_NOSUID | syscall.MS_NODEV | syscall.MS_NOEXEC
+	if err := syscall.Mount("proc", "/proc", "proc", procFlags, ""); err != nil {
 		return notIsolated(fmt.Errorf("mounting /proc: %w", err))
 	}
 	if err := syscall.Mount("tmpfs", tmp, "tmpfs", 0, ""); err != nil {

@@ -2,7 +2,8 @@
 //
 //	make kafka-tests                         all tests
 //	make kafka-tests ONLY=TopicCommandTest   the tests whose CLASS.METHOD matches a regular expression
-//	make kafka-tests SERVER=kafka            against Kafka's brokers, which checks the adapter; or the path of a chronik-server
+//	make kafka-tests SERVER=kafka            against Kafka's brokers, which checks the adapter
+//	make kafka-tests SERVER=PATH             against another chronik-server
 //	make kafka-tests LANES=2                 this many tests at the same time
 //	make kafka-tests RESULTS=DIR             continue in the directory of an earlier run
 //	make kafka-tests SOFT=1                  continue after a failed assertEquals, and list all in mismatches.txt
@@ -96,11 +97,11 @@ func run(ctx context.Context, opts options) error {
 	}
 	fmt.Printf("To continue this run, add RESULTS=%s\n", dir)
 
-	adapter, err := prepareAdapter(ctx, source, dir, opts)
+	adapter, err := prepareAdapter(ctx, source, dir, suite.classes, opts)
 	if err != nil {
 		return err
 	}
-	existing, err := adapter.list(ctx, suite.classes)
+	existing, err := adapter.list(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func run(ctx context.Context, opts options) error {
 	if opts.only == "" && !against.kafka {
 		against.score = &suite.score
 	}
-	seen, err := runAndRetry(ctx, adapter, suite, selected, against, opts)
+	seen, err := runAndRetry(ctx, adapter, selected, against, opts)
 	if err != nil {
 		return err
 	}
@@ -143,7 +144,7 @@ func resultsDirectory(given string) (string, error) {
 }
 
 // runAndRetry runs the selected methods, and then those alone that have failed unexpectedly.
-func runAndRetry(ctx context.Context, a *adapter, s *suite, selected []method, against criteria, opts options) (outcome, error) {
+func runAndRetry(ctx context.Context, a *adapter, selected []method, against criteria, opts options) (outcome, error) {
 	first := resultDir(a.dir)
 	second := resultDir(filepath.Join(a.dir, "retry"))
 	if opts.only != "" {
@@ -152,7 +153,7 @@ func runAndRetry(ctx context.Context, a *adapter, s *suite, selected []method, a
 		}
 	}
 
-	results, err := a.complete(ctx, first, s.classes, selected, opts.lanes)
+	results, err := a.complete(ctx, first, selected, opts.lanes)
 	if err != nil {
 		return outcome{}, err
 	}
@@ -161,7 +162,7 @@ func runAndRetry(ctx context.Context, a *adapter, s *suite, selected []method, a
 	again := worthRetrying(seen, against)
 	if len(again) > 0 && len(again) <= maxRetries {
 		fmt.Println("Some tests have failed unexpectedly, and are run again one at a time.")
-		seen.second, err = a.complete(ctx, second, s.classes, again, 1)
+		seen.second, err = a.complete(ctx, second, again, 1)
 		if err != nil {
 			return outcome{}, err
 		}

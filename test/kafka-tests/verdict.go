@@ -79,14 +79,14 @@ func worthRetrying(seen outcome, against criteria) []method {
 	return methods
 }
 
-// judge compares an outcome with what was expected. Of a method that was run again, the second attempt counts.
+// judge compares an outcome with what was expected.
 func judge(seen outcome, against criteria) verdict {
 	var v verdict
 	for _, m := range seen.selected {
 		runs := seen.first[m]
 		if again, ok := seen.second[m]; ok {
 			v.retried = append(v.retried, surprises(m, runs, against)...)
-			runs = again
+			runs = combine(m, runs, again, against)
 		}
 
 		for _, r := range runs {
@@ -104,6 +104,22 @@ func judge(seen outcome, against criteria) verdict {
 		v.problems = append(v.problems, fmt.Sprintf("The score in expected.txt is %s.", against.score))
 	}
 	return v
+}
+
+// combine replaces the unexpected results of a method's first attempt with those of its second. If the attempts differ
+// in their number of runs, as after a failed setup, only the second counts.
+func combine(m method, first, second []result, against criteria) []result {
+	if len(first) != len(second) {
+		return second
+	}
+
+	runs := slices.Clone(first)
+	for i, r := range first {
+		if !against.allow(m, i+1, r.status) {
+			runs[i] = second[i]
+		}
+	}
+	return runs
 }
 
 // surprises describes each way in which the runs of a method differ from what was expected.
@@ -127,7 +143,7 @@ func surprises(m method, runs []result, against criteria) []string {
 }
 
 func (v verdict) print(w io.Writer) {
-	printList(w, "These tests were run again alone, and only the second attempt counts. The first was:", v.retried)
+	printList(w, "These tests got a second attempt, alone, which counts instead of this one:", v.retried)
 	printList(w, "Not as expected:", v.problems)
 
 	fmt.Fprintf(w, "\nscore: %s\n", v.score)

@@ -42,6 +42,14 @@ func TestOnlyExpectedResultsPass(t *testing.T) {
 			retried: []string{"C m 1 failed unexpectedly: why"},
 		},
 		{
+			name: "each run passes once", first: "fp", second: "pf", retry: true, score: score{2, 0, 0},
+			retried: []string{"C m 1 failed unexpectedly: why"},
+		},
+		{
+			name: "a failed setup", first: "f", second: "ppp", retry: true, score: score{3, 0, 0},
+			retried: []string{"C m 1 failed unexpectedly: why"},
+		},
+		{
 			name: "an unexpected skip", first: "s", retry: true, score: score{0, 0, 1},
 			problems: []string{"C m 1 skipped unexpectedly: why"},
 		},

@@ -1,6 +1,5 @@
 package adapter;
 
-import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -12,37 +11,35 @@ import java.util.ArrayList;
 import java.util.Base64;
 import java.util.Collections;
 import java.util.List;
-import java.util.Map;
 import java.util.regex.Pattern;
 import javax.net.ssl.SSLSession;
 import javax.security.auth.x500.X500Principal;
+import kafka.server.KafkaConfig;
 import org.apache.kafka.common.security.auth.KafkaPrincipalBuilder;
 import org.apache.kafka.common.security.auth.SslAuthenticationContext;
+import org.apache.kafka.common.security.ssl.DefaultSslEngineFactory;
 
 /** Converts a broker's key store and trust store to the PEM files that a Chronik listener reads. */
 final class Certificates {
-    private final Map<String, String> configs;
+    private final KeyStore keys;
+    private final KeyStore trust;
+    private final char[] keyPassword;
 
-    Certificates(Map<String, String> configs) {
-        this.configs = configs;
+    /** Reads the stores with Kafka's own code, which knows all their formats. */
+    Certificates(KafkaConfig config) {
+        try (DefaultSslEngineFactory factory = new DefaultSslEngineFactory()) {
+            factory.configure(config.values());
+            keys = factory.keystore();
+            trust = factory.truststore();
+        }
+        keyPassword = config.getPassword("ssl.key.password").value().toCharArray();
     }
 
     /** Writes node.key, node.crt and ca.crt. */
     void write(Path dir) throws IOException, GeneralSecurityException {
-        Files.createDirectories(dir);
-
-        if (configs.containsKey("ssl.keystore.key")) {
-            Cluster.writeSecret(dir.resolve("node.key"), configs.get("ssl.keystore.key"));
-            Files.writeString(dir.resolve("node.crt"), configs.get("ssl.keystore.certificate.chain"));
-            Files.writeString(dir.resolve("ca.crt"), configs.get("ssl.truststore.certificates"));
-            return;
-        }
-
-        KeyStore keys = open("ssl.keystore");
         String alias = keys.aliases().nextElement();
-        String password = configs.getOrDefault("ssl.key.password", configs.get("ssl.keystore.password"));
-        byte[] key = keys.getKey(alias, password.toCharArray()).getEncoded();
-        Cluster.writeSecret(dir.resolve("node.key"), pem("PRIVATE KEY", key));
+        Files.createDirectories(dir);
+        Cluster.writeSecret(dir.resolve("node.key"), pem("PRIVATE KEY", keys.getKey(alias, keyPassword).getEncoded()));
         Files.writeString(dir.resolve("node.crt"), pem(List.of(keys.getCertificateChain(alias))));
         Files.writeString(dir.resolve("ca.crt"), pem(trusted()));
     }
@@ -52,7 +49,7 @@ final class Certificates {
      * own key, so the trust store has all of them. A subject that the plugin keeps gets no rule, so that the test
      * checks how Chronik formats it.
      */
-    String namingRules(KafkaPrincipalBuilder plugin, String listener) throws IOException, GeneralSecurityException {
+    String namingRules(KafkaPrincipalBuilder plugin, String listener) throws GeneralSecurityException {
         List<String> rules = new ArrayList<>();
         for (Certificate certificate : trusted()) {
             X500Principal subject = ((X509Certificate) certificate).getSubjectX500Principal();
@@ -68,18 +65,12 @@ final class Certificates {
         return String.join(",", rules);
     }
 
-    private List<Certificate> trusted() throws IOException, GeneralSecurityException {
-        KeyStore store = open("ssl.truststore");
+    private List<Certificate> trusted() throws GeneralSecurityException {
         List<Certificate> certificates = new ArrayList<>();
-        for (String alias : Collections.list(store.aliases())) {
-            certificates.add(store.getCertificate(alias));
+        for (String alias : Collections.list(trust.aliases())) {
+            certificates.add(trust.getCertificate(alias));
         }
         return certificates;
-    }
-
-    private KeyStore open(String prefix) throws IOException, GeneralSecurityException {
-        File file = new File(configs.get(prefix + ".location"));
-        return KeyStore.getInstance(file, configs.get(prefix + ".password").toCharArray());
     }
 
     private static String pem(List<Certificate> certificates) throws GeneralSecurityException {

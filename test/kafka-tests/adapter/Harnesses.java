@@ -7,7 +7,6 @@ import java.util.HashMap;
 import java.util.Map;
 import java.util.Properties;
 import java.util.TreeMap;
-import kafka.api.SaslSetup;
 import kafka.integration.KafkaServerTestHarness;
 import kafka.server.BrokerServer;
 import kafka.server.ControllerServer;
@@ -23,7 +22,6 @@ import org.apache.kafka.common.test.TestKitNodes;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.server.common.MetadataVersion;
 import org.junit.jupiter.api.TestInfo;
-import scala.Option;
 import scala.jdk.javaapi.CollectionConverters;
 
 /** Replaces the two harnesses with which Kafka's tests start their clusters. */
@@ -43,14 +41,6 @@ final class Harnesses {
             throw TestContext.current().skip("an old metadata.version");
         }
         return Interceptor.PROCEED;
-    }
-
-    /** Initializes the Scala trait SaslSetup without its Kerberos server, which would need many further jars. */
-    static Object initWithoutKerberos(Object test) {
-        SaslSetup setup = (SaslSetup) test;
-        setup.kafka$api$SaslSetup$$serverKeytabFile_$eq(Option.empty());
-        setup.kafka$api$SaslSetup$$clientKeytabFile_$eq(Option.empty());
-        return null;
     }
 
     /** Returns the harness for tests with a cluster annotation, and for those of Kafka Streams and Connect. */

@@ -16,6 +16,7 @@ import org.apache.kafka.common.utils.internals.Exit;
 final class IsolationHooks {
     private static final String EXTENSION = "org.apache.kafka.common.test.junit.ClusterTestExtensions";
     private static final String EXIT = "org.apache.kafka.common.utils.internals.Exit";
+    private static final String SASL_SETUP = "kafka.api.SaslSetup";
 
     private IsolationHooks() {
     }
@@ -34,10 +35,18 @@ final class IsolationHooks {
         Interceptor.replace(EXIT, "exit", (self, args) -> exit(TestContext.current().exitProcedure, args));
         Interceptor.replace(EXIT, "halt", (self, args) -> exit(TestContext.current().haltProcedure, args));
 
+        Interceptor.replace(SASL_SETUP, "$init$", (self, args) -> Jaas.initWithoutKerberos(args[0]));
+        Interceptor.replace(SASL_SETUP, "startSasl", (self, args) -> Jaas.write(args[0]));
+        Interceptor.disable(SASL_SETUP, "closeSasl");
+        Interceptor.replace("org.apache.kafka.common.security.JaasContext", "defaultContext",
+            (self, args) -> Jaas.load(args[0], args[2]));
+
+        // These only save time.
         Interceptor.changeResult(EXTENSION, "provideTestTemplateInvocationContexts", runs -> oncePerConfig(runs));
         Interceptor.replace("org.apache.kafka.connect.util.clusters.EmbeddedConnectCluster", "startConnect",
             (self, args) -> loadPluginsQuickly(self));
-        Interceptor.replace("kafka.api.SaslSetup", "$init$", (self, args) -> Harnesses.initWithoutKerberos(args[0]));
+        Interceptor.replace("org.apache.kafka.test.TestSslUtils", "generateKeyPair",
+            (self, args) -> KeyPairs.next(args[0]));
 
         if (Options.SOFT_ASSERTIONS) {
             Interceptor.replace("org.junit.jupiter.api.AssertEquals", "failNotEqual", (self, args) -> failSoftly(args));

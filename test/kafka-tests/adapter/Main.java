@@ -7,8 +7,8 @@ import java.util.List;
 /**
  * Lists or runs Apache Kafka's tests. The Go program in the parent directory starts it, and judges the results.
  *
- * <p>{@code list CLASSES OUTPUT} reads the name of a class from each line, and writes a line with the class and the
- * method for each test. {@code run PLAN} runs the tests of a plan, which {@link Job#read} describes.
+ * <p>{@code list CLASSES} reads the name of a class from each line, and writes the class and the method of each test
+ * to tests.tsv. {@code run PLAN} runs the tests of a plan, which {@link Job#read} describes.
  */
 public final class Main {
     private Main() {
@@ -18,7 +18,7 @@ public final class Main {
         try {
             List<String> lines = Files.readAllLines(Path.of(args[1]));
             if (args[0].equals("list")) {
-                Files.write(Path.of(args[2]), Discovery.list(lines));
+                Files.write(Options.OUTPUT.resolve("tests.tsv"), Discovery.list(lines));
             } else {
                 run(lines);
             }

@@ -165,7 +165,7 @@ final class NodeCommand {
             cluster.users.putAll(Users.ofConfigs(configs));
         }
         if (protocol == SecurityProtocol.SSL && configs.containsKey(PRINCIPAL_BUILDER)) {
-            flag("--certificate-names", new Certificates(configs).namingRules(principalBuilder(), name));
+            flag("--certificate-names", new Certificates(node.config).namingRules(principalBuilder(), name));
         }
     }
 
@@ -190,7 +190,7 @@ final class NodeCommand {
 
     private String tlsOptions(String name, SecurityProtocol protocol) throws Exception {
         Path dir = cluster.dir.resolve("certs-" + node.id);
-        new Certificates(configs).write(dir);
+        new Certificates(node.config).write(dir);
 
         // For a SASL listener, Kafka reads ssl.client.auth only with the listener's prefix (KIP-684).
         String common = protocol == SecurityProtocol.SSL ? configs.getOrDefault("ssl.client.auth", "none") : "none";

@@ -1,12 +1,14 @@
 package adapter;
 
 import java.io.ByteArrayOutputStream;
+import java.io.File;
 import java.io.PrintStream;
 import java.time.Duration;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentSkipListSet;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicInteger;
 import org.opentest4j.TestAbortedException;
 
 /** The state of one running job. The threads that its tests start inherit it. */
@@ -27,6 +29,8 @@ final class TestContext {
     /** What the running test has printed. */
     final ByteArrayOutputStream printed = new ByteArrayOutputStream();
 
+    final AtomicInteger keyPairsTaken = new AtomicInteger();
+
     /** Whether the running test lacks something, so that a failure counts as a skip. */
     volatile boolean unsupported;
 
@@ -38,6 +42,7 @@ final class TestContext {
     volatile PrintStream err;
     volatile Object exitProcedure;
     volatile Object haltProcedure;
+    volatile File jaasFile;
 
     // This object's monitor guards these.
     private Thread thread;
@@ -63,6 +68,7 @@ final class TestContext {
         restartTimeLimit();
         notes.clear();
         printed.reset();
+        keyPairsTaken.set(0);
         unsupported = false;
         failedSoftly = false;
     }
