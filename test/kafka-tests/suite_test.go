@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"reflect"
 	"regexp"
 	"slices"
@@ -102,6 +103,30 @@ func TestWhatIsLeftOutOrDoneIsNotRun(t *testing.T) {
 		selected := s.selection(existing, regexp.MustCompile(c.only))
 		if got := plan(s.classes, selected, c.done); !slices.Equal(got, c.want) {
 			t.Errorf("only %q, after %v: got %q, want %q", c.only, c.done, got, c.want)
+		}
+	}
+}
+
+func TestTheManualHasTheScore(t *testing.T) {
+	s, err := readSuite(".")
+	if err != nil {
+		t.Fatal(err)
+	}
+	total := s.score.passed + s.score.failed + s.score.skipped
+
+	// The pages separate thousands with commas, and wrap their lines.
+	normalize := strings.NewReplacer(",", "", "\n", " ").Replace
+	for page, want := range map[string]string{
+		"../../README.md": fmt.Sprintf("passes %d of %d", s.score.passed, total),
+		"../../docs/compatibility.md": fmt.Sprintf("Of these %d tests, %d pass, %d fail and %d are skipped.",
+			total, s.score.passed, s.score.failed, s.score.skipped),
+	} {
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.Contains(normalize(string(text)), normalize(want)) {
+			t.Errorf("%s lacks %q, which is the score in expected.txt", page, want)
 		}
 	}
 }
