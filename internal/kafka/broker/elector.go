@@ -55,7 +55,7 @@ func (el *elector) everyPartition(img *metadata.Image) []kmsg.ElectLeadersReques
 func (el *elector) elect(ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, topic string, index int32, kind int8) error {
 	t := img.Topics.At(topic)
 	if t == nil {
-		return request.Coded(kerr.UnknownTopicOrPartition, "No such topic as "+topic)
+		return request.Coded(kerr.UnknownTopicOrPartition, "No such topic as "+request.ShortName(topic))
 	}
 	if index < 0 || int(index) >= len(t.Partitions) {
 		return request.Coded(kerr.UnknownTopicOrPartition, fmt.Sprintf("No such partition as %s-%d", topic, index))
