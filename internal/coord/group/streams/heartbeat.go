@@ -252,12 +252,13 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 }
 
 // adopt makes a joining member's topology the group's topology, unless other members run a topology of another shape.
-// So the member that joined last decides the configs of missing internal topics. A member with an earlier topology
-// epoch may join running members, and gets StatusStaleTopology.
+// So the member that joined last decides the configs of missing internal topics. A member whose topology differs only
+// by an earlier epoch may join running members, and gets StatusStaleTopology.
 func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
 	if hb.shape != g.shape {
 		othersRun := !g.allAway(hb.MemberID)
-		if othersRun && hb.Topology.Epoch < g.topology.Epoch {
+		sameTasks := hb.shape-uint64(hb.Topology.Epoch) == g.shape-uint64(g.topology.Epoch) // A shape includes the epoch.
+		if othersRun && sameTasks && hb.Topology.Epoch < g.topology.Epoch {
 			return nil
 		}
 		if othersRun {

@@ -157,3 +157,14 @@ func TestMemberWithAnEarlierTopologyEpochIsToldSo(t *testing.T) {
 	w.topology.Epoch = 3
 	w.refused(w.request(w.add("c")), consumer.ErrInvalidRequest)
 }
+
+// Such a member would be assigned tasks that it can't run.
+func TestMemberWithAnEarlierEpochAndOtherTasksIsRefused(t *testing.T) {
+	w := newWorld(t, 4)
+	w.topology.Epoch = 2
+	w.add("a")
+	w.rest()
+
+	w.topology = &Topology{Epoch: 1, Subtopologies: []Subtopology{{SubtopologyID: "0", SourceTopics: []string{"in"}}}}
+	w.refused(w.request(w.add("b")), consumer.ErrInvalidRequest)
+}
