@@ -74,20 +74,18 @@ func AlterGroup(set map[string]string, ops []Op, l Layers) (map[string]string, e
 func validateGroup(before, set map[string]string, l Layers) error {
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		value := set[name]
-		err := Groups.Validate(name, value)
-		if old, had := before[name]; err != nil && name == StreamsAssignor {
-			if had && old == value {
-				continue // Earlier releases stored any name, which must not prevent other changes.
-			}
-			return &Error{Name: name, Value: value, kind: ErrInvalidValue, Reason: fmt.Sprintf(
-				"%s '%.200s' is not a registered task assignor. Registered assignors are: [%s].", name, value, stickyAssignor)}
-		}
-		if err != nil {
+		if err := Groups.Validate(name, value); err != nil {
 			return err
 		}
 
+		// Earlier releases stored any name, which must not prevent other changes.
+		if name == StreamsAssignor && strings.TrimSpace(value) != stickyAssignor && value != before[name] {
+			return &Error{Name: name, Value: value, kind: ErrInvalidValue, Reason: fmt.Sprintf(
+				"%s '%.200s' is not a registered task assignor. Registered assignors are: [%s].", name, value, stickyAssignor)}
+		}
+
 		n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
-		if b := l.groupBounds(name); err == nil && b.clamp(n) != n {
+		if b := l.groupBounds(name); err == nil && (n < b.least || n > b.most) {
 			return &Error{Name: name, Value: value, kind: ErrInvalidValue, Reason: name + " must be " + b.describe(n)}
 		}
 	}
@@ -127,9 +125,6 @@ func (l Layers) groupBounds(name string) groupBounds {
 	b.most, b.maxName = bound("max", math.MaxInt64)
 	return b
 }
-
-// clamp returns the nearest value to n that is within the bounds.
-func (b groupBounds) clamp(n int64) int64 { return min(max(n, b.least), b.most) }
 
 // describe says what a value must be, given one that is out of bounds.
 func (b groupBounds) describe(n int64) string {

@@ -23,29 +23,22 @@ func TestGroupConfigsAreRejectedWithKafkasMessages(t *testing.T) {
 	}
 }
 
-func TestAnUnknownAssignorFromAnEarlierReleaseIsIgnored(t *testing.T) {
+func TestAnUnknownAssignorFromAnEarlierReleaseBlocksNoChange(t *testing.T) {
 	stored := map[string]string{StreamsAssignor: "other"}
-	set, err := AlterGroup(stored, []Op{{Name: StreamsStandbys, Value: new("1")}}, Layers{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := (Layers{}).Group(set).String(StreamsAssignor); got != stickyAssignor {
-		t.Errorf("the assignor is %q", got)
+	if _, err := AlterGroup(stored, []Op{{Name: StreamsStandbys, Value: new("1")}}, Layers{}); err != nil {
+		t.Error(err)
 	}
 }
 
-func TestGroupConfigsAreClampedToNarrowedBounds(t *testing.T) {
-	set := map[string]string{
-		"consumer.session.timeout.ms": "6000", ShareLockDuration: "90000", StreamsStandbys: "5", ShareDeliveryLimit: "3",
-		StreamsInitialDelay: "0",
+// The stored limit applies, whatever the bounds of the partition's leader are. With a lower one, jobs are dropped.
+func TestAStoredDeliveryLimitStaysInForce(t *testing.T) {
+	raised := Layers{Static: map[string]string{"group.share.max.delivery.count.limit": "25"}}
+	set, err := AlterGroup(nil, []Op{{Name: ShareDeliveryLimit, Value: new("25")}}, raised)
+	if err != nil {
+		t.Fatal(err)
 	}
-	v := Layers{Static: map[string]string{"group.streams.max.standby.replicas": "3"}}.Group(set)
-	for name, want := range map[string]int64{
-		"consumer.session.timeout.ms": 45000, ShareLockDuration: 60000, StreamsStandbys: 3, ShareDeliveryLimit: 3,
-		StreamsInitialDelay: 0,
-	} {
-		if got := v.Int(name); got != want {
-			t.Errorf("%s=%s counts as %d, want %d", name, set[name], got, want)
-		}
+
+	if got := (Layers{}).Group(set).Int(ShareDeliveryLimit); got != 25 {
+		t.Errorf("on a node with the default bounds, a job is given up after %d deliveries, want 25", got)
 	}
 }

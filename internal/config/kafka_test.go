@@ -12,7 +12,7 @@ var differs = map[string]map[string]string{
 		"internal.segment.bytes": "values", // for Kafka's own tests; a segment can't have no bytes
 	},
 	"group": {
-		StreamsAssignor: "default values", // Kafka looks both up in group.streams.assignors.
+		StreamsAssignor: "default", // Kafka looks it up in group.streams.assignors.
 	},
 	"broker": {
 		// Chronik's defaults for the directory and the listener need no administrator.

@@ -53,8 +53,8 @@ func streamsDefs(kind string) (defs []*Def) {
 		}
 	}
 	if kind == "group" {
-		defs = append(defs, &Def{Name: StreamsAssignor, Type: String, Default: stickyAssignor, OneOf: []string{stickyAssignor},
-			Doc: "The task assignor of a streams group. There is only one."})
+		defs = append(defs, &Def{Name: StreamsAssignor, Type: String, Default: stickyAssignor,
+			Doc: "The task assignor of a streams group. Only sticky can be set."})
 	}
 	return defs
 }

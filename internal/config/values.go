@@ -54,13 +54,9 @@ func (v Values) Placeholder(name string) string {
 	return ""
 }
 
-// Int returns a Short, Int or Long. A group's own value is clamped to the brokers' bounds, which may have been narrowed
-// since it was set.
+// Int returns a Short, Int or Long.
 func (v Values) Int(name string) int64 {
 	n, _ := strconv.ParseInt(v.String(name), 10, 64) // String returns a value that parses, or ""
-	if _, isSet := v.set[name]; isSet && v.table == Groups {
-		return v.layers.groupBounds(name).clamp(n)
-	}
 	return n
 }
 
