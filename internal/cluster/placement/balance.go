@@ -104,6 +104,14 @@ func (b *replicaBalancer) mayPair(from, to *node, r resource) bool {
 		return false
 	case b.waits(from, to):
 		return r == replicaCount && b.state.DiskWait == 0
+	case b.measures:
+		return true
+
+	// A move must help the node that is due, which would otherwise pass replicas on between nodes that wait.
+	case from.Wait > 0:
+		return to.excess(r) < 0
+	case to.Wait > 0:
+		return from.deviation(r) > b.tolerance
 	}
 	return true
 }

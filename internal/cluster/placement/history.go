@@ -1,6 +1,9 @@
 package placement
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 const (
 	// lastingTolerance is the fraction by which a node's load must differ from its share throughout the delay. It is
@@ -35,6 +38,17 @@ type NodeHistory struct {
 type Imbalance struct {
 	Above bool  `json:"above,omitempty"`
 	Since int64 `json:"since,omitempty"`
+	// Least is the smallest deviation since then, in percent of the share.
+	Least int `json:"least,omitempty"`
+}
+
+// isDue reports whether to correct an imbalance whose deviation is now the given percentage. After the delay, it waits
+// for a moment without a passing peak on top, which the moves would follow too. An imbalance that keeps growing has no
+// such moment, so that takes at most another delay.
+func (i Imbalance) isDue(percent int, now time.Time, delay time.Duration) bool {
+	passed := now.Sub(time.UnixMilli(i.Since))
+	isCalm := percent <= i.Least+100*tolerance
+	return passed >= delay && (isCalm || passed-delay >= delay)
 }
 
 // Begin fills an empty history. It is not known which nodes were added lately, so those with less than half of their
@@ -101,13 +115,15 @@ func (h History) Measure(s State, now time.Time, delay time.Duration) {
 		for r := range resources {
 			imbalance := &past.Imbalances[r]
 			above := n.excess(r) > 0
+			percent := int(math.Round(100 * math.Abs(n.deviation(r))))
 			switch {
 			case !uneven[r]:
 				*imbalance = Imbalance{}
 			case imbalance.Since == 0 || imbalance.Above != above:
-				*imbalance = Imbalance{Above: above, Since: now.UnixMilli()}
-			case sharesAreStable && remaining(imbalance.Since, now, delay) == 0:
-				past.Due = true
+				*imbalance = Imbalance{Above: above, Since: now.UnixMilli(), Least: percent}
+			default:
+				imbalance.Least = min(imbalance.Least, percent)
+				past.Due = past.Due || (sharesAreStable && imbalance.isDue(percent, now, delay))
 			}
 		}
 		h[n.ID] = past

@@ -55,13 +55,16 @@ func TestBeginTakesNearlyEmptyNodesAsAdded(t *testing.T) {
 
 func TestMeasure(t *testing.T) {
 	above := func(ago time.Duration) NodeHistory {
-		return NodeHistory{Imbalances: [resources]Imbalance{storedBytes: {Above: true, Since: epoch.Add(-ago).UnixMilli()}}}
+		since := epoch.Add(-ago).UnixMilli()
+		return NodeHistory{Imbalances: [resources]Imbalance{storedBytes: {Above: true, Since: since, Least: 30}}}
 	}
 	with := func(past NodeHistory, change func(*NodeHistory)) NodeHistory {
 		change(&past)
 		return past
 	}
 	due := with(above(day), func(h *NodeHistory) { h.Due = true })
+	dueLate := with(above(2*day), func(h *NodeHistory) { h.Due = true })
+	smaller := with(above(time.Hour), func(h *NodeHistory) { h.Imbalances[storedBytes].Least = 20 })
 	below := with(above(day), func(h *NodeHistory) { h.Imbalances[storedBytes].Above = false })
 	resized := with(above(day), func(h *NodeHistory) { h.DiskChanged = epoch.Add(-time.Hour).UnixMilli() })
 
@@ -83,6 +86,9 @@ func TestMeasure(t *testing.T) {
 		"it begins":               {uneven, NodeHistory{}, above(0)},
 		"it goes on":              {uneven, above(day - time.Minute), above(day - time.Minute)},
 		"it has lasted":           {uneven, above(day), due},
+		"it shrinks":              {twoNodes(120, 80), above(time.Hour), smaller},
+		"it has a peak":           {twoNodes(140, 60), above(day), above(day)},
+		"it keeps growing":        {twoNodes(140, 60), above(2 * day), dueLate},
 		"it vanishes":             {twoNodes(100, 100), above(day), NodeHistory{}},
 		"it is reversed":          {uneven, below, above(0)},
 		"no move helps":           {pinned, above(day), NodeHistory{}},
@@ -140,6 +146,20 @@ func TestWhatMovesWhileNodesWait(t *testing.T) {
 		if f := Foresee(*s, 16); !strings.Contains(f.Until, c.until) || (c.until == "") != (f.Until == "") {
 			t.Errorf("%s: moves wait until %q", name, f.Until)
 		}
+	}
+}
+
+// Node 2 has its share, between a node that has too much and one that has too little.
+func TestADueNodePassesNoReplicasOn(t *testing.T) {
+	s := State{Nodes: up(1, 2, 3), Partitions: topicOn("t", 120, 1, 1, 1, 1, 2, 2, 3)}
+	for i := range s.Partitions {
+		s.Partitions[i].Bytes = gibibyte
+	}
+	s.node(1).Wait = day
+	s.node(3).Wait = day
+
+	if _, copied := settleBy(t, &s, 16); copied > gibibyte {
+		t.Errorf("%d GiB were copied", copied/gibibyte)
 	}
 }
 
