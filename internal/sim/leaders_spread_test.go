@@ -45,6 +45,7 @@ func TestLeadershipsSpreadWhenANodeIsLost(t *testing.T) {
 	outages := []outage{
 		{nodes: 3, factor: 3, topics: "rotated", event: "stop"},
 		{nodes: 3, factor: 3, topics: "rotated", event: "kill"},
+		{nodes: 3, factor: 3, topics: "new", event: "kill"},
 		{nodes: 3, factor: 3, topics: "rotated", event: "kill", busy: true},
 		{nodes: 3, factor: 3, topics: "small", event: "degrade"},
 		{nodes: 6, racks: true, factor: 3, topics: "new", event: "rack"},
@@ -59,6 +60,7 @@ func allOutages() (all []outage) {
 		{nodes: 3, factor: 3, topics: "rotated"},
 		{nodes: 3, factor: 3, topics: "rotated", busy: true},
 		{nodes: 3, factor: 3, topics: "rotated", mixed: true},
+		{nodes: 3, factor: 3, topics: "new"},
 		{nodes: 3, factor: 3, topics: "small", racks: true},
 		{nodes: 5, factor: 3, topics: "grown"},
 		{nodes: 5, factor: 5, topics: "rotated", racks: true, busy: true},
@@ -130,7 +132,8 @@ func (s *outageTrial) play() {
 	if s.event == "stop" {
 		s.Kill(1)
 	}
-	if planned := s.topics != "small" && !s.mixed && (!s.busy || s.event == "stop"); planned && s.nodes == 3 {
+	planned := s.topics == "new" || s.topics == "rotated" && s.event == "stop"
+	if planned && s.nodes == 3 && !s.mixed && !s.busy {
 		s.checkShares() // No second leader change is needed.
 	}
 

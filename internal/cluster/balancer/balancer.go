@@ -54,7 +54,6 @@ type Balancer struct {
 
 	ineligible reasons
 	racks      racksByTopic
-	successors successorsByTopic
 }
 
 const (

@@ -27,7 +27,7 @@ func (b *Balancer) TransferLeaderships(ctx context.Context, electionTimeout time
 		}
 	}
 	var asked time.Time
-	successors := b.newRound().handOver()
+	successors := b.newRound(ctx).handOver()
 	for {
 		all = slices.DeleteFunc(all, func(l held) bool {
 			st := l.replica.Status()

@@ -2,6 +2,7 @@ package balancer
 
 import (
 	"context"
+	"log/slog"
 	"slices"
 	"sync"
 	"time"
@@ -35,17 +36,13 @@ func (b *Balancer) PreferLeaders(ctx context.Context, interval time.Duration) {
 	var outages outageWatch
 	for clock.Sleep(ctx, b.Clock, pause) == nil {
 		waited += pause
-		r := b.newRound()
+		r := b.newRound(ctx)
 		r.rebalances = interval > 0
 		r.due = r.rebalances && waited >= interval
 		if r.due {
 			waited = 0
 		}
-
-		preferred := b.prefer(ctx, r)
-		if r.rebalances && outages.spreadsNow(r.unavailable(), r.due) && preferred == 0 {
-			b.spread(ctx, r)
-		}
+		r.run(&outages, b.Logger)
 	}
 }
 
@@ -55,28 +52,53 @@ type round struct {
 	self int32
 	// rebalances means that automatic leader rebalancing is enabled, and due that its interval has elapsed.
 	rebalances, due bool
+	// anyReturning means that some node has recently recovered from being degraded.
+	anyReturning bool
 	// racks has the preferred leader racks of the topics that configure any.
 	racks map[string][]string
-	// serves says whether a node is reachable, and neither drained nor avoided. lags says whether its replica is out of
-	// sync. share returns the percentage of its preferred leaderships that it should hold now (health.Status.Share).
+	// serves says whether a node is reachable and eligible to lead. lags says whether its replica is out of sync.
+	// share returns the percentage of its preferred leaderships that it should hold now (health.Status.Share).
 	serves func(node int32) bool
 	lags   func(raftGroup uint64, node int32) bool
 	share  func(node int32) (percent int, returning bool)
 	// leader returns the node that leads a Raft group, or -1.
 	leader func(raftGroup uint64) int32
+	// transfer starts a transfer for each partition that this node leads, unless target returns -1 for it. It returns
+	// their number.
+	transfer func(target func(metadata.PartitionRef) int32) int
 }
 
-func (b *Balancer) newRound() *round {
+func (b *Balancer) newRound(ctx context.Context) *round {
 	img := b.Image()
-	unwanted := unwantedLeaders(img)
+	unwanted := append(unwantedLeaders(img), b.RaftGroups.IneligiblePeers()...)
 	return &round{
-		img: img, self: b.Node, racks: b.leaderRacks(img), lags: b.View.Lags,
+		img: img, self: b.Node, racks: b.leaderRacks(img), lags: b.View.Lags, anyReturning: b.Health().AnyReturning(),
 		serves: func(node int32) bool { return !slices.Contains(unwanted, node) && b.View.Live(node) },
 		share:  func(node int32) (int, bool) { return b.Health().Share(node, b.Clock.Now()) },
 		leader: func(raftGroup uint64) int32 {
 			node, _ := b.View.Leader(raftGroup)
 			return node
 		},
+		transfer: func(target func(metadata.PartitionRef) int32) int { return b.transfer(ctx, img, target) },
+	}
+}
+
+// run starts the round's transfers. The leveling waits for a round without other transfers, because it counts leaders.
+func (r *round) run(outages *outageWatch, logger *slog.Logger) {
+	preferred := r.prefer()
+	if preferred > 0 {
+		logger.Info("transferring leadership to the preferred leaders", "partitions", preferred)
+	}
+	if !r.rebalances {
+		return
+	}
+
+	unavailable := r.unavailable()
+	if !outages.spreadsNow(unavailable, r.due, r.ledByPreferred) || preferred > 0 {
+		return
+	}
+	if n := r.spread(); n > 0 {
+		logger.Info("transferring leadership to spread the partitions of unavailable nodes", "partitions", n, "nodes", unavailable)
 	}
 }
 
@@ -97,7 +119,13 @@ func (r *round) takes(p *metadata.Partition, node int32) bool {
 	return percentileOf(p.Group) < percent && r.serves(node) && !r.lags(p.Group, node)
 }
 
-// successor returns the node that should take over a partition now, or -1.
+// preferredLeader returns the node that leads a partition while all nodes are available.
+func (r *round) preferredLeader(p *metadata.Partition, racks []string) int32 {
+	return r.img.PreferredLeader(p, racks, func(int32) bool { return true })
+}
+
+// successor returns the node that should take over a partition now, or -1. A node other than the preferred leader gets
+// it only for the sake of a better rack, so that the result of standIns lasts.
 func (r *round) successor(p *metadata.Partition, racks []string) int32 {
 	takes := func(node int32) bool { return node == r.self || r.takes(p, node) }
 	to := r.img.PreferredLeader(p, racks, takes)
@@ -105,7 +133,8 @@ func (r *round) successor(p *metadata.Partition, racks []string) int32 {
 		return -1
 	}
 	_, returning := r.share(to)
-	if r.due || r.rebalances && returning || r.img.RackRank(racks, to) < r.img.RackRank(racks, r.self) {
+	rebalances := r.due || r.rebalances && returning
+	if rebalances && to == r.preferredLeader(p, racks) || r.img.RackRank(racks, to) < r.img.RackRank(racks, r.self) {
 		return to
 	}
 	return -1
@@ -115,22 +144,14 @@ func (r *round) successor(p *metadata.Partition, racks []string) int32 {
 func percentileOf(raftGroup uint64) int { return int(raftGroup * 61 % 100) }
 
 // prefer starts the transfers to preferred leaders that are due, and returns their number.
-func (b *Balancer) prefer(ctx context.Context, r *round) int {
-	if !r.due && len(r.racks) == 0 && !b.Health().AnyReturning() {
+func (r *round) prefer() int {
+	if !r.due && len(r.racks) == 0 && !r.anyReturning {
 		return 0
 	}
-
-	n := b.transfer(ctx, r.img, func(ref metadata.PartitionRef) int32 {
-		return r.successor(ref.Partition, r.racks[ref.Topic.Name])
-	})
-	if n > 0 {
-		b.Logger.Info("transferring leadership to the preferred leaders", "partitions", n)
-	}
-	return n
+	return r.transfer(func(ref metadata.PartitionRef) int32 { return r.successor(ref.Partition, r.racks[ref.Topic.Name]) })
 }
 
-// transfer starts a transfer for each partition that this node leads, unless target returns -1 for it. It returns
-// their number.
+// transfer implements round.transfer.
 func (b *Balancer) transfer(ctx context.Context, img *metadata.Image, target func(metadata.PartitionRef) int32) (n int) {
 	for _, replica := range b.RaftGroups.Replicas() {
 		ref, ok := img.Groups.Get(replica.GroupID())

@@ -1,7 +1,6 @@
 package balancer
 
 import (
-	"context"
 	"maps"
 	"slices"
 
@@ -10,56 +9,70 @@ import (
 )
 
 // A node that stops gives its leaderships to the nodes that lead the fewest (handOver). A node that fails can't, and
-// its followers elect the successors that the metadata names (Successor). Those elections may end unevenly: the
-// longest log wins, and small topics are planned without regard to each other. So the new leaders then level the rest
-// (standIns).
+// its followers campaign in the order of their replica ids, which new topics vary. Both may end unevenly: the longest
+// log wins, older topics have one order throughout, and small topics are placed without regard to each other. So the new
+// leaders then level the rest (standIns).
 
 const (
 	// spreadTolerance is the tolerated difference between two nodes during an outage, as a fraction of the mean number of
 	// leaderships.
 	spreadTolerance = 0.1
-	// spreadRounds is how many rounds level the leaderships after a node has become unavailable. The limit keeps transfers
-	// that fail, and nodes that disagree about who is available, from disturbing producers again and again.
+	// spreadRounds is how many rounds level the leaderships after an event that may have made them uneven. The limit keeps
+	// transfers that fail, and nodes that disagree about who is available, from disturbing producers again and again.
 	spreadRounds = 4
 )
 
 // outageWatch decides in which rounds the leaderships of unavailable nodes are leveled.
 type outageWatch struct {
-	unavailable []int32
-	roundsLeft  int
+	unavailable    []int32
+	ledByPreferred int
+	roundsLeft     int
 }
 
 // spreadsNow is called in each round. The round that finds a new outage does nothing, because its elections may still be
-// under way. due means that the periodic rebalance is due.
-func (w *outageWatch) spreadsNow(unavailable []int32, due bool) bool {
-	isNew := func(id int32) bool { return !slices.Contains(w.unavailable, id) }
-	begins := slices.ContainsFunc(unavailable, isNew)
-	w.unavailable = unavailable
-	if begins {
-		w.roundsLeft = spreadRounds
+// under way. due means that this node's periodic rebalance is due. Other nodes rebalance at other times, which shows
+// as a rise of ledByPreferred.
+func (w *outageWatch) spreadsNow(unavailable []int32, due bool, ledByPreferred func() int) bool {
+	if len(unavailable) == 0 {
+		*w = outageWatch{}
 		return false
 	}
 
-	recent := w.roundsLeft > 0
-	if recent {
-		w.roundsLeft--
+	isNew := func(id int32) bool { return !slices.Contains(w.unavailable, id) }
+	begins := slices.ContainsFunc(unavailable, isNew)
+	led := ledByPreferred()
+	if begins || due || led > w.ledByPreferred {
+		w.roundsLeft = spreadRounds
 	}
-	return len(unavailable) > 0 && (recent || due)
+	w.unavailable = unavailable
+	w.ledByPreferred = led
+
+	if begins || w.roundsLeft == 0 {
+		return false
+	}
+	w.roundsLeft--
+	return true
 }
 
-// spread starts this node's part of the transfers that standIns plans.
-func (b *Balancer) spread(ctx context.Context, r *round) {
+// ledByPreferred counts the cluster's partitions that their preferred leaders lead. The leveling never changes that number.
+func (r *round) ledByPreferred() (n int) {
+	for raftGroup, ref := range r.img.Groups.All() {
+		if r.leader(raftGroup) == r.preferredLeader(ref.Partition, r.racks[ref.Topic.Name]) {
+			n++
+		}
+	}
+	return n
+}
+
+// spread starts this node's part of the transfers that standIns plans, and returns their number.
+func (r *round) spread() int {
 	leaders := r.standIns()
-	n := b.transfer(ctx, r.img, func(ref metadata.PartitionRef) int32 {
+	return r.transfer(func(ref metadata.PartitionRef) int32 {
 		if to, planned := leaders[ref.Partition.Group]; planned && to != r.self {
 			return to
 		}
 		return -1
 	})
-	if n > 0 {
-		b.Logger.Info("transferring leadership to spread the partitions of unavailable nodes",
-			"partitions", n, "nodes", r.unavailable())
-	}
 }
 
 // available reports whether a node should lead partitions at all.
@@ -81,7 +94,7 @@ func (r *round) standIns() map[uint64]int32 {
 		switch {
 		case !r.available(leader):
 			return nil
-		case p.Change != nil || r.available(r.img.PreferredLeader(p, r.racks[t.Name], takes)):
+		case p.Change != nil || r.available(r.preferredLeader(p, r.racks[t.Name])):
 			return []int32{leader}
 		}
 
@@ -95,8 +108,7 @@ func (r *round) standIns() map[uint64]int32 {
 
 // handOver returns who should lead this node's partitions once it has stopped, by Raft group.
 func (r *round) handOver() map[uint64]int32 {
-	unwanted := unwantedLeaders(r.img)
-	successors := map[string][]int32{}
+	turn := 0
 	return r.level(0, func(t *metadata.Topic, p *metadata.Partition, leader int32) []int32 {
 		if leader != r.self {
 			if !r.available(leader) {
@@ -105,21 +117,32 @@ func (r *round) handOver() map[uint64]int32 {
 			return []int32{leader}
 		}
 
-		takes := func(node int32) bool { return node != r.self && r.takes(p, node) }
-		if preferred := r.img.PreferredLeader(p, r.racks[t.Name], takes); takes(preferred) {
-			return []int32{preferred}
+		nodes := r.bestFollowers(p, r.racks[t.Name])
+		if len(nodes) == 0 {
+			return nil
 		}
 
-		// The leveling starts from the successors, which keep each topic even.
-		if successors[t.Name] == nil {
-			successors[t.Name] = successorsOf(r.img, t, unwanted)
-		}
-		nodes := slices.DeleteFunc(p.Nodes(), func(node int32) bool { return !takes(node) })
-		if i := slices.Index(nodes, successors[t.Name][p.Index]); i > 0 {
-			nodes = slices.Concat(nodes[i:], nodes[:i])
-		}
-		return nodes
+		// The leveling counts all topics together. It starts from a rotation, which keeps each topic even.
+		turn++
+		first := turn % len(nodes)
+		return slices.Concat(nodes[first:], nodes[:first])
 	})
+}
+
+// bestFollowers returns the nodes that may take a partition over from this one, by ascending id. That is the preferred
+// leader if it can, and otherwise those in the best rack that has any.
+func (r *round) bestFollowers(p *metadata.Partition, racks []string) []int32 {
+	nodes := slices.DeleteFunc(p.Nodes(), func(node int32) bool { return node == r.self || !r.takes(p, node) })
+	if preferred := r.preferredLeader(p, racks); slices.Contains(nodes, preferred) {
+		return []int32{preferred}
+	}
+
+	best := len(racks)
+	for _, node := range nodes {
+		best = min(best, r.img.RackRank(racks, node))
+	}
+	slices.Sort(nodes)
+	return slices.DeleteFunc(nodes, func(node int32) bool { return r.img.RackRank(racks, node) > best })
 }
 
 // level evens out the leaders of each internal topic, and those of all other topics together. It returns the result for

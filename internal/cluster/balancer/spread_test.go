@@ -110,35 +110,29 @@ func TestWhoTakesOverFromAStoppingNode(t *testing.T) {
 
 func TestWhenLeadershipsAreLeveled(t *testing.T) {
 	var w outageWatch
-	for i, c := range []struct {
-		unavailable []int32
-		due, want   bool
+	for _, c := range []struct {
+		name           string
+		unavailable    []int32
+		due            bool
+		ledByPreferred int
+		want           string // for this round and the next five: L if it levels
 	}{
-		{nil, true, false},
-		{[]int32{1}, true, false}, // The elections may still be under way.
-		{[]int32{1}, false, true},
-		{[]int32{1, 3}, false, false},
-		{[]int32{1, 3}, false, true},
-		{[]int32{1, 3}, false, true},
-		{[]int32{1, 3}, false, true},
-		{[]int32{1, 3}, false, true},
-		{[]int32{1, 3}, false, false},
-		{[]int32{1}, false, false},
-		{[]int32{1}, true, true},
+		{"not without an outage", nil, true, 60, "------"},
+		{"once the elections are over", []int32{1}, true, 40, "-LLLL-"},
+		{"after another failure", []int32{1, 3}, false, 20, "-LLLL-"},
+		{"not when a node returns", []int32{1}, false, 20, "------"},
+		{"but when it gets leaderships back", []int32{1}, false, 30, "LLLL--"},
+		{"not when it loses some", []int32{1}, false, 25, "------"},
+		{"and at a rebalance", []int32{1}, true, 25, "LLLL--"},
 	} {
-		if got := w.spreadsNow(c.unavailable, c.due); got != c.want {
-			t.Errorf("round %d: got %t, want %t", i, got, c.want)
+		got := []byte("------")
+		for i := range got {
+			if w.spreadsNow(c.unavailable, c.due && i == 0, func() int { return c.ledByPreferred }) {
+				got[i] = 'L'
+			}
 		}
-	}
-}
-
-func TestOnlyAPreferredLeaderHasAPlannedSuccessor(t *testing.T) {
-	img := roundOf(0, "123:1 23:2").img
-	b := Balancer{Image: func() *metadata.Image { return img }}
-	raftGroup := img.Topics.At("t").Partitions[0].Group
-	for leader, want := range map[int32]int32{1: 3, 2: -1} {
-		if got := b.Successor(raftGroup, leader); got != want {
-			t.Errorf("node %d leads: got %d, want %d", leader, got, want)
+		if string(got) != c.want {
+			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 }

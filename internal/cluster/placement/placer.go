@@ -2,6 +2,7 @@ package placement
 
 import (
 	"math"
+	"math/rand/v2"
 	"slices"
 )
 
@@ -44,6 +45,17 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 		p.shares[factor] = p.cluster.divide(d, nil)
 	}
 
+	// The number of partitions in the cluster is a seed that differs between topics.
+	var seed uint64
+	for _, n := range p.cluster.nodes {
+		seed += uint64(n.leaders)
+	}
+
+	// Each topic rotates through the nodes in its own order, or a node would have the same followers in all of them.
+	size := len(p.cluster.nodes)
+	order := rand.New(rand.NewPCG(seed, uint64(rotate))).Perm(size)
+	turn := func(n *node, i int) float64 { return float64((order[n.index] + size - (order[rotate%size]+i)%size) % size) }
+
 	plan := newLeaderPlanner(p.cluster, make([]Partition, count))
 	follows := make(following, len(p.cluster.nodes))
 	for i, part := range plan.parts {
@@ -52,11 +64,10 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 		}
 		nodes := make([]*node, 0, factor)
 		tie := func(n *node) float64 {
-			turn := p.cluster.turn(n, rotate+i)
 			if len(nodes) == 0 {
-				return turn
+				return turn(n, i)
 			}
-			return follows.count(nodes[0], n)*float64(len(p.cluster.nodes)) + turn // The first node usually leads.
+			return follows.count(nodes[0], n)*float64(size) + turn(n, i) // The first node usually leads.
 		}
 		for range factor {
 			nodes = append(nodes, p.cluster.nextReplica(nodes, progress, tie))
@@ -69,7 +80,7 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 				float64(part.topic.on(n).leaders),
 				float64(n.leaders),
 				follows.count(n, nodes...),
-				p.cluster.turn(n, rotate+i),
+				turn(n, i),
 			})
 		}
 		part.assign(ledBy(nodes, leader.value))
@@ -81,20 +92,15 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 	for i, part := range plan.parts {
 		placed[i] = idsOf(part.on)
 	}
-	p.putSuccessorsSecond(placed)
+	p.putSuccessorsSecond(placed, seed)
 	return placed
 }
 
-// putSuccessorsSecond varies the order of the followers. That order decides the next leader in earlier releases.
-func (p *Placer) putSuccessorsSecond(placed [][]int32) {
-	// The number of partitions in the cluster is a seed that differs between topics.
-	var seed uint64
-	for _, n := range p.cluster.nodes {
-		seed += uint64(n.leaders)
-	}
-
+// putSuccessorsSecond varies the order of the followers. Replicas get their ids in that order, and the follower with the
+// lowest id campaigns first when the leader fails.
+func (p *Placer) putSuccessorsSecond(placed [][]int32, seed uint64) {
 	rack := func(id int32) string { return p.cluster.node(id).Rack }
-	for i, id := range Successors(placed, rack, seed) {
+	for i, id := range successors(placed, rack, seed) {
 		if id < 0 || p.cluster.node(id).unfitness() > 0 {
 			continue
 		}

@@ -6,13 +6,12 @@ import (
 	"slices"
 )
 
-// Successors returns, for each partition of one topic, the follower that should take over if the preferred leader
+// successors returns, for each partition of one topic, the follower that should take over if the preferred leader
 // fails, or -1 if there is none. Each element of replicas has a partition's nodes, the preferred leader first.
 //
 // Each node's partitions go to the followers that then lead the fewest of the topic. A follower in the leader's rack is
 // the last choice, because it may fail together with the leader. seed breaks ties, and should differ between topics.
-// The result depends on the arguments alone, so that all nodes agree on it without a message.
-func Successors(replicas [][]int32, rack func(node int32) string, seed uint64) []int32 {
+func successors(replicas [][]int32, rack func(node int32) string, seed uint64) []int32 {
 	type succession struct{ from, to int32 }
 	var (
 		leads    = map[int32]int{}
@@ -23,12 +22,11 @@ func Successors(replicas [][]int32, rack func(node int32) string, seed uint64) [
 		leads[nodes[0]]++
 	}
 
-	successors := make([]int32, len(replicas))
+	next := make([]int32, len(replicas))
 	for i, nodes := range replicas {
 		leader := nodes[0]
 		best := choice[int32]{value: -1}
 		for _, n := range nodes[1:] {
-			// Nodes of different releases must agree on this order. A change needs a new protocol version.
 			best.offer(n, rank{
 				penalty(rack(n) != "" && rack(n) == rack(leader)),
 				float64(leads[n] + takes[succession{leader, n}]),
@@ -37,11 +35,11 @@ func Successors(replicas [][]int32, rack func(node int32) string, seed uint64) [
 			})
 		}
 
-		successors[i] = best.value
+		next[i] = best.value
 		takes[succession{leader, best.value}]++
 		takesAll[best.value]++
 	}
-	return successors
+	return next
 }
 
 // LevelLeaders returns a leader for each partition, so that the nodes lead equally many as far as the choices allow.

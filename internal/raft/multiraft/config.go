@@ -59,10 +59,6 @@ type Config struct {
 	// it is unknown. May be nil.
 	PeerVersion func(node int32) uint32
 
-	// Successor returns the node that should take a Raft group over from the leader on a node, or -1. All nodes must
-	// give the same answer, or their replicas split the vote. It runs on the shard and must not block. May be nil.
-	Successor func(raftGroup uint64, leader int32) int32
-
 	// Queued returns the bytes of entries and chunks that wait in the send queue to a node. May be nil.
 	Queued func(node int32) int64
 

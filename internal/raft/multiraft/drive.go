@@ -56,7 +56,7 @@ func (r *Replica) receive(ev *event) {
 	case transport.KindSnapStatus:
 		r.snapshotReported(from.Replica, ev.env.Body)
 	case transport.KindEligibility:
-		r.lead.HeardEligibility(from.Replica, reportedHealth(ev.env.Body), r.tickCount)
+		r.heardEligibility(from, reportedHealth(ev.env.Body))
 	case transport.KindSleep:
 		r.sleepOffered(from, ev.env.Body)
 	case transport.KindWake:

@@ -1,7 +1,6 @@
 package multiraft
 
 import (
-	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -185,10 +184,7 @@ func (r *Replica) replaceLeader(node int32) {
 	if r.view.Load().leaderNode != node {
 		return
 	}
-
-	o := r.observe()
-	o.Successor = r.plannedSuccessor()
-	if d := r.lead.LeaderGone(o, node); d.Do != leadership.Nothing {
+	if d := r.lead.LeaderGone(r.observe(), node); d.Do != leadership.Nothing {
 		if r.succession.campaign == leadership.Timeout { // A transfer may have arrived just before.
 			r.succession.campaign = leadership.LeaderLost
 		}
@@ -235,15 +231,11 @@ func (r *Replica) observe() *leadership.Observation {
 		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
 		Members: r.Members(), Nodes: r.shard.peers, NodeHealth: r.shard.nodeHealth, Others: o.Others[:0],
 	}
-	yields := v.isLeader && (o.Health != leadership.Eligible || len(o.Faster) > 0)
-	if yields || slices.Contains(o.Degraded, v.leaderNode) {
-		o.Successor = r.plannedSuccessor()
-	}
 	if !v.isLeader {
 		return o
 	}
 
-	o.Successor = cmp.Or(r.succession.named, o.Successor)
+	o.Successor = r.succession.named
 	r.rn.WithProgress(func(id uint64, typ raft.ProgressType, pr raftProgress) {
 		if id != r.id {
 			o.Others = append(o.Others, leadership.Progress{

@@ -25,9 +25,10 @@ type Service struct {
 	taken      atomic.Uint64 // leaderships; see LeadershipsTaken
 	asleep     atomic.Int64  // replicas; see Asleep
 	// overloaded says that a recent tick of this node was late.
-	overloaded atomic.Bool
-	pulses     pulses
-	nodeHealth atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
+	overloaded  atomic.Bool
+	pulses      pulses
+	nodeReports nodeReports
+	nodeHealth  atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
 	changes  [leadership.Reasons]atomic.Uint64 // see LeaderChanges
 	stopping atomic.Bool                       // see BeginShutdown

@@ -113,8 +113,6 @@ const (
 	CompactSessionVersion = 7
 	// IdleIDsVersion is the first version whose transaction coordinators leave idle transactional ids on disk.
 	IdleIDsVersion = 8
-	// SuccessorVersion is the first version whose followers let the successor that the metadata names campaign first.
-	SuccessorVersion = 8
 
 	// LeastCalls is how many concurrent calls and streams every node accepts on one connection. Releases up to 0.7.0
 	// accept exactly this many.

@@ -65,14 +65,14 @@ func (s *State) watchDegradedLeader(o *Observation) {
 
 // deposes says whether this follower takes the leadership from a sidelined leader now. That leader has had an election
 // timeout to transfer leadership. The transfer fails if its entries reach no follower, although its heartbeats do. The
-// healthy voters try in the order of succession.
+// healthy voters try in the order of their ids.
 func (s *State) deposes(o *Observation) bool {
 	if s.degradedLeader < s.election || o.Now < s.deposeFrom || s.shouldNotLead(o) || !o.stays(s.self) {
 		return false
 	}
 	turn := s.election
 	for _, id := range o.Voters {
-		if s.waitsFor(o, id) && o.isOn(id, o.Healthy) {
+		if id < s.self && o.isOn(id, o.Healthy) {
 			turn += SuccessionTicks
 		}
 	}

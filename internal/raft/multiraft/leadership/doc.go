@@ -18,8 +18,7 @@
 //     heartbeats that it replaces, so thousands of groups on overloaded nodes would keep each other
 //     from ever having leaders. For Leniency election timeouts a follower waits for such a leader,
 //     and a leader counts such followers as active. A follower that waits still votes.
-//   - The followers of a leader on a dead node campaign at once, in the order of succession (16):
-//     first the successor that the cluster's metadata names, and then the others by their ids.
+//   - The followers of a leader on a dead node campaign at once, in the order of their ids (16).
 //   - A leader whose disk is stalled is outpaced if the voters on faster nodes are a majority. It
 //     transfers its leadership to one of them (11).
 //   - An election gets more time while the disk is slow, because votes wait for it (28).

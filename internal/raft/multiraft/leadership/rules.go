@@ -21,8 +21,6 @@ func (s *State) Tick(o *Observation) Decision {
 	} else {
 		s.majorityAt = o.Now // A new leader has just had the votes of a majority.
 	}
-	s.earlierIndex = s.tickIndex
-	s.tickIndex = o.LastIndex
 	s.watchDegradedLeader(o)
 	do := s.idle(o)
 	switch {
@@ -62,7 +60,7 @@ func (s *State) AfterTick(o *Observation) Decision {
 
 // LeaderGone decides what a replica does when a node has died, or the replica on that node has stopped leading. If the
 // leader was on that node, its followers forget it. The remaining voters then campaign one after another, in the order
-// of succession. The first voter alone is not enough: if it has just restarted, it does not know the leader, and does
+// of their ids. The first voter alone is not enough: if it has just restarted, it does not know the leader, and does
 // not react.
 func (s *State) LeaderGone(o *Observation, node int32) Decision {
 	if on, known := o.NodeOf(o.Leader); o.Leads || !known || on != node {
@@ -74,7 +72,7 @@ func (s *State) LeaderGone(o *Observation, node int32) Decision {
 	}
 	var before uint64
 	for _, id := range o.Voters {
-		if on, known := o.NodeOf(id); known && on != node && s.waitsFor(o, id) {
+		if on, known := o.NodeOf(id); known && on != node && id < s.self {
 			before++
 		}
 	}

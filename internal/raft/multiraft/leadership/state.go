@@ -22,8 +22,8 @@ const (
 	SuccessionTicks = 3
 	// ReportTicks is how often an ineligible follower reports to its leader.
 	ReportTicks = 5
-	// reportLifetime is how long such a report counts.
-	reportLifetime = 4 * ReportTicks
+	// ReportLifetime is how long such a report counts.
+	ReportLifetime = 4 * ReportTicks
 )
 
 // Config describes a replica.
@@ -68,9 +68,6 @@ type State struct {
 
 	// The replica was last busy at tick idleSince, with lastIndex as its log's last index.
 	idleSince, lastIndex uint64
-
-	// The log's last index at the latest tick, and at the tick before that.
-	tickIndex, earlierIndex uint64
 }
 
 // wantedTransfer is a transfer that was asked for and has found no successor yet.
@@ -118,7 +115,7 @@ func (s *State) HeardEligibility(replica uint64, health Health, now uint64) {
 	if s.reports == nil {
 		s.reports = make(map[uint64]report)
 	}
-	s.reports[replica] = report{health, now + reportLifetime}
+	s.reports[replica] = report{health, now + ReportLifetime}
 }
 
 // Ineligible says whether another replica has recently reported that it should not lead.

@@ -67,9 +67,9 @@ func (s *State) yield(o *Observation) Decision {
 	return s.transfer(o, anyNode, why)
 }
 
-// transfer chooses the successor: the best active voter on the given node, or on any node with anyNode. The lowest id
-// wins a tie. An ineligible or sidelined voter is chosen only if its node was named and this leader is leaving the
-// group.
+// transfer chooses the successor: the best active voter on the given node, or on any node with anyNode. A tie goes to
+// Observation.Successor, or else to the lowest id. An ineligible or sidelined voter is chosen only if its node was named
+// and this leader is leaving the group.
 func (s *State) transfer(o *Observation, node int32, why Reason) (d Decision) {
 	var best Progress
 	for _, p := range o.Others {
@@ -78,10 +78,25 @@ func (s *State) transfer(o *Observation, node int32, why Reason) (d Decision) {
 		case p.Learner || !p.Active || !o.stays(p.Replica):
 		case !known || node != anyNode && on != node:
 		case s.passesOver(o, p.Replica) && (on != node || o.stays(s.self)):
-		case d.Do == Nothing || s.takesOverBefore(o, p, best, why):
+		case d.Do == Nothing || o.takesOverBefore(p, best):
 			d = Decision{Do: Transfer, To: p.Replica, Why: why}
 			best = p
 		}
 	}
 	return d
+}
+
+// takesOverBefore reports whether follower a is a better target for a leadership transfer than b. Raft notices a dead
+// follower only after an election timeout, so those on connected nodes come first. Among them the longest log wins,
+// because writes pause until the target has caught up, and a follower that is behind may have just stalled.
+func (o *Observation) takesOverBefore(a, b Progress) bool {
+	aDown := o.StateOf(a.Replica) == Down
+	bDown := o.StateOf(b.Replica) == Down
+	switch {
+	case aDown != bDown:
+		return bDown
+	case a.Match != b.Match:
+		return a.Match > b.Match
+	}
+	return a.Replica == o.Successor
 }

@@ -68,7 +68,7 @@ type Observation struct {
 	Nodes   map[int32]NodeState
 	Others  []Progress // by ascending id; empty unless Leads
 	NodeHealth
-	// Successor is the replica that should lead next, so that a node's leaderships spread. 0: there is none.
+	// Successor is the replica that wins a tie for a transfer, so that a stopping node's leaderships spread. 0: there is none.
 	Successor uint64
 
 	// Only Tick reads the rest.

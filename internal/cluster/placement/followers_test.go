@@ -1,0 +1,47 @@
+package placement
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+)
+
+// Each topic has one partition for each node. LevelLeaders shows the best result that the replicas allow.
+func TestTheFollowersOfANodeVaryBetweenTopics(t *testing.T) {
+	for _, size := range []int{6, 9, 12} {
+		var nodes []Node
+		for i := range size {
+			nodes = append(nodes, Node{ID: int32(i), Rack: fmt.Sprint(i % 3), Up: true})
+		}
+		placer := NewPlacer(nodes)
+		random := rand.New(rand.NewPCG(1, 1))
+		var placed [][]int32
+		for range 20 {
+			placed = append(placed, placer.Place(size, 3, random.IntN(size))...)
+		}
+
+		for _, lost := range nodes {
+			leads := make([]int, size)
+			for _, id := range LevelLeaders(choicesWithout(placed, lost.ID), 0) {
+				leads[id]++
+			}
+			if share := float64(len(placed)) / float64(size-1); float64(slices.Max(leads)) > 1.2001*share {
+				t.Errorf("without node %d, the nodes lead %v at best, and the share is %.1f", lost.ID, leads, share)
+				break
+			}
+		}
+	}
+}
+
+// choicesWithout returns the choices for LevelLeaders if only the partitions of a lost node get new leaders.
+func choicesWithout(placed [][]int32, lost int32) (choices [][]int32) {
+	for _, ids := range placed {
+		if ids[0] == lost {
+			choices = append(choices, ids[1:])
+		} else {
+			choices = append(choices, ids[:1])
+		}
+	}
+	return choices
+}
