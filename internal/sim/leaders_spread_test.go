@@ -28,6 +28,7 @@ type outage struct {
 	topics string // see createTopics
 	event  string // see fail
 	busy   bool   // all user partitions get records, and the disk of node 2 is a little slow
+	full   int32  // a node whose disk has filled before, or 0
 	mixed  bool   // the nodes speak the protocols of earlier releases
 }
 
@@ -37,6 +38,9 @@ type outageTrial struct {
 	outage
 	lost []int32
 }
+
+// besideAFullDisk stops node 1 while the disk of node 4 is full.
+var besideAFullDisk = outage{nodes: 5, factor: 5, topics: "rotated", event: "stop", full: 4}
 
 // outageRebalance is the interval of the transfers to preferred leaders.
 const outageRebalance = 30 * time.Second
@@ -49,6 +53,7 @@ func TestLeadershipsSpreadWhenANodeIsLost(t *testing.T) {
 		{nodes: 3, factor: 3, topics: "rotated", event: "kill", busy: true},
 		{nodes: 3, factor: 3, topics: "small", event: "degrade"},
 		{nodes: 6, racks: true, factor: 3, topics: "new", event: "rack"},
+		besideAFullDisk,
 	}
 	for _, o := range long.Or(outages, allOutages()) {
 		t.Run(fmt.Sprintf("%+v", o), func(t *testing.T) { startOutageTrial(t, o).play() })
@@ -79,7 +84,7 @@ func allOutages() (all []outage) {
 			}
 		}
 	}
-	return all
+	return append(all, besideAFullDisk)
 }
 
 func startOutageTrial(t *testing.T, o outage) *outageTrial {
@@ -115,6 +120,12 @@ func startOutageTrial(t *testing.T, o outage) *outageTrial {
 
 func (s *outageTrial) play() {
 	s.must(s.Run(6 * time.Second)) // Idle partitions fall asleep.
+	if s.full > 0 {
+		s.fillDisk(s.full)
+		s.must(s.Run(15 * time.Second))
+		s.checkShares()
+	}
+
 	producing := s.busy
 	if s.busy {
 		s.w.Nodes[1].Process.Slowness = engine.Slowness{Sync: 10 * ms, Until: s.w.Clock.Now().Add(5 * time.Second)}
@@ -155,7 +166,7 @@ func (s *outageTrial) play() {
 }
 
 func (s *outageTrial) fail() {
-	s.lost = []int32{1}
+	s.lost = append(s.lost, 1)
 	p := s.w.Nodes[0].Process
 	switch s.event {
 	case "stop":
@@ -175,6 +186,23 @@ func (s *outageTrial) fail() {
 			s.lost = append(s.lost, id)
 		}
 	}
+}
+
+// fillDisk leaves a node enough space to follow, but too little to lead.
+func (s *outageTrial) fillDisk(id int32) {
+	n := s.w.Nodes[id-1]
+	n.Full = true
+	s.w.NewClient(func(c *clients.Client) {
+		for range 1200 { // The node frees space now and then. This outlasts the trial.
+			n.FS.SetCapacity(n.FS.Used() + engine.ReserveBytes/2)
+			c.Sleep(100 * ms)
+		}
+	})
+
+	s.lost = append(s.lost, id)
+	s.poll("the other nodes lead all partitions", time.Minute, func() bool {
+		return len(s.leaders()) == s.w.LatestImage().Groups.Len()
+	})
 }
 
 // createTopics creates the internal topics, and 20 user partitions for each node.
