@@ -238,7 +238,7 @@ func TestNewTopicsNeedAlmostNoBalancing(t *testing.T) {
 		s.fill(r, 300, 0)
 
 		copies := slices.DeleteFunc(settle(t, s), func(m Move) bool { return !m.Copies })
-		if len(copies) > 9 {
+		if len(copies) > 10 {
 			t.Errorf("seed %d: %d of 900 replicas move: %v", seed, len(copies), copies[0])
 		}
 	}

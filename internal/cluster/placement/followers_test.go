@@ -34,6 +34,34 @@ func TestTheFollowersOfANodeVaryBetweenTopics(t *testing.T) {
 	}
 }
 
+// The small topics leave some nodes with one replica more than the others.
+func TestTheFollowersOfANodeVaryWithinATopic(t *testing.T) {
+	for _, c := range []struct{ size, racks int }{{5, 5}, {6, 6}, {6, 3}, {9, 9}, {9, 3}, {12, 3}} {
+		for smallTopics := range 4 {
+			var nodes []Node
+			for i := range c.size {
+				nodes = append(nodes, Node{ID: int32(i), Rack: fmt.Sprint(i % c.racks), Up: true})
+			}
+			placer := NewPlacer(nodes)
+			for i := range smallTopics {
+				placer.Place(1, 3, i)
+			}
+			placed := placer.Place(10*c.size, 3, smallTopics)
+
+			for _, lost := range nodes {
+				leads := make([]int, c.size)
+				for _, id := range LevelLeaders(choicesWithout(placed, lost.ID), 0) {
+					leads[id]++
+				}
+				if share := float64(len(placed)) / float64(c.size-1); float64(slices.Max(leads)) > 1.2001*share {
+					t.Errorf("%+v after %d topics: without node %d, the nodes lead %v at best", c, smallTopics, lost.ID, leads)
+					break
+				}
+			}
+		}
+	}
+}
+
 // choicesWithout returns the choices for LevelLeaders if only the partitions of a lost node get new leaders.
 func choicesWithout(placed [][]int32, lost int32) (choices [][]int32) {
 	for _, ids := range placed {

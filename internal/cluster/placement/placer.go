@@ -54,7 +54,9 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 	// Each topic rotates through the nodes in its own order, or a node would have the same followers in all of them.
 	size := len(p.cluster.nodes)
 	order := rand.New(rand.NewPCG(seed, uint64(rotate))).Perm(size)
-	turn := func(n *node, i int) float64 { return float64((order[n.index] + size - (order[rotate%size]+i)%size) % size) }
+	turn := func(n *node, i int) float64 {
+		return float64((order[n.index] + size - (order[rotate%size]+i)%size) % size)
+	}
 
 	plan := newLeaderPlanner(p.cluster, make([]Partition, count))
 	follows := make(following, len(p.cluster.nodes))
@@ -69,8 +71,18 @@ func (p *Placer) Place(count, factor, rotate int) [][]int32 {
 			}
 			return follows.count(nodes[0], n)*float64(size) + turn(n, i) // The first node usually leads.
 		}
-		for range factor {
-			nodes = append(nodes, p.cluster.nextReplica(nodes, progress, tie))
+
+		// The total load decides who gets a topic's first replicas, and those beyond the quotas. If it decided in between
+		// too, the emptier nodes would always be chosen together.
+		variety := func(n *node) float64 {
+			if done := progress(n); done > 0 && done < 1 {
+				return tie(n)
+			}
+			return 0
+		}
+		nodes = append(nodes, p.cluster.nextReplica(nil, progress, tie))
+		for range factor - 1 {
+			nodes = append(nodes, p.cluster.bestReplica(nodes, progress, tie, variety))
 		}
 
 		var leader choice[*node]
