@@ -87,7 +87,11 @@ func (p *partition) firstToLeave() (first *node) {
 func (p *planner) evacuateReplica(part *partition, from *node) {
 	mark := p.state.markToReplace(&from.Node)
 	if to := p.evacuationTarget(part, from, mark); to != nil {
-		p.move(part, p.preferExisting(part.replacing(from, to), to), Empty, "node %d is to hold nothing", from.ID)
+		why := "node %d is to hold nothing"
+		if from.Absent {
+			why += ", because it has been offline for too long"
+		}
+		p.move(part, p.preferExisting(part.replacing(from, to), to), Empty, why, from.ID)
 		return
 	}
 

@@ -42,7 +42,7 @@ func Foresee(s State, most int) (f Forecast) {
 		f.Until = "the disk sizes have stopped changing"
 		f.Wait = p.endWaits()
 	default:
-		f.Until = "the imbalance has lasted"
+		f.Until = "the imbalance has lasted long enough"
 		f.Wait = p.endWaits()
 	}
 

@@ -318,13 +318,13 @@ func clusterBalance(o *options) *cobra.Command {
 // printPlan lists the next moves, or the postponed ones, and sums up both.
 func (s *session) printPlan(view *client.Overview, postponed bool) error {
 	rows, bytes, stuck := view.Plan()
-	forecast := view.Forecast(bytes)
+	forecast := view.Forecast(bytes, client.Size)
 	listed := rows
 	if postponed {
 		listed = forecast.Postponed
 	}
 
-	return s.print(listed, func() {
+	err := s.print(listed, func() {
 		var lines [][]string
 		for _, r := range listed {
 			lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.From), client.List(r.To), client.Size(r.Bytes), r.Why})
@@ -333,18 +333,25 @@ func (s *session) printPlan(view *client.Overview, postponed bool) error {
 		if view.Paused {
 			fmt.Fprintln(s.errs, "this waits for: chronik cluster balance --resume")
 		}
-		fmt.Fprintf(s.errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
-		for _, text := range forecast.Notes {
-			fmt.Fprintln(s.errs, text)
-		}
-		if len(forecast.Postponed) > 0 {
-			fmt.Fprintf(s.errs, "--postponed lists what waits. To start it now, set the broker config %s to 0 for a while.\n",
-				config.PartitionBalanceDelay)
+		if !postponed {
+			fmt.Fprintf(s.errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
 		}
 		for _, text := range stuck {
 			fmt.Fprintln(s.errs, "stuck: "+text)
 		}
 	})
+
+	// These lines go to standard error beside JSON too, where an empty list would suggest that nothing is left to do.
+	for _, text := range forecast.Notes {
+		fmt.Fprintln(s.errs, text)
+	}
+	switch {
+	case len(forecast.Postponed) > 0 && postponed:
+		fmt.Fprintf(s.errs, "to start now, set the broker config %s to 0 until the moves have ended\n", config.PartitionBalanceDelay)
+	case len(forecast.Postponed) > 0:
+		fmt.Fprintln(s.errs, "chronik cluster balance --postponed lists what waits")
+	}
+	return err
 }
 
 func clusterExplain(o *options) *cobra.Command {

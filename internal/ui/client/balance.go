@@ -46,15 +46,16 @@ type Forecast struct {
 	Notes []string
 }
 
-// Forecast completes a result of Plan that copies plannedBytes.
-func (o *Overview) Forecast(plannedBytes int64) (out Forecast) {
+// Forecast completes a result of Plan that copies plannedBytes. size formats a number of bytes.
+func (o *Overview) Forecast(plannedBytes int64, size func(int64) string) (out Forecast) {
 	state := o.PlanningState()
 	f := placement.Foresee(state, previewed)
-	out.Postponed, _ = describeMoves(state, f.Postponed)
+	var listedBytes int64
+	out.Postponed, listedBytes = describeMoves(state, f.Postponed)
 	note := func(format string, args ...any) { out.Notes = append(out.Notes, fmt.Sprintf(format, args...)) }
 
 	if f.Bytes > plannedBytes {
-		note("further replicas of the same partitions move afterwards, which copies %s in all", Size(f.Bytes))
+		note("further replicas of the same partitions move afterwards, which copies %s in all", size(f.Bytes))
 	}
 	if f.Crowded > 0 {
 		note("partitions with several replicas in one rack, until a healthy node in another rack has room: %d", f.Crowded)
@@ -65,15 +66,25 @@ func (o *Overview) Forecast(plannedBytes int64) (out Forecast) {
 
 	switch {
 	case len(f.Postponed) > 0:
-		wait := ""
-		if f.Wait >= time.Minute {
-			wait = ", for at least " + strings.TrimSuffix(f.Wait.Truncate(time.Minute).String(), "0s")
+		note("copying %s is postponed until %s%s", size(f.PostponedBytes), f.Until, remainingWait(f.Wait))
+		if f.PostponedBytes > listedBytes {
+			note("that includes further replicas of the same partitions, which move afterwards")
 		}
-		note("copying %s is postponed until %s%s", Size(f.PostponedBytes), f.Until, wait)
 	case f.Until != "":
 		note("balancing is postponed until %s", f.Until)
 	}
 	return out
+}
+
+// remainingWait returns a clause with the least time that a wait still takes, or "" if that is not known.
+func remainingWait(wait time.Duration) string {
+	switch {
+	case wait >= time.Minute:
+		return ", for at least another " + strings.TrimSuffix(wait.Truncate(time.Minute).String(), "0s")
+	case wait > 0:
+		return ", for at least another " + wholeSeconds(wait.Milliseconds()).String()
+	}
+	return ""
 }
 
 // addPlacement stores the balancer's inputs, if the response is from the metadata leader.

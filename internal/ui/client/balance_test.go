@@ -62,8 +62,9 @@ func TestAForecastSaysWhatWaitsAndWhy(t *testing.T) {
 		note               string
 	}{
 		{adminapi.Placement{}, 5, 0, ""},
-		{adminapi.Placement{Nodes: waiting}, 0, 5, "copying 5.0 GiB is postponed until the imbalance has lasted, for at least 1h30m"},
-		{adminapi.Placement{RackWaitMillis: 1000}, 0, 5, "copying 5.0 GiB is postponed until the rack labels have stopped changing"},
+		{adminapi.Placement{Nodes: waiting}, 0, 5, "copying 5.0 GiB is postponed until the imbalance has lasted long enough, for at least another 1h30m"},
+		{adminapi.Placement{RackWaitMillis: 1000}, 0, 5,
+			"copying 5.0 GiB is postponed until the rack labels have stopped changing, for at least another 1s"},
 		{adminapi.Placement{ManualPauseMillis: 9000}, 5, 0,
 			"after a manual reassignment, replicas move only off draining or offline nodes for another 9s"},
 	} {
@@ -76,7 +77,7 @@ func TestAForecastSaysWhatWaitsAndWhy(t *testing.T) {
 		}
 
 		rows, bytes, _ := o.Plan()
-		f := o.Forecast(bytes)
+		f := o.Forecast(bytes, Size)
 		if len(rows) != c.planned || len(f.Postponed) != c.postponed || strings.Join(f.Notes, "\n") != c.note {
 			t.Errorf("%+v: %d moves are planned and %d postponed: %q", c.inputs, len(rows), len(f.Postponed), f.Notes)
 		}

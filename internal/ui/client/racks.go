@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -117,6 +118,12 @@ func (o *Overview) forRackLoss(l adminapi.RackLoss) suggestion {
 		return suggestion{advice: "The voters are spread over the racks within seconds, while all of them are running.", step: ShowNodes}
 	case o.Paused:
 		return suggestion{advice: "Let the balancer spread the replicas:", action: Action{"cluster", "balance", "--resume"}, step: ResumeMoves}
+	case o.placement.RackWaitMillis > 0:
+		wait := remainingWait(time.Duration(o.placement.RackWaitMillis) * time.Millisecond)
+		return suggestion{
+			advice: "The balancer waits until the rack labels have stopped changing" + wait + ". Then it spreads the replicas:",
+			action: Action{"cluster", "balance", "--postponed"}, step: ShowMoves,
+		}
 	}
 	return suggestion{
 		advice: "No rack may have half of a partition's replicas. Reassign the partitions that the balancer does not plan to move:",

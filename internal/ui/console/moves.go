@@ -35,7 +35,7 @@ func moves(r *request) (view, error) {
 	p := movesPage{Moving: o.Moving[:min(len(o.Moving), perPage)], Paused: o.Paused, More: max(len(o.Moving)-perPage, 0)}
 	next, bytes, stuck := o.Plan()
 	p.Next, p.Bytes, p.Stuck = next[:min(len(next), perPage)], bytes, stuck
-	forecast := o.Forecast(bytes)
+	forecast := o.Forecast(bytes, size)
 	p.Notes = forecast.Notes
 	p.Postponed = forecast.Postponed[:min(len(forecast.Postponed), perPage)]
 	return view{Title: "Moves", Nav: "Moves", Live: true, Data: p}, nil
