@@ -21,6 +21,7 @@ type NodeCapacity struct {
 	Absent          bool  `json:"absent,omitempty"`
 	Degraded        bool  `json:"degraded,omitempty"`
 	WaitMillis      int64 `json:"wait_ms,omitempty"`
+	CountIsDue      bool  `json:"count_is_due,omitempty"`
 }
 
 // TopicPlacement has the fields of placement.Partition with the same names.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -30,7 +31,9 @@ type balancing struct {
 	toldAt  time.Time
 	stalls  stallDetector
 
-	measured time.Time // when the nodes' imbalances were last measured
+	measured   time.Time // when the nodes' imbalances were last measured
+	tried      time.Time // when that was last attempted
+	unreported time.Time // since when the sizes of some partitions have been missing, or zero
 
 	deferred int // the last logged number of partitions that wait for an offline rack
 }
@@ -69,16 +72,16 @@ func (c *Controller) Balance(ctx context.Context, use Usage) (more bool, err err
 	use.absent = slices.DeleteFunc(slices.Clone(leaving), func(id int32) bool { return Drains(img.BrokerConfigs[id]) })
 	c.usage.Store(new(use))
 
-	history := c.observe(img, &use, now)
+	history := c.currentHistory(img, &use, now)
+	c.measure(img, &use, history, now)
+
 	onlyEmpty := !enabled || c.manualPause(now) > 0 || now.Sub(b.since) < c.cfg.Settling
 	rests := onlyEmpty && len(leaving) == 0 || now.Sub(b.rested) < restInterval
 	if !rests {
 		more, err = c.startMoves(ctx, img, use, history, onlyEmpty)
 	}
-	if err != nil {
-		return more, err
-	}
-	return more, c.storeHistory(ctx, img, history)
+	stored := c.storeHistory(ctx, img, history) // A move that keeps failing must not stop the history.
+	return more, cmp.Or(err, stored)
 }
 
 // manualPause returns how much longer balancing pauses after an operator's reassignment, which may prepare the removal
@@ -115,8 +118,8 @@ func (c *Controller) startMoves(
 	plan := placement.Make(state, movesAtOnce-changing)
 	if onlyEmpty {
 		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })
-	} else if plan.Complete {
-		history.Finish(state)
+	} else if !b.awaitsSizes(&state, now) {
+		history.Finish(state, plan)
 	}
 	c.tellStuck(plan.Stuck)
 	c.logDeferred(plan)

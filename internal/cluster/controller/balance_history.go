@@ -18,6 +18,9 @@ import (
 // are written to the metadata.
 const measureInterval = 5 * time.Minute
 
+// reportPatience is how long the history waits for missing sizes of partitions. Some may never be reported.
+const reportPatience = 5 * time.Minute
+
 // balanceDelay returns how long an imbalance must last.
 func (c *Controller) balanceDelay(img *metadata.Image) time.Duration {
 	return config.Milliseconds(c.configLayers(img).BrokerNumber(config.PartitionBalanceDelay))
@@ -35,38 +38,57 @@ func storedHistory(img *metadata.Image) placement.History {
 	return history
 }
 
+// currentHistory returns the stored history, with the changes of the nodes since then. A single node needs none. It may
+// be called by any goroutine.
+func (c *Controller) currentHistory(img *metadata.Image, use *Usage, now time.Time) placement.History {
+	history := storedHistory(img)
+	for id, n := range img.Nodes {
+		if _, known := history[id]; !known && hasRegistered(n) && len(img.Nodes) > 1 {
+			history.Adopt(c.balanceState(img, nil, use))
+		}
+	}
+	history.Note(c.nodeStates(img, nil, use), now)
+	return history
+}
+
+// hasRegistered is false for a founding node that has never started, whose rack is not known.
+func hasRegistered(n *metadata.Node) bool { return n.KafkaHost != "" }
+
 // postpone sets the waits of s as the next plan will have them. It may be called by any goroutine.
 func (c *Controller) postpone(img *metadata.Image, s *placement.State) {
 	now := c.cfg.Clock.Now()
-	history := storedHistory(img)
-	history.Note(s.Nodes, now)
-	history.Postpone(s, now, c.balanceDelay(img))
+	c.currentHistory(img, c.lastUsage(), now).Postpone(s, now, c.balanceDelay(img))
 }
 
-// observe returns the stored history, brought up to date. It does that even while balancing is paused. A single node
-// needs no history, and that of a cluster begins once its nodes have settled.
-func (c *Controller) observe(img *metadata.Image, use *Usage, now time.Time) placement.History {
+// measure updates the imbalances in history, if it is time to. It does that even while balancing is paused.
+func (c *Controller) measure(img *metadata.Image, use *Usage, history placement.History, now time.Time) {
 	b := &c.balancing
-	history := storedHistory(img)
-	if len(history) == 0 {
-		if len(img.Nodes) < 2 || now.Sub(b.since) < c.cfg.Settling {
-			return history
-		}
-		history.Begin(c.balanceState(img, b.live, use))
-	}
-	history.Note(c.nodeStates(img, b.live, use), now)
-
-	// The reports of a node that has just started may lack replicas, which must not end a wait.
 	delay := c.balanceDelay(img)
 	interval := max(min(measureInterval, delay/10), c.cfg.Settling)
-	if now.Sub(b.since) >= interval && now.Sub(b.measured).Abs() >= interval {
-		b.measured = now
-		history.Measure(c.balanceState(img, b.live, use), now, delay)
+	tooSoon := now.Sub(b.measured).Abs() < interval || now.Sub(b.tried).Abs() < min(interval, restInterval)
+	if len(history) == 0 || tooSoon || now.Sub(b.since) < c.cfg.Settling {
+		return
 	}
 
-	// The rack of a founding node is not known before it registers.
-	maps.DeleteFunc(history, func(id int32, _ placement.NodeHistory) bool { return img.Nodes[id].KafkaHost == "" })
-	return history
+	b.tried = now
+	state := c.balanceState(img, b.live, use)
+	if !b.awaitsSizes(&state, now) && history.Measure(state, now, delay) {
+		b.measured = now
+	}
+}
+
+// awaitsSizes reports whether sizes are missing that are expected soon. The reports of a node that has just started
+// lack the replicas that are not open yet, which must neither end an imbalance nor finish an added node.
+func (b *balancing) awaitsSizes(s *placement.State, now time.Time) bool {
+	if !slices.ContainsFunc(s.Partitions, func(p placement.Partition) bool { return p.Unreported }) {
+		b.unreported = time.Time{}
+		return false
+	}
+
+	if b.unreported.IsZero() {
+		b.unreported = now
+	}
+	return now.Sub(b.unreported).Abs() < reportPatience
 }
 
 // storeHistory writes the entries that differ from those in img.
@@ -74,7 +96,7 @@ func (c *Controller) storeHistory(ctx context.Context, img *metadata.Image, hist
 	stored := storedHistory(img)
 	ask := &controllerpb.AskAlterConfigs{}
 	for _, id := range slices.Sorted(maps.Keys(history)) {
-		if past, known := stored[id]; known && past == history[id] {
+		if past, known := stored[id]; (known && past == history[id]) || !hasRegistered(img.Nodes[id]) {
 			continue
 		}
 

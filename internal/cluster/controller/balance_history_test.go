@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"testing"
 	"time"
@@ -39,15 +40,23 @@ func (b *balanced) pass(span time.Duration, gibibytes func(partition int) uint64
 }
 
 // restart replaces the controller by one that knows only the stored metadata.
-func (b *balanced) restart() {
+func (b *balanced) restart() { b.restartFrom(*b.c.machine.Image()) }
+
+func (b *balanced) restartFrom(img metadata.Image) {
 	old := b.c.cfg
-	img := *b.c.machine.Image()
 	img.Index = 1 // The new log begins here.
 	img.Requests = nil
 	b.c = newFakeCluster(b.t, &img, len(b.live), func(c *Config) {
 		c.Clock = old.Clock
 		c.Live = old.Live
 	}).ctl(1)
+}
+
+func (b *balanced) register(id int32) {
+	b.t.Helper()
+	added := metadata.Node{ID: id, Dir: [16]byte{15: byte(id)}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: "h:9"}
+	_, err := b.c.Register(testContext(b.t), added)
+	wantErr(b.t, "registering", err, nil)
 }
 
 func even(int) uint64 { return 2 }
@@ -118,9 +127,7 @@ func TestAClusterWithoutAHistoryWaits(t *testing.T) {
 func TestANodeThatIsAddedDuringAPauseStaysDue(t *testing.T) {
 	b := alternating(t)
 	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
-	added := metadata.Node{ID: 3, Dir: [16]byte{15: 3}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: "h:3"}
-	_, err := b.c.Register(testContext(t), added)
-	wantErr(t, "registering", err, nil)
+	b.register(3)
 	b.live = []int32{1, 2, 3}
 	b.pass(time.Hour, even)
 
@@ -128,6 +135,142 @@ func TestANodeThatIsAddedDuringAPauseStaysDue(t *testing.T) {
 	wantErr(t, "resuming", b.configure("", unset(config.PartitionBalance)), nil)
 	if b.pass(time.Hour, even); b.held()[3] != 13 {
 		t.Errorf("replicas by node: %v", b.held())
+	}
+}
+
+// A node registers before it is live, and a round of the balancer may fall in between.
+func TestTheSecondNodeGetsItsShareAtOnce(t *testing.T) {
+	for _, roundInBetween := range []bool{false, true} {
+		b := newBalanced(t, 1, placed("t", 40, 1))
+		b.pass(time.Hour, even)
+
+		b.register(2)
+		if roundInBetween {
+			b.pass(measureInterval, even)
+		}
+		b.live = []int32{1, 2}
+
+		if b.pass(12*time.Hour, even); b.held()[2] < 19 {
+			t.Errorf("roundInBetween=%v: after 12 hours, the replicas by node are %v", roundInBetween, b.held())
+		}
+	}
+}
+
+// After a restart of the cluster, the first reports may lack the replicas that are not open yet.
+func TestReplicasOfUnknownSizeAreNotTakenAsEmpty(t *testing.T) {
+	assignments := slices.Concat(slices.Repeat([][]int32{{1}}, 10), slices.Repeat([][]int32{{2}}, 30))
+	b := newBalanced(t, 2, NewTopic{Name: "t", Partitions: -1, ReplicationFactor: -1, Assignments: assignments})
+	sizes := func(partition int) uint64 {
+		if partition < 10 {
+			return 30
+		}
+		return 10
+	}
+	if n := b.pass(time.Hour, sizes); n > 0 {
+		t.Fatalf("%d replicas were copied before the restart", n)
+	}
+
+	b.restart()
+	for range 3 {
+		b.report(map[int32]*gossip.Report{1: {}, 2: {}})
+	}
+	if n := b.pass(time.Hour, sizes); n > 0 {
+		t.Errorf("the restart has copied %d replicas of 10 GiB", n)
+	}
+}
+
+// Two nodes have no majority to ask for the time, so the controller follows a jump of its node's clock.
+func TestAWrongClockOfTheLeaderEndsNoWait(t *testing.T) {
+	b := alternating(t)
+	b.pass(time.Hour, uneven)
+
+	b.clk.ahead.Add(int64(24 * time.Hour))
+	if n := b.pass(time.Hour, uneven); n > 0 {
+		t.Errorf("%d replicas were copied for an imbalance of two hours", n)
+	}
+}
+
+func TestAnImbalanceThatEndedDuringAPauseIsForgotten(t *testing.T) {
+	b := alternating(t)
+	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
+	b.pass(25*time.Hour, uneven)
+	b.pass(25*time.Hour, even)
+
+	wantErr(t, "resuming", b.configure("", unset(config.PartitionBalance)), nil)
+	if n := b.pass(time.Hour, uneven); n > 0 {
+		t.Errorf("%d replicas were copied for an imbalance of an hour", n)
+	}
+}
+
+// Node 3 holds nothing, and is killed every four minutes. It is back after ten seconds.
+func TestANodeThatKeepsRestartingDoesNotStopTheMeasurements(t *testing.T) {
+	b := alternating(t)
+	b.register(3)
+	b.live = []int32{1, 2, 3}
+	wantErr(t, "draining", b.configure("3", set(config.Drain, "true")), nil)
+
+	for range 50 * time.Hour / (4 * time.Minute) {
+		reports := map[int32]*gossip.Report{1: {}, 2: {}}
+		for i, p := range b.c.machine.Image().Topics.At("t").Partitions {
+			if p.Change != nil {
+				return
+			}
+			r := reports[p.Replicas[0].Node]
+			r.Replicas = append(r.Replicas, gossip.ReplicaReport{RaftGroup: p.Group, Bytes: uneven(i) << 30})
+		}
+
+		b.live = []int32{1, 2}
+		b.report(reports)
+		b.live = []int32{1, 2, 3}
+		b.report(reports)
+		b.clk.ahead.Add(int64(4*time.Minute - 3*restInterval))
+		b.report(reports)
+	}
+	t.Error("an imbalance of 50 hours was not corrected")
+}
+
+// A leader of 0.7.0 removes the history of a node whose configs a client replaces with AlterConfigs.
+func TestALostHistoryDoesNotMakeANodeAnAddedOne(t *testing.T) {
+	b := alternating(t)
+	img := *b.c.machine.Image()
+	img.BrokerConfigs = maps.Clone(img.BrokerConfigs)
+	delete(img.BrokerConfigs, 1)
+	b.restartFrom(img)
+
+	if n := b.pass(time.Hour, uneven); n > 0 {
+		t.Errorf("%d replicas were copied for an imbalance of an hour", n)
+	}
+}
+
+func TestMissingSizesDoNotRestartTheDay(t *testing.T) {
+	b := alternating(t)
+	b.pass(23*time.Hour, uneven)
+
+	b.restart()
+	for range 6 {
+		b.report(map[int32]*gossip.Report{1: {}, 2: {}})
+	}
+	if b.pass(2*time.Hour, uneven) == 0 {
+		t.Error("nothing was copied after a day")
+	}
+}
+
+func TestAPartitionThatIsNeverReportedDoesNotStopTheBalancer(t *testing.T) {
+	b := alternating(t)
+	mustCreate(t, b.c, placed("unreported", 1, 1))
+
+	if b.pass(25*time.Hour, uneven) == 0 {
+		t.Error("nothing was copied after a day")
+	}
+}
+
+func TestAnImbalanceIsWrittenOnceAnHour(t *testing.T) {
+	b := alternating(t)
+	before := b.c.machine.Image().Index
+	b.pass(12*time.Hour, uneven)
+
+	if writes := b.c.machine.Image().Index - before; writes > 13 {
+		t.Errorf("%d writes in 12 hours", writes)
 	}
 }
 

@@ -108,7 +108,9 @@ func (c *Controller) balanceState(img *metadata.Image, live []int32, use *Usage)
 // describe completes part, which has its topic's rules, with the replicas and figures of p.
 func (u *Usage) describe(p *metadata.Partition, part placement.Partition) placement.Partition {
 	part.Index = p.Index
-	part.Bytes = u.Bytes[p.Group]
+	bytes, reported := u.Bytes[p.Group]
+	part.Bytes = bytes
+	part.Unreported = !reported
 	part.Rate = u.Rate[p.Group]
 	for _, r := range p.Target() {
 		part.Nodes = append(part.Nodes, r.Node)
@@ -146,7 +148,7 @@ func (c *Controller) DescribePlacement() *adminapi.Placement {
 	for _, n := range s.Nodes {
 		out.Nodes[n.ID] = adminapi.NodeCapacity{
 			ReplicaCapacity: n.ReplicaCapacity, MostReplicas: n.MostReplicas, DiskReserve: n.DiskReserve,
-			Absent: n.Absent, Degraded: n.Degraded, WaitMillis: n.Wait.Milliseconds(),
+			Absent: n.Absent, Degraded: n.Degraded, WaitMillis: n.Wait.Milliseconds(), CountIsDue: n.CountIsDue,
 		}
 	}
 

@@ -45,10 +45,15 @@ func newBalanced(t *testing.T, nodes int, topics ...NewTopic) *balanced {
 	return b
 }
 
-// run balances until nothing moves any more, and returns how many replicas were copied.
+// run balances empty partitions until nothing moves any more, and returns how many replicas were copied.
 func (b *balanced) run() (copied int) {
 	b.t.Helper()
-	if _, err := b.c.Balance(testContext(b.t), Usage{}); err != nil { // it learns who is there
+	use := Usage{Bytes: map[uint64]int64{}}
+	for group := range b.c.machine.Image().Groups.All() {
+		use.Bytes[group] = 0
+	}
+
+	if _, err := b.c.Balance(testContext(b.t), use); err != nil { // it learns who is there
 		b.t.Fatal(err)
 	}
 	if err := b.c.Grow(testContext(b.t), nil); err != nil {
@@ -56,7 +61,7 @@ func (b *balanced) run() (copied int) {
 	}
 	b.clk.ahead.Add(int64(2 * time.Minute))
 	for range 1000 {
-		more, err := b.c.Balance(testContext(b.t), Usage{})
+		more, err := b.c.Balance(testContext(b.t), use)
 		if err != nil {
 			b.t.Fatal(err)
 		}

@@ -61,14 +61,15 @@ func (p *planner) balanceReplicas() {
 	}
 }
 
-// imbalances reports, by node.index and resource, whether a node is beyond lastingTolerance and a move would help. An
+// imbalances reports, by node.index and resource, whether a node is beyond its threshold and a move would help. An
 // imbalance that no move reduces must not make a node due, or its other replicas would follow each passing change.
-func (p *planner) imbalances() [][resources]bool {
+func (p *planner) imbalances(h History) [][resources]bool {
 	b := replicaBalancer{planner: p, measures: true}
 	uneven := make([][resources]bool, len(p.nodes))
 	for i, n := range p.nodes {
 		for r := range resources {
-			uneven[i][r] = n.receives() && math.Abs(n.deviation(r)) > lastingTolerance && b.canImprove(n, r)
+			threshold := h[n.ID].Imbalances[r].threshold()
+			uneven[i][r] = n.receives() && math.Abs(n.deviation(r)) > threshold && b.canImprove(n, r)
 		}
 	}
 	return uneven
@@ -89,9 +90,14 @@ func (b *replicaBalancer) canImprove(n *node, r resource) bool {
 	return false
 }
 
-// waits reports whether no data may be copied between two nodes yet.
+// waits reports whether no data may be copied between two nodes for the sake of their bytes yet.
 func (b *replicaBalancer) waits(from, to *node) bool {
 	return !b.measures && from.Wait > 0 && to.Wait > 0
+}
+
+// evensDueCount reports whether a move helps a node whose replica count is due.
+func (p *planner) evensDueCount(from, to *node) bool {
+	return (from.CountIsDue && from.deviation(replicaCount) > p.tolerance) || (to.CountIsDue && to.excess(replicaCount) < 0)
 }
 
 // mayPair reports whether replicas may move between two nodes for the sake of a resource. Nodes that wait may still
@@ -103,7 +109,7 @@ func (b *replicaBalancer) mayPair(from, to *node, r resource) bool {
 	case to.Degraded && !b.measures:
 		return false
 	case b.waits(from, to):
-		return r == replicaCount && b.state.DiskWait == 0
+		return r == replicaCount && (b.state.DiskWait == 0 || b.evensDueCount(from, to))
 	case b.measures:
 		return true
 
@@ -195,13 +201,15 @@ func (b *replicaBalancer) pick(from, to *node) int {
 	best := choice[int]{value: -1}
 	held := b.movable[from.index]
 	start := int64(from.replicas()+2*to.replicas()) * sampleSize
-	onlyEmpty := b.waits(from, to)
+	bytesWait := b.waits(from, to)
+	onlyEmpty := bytesWait && !b.evensDueCount(from, to)
 	sampled := 0
 	for step := 0; step < len(held) && sampled < sampleSize; step++ {
 		i := int((start + int64(step)) * sampleStride % int64(len(held)))
 		part := held[i].part
 		size := held[i].size
-		if (onlyEmpty && size > negligibleBytes) || !b.reducesImbalance(from, to, size) {
+		waits := onlyEmpty && (size > negligibleBytes || part.Unreported)
+		if waits || !b.reducesImbalance(from, to, size) {
 			continue
 		}
 
@@ -210,6 +218,8 @@ func (b *replicaBalancer) pick(from, to *node) int {
 			urgency = size
 		}
 		r := rank{
+			penalty(bytesWait && part.Unreported),
+			penalty(bytesWait) * max(size, negligibleBytes), // The smallest replicas even out a count.
 			penalty(!b.lacksTopic(held[i].topic, from, to)),
 			-urgency,
 			penalty(size > max(room, negligibleBytes)),
@@ -274,6 +284,8 @@ func (b *replicaBalancer) transfer(from, to *node, i int, r resource) {
 	held[i] = held[last]
 	b.movable[from.index] = slices.Delete(held, last, last+1)
 
+	from.exchanges = true
+	to.exchanges = true
 	if part.busy() {
 		// Another replica of the partition is moving, so this move is left to a later plan. The model counts it now,
 		// or less suitable replicas would take its place meanwhile.

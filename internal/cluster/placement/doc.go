@@ -13,7 +13,7 @@
 //
 // Repeated planning converges, because every move makes progress toward its goal and undoes no earlier goal. As in
 // Cruise Control and CockroachDB's allocator, a band around each node's share keeps small changes from causing moves.
-// The third and fourth goals wait for what lasts (history.go), and forecast.go tells an operator about that.
+// The third and fourth goals wait for what lasts (history.go, imbalance.go), and forecast.go tells an operator.
 //
 // A node is leaving if an operator has drained it, or if it has been unreachable for too long. A move is a planned
 // reassignment, and a change is a reassignment in progress. A change's target is the replica set that the partition

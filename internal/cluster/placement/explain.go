@@ -90,7 +90,8 @@ func (p *planner) against(part *partition, n *node) string {
 		reason = "moving would bring nothing"
 		uneven := p.uneven(from, n, replicaCount) || p.uneven(from, n, storedBytes)
 		if uneven && from.receives() && part.mayRebalance(from, n) && p.reducesImbalance(from, n, part.size()) {
-			if from.Wait > 0 && n.Wait > 0 && part.Bytes > negligibleBytes {
+			hasData := part.Bytes > negligibleBytes || part.Unreported
+			if from.Wait > 0 && n.Wait > 0 && hasData && !p.evensDueCount(from, n) {
 				return "it holds less of its share, but data are copied only for a large imbalance that lasts"
 			}
 			return "a replica may move here soon, because it holds less of its share"

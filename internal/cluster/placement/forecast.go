@@ -67,10 +67,17 @@ func (p *planner) incoming() (bytes int64) {
 func (p *planner) endWaits() time.Duration {
 	shortest := time.Duration(math.MaxInt64)
 	ended := false
-	for i, uneven := range p.imbalances() {
-		if n := p.nodes[i]; n.Wait > 0 && uneven != [resources]bool{} {
-			shortest = min(shortest, n.Wait)
-			ended = true
+	for i, uneven := range p.imbalances(nil) {
+		n := p.nodes[i]
+		countWaits := uneven[replicaCount] && !n.CountIsDue
+		if n.Wait == 0 || (!countWaits && !uneven[storedBytes]) {
+			continue
+		}
+
+		shortest = min(shortest, n.Wait)
+		ended = true
+		n.CountIsDue = n.CountIsDue || countWaits
+		if uneven[storedBytes] {
 			n.Wait = 0
 		}
 	}

@@ -2,13 +2,11 @@ package placement
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
 const (
-	// lastingTolerance is the fraction by which a node's load must differ from its share throughout the delay. It is
-	// twice the tolerance within which balancing leaves a node, so that the next small change causes no further moves.
-	lastingTolerance = 2 * tolerance
 	// rackDelay is how long the rack labels must be stable before replicas follow them.
 	rackDelay = 15 * time.Minute
 	// resizeFraction is the fraction by which a disk's size must change to count. Some file systems report a size that
@@ -18,9 +16,9 @@ const (
 
 // History is what the balancer remembers about the nodes, by id, to tell a lasting imbalance from a passing one.
 //
-// The rule is that data are copied for an even load only to or from a node that is due. A node becomes due when it is
-// added, when it is back after leaving, or when it has had an imbalance for the whole delay. It stops being due as soon
-// as a plan finds nothing more to copy.
+// The rule is that data are copied for an even load only to or from a node that is due. An added node is due until a
+// plan finds nothing more to copy for it. Any other node is due while it has an Imbalance that has been observed for the
+// whole delay. If that is one of the replica count, only its count is due.
 type History map[int32]NodeHistory
 
 // NodeHistory is stored in the metadata as JSON. Its times are in milliseconds since 1970, or 0 for never.
@@ -31,52 +29,42 @@ type NodeHistory struct {
 	DiskChanged int64  `json:"disk_changed,omitempty"`
 	// Imbalances has that of the replica count first, and then that of the bytes.
 	Imbalances [resources]Imbalance `json:"imbalances,omitzero"`
-	Due        bool                 `json:"due,omitempty"`
+	// Added says that the node is new or has been leaving, and is still to get its share.
+	Added bool `json:"added,omitempty"`
 }
 
-// Imbalance says since when a node has been above or below its share without a break. It is zero for an even load.
-type Imbalance struct {
-	Above bool  `json:"above,omitempty"`
-	Since int64 `json:"since,omitempty"`
-	// Least is the smallest deviation since then, in percent of the share.
-	Least int `json:"least,omitempty"`
-}
+// Adopt begins the history of the nodes that have none. They may be new, or the history may be, as after an upgrade.
+// So a node counts as added if it has less than half of its share of the replicas. Bytes would mislead because they
+// swing, and internal topics because they may have grown onto the node already.
+func (h History) Adopt(s State) {
+	s.Partitions = slices.DeleteFunc(slices.Clone(s.Partitions), func(p Partition) bool { return p.Internal })
+	s.Nodes = slices.Clone(s.Nodes)
+	for i := range s.Nodes {
+		// A node registers before it can receive replicas.
+		s.Nodes[i].Up = true
+		s.Nodes[i].Avoided = false
+	}
 
-// isDue reports whether to correct an imbalance whose deviation is now the given percentage. After the delay, it waits
-// for a moment without a passing peak on top, which the moves would follow too. An imbalance that keeps growing has no
-// such moment, so that takes at most another delay.
-func (i Imbalance) isDue(percent int, now time.Time, delay time.Duration) bool {
-	passed := now.Sub(time.UnixMilli(i.Since))
-	isCalm := percent <= i.Least+100*tolerance
-	return passed >= delay && (isCalm || passed-delay >= delay)
-}
-
-// Begin fills an empty history. It is not known which nodes were added lately, so those with less than half of their
-// share count as added.
-func (h History) Begin(s State) {
 	for _, n := range newPlanner(s, 0).nodes {
-		past := NodeHistory{Rack: n.Rack}
-		for r := range resources {
-			past.Due = past.Due || (n.load[r] < n.share[r]/2 && n.deviation(r) < -tolerance)
+		if _, known := h[n.ID]; !known {
+			lacksShare := n.load[replicaCount] < n.share[replicaCount]/2 && n.deviation(replicaCount) < -tolerance
+			h[n.ID] = NodeHistory{Rack: n.Rack, Added: lacksShare}
 		}
-		h[n.ID] = past
 	}
 }
 
-// Note records the nodes that are new or leaving, and changes of racks and disk sizes.
+// Note records which of the adopted nodes are leaving, and changes of their racks and disk sizes.
 func (h History) Note(nodes []Node, now time.Time) {
 	for _, n := range nodes {
-		past, known := h[n.ID]
-		if !known {
-			past = NodeHistory{Rack: n.Rack, Due: true}
+		if past, known := h[n.ID]; known {
+			past.note(n, now.UnixMilli())
+			h[n.ID] = past
 		}
-		past.note(n, now.UnixMilli())
-		h[n.ID] = past
 	}
 }
 
 func (past *NodeHistory) note(n Node, now int64) {
-	past.Due = past.Due || n.Leaving
+	past.Added = past.Added || n.Leaving
 
 	if n.Rack != past.Rack {
 		past.Rack = n.Rack
@@ -94,40 +82,32 @@ func (past *NodeHistory) note(n Node, now int64) {
 	// A time in the future comes from a wrong clock, and must not prolong a wait.
 	past.RackChanged = min(past.RackChanged, now)
 	past.DiskChanged = min(past.DiskChanged, now)
-	for r := range resources {
-		past.Imbalances[r].Since = min(past.Imbalances[r].Since, now)
-	}
 }
 
-// Measure records which nodes have an imbalance, and makes those due whose imbalance has lasted for the delay. It is to
-// be called every few minutes. While a node is offline the shares are distorted, so the waits neither begin nor end.
-func (h History) Measure(s State, now time.Time, delay time.Duration) {
+// Measure updates the imbalances, and is to be called every few minutes. While a node is offline the shares are
+// distorted, so it changes nothing and returns false.
+func (h History) Measure(s State, now time.Time, delay time.Duration) bool {
 	p := newPlanner(s, 0)
 	if p.away() != nil {
-		return
+		return false
 	}
 
-	rackWait, diskWait := h.waits(now, delay)
-	sharesAreStable := rackWait == 0 && diskWait == 0
-	for i, uneven := range p.imbalances() {
+	_, diskWait := h.waits(now, delay)
+	for i, uneven := range p.imbalances(h) {
 		n := p.nodes[i]
 		past := h[n.ID]
 		for r := range resources {
 			imbalance := &past.Imbalances[r]
-			above := n.excess(r) > 0
-			percent := int(math.Round(100 * math.Abs(n.deviation(r))))
-			switch {
-			case !uneven[r]:
+			if !uneven[r] {
 				*imbalance = Imbalance{}
-			case imbalance.Since == 0 || imbalance.Above != above:
-				*imbalance = Imbalance{Above: above, Since: now.UnixMilli(), Least: percent}
-			default:
-				imbalance.Least = min(imbalance.Least, percent)
-				past.Due = past.Due || (sharesAreStable && imbalance.isDue(percent, now, delay))
+				continue
 			}
+			percent := int(math.Round(100 * math.Abs(n.deviation(r))))
+			*imbalance = imbalance.measured(n.excess(r) > 0, percent, now, delay, diskWait > 0)
 		}
 		h[n.ID] = past
 	}
+	return true
 }
 
 // Postpone sets the waits of s and of its nodes. With a delay of 0 nothing waits.
@@ -135,29 +115,36 @@ func (h History) Postpone(s *State, now time.Time, delay time.Duration) {
 	s.RackWait, s.DiskWait = h.waits(now, delay)
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
+		past := h[n.ID]
+		n.CountIsDue = past.Imbalances[replicaCount].isDue(now)
 		n.Wait = 0
-		if delay == 0 || h[n.ID].Due {
+		if delay == 0 || past.Added || past.Imbalances[storedBytes].isDue(now) {
 			continue
 		}
 
-		wait := delay
-		for _, imbalance := range h[n.ID].Imbalances {
-			if imbalance.Since != 0 {
-				wait = min(wait, remaining(imbalance.Since, now, delay))
-			}
+		wait := past.Imbalances[storedBytes].wait(now, delay, s.DiskWait)
+		if !n.CountIsDue {
+			wait = min(wait, past.Imbalances[replicaCount].wait(now, delay, s.DiskWait))
 		}
-		n.Wait = max(wait, s.DiskWait, time.Second) // Only Measure ends the wait.
+		n.Wait = max(wait, time.Second) // Only Measure ends the wait.
 	}
 }
 
-// Finish records that a plan for s is Complete. A node that could not receive replicas stays due.
-func (h History) Finish(s State) {
+// Finish ends what was due in s for the nodes that a plan for s has nothing more to copy for.
+func (h History) Finish(s State, plan Plan) {
 	for _, n := range s.Nodes {
-		if past := h[n.ID]; past.Due && n.receives() && !n.Degraded {
-			past.Due = false
-			past.Imbalances = [resources]Imbalance{}
-			h[n.ID] = past
+		past, known := h[n.ID]
+		if !known || !slices.Contains(plan.Finished, n.ID) {
+			continue
 		}
+
+		if n.Wait == 0 {
+			past.Added = false
+			past.Imbalances = [resources]Imbalance{}
+		} else if n.CountIsDue {
+			past.Imbalances[replicaCount] = Imbalance{}
+		}
+		h[n.ID] = past
 	}
 }
 

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -19,13 +20,12 @@ func TestNote(t *testing.T) {
 		"a missing report": {History{0: known}, Node{Rack: "a"}, known},
 		"a varying size":   {History{0: known}, Node{Rack: "a", DiskSize: 950}, known},
 		"the first report": {History{0: {Rack: "a"}}, Node{Rack: "a", DiskSize: 1000}, known},
-		"an added node":    {History{}, Node{Rack: "a"}, NodeHistory{Rack: "a", Due: true}},
-		"a leaving node":   {History{0: {}}, Node{Leaving: true}, NodeHistory{Due: true}},
+		"a leaving node":   {History{0: {}}, Node{Leaving: true}, NodeHistory{Added: true}},
 		"a first rack":     {History{0: {}}, Node{Rack: "a"}, NodeHistory{Rack: "a", RackChanged: now}},
 		"a larger disk":    {History{0: {DiskSize: 1000}}, Node{DiskSize: 1100}, NodeHistory{DiskSize: 1100, DiskChanged: now}},
 		"a clock that was ahead": {
-			History{0: {RackChanged: 9000, DiskChanged: 9000, Imbalances: [resources]Imbalance{{Since: 9000}}}}, Node{},
-			NodeHistory{RackChanged: now, DiskChanged: now, Imbalances: [resources]Imbalance{{Since: now}}},
+			History{0: {RackChanged: 9000, DiskChanged: 9000}}, Node{},
+			NodeHistory{RackChanged: now, DiskChanged: now},
 		},
 	} {
 		if c.past.Note([]Node{c.node}, time.UnixMilli(now)); c.past[0] != c.want {
@@ -43,30 +43,43 @@ func twoNodes(first, second int64) State {
 	return s
 }
 
-func TestBeginTakesNearlyEmptyNodesAsAdded(t *testing.T) {
-	s := twoNodes(140, 60)
-	s.Nodes = up(1, 2, 3)
-	h := History{}
+func TestAdoptTakesNodesWithFewReplicasAsAdded(t *testing.T) {
+	s := twoNodes(190, 10)
+	s.Nodes = up(1, 2, 3, 4, 5, 6)
+	s.node(4).Up = false
+	for _, p := range topicOn("internal", 50, 1, 5) {
+		p.Internal = true
+		s.Partitions = append(s.Partitions, p)
+	}
 
-	if h.Begin(s); h[1].Due || h[2].Due || !h[3].Due {
+	h := History{6: {}}
+	h.Adopt(s)
+
+	want := History{1: {}, 2: {}, 3: {Added: true}, 4: {Added: true}, 5: {Added: true}, 6: {}}
+	if !maps.Equal(h, want) {
 		t.Errorf("%+v", h)
 	}
 }
 
 func TestMeasure(t *testing.T) {
-	above := func(ago time.Duration) NodeHistory {
-		since := epoch.Add(-ago).UnixMilli()
-		return NodeHistory{Imbalances: [resources]Imbalance{storedBytes: {Above: true, Since: since, Least: 30}}}
-	}
-	with := func(past NodeHistory, change func(*NodeHistory)) NodeHistory {
-		change(&past)
+	above := func(lasted time.Duration, changes ...func(*Imbalance)) (past NodeHistory) {
+		imbalance := &past.Imbalances[storedBytes]
+		*imbalance = Imbalance{Above: true, Lasted: lasted.Milliseconds(), Counted: epoch.UnixMilli(), Least: 30}
+		for _, change := range changes {
+			change(imbalance)
+		}
 		return past
 	}
-	due := with(above(day), func(h *NodeHistory) { h.Due = true })
-	dueLate := with(above(2*day), func(h *NodeHistory) { h.Due = true })
-	smaller := with(above(time.Hour), func(h *NodeHistory) { h.Imbalances[storedBytes].Least = 20 })
-	below := with(above(day), func(h *NodeHistory) { h.Imbalances[storedBytes].Above = false })
-	resized := with(above(day), func(h *NodeHistory) { h.DiskChanged = epoch.Add(-time.Hour).UnixMilli() })
+	due := func(i *Imbalance) { i.Due = true }
+	below := func(i *Imbalance) { i.Above = false }
+	least := func(percent int) func(*Imbalance) { return func(i *Imbalance) { i.Least = percent } }
+	counted := func(ago time.Duration) func(*Imbalance) {
+		return func(i *Imbalance) { i.Counted -= ago.Milliseconds() }
+	}
+	resized := func(past NodeHistory) NodeHistory {
+		past.DiskChanged = epoch.Add(-time.Hour).UnixMilli()
+		return past
+	}
 
 	uneven := twoNodes(130, 70)
 	offline := twoNodes(100, 100)
@@ -85,16 +98,22 @@ func TestMeasure(t *testing.T) {
 		"a small imbalance":       {twoNodes(108, 92), NodeHistory{}, NodeHistory{}},
 		"it begins":               {uneven, NodeHistory{}, above(0)},
 		"it goes on":              {uneven, above(day - time.Minute), above(day - time.Minute)},
-		"it has lasted":           {uneven, above(day), due},
-		"it shrinks":              {twoNodes(120, 80), above(time.Hour), smaller},
-		"it has a peak":           {twoNodes(140, 60), above(day), above(day)},
-		"it keeps growing":        {twoNodes(140, 60), above(2 * day), dueLate},
-		"it vanishes":             {twoNodes(100, 100), above(day), NodeHistory{}},
-		"it is reversed":          {uneven, below, above(0)},
+		"it has lasted":           {uneven, above(day), above(day, due)},
+		"a minute has passed":     {uneven, above(0, counted(time.Minute)), above(0, counted(time.Minute))},
+		"an hour has passed":      {uneven, above(0, counted(time.Hour)), above(time.Hour)},
+		"a day was missed":        {uneven, above(time.Hour, counted(day)), above(time.Hour)},
+		"the clock was ahead":     {uneven, above(time.Hour, counted(-day)), above(time.Hour)},
+		"it shrinks":              {twoNodes(120, 80), above(time.Hour), above(time.Hour, least(20))},
+		"it is being corrected":   {twoNodes(108, 92), above(day, due), above(day, due, least(8))},
+		"it has a peak":           {twoNodes(140, 60), above(day, due), above(day)},
+		"it keeps growing":        {twoNodes(140, 60), above(2 * day), above(2*day, due)},
+		"it vanishes":             {twoNodes(100, 100), above(day, due), NodeHistory{}},
+		"it is reversed":          {uneven, above(day, below, due), above(0)},
 		"no move helps":           {pinned, above(day), NodeHistory{}},
 		"a node is offline":       {offline, above(day), above(day)},
 		"a node is degraded":      {degraded, above(time.Hour), above(time.Hour)},
-		"a disk has been resized": {uneven, resized, resized},
+		"a disk has been resized": {uneven, resized(above(day)), resized(above(day))},
+		"disks keep changing":     {uneven, resized(above(week)), resized(above(week, due))},
 	} {
 		h := History{1: c.past}
 		if h.Measure(c.state, epoch, day); h[1] != c.want {
@@ -105,9 +124,9 @@ func TestMeasure(t *testing.T) {
 
 func TestFinishLeavesNodesDueThatCouldGetNothing(t *testing.T) {
 	s := State{Nodes: []Node{{ID: 1, Up: true}, {ID: 2, Up: true, Leaving: true}, {ID: 3, Up: true, Degraded: true}}}
-	h := History{1: {Due: true, Imbalances: [resources]Imbalance{{Since: 1}}}, 2: {Due: true}, 3: {Due: true}}
+	h := History{1: {Added: true, Imbalances: [resources]Imbalance{{Counted: 1}}}, 2: {Added: true}, 3: {Added: true}}
 
-	if h.Finish(s); h[1] != (NodeHistory{}) || !h[2].Due || !h[3].Due {
+	if h.Finish(s, Make(s, 16)); h[1] != (NodeHistory{}) || !h[2].Added || !h[3].Added {
 		t.Errorf("%+v", h)
 	}
 }
@@ -123,6 +142,7 @@ func TestWhatMovesWhileNodesWait(t *testing.T) {
 		"data":             {gibibyte, func(*State) {}, false, "imbalance has lasted"},
 		"to a due node":    {gibibyte, func(s *State) { s.Nodes[1].Wait = 0 }, true, ""},
 		"off a due node":   {gibibyte, func(s *State) { s.Nodes[0].Wait = 0 }, true, ""},
+		"a due count":      {gibibyte, func(s *State) { s.Nodes[0].CountIsDue = true }, true, ""},
 		"empty replicas":   {0, func(*State) {}, true, ""},
 		"to a slow node":   {0, func(s *State) { s.Nodes[1].Degraded = true }, false, ""},
 		"new disk sizes":   {0, func(s *State) { s.DiskWait = time.Hour }, false, "disk sizes"},

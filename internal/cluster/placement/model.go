@@ -36,6 +36,8 @@ type node struct {
 	share amounts // the load that the node should have
 	scale amounts // the share, but at least minScale
 
+	exchanges bool // a replica moves to or from it for an even load, in this plan or in a later one
+
 	leaders int
 	rate    int64 // the bytes per second that are written to the partitions that it leads
 }

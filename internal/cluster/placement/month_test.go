@@ -83,7 +83,7 @@ func (l *timeline) remove(topic string) {
 // begin balances the cluster, and starts its history.
 func (l *timeline) begin() {
 	settle(l.t, l.State)
-	l.history.Begin(*l.State)
+	l.history.Adopt(*l.State)
 	l.history.Note(l.Nodes, epoch.Add(l.at))
 }
 
@@ -104,15 +104,16 @@ func (l *timeline) run(span time.Duration) {
 
 func (l *timeline) plan() {
 	now := epoch.Add(l.at)
+	if len(l.history) < len(l.Nodes) {
+		l.history.Adopt(*l.State)
+	}
 	l.history.Note(l.Nodes, now)
 	l.history.Measure(*l.State, now, l.delay)
 	l.history.Postpone(l.State, now, l.delay)
 
 	_, copied := settleBy(l.t, l.State, 16)
 	l.copied += copied
-	if Make(*l.State, 16).Complete {
-		l.history.Finish(*l.State)
-	}
+	l.history.Finish(*l.State, Make(*l.State, 16))
 }
 
 // roll restarts one node after the other, and changes each while it is down.
@@ -243,102 +244,4 @@ func busyCluster(t *testing.T, s *State) *timeline {
 	l.add("events", sizes...)
 	l.begin()
 	return l
-}
-
-func TestALastingImbalanceIsCorrectedAfterADay(t *testing.T) {
-	l := busyCluster(t, zoned(6))
-	l.add("quiet", slices.Repeat([]size{steady(0)}, 48)...)
-	l.add("archive", steady(50*gibibyte))
-
-	l.run(12 * time.Hour)
-	l.roll(func(*Node) {})
-	l.run(11 * time.Hour)
-	if l.copied > 0 {
-		t.Errorf("%d GiB were copied on the first day", l.copied/gibibyte)
-	}
-
-	l.run(time.Hour)
-	if worst := l.worstDeviation(); worst > 0.06 {
-		t.Errorf("after a day, a node is %.0f%% off its share", 100*worst)
-	}
-
-	l.copied = 0
-	if l.run(week); l.copied > 0 {
-		t.Errorf("%d GiB were copied in the following week", l.copied/gibibyte)
-	}
-}
-
-// No move can even out a partition that is larger than all others together.
-func TestAnImbalanceWithoutARemedyDoesNotFollowTheNights(t *testing.T) {
-	l := busyCluster(t, zoned(6))
-	l.add("archive", steady(400*gibibyte))
-	l.add("staging", nightly(2*gibibyte, 40*gibibyte, 0))
-	l.run(3 * day)
-
-	l.copied = 0
-	if l.run(2 * week); l.copied > 0 {
-		t.Errorf("%d GiB were copied", l.copied/gibibyte)
-	}
-}
-
-func TestRackLabelsAreFollowedOnceTheyAreStable(t *testing.T) {
-	s := zoned(9)
-	for i := range s.Nodes {
-		s.Nodes[i].Rack = ""
-	}
-	l := busyCluster(t, s)
-
-	l.roll(func(n *Node) { n.Rack = fmt.Sprint(n.ID % 4 % 3) })
-	l.at += rackDelay - time.Second
-	if l.plan(); l.copied > 0 {
-		t.Errorf("%d GiB were copied while the labels changed", l.copied/gibibyte)
-	}
-
-	l.at += time.Second
-	l.plan()
-	if l.copied == 0 || slices.ContainsFunc(l.Partitions, func(p Partition) bool { return l.crowding(p.Nodes) > 0 }) {
-		t.Errorf("replicas share a rack, after %d GiB were copied", l.copied/gibibyte)
-	}
-}
-
-func TestVolumesThatGrowOneAfterAnotherMoveNothing(t *testing.T) {
-	l := busyCluster(t, zoned(6))
-	l.add("empty", slices.Repeat([]size{steady(0)}, 24)...)
-	before, _ := l.counts()
-
-	for i := range l.Nodes {
-		l.Nodes[i].DiskSize += tebibyte
-		l.Nodes[i].DiskFree += tebibyte
-		l.run(20 * time.Hour)
-
-		if replicas, _ := l.counts(); replicas[1] != before[1] || l.copied > 0 {
-			t.Fatalf("after %d volumes, the replicas are %v, and were %v", i+1, replicas, before)
-		}
-	}
-	if l.run(2 * day); l.copied > 0 {
-		t.Errorf("%d GiB were copied", l.copied/gibibyte)
-	}
-
-	l.Nodes[0].DiskSize *= 2
-	l.Nodes[0].DiskFree += 2 * tebibyte
-	if l.run(day + tick); l.worstDeviation() > 0.06 {
-		t.Errorf("a day after a single volume has grown, a node is %.0f%% off its share", 100*l.worstDeviation())
-	}
-}
-
-func TestAddedAndReturningNodesDoNotWait(t *testing.T) {
-	l := busyCluster(t, zoned(3))
-	for _, step := range []struct {
-		name   string
-		change func()
-	}{
-		{"three nodes become six", func() { l.growTo(6) }},
-		{"a node is drained", func() { l.node(4).Leaving = true }},
-		{"its drain is cancelled", func() { l.node(4).Leaving = false }},
-	} {
-		step.change()
-		if l.plan(); l.worstDeviation() > 0.06 {
-			t.Errorf("%s: a node is %.0f%% off its share", step.name, 100*l.worstDeviation())
-		}
-	}
 }

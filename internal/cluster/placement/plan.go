@@ -28,8 +28,8 @@ func Make(s State, most int) Plan { return newPlanner(s, most).run() }
 
 func (p *planner) run() Plan {
 	p.placeReplicas()
+	p.plan.Finished = p.finished()
 	if p.away() == nil && !slices.ContainsFunc(p.parts, p.advances) {
-		p.plan.Complete = p.state.RackWait == 0
 		p.balanceLeaders()
 		p.balanceTraffic()
 	}
@@ -49,6 +49,20 @@ func (p *planner) placeReplicas() {
 
 	p.spreadRacks()
 	p.balanceReplicas()
+}
+
+// finished returns Plan.Finished. The model counts the reassignments in progress as ended, so they keep no node due.
+func (p *planner) finished() (ids []int32) {
+	if p.away() != nil || p.state.RackWait > 0 || p.full() {
+		return nil
+	}
+
+	for _, n := range p.nodes {
+		if n.receives() && !n.Degraded && !n.exchanges {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 func newPlanner(s State, most int) *planner {

@@ -36,6 +36,8 @@ type Node struct {
 	Degraded bool
 	// Wait is the least time until the node is due (see History), or 0 if it is.
 	Wait time.Duration
+	// CountIsDue says that a node that waits may even out its replica count, with the smallest replicas.
+	CountIsDue bool
 	// DiskSize and DiskFree are in bytes. A size of 0 means that they are not known.
 	DiskSize, DiskFree int64
 	// DiskReserve is the free space, in bytes, below which the node rejects writes.
@@ -85,6 +87,8 @@ type Partition struct {
 	// Bytes is the size of a replica on disk, and Rate the bytes a second that are written to it. 0
 	// if not known.
 	Bytes, Rate int64
+	// Unreported says that no node has reported the size, so the partition must not be taken as empty.
+	Unreported bool
 }
 
 // State is the input of a plan. Partitions in the same order give the same plan.
@@ -130,8 +134,8 @@ type Plan struct {
 	// Deferred describes each partition whose replica in an offline rack is not rebuilt, because that would fill a
 	// disk beyond TargetMark.
 	Deferred []string
-	// Complete says that nothing is left to copy for the nodes that are due.
-	Complete bool
+	// Finished lists the nodes that could exchange replicas for an even load, and have none left to exchange.
+	Finished []int32
 }
 
 // StuckAdvice tells an operator how to free the partitions in Plan.Stuck. Fewer replicas do not

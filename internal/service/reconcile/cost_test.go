@@ -53,3 +53,25 @@ func TestAChangedTopicCostsNothingForOthers(t *testing.T) {
 		t.Errorf("%d replicas were looked up, and the logs were listed %d times", asked, logs.asked)
 	}
 }
+
+// reconfiguredPartitions counts the calls of Reconfigure.
+type reconfiguredPartitions struct {
+	tidyPartitions
+	calls int
+}
+
+func (p *reconfiguredPartitions) Reconfigure(string) { p.calls++ }
+
+func TestTheBalancersHistoryReconfiguresNoPartitions(t *testing.T) {
+	c := newCrowded(t)
+	parts := &reconfiguredPartitions{}
+	c.l.cfg.Partitions = parts
+
+	for _, name := range []string{metadata.BalancerHistory, "log.retention.ms"} {
+		c.img.BrokerConfigs = map[int32]map[string]string{c.l.cfg.Node: {name: "1"}}
+		c.l.applyBrokerConfigs(c.img)
+	}
+	if parts.calls != 1 {
+		t.Errorf("one config has reconfigured the partitions %d times", parts.calls)
+	}
+}

@@ -318,7 +318,8 @@ func (l *localReplicas) deleteDeparted(ctx context.Context, img *metadata.Image)
 }
 
 func (l *localReplicas) applyBrokerConfigs(img *metadata.Image) {
-	now := brokerConfigs{cluster: img.BrokerConfigs[-1], node: img.BrokerConfigs[l.cfg.Node]}
+	now := brokerConfigs{cluster: img.BrokerConfigs[-1], node: maps.Clone(img.BrokerConfigs[l.cfg.Node])}
+	delete(now.node, metadata.BalancerHistory) // It is no config, and must not wake the maintenance of all partitions.
 	if !maps.Equal(now.cluster, l.brokerConfigs.cluster) || !maps.Equal(now.node, l.brokerConfigs.node) {
 		l.cfg.Partitions.Reconfigure("")
 	}

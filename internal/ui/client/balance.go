@@ -106,6 +106,7 @@ func (o *Overview) completeState(s *placement.State) {
 		n.DiskReserve = known.DiskReserve
 		n.Degraded = known.Degraded
 		n.Wait = config.Milliseconds(known.WaitMillis)
+		n.CountIsDue = known.CountIsDue
 	}
 
 	for i := range s.Partitions {
