@@ -113,9 +113,10 @@ func (b *replicaBalancer) mayPair(from, to *node, r resource) bool {
 	case b.measures:
 		return true
 
-	// A move must help the node that is due, which would otherwise pass replicas on between nodes that wait.
+	// A move must help the node that is due, which would otherwise pass replicas on between nodes that wait. It takes
+	// a little more than its share from a node that would be left with an imbalance, but not enough to pass any on.
 	case from.Wait > 0:
-		return to.excess(r) < 0
+		return to.excess(r) < 0 || (from.deviation(r) > lastingTolerance && to.deviation(r) < b.tolerance/3)
 	case to.Wait > 0:
 		return from.deviation(r) > b.tolerance
 	}
@@ -198,6 +199,9 @@ func (b *replicaBalancer) pick(from, to *node) int {
 	large := max(2*ideal, 2*tolerance*to.share[storedBytes])
 	room := min(from.excess(storedBytes), -to.excess(storedBytes)) + tolerance*to.share[storedBytes]
 
+	// A node that waits gets nothing back, so giving more than this would leave it with an imbalance.
+	spare := from.excess(storedBytes) + tolerance*from.scale[storedBytes]
+
 	best := choice[int]{value: -1}
 	held := b.movable[from.index]
 	start := int64(from.replicas()+2*to.replicas()) * sampleSize
@@ -220,6 +224,7 @@ func (b *replicaBalancer) pick(from, to *node) int {
 		r := rank{
 			penalty(bytesWait && part.Unreported),
 			penalty(bytesWait) * max(size, negligibleBytes), // The smallest replicas even out a count.
+			penalty(from.Wait > 0 && size > max(spare, negligibleBytes)),
 			penalty(!b.lacksTopic(held[i].topic, from, to)),
 			-urgency,
 			penalty(size > max(room, negligibleBytes)),
