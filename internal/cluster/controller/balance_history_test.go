@@ -274,6 +274,19 @@ func TestAnImbalanceIsWrittenOnceAnHour(t *testing.T) {
 	}
 }
 
+func TestTheHistoryIsStoredWhileMovesFail(t *testing.T) {
+	b := alternating(t)
+	wantErr(t, "draining", b.configure("2", set(config.Drain, "true")), nil)
+	b.c.cfg.Limits.Items = movesAtOnce / 2
+
+	if _, err := b.c.Balance(testContext(t), Usage{}); err == nil {
+		t.Fatal("the moves did not fail")
+	}
+	if !storedHistory(b.c.machine.Image())[2].Added {
+		t.Error("the history does not know of the drain")
+	}
+}
+
 func TestMostAreLive(t *testing.T) {
 	for name, c := range map[string]struct {
 		racks []string
