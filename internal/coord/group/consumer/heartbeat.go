@@ -143,7 +143,8 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 	if err := g.checkGrowth(env, bytes, members); err != nil {
 		return nil, err
 	}
-	ch.match(g, env, id)
+	ch.match(g, env, g.members[id].Regex)
+	ch.review(g, env, id)
 	resubscribed := !g.members[id].sameSubscription(m)
 	return func(ch *Change) (Answer, error) {
 		if g.members[id] == nil { // Another request has removed it since.

@@ -5,105 +5,108 @@ import (
 	"time"
 )
 
-// A regular expression subscribes to the matching topics that at least one of its members may describe. Only a member's
-// own request tells what it may, so the topics are determined in rounds, in which each member is asked once. A topic is
-// added as soon as one member sees it, and removed only when all have been asked.
-
-// match is the latest round of a regular expression. It is not in the log.
-type match struct {
-	version uint64 // the Topics.Version that is matched
-	began   int64  // ms since 1970
-	hides   bool   // the complete round has left out matching topics
-
-	// These fields are nil once the round is complete.
-	unseen []string        // the matching topics that no member has seen so far, sorted
-	asked  map[string]bool // the ids of the members that were asked
-}
+// Only a member's own request tells which topics it may describe. So a regular expression gains a topic when one of its
+// members sees it (match), and loses a topic when all of them have been asked and none sees it (review). Members with
+// different permissions therefore never overwrite each other's result. None of this state is in the log.
 
 // hiddenPause is the time after which hidden topics are checked again. Permissions change without a new version of the
 // topics.
 const hiddenPause = 30 * time.Second
 
-// isDue reports whether a new round must begin.
-func (m *match) isDue(env *Env) bool {
-	passed := func(d time.Duration) bool { // That is also assumed if the clock was set back.
-		return env.Now < m.began || env.Now-m.began >= d.Milliseconds()
-	}
-
-	switch {
-	case m.version != env.Topics.Version:
-		return true
-	case m.asked != nil:
-		return false
-	case m.hides && passed(hiddenPause):
-		return true
-	}
-	return env.Sees != nil && env.RegexRefresh > 0 && passed(env.RegexRefresh)
+// match describes the last time that a regular expression was matched for one of its own members.
+type match struct {
+	version uint64 // the Topics.Version that was matched
+	time    int64  // ms since 1970
+	hides   bool   // matching topics were left out, because the member is not authorized to see them
+	review  review
 }
 
-// match continues the round of a member's regular expression, with the permissions of that member's request.
-func (ch *Change) match(g *Group, env *Env, id string) {
-	expression := g.members[id].Regex
+// review is the latest check of the permissions for an expression's subscribed topics.
+type review struct {
+	version uint64 // the Topics.Version when it began
+	began   int64  // ms since 1970
+
+	// These fields are nil once it is complete.
+	denied []string        // the topics that no member has seen so far, sorted
+	asked  map[string]bool // the ids of the members that were asked
+}
+
+// passed reports whether d has passed since a time in ms since 1970. That is also assumed if the clock was set back.
+func (env *Env) passed(since int64, d time.Duration) bool {
+	return env.Now < since || env.Now-since >= d.Milliseconds()
+}
+
+// match adds the matching topics that the sender of the request may see to its expression, and removes deleted ones.
+func (ch *Change) match(g *Group, env *Env, expression string) {
 	if expression == "" || env.NoNewTopics {
 		return
 	}
 
-	m, known := g.matched[expression]
+	last := g.matched[expression]
 	old := g.resolved[expression]
-	var topics []string
-	if old != nil {
-		topics = old.Topics
-	}
-
-	if !known || old == nil || m.isDue(env) {
-		re, err := CompileRegex(expression)
-		if err != nil {
-			return // It was checked when the member sent it, so this does not happen.
-		}
-		m = match{version: env.Topics.Version, began: env.Now, unseen: env.Topics.matching(re), asked: map[string]bool{}}
-		topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !m.isUnseen(name) }) // deleted topics
-	}
-	if m.asked == nil {
+	sameTopics := old != nil && last.version == env.Topics.Version
+	if sameTopics && (!last.hides || !env.passed(last.time, hiddenPause)) {
 		return
 	}
-
-	if !m.asked[id] {
-		topics = slices.Concat(topics, m.ask(env, id))
-		slices.Sort(topics)
-		topics = slices.Compact(topics)
-	}
-	if len(m.unseen) == 0 || g.allAsked(expression, m.asked) {
-		topics = slices.DeleteFunc(slices.Clone(topics), m.isUnseen)
-		m = match{version: m.version, began: m.began, hides: len(m.unseen) > 0}
+	re, err := CompileRegex(expression)
+	if err != nil {
+		return // It was checked when the member sent it, so this does not happen.
 	}
 
-	g.matched[expression] = m
-	ch.undo = append(ch.undo, func() { delete(g.matched, expression) }) // The next heartbeat then begins a round.
-	if old == nil || !slices.Equal(topics, old.Topics) {
-		ch.resolve(g, expression, &Resolved{append([]string{}, topics...), int64(env.Topics.Version), env.Now})
+	names := env.Topics.matching(re)
+	all := len(names)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		subscribed := old != nil && contains(old.Topics, name)
+		return !subscribed && !env.sees(name)
+	})
+
+	ch.noteMatch(g, expression, match{version: env.Topics.Version, time: env.Now, hides: len(names) < all, review: last.review})
+	if old == nil || !slices.Equal(names, old.Topics) {
+		ch.resolve(g, expression, &Resolved{names, int64(env.Topics.Version), env.Now})
 		ch.needEpoch(g)
 	}
 }
 
-// ask removes the topics that a member may see from the unseen ones, and returns them.
-func (m *match) ask(env *Env, id string) (seen []string) {
-	var unseen []string
-	for _, name := range m.unseen {
-		if env.Sees == nil || env.Sees(name) {
-			seen = append(seen, name)
-		} else {
-			unseen = append(unseen, name)
-		}
+// review asks the member that sent the request about its expression's subscribed topics, and removes those that no
+// member sees. A review begins when the topics have changed, and every RegexRefresh. It usually ends with the first
+// member, who sees all of them. It must follow match.
+func (ch *Change) review(g *Group, env *Env, id string) {
+	expression := g.members[id].Regex
+	old := g.resolved[expression]
+	if old == nil || env.NoNewTopics {
+		return
 	}
 
-	m.unseen = unseen
-	m.asked[id] = true
-	return seen
+	m := g.matched[expression]
+	r := &m.review
+	if r.asked == nil {
+		expired := env.RegexRefresh > 0 && env.passed(r.began, env.RegexRefresh)
+		if env.Sees == nil || r.version == env.Topics.Version && !expired {
+			return
+		}
+		*r = review{version: env.Topics.Version, began: env.Now, denied: old.Topics, asked: map[string]bool{}}
+	}
+
+	if !r.asked[id] {
+		r.asked[id] = true
+		r.denied = slices.DeleteFunc(slices.Clone(r.denied), env.sees)
+	}
+	if len(r.denied) == 0 || g.allAsked(expression, r.asked) {
+		allowed := slices.DeleteFunc(slices.Clone(old.Topics), func(name string) bool { return contains(r.denied, name) })
+		if len(allowed) < len(old.Topics) {
+			m.hides = true
+			ch.resolve(g, expression, &Resolved{allowed, int64(env.Topics.Version), env.Now})
+			ch.needEpoch(g)
+		}
+		*r = review{version: r.version, began: r.began}
+	}
+	ch.noteMatch(g, expression, m)
 }
 
-func (m *match) isUnseen(topic string) bool {
-	_, found := slices.BinarySearch(m.unseen, topic)
-	return found
+// noteMatch stores an expression's match. If the change is undone, the next heartbeat matches it anew.
+func (ch *Change) noteMatch(g *Group, expression string, m match) {
+	g.matched[expression] = m
+	ch.undo = append(ch.undo, func() { delete(g.matched, expression) })
 }
 
 // allAsked reports whether asked has all members with a regular expression.
@@ -114,4 +117,11 @@ func (g *Group) allAsked(expression string, asked map[string]bool) bool {
 		}
 	}
 	return true
+}
+
+func (env *Env) sees(topic string) bool { return env.Sees == nil || env.Sees(topic) }
+
+func contains(sorted []string, name string) bool {
+	_, found := slices.BinarySearch(sorted, name)
+	return found
 }
