@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -35,7 +36,7 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 			rows = append(rows, []string{e.Topic, e.Partition.String(), e.Offset.String()})
 		}
 	} else {
-		cells := hasTabbedCells(text)
+		cells := tabbedHeader.MatchString(text)
 		for line := range strings.Lines(text) {
 			if cells {
 				line = strings.ReplaceAll(line, "\t", ",")
@@ -43,13 +44,24 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 			rows = append(rows, offsetFields(line))
 		}
 	}
-	all, wide := kadm.Offsets{}, false
+	all := kadm.Offsets{}
+	var wide bool  // The header has further columns.
+	var margin int // The header begins after that many empty cells.
 	for i, row := range rows {
-		if len(row) == 0 {
+		first := slices.IndexFunc(row, func(cell string) bool { return cell != "" })
+		if first < 0 && unit == "line" {
 			continue
 		}
+		if wide {
+			first = min(first, margin)
+		}
+		if unit == "line" {
+			row = row[first:]
+		}
+
 		if len(row) >= 3 && strings.EqualFold(strings.Join(row[:3], " "), "topic partition offset") {
 			wide = len(row) > 3
+			margin = first
 			continue
 		}
 		if len(row) < 3 || len(row) > 3 && !wide {
@@ -68,32 +80,16 @@ func Offsets(file []byte) (kadm.Offsets, error) {
 	return all, nil
 }
 
-// hasTabbedCells reports whether each tab of a text ends a cell, as in rows that were copied from a spreadsheet. All
-// lines then have equally many tabs, and the first has one between each two fields. Other tabs only align columns.
-func hasTabbedCells(text string) bool {
-	first, _, _ := strings.Cut(strings.TrimSpace(text), "\n")
-	tabs := strings.Count(first, "\t")
-	if tabs == 0 || strings.Contains(first, "\t\t") || strings.ContainsAny(first, ",;") {
-		return false
-	}
-
-	for line := range strings.Lines(text) {
-		if strings.TrimSpace(line) != "" && strings.Count(line, "\t") != tabs {
-			return false
-		}
-	}
-	return true
-}
+// tabbedHeader matches a header with further columns and one tab between its cells, as a spreadsheet writes it. Each tab
+// of such a file ends a cell. In other files, tabs may only align the columns.
+var tabbedHeader = regexp.MustCompile(`(?i)topic\tpartition\toffset\t\S`)
 
 // offsetSeparator matches what lies between two fields. No topic's name has any of these characters.
 var offsetSeparator = regexp.MustCompile(`[\s\pZ]*[,;][\s\pZ]*|[\s\pZ]+`)
 
-// offsetFields splits a line. An empty cell between two others stays, so that the next column does not take its place.
+// offsetFields splits a line. An empty cell before another stays, so that the next column does not take its place.
 func offsetFields(line string) []string {
 	line = strings.ReplaceAll(line, `"`, " ")
-	line = strings.TrimFunc(line, func(c rune) bool { return unicode.IsSpace(c) || c == ',' || c == ';' })
-	if line == "" {
-		return nil
-	}
-	return offsetSeparator.Split(line, -1)
+	line = strings.TrimRightFunc(line, func(c rune) bool { return unicode.IsSpace(c) || c == ',' || c == ';' })
+	return offsetSeparator.Split(strings.TrimSpace(line), -1)
 }
