@@ -23,10 +23,7 @@ func (s *session) checkPlan(ctx context.Context, p plan, defaulted bool) error {
 	s.noteMissingTopics(ctx, set.Topics()...)
 
 	topics, err := s.Admin.ListTopicsWithInternal(ctx, set.Topics()...)
-	if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return err
 	}
 	if t := topics[p.Partitions[0].Topic]; defaulted && len(t.Partitions) > 1 {
@@ -34,14 +31,7 @@ func (s *session) checkPlan(ctx context.Context, p plan, defaulted bool) error {
 			t.Topic, len(t.Partitions))
 	}
 
-	// A single endpoint shows one node in the place of all, so only a longer list is complete.
-	var ids []int32
-	if nodes, err := s.Nodes(ctx); err == nil && len(nodes) > 1 {
-		for _, n := range nodes {
-			ids = append(ids, n.ID)
-		}
-	}
-	if err := planMistakes(p, topics, ids); err != nil {
+	if err := planMistakes(p, topics, s.AllNodeIDs(ctx)); err != nil {
 		return fmt.Errorf("nothing was started: %w", err)
 	}
 	return nil
@@ -52,9 +42,9 @@ func (s *session) checkPlan(ctx context.Context, p plan, defaulted bool) error {
 func planMistakes(p plan, topics kadm.TopicDetails, nodes []int32) error {
 	var mistakes []error
 	for _, e := range p.Partitions {
-		topic := topics[e.Topic]
+		topic, described := topics[e.Topic]
 		now, exists := topic.Partitions[e.Partition]
-		if errors.Is(topic.Err, kerr.UnknownTopicOrPartition) || topic.Err == nil && !exists {
+		if errors.Is(topic.Err, kerr.UnknownTopicOrPartition) || described && topic.Err == nil && !exists {
 			mistakes = append(mistakes, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, kerr.UnknownTopicOrPartition))
 			continue
 		}
