@@ -75,7 +75,7 @@ func (e Entity) Check() error {
 	case !e.User.Set && !e.Client.Set && !e.IP.Set:
 		return errors.New("a quota is for a user, a client id, both, or an IP address, and none is given")
 	case e.IP.Set && (e.User.Set || e.Client.Set):
-		return errors.New(invalidCombination + ": a quota for an IP address can't be for a user or a client id as well")
+		return fmt.Errorf("%s: a quota for an IP address can't be for a user or a client id as well", invalidCombination)
 	case max(len(e.User.Name), len(e.Client.Name), len(e.IP.Name)) > maxName:
 		return fmt.Errorf("a name has more than %d bytes", maxName)
 	case e.IP.Name != "":

@@ -12,9 +12,9 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// maxTopicName is the limit that Kafka has: a directory name has 255 bytes, and "-" and a partition
+// MaxTopicName is the limit that Kafka has: a directory name has 255 bytes, and "-" and a partition
 // number follow the topic's name.
-const maxTopicName = 249
+const MaxTopicName = 249
 
 // CheckTopicName returns an *Error that matches ErrInvalidTopic if Kafka does not allow a topic's
 // name.
@@ -31,8 +31,8 @@ func checkTopicName(name string) *Error {
 		return refuse(ErrInvalidTopic, "a topic name can't be empty")
 	case name == "." || name == "..":
 		return refuse(ErrInvalidTopic, "a topic can't be named %q", name)
-	case len(name) > maxTopicName:
-		return refuse(ErrInvalidTopic, "topic names have at most %d characters, this one has %d", maxTopicName, len(name))
+	case len(name) > MaxTopicName:
+		return refuse(ErrInvalidTopic, "topic names have at most %d characters, this one has %d", MaxTopicName, len(name))
 	}
 	for _, c := range []byte(name) {
 		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-' {

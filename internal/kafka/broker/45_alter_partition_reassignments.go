@@ -56,7 +56,7 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 		out.Partitions = make([]kmsg.AlterPartitionAssignmentsResponseTopicPartition, len(t.Partitions))
 		for j, p := range t.Partitions {
 			out.Partitions[j].Partition = p.Partition
-			if err := checkReassignment(p.Replicas); err != nil {
+			if err := checkReassignment(t.Topic, p.Replicas); err != nil {
 				out.Partitions[j].ErrorCode, out.Partitions[j].ErrorMessage = b.env.Refusal(rc, err)
 				continue
 			}
@@ -84,9 +84,11 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 	return resp, nil
 }
 
-// checkReassignment checks a list of replicas as far as that is possible without the cluster's
-// metadata.
-func checkReassignment(replicas []int32) error {
+// checkReassignment checks a partition's reassignment as far as that is possible without the cluster's metadata.
+func checkReassignment(topic string, replicas []int32) error {
+	if len(topic) > controller.MaxTopicName { // The request to the controller would repeat that name for each partition.
+		return request.Coded(kerr.UnknownTopicOrPartition, "The topic name is too long.")
+	}
 	if replicas == nil {
 		return nil
 	}

@@ -45,8 +45,8 @@ func (nc *nodeConfigs) configLayers(img *metadata.Image) config.Layers {
 type placeholders interface{ Placeholders() map[string]string }
 
 // shownLayers is configLayers for a broker's description, in which clients see placeholders and not their values.
-// Topics and groups show the values in force instead. Those are numbers and fixed words, on which replication tools
-// and producers act: a mirror that could not read its source's retention would delete records.
+// Topics and groups show the values in force instead. Those are numbers, fixed words and the names of racks and tags,
+// on which clients act: a mirror that could not read its source's retention would delete records.
 func (nc *nodeConfigs) shownLayers(img *metadata.Image) config.Layers {
 	l := nc.configLayers(img)
 	if p, ok := nc.env.Cluster.(placeholders); ok && len(p.Placeholders()) > 0 {
