@@ -29,5 +29,6 @@ type TopicPlacement struct {
 	Pinned      bool     `json:"pinned,omitempty"`
 	Assigned    bool     `json:"assigned,omitempty"`
 	Internal    bool     `json:"internal,omitempty"`
+	Shrinks     bool     `json:"shrinks,omitempty"`
 	LeaderRacks []string `json:"leader_racks,omitempty"`
 }

@@ -49,9 +49,21 @@ func (c *Controller) rulesOf(img *metadata.Image, t *metadata.Topic) placement.P
 		Pinned:      hasPinConfig(t.Configs) && configs.Bool(config.ReplicasPinned),
 		Assigned:    c.pins.has(t.ID),
 		Internal:    metadata.IsInternal(t.Name) || t.OfRegistry(),
-		Shrinks:     metadata.IsInternal(t.Name) || t.OfRegistry(),
+		Shrinks:     metadata.IsInternal(t.Name) || c.registryRegrows(img, t),
 		LeaderRacks: configs.List(config.LeaderRacks),
 	}
+}
+
+// registryRegrows reports whether a topic is the registry's, and would get back a replica that a drain takes from it.
+// It grows to the replication factor of the offsets topic.
+func (c *Controller) registryRegrows(img *metadata.Image, t *metadata.Topic) bool {
+	if !t.OfRegistry() {
+		return false
+	}
+
+	replicas := len(t.Partitions[0].Target())
+	configured := c.configLayers(img).BrokerNumber("offsets.topic.replication.factor")
+	return config.InternalReplication(int(configured), replicas) == replicas
 }
 
 // nodeStates describes the nodes to package placement, without the bytes that are on their way.
@@ -156,7 +168,7 @@ func (c *Controller) DescribePlacement() *adminapi.Placement {
 		r := c.rulesOf(img, t)
 		if r.Pinned || r.Assigned || r.Internal || len(r.LeaderRacks) > 0 {
 			out.Topics[name] = adminapi.TopicPlacement{
-				Pinned: r.Pinned, Assigned: r.Assigned, Internal: r.Internal, LeaderRacks: r.LeaderRacks,
+				Pinned: r.Pinned, Assigned: r.Assigned, Internal: r.Internal, Shrinks: r.Shrinks, LeaderRacks: r.LeaderRacks,
 			}
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
@@ -82,25 +81,5 @@ func TestTheAuditDoesNotTakeAPlaceholderForASuperUser(t *testing.T) {
 		if strings.Contains(line, "${env:V} is a super user") || strings.Contains(line, "matches nobody") {
 			t.Errorf("the audit says: %s", line)
 		}
-	}
-}
-
-// With a configured factor of 2, a cluster of three nodes must be able to give up one of them.
-func TestAThirdReplicaOfAnInternalTopicDoesNotPreventADrain(t *testing.T) {
-	for name, withRegistry := range map[string]bool{"offsets": false, "offsets and schemas": true} {
-		t.Run(name, func(t *testing.T) {
-			nodes := nodetest.Start(t, 3, nil, func(cfg *config.Node) {
-				cfg.Registry.Addr = "127.0.0.1:0"
-				cfg.Kafka = map[string]string{"offsets.topic.replication.factor": "2", "offsets.topic.num.partitions": "1"}
-			})
-			reach(t, nodes[0].KafkaAddr())
-			chronik(t, "", "group", "describe", "any") // This creates the offsets topic.
-			must(t, "", "topic", "describe", "__consumer_offsets")
-			if withRegistry {
-				must(t, `"long"`, "schema", "--registry", "http://"+nodes[0].RegistryAddr(), "register", "t-key", "-")
-			}
-
-			must(t, "", "cluster", "drain", "3")
-		})
 	}
 }

@@ -115,6 +115,7 @@ func (o *Overview) completeState(s *placement.State) {
 		p.Pinned = known.Pinned
 		p.Assigned = known.Assigned
 		p.Internal = known.Internal
+		p.Shrinks = p.Shrinks || known.Shrinks // Earlier releases do not report it.
 		p.LeaderRacks = known.LeaderRacks
 	}
 }
