@@ -16,7 +16,15 @@ type Placer struct {
 
 // NewPlacer returns a Placer for empty nodes. Count adds their load.
 func NewPlacer(nodes []Node) *Placer {
-	return &Placer{cluster: newCluster(nodes), shares: map[int][]float64{}}
+	c := newCluster(nodes)
+
+	// Disks of the same model differ a little in size. Their nodes must tie, or small topics would always get the same
+	// sets of them.
+	for _, n := range c.nodes {
+		like := slices.IndexFunc(c.nodes, func(other *node) bool { return math.Abs(other.weight-n.weight) <= n.weight/100 })
+		n.weight = c.nodes[like].weight
+	}
+	return &Placer{cluster: c, shares: map[int][]float64{}}
 }
 
 // Count adds replicas and preferred leaderships to a node's load. The numbers may be negative.
