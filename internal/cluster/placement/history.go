@@ -134,7 +134,7 @@ func (h History) Postpone(s *State, now time.Time, delay time.Duration) {
 func (h History) Finish(s State, plan Plan) {
 	for _, n := range s.Nodes {
 		past, known := h[n.ID]
-		if !known || !slices.Contains(plan.Finished, n.ID) {
+		if !known || !slices.Contains(plan.Finished, n.ID) || past.Added && s.mayFindMoreFor(n) {
 			continue
 		}
 
@@ -146,6 +146,14 @@ func (h History) Finish(s State, plan Plan) {
 		}
 		h[n.ID] = past
 	}
+}
+
+// mayFindMoreFor reports whether a plan may soon find moves for a node that it can't find now. That is so while a topic
+// with data is briefly pinned by a client's assignment, and until the node has reported its disk as others have.
+func (s *State) mayFindMoreFor(n Node) bool {
+	pinned := slices.ContainsFunc(s.Partitions, func(p Partition) bool { return p.Assigned && p.Bytes > negligibleBytes })
+	othersKnown := slices.ContainsFunc(s.Nodes, func(other Node) bool { return other.DiskSize > 0 })
+	return pinned || n.DiskSize == 0 && othersKnown
 }
 
 // waits returns how much longer the rack labels and the disk sizes must stay as they are.

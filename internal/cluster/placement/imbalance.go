@@ -21,7 +21,7 @@ type Imbalance struct {
 	// Lasted is the observed duration in milliseconds, up to the time Counted, in milliseconds since 1970.
 	Lasted  int64 `json:"lasted,omitempty"`
 	Counted int64 `json:"counted,omitempty"`
-	// Least is the smallest deviation so far, in percent of the share.
+	// Least is the smallest deviation since the middle of the delay, in percent of the share.
 	Least int `json:"least,omitempty"`
 	// Due is the verdict of the last measurement that the imbalance is to be corrected.
 	Due bool `json:"due,omitempty"`
@@ -67,6 +67,9 @@ func (i Imbalance) measured(above bool, percent int, now time.Time, delay time.D
 
 	age := i.age(now)
 	if gap, observed := i.uncounted(now); !observed || gap >= countInterval {
+		if i.Lasted < delay.Milliseconds()/2 {
+			i.Least = percent // An imbalance takes time to build up, and its beginning says nothing about its size.
+		}
 		i.Lasted = age.Milliseconds()
 		i.Counted = now.UnixMilli()
 	}

@@ -81,7 +81,7 @@ func remainingWait(wait time.Duration) string {
 	switch {
 	case wait >= time.Minute:
 		return ", for at least another " + strings.TrimSuffix(wait.Truncate(time.Minute).String(), "0s")
-	case wait > 0:
+	case wait > time.Second: // One second stands for a wait that only a measurement can end.
 		return ", for at least another " + wholeSeconds(wait.Milliseconds()).String()
 	}
 	return ""

@@ -63,8 +63,8 @@ func TestAForecastSaysWhatWaitsAndWhy(t *testing.T) {
 	}{
 		{adminapi.Placement{}, 5, 0, ""},
 		{adminapi.Placement{Nodes: waiting}, 0, 5, "copying 5.0 GiB is postponed until the imbalance has lasted long enough, for at least another 1h30m"},
-		{adminapi.Placement{RackWaitMillis: 1000}, 0, 5,
-			"copying 5.0 GiB is postponed until the rack labels have stopped changing, for at least another 1s"},
+		{adminapi.Placement{RackWaitMillis: 8000}, 0, 5,
+			"copying 5.0 GiB is postponed until the rack labels have stopped changing, for at least another 8s"},
 		{adminapi.Placement{ManualPauseMillis: 9000}, 5, 0,
 			"after a manual reassignment, replicas move only off draining or offline nodes for another 9s"},
 	} {
