@@ -28,7 +28,7 @@ import (
 // runs other seeds than the default ones. With every third seed entries are cached.
 func TestRandomFaults(t *testing.T) {
 	long.OneThread(t)
-	first, count := uint64(1), long.Or[uint64](3, 12)
+	first, count := uint64(1), long.Or[uint64](3, 24)
 	if s := os.Getenv("CHRONIK_SEEDS"); s != "" {
 		a, b, _ := strings.Cut(s, ":")
 		var err1, err2 error
@@ -46,7 +46,7 @@ func TestRandomFaults(t *testing.T) {
 		return
 	}
 	t.Logf("%+v", total)
-	if count >= 12 && (total.acked == 0 || total.lost == 0 || total.cuts == 0 || total.snapshots == 0 || total.confs == 0 ||
+	if count >= 24 && (total.acked == 0 || total.lost == 0 || total.cuts == 0 || total.snapshots == 0 || total.confs == 0 ||
 		total.joints == 0 || total.reads == 0 || total.terms == 0 || total.asleep == 0 || total.forgot == 0) {
 		t.Fatalf("the faults did not happen: %+v", total)
 	}
