@@ -429,7 +429,7 @@ func TestAStreamsGroupShowsTasksAndStatuses(t *testing.T) {
 		time.Sleep(time.Duration(resp.HeartbeatIntervalMillis) * time.Millisecond)
 	}
 	body := s.page("/group?name=app")
-	for _, want := range []string{"streams group", ">7_0<td>active<", "&lt;m&gt;&#34; has asked"} {
+	for _, want := range []string{"streams group", ">7_0<td>active<", "member &lt;m&gt; encountered"} {
 		if !strings.Contains(body, want) {
 			t.Errorf("%s is missing:\n%s", want, body)
 		}
