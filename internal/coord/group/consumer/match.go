@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -9,9 +10,12 @@ import (
 // members sees it (match), and loses a topic when all of them have been asked and none sees it (review). Members with
 // different permissions therefore never overwrite each other's result. None of this state is in the log.
 
-// hiddenPause is the time after which hidden topics are checked again. Permissions change without a new version of the
-// topics.
-const hiddenPause = 30 * time.Second
+// hiddenPause returns the time after which hidden topics are checked again. Permissions change without a new version of
+// the topics.
+func (env *Env) hiddenPause() time.Duration {
+	const longest = 30 * time.Second
+	return min(cmp.Or(env.RegexRefresh, longest), longest)
+}
 
 // match describes the last time that a regular expression was matched for one of its own members.
 type match struct {
@@ -45,7 +49,7 @@ func (ch *Change) match(g *Group, env *Env, expression string) {
 	last := g.matched[expression]
 	old := g.resolved[expression]
 	sameTopics := old != nil && last.version == env.Topics.Version
-	if sameTopics && (!last.hides || !env.passed(last.time, hiddenPause)) {
+	if sameTopics && (!last.hides || !env.passed(last.time, env.hiddenPause())) {
 		return
 	}
 	re, err := CompileRegex(expression)
