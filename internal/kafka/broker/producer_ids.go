@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -28,8 +29,14 @@ func newProducerIDs(env *request.Env) *producerIDs {
 // when the node stops are never used.
 const producerIDBlock = 1000
 
+// producerIDWait bounds the wait for a block. It is well below the clients' request timeout, so that they get a
+// retriable error while the metadata has no leader, and the requests behind theirs are answered in time.
+const producerIDWait = 10 * time.Second
+
 // allocate returns an id that no producer has had.
 func (p *producerIDs) allocate(ctx context.Context) (int64, error) {
+	ctx, cancel := clock.WithTimeout(ctx, p.env.Clock, producerIDWait)
+	defer cancel()
 	if _, err := clock.Recv(p.env.Clock, ctx, p.turn); err != nil {
 		return -1, err
 	}
