@@ -124,9 +124,9 @@ func run(ctx context.Context, opts options) error {
 		return err
 	}
 
-	verdict := judge(seen, against)
-	verdict.print(os.Stdout)
-	if !verdict.ok() {
+	r := evaluate(seen, against)
+	r.print(os.Stdout)
+	if !r.ok() {
 		return fmt.Errorf("the results are not as expected; the logs are in %s", dir)
 	}
 	return nil

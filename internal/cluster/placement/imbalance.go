@@ -23,7 +23,7 @@ type Imbalance struct {
 	Counted int64 `json:"counted,omitempty"`
 	// Least is the smallest deviation since the middle of the delay, in percent of the share.
 	Least int `json:"least,omitempty"`
-	// Due is the verdict of the last measurement that the imbalance is to be corrected.
+	// Due is set if the last measurement found that the imbalance must be corrected now.
 	Due bool `json:"due,omitempty"`
 }
 
@@ -50,7 +50,7 @@ func (i Imbalance) age(now time.Time) time.Duration {
 	return age
 }
 
-// isDue reports whether to correct the imbalance. A verdict from before a gap does not count.
+// isDue reports whether to correct the imbalance. A measurement from before a gap does not count.
 func (i Imbalance) isDue(now time.Time) bool {
 	_, observed := i.uncounted(now)
 	return i.Due && observed

@@ -5,7 +5,7 @@ import java.nio.file.Path;
 import java.util.List;
 
 /**
- * Lists or runs Apache Kafka's tests. The Go program in the parent directory starts it, and judges the results.
+ * Lists or runs Apache Kafka's tests. The Go program in the parent directory starts it, and evaluates the results.
  *
  * <p>{@code list CLASSES} reads the name of a class from each line, and writes the class and the method of each test
  * to tests.tsv. {@code run PLAN} runs the tests of a plan, which {@link Job#read} describes.

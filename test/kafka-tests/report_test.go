@@ -93,9 +93,9 @@ func TestOnlyExpectedResultsPass(t *testing.T) {
 				t.Errorf("retry: %t, want %t", retry, c.retry)
 			}
 
-			v := judge(seen, against)
+			v := evaluate(seen, against)
 			if v.score != c.score || !slices.Equal(v.retried, c.retried) || !slices.Equal(v.problems, c.problems) {
-				t.Errorf("got %+v, want %+v", v, verdict{c.score, c.retried, c.problems})
+				t.Errorf("got %+v, want %+v", v, report{c.score, c.retried, c.problems})
 			}
 		})
 	}

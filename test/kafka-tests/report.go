@@ -48,14 +48,14 @@ func (c criteria) allow(m method, run int, got status) bool {
 	return got == c.expected.of(m, run)
 }
 
-// A verdict is the report of a run.
-type verdict struct {
+// A report compares the results of a run with the expected ones.
+type report struct {
 	score    score
 	retried  []string // the unexpected results of first attempts
 	problems []string
 }
 
-func (v verdict) ok() bool { return len(v.problems) == 0 }
+func (v report) ok() bool { return len(v.problems) == 0 }
 
 // worthRetrying returns the methods with an unexpected result that a busy machine could have caused. An unexpected pass
 // is not among those.
@@ -79,9 +79,9 @@ func worthRetrying(seen outcome, against criteria) []method {
 	return methods
 }
 
-// judge compares an outcome with what was expected.
-func judge(seen outcome, against criteria) verdict {
-	var v verdict
+// evaluate compares an outcome with what was expected.
+func evaluate(seen outcome, against criteria) report {
+	var v report
 	for _, m := range seen.selected {
 		runs := seen.first[m]
 		if again, ok := seen.second[m]; ok {
@@ -142,7 +142,7 @@ func surprises(m method, runs []result, against criteria) []string {
 	return found
 }
 
-func (v verdict) print(w io.Writer) {
+func (v report) print(w io.Writer) {
 	printList(w, "These tests got a second attempt, alone, which counts instead of this one:", v.retried)
 	printList(w, "Not as expected:", v.problems)
 
