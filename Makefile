@@ -277,9 +277,10 @@ bench-endurance: ## 50 producers over TLS at RATE records a second for MINUTES, 
 	$(GO) run ./bench -tls -producers 50 -waiting 20000 -batch-bytes 16384 -linger 5ms -partitions 100 -groups 2 -members 4 \
 	  -rate $(RATE) -duration $(MINUTES)m $(if $(DIR),-dir $(DIR)) endure
 
-TLS_ROWS = produce,consume,latency,logins
-bench-tls: ## the same over TLS, and 1,000 new connections that authenticate with SCRAM; ROWS= ROUNDS= DIR= MINUTES=
-	$(GO) run ./bench -tls -connections 1000 -rows $(if $(ROWS),$(ROWS),$(TLS_ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare
+TLS_ROWS = fleet-tls,produce-tls,consume-tls,latency,logins
+bench-tls: ## compare with Apache Kafka over TLS, between the nodes too: fleet, bulk load, replay, latency, SCRAM logins; ROWS= ROUNDS= DURATION= WARMUP= DIR= MINUTES=
+	$(GO) run ./bench -tls -connections 1000 -rows $(if $(ROWS),$(ROWS),$(TLS_ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) \
+	  $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare
 
 bench-growth: ## how performance scales with partitions, data and groups, compared with Apache Kafka, with a plot: docs/growth.svg
 	$(GO) run ./bench -limit $(MINUTES)m -plot docs/growth.svg growth

@@ -31,7 +31,7 @@ type comparison struct {
 	began    time.Time
 	took     map[string]time.Duration // how long a row took, by its name
 	systems  []*system
-	notes    []string // systems that are left out, and why
+	notes    []string // sentences for the table, such as which systems are left out, and why
 	failed   []string
 	show     func(disk string) error // writes the results; disk describes the disk's speed
 	cache    *cache
@@ -186,6 +186,13 @@ func (c *comparison) start(ctx context.Context, bin string, serverFlags []string
 			continue
 		}
 		c.systems = append(c.systems, s)
+		if s.tls {
+			protocol, err := negotiated(ctx, s.cluster)
+			if err != nil {
+				return fmt.Errorf("%s: %w", s.name, err)
+			}
+			c.notes = append(c.notes, s.name+" negotiates "+protocol)
+		}
 		if err := s.pause(); err != nil {
 			return err
 		}

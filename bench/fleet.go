@@ -126,7 +126,12 @@ func (f *fleet) assembled(ctx context.Context, groups []string) bool {
 
 // readAlong is a member of a group.
 func (f *fleet) readAlong(ctx context.Context, group string, take func(context.Context, kgo.Fetches)) error {
-	cl, err := f.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics(f.topic), kgo.Balancers(kgo.RangeBalancer()), kgo.FetchMaxWait(500*time.Millisecond))
+	return f.poll(ctx, take, kgo.ConsumerGroup(group), kgo.Balancers(kgo.RangeBalancer()))
+}
+
+// poll is a consumer of the topic. It passes its records to take until ctx ends or a fetch fails.
+func (f *fleet) poll(ctx context.Context, take func(context.Context, kgo.Fetches), opts ...kgo.Opt) error {
+	cl, err := f.client(append(opts, kgo.ConsumeTopics(f.topic), kgo.FetchMaxWait(500*time.Millisecond))...)
 	if err != nil {
 		return err
 	}

@@ -74,6 +74,7 @@ var workloads = []struct {
 	{"perf-test", "throughput of Kafka's kafka-producer-perf-test at its defaults; needs Java and Maven", (*bench).perfTest},
 	{"e2e", "time from produce to consume, at -rate records a second", (*bench).endToEnd},
 	{"consume", "throughput of reading the records produced at full speed during -duration", (*bench).consume},
+	{"consumer-cost", "CPU time that -consumers consumers of all partitions add to that of -rate records a second", (*bench).consumerCost},
 	{"behind", "throughput of reading the first -preload MB while a producer appends at full speed", (*bench).behind},
 	{"cold", "the same from the disk", (*bench).cold},
 	{"cold-read", "throughput of reading -preload MB from the disk, without a producer", (*bench).coldRead},
@@ -219,13 +220,14 @@ func (p *program) run(ctx context.Context, names []string) error {
 		if err != nil {
 			return err
 		}
-		todo, p.tls = append(todo, r), p.tls || r.tls
+		r.tls = r.tls || p.tls
+		todo = append(todo, r)
 	}
 	if alone != "" && (len(names) > 1 || p.brokers != "") {
 		return fmt.Errorf("run %s alone, without workloads or -brokers", alone)
 	}
-	if p.against != "" && (alone != "" || p.brokers != "" || p.tls || p.proxyMode || p.caching) {
-		return errors.New("-against starts plain clusters of its own, and takes rows such as fleet-500")
+	if p.against != "" && (alone != "" || p.brokers != "" || p.proxyMode || p.caching) {
+		return errors.New("-against starts clusters of its own, and takes rows such as fleet-500")
 	}
 	todo, err := p.plan(alone, todo)
 	if err != nil {
@@ -265,10 +267,17 @@ func (p *program) run(ctx context.Context, names []string) error {
 	case "growth":
 		return p.growth(ctx)
 	}
-	if p.against != "" {
-		return p.paired(ctx, todo)
+	for _, group := range byEncryption(todo) {
+		if p.against != "" {
+			err = p.paired(ctx, group)
+		} else {
+			err = p.runOnNewCluster(ctx, b, group)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return p.runOnNewCluster(ctx, b, todo)
+	return nil
 }
 
 // plan returns the rows to run, with their volume types. command is compare, growth, disk, or empty.
@@ -297,8 +306,14 @@ func (p *program) plan(command string, todo []row) (_ []row, err error) {
 	return todo, volume.Check()
 }
 
-// runOnNewCluster starts one Chronik cluster, and runs the rows on it.
+// runOnNewCluster starts one Chronik cluster, and runs the rows on it. Either all of them use TLS, or none.
 func (p *program) runOnNewCluster(ctx context.Context, b *bench, todo []row) (err error) {
+	dir, err := os.MkdirTemp(p.dir, "cluster")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+
 	flags := strings.Fields(p.serverFlags)
 	front, err := harness.NewBalancer()
 	if err != nil {
@@ -308,7 +323,7 @@ func (p *program) runOnNewCluster(ctx context.Context, b *bench, todo []row) (er
 	if p.proxyMode {
 		flags = append(flags, "--one-address", "--advertised-kafka-addr", front.Addr())
 	}
-	if b.cluster, err = harness.New(p.server, p.dir, p.nodes, flags...); err != nil {
+	if b.cluster, err = harness.New(p.server, dir, p.nodes, flags...); err != nil {
 		return err
 	}
 	if onVolumes(todo) {
@@ -318,8 +333,8 @@ func (p *program) runOnNewCluster(ctx context.Context, b *bench, todo []row) (er
 		}
 	}
 	defer func() { err = errors.Join(err, stopCluster(b.cluster, b.volumes)) }()
-	if p.tls {
-		if err := secure(b.cluster, p.dir); err != nil {
+	if todo[0].tls {
+		if err := secure(b.cluster, dir); err != nil {
 			return err
 		}
 	}

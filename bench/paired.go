@@ -26,6 +26,7 @@ var pairedLoads = map[string]func(*bench, context.Context, func(load) error) err
 	"keyed":       (*bench).withFleet,
 	"beside-bulk": (*bench).withBulkLoad,
 	"produce":     (*bench).withProducers,
+	"consume":     (*bench).withConsumers,
 	"cold-read":   (*bench).withColdRead,
 }
 
@@ -37,11 +38,18 @@ type contender struct {
 	turns  [][]figure
 }
 
-// paired compares this checkout's server with those of -against, on each of the rows.
+// paired compares this checkout's server with those of -against, on each of the rows. Either all of them use TLS, or
+// none.
 func (p *program) paired(ctx context.Context, todo []row) (err error) {
 	if i := slices.IndexFunc(todo, func(r row) bool { return r.fresh }); i >= 0 {
 		return fmt.Errorf("%s starts nodes of its own, so run it without -against", todo[i].name)
 	}
+
+	dir, err := os.MkdirTemp(p.dir, "paired")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
 
 	var all []*contender
 	defer func() {
@@ -51,9 +59,9 @@ func (p *program) paired(ctx context.Context, todo []row) (err error) {
 	}()
 
 	for i, server := range append(strings.Split(p.against, ","), p.server) {
-		s := chronik(server, strings.Fields(p.serverFlags), p.tls)
+		s := chronik(server, strings.Fields(p.serverFlags), todo[0].tls)
 		s.onVolumes = onVolumes(todo)
-		cluster, err := s.launch(ctx, filepath.Join(p.dir, fmt.Sprint("cluster", i)))
+		cluster, err := s.launch(ctx, filepath.Join(dir, fmt.Sprint("cluster", i)))
 		if err != nil {
 			return fmt.Errorf("%s: %w", server, err)
 		}

@@ -87,8 +87,33 @@ func (b *bench) settle(ctx context.Context) error {
 }
 
 // consume reads a topic from its beginning with -consumers clients at once, again and again for a
-// fifth of -duration. An untimed first pass brings the topic into the page cache.
+// fifth of -duration.
 func (b *bench) consume(ctx context.Context) error {
+	return b.withConsumers(ctx, func(run load) error {
+		var records int64
+		cpu, elapsed, _, err := b.usage(func() (err error) {
+			records, err = run(b.duration/5, &distribution{})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+
+		bytes := records * int64(b.size)
+		who := ""
+		if b.consumers > 1 {
+			who = fmt.Sprintf("%d consumers at once, ", b.consumers)
+		}
+		b.report(fmt.Sprintf("consume (%s%s): %.1f MB/s; servers: %.2f cpu-ms/MB", who, b.params(),
+			mb(bytes)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(bytes)),
+			throughput(bytes, elapsed), cpuPerMB(cpu, bytes))
+		return nil
+	})
+}
+
+// withConsumers fills a topic, and calls work with a load in which each of -consumers clients reads all of it at least
+// once. The load's latency is that of a whole pass.
+func (b *bench) withConsumers(ctx context.Context, work func(load) error) error {
 	topic, err := b.topic(ctx, b.partitions)
 	if err != nil {
 		return err
@@ -115,33 +140,24 @@ func (b *bench) consume(ctx context.Context) error {
 	if err := b.readAll(ctx, topic, n, new(atomic.Int64)); err != nil {
 		return err
 	}
-	var read atomic.Int64
-	cpu, elapsed, _, err := b.usage(func() error {
+
+	return work(func(d time.Duration, passes *distribution) (int64, error) {
+		var read atomic.Int64
 		var wg sync.WaitGroup
 		errs := make([]error, b.consumers)
-		end := time.Now().Add(b.duration / 5)
+		end := time.Now().Add(d)
 		for i := range b.consumers {
 			wg.Go(func() {
 				for again := true; again && errs[i] == nil; again = time.Now().Before(end) {
+					began := time.Now()
 					errs[i] = b.readAll(ctx, topic, n, &read)
+					passes.add(time.Since(began))
 				}
 			})
 		}
 		wg.Wait()
-		return errors.Join(errs...)
+		return read.Load(), errors.Join(errs...)
 	})
-	if err != nil {
-		return err
-	}
-	bytes := read.Load() * int64(b.size)
-	who := ""
-	if b.consumers > 1 {
-		who = fmt.Sprintf("%d consumers at once, ", b.consumers)
-	}
-	b.report(fmt.Sprintf("consume (%s%s): %.1f MB/s; servers: %.2f cpu-ms/MB", who, b.params(),
-		mb(bytes)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(bytes)),
-		throughput(bytes, elapsed), cpuPerMB(cpu, bytes))
-	return nil
 }
 
 // behind reads -preload MB from the beginning of a topic while a producer appends to it at full

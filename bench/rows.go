@@ -72,6 +72,9 @@ const backlog = "-size 100 -batch-bytes 16384 -preload 50 "
 // defaultClients has the flags of the fleet. Its batches and linger are the defaults of Java's client.
 const defaultClients = "-producers 50 -waiting 20000 -batch-bytes 16384 -linger 5ms -partitions 100 -groups 2 -members 4 -duration 15s "
 
+// fewRecords has the flags for the cost of consumers that mostly wait.
+const fewRecords = "-producers 2 -batch-bytes 16384 -groups 0 -consumers 8 -duration 12s "
+
 // rows is the table.
 var rows = []row{
 	line("fleet", "50 producers with keys and batches of 16 KiB, 100 partitions, two groups", defaultClients+"-rate 0 keyed"),
@@ -81,7 +84,6 @@ var rows = []row{
 	line("perf-test", "`kafka-producer-perf-test` at its defaults", "perf-test"),
 	line("produce-20k", "one producer, 100 partitions, 20,000 records waiting", "-partitions 100 -waiting 20000 -duration 15s produce"),
 	line("produce", "1 KB, 6 partitions, full speed", "produce").inBothModes().withNATS().sustained(),
-	line("produce-tls", "the same over TLS", "produce").overTLS().sustained(),
 	line("produce-30s", "1 KB, 6 partitions, for 30 seconds", "-duration 30s produce").inBothModes().onlyOnce(),
 	line("produce-100b", "100 B, 6 partitions", "-size 100 produce").inBothModes().sustained(),
 	line("produce-100p", "1 KB, 100 partitions", "-partitions 100 produce").inBothModes().sustained(),
@@ -95,10 +97,16 @@ var rows = []row{
 	line("consume", "read from the beginning, cached", "consume").withNATS(),
 	line("consume-1000p", "the same, 1,000 partitions", "-partitions 1000 -preload 500 consume"),
 	line("consumers", "ten consumers from the beginning at once", "-consumers 10 -preload 500 consume"),
+	line("wide", "cost of 8 consumers with 1,000 partitions each, 100 rec/s", fewRecords+"-partitions 1000 -rate 100 consumer-cost"),
+	line("min-bytes", "cost of 8 consumers with `fetch.min.bytes` 1 MB, 200 partitions, 300 rec/s",
+		fewRecords+"-partitions 200 -rate 300 -fetch-min-bytes 1000000 consumer-cost"),
 	line("behind", "read 2 GB behind a producer at full speed", "-preload 2000 behind"),
 	line("cold", "read 1 GB from the disk beside a producer at full speed", "-preload 1000 cold").onlyOnce(),
 	line("cold-read", "read 500 MB from the disk", "-preload 500 cold-read"),
 	line("memory", "memory of three servers, produce and read at full speed", "memory"),
+	line("fleet-tls", "TLS: 50 producers with keys, 100 partitions, two groups", defaultClients+"-rate 0 keyed").overTLS(),
+	line("produce-tls", "TLS: one producer, 1 KB, 6 partitions, full speed", "produce").overTLS().sustained(),
+	line("consume-tls", "TLS: read 1 GB from the beginning, cached", "-preload 1000 -duration 15s consume").overTLS(),
 	line("txn", "transactions of a record", "transactions"),
 	line("txn-10p", "transactions of a record to each of ten partitions", "-partitions 10 -writes 10 transactions"),
 	line("txn-offsets", "read ten records, write ten, commit all with the offsets", "-writes 10 transforms"),

@@ -192,7 +192,8 @@ func chronik(bin string, flags []string, overTLS bool) *system {
 func kafka(overTLS bool) *system {
 	s := &system{name: "Kafka", column: theirs, tls: overTLS, ready: awaitBrokers}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
-		c, version, err := harness.NewKafka(ctx, dir, 3, overTLS, "group.share.min.heartbeat.interval.ms=500", "KAFKA_HEAP=1g")
+		const properties = "group.share.min.heartbeat.interval.ms=500\nssl.cipher.suites=" + cipherSuite
+		c, version, err := harness.NewKafka(ctx, dir, 3, overTLS, properties, "KAFKA_HEAP=1g")
 		if s.version = version; err != nil {
 			err = fmt.Errorf("%w: %w", errLeftOut, err)
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,34 @@ import (
 
 // user is the login of all clients.
 var user = scram.Auth{User: "bench", Pass: "a long password"}
+
+// cipherSuite is the one that Chronik chooses on a CPU with AES instructions. Kafka is set to it too, because Java's
+// default, AES-256, would cost it more.
+const cipherSuite = "TLS_AES_128_GCM_SHA256"
+
+// byEncryption splits rows into those without TLS and those with it, which need clusters of their own. No group is empty.
+func byEncryption(rows []row) (groups [][]row) {
+	for _, overTLS := range []bool{false, true} {
+		group := slices.DeleteFunc(slices.Clone(rows), func(r row) bool { return r.tls != overTLS })
+		if len(group) > 0 {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+// negotiated returns the version and the cipher suite of a client's TLS connection to a cluster.
+func negotiated(ctx context.Context, c *harness.Cluster) (string, error) {
+	dialer := tls.Dialer{Config: c.TLS.ClientConfig()}
+	conn, err := dialer.DialContext(ctx, "tcp", c.TLS.Addrs[0])
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close()
+
+	state := conn.(*tls.Conn).ConnectionState()
+	return tls.VersionName(state.Version) + " with " + tls.CipherSuiteName(state.CipherSuite), nil
+}
 
 // use makes a cluster the one that is measured, over TLS if it has that.
 func (b *bench) use(c *harness.Cluster) error {
