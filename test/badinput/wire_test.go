@@ -21,6 +21,9 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
+// memoryLimit keeps the server's limits at their usual sizes, which grow on a larger machine.
+const memoryLimit = "4GiB"
+
 // maxRSS is the memory that the server may use at its peak. It is the sum of the limit on requests
 // (48 MiB), the cache of the log (48 MiB) and a frame of the largest size (100 MiB), and what Go's
 // garbage collector needs in addition.
@@ -34,7 +37,7 @@ type target struct {
 }
 
 func newTarget(t *testing.T) *target {
-	args := alone(t, filepath.Join(t.TempDir(), "data"))
+	args := alone(t, filepath.Join(t.TempDir(), "data"), "--memory-limit", memoryLimit)
 	s := &target{server: start(t, args...), addr: flagOf(args, "--kafka-addr")}
 	s.awaitReady(t)
 	s.unharmed(t)
