@@ -23,18 +23,28 @@ func SyncAll(files []File) error {
 // one FS. For operating system files the calls run concurrently, limited by the argument most. On a
 // simulated disk they run sequentially, because their order decides which one fails.
 func Together(files []File, most int, do func(i int)) {
-	var next atomic.Int64
-	work := func() {
-		for i := int(next.Add(1)); i <= len(files); i = int(next.Add(1)) {
-			do(i - 1)
+	if len(files) == 0 {
+		return
+	}
+
+	workers := 1
+	if _, ok := files[0].(*osFile); ok {
+		workers = min(most, len(files))
+	}
+
+	// Each worker begins with a file of its own, and then takes the next one that is left.
+	var taken atomic.Int64
+	taken.Store(int64(workers))
+	work := func(first int) {
+		for i := first; i < len(files); i = int(taken.Add(1)) - 1 {
+			do(i)
 		}
 	}
+
 	var wg sync.WaitGroup
-	for i := 1; i < min(most, len(files)); i++ {
-		if _, ok := files[i].(*osFile); ok {
-			wg.Go(work)
-		}
+	for first := 1; first < workers; first++ {
+		wg.Go(func() { work(first) })
 	}
-	work()
+	work(0)
 	wg.Wait()
 }
