@@ -12,23 +12,25 @@ import (
 
 var _ wal.Placer = (*Partition)(nil)
 
+// Times implements wal.Placer.
+func (p *Partition) Times(data []byte) extent.Times { return segment.TimesOf(data) }
+
 // Place implements wal.Placer. It decides whether a Raft entry's data may be appended to an extent that has size
 // bytes, or may begin an extent if size is 0. Commands are never stored in extents. The result ThisFileUnread lets
 // the data bypass the page cache, because this replica is a follower that neither clients nor compaction read.
-func (p *Partition) Place(data []byte, size int64) wal.Placement {
+func (p *Partition) Place(data []byte, times extent.Times, size int64) wal.Placement {
 	if isCommand(data) {
 		return wal.NotKept
 	}
 	cfg := p.manager.topicConfig(p.topic).Segment
 	now := p.manager.cfg.Clock.Now()
 	if size == 0 {
-		begun, err := segment.BeginFilling(data, now)
-		if err != nil || cfg.SegmentBytes < p.manager.cfg.Limits.ExtentSegment {
+		if !times.Valid || cfg.SegmentBytes < p.manager.cfg.Limits.ExtentSegment {
 			return wal.AnotherFile
 		}
-		p.filling = begun
+		p.filling = segment.BeginFilling(times, now)
 	}
-	if !p.filling.Takes(data, size, cfg, now) {
+	if !p.filling.Takes(times, size+int64(len(data)), cfg, now) {
 		return wal.AnotherFile
 	}
 	if p.upkeep.unread() {

@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/raft/transport"
+	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -82,7 +83,9 @@ func (s *listSM) Prepare(_ uint64, props []Proposal, maxBytes int) ([]byte, []Pr
 	return data, props[:n], n
 }
 
-func (s *listSM) Place(data []byte, size int64) wal.Placement {
+func (s *listSM) Times([]byte) extent.Times { return extent.Times{} }
+
+func (s *listSM) Place(data []byte, _ extent.Times, size int64) wal.Placement {
 	if s.onApply == nil || len(data) < 100 {
 		return wal.NotKept
 	}

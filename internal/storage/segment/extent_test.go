@@ -115,16 +115,37 @@ func TestNothingStaysBehindTheCommittedBatchesOfAnExtent(t *testing.T) {
 
 func TestAnExtentEndsWhereASegmentWould(t *testing.T) {
 	cfg := Config{SegmentBytes: 1000, SegmentAge: time.Minute}
-	next, late := must(stamped(t0+60_000).Build()), must(stamped(t0+60_001).Build())
-	now := time.UnixMilli(t0)
-	f, rest := must(BeginFilling(must(stamped(t0).Build()), now)), cfg.SegmentBytes-int64(len(next))
-	if !f.Takes(next, rest, cfg, now) || f.Takes(next, rest+1, cfg, now) {
-		t.Error("it does not end at segment.bytes")
+	began := time.UnixMilli(t0)
+	filling := BeginFilling(TimesOf(must(stamped(t0).Build())), began)
+
+	next := must(stamped(t0 + 60_000).Build())
+	late := must(stamped(t0 + 60_001).Build())
+	untimed := must(stamped(-1).Build())
+
+	for _, c := range []struct {
+		name    string
+		batches []byte
+		size    int64
+		after   time.Duration
+		want    bool
+	}{
+		{"at both limits", next, 1000, 0, true},
+		{"beyond segment.bytes", next, 1001, 0, false},
+		{"beyond segment.ms", late, 100, 0, false},
+		{"the last batch is late", slices.Concat(next, late), 100, 0, false},
+		{"the first batch is late", slices.Concat(late, next), 100, 0, false},
+		{"timestamps count, and not the clock", next, 100, time.Hour, true},
+		{"a batch without a timestamp in time", slices.Concat(next, untimed), 100, time.Minute, true},
+		{"a batch without a timestamp too late", slices.Concat(next, untimed), 100, time.Hour, false},
+		{"a part of a header", next[:9], 100, 0, false},
+		{"a part of a batch", slices.Concat(next, next[:len(next)-1]), 100, 0, false},
+	} {
+		if got := filling.Takes(TimesOf(c.batches), c.size, cfg, began.Add(c.after)); got != c.want {
+			t.Errorf("%s: takes them: %v, want %v", c.name, got, c.want)
+		}
 	}
-	if f.Takes(late, 100, cfg, now) || f.Takes(slices.Concat(next, late), 100, cfg, now) || !f.Takes(late, 100, Config{}, now) {
-		t.Error("it does not end at segment.ms")
-	}
-	if _, err := BeginFilling(next[:9], now); err == nil || f.Takes(next[:len(next)-1], 100, cfg, now) {
-		t.Error("it takes a part of a batch")
+
+	if !filling.Takes(TimesOf(late), 100, Config{}, began) {
+		t.Error("the default limits do not apply")
 	}
 }

@@ -54,10 +54,15 @@ func (b *builder) reset(firstLoc int) {
 }
 
 // add appends a record. It keeps a reference to body, unless body is small. It returns the body's
-// offset in the block's bodies, and its checksum.
-func (b *builder) add(r record, body []byte) (off int64, crc uint32) {
+// offset in the block's bodies.
+func (b *builder) add(r record, body []byte) (off int64) {
+	return b.addSummed(r, body, crc32.Checksum(body, castagnoli))
+}
+
+// addSummed is add for a body whose checksum is known.
+func (b *builder) addSummed(r record, body []byte, checksum uint32) (off int64) {
 	r.bodyLen = uint32(len(body))
-	r.bodyCRC = crc32.Checksum(body, castagnoli)
+	r.bodyCRC = checksum
 	b.head = appendRecord(b.head, &r)
 	b.count++
 
@@ -78,7 +83,7 @@ func (b *builder) add(r record, body []byte) (off int64, crc uint32) {
 		b.small = append(b.small, body...)
 		b.bodies[len(b.bodies)-1] = b.small[b.openPart:]
 	}
-	return off, r.bodyCRC
+	return off
 }
 
 func (b *builder) full() bool {
@@ -152,7 +157,7 @@ func (l *Log) encodeEntry(it *item, i int) loc {
 	inExtent := it.places != nil && it.places[i].File != nil
 	if inExtent {
 		r.kind = KindPlaced
-		r.inline = encodePlace(it.places[i], e.Data, l.opt.Checksum(e.Data))
+		r.inline = encodePlace(it.places[i], e.Data, it.digests[i].checksum)
 		l.wr.block.add(r, nil)
 		_, where, _ := decodePlace(r.inline, loc{})
 		return where
@@ -161,7 +166,8 @@ func (l *Log) encodeEntry(it *item, i int) loc {
 	if it.kind == KindFullBegin {
 		r.kind = KindFullEntry
 	}
-	off, crc := l.wr.block.add(r, e.Data)
+	crc := it.blockChecksum(i)
+	off := l.wr.block.addSummed(r, e.Data, crc)
 	return loc{off: uint32(off), size: uint32(len(e.Data)) | uint32(e.Type)<<locTypeShift, crc: crc}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -191,7 +192,9 @@ func TestACachedWriteThatBeginsAFileIsSyncedInTime(t *testing.T) {
 
 type placeAll struct{}
 
-func (placeAll) Place(_ []byte, size int64) Placement {
+func (placeAll) Times([]byte) extent.Times { return extent.Times{} }
+
+func (placeAll) Place(_ []byte, _ extent.Times, size int64) Placement {
 	if size > 20<<10 {
 		return AnotherFile
 	}

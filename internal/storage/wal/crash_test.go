@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"hash/crc32"
 	"math/rand/v2"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
 )
 
 var (
@@ -68,8 +70,15 @@ func (m *model) push(i int, s groupState) func(error) {
 // halfKept is a Placer that keeps most data, in files of at most 30 KiB.
 type halfKept struct{}
 
-func (halfKept) Place(data []byte, size int64) Placement {
+// Times stands in for timestamps with a value that tells entries apart.
+func (halfKept) Times(data []byte) extent.Times {
+	return extent.Times{First: int64(crc32.Checksum(data, castagnoli))}
+}
+
+func (k halfKept) Place(data []byte, times extent.Times, size int64) Placement {
 	switch {
+	case times != k.Times(data):
+		panic("Place got the times of other data")
 	case data[0] < 50:
 		return NotKept
 	case size > 0 && size+int64(len(data)) > 30<<10:

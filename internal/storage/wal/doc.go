@@ -14,7 +14,7 @@
 // A write goes through these steps:
 //
 //  1. Append adds it to the memory of its group, where readers find it at once, and queues it as an
-//     item (stage.go).
+//     item (stage.go), with the checksums of its entries (digest.go).
 //  2. Step takes the queued items, and writes their records in one or more blocks (commit.go, block.go).
 //     Before, it writes the data of busy groups to files of their own (placeEntries, place.go). If the disk is
 //     saturated, some groups wait for a later Step (turns.go).

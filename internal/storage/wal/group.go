@@ -25,11 +25,10 @@ type Group struct {
 	log *Log
 
 	// Only the writer uses these.
-	count  *counter
-	extent *placed // the extent that is being written, which is the last of extents; nil: none
-	rate   rate
+	count *counter
+	rate  rate
 
-	// mu guards the fields below. Only the writer changes extents and written, so it may read them without mu.
+	// mu guards the fields below. Only the writer changes extent, extents and written, so it may read them without mu.
 	mu     sync.Mutex
 	hs     raftpb.HardState
 	mark   mark
@@ -67,6 +66,7 @@ type Group struct {
 	writtenView
 	placer  Placer
 	extents []*placed // ascending by index
+	extent  *placed   // the extent that is being written, which is the last of extents; nil: none
 }
 
 // writtenView is the state of a group that a replay of the files would find now.

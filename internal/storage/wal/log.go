@@ -98,6 +98,9 @@ type item struct {
 	done    func(error)
 	err     error
 
+	digests   []digest // of its entries; nil unless it comes from Append
+	forExtent bool     // the digests were made for entries that go into an extent
+
 	flow     flow
 	queuedAt time.Time
 	bytes    int64 // of the payload
@@ -182,6 +185,7 @@ func (l *Log) Append(w Write) {
 	for i := range w.Entries {
 		bytes += entryBytes(&w.Entries[i])
 	}
+	l.digest(it, bytes)
 
 	l.mu.Lock()
 	if l.closed {

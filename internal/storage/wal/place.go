@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"log/slog"
+	"runtime"
 	"slices"
 	"syscall"
 	"time"
@@ -32,10 +33,12 @@ var (
 
 // Placer is implemented by a state machine that keeps the data of its entries in files.
 type Placer interface {
+	// Times returns the timestamps in an entry's data, for Place. Any goroutine may call it.
+	Times(data []byte) extent.Times
 	// Place says whether an entry's data may be appended to a file that has size bytes of earlier
 	// entries; with size 0, whether it may begin a file. The log's writer calls it, in the order of
 	// the entries.
-	Place(data []byte, size int64) Placement
+	Place(data []byte, times extent.Times, size int64) Placement
 }
 
 // Placement is the answer of a Placer.
@@ -69,8 +72,8 @@ const (
 	slack = 4
 	// Direct I/O is worthwhile for pieces of at least ExtentBytes/directPiece, by default 512 KiB.
 	directPiece = 8
-	// mostWrites is how many extents are written at a time.
-	mostWrites = 8
+	// leastWriters is how many extents are written at a time on a machine with fewer cores than that.
+	leastWriters = 8
 )
 
 // placed is an extent and the entries in it. Group.mu guards the indexes, and only the writer
@@ -191,7 +194,7 @@ func (w *extentWriter) write() {
 		}
 	}
 
-	vfs.Together(files, mostWrites, func(i int) {
+	vfs.Together(files, max(leastWriters, runtime.GOMAXPROCS(0)), func(i int) {
 		x := w.written[i]
 		x.wrote, x.err = x.Write(x.mode)
 	})
@@ -226,8 +229,11 @@ func (l *Log) place(it *item) {
 		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
 			continue
 		}
+		if g.extent == nil && !busy {
+			return
+		}
 
-		placement := l.prepareExtent(g, placer, e.Data, busy)
+		placement := l.prepareExtent(g, placer, e.Data, it.times(i, placer), busy)
 		if !placement.appends() {
 			continue
 		}
@@ -246,9 +252,9 @@ func (l *Log) place(it *item) {
 
 // prepareExtent ends and begins the group's extent as an entry's data requires. If the result appends, the data goes
 // into g.extent, and otherwise into the log. Only a busy group gets a new extent.
-func (l *Log) prepareExtent(g *Group, placer Placer, data []byte, busy bool) Placement {
+func (l *Log) prepareExtent(g *Group, placer Placer, data []byte, times extent.Times, busy bool) Placement {
 	if g.extent != nil {
-		placement := placer.Place(data, g.extent.Size())
+		placement := placer.Place(data, times, g.extent.Size())
 		if placement != AnotherFile {
 			return placement
 		}
@@ -258,7 +264,7 @@ func (l *Log) prepareExtent(g *Group, placer Placer, data []byte, busy bool) Pla
 	if !busy {
 		return AnotherFile
 	}
-	placement := placer.Place(data, 0)
+	placement := placer.Place(data, times, 0)
 	if !placement.appends() {
 		return placement
 	}
@@ -406,8 +412,11 @@ func (l *Log) endIdleExtents() error {
 // is written.
 func (l *Log) endExtent(g *Group) {
 	l.wr.extents.ends = append(l.wr.extents.ends, g.extent)
-	g.extent = nil
 	g.rate.run = 0
+
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.extent = nil
 }
 
 // cutExtents notes that the group's entries from index on are replaced, so that finishExtents cuts

@@ -20,7 +20,9 @@ import (
 // allKept is a Placer that keeps everything, in files of at most so many bytes.
 type allKept int64
 
-func (most allKept) Place(data []byte, size int64) Placement {
+func (allKept) Times([]byte) extent.Times { return extent.Times{} }
+
+func (most allKept) Place(data []byte, _ extent.Times, size int64) Placement {
 	if size+int64(len(data)) > int64(most) {
 		return AnotherFile
 	}
@@ -479,7 +481,9 @@ func TestDamageInMemoryHarmsNoOtherGroup(t *testing.T) {
 		drain(l)
 		written := entries(2, 4, 1, 10_000)
 		written[1].Data = damaged
-		l.Append(Write{Group: 1, Entries: written, Sync: true})
+		l.Append(Write{Group: 1, Entries: written[:1], Sync: true}) // A busy group begins its extent here.
+		drain(l)
+		l.Append(Write{Group: 1, Entries: written[1:], Sync: true})
 		l.Append(Write{Group: 2, Entries: entries(2, 4, 1, 1000), Sync: true})
 		drain(l)
 		if busy {
