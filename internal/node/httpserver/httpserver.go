@@ -104,8 +104,13 @@ func Start(cfg Config) (*Server, error) {
 	}
 	mux.HandleFunc("GET /healthz", probe(cfg.Healthy, notes))
 	mux.HandleFunc("GET /readyz", probe(cfg.Ready, notes))
-	for path, profile := range map[string]http.HandlerFunc{"/debug/pprof/": pprof.Index, "/debug/pprof/profile": pprof.Profile,
-		"/debug/pprof/trace": pprof.Trace} {
+	for path, profile := range map[string]http.HandlerFunc{
+		"/debug/pprof/":        pprof.Index,
+		"/debug/pprof/profile": pprof.Profile,
+		"/debug/pprof/trace":   pprof.Trace,
+		"/debug/pprof/mutex":   mutexProfile.ServeHTTP,
+		"/debug/pprof/block":   blockProfile.ServeHTTP,
+	} {
 		mux.Handle("GET "+path, g.only(cfg.Profiles, profile))
 	}
 	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
