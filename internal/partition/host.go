@@ -43,7 +43,7 @@ func (h *host) Create(log uint64, cp wal.Checkpoint) error {
 func (h *host) Register(o Registration) (Replica, error) {
 	return h.svc.Register(multiraft.RegisterOptions{
 		Topic: o.Topic, Partition: o.Partition, Group: o.Group, Replica: o.Replica, Log: o.Log,
-		Members: o.Members, SM: o.SM, Cacher: o.Cacher, Campaign: o.Campaign, Ineligible: o.Ineligible,
+		Members: o.Members, SM: o.SM, Cacher: o.Cacher, Campaign: o.Campaign, Preferred: o.Preferred, Ineligible: o.Ineligible,
 	})
 }
 

@@ -55,6 +55,7 @@ type Registration struct {
 	SM         multiraft.StateMachine
 	Cacher     multiraft.Cacher
 	Campaign   bool
+	Preferred  int32
 	Ineligible bool
 }
 
@@ -295,7 +296,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	}
 	r, err := m.cfg.Host.Register(Registration{
 		Topic: p.topic, Partition: p.index, Group: p.raftGroup, Replica: p.self, Log: p.logID, Members: MembersFor(part, p.self), SM: p,
-		Cacher: p, Campaign: part.Target()[0].ID == p.self, Ineligible: p.health.Ineligible(),
+		Cacher: p, Campaign: part.Target()[0].ID == p.self, Preferred: part.Target()[0].Node, Ineligible: p.health.Ineligible(),
 	})
 	if err != nil {
 		return errJoin(err, p.Close())

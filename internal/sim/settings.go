@@ -90,7 +90,7 @@ func drawSettings(r *rand.Rand) settings {
 		beat:         engine.Pick(r, 1, 2, 3),
 		walFile:      engine.Pick[int64](r, 64<<10, 64<<10, 128<<10),
 		walCache:     engine.Pick[int64](r, 96<<10, 256<<10),
-		shards:       1 + r.IntN(2),
+		shards:       engine.Pick(r, 1, 2, 1, 2, 3, 4, 7, 16),
 		maxEntry:     engine.Pick(r, 2<<10, 16<<10, 1<<20),
 		maxUnapplied: engine.Pick[int64](r, 8<<10, 64<<10, 1<<20),
 		maxInflight:  engine.Pick[uint64](r, 8<<10, 64<<10, 1<<20),

@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// applier gives state machines the committed entries, and answers waiters. Raft groups are spread
-// over the appliers by a hash. A slow state machine delays only the other Raft groups of its
+// applier gives state machines the committed entries, and answers waiters. It has the Raft groups
+// of one shard. A slow state machine delays only the other Raft groups of its
 // applier, but no heartbeats and no writes to the log.
 type applier struct {
 	inbox mailbox[applyTask]
@@ -25,9 +25,9 @@ type applyTask struct {
 	probe     func() // if it is set, the task is only to call it, and replica is nil
 }
 
-func newApplier() *applier {
+func newApplier(appliers int) *applier {
 	a := &applier{}
-	a.inbox.init()
+	a.inbox.init(appliers)
 	return a
 }
 
@@ -38,6 +38,7 @@ func (a *applier) Step() (more bool) {
 		a.do(&tasks[i])
 	}
 	a.inbox.give(tasks)
+	a.inbox.finish()
 	return !a.inbox.empty()
 }
 

@@ -100,15 +100,19 @@ func allowedLatency(own distance, peers []distance) (base, backlog time.Duration
 }
 
 // tickAdmission gives admission control the current measurements.
-func (sh *shard) tickAdmission() {
-	s := sh.svc
+func (s *Service) tickAdmission() {
+	var degraded []int32
+	if health := s.nodeHealth.Load(); health != nil {
+		degraded = health.Degraded
+	}
+
 	own := distance{sync: s.cfg.Log.SyncLatency()}
 	own.backlog, _ = s.cfg.Log.Backlog()
 
 	s.pulses.mu.Lock()
 	peers := make([]distance, 0, 8)
 	for node, p := range s.pulses.peers {
-		p.degraded = slices.Contains(sh.nodeHealth.Degraded, node)
+		p.degraded = slices.Contains(degraded, node)
 		if p.alive {
 			peers = append(peers, p.distance)
 		}
@@ -116,9 +120,9 @@ func (sh *shard) tickAdmission() {
 	base, backlog := allowedLatency(own, peers)
 	s.pulses.mu.Unlock()
 
-	sh.backlogTicks = uint64(backlog / s.cfg.TickInterval)
-	sh.admission.AllowBacklog(backlog)
-	sh.admission.Tick(sh.now, base)
+	s.backlogTicks.Store(uint64(backlog / s.cfg.TickInterval))
+	s.admission.AllowBacklog(backlog)
+	s.admission.Tick(s.cfg.Clock.Now(), base)
 }
 
 func (s *Service) uptime() time.Duration { return s.cfg.Clock.Now().Sub(s.pulses.started) }

@@ -61,7 +61,7 @@ func (r *Replica) resign() {
 // resignIfLogHangs makes an outpaced leader whose log hangs step down, once the others have committed an entry without
 // it. The leader can't apply that entry, and a leadership transfer never chooses voters on ineligible nodes (rule 11).
 func (r *Replica) resignIfLogHangs() {
-	if !r.shard.logHangs || !r.view.Load().isLeader || !r.observe().Outpaced() {
+	if !r.svc.logHangs.Load() || !r.view.Load().isLeader || !r.observe().Outpaced() {
 		return
 	}
 	lacksCommitted := func(p Progress) bool { return p.Replica == r.id && p.Match < r.commit.Load() }
@@ -98,7 +98,7 @@ func (g *resignation) advance(r *Replica) {
 		return
 	}
 	st := r.rn.BasicStatus()
-	if !r.ineligible && !r.shard.logHangs || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+	if !r.ineligible && !r.svc.logHangs.Load() || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
 		r.resigning = nil
 		return
 	}
@@ -148,7 +148,7 @@ func (r *Replica) health() leadership.Health {
 		return leadership.Damaged
 	case r.svc.ineligible.Load():
 		return leadership.NodeIneligible
-	case r.shard.logHangs:
+	case r.svc.logHangs.Load():
 		return leadership.LogHangs
 	}
 	return leadership.Eligible
@@ -202,7 +202,7 @@ func (r *Replica) leadershipTick() {
 	last, settled := r.settled()
 	o.LastIndex = last
 	o.Busy = !settled || r.busy()
-	o.WriteTicks = r.shard.writeTicks()
+	o.WriteTicks = r.svc.writeTicks()
 	o.NeverSleeps = r.contacts != nil // the times of the followers' answers are recorded
 	d := r.lead.Tick(o)
 	if d.Do.Has(leadership.Campaign) {

@@ -16,39 +16,79 @@ type mailbox[E any] struct {
 	tick   bool
 	closed bool
 
-	// due says that there are items or a tick. It is written under mu, and read without it.
+	// due says that there is a tick, or an item that can't wait. It is written under mu, and read without it.
 	due atomic.Bool
+
+	working atomic.Bool // the worker is between take and finish
+
+	maxReused int // the capacity up to which arrays are reused; larger ones come from a burst
 }
 
-func (m *mailbox[E]) init() { m.cond.L = &m.mu }
+// init prepares one of a node's mailboxes of this kind. Together they keep a bounded amount of memory for reuse.
+func (m *mailbox[E]) init(mailboxes int) {
+	m.cond.L = &m.mu
+	m.maxReused = 8192 / max(mailboxes, 2)
+}
 
 // post adds items, or returns false if the mailbox is closed.
 func (m *mailbox[E]) post(items ...E) bool {
 	m.mu.Lock()
-	defer m.mu.Unlock()
 	if m.closed {
+		m.mu.Unlock()
 		return false
 	}
 
-	wasEmpty := len(m.items) == 0
 	m.items = append(m.items, items...)
-	m.due.Store(len(m.items) > 0 || m.tick)
-	if wasEmpty { // otherwise an earlier post has woken the worker
-		m.cond.Signal()
-	}
+	m.wakeAndUnlock()
 	return true
+}
+
+// postLater adds an item. If canWait returns true, the item stays in the mailbox until the worker's next step, which
+// saves waking it. canWait is called under the mailbox's lock. Whoever makes it false must call hurry afterwards. A
+// closed mailbox drops the item.
+func (m *mailbox[E]) postLater(item E, canWait func() bool) {
+	m.mu.Lock()
+	if m.closed {
+		m.mu.Unlock()
+		return
+	}
+
+	m.items = append(m.items, item)
+	if canWait() {
+		m.mu.Unlock()
+		return
+	}
+	m.wakeAndUnlock()
+}
+
+// hurry ends the wait of the items of postLater.
+func (m *mailbox[E]) hurry() {
+	m.mu.Lock()
+	if len(m.items) == 0 {
+		m.mu.Unlock()
+		return
+	}
+	m.wakeAndUnlock()
 }
 
 // postTick makes a tick due. Ticks do not add up.
 func (m *mailbox[E]) postTick() {
 	m.mu.Lock()
 	m.tick = true
-	m.due.Store(true)
-	m.cond.Signal()
-	m.mu.Unlock()
+	m.wakeAndUnlock()
 }
 
-// take empties the mailbox. The caller owns the slice, and may return it with give.
+// wakeAndUnlock makes a step due. It releases the lock before it wakes the worker, which may take a system call.
+func (m *mailbox[E]) wakeAndUnlock() {
+	woken := m.due.Swap(true)
+	m.mu.Unlock()
+	if !woken {
+		m.cond.Signal()
+	}
+}
+
+// take empties the mailbox. The caller owns the slice, and may return it with give. It calls finish when its
+// step ends.
 func (m *mailbox[E]) take() (items []E, tick bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,16 +98,16 @@ func (m *mailbox[E]) take() (items []E, tick bool) {
 	m.items = m.free[:0]
 	m.free = nil
 	m.tick = false
+	m.working.Store(true)
 	m.due.Store(false)
 	return items, tick
 }
 
-// maxReused is the capacity up to which arrays are reused. Larger ones come from a burst.
-const maxReused = 4096
+func (m *mailbox[E]) finish() { m.working.Store(false) }
 
 // give returns a slice from take, whose array is reused.
 func (m *mailbox[E]) give(items []E) {
-	if cap(items) == 0 || cap(items) > maxReused {
+	if cap(items) == 0 || cap(items) > m.maxReused {
 		return
 	}
 	clear(items)
@@ -76,11 +116,16 @@ func (m *mailbox[E]) give(items []E) {
 	m.mu.Unlock()
 }
 
+// empty says that no step is due.
 func (m *mailbox[E]) empty() bool { return !m.due.Load() }
+
+// idle says that no step is due or under way.
+func (m *mailbox[E]) idle() bool { return m.empty() && !m.working.Load() }
 
 func (m *mailbox[E]) close() {
 	m.mu.Lock()
 	m.closed = true
+	m.due.Store(m.tick || len(m.items) > 0)
 	m.cond.Broadcast()
 	m.mu.Unlock()
 }
@@ -104,7 +149,7 @@ func (m *mailbox[E]) run(step func() (more bool)) {
 func (m *mailbox[E]) wait() (finished bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for len(m.items) == 0 && !m.tick && !m.closed {
+	for m.empty() && !m.closed {
 		m.cond.Wait()
 	}
 	return m.closed && len(m.items) == 0

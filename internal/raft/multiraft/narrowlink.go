@@ -1,6 +1,8 @@
 package multiraft
 
 import (
+	"sync"
+
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -77,6 +79,42 @@ func (r *Replica) hasSendQueue(replica uint64) bool {
 	return known && r.svc.cfg.Queued != nil && r.svc.cfg.Queued(node) > 0
 }
 
+// catchUpReads counts the committed entries that raft has read in the current steps of all shards. They may not be in a
+// send queue yet.
+type catchUpReads struct {
+	mu    sync.Mutex
+	bytes map[int32]int64 // by node
+}
+
+func (c *catchUpReads) bytesFor(node int32) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.bytes[node]
+}
+
+func (c *catchUpReads) add(node int32, bytes int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bytes == nil {
+		c.bytes = map[int32]int64{}
+	}
+	c.bytes[node] += bytes
+}
+
+// noteCatchUp counts entries that raft has read for a follower on node, until the end of the step.
+func (sh *shard) noteCatchUp(node int32, bytes int64) {
+	sh.catchUpBytes[node] += bytes
+	sh.svc.catchUpReads.add(node, bytes)
+}
+
+// forgetCatchUp is called at the end of a step, when the entries that raft has read are in the send queues.
+func (sh *shard) forgetCatchUp() {
+	for node, bytes := range sh.catchUpBytes {
+		sh.svc.catchUpReads.add(node, -bytes)
+		delete(sh.catchUpBytes, node)
+	}
+}
+
 // catchUpTargets returns the nodes of the followers whose next entry is at index, because raft does not say for whom it
 // reads. congested says that all of them must wait for their send queues.
 func (r *Replica) catchUpTargets(index uint64) (nodes []int32, congested bool) {
@@ -91,7 +129,7 @@ func (r *Replica) catchUpTargets(index uint64) (nodes []int32, congested bool) {
 			return
 		}
 
-		queued := r.svc.cfg.Queued(node) + r.shard.catchUpBytes[node]
+		queued := r.svc.cfg.Queued(node) + r.svc.catchUpReads.bytesFor(node)
 		hasRoom = hasRoom || queued < r.queueLimit(id, pr)
 		nodes = append(nodes, node)
 	})

@@ -2,6 +2,7 @@ package multiraft
 
 import (
 	"slices"
+	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -31,10 +32,16 @@ type notices struct {
 	tellAtOnce bool // RegisterOptions.TellAtOnce
 }
 
-// noticeRounds is a shard's timer for the notices of its replicas.
+// noticeTimer starts the rounds of all shards together, so that their notices share frames.
+type noticeTimer struct {
+	mu      sync.Mutex
+	waiting []*shard // the timer runs while there are any
+}
+
+// noticeRounds is a shard's state for the notices of its replicas.
 type noticeRounds struct {
 	round   uint64
-	pending bool       // the timer runs, and will post evNotices
+	pending bool       // the service's timer will post evNotices
 	holding []*Replica // replicas with held notices
 }
 
@@ -68,7 +75,7 @@ func (r *Replica) holdBack(m *raftpb.Message) bool {
 	return true
 }
 
-// listNotices has the shard's timer send the held notices.
+// listNotices has the timer send the held notices.
 func (r *Replica) listNotices() {
 	sh := r.shard
 	if !r.notices.listed {
@@ -86,7 +93,31 @@ func (r *Replica) supersede(follower uint64) {
 func (sh *shard) awaitNotices() {
 	if !sh.notices.pending {
 		sh.notices.pending = true
-		sh.svc.cfg.Clock.AfterFunc(noticeInterval, func() { sh.inbox.post(event{kind: evNotices}) })
+		sh.svc.joinNoticeRound(sh)
+	}
+}
+
+func (s *Service) joinNoticeRound(sh *shard) {
+	t := &s.noticeTimer
+	t.mu.Lock()
+	t.waiting = append(t.waiting, sh)
+	first := len(t.waiting) == 1
+	t.mu.Unlock()
+
+	if first {
+		s.cfg.Clock.AfterFunc(noticeInterval, s.startNoticeRound)
+	}
+}
+
+func (s *Service) startNoticeRound() {
+	t := &s.noticeTimer
+	t.mu.Lock()
+	waiting := t.waiting
+	t.waiting = nil
+	t.mu.Unlock()
+
+	for _, sh := range waiting {
+		sh.post(event{kind: evNotices})
 	}
 }
 

@@ -109,12 +109,12 @@ func (s *Service) nextPulses() []int32 {
 		return nil
 	}
 	for i, sh := range s.shards {
-		if sh.ticked.Load() == s.pulses.ticked[i] {
+		if sh.ticks.Load() == s.pulses.ticked[i] {
 			return nil // this shard hangs
 		}
 	}
 	for i, sh := range s.shards {
-		s.pulses.ticked[i] = sh.ticked.Load()
+		s.pulses.ticked[i] = sh.ticks.Load()
 	}
 	s.pulses.sent = s.pulses.ticks
 	return slices.Sorted(maps.Keys(s.pulses.peers))

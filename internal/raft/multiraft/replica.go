@@ -30,10 +30,11 @@ const noTerm uint64 = 0
 //
 //	raftApplied <= applied <= commit
 type Replica struct {
-	// These fields never change.
+	// These fields never change once the replica is registered.
 	svc       *Service
 	shard     *shard
 	applier   *applier
+	class     replicaClass
 	topic     string
 	partition int32
 	raftGroup uint64
@@ -210,11 +211,10 @@ type catchUp struct {
 	contacts     map[uint64]contact     // of followers, while this replica leads; nil: they are not recorded
 }
 
-func newReplica(s *Service, sh *shard, a *applier, log *wal.Group, o RegisterOptions) *Replica {
+func newReplica(s *Service, log *wal.Group, o RegisterOptions) *Replica {
 	r := &Replica{
 		svc:       s,
-		shard:     sh,
-		applier:   a,
+		class:     replicaClass{topic: o.Topic, preferred: o.Preferred},
 		topic:     o.Topic,
 		partition: o.Partition,
 		raftGroup: o.Group,

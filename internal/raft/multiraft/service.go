@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -30,12 +31,28 @@ type Service struct {
 	nodeReports nodeReports
 	nodeHealth  atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
+	// The shards share these, because they share the log and the connections.
+	admission    admission.Queue[*Replica]
+	catchUpReads catchUpReads
+	noticeTimer  noticeTimer
+
+	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
+	// so they report that they are ineligible.
+	logHangs atomic.Bool
+	// writeTime is how long the log's writes have recently taken, in nanoseconds.
+	writeTime atomic.Int64
+	// backlogTicks is how long entries wait for their turns in the write-ahead logs.
+	backlogTicks atomic.Uint64
+	// pauseNoticedAt is the uptime at which a shard last noticed a pause, in nanoseconds.
+	pauseNoticedAt atomic.Int64
+
 	changes  [leadership.Reasons]atomic.Uint64 // see LeaderChanges
 	stopping atomic.Bool                       // see BeginShutdown
 
 	mu          sync.RWMutex
 	byRaftGroup map[uint64]*Replica
 	byName      map[record.TopicPartition]*Replica
+	spread      spread
 	closed      bool
 
 	eventLists sync.Pool // of *[][]event: the messages of a frame, by shard
@@ -53,11 +70,13 @@ func NewService(cfg Config) (*Service, error) {
 		cfg:         cfg,
 		byRaftGroup: make(map[uint64]*Replica),
 		byName:      make(map[record.TopicPartition]*Replica),
+		spread:      newSpread(cfg.Shards),
 		stop:        make(chan struct{}),
 		pulses:      pulses{started: cfg.Clock.Now(), peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
 	}
+	s.admission.LimitWindow(cfg.MaxWindowBytes)
 	for i := range cfg.Shards {
-		s.appliers = append(s.appliers, newApplier())
+		s.appliers = append(s.appliers, newApplier(cfg.Shards))
 		s.shards = append(s.shards, newShard(s, i))
 	}
 	return s, nil
@@ -107,6 +126,8 @@ func (s *Service) PausedTime() (d time.Duration) {
 // a process that was paused would start elections as soon as it continues.
 func (s *Service) Tick() {
 	s.pulseTick()
+	s.watchLog()
+	s.tickAdmission()
 	for _, sh := range s.shards {
 		sh.tick()
 	}
@@ -155,6 +176,8 @@ type RegisterOptions struct {
 	// new Raft group, or one whose replicas have all restarted, has a leader without waiting for a
 	// timeout. If there is a leader, the pre-vote fails.
 	Campaign bool
+	// Preferred is the node of the preferred leader. Replicas for which it is equal are spread over the shards.
+	Preferred int32
 	// Ineligible is as for Replica.SetIneligible.
 	Ineligible bool
 	// KeepTimes makes the replica, while it leads, record when it last heard from each follower,
@@ -178,8 +201,7 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 	if o.SM == nil || o.Replica == 0 {
 		return nil, fmt.Errorf("multiraft: group %d: a state machine and a replica id are required", o.Group)
 	}
-	worker := int(mix(o.Group) % uint64(len(s.shards)))
-	r := newReplica(s, s.shards[worker], s.appliers[worker], log, o)
+	r := newReplica(s, log, o)
 	key := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
 
 	s.mu.Lock()
@@ -194,6 +216,10 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 		s.mu.Unlock()
 		return nil, fmt.Errorf("multiraft: %s-%d is registered already, as group %d", o.Topic, o.Partition, s.byName[key].raftGroup)
 	}
+
+	worker := s.spread.add(r.class)
+	r.shard = s.shards[worker]
+	r.applier = s.appliers[worker]
 	s.byRaftGroup[o.Group] = r
 	s.byName[key] = r
 	s.mu.Unlock()
@@ -218,6 +244,7 @@ func (s *Service) Unregister(topic string, partition int32, done func()) error {
 	}
 	delete(s.byName, key)
 	delete(s.byRaftGroup, r.raftGroup)
+	s.spread.remove(r.class, r.shard.index)
 	r.shard.post(event{replica: r, kind: evStop, fn: done})
 	return nil
 }
@@ -313,7 +340,7 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 		if len(evs) > 0 {
 			s.shards[i].post(evs...)
 			clear(evs)
-			if cap(evs) > maxReused {
+			if cap(evs) > s.shards[i].inbox.maxReused {
 				evs = nil
 			}
 			byShard[i] = evs[:0]

@@ -7,7 +7,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -20,33 +19,26 @@ type shard struct {
 	index       int
 	inbox       mailbox[event]
 	probe       stopwatch
-	ticked      atomic.Uint64 // a copy of ticks
+	ticks       atomic.Uint64 // includes the skipped ones
+	tickedAt    atomic.Int64  // the service's uptime at the last tick, in nanoseconds
+	allAsleep   atomic.Bool   // awake was empty at the end of the last step
 	pausedNanos atomic.Int64  // nanoseconds in total; see PausedTime
 
 	// The remaining fields belong to Step.
 	replicas []*Replica // in order of registration
 	awake    []*Replica // the replicas that get ticks, and some that tickAll has yet to remove
 	active   []*Replica // the replicas that have work for the next step, each once
+	turns    []*Replica // the replicas of this step's evTurn
 	free     []*Replica // an empty slice, whose array the next active reuses
 
-	now      time.Time // when the current step began
-	ticks    uint64
-	tickedAt time.Time // of the last tick
+	now time.Time // when the current step began
 
 	peers      map[int32]leadership.NodeState
 	nodeHealth leadership.NodeHealth
 	observed   leadership.Observation // the last one of any replica; see Replica.observe
 	notices    noticeRounds
-	admission  admission.Queue[*Replica]
 
-	// logHangs says that the log has been stalled for long. Its replicas still answer heartbeats,
-	// so they report that they are ineligible.
-	logHangs bool
-	// writeTime is how long the log's writes have recently taken.
-	writeTime time.Duration
-	// backlogTicks is how long entries wait for their turns in the write-ahead logs.
-	backlogTicks uint64
-	// catchUpBytes has, by node, the committed entries that raft has read in this step. They may not be queued yet.
+	// catchUpBytes is this shard's part of Service.catchUpReads, by node.
 	catchUpBytes map[int32]int64
 	// holds says that proposals wait; see Service.Hold.
 	holds bool
@@ -61,6 +53,7 @@ const (
 	evInstalled                       // the snapshot at index is installed; local has the responses
 	evConf                            // entry has a committed membership change
 	evPropose                         // proposal is to be proposed
+	evTurn                            // admission control has given replica a turn
 	evFunc                            // fn is to be called
 	evNotices                         // it is time for sendNotices; replica is nil
 	evPeer                            // the state of node is peer now; replica is nil
@@ -90,8 +83,7 @@ type event struct {
 
 func newShard(s *Service, index int) *shard {
 	sh := &shard{svc: s, index: index, peers: map[int32]leadership.NodeState{}, catchUpBytes: map[int32]int64{}}
-	sh.inbox.init()
-	sh.admission.LimitWindow(s.cfg.MaxWindowBytes)
+	sh.inbox.init(s.cfg.Shards)
 	return sh
 }
 
@@ -120,13 +112,24 @@ func (ev *event) fail(err error) {
 	}
 }
 
-func (sh *shard) tick() { sh.inbox.postTick() }
+// tick makes a tick due. If the shard has nothing to do, the tick is only counted, so that an idle node's CPU time does
+// not grow with its shards. The first shard always runs: it notices pauses, and gives out the turns that the tick of
+// admission control has made room for.
+func (sh *shard) tick() {
+	sleepersDue := (sh.ticks.Load()+1)%wakeCheck == 0
+	if sh.index == 0 || sleepersDue || !sh.inbox.idle() || !sh.allAsleep.Load() {
+		sh.inbox.postTick()
+		return
+	}
+
+	sh.ticks.Add(1)
+	sh.tickedAt.Store(int64(sh.svc.uptime()))
+}
 
 // Step does the pending work, and returns true if there is more.
 func (sh *shard) Step() (more bool) {
 	events, tickDue := sh.inbox.take()
 	sh.now = sh.svc.cfg.Clock.Now()
-	clear(sh.catchUpBytes)
 
 	for i := range events {
 		sh.handle(&events[i])
@@ -134,13 +137,48 @@ func (sh *shard) Step() (more bool) {
 	sh.inbox.give(events)
 
 	if tickDue {
-		sh.tickAdmission()
 		sh.tickAll()
 	}
 
 	sh.processActive()
-	sh.admission.Serve(sh.process)
+	sh.takePostedTurns()
+	sh.giveTurns()
+
+	sh.forgetCatchUp()
+	sh.allAsleep.Store(len(sh.awake) == 0)
+	sh.inbox.finish()
 	return sh.Ready()
+}
+
+// giveTurns lets leaders that wait for admission propose, until the window is full. They may be on any shard.
+func (sh *shard) giveTurns() {
+	for {
+		flow := sh.svc.admission.NextTurn()
+		if flow == nil {
+			return
+		}
+
+		r := flow.Owner
+		if r.shard == sh {
+			sh.takeTurn(r)
+		} else {
+			r.shard.post(event{replica: r, kind: evTurn})
+		}
+	}
+}
+
+// takePostedTurns takes the turns that other shards have given, now that all events of the step are handled.
+func (sh *shard) takePostedTurns() {
+	for _, r := range sh.turns {
+		sh.takeTurn(r)
+	}
+	clear(sh.turns)
+	sh.turns = sh.turns[:0]
+}
+
+func (sh *shard) takeTurn(r *Replica) {
+	sh.process(r)
+	sh.svc.admission.EndTurn(&r.flow)
 }
 
 // processActive gives each replica with work one turn. Those that have more go on a new list, for the next step.
@@ -194,6 +232,8 @@ func (sh *shard) handle(ev *event) {
 		sh.nodeHealthChanged()
 	case evProbe:
 		sh.probe.stop(sh.svc.cfg.Clock.Now())
+	case evTurn:
+		sh.turns = append(sh.turns, ev.replica)
 	case evShard:
 		ev.fn()
 	case evStart:
@@ -281,10 +321,8 @@ func (sh *shard) giveTicks(r *Replica) {
 
 // tickAll ticks the replicas in awake, and removes those that need no more ticks.
 func (sh *shard) tickAll() {
-	sh.ticks++
-	sh.ticked.Store(sh.ticks)
+	sh.ticks.Add(1)
 	sh.notePause()
-	sh.watchLog()
 	sh.wakeSleepers()
 
 	awake := sh.awake[:0]
@@ -310,12 +348,13 @@ func (sh *shard) tickAll() {
 
 // wakeSleepers wakes the followers whose time is up.
 func (sh *shard) wakeSleepers() {
-	if sh.ticks%wakeCheck != 0 {
+	ticks := sh.ticks.Load()
+	if ticks%wakeCheck != 0 {
 		return
 	}
 	for _, r := range sh.replicas {
 		sleepingFollower := r.sleep.asleep && !r.view.Load().isLeader
-		if sleepingFollower && sh.ticks >= r.sleep.until {
+		if sleepingFollower && ticks >= r.sleep.until {
 			r.wake()
 		}
 	}
@@ -326,15 +365,21 @@ func (sh *shard) wakeSleepers() {
 // The log line tells an operator why.
 func (sh *shard) notePause() {
 	cfg := &sh.svc.cfg
-	now := cfg.Clock.Now()
-	late := now.Sub(sh.tickedAt) - cfg.TickInterval
+	now := sh.svc.uptime()
+	before := time.Duration(sh.tickedAt.Swap(int64(now)))
+	late := now - before - cfg.TickInterval
 	electionTimeout := cfg.TickInterval * time.Duration(cfg.ElectionTicks)
 
-	tickedBefore := sh.ticks > 1
-	if tickedBefore && late >= electionTimeout/2 {
-		sh.pausedNanos.Add(int64(late))
+	tickedBefore := sh.ticks.Load() > 1
+	if !tickedBefore || late < electionTimeout/2 {
+		return
+	}
+	sh.pausedNanos.Add(int64(late))
+
+	// Only the first shard that notices a pause of the process logs it.
+	lastNoticed := time.Duration(sh.svc.pauseNoticedAt.Swap(int64(now)))
+	if now-lastNoticed >= electionTimeout/2 {
 		cfg.Logger.Warn("this node stalled: its process was paused, or the machine is overloaded",
 			"for", late.Round(time.Millisecond), "shard", sh.index, "election_timeout", electionTimeout)
 	}
-	sh.tickedAt = now
 }

@@ -60,7 +60,7 @@ func (r *Replica) fallAsleep() {
 		r.sleep.asleep = true
 		r.svc.asleep.Add(1)
 	}
-	r.sleep.until = r.shard.ticks + wakeInterval + mix(r.raftGroup)%wakeInterval
+	r.sleep.until = r.shard.ticks.Load() + wakeInterval + mix(r.raftGroup)%wakeInterval
 }
 
 // wakes says whether an event always wakes a sleeping replica. Any other event wakes it only if the

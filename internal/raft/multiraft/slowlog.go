@@ -9,7 +9,7 @@ import (
 // A slow log by itself moves no leadership, because the other nodes may be just as slow (rule 28). Package health
 // compares them, and SetNodeHealth brings the result.
 
-// slowestWrite bounds shard.writeTime, in election timeouts.
+// slowestWrite bounds Service.writeTime, in election timeouts.
 const slowestWrite = 3
 
 // LogHangs says whether the node's log has been stalled for long.
@@ -23,12 +23,14 @@ func (s *Service) LogHangs() bool {
 
 // watchLog updates logHangs and writeTime at a tick. A slow write is forgotten in twice the time that it took, which
 // bridges the wait for another node's write.
-func (sh *shard) watchLog() {
-	cfg := &sh.svc.cfg
-	sh.logHangs = sh.svc.LogHangs()
+func (s *Service) watchLog() {
+	cfg := &s.cfg
+	s.logHangs.Store(s.LogHangs())
+
 	waited := min(cfg.Log.Stalled(), slowestWrite*time.Duration(cfg.ElectionTicks)*cfg.TickInterval)
-	sh.writeTime = max(waited, sh.writeTime-cfg.TickInterval/2)
+	remembered := time.Duration(s.writeTime.Load()) - cfg.TickInterval/2
+	s.writeTime.Store(int64(max(waited, remembered)))
 }
 
 // writeTicks returns writeTime in whole ticks.
-func (sh *shard) writeTicks() uint64 { return uint64(sh.writeTime / sh.svc.cfg.TickInterval) }
+func (s *Service) writeTicks() uint64 { return uint64(s.writeTime.Load() / int64(s.cfg.TickInterval)) }

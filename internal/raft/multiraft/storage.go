@@ -54,7 +54,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 
 	ents, err := s.read(lo, hi, maxSize)
 	for _, node := range nodes {
-		s.replica.shard.catchUpBytes[node] += entryBytes(ents)
+		s.replica.shard.noteCatchUp(node, entryBytes(ents))
 	}
 	return ents, err
 }

@@ -190,7 +190,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 			keepsUp[id] = true
 		}
 	})
-	keepsUp[r.id] = !r.shard.logHangs
+	keepsUp[r.id] = !r.svc.logHangs.Load()
 	for _, voters := range [][]uint64{cs.Voters, cs.VotersOutgoing} {
 		n := 0
 		for _, v := range voters {

@@ -85,23 +85,32 @@ func newOutbox(cfg outboxConfig) *outbox {
 func (o *outbox) Push(env Envelope) bool {
 	size := env.size()
 	o.mu.Lock()
-	defer o.mu.Unlock()
+	queued := o.pushLocked(&env, size)
+	ready := o.readyLocked()
+	o.mu.Unlock()
+
+	// Waking the sender may take a system call, for which the other shards must not wait.
+	if ready {
+		o.wake.Signal()
+	}
+	return queued
+}
+
+func (o *outbox) pushLocked(env *Envelope, size int) (queued bool) {
 	limit := o.cfg.MaxBytes
 	if o.sink == nil {
 		limit = min(limit, o.cfg.DownBytes)
 	}
+
 	// An empty queue takes a message of any size. Otherwise a large one could never be sent.
 	if o.stop || (o.queue.bytes+size > limit && o.queue.n > 0) {
-		o.dropLocked(&env)
-		o.wake.Signal()
+		o.dropLocked(env)
 		return false
 	}
-	o.queue.push(env, size)
-	if o.sink != nil {
-		if len(o.burst) > 0 {
-			delete(o.burst, dropKey{env.Group, env.To})
-		}
-		o.wake.Signal()
+
+	o.queue.push(*env, size)
+	if o.sink != nil && len(o.burst) > 0 {
+		delete(o.burst, dropKey{env.Group, env.To})
 	}
 	return true
 }
