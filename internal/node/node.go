@@ -28,6 +28,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -337,7 +338,7 @@ func (n *Node) openPeers() (err error) {
 	tc := transport.Config{
 		NodeID: n.cfg.ID(), ClusterID: clusterID, ClusterVersion: n.clusterVersion, Dir: n.id.Dir, Listen: n.cfg.RaftAddr, Advertise: n.cfg.PeerAddr(),
 		Hello: n.peers.hello, Marks: n.peers.marks, Verify: n.peers.verify, Security: n.certs.peers, Checksum: record.Checksum,
-		Logger: n.log, Clock: clock.System{},
+		Logger: n.log, Clock: clock.System{}, Offload: offloadsPeers(runtime.GOMAXPROCS(0)),
 		BulkBytes: int(n.cfg.Limits.PeerMemory / 2), ForwardBytes: int(n.cfg.Limits.PeerMemory / 2),
 		MaxCalls:       n.cfg.Limits.PeerCalls,
 		MaxConnections: n.cfg.Limits.PeerConnections, MaxConnectionsPerAddr: n.cfg.Limits.PeerConnectionsPerAddr(),

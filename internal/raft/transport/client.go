@@ -135,6 +135,9 @@ func (c *Client) Send(node int32, env Envelope) {
 		box.Refuse(env)
 		return
 	}
+	if c.pool.cfg.Offload {
+		env.presum(c.pool.cfg.Checksum)
+	}
 	box.Push(env)
 }
 

@@ -185,6 +185,9 @@ type Config struct {
 	// peer refuses the frame, and for a while the client checksums the data that it sends to that
 	// peer itself. nil checksums the bytes.
 	Checksum func([]byte) uint32
+	// Offload takes checksums and decoding away from the goroutines that write and read the connections (offload.go). It
+	// is for machines with many cores. Peers need not agree on it.
+	Offload bool
 
 	Logger *slog.Logger // default slog.Default()
 	Clock  clock.Clock  // default clock.System

@@ -15,6 +15,11 @@ import (
 // the frame. The sender must not send the same frame for ever: no other group's message would get
 // through. The receiver gets the damaged entry, and its partition finds the damage.
 func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
+	t.Run("checksummed by the writer", func(t *testing.T) { sendDamagedEntry(t, false) })
+	t.Run("checksummed by Send", func(t *testing.T) { sendDamagedEntry(t, true) })
+}
+
+func sendDamagedEntry(t *testing.T, offload bool) {
 	sound := bytes.Repeat([]byte("sound"), 5000)
 	damaged := bytes.Clone(sound)
 	damaged[9999] ^= 4
@@ -23,6 +28,7 @@ func TestADamagedEntryDoesNotBlockAPeer(t *testing.T) {
 	b := newNode(t, 2).started()
 	a := newNode(t, 1, func(cfg *Config, _ *recorder) {
 		cfg.Clock = c
+		cfg.Offload = offload
 		cfg.Checksum = func(data []byte) uint32 {
 			asked.Add(1)
 			if bytes.Equal(data, damaged) {

@@ -121,7 +121,7 @@ func appendEnvelope(w *frameWriter, e *Envelope) error {
 		w.data(e.Body)
 		return nil
 	}
-	return appendRaft(w, &e.Raft)
+	return appendRaft(w, e)
 }
 
 func raftMask(m *raftpb.Message) (mask uint64) {
@@ -143,7 +143,8 @@ func raftMask(m *raftpb.Message) (mask uint64) {
 	return mask
 }
 
-func appendRaft(w *frameWriter, m *raftpb.Message) error {
+func appendRaft(w *frameWriter, env *Envelope) error {
+	m := &env.Raft
 	w.uvarint(raftMask(m))
 	for _, v := range [...]uint64{m.Term, m.Index, m.Commit, m.LogTerm, m.RejectHint} {
 		if v != 0 {
@@ -192,7 +193,11 @@ func appendRaft(w *frameWriter, m *raftpb.Message) error {
 			index = e.Index
 		}
 		w.uvarint(uint64(len(e.Data)))
-		w.entry(e.Data)
+		if env.presummed {
+			w.summedEntry(e.Data, env.entryCRC)
+		} else {
+			w.entry(e.Data)
+		}
 	}
 	return nil
 }

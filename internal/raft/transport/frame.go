@@ -76,6 +76,15 @@ func (w *frameWriter) entry(b []byte) {
 	w.part(b, crc.Combine(w.crc, w.checksum(b), len(b)))
 }
 
+// summedEntry is entry for data whose checksum Config.Checksum has already returned.
+func (w *frameWriter) summedEntry(b []byte, sum uint32) {
+	if w.checksum == nil {
+		w.data(b)
+		return
+	}
+	w.part(b, crc.Combine(w.crc, sum, len(b)))
+}
+
 // part appends b to the payload, whose CRC is then sum.
 func (w *frameWriter) part(b []byte, sum uint32) {
 	if len(b) > 0 {

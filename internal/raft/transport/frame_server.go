@@ -74,7 +74,7 @@ func (s *Server) acceptFrames(conn net.Conn, info credentials.AuthInfo) error {
 		progress := &progressReader{from: socket.Wrap(conn), in: in, interval: s.cfg.KeepaliveTime / 2, answered: time.Now()}
 		r := bufio.NewReaderSize(progress, frameBuffer)
 		if _, err := r.Peek(1); err == nil { // Otherwise the client has given the connection up, and uses gRPC.
-			in.failed <- s.receiveFrames(in, r)
+			in.fail(s.receiveFrames(in, r))
 		}
 	})
 	return nil
@@ -86,9 +86,17 @@ func (s *Server) receiveFrames(in *inbound, from *bufio.Reader) error {
 	r := frameReceiver{r: from}
 	defer r.release()
 	var dec envelopeDecoder
+	offloaded := newOffloadedDecoders(s, in)
 	for {
 		frame, err := r.next()
-		switch {
+		if err == nil && s.cfg.Offload && offloads(frame.Len()) {
+			offloaded.start(r.keep())
+			continue
+		}
+
+		switch earlier := offloaded.wait(); {
+		case earlier != nil:
+			return earlier
 		case errors.Is(err, ErrFrame):
 			return s.badFrame(in, err)
 		case err != nil:
@@ -138,6 +146,13 @@ func (c *frameReceiver) next() (mem.BufferSlice, error) {
 		left -= len(*buf)
 	}
 	return c.frame, nil
+}
+
+// keep gives the last frame to the caller, who must free it. The frame must be larger than the read buffer.
+func (c *frameReceiver) keep() mem.BufferSlice {
+	frame := c.frame
+	c.frame = nil
+	return frame
 }
 
 func (c *frameReceiver) release() {

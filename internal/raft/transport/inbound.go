@@ -172,6 +172,14 @@ func (s *Server) serve(in *inbound, receive func() error) error {
 	}
 }
 
+// fail ends the stream because of its connection for frames. The first error counts.
+func (in *inbound) fail(err error) {
+	select {
+	case in.failed <- err:
+	default:
+	}
+}
+
 // answer sends an empty frame.
 func (in *inbound) answer() error {
 	var w frameWriter
@@ -224,6 +232,10 @@ func (s *Server) deliver(in *inbound, dec *envelopeDecoder, frame mem.BufferSlic
 		return s.badFrame(in, err)
 	}
 	defer dec.release()
+	return s.deliverDecoded(in, envs)
+}
+
+func (s *Server) deliverDecoded(in *inbound, envs []Envelope) error {
 	if len(envs) == 0 { // The peer asks whether its frames arrive.
 		in.answerSoon()
 		return nil

@@ -62,6 +62,9 @@ type Envelope struct {
 	From, To uint64
 	Raft     raftpb.Message // for KindRaft; its From and To equal the envelope's
 	Body     []byte         // for every other kind; opaque to the transport
+
+	entryCRC  uint32 // of the data of Raft's only entry, if presummed is set
+	presummed bool
 }
 
 // Handler receives the messages of peers. The transport's goroutines call its methods, one at a
