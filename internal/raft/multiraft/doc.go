@@ -1,9 +1,9 @@
-// Package multiraft runs a node's many Raft groups on a small, fixed number of goroutines.
+// Package multiraft runs a node's many Raft groups on a fixed number of goroutines.
 //
 // A Service holds the Replicas of a node. Each replica belongs to one shard, which alone uses its
 // etcd RawNode, and to one applier, which alone gives committed entries to its StateMachine. Shards
 // and appliers are step functions: in production each has a goroutine, and a simulator calls them
-// on one thread in an order of its choosing.
+// on one thread in an order of its choosing. spread.go chooses the shard of a replica.
 //
 //	network ─► inbox ─► shard: step, prepare+propose, Ready ─┬─► Sender   (appends leave before the local fsync)
 //	                      ▲                                  ├─► wal      (durable → responses)
