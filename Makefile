@@ -278,9 +278,10 @@ bench-endurance: ## 50 producers over TLS at RATE records a second for MINUTES, 
 	  -rate $(RATE) -duration $(MINUTES)m $(if $(DIR),-dir $(DIR)) endure
 
 TLS_ROWS = fleet-tls,produce-tls,consume-tls,latency,logins
+bench-tls: MINUTES = 60
 bench-tls: ## compare with Apache Kafka over TLS, between the nodes too: fleet, bulk load, replay, latency, SCRAM logins; ROWS= ROUNDS= DURATION= WARMUP= DIR= MINUTES=
 	$(GO) run ./bench -tls -connections 1000 -rows $(if $(ROWS),$(ROWS),$(TLS_ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) \
-	  $(if $(DURATION),-duration $(DURATION)) $(if $(WARMUP),-warm-up $(WARMUP)) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare
+	  $(if $(DURATION),-duration $(DURATION)) -warm-up $(or $(WARMUP),6m) $(if $(DIR),-dir $(DIR)) -limit $(MINUTES)m compare
 
 bench-growth: ## how performance scales with partitions, data and groups, compared with Apache Kafka, with a plot: docs/growth.svg
 	$(GO) run ./bench -limit $(MINUTES)m -plot docs/growth.svg growth
