@@ -343,7 +343,7 @@ func TestOlderPeerSendsThroughGRPC(t *testing.T) {
 
 // testAuthority issues certificates that name a node.
 type testAuthority struct {
-	t    *testing.T
+	t    testing.TB
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
