@@ -23,8 +23,7 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 	if fault := p.fault.Load(); fault != nil {
 		return *fault
 	}
-	hwBefore := p.highWatermark.Load()
-	stableBefore := p.lastStable.Load()
+	before := p.visibleOffsets()
 	termBefore := p.leading.Load()
 	p.upkeep.olderEntries.note(p.mixedReleases())
 
@@ -52,9 +51,9 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 		p.unstageUpTo(entries[len(entries)-1].Index)
 	}
 
-	offsetsMoved := p.highWatermark.Load() != hwBefore || p.lastStable.Load() != stableBefore
-	if offsetsMoved || p.leading.Load() != termBefore {
-		p.wakeReadable()
+	after := p.visibleOffsets()
+	if after != before || p.leading.Load() != termBefore {
+		p.wakeReadable(changeBetween(before, after, bytes))
 	}
 	return nil
 }

@@ -353,64 +353,6 @@ type silent struct {
 
 func (s silent) ReadIndex(func(error)) { s.asked <- struct{}{} }
 
-func TestWaitersFire(t *testing.T) {
-	c := newCluster(t, 1, nil)
-	c.elect(0, false)
-	p := c.leader.p
-	fired := func(w *Waiter) bool {
-		select {
-		case <-w.C():
-			return true
-		default:
-			return false
-		}
-	}
-	w, far := NewWaiter(), NewWaiter()
-	p.Wait(0, false, w)
-	p.Wait(5, false, far)
-	c.send(batchSpec{records: 2})
-	c.propose(false)
-	if fired(w) {
-		t.Fatal("fired before commit")
-	}
-	c.flow()
-	if !fired(w) || fired(far) {
-		t.Fatal("the first waiter only must fire")
-	}
-	p.Wait(1, false, w)
-	if !fired(w) {
-		t.Fatal("what is there already must fire at once")
-	}
-	p.Wait(2, false, w)
-	p.Cancel(w)
-	p.Wait(7, false, far) // replaces offset 5
-	c.send(batchSpec{records: 4})
-	c.flow()
-	if fired(w) || fired(far) {
-		t.Fatal("cancelled or too far")
-	}
-	c.elect(0, false)
-	if !fired(far) {
-		t.Fatal("a change of leadership must fire")
-	}
-	p.Wait(100, false, w)
-	p.Wait(200, false, far)
-	far.Cancel()
-	if err := p.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if !fired(w) || fired(far) {
-		t.Fatal("closing must fire who still waits")
-	}
-	if p.waiters.ring.next != &p.waiters.ring {
-		t.Fatal("somebody is left in the ring")
-	}
-	p.Wait(300, false, w)
-	if !fired(w) {
-		t.Fatal("a closed partition must not let anybody wait")
-	}
-}
-
 func TestDeleteRecords(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.elect(0, false)
@@ -462,9 +404,8 @@ func TestDeletedPartitionIsGone(t *testing.T) {
 	c.elect(0, false)
 	c.send(batchSpec{})
 	c.flow()
-	w := NewWaiter()
 	nd := c.leader
-	nd.p.Wait(1, false, w)
+	w := awaitChange(nd.p, false)
 	if err := nd.m.Delete(testGroup); err != nil {
 		t.Fatal(err)
 	}

@@ -164,6 +164,7 @@ func (p *Partition) Install(snap raftpb.Snapshot) error {
 	if end := g.State().End; end < st.end || st.end < p.highWatermark.Load() {
 		err := error(&store.UnusableError{Dir: g.Dir(), Offset: end, Reason: fmt.Sprintf("the installed snapshot ends at %d", st.end)})
 		p.fault.CompareAndSwap(nil, &err)
+		p.watchers.Notify(UrgentChange)
 		return err
 	}
 	p.adopt(g, st)

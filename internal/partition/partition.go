@@ -73,8 +73,9 @@ type Partition struct {
 	replica atomic.Pointer[Replica] // nil until it is registered
 
 	parts
-	upkeep  upkeep   // flushing, checkpoints and retention
-	waiters waitList // long polls
+	upkeep upkeep // flushing, checkpoints and retention
+	// watchers is allocated apart, so that an abandoned fetch session does not keep a closed partition in memory.
+	watchers *Watchers
 
 	// leading is the term in which this replica leads and serves clients, or notLeading. Only LeaderReady stores a
 	// term, with mu held, once all entries of earlier terms are applied. A network-partitioned replica keeps its term
@@ -292,6 +293,7 @@ func (p *Partition) storageFailed(op string, err error) error {
 	unusable := &store.UnusableError{Dir: damaged.File, Offset: p.highWatermark.Load(), Reason: damaged.Reason}
 	err = fmt.Errorf("%s %s-%d: %w: %w", op, p.topic, p.index, unusable, err)
 	p.fault.CompareAndSwap(nil, &err)
+	p.watchers.Notify(UrgentChange)
 	p.logger.Error("fencing this replica: its files are corrupt or missing", "error", err)
 	if r := p.raft(); r != nil {
 		r.Fence(err) // A leader refuses writes from now on, so no Apply would tell Raft.

@@ -63,7 +63,7 @@ func (p *Partition) addParts(dir string) {
 	p.stager = catchup.NewStager(catchupConfig)
 	p.upkeep.p, p.aging.p = p, p
 	p.joining.p, p.shares.p, p.tier.p, p.mirror.p = p, p, p, p
-	p.waiters.init()
+	p.watchers = new(Watchers)
 }
 
 // Receive implements multiraft.StateMachine. It only routes messages: work that needs a disk is left to the manager's

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -83,8 +84,10 @@ func follow(c *realCluster, part int, node *realNode, stop *atomic.Bool) {
 	p := node.part(part)
 	next, hw := int64(0), int64(0)
 	w := NewWaiter()
-	defer w.Cancel()
+	var watch Watch
+	defer watch.Stop()
 	for !stop.Load() {
+		version := p.Watchers().Version()
 		res, err := p.Fetch(FetchRequest{Offset: next, MaxBytes: 4 << 10, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Follower: true})
 		var oor *OffsetOutOfRangeError
 		switch {
@@ -104,7 +107,9 @@ func follow(c *realCluster, part int, node *realNode, stop *atomic.Bool) {
 			return
 		}
 		if len(res.Records) == 0 {
-			p.Wait(next, false, w)
+			w.Changed()
+			p.Watchers().Add(&watch, w, version, false)
+			w.Await(0)
 			select {
 			case <-w.C():
 			case <-time.After(20 * time.Millisecond):
@@ -276,7 +281,11 @@ func TestDeleteOfAnOpenPartitionUnderLoad(t *testing.T) {
 	old := c.nodes[0].part(0)
 	poll.Until(t, patience, "some records", func() bool { return old.HighWatermark() > 200 })
 	w := NewWaiter()
-	old.Wait(1<<40, false, w)
+	for old.Watchers().Len() == 0 {
+		w.Changed()
+		w.Await(math.MaxInt32) // The records do not wake it.
+		old.Watchers().Add(new(Watch), w, old.Watchers().Version(), false)
+	}
 	for _, n := range c.nodes {
 		if err := n.m.Load().Delete(c.firstG); err != nil {
 			t.Fatal(err)

@@ -93,9 +93,7 @@ func TestReadersOfCommittedRecordsWaitForTheEnd(t *testing.T) {
 	other.want(t, 3, nil)
 	c.stableIs(1)
 
-	w := NewWaiter()
-	defer w.Cancel()
-	c.leader.p.Wait(1, true, w)
+	w := awaitChange(c.leader.p, true)
 	res, err := c.leader.p.Fetch(FetchRequest{Offset: 0, MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
 	if end := lastOffset(t, res.Records); err != nil || end != 0 || res.More || res.LastStable != 1 || res.HighWatermark != 4 {
 		t.Errorf("read up to %d, more %v, stable %d, high watermark %d, %v", end, res.More, res.LastStable, res.HighWatermark, err)
@@ -120,15 +118,6 @@ func (r *result) want0(c *cluster) {
 	c.t.Helper()
 	c.flow()
 	r.want(c.t, 0, nil)
-}
-
-func fired(w *Waiter) bool {
-	select {
-	case <-w.C():
-		return true
-	default:
-		return false
-	}
 }
 
 func lastOffset(t *testing.T, batches []byte) (last int64) {

@@ -1,172 +1,242 @@
 package partition
 
 import (
+	"math"
 	"sync"
 	"sync/atomic"
 )
 
-// Waiter waits for a change in one or many partitions, for a long poll. It fires when a high
-// watermark passes the offset that it was given, when a partition gains or loses the leadership
-// here, or when a partition closes. The caller then looks at the partitions, and may wait again
-// with the same Waiter. It must call Cancel in the end.
+// A fetch learns of changes without looking at its partitions:
+//
+//  1. It takes a partition's Watchers.Version, and then reads the partition.
+//  2. It adds a Watch with that version. From then on the first change puts the Watch on its Waiter's list, which
+//     Waiter.Changed returns. A change since step 1 does so at once.
+//  3. If it wants to sleep, it tells Waiter.Await how many new bytes are of no use to it.
+//
+// A Watch may outlast its fetch, as those of a fetch session do. The first change removes it from the partition unless
+// its Waiter is counting bytes, so an abandoned Watch does not slow down the partition's writes.
+//
+// Lock order: Watchers.mu, Waiter.mu.
+
+// Change says how many more bytes of record batches a fetch can read, at most, after something has changed.
+type Change struct {
+	Bytes       int64 // below the high watermark
+	StableBytes int64 // below the last stable offset
+}
+
+// unmeasured stands for a number of bytes that is not known. It is above any fetch.min.bytes.
+const unmeasured = math.MaxInt32 + 1
+
+// UrgentChange wakes every fetch that waits. It is for changes that bytes do not describe, such as a new leader.
+var UrgentChange = Change{Bytes: unmeasured, StableBytes: unmeasured}
+
+// Watchers has the watches of one partition. The zero value is empty. It is safe for concurrent use.
+type Watchers struct {
+	version atomic.Uint64 // It is written with mu held.
+
+	mu          sync.Mutex
+	first, last *Watch
+}
+
+// Watch connects a Waiter to a partition. One goroutine at a time may use it, and it must not be copied once it was added.
+type Watch struct {
+	// Key is for the caller, who finds it again in the result of Waiter.Changed.
+	Key any
+
+	list *Watchers // where it was added last, or nil
+
+	// list.mu guards these fields.
+	waiter     *Waiter
+	prev, next *Watch
+	linked     bool
+	committed  bool // it counts Change.StableBytes
+
+	changed bool // It is in waiter.changed. waiter.mu guards it.
+}
+
+// Waiter collects the watches whose partitions have changed, and wakes one goroutine.
 type Waiter struct {
 	c chan struct{}
 
 	mu      sync.Mutex
-	entries map[*waitList]*waitNode
-	nodes   []waitNode // allocated together, because most fetches wait for several partitions
+	changed []*Watch
+	// patience is how many more bytes may arrive before the waiter fires. It is negative while nobody waits.
+	patience int64
 }
 
-// waitList is a ring of a partition's waiters.
-type waitList struct {
-	mu   sync.Mutex
-	ring waitNode // the sentinel: ring.next is the first waiter, and ring.prev the last
-}
+// NewWaiter returns a waiter without watches.
+func NewWaiter() *Waiter { return &Waiter{c: make(chan struct{}, 1), patience: -1} }
 
-// waitNode is a Waiter's entry in a waitList, whose mu guards it.
-type waitNode struct {
-	waiter     *Waiter
-	offset     int64
-	committed  bool      // waits for the last stable offset
-	prev, next *waitNode // both nil unless the node is in the ring
-
-	fired atomic.Bool // It is read without the lock.
-}
-
-// waitNodesAtOnce is how many nodes a Waiter allocates together.
-const waitNodesAtOnce = 8
-
-// NewWaiter returns a waiter whose firing is read from C.
-func NewWaiter() *Waiter { return &Waiter{c: make(chan struct{}, 1)} }
+// C receives a value after the waiter has fired. Firings between two receives count as one.
+func (w *Waiter) C() <-chan struct{} { return w.c }
 
 func (w *Waiter) fire() {
 	select {
 	case w.c <- struct{}{}:
-	default: // it has fired before, and that signal has not been received yet
+	default: // It has fired before, and that signal has not been received yet.
 	}
 }
 
-// C receives a value after the waiter fired. Firings between two receives count as one.
-func (w *Waiter) C() <-chan struct{} { return w.c }
-
-// Wait lets w fire once when the high watermark passes offset, so that a record at offset can be
-// read, when the leadership changes, or when the partition closes. With committed it is the last
-// stable offset that must pass. If the record is there already, w fires at once. Waiting again for
-// the same partition replaces the offset.
-//
-// fired becomes true before w fires for this partition, and stays so until the next Wait for it.
-func (p *Partition) Wait(offset int64, committed bool, w *Waiter) (fired *atomic.Bool) {
-	l := &p.waiters
-	n := w.nodeFor(l)
-
-	// No wake-up is lost, because Apply publishes the offsets before it locks the list. So either the check below sees
-	// the new offsets, or Apply sees the node.
-	l.mu.Lock()
-	ready := p.Readable(committed) > offset || p.closed.Load()
-	n.unlink()
-	n.fired.Store(ready)
-	if !ready {
-		n.offset = offset
-		n.committed = committed
-		l.push(n)
-	}
-	l.mu.Unlock()
-
-	if ready {
-		w.fire()
-	}
-	return &n.fired
-}
-
-// nodeFor returns the waiter's node for a list, and makes one if there is none.
-func (w *Waiter) nodeFor(l *waitList) *waitNode {
+// Await makes the waiter fire once its partitions together have more than patience new bytes, or after an UrgentChange.
+// It fires at once if there are changes that Changed has not returned.
+func (w *Waiter) Await(patience int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	if n := w.entries[l]; n != nil {
-		return n
+	if len(w.changed) > 0 {
+		w.patience = -1
+		w.fire()
+		return
 	}
-	if w.entries == nil {
-		w.entries = make(map[*waitList]*waitNode)
+	w.patience = int64(max(patience, 0))
+}
+
+// Changed ends a wait, and returns the watches whose partitions have changed since the last call. They must be added
+// again to report further changes.
+func (w *Waiter) Changed() []*Watch {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	w.patience = -1
+	select {
+	case <-w.c:
+	default:
 	}
 
-	if len(w.nodes) == cap(w.nodes) { // The lists point into the full array, so append must not copy it.
-		w.nodes = make([]waitNode, 0, waitNodesAtOnce)
+	changed := w.changed
+	w.changed = nil
+	for _, watch := range changed {
+		watch.changed = false
 	}
-	w.nodes = append(w.nodes, waitNode{waiter: w})
-	n := &w.nodes[len(w.nodes)-1]
-	w.entries[l] = n
+	return changed
+}
+
+// note records a change of so many bytes, and reports whether the waiter wants to count further ones.
+func (w *Waiter) note(watch *Watch, bytes int64) (counting bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if !watch.changed {
+		watch.changed = true
+		w.changed = append(w.changed, watch)
+	}
+	if w.patience < 0 {
+		return false
+	}
+
+	w.patience -= bytes
+	if w.patience < 0 {
+		w.fire()
+	}
+	return w.patience >= 0
+}
+
+// Version returns a number that rises with each change.
+func (l *Watchers) Version() uint64 { return l.version.Load() }
+
+// Add makes a watch report the changes since a version to w, which must be the same in all calls for that watch. With
+// committed it counts the bytes below the last stable offset. The watch may be in use already, also for another partition.
+func (l *Watchers) Add(watch *Watch, w *Waiter, version uint64, committed bool) {
+	if watch.list != l {
+		watch.Stop()
+		watch.list = l
+	}
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	watch.waiter = w
+	watch.committed = committed
+	if l.version.Load() != version {
+		w.note(watch, unmeasured)
+	} else if !watch.linked {
+		l.link(watch)
+	}
+}
+
+// Stop ends a watch, if it was added. Waiter.Changed may still return it once.
+func (watch *Watch) Stop() {
+	l := watch.list
+	if l == nil {
+		return
+	}
+	watch.list = nil
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if watch.linked {
+		l.unlink(watch)
+	}
+}
+
+// Notify reports a change. It must be called after the change has become visible to fetches. So a fetch either sees the
+// change, or has taken an earlier version.
+func (l *Watchers) Notify(c Change) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	l.version.Add(1)
+	for watch := l.first; watch != nil; {
+		next := watch.next
+		bytes := c.Bytes
+		if watch.committed {
+			bytes = c.StableBytes
+		}
+
+		counting := watch.waiter.note(watch, bytes)
+		if !counting {
+			l.unlink(watch)
+		}
+		watch = next
+	}
+}
+
+// Len counts the watches.
+func (l *Watchers) Len() (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for watch := l.first; watch != nil; watch = watch.next {
+		n++
+	}
 	return n
 }
 
-// Cancel ends w's wait for this partition.
-func (p *Partition) Cancel(w *Waiter) {
-	w.mu.Lock()
-	n := w.entries[&p.waiters]
-	delete(w.entries, &p.waiters)
-	w.mu.Unlock()
-	if n != nil {
-		p.waiters.remove(n)
+// link adds a watch at the end. mu is held.
+func (l *Watchers) link(watch *Watch) {
+	if l.last == nil {
+		l.first = watch
+	} else {
+		l.last.next = watch
 	}
+
+	watch.prev = l.last
+	watch.linked = true
+	l.last = watch
 }
 
-// Cancel ends all waits. A firing under way may still arrive.
-func (w *Waiter) Cancel() {
-	w.mu.Lock()
-	waitNodes := w.entries
-	w.entries = nil
-	w.mu.Unlock()
-	for l, n := range waitNodes {
-		l.remove(n)
+// unlink removes a watch. mu is held.
+func (l *Watchers) unlink(watch *Watch) {
+	if watch.prev == nil {
+		l.first = watch.next
+	} else {
+		watch.prev.next = watch.next
 	}
-}
-
-// init makes an empty ring.
-func (l *waitList) init() {
-	l.ring.prev = &l.ring
-	l.ring.next = &l.ring
-}
-
-// push adds n at the end. mu is held.
-func (l *waitList) push(n *waitNode) {
-	last := l.ring.prev
-	n.prev = last
-	n.next = &l.ring
-	last.next = n
-	l.ring.prev = n
-}
-
-func (l *waitList) remove(n *waitNode) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	n.unlink()
-}
-
-// unlink takes n out of its ring, if it is in one. waitList.mu is held.
-func (n *waitNode) unlink() {
-	if n.next == nil {
-		return
+	if watch.next == nil {
+		l.last = watch.prev
+	} else {
+		watch.next.prev = watch.prev
 	}
-	n.prev.next = n.next
-	n.next.prev = n.prev
-	n.prev = nil
-	n.next = nil
+
+	watch.prev = nil
+	watch.next = nil
+	watch.linked = false
 }
 
-// wake fires the waiters that are due, and takes them off the list.
-func (l *waitList) wake(due func(n *waitNode) bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for n := l.ring.next; n != &l.ring; {
-		next := n.next
-		if due(n) {
-			n.unlink()
-			n.fired.Store(true)
-			n.waiter.fire()
-		}
-		n = next
-	}
-}
+// Watchers returns the partition's watches. They are told of every change that can alter a leader's response to a fetch at
+// the end of the log: of the offsets, the leadership and the replica's health, and of its closing. They are not told when
+// a follower learns of another leader.
+func (p *Partition) Watchers() *Watchers { return p.watchers }
 
 // Readable returns the offset below which consumers may read: the last stable offset if committed is set, and otherwise
 // the high watermark.
@@ -177,21 +247,38 @@ func (p *Partition) Readable(committed bool) int64 {
 	return p.highWatermark.Load()
 }
 
-// wakeReadable fires the waiters for records that can be read now.
-func (p *Partition) wakeReadable() {
-	stable := p.lastStable.Load()
-	hw := p.highWatermark.Load()
-	p.waiters.wake(func(n *waitNode) bool {
-		if n.committed {
-			return n.offset < stable
-		}
-		return n.offset < hw
-	})
+// visibleOffsets are the offsets that a fetch reports.
+type visibleOffsets struct{ logStart, lastStable, highWatermark int64 }
+
+func (p *Partition) visibleOffsets() visibleOffsets {
+	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load()}
+}
+
+// changeBetween describes the effect of entries that have appended so many bytes.
+func changeBetween(before, after visibleOffsets, appended int) Change {
+	c := Change{Bytes: int64(appended)}
+	if appended == 0 && after.highWatermark != before.highWatermark {
+		c.Bytes = unmeasured // The records were imported, or fetched from another replica.
+	}
+
+	switch {
+	case after.lastStable == before.lastStable:
+	case before.lastStable == before.highWatermark:
+		c.StableBytes = c.Bytes
+	default:
+		c.StableBytes = unmeasured // The end of a transaction has released earlier records.
+	}
+	return c
+}
+
+// wakeReadable tells the fetches that entries have changed the offsets.
+func (p *Partition) wakeReadable(c Change) {
+	p.watchers.Notify(c)
 	p.shares.wakeReadable()
 }
 
-// wakeAll fires all waiters: the leadership or the readable range has changed.
+// wakeAll wakes all fetches: the leadership or the readable range has changed.
 func (p *Partition) wakeAll() {
-	p.waiters.wake(func(*waitNode) bool { return true })
+	p.watchers.Notify(UrgentChange)
 	p.shares.follow()
 }

@@ -44,7 +44,7 @@ func TestLongPollWakesOnTheWatermark(t *testing.T) {
 	req := fetchReq(topic, 60_000, 0)
 	corr := c.send(12, req)
 	d := f.part("t", 0)
-	poll.Until(t, time.Minute, "the fetch is parked", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
+	poll.Until(t, time.Minute, "the fetch is parked", func() bool { return d.watchers.Len() == 1 })
 	ask[*kmsg.ProduceResponse](producer, 9, produceReq(topic, 0, batch(t, "a", 1), -1))
 	if p := firstFetched(t, recv[*kmsg.FetchResponse](c, corr, req)); len(p.RecordBatches) == 0 {
 		t.Fatalf("%+v", p)

@@ -157,9 +157,7 @@ func TestAWaitingFetchLosesItsPermission(t *testing.T) {
 	corr := c.send(11, req)
 	p := f.part("t", 0)
 	poll.Until(t, time.Minute, "the fetch waits", func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.polls) > 0
+		return p.watchers.Len() > 0
 	})
 	f.editImage(func(img *metadata.Image) { img.ACLs = nil })
 	f.set(config.SuperUsers, "User:ANONYMOUS")

@@ -51,9 +51,7 @@ func TestACutOffNodeGivesNothingAway(t *testing.T) {
 	corr := waiting.send(11, req)
 	p := f.part("t", 0)
 	poll.Until(t, time.Minute, "the fetch waits", func() bool {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		return len(p.polls) > 0
+		return p.watchers.Len() > 0
 	})
 
 	cut.Store(true)

@@ -383,9 +383,7 @@ func TestProxyModeLongPollWakesForAnyNode(t *testing.T) {
 		parked := func() bool {
 			for i := range int32(3) {
 				d := f.part("t", i)
-				d.mu.Lock()
-				n := len(d.polls)
-				d.mu.Unlock()
+				n := d.watchers.Len()
 				if n == 0 {
 					return false
 				}
@@ -403,9 +401,7 @@ func TestProxyModeLongPollWakesForAnyNode(t *testing.T) {
 		poll.Until(t, time.Minute, "nothing stays parked", func() bool {
 			for i := range int32(3) {
 				d := f.part("t", i)
-				d.mu.Lock()
-				n := len(d.polls)
-				d.mu.Unlock()
+				n := d.watchers.Len()
 				if n != 0 {
 					return false
 				}
@@ -423,7 +419,7 @@ func TestDrainEndsLongPolls(t *testing.T) {
 	req := fetchReq(topic, 60_000, 0)
 	corr := c.send(12, req)
 	d := f.part("t", 0)
-	poll.Until(t, time.Minute, "parked", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
+	poll.Until(t, time.Minute, "parked", func() bool { return d.watchers.Len() == 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := f.nodes[1].srv.Shutdown(ctx); err != nil {

@@ -96,7 +96,7 @@ func TestAWaitingFetchReadsOnce(t *testing.T) {
 
 		d := f.part("t", 1)
 		for range 5 {
-			poll.Until(t, time.Minute, "it waits", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
+			poll.Until(t, time.Minute, "it waits", func() bool { return d.watchers.Len() == 1 })
 			if held := n.b.fetchHeld.InUse() + f.nodes[2].b.fetchHeld.InUse(); held != 0 {
 				t.Fatalf("%s: the waiting fetch holds %d bytes", listener, held)
 			}
@@ -122,7 +122,7 @@ func TestAWaitingFetchWaitsBesideOneOversizedBatch(t *testing.T) {
 	f.nodes[1].dial(t).send(12, req)
 
 	d := f.part("t", 0)
-	poll.Until(t, time.Minute, "it waits", func() bool { d.mu.Lock(); defer d.mu.Unlock(); return len(d.polls) == 1 })
+	poll.Until(t, time.Minute, "it waits", func() bool { return d.watchers.Len() == 1 })
 }
 
 // The records that were too few are sent when the wait is over, also if another node has them.

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
@@ -30,9 +31,7 @@ func newPollFleet(t *testing.T) *pollFleet {
 // polls returns the number of fetches that wait for a partition.
 func (f *fleet) polls(name string, i int32) int {
 	d := f.part(name, i)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return len(d.polls)
+	return d.watchers.Len()
 }
 
 // waited sends a fetch, checks that it waits for a partition, ends the wait, and returns the
@@ -225,7 +224,7 @@ func TestFollowerFetchWaitsForTheOffset(t *testing.T) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.followerHW = hw
-		d.fire(func(o int64) bool { return hw > o })
+		d.watchers.Notify(partition.UrgentChange)
 	}
 	behind(3)
 	c := f.nodes[1].dial(t)

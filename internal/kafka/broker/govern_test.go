@@ -116,9 +116,7 @@ func TestAWaitingFetchOfADeletedUserGetsNothing(t *testing.T) {
 				go func() { answers <- recv[*kmsg.FetchResponse](c, corr, req) }()
 			}
 			poll.Until(t, time.Minute, "the fetch waits", func() bool {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				return len(p.polls) > 0
+				return p.watchers.Len() > 0
 			})
 			f.editImage(func(img *metadata.Image) {
 				img.Users = img.Users.With(nil, auth.UserChange{User: "alice", Mechanism: auth.SCRAM256}, auth.UserChange{User: "alice", Mechanism: auth.SCRAM512})

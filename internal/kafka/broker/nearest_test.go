@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -139,7 +138,7 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.followerHW = hw
-		d.fire(func(o int64) bool { return hw > o })
+		d.watchers.Notify(partition.UrgentChange)
 	}
 	for i, e := range []struct {
 		during func()
@@ -225,7 +224,7 @@ func TestANodeSendsNoConsumerToItself(t *testing.T) {
 	}
 }
 
-// A closing replica wakes its waiters again and again. So no request may wait for it to catch up.
+// A closing replica gets no more records. So no request may wait for it to catch up.
 func TestNoConsumerWaitsForAClosingReplica(t *testing.T) {
 	f, topic, _ := newRackFleet(t) // its time stands still
 	f.nodes[2].b.env.Partitions = closingPartitions{}
@@ -238,27 +237,15 @@ func TestNoConsumerWaitsForAClosingReplica(t *testing.T) {
 type closingPartitions struct{}
 
 func (closingPartitions) Replica(uint64) (request.Partition, bool) { return closingPartition{}, true }
-func (closingPartitions) NewPoll() request.Poll                    { return closingPoll{make(chan struct{}, 1)} }
 
 type closingPartition struct{ request.Partition }
 
-func (closingPartition) HighWatermark() int64 { return 1 }
-func (closingPartition) LogStart() int64      { return 0 }
+func (closingPartition) Watchers() *partition.Watchers { return new(partition.Watchers) }
+func (closingPartition) HighWatermark() int64          { return 1 }
+func (closingPartition) LogStart() int64               { return 0 }
 func (closingPartition) Fetch(partition.FetchRequest) (partition.FetchResult, error) {
 	return partition.FetchResult{}, multiraft.ErrStopped
 }
-
-type closingPoll struct{ c chan struct{} }
-
-func (p closingPoll) Wait(request.Partition, int64, bool) *atomic.Bool {
-	select {
-	case p.c <- struct{}{}:
-	default:
-	}
-	return new(atomic.Bool)
-}
-func (p closingPoll) C() <-chan struct{} { return p.c }
-func (p closingPoll) Cancel()            {}
 
 // A replica that has left its Raft group gets no more records, and no leader reports it as lagging.
 // It stays open until the metadata have ended the move and a leader has confirmed that.

@@ -196,9 +196,6 @@ func (c *adminCluster) Replica(raftGroup uint64) (request.Partition, bool) {
 	return nil, false
 }
 
-// NewPoll is needed by Fetch only, which these tests do not use.
-func (c *adminCluster) NewPoll() request.Poll { return nil }
-
 func (c *adminCluster) PeerVersion(int32) uint32 { return 0 }
 
 func (c *adminCluster) Call(context.Context, int32, uint16, []byte) ([]byte, error) {

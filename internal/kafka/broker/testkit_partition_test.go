@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/partition"
@@ -22,13 +23,15 @@ type partData struct {
 	mu             sync.Mutex
 	batches        [][]byte
 	end, hw, start int64
-	unconfirmed    error    // the result of Confirm: an error if the replica only believes that it leads
-	followerHW     int64    // -1 means hw
-	held           []func() // batches that wait for release, if hold is set
+	openFrom       *int64       // the first offset of an open transaction, or nil
+	looks          atomic.Int64 // calls of Fetch
+	unconfirmed    error        // the result of Confirm: an error if the replica only believes that it leads
+	followerHW     int64        // -1 means hw
+	held           []func()     // batches that wait for release, if hold is set
 	hold           bool
 	fail           func(n int) error // called with the number of the batch
 	produces       int
-	polls          map[*fakePoll]int64
+	watchers       partition.Watchers
 	sink           bool                // acknowledge and keep nothing
 	stuck          bool                // transactions do not end here
 	unreadable     error               // the answer to a fetch
@@ -41,18 +44,12 @@ type partData struct {
 	intercept func(h record.Header, reject func(error)) bool
 }
 
-// fire wakes the polls that are due. mu must be held.
-func (d *partData) fire(due func(int64) bool) {
-	for fp, o := range d.polls {
-		if due(o) {
-			delete(d.polls, fp)
-			fp.flag(d).Store(true)
-			select {
-			case fp.c <- struct{}{}:
-			default:
-			}
-		}
+// readable returns the leader's high watermark or last stable offset. mu must be held.
+func (d *partData) readable(committed bool) int64 {
+	if committed && d.openFrom != nil {
+		return *d.openFrom
 	}
+	return d.hw
 }
 
 // fakePart is a replica. It behaves as a Partition without Raft.
@@ -72,7 +69,12 @@ func (p *fakePart) EndTransaction(_ uint64, _ partition.Ending, done func(int64,
 		done(0, nil)
 	}
 }
-func (p *fakePart) Readable(bool) int64 { return p.HighWatermark() }
+func (p *fakePart) Watchers() *partition.Watchers { return &p.d.watchers }
+func (p *fakePart) Readable(committed bool) int64 {
+	p.d.mu.Lock()
+	defer p.d.mu.Unlock()
+	return min(p.hwNow(), p.d.readable(committed))
+}
 func (p *fakePart) Produce(b []byte, done func(partition.ProduceResult)) {
 	d := p.d
 	res := partition.ProduceResult{BaseOffset: -1, AppendTime: -1, LogStart: 0}
@@ -118,7 +120,7 @@ func (p *fakePart) Produce(b []byte, done func(partition.ProduceResult)) {
 		d.batches = append(d.batches, b)
 		d.end += int64(h.LastOffsetDelta) + 1
 		d.hw = d.end
-		d.fire(func(o int64) bool { return d.hw > o })
+		d.watchers.Notify(partition.Change{Bytes: int64(len(b)), StableBytes: int64(len(b))})
 	}
 	if d.hold {
 		d.held = append(d.held, func() { commit(); go done(res) })
@@ -159,6 +161,7 @@ func (p *fakePart) hwNow() int64 {
 }
 func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, error) {
 	res := partition.FetchResult{HighWatermark: -1, LastStable: -1, LogStart: -1}
+	p.d.looks.Add(1)
 	if err := p.check(req.CurrentLeaderEpoch, req.Follower); err != nil {
 		return res, err
 	}
@@ -169,7 +172,7 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 		return res, d.unreadable
 	}
 	hw := p.hwNow()
-	res.HighWatermark, res.LastStable, res.LogStart = hw, hw, d.start
+	res.HighWatermark, res.LastStable, res.LogStart = hw, min(hw, d.readable(true)), d.start
 	switch {
 	case req.Offset > hw && !p.leads():
 		return res, partition.ErrOffsetNotAvailable
@@ -180,6 +183,7 @@ func (p *fakePart) Fetch(req partition.FetchRequest) (partition.FetchResult, err
 		res.Diverging = d.diverging
 		return res, nil
 	}
+	hw = min(hw, d.readable(req.Committed))
 	if req.Measure != nil {
 		for _, b := range d.batches {
 			if h, _ := record.ParseHeader(b); h.LastOffset() >= req.Offset && h.BaseOffset < hw {
@@ -271,6 +275,7 @@ func (p *fakePart) DeleteRecords(offset int64, done func(int64, error)) {
 	}
 	p.d.start = max(p.d.start, offset)
 	low := p.d.start
+	p.d.watchers.Notify(partition.Change{})
 	p.d.mu.Unlock()
 	go done(low, nil) // done may be called from any goroutine
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
+	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -209,7 +210,7 @@ func (f *fleet) topicLocked(name string, parts int32, leader ...int32) *metadata
 			f.leaders[p.Group] = proxy.NoLeader
 		}
 		t.Partitions = append(t.Partitions, p)
-		f.parts[fmt.Sprint(name, "-", i)] = &partData{topic: name, index: i, group: p.Group, followerHW: -1, polls: map[*fakePoll]int64{}}
+		f.parts[fmt.Sprint(name, "-", i)] = &partData{topic: name, index: i, group: p.Group, followerHW: -1}
 	}
 	metadatatest.Put(&img, t)
 	f.img = &img
@@ -225,9 +226,7 @@ func (f *fleet) part(name string, i int32) *partData {
 // lead changes the leader of a partition, and wakes the fetches that wait for it.
 func (f *fleet) lead(p *partData, node, epoch int32) {
 	f.edit(func() { f.leaders[p.group] = proxy.Leader{Node: node, Epoch: epoch} })
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.fire(func(int64) bool { return true })
+	p.watchers.Notify(partition.UrgentChange)
 }
 
 // fleetNode implements Cluster ...
@@ -444,39 +443,4 @@ func (n *fleetNode) Replica(raftGroup uint64) (request.Partition, bool) {
 		return nil, false
 	}
 	return &fakePart{n, p}, true
-}
-func (n *fleetNode) NewPoll() request.Poll { return &fakePoll{c: make(chan struct{}, 1)} }
-
-type fakePoll struct {
-	c     chan struct{}
-	on    []*partData
-	fired sync.Map // *atomic.Bool by *partData
-}
-
-func (fp *fakePoll) Wait(p request.Partition, offset int64, _ bool) *atomic.Bool {
-	d := p.(*fakePart).d
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	fired := fp.flag(d)
-	fired.Store(false)
-	d.polls[fp] = offset
-	fp.on = append(fp.on, d)
-	hw := p.(*fakePart).hwNow()
-	if hw > offset {
-		d.fire(func(o int64) bool { return o == offset })
-	}
-	return fired
-}
-
-func (fp *fakePoll) flag(d *partData) *atomic.Bool {
-	fired, _ := fp.fired.LoadOrStore(d, new(atomic.Bool))
-	return fired.(*atomic.Bool)
-}
-func (fp *fakePoll) C() <-chan struct{} { return fp.c }
-func (fp *fakePoll) Cancel() {
-	for _, d := range fp.on {
-		d.mu.Lock()
-		delete(d.polls, fp)
-		d.mu.Unlock()
-	}
 }

@@ -37,6 +37,7 @@ func (op *fetchOp) reauthorize(ctx context.Context) {
 
 	kerror := op.checkClient(ctx)
 	if kerror != nil {
+		op.joinAll()
 		for i := range op.reads {
 			if r := &op.reads[i]; !r.gone {
 				op.exclude(r, kerror)
@@ -56,6 +57,7 @@ func (op *fetchOp) reauthorize(ctx context.Context) {
 			op.authorize(r)
 		}
 	}
+	op.joinAll()
 }
 
 // checkClient returns the error for all partitions if the client may read nothing here. It may wait for the latest

@@ -62,7 +62,7 @@ func (e *Engine) Fetch(ctx context.Context, rc *request.Context, req *kmsg.Fetch
 	}
 
 	op := e.newOp(rc, req, p)
-	op.run(ctx)
+	op.run(ctx, p.parts)
 	op.reportLeaderEnds()
 
 	rc.Quota.Spend(quota.FetchRate, float64(op.bytes))

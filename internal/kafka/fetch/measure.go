@@ -28,7 +28,7 @@ func (op *fetchOp) measure(ctx context.Context) {
 }
 
 func (op *fetchOp) measureLocal(r *fetchRead) {
-	req := op.localRequest(r)
+	req := op.beginLook(r)
 	req.MaxBytes = max(int(r.part.maxBytes), 0)
 	req.Measure = &r.position
 

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // Consumers can fetch from the nearest replica (KIP-392):
@@ -211,8 +212,9 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 	}
 
 	// All replicas share one timeout to catch up.
-	poll := e.env.Partitions.NewPoll()
-	defer poll.Cancel()
+	waiter := partition.NewWaiter()
+	var watch partition.Watch
+	defer watch.Stop()
 	expired, stop := clock.After(e.env.Clock, catchUpTimeout)
 	defer stop()
 	timedOut := false
@@ -225,10 +227,16 @@ func (e *Engine) AnswerReadable(ctx context.Context, body []byte) ([]byte, error
 			continue
 		}
 
-		// A closing replica ends each wait at once, and fails canServe.
-		for !timedOut && canServe(p) && p.HighWatermark() < want.HighWatermark {
-			poll.Wait(p, want.HighWatermark-1, false)
-			timedOut = clock.Select(e.env.Clock, poll.C(), expired, ctx.Done()) != 0
+		for !timedOut {
+			version := p.Watchers().Version()
+			if !canServe(p) || p.HighWatermark() >= want.HighWatermark {
+				break
+			}
+
+			p.Watchers().Add(&watch, waiter, version, false)
+			waiter.Await(0)
+			timedOut = clock.Select(e.env.Clock, waiter.C(), expired, ctx.Done()) != 0
+			waiter.Changed()
 		}
 		if p.HighWatermark() < want.HighWatermark {
 			continue

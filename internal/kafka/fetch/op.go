@@ -1,8 +1,6 @@
 package fetch
 
 import (
-	"sync/atomic"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -33,21 +31,24 @@ const (
 // askLeader and askReadable each write only the reads that they were given, while the fetch waits for them.
 type fetchOp struct {
 	// These fields do not change.
-	engine   *Engine
-	env      *request.Env
-	rc       *request.Context
-	req      *kmsg.FetchRequest
-	plan     *plan
-	wanted   int // the most bytes that the client, its quota and the configuration allow
-	minBytes int // at most wanted
-	locality locality
+	engine      *Engine
+	env         *request.Env
+	rc          *request.Context
+	req         *kmsg.FetchRequest
+	image       *metadata.Image // as of the fetch's start
+	session     *session        // nil if there is none; no other request can use it until the fetch is answered
+	incremental bool            // the response has only the partitions that have changed
+	wanted      int             // the most bytes that the client, its quota and the configuration allow
+	minBytes    int             // at most wanted
+	locality    locality
 	// committed is true if the client's isolation.level is read_committed. Such a client gets the records up to the
 	// last stable offset and the list of aborted transactions, and filters out the aborted records itself.
 	committed bool
 	overQuota bool // the client has used up its quota, and gets no records
 
-	reads  []fetchRead  // one for each of plan.parts, in that order
-	remote *remoteFetch // the partitions that other nodes must read, in proxy mode; nil if there are none
+	reads  []fetchRead       // one for each partition that is not parked; fetchOp.join appends to it
+	waiter *partition.Waiter // the session's; without a session it is nil until the fetch waits
+	remote *remoteFetch      // the partitions that other nodes must read, in proxy mode; nil if there are none
 
 	// The memory of the records (memory.go).
 	memory         *capacity.Lease
@@ -71,19 +72,25 @@ func (e *Engine) newOp(rc *request.Context, req *kmsg.FetchRequest, p *plan) *fe
 	clientLimit := max(int(req.MaxBytes), 0)
 	wanted, overQuota := rc.Quota.FetchAllowance(min(clientLimit, e.cfg.MaxBytes))
 
-	return &fetchOp{
-		engine:    e,
-		env:       e.env,
-		rc:        rc,
-		req:       req,
-		plan:      p,
-		wanted:    wanted,
-		minBytes:  min(int(req.MinBytes), wanted),
-		locality:  e.locate(req.Rack),
-		committed: req.IsolationLevel == request.ReadCommitted,
-		overQuota: overQuota,
-		memory:    rc.LeaseRecords(e.cfg.Memory),
+	op := &fetchOp{
+		engine:      e,
+		env:         e.env,
+		rc:          rc,
+		req:         req,
+		image:       e.env.Cluster.Image(),
+		session:     p.session,
+		incremental: p.incremental,
+		wanted:      wanted,
+		minBytes:    min(int(req.MinBytes), wanted),
+		locality:    e.locate(req.Rack),
+		committed:   req.IsolationLevel == request.ReadCommitted,
+		overQuota:   overQuota,
+		memory:      rc.LeaseRecords(e.cfg.Memory),
 	}
+	if p.session != nil {
+		op.waiter = p.session.waiter
+	}
+	return op
 }
 
 // byID reports whether the request names its topics by id.
@@ -110,9 +117,12 @@ type fetchRead struct {
 	lacksMemory int
 
 	// These fields let a waiting fetch look only at the partitions that have changed.
-	current  bool         // the result is that of a read or measurement, and nothing has changed since
-	fired    *atomic.Bool // see request.Poll.Wait; nil unless the partition is being watched
-	position segment.Position
+	current   bool   // the result is that of a read or measurement, and no change has been reported since
+	watched   bool   // the part's watch will report the next change
+	followed  bool   // a follower was allowed to give the result
+	unchecked bool   // the result has only the offsets, and the client's position was not validated
+	version   uint64 // of the replica's watchers, from before the result
+	position  segment.Position
 
 	// confirmed says that the leader's high watermark was seen during this fetch. leaderEnd has it if another node led.
 	confirmed bool

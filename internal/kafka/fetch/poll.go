@@ -23,7 +23,8 @@ import (
 //
 // Otherwise it waits until a high watermark or a leader changes, or until max_wait_ms is over. A read_committed client
 // waits for the last stable offset to change instead of the high watermark. A waiting fetch holds no records. If it needs
-// more than one byte, it measures the partitions that have changed, and reads once when that is enough.
+// more than one byte, it sleeps until its partitions have got as many bytes as it lacks. It then measures those that have
+// changed, and reads once if that is enough.
 //
 // An answer has all errors that the fetch has met. But a client fetches again right after an answer, so
 // these errors do not end the wait:
@@ -32,9 +33,14 @@ import (
 //   - In a session, the last answer had the same error, and the client has not changed its request
 //     for the partition since. Such a wait lasts request.ErrorPause at most.
 
-// run fills the reads, at once or after a wait.
-func (op *fetchOp) run(ctx context.Context) {
-	op.resolve()
+// run fills the reads, at once or after a wait. parts are the partitions of a fetch without a session.
+func (op *fetchOp) run(ctx context.Context, parts []*fetchPart) {
+	if s := op.session; s != nil {
+		recheck := s.premises.renew(op)
+		parts = s.due(recheck)
+	}
+
+	op.resolve(parts)
 	op.confirmEnds(ctx)
 	op.forwardRest()
 	op.findNearest(ctx)
@@ -87,8 +93,10 @@ func (op *fetchOp) mustRespond() bool { return op.urgent || op.overQuota || op.m
 
 // longPoll makes an attempt after each change, until there is enough to answer or the request is as old as wait.
 func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
-	poll := op.env.Partitions.NewPoll()
-	defer poll.Cancel()
+	if op.session == nil {
+		op.waiter = partition.NewWaiter()
+		defer op.stopWatches()
+	}
 	deadline := op.rc.Received.Add(wait)
 
 	var calls *peerCalls
@@ -120,13 +128,14 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 
 	clk := op.env.Clock
 	for {
-		op.watchPartitions(poll)
+		op.watchPartitions()
+		op.waiter.Await(op.patience())
 		if op.repeats {
 			deadline = op.shorten(deadline)
 		}
 
 		expired, stop := clock.After(clk, deadline.Sub(clk.Now()))
-		event := clock.Select(clk, poll.C(), peerAnswered, expired, op.env.Draining, ctx.Done(), op.downloaded)
+		event := clock.Select(clk, op.waiter.C(), peerAnswered, expired, op.env.Draining, ctx.Done(), op.downloaded)
 		if event == onPeerAnswer {
 			op.remote.takeArrived(calls, false)
 			deadline = op.shorten(deadline) // The other nodes are not asked again in this fetch.
@@ -157,22 +166,66 @@ func (op *fetchOp) shorten(deadline time.Time) time.Time {
 	return deadline
 }
 
-// watchPartitions adds the local partitions to a poll, unless it has them. It starts from the offsets that were seen
-// last, so that no change since then is missed.
-func (op *fetchOp) watchPartitions(poll request.Poll) {
+// watchPartitions makes the local partitions report their changes since they were last looked at.
+func (op *fetchOp) watchPartitions() {
 	for i := range op.reads {
-		if r := &op.reads[i]; r.local != nil && r.fired == nil {
-			r.fired = poll.Wait(r.local, op.awaited(r), op.committed)
+		if r := &op.reads[i]; r.local != nil && !r.watched {
+			op.watch(r)
 		}
 	}
 }
 
-// noteChanges marks the partitions for which the poll has fired, or all of them, as changed.
-func (op *fetchOp) noteChanges(all bool) {
+func (op *fetchOp) watch(r *fetchRead) {
+	r.part.watch.Key = r.part
+	r.local.Watchers().Add(&r.part.watch, op.waiter, r.version, op.committed)
+	r.watched = true
+}
+
+// stopWatches ends the watches of a fetch without a session.
+func (op *fetchOp) stopWatches() {
+	for i := range op.reads {
+		op.reads[i].part.watch.Stop()
+	}
+}
+
+// patience returns how many bytes can be written to the partitions before there may be a reason to respond: either the
+// client's minimum, or more than the limit of one partition.
+func (op *fetchOp) patience() int {
+	patience := op.minBytes - op.bytes - 1
+	if patience <= 0 {
+		return 0
+	}
+
+	if op.session != nil {
+		patience = min(patience, int(op.session.leastMaxBytes))
+	}
 	for i := range op.reads {
 		r := &op.reads[i]
-		if r.fired != nil && (all || r.fired.Load()) {
-			r.fired = nil
+		patience = min(patience, int(r.part.maxBytes)-r.result.Available)
+	}
+	return patience
+}
+
+// noteChanges marks the reads whose partitions have changed, and adds those of parked partitions that have. With all it
+// also marks the reads whose results can change without notice, which excludes a leader that has nothing to read.
+func (op *fetchOp) noteChanges(all bool) {
+	for _, watch := range op.waiter.Changed() {
+		part := watch.Key.(*fetchPart)
+		if part.parked {
+			op.join(part)
+			continue
+		}
+
+		r := &op.reads[part.read]
+		r.watched = false
+		r.current = false
+	}
+	if !all {
+		return
+	}
+
+	for i := range op.reads {
+		if r := &op.reads[i]; r.followed || !op.caughtUpWith(r) {
 			r.current = false
 		}
 	}
@@ -214,27 +267,13 @@ func (op *fetchOp) failLateDownloads() {
 	}
 }
 
-// awaited returns the offset that the partition's high watermark, or its last stable offset with read_committed, must
-// exceed before there is anything new for the client.
-func (op *fetchOp) awaited(r *fetchRead) int64 {
-	switch {
-	case r.err == nil && op.committed:
-		return r.result.LastStable
-	case r.err == nil:
-		return r.result.HighWatermark
-	case r.err == kerr.OffsetNotAvailable:
-		return max(r.part.offset-1, r.local.Readable(op.committed))
-	}
-	return r.local.Readable(op.committed)
-}
-
 // classifyRead decides how the last read affects the wait, by the rules at the top of this file.
 func (op *fetchOp) classifyRead() {
 	op.urgent = false
 	op.repeats = false
 
-	anyExists := false // some partition exists, and can be waited for
-	newlyGone := false // some partition does not exist, and the client has not been told
+	anyExists := op.hasParked() // some partition exists, and can be waited for
+	newlyGone := false          // some partition does not exist, and the client has not been told
 	for i := range op.reads {
 		r := &op.reads[i]
 		known := r.err != nil && r.part.reported == r.toReport() // the last answer of the session had this error

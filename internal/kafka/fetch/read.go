@@ -70,10 +70,7 @@ func (op *fetchOp) readOnce(ctx context.Context) {
 
 // idle says whether the client was found at the end of a local partition, and nothing has changed since.
 func (op *fetchOp) idle(r *fetchRead) bool {
-	if r.local == nil || !r.current || r.err != nil {
-		return false
-	}
-	return r.part.offset == op.awaited(r) && r.part.offset == r.local.Readable(op.committed)
+	return op.caughtUpWith(r) && r.local.Watchers().Version() == r.version
 }
 
 // readLocal reads one partition. The first batch of a response is complete even if it exceeds the
@@ -82,9 +79,9 @@ func (op *fetchOp) idle(r *fetchRead) bool {
 // out.
 func (op *fetchOp) readLocal(r *fetchRead) {
 	r.lacksMemory = 0
+	req := op.beginLook(r)
 	end := r.local.Readable(op.committed)
 	hasRecords := end > r.part.offset
-	req := op.localRequest(r)
 
 	responseFull := req.Exact && req.MaxBytes < record.BatchOverhead
 	withoutRecords := op.overQuota || r.redirected() || responseFull
@@ -98,6 +95,7 @@ func (op *fetchOp) readLocal(r *fetchRead) {
 	if withoutRecords {
 		req.Offset = max(end, r.local.LogStart())
 		req.LastFetchedEpoch = noEpoch
+		r.unchecked = true
 	} else {
 		r.caughtUp = true
 	}
@@ -147,6 +145,7 @@ func (op *fetchOp) setResult(r *fetchRead, req *partition.FetchRequest, result *
 	r.err = nil
 	r.leader = proxy.NoLeader
 	r.current = true
+	r.followed = req.Follower
 
 	if download, ok := errors.AsType[*objformat.Pending](err); ok {
 		op.watchDownload(download)
@@ -162,6 +161,13 @@ func (op *fetchOp) setResult(r *fetchRead, req *partition.FetchRequest, result *
 	}
 	r.result = *result
 	r.result.Records = readableBy(op.req.Version, result.Records)
+}
+
+// beginLook notes the version of a local replica that is about to be read or measured, and returns the request for it.
+func (op *fetchOp) beginLook(r *fetchRead) partition.FetchRequest {
+	r.version = r.local.Watchers().Version()
+	r.unchecked = false
+	return op.localRequest(r)
 }
 
 // localRequest returns the request to a local replica, for the space that is left in the response.

@@ -12,27 +12,29 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// resolve finds the replicas of the partitions.
-func (op *fetchOp) resolve() {
-	img := op.env.Cluster.Image()
-	op.reads = make([]fetchRead, len(op.plan.parts))
-	for i := range op.reads {
-		r := &op.reads[i]
-		r.part = &op.plan.parts[i]
-		r.leader = proxy.NoLeader
-		r.preferred = proxy.NoNode
-		op.resolveRead(img, r)
+// resolve makes the reads of some partitions, and finds their replicas.
+func (op *fetchOp) resolve(parts []*fetchPart) {
+	op.reads = make([]fetchRead, 0, len(parts)+1) // One partition joins most fetches that wait.
+	for _, part := range parts {
+		op.resolveRead(op.addRead(part))
 	}
 }
 
-// resolveRead gives a read either its local replica or an error.
-func (op *fetchOp) resolveRead(img *metadata.Image, r *fetchRead) {
-	topic, kerror := request.FindTopic(img, op.byID(), r.part.Topic, r.part.ID)
+// addRead appends the read of a partition. It invalidates pointers to the other reads.
+func (op *fetchOp) addRead(part *fetchPart) *fetchRead {
+	part.read = int32(len(op.reads))
+	op.reads = append(op.reads, fetchRead{part: part, leader: proxy.NoLeader, preferred: proxy.NoNode})
+	return &op.reads[part.read]
+}
+
+// findPartition authorizes a read, and returns its partition's metadata. It returns nil if the read has got an error.
+func (op *fetchOp) findPartition(r *fetchRead) *metadata.Partition {
+	topic, kerror := request.FindTopic(op.image, op.byID(), r.part.Topic, r.part.ID)
 	r.topic = topic
 
 	op.authorize(r)
 	if r.excluded {
-		return
+		return nil
 	}
 
 	var p *metadata.Partition
@@ -43,9 +45,19 @@ func (op *fetchOp) resolveRead(img *metadata.Image, r *fetchRead) {
 		r.err = kerror
 		r.gone = true
 		r.topic = nil
+		return nil
+	}
+
+	r.raftGroup = p.Group
+	return p
+}
+
+// resolveRead gives a read either its local replica or an error.
+func (op *fetchOp) resolveRead(r *fetchRead) {
+	p := op.findPartition(r)
+	if p == nil {
 		return
 	}
-	r.raftGroup = p.Group
 
 	local, ok := op.env.Partitions.Replica(p.Group)
 	if ok && op.mayReadLocally(p, local, r.part.offset) {
@@ -55,7 +67,7 @@ func (op *fetchOp) resolveRead(img *metadata.Image, r *fetchRead) {
 
 	// This stays the result unless the read is forwarded.
 	r.err = kerr.NotLeaderForPartition
-	r.leader = op.env.OtherLeader(img, op.rc.Mode, p.Group)
+	r.leader = op.env.OtherLeader(op.image, op.rc.Mode, p.Group)
 }
 
 // mayReadLocally reports whether this node's replica is a candidate for a read.

@@ -50,7 +50,7 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 	fetched := 0
 	for i := range op.reads {
 		r := &op.reads[i]
-		if op.plan.incremental && !r.changed() {
+		if op.incremental && !r.changed() {
 			continue
 		}
 
@@ -68,9 +68,9 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 	}
 	resp.addBrokers(&leaders)
 
-	if session := op.plan.session; session != nil {
-		resp.SessionID = session.id
-		session.answered(op.reads)
+	if op.session != nil {
+		resp.SessionID = op.session.id
+		op.updateSession()
 	}
 
 	op.engine.cfg.Fetched.Add(float64(fetched))
@@ -79,6 +79,19 @@ func (op *fetchOp) respond(resp *fetchResponse) {
 	} else {
 		op.engine.byRack.counters[op.locality].Add(float64(fetched))
 	}
+}
+
+// updateSession records the response in the session, and frees the session for the next request.
+func (op *fetchOp) updateSession() {
+	for i := range op.reads {
+		r := &op.reads[i]
+		park := op.mayPark(r)
+		if park {
+			op.watch(r)
+		}
+		op.session.answered(r, park)
+	}
+	op.session.release()
 }
 
 // addPartition adds the answer to a read under its topic. topics has the indices of f.Topics, by keys without an Index.

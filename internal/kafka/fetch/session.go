@@ -1,7 +1,9 @@
 package fetch
 
 import (
+	"cmp"
 	"container/list"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -11,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/request"
+	"github.com/chronik-go/chronik/internal/partition"
 )
 
 // In a fetch session (KIP-227) a client names its partitions once, and later only its changes to
@@ -37,35 +40,49 @@ type fetchPart struct {
 	currentEpoch     int32
 	lastFetchedEpoch int32
 
+	read  int32 // its index in fetchOp.reads, unless it is parked
+	watch partition.Watch
+
 	// The high watermark and the log start in the last answer of the session, noOffset if it had none.
 	highWatermark, logStart int64
-	// reported is the error in that answer, until the client changes its request for the partition.
+	// turn orders a session's partitions. Those that last returned records come last, so that none starves.
+	turn uint64
+	// reported is the error in the last answer, until the client changes its request for the partition.
 	reported reportedError
-	served   bool // the answer has records of it; only set within session.answered
+	parked   bool // see parking.go
 }
 
-func newFetchPart(k request.PartKey, p *kmsg.FetchRequestTopicPartition) fetchPart {
-	return fetchPart{
-		PartKey:          k,
-		offset:           p.FetchOffset,
-		maxBytes:         p.PartitionMaxBytes,
-		currentEpoch:     p.CurrentLeaderEpoch,
-		lastFetchedEpoch: p.LastFetchedEpoch,
-		highWatermark:    noOffset,
-		logStart:         noOffset,
-	}
+func newFetchPart(k request.PartKey) fetchPart {
+	return fetchPart{PartKey: k, highWatermark: noOffset, logStart: noOffset}
 }
 
-// session is one fetch session. mu is never held during a wait.
+// ask stores the client's request for the partition.
+func (p *fetchPart) ask(rp *kmsg.FetchRequestTopicPartition) {
+	p.offset = rp.FetchOffset
+	p.maxBytes = rp.PartitionMaxBytes
+	p.currentEpoch = rp.CurrentLeaderEpoch
+	p.lastFetchedEpoch = rp.LastFetchedEpoch
+	p.reported = reportedError{}
+}
+
+// session is one fetch session. It serves one request at a time.
 type session struct {
-	id   int32
-	byID bool // the session's requests name topics by id
+	id     int32
+	byID   bool              // the session's requests name topics by id
+	waiter *partition.Waiter // of the watches of its partitions
 
 	mu    sync.Mutex
 	epoch int32 // of the next request
-	parts map[request.PartKey]*fetchPart
-	order []*fetchPart // the values of parts; those that last returned records come last, so that none starves
-	peak  int          // the most partitions that parts has had
+	busy  bool  // a request is using the session
+	ended bool  // it is no longer in the cache
+
+	// These fields belong to the request that has set busy.
+	parts         map[request.PartKey]*fetchPart
+	active        []*fetchPart // the values of parts that are not parked; during a fetch, its reads have them instead
+	peak          int          // the most partitions that parts has had
+	turns         uint64       // the highest fetchPart.turn
+	leastMaxBytes int32        // no partition has a lower limit
+	premises      premises     // of the parked partitions
 
 	// Guarded by sessionCache.mu.
 	lru     *list.Element
@@ -73,25 +90,51 @@ type session struct {
 	counted int // partitions of this session in sessionCache.parts
 }
 
-// plan lists the partitions that one fetch should read.
+// newSession returns a busy session with copies of some partitions.
+func newSession(parts []*fetchPart, byID bool) *session {
+	s := &session{
+		byID:          byID,
+		waiter:        partition.NewWaiter(),
+		epoch:         firstEpoch,
+		busy:          true,
+		parts:         make(map[request.PartKey]*fetchPart, len(parts)),
+		peak:          len(parts),
+		leastMaxBytes: math.MaxInt32,
+	}
+	for _, p := range parts {
+		s.insert(new(*p)) // Each has its own memory, which is freed when the client forgets it.
+		s.leastMaxBytes = min(s.leastMaxBytes, p.maxBytes)
+	}
+	return s
+}
+
+// plan says what one fetch should read.
 type plan struct {
-	parts       []fetchPart // copies, not shared with the session
-	session     *session    // nil if there is none
+	parts       []*fetchPart // of a full request
+	session     *session     // nil if there is none; otherwise the fetch reads the session's partitions, and must release it
 	incremental bool
 }
 
 // requested lists the partitions of a request. If a partition is named twice, the second one
 // counts.
-func requested(req *kmsg.FetchRequest, byID bool) []fetchPart {
-	var out []fetchPart
-	seen := map[request.PartKey]int{}
-	eachRequested(req, byID, func(k request.PartKey, p *kmsg.FetchRequestTopicPartition) {
-		if i, ok := seen[k]; ok {
-			out[i] = newFetchPart(k, p)
-			return
+func requested(req *kmsg.FetchRequest, byID bool) []*fetchPart {
+	count := 0
+	for i := range req.Topics {
+		count += len(req.Topics[i].Partitions)
+	}
+
+	memory := make([]fetchPart, count)
+	out := make([]*fetchPart, 0, count)
+	seen := make(map[request.PartKey]*fetchPart, count)
+	eachRequested(req, byID, func(k request.PartKey, rp *kmsg.FetchRequestTopicPartition) {
+		p := seen[k]
+		if p == nil {
+			p = &memory[len(out)]
+			*p = newFetchPart(k)
+			seen[k] = p
+			out = append(out, p)
 		}
-		seen[k] = len(out)
-		out = append(out, newFetchPart(k, p))
+		p.ask(rp)
 	})
 	return out
 }
@@ -112,82 +155,49 @@ func keyOf(byID bool, name string, id [16]byte, index int32) request.PartKey {
 	return request.PartKey{Topic: name, Index: index}
 }
 
-// update applies an incremental request. A session that would exceed limit partitions ends: the
-// client is told that it is unknown, and makes a full request. If partitions were silently left out
-// instead, the client would never get their records.
-func (s *session) update(req *kmsg.FetchRequest, limit int) (*plan, *kerr.Error) {
+// acquire makes the session busy for an incremental request with an epoch. A client can't know the next epoch to be valid
+// before it has the last response, so a request that overtakes that response is rejected.
+func (s *session) acquire(epoch int32) *kerr.Error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if req.SessionEpoch != s.epoch {
-		return nil, kerr.InvalidFetchSessionEpoch
+	switch {
+	case s.ended:
+		return kerr.FetchSessionIDNotFound
+	case epoch != s.epoch || s.busy:
+		return kerr.InvalidFetchSessionEpoch
 	}
+
 	s.epoch = nextEpoch(s.epoch)
-
-	fits := s.addLocked(req, limit)
-	if !fits {
-		return nil, kerr.FetchSessionIDNotFound
-	}
-	s.peak = max(s.peak, len(s.parts))
-	s.forgetLocked(req.ForgottenTopics)
-
-	out := &plan{session: s, incremental: true, parts: make([]fetchPart, len(s.order))}
-	for i, p := range s.order {
-		out.parts[i] = *p
-	}
-	return out, nil
+	s.busy = true
+	return nil
 }
 
-// addLocked adds or replaces the partitions that a request lists. It returns false if they exceed limit.
-func (s *session) addLocked(req *kmsg.FetchRequest, limit int) bool {
-	fits := true
-	eachRequested(req, s.byID, func(k request.PartKey, rp *kmsg.FetchRequestTopicPartition) {
-		part := newFetchPart(k, rp)
-		existing := s.parts[k]
-		switch {
-		case existing != nil:
-			part.highWatermark = existing.highWatermark
-			part.logStart = existing.logStart
-			*existing = part
-		case len(s.parts) >= limit:
-			fits = false
-		default:
-			s.parts[k] = new(part)
-			s.order = append(s.order, s.parts[k])
-		}
-	})
-	return fits
+// release ends a request's use of the session.
+func (s *session) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.busy = false
+	s.stopIfUnusedLocked()
 }
 
-// forgetLocked removes partitions from the session.
-func (s *session) forgetLocked(topics []kmsg.FetchRequestForgottenTopic) {
-	before := len(s.parts)
-	for i := range topics {
-		t := &topics[i]
-		for _, index := range t.Partitions {
-			delete(s.parts, keyOf(s.byID, t.Topic, t.TopicID, index))
-		}
-	}
-	if len(s.parts) == before {
+// end is called when the session leaves the cache. A request that is using it goes on.
+func (s *session) end() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	s.ended = true
+	s.stopIfUnusedLocked()
+}
+
+// stopIfUnusedLocked stops the watches of a session that has ended, because idle partitions would keep it in memory.
+func (s *session) stopIfUnusedLocked() {
+	if !s.ended || s.busy {
 		return
 	}
-
-	s.order = slices.DeleteFunc(s.order, func(p *fetchPart) bool { return s.parts[p.PartKey] != p })
-	s.shrinkLocked()
-}
-
-// shrinkLocked reallocates parts and order once more than half of the partitions have been removed, because maps and
-// slices do not shrink by themselves.
-func (s *session) shrinkLocked() {
-	if len(s.order) >= s.peak/2 {
-		return
-	}
-
-	s.peak = len(s.order)
-	s.order = append([]*fetchPart(nil), s.order...)
-	s.parts = make(map[request.PartKey]*fetchPart, len(s.order))
-	for _, p := range s.order {
-		s.parts[p.PartKey] = p
+	for _, p := range s.parts {
+		p.watch.Stop()
 	}
 }
 
@@ -198,44 +208,138 @@ func nextEpoch(e int32) int32 {
 	return e + 1
 }
 
-// answered records the answer in the session, and moves partitions with records behind the others.
-func (s *session) answered(reads []fetchRead) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range reads {
-		r := &reads[i]
-		p := s.parts[r.part.PartKey]
-		if p == nil {
-			continue
+// update applies an incremental request. It returns false if the session would exceed limit partitions. The session must
+// then end, so that the client makes a full request. If partitions were silently left out instead, the client would never
+// get their records.
+func (s *session) update(req *kmsg.FetchRequest, limit int) (fits bool) {
+	fits = true
+	eachRequested(req, s.byID, func(k request.PartKey, rp *kmsg.FetchRequestTopicPartition) {
+		p := s.parts[k]
+		switch {
+		case p != nil:
+			s.activate(p)
+		case len(s.parts) >= limit:
+			fits = false
+			return
+		default:
+			p = new(newFetchPart(k))
+			s.insert(p)
 		}
 
-		p.reported = r.toReport()
-		if r.err != nil {
-			// The next answer includes the partition even if nothing has changed.
-			p.highWatermark = noOffset
-			p.logStart = noOffset
-			continue
-		}
+		p.ask(rp)
+		s.leastMaxBytes = min(s.leastMaxBytes, p.maxBytes)
+	})
 
-		p.highWatermark = r.result.HighWatermark
-		p.logStart = r.result.LogStart
-		p.served = r.size() > 0
-	}
-
-	s.moveServedBackLocked()
+	s.peak = max(s.peak, len(s.parts))
+	s.forget(req.ForgottenTopics)
+	return fits
 }
 
-// moveServedBackLocked moves the partitions that are marked as served behind the others, and clears the marks.
-func (s *session) moveServedBackLocked() {
-	var served []*fetchPart
-	others := s.order[:0]
-	for _, p := range s.order {
-		if p.served {
-			served = append(served, p)
-		} else {
-			others = append(others, p)
-		}
-		p.served = false
+// insert adds a partition behind the others.
+func (s *session) insert(p *fetchPart) {
+	s.moveBack(p)
+	s.parts[p.PartKey] = p
+	s.active = append(s.active, p)
+}
+
+func (s *session) moveBack(p *fetchPart) {
+	s.turns++
+	p.turn = s.turns
+}
+
+// activate makes sure that the next fetch reads a partition.
+func (s *session) activate(p *fetchPart) {
+	if p.parked {
+		p.parked = false
+		s.active = append(s.active, p)
 	}
-	s.order = append(others, served...)
+}
+
+// forget removes partitions from the session.
+func (s *session) forget(topics []kmsg.FetchRequestForgottenTopic) {
+	before := len(s.parts)
+	for i := range topics {
+		t := &topics[i]
+		for _, index := range t.Partitions {
+			k := keyOf(s.byID, t.Topic, t.TopicID, index)
+			if p := s.parts[k]; p != nil {
+				p.watch.Stop()
+				p.parked = false // so that a change that was reported earlier does not activate it
+				delete(s.parts, k)
+			}
+		}
+	}
+	if len(s.parts) == before {
+		return
+	}
+
+	s.active = slices.DeleteFunc(s.active, func(p *fetchPart) bool { return s.parts[p.PartKey] != p })
+	s.shrink()
+}
+
+// shrink reallocates parts once more than half of the partitions have been removed, because maps do not shrink by
+// themselves.
+func (s *session) shrink() {
+	if len(s.parts) >= s.peak/2 {
+		return
+	}
+
+	s.peak = len(s.parts)
+	parts := make(map[request.PartKey]*fetchPart, len(s.parts))
+	maps.Copy(parts, s.parts)
+	s.parts = parts
+}
+
+// due returns the partitions that a fetch must look at, in their order: those that are not parked, and those that have
+// changed. With all it unparks every partition. The fetch must pass each of its reads to answered.
+func (s *session) due(all bool) []*fetchPart {
+	for _, watch := range s.waiter.Changed() {
+		s.activate(watch.Key.(*fetchPart))
+	}
+	if all {
+		for _, p := range s.parts {
+			s.activate(p)
+		}
+	}
+
+	due := s.active
+	s.active = nil
+	slices.SortFunc(due, byTurn)
+	return due
+}
+
+// parked returns the parked partitions in their order.
+func (s *session) parked() (parts []*fetchPart) {
+	for _, p := range s.parts {
+		if p.parked {
+			parts = append(parts, p)
+		}
+	}
+	slices.SortFunc(parts, byTurn)
+	return parts
+}
+
+func byTurn(a, b *fetchPart) int { return cmp.Compare(a.turn, b.turn) }
+
+// answered records the answer to a read, and parks its partition or keeps it for the next fetch.
+func (s *session) answered(r *fetchRead, park bool) {
+	p := r.part
+	p.parked = park
+	if !park {
+		s.active = append(s.active, p)
+	}
+
+	p.reported = r.toReport()
+	if r.err != nil {
+		// The next answer includes the partition even if nothing has changed.
+		p.highWatermark = noOffset
+		p.logStart = noOffset
+		return
+	}
+
+	p.highWatermark = r.result.HighWatermark
+	p.logStart = r.result.LogStart
+	if r.size() > 0 {
+		s.moveBack(p)
+	}
 }

@@ -94,16 +94,20 @@ func (sc *sessionCache) planIncremental(req *kmsg.FetchRequest, byID bool) (*pla
 		return nil, kerr.FetchSessionTopicIDError
 	}
 
-	p, kerror := s.update(req, sc.limitOf(s))
-	if kerror == kerr.FetchSessionIDNotFound {
-		sc.remove(s.id)
-	}
+	kerror := s.acquire(req.SessionEpoch)
 	if kerror != nil {
 		return nil, kerror
 	}
 
-	sc.recount(s, len(p.parts))
-	return p, nil
+	fits := s.update(req, sc.limitOf(s))
+	if !fits {
+		sc.remove(s.id)
+		s.release()
+		return nil, kerr.FetchSessionIDNotFound
+	}
+
+	sc.recount(s, len(s.parts))
+	return &plan{session: s, incremental: true}, nil
 }
 
 // hasOverlongName reports whether a topic name in the request is too long to keep in a session.
@@ -112,7 +116,7 @@ func hasOverlongName(req *kmsg.FetchRequest) bool {
 }
 
 // create begins a session for a full request. It returns nil if the cache is full.
-func (sc *sessionCache) create(parts []fetchPart, byID bool) *session {
+func (sc *sessionCache) create(parts []*fetchPart, byID bool) *session {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 
@@ -122,17 +126,9 @@ func (sc *sessionCache) create(parts []fetchPart, byID bool) *session {
 		return nil
 	}
 
-	s := &session{
-		byID:    byID,
-		epoch:   firstEpoch,
-		parts:   make(map[request.PartKey]*fetchPart, len(parts)),
-		used:    now,
-		counted: len(parts),
-	}
-	for _, p := range parts {
-		s.parts[p.PartKey] = &p
-		s.order = append(s.order, &p)
-	}
+	s := newSession(parts, byID)
+	s.used = now
+	s.counted = len(parts)
 	for s.id == noSessionID || sc.byID[s.id] != nil {
 		s.id = randomID()
 	}
@@ -211,6 +207,7 @@ func (sc *sessionCache) dropLocked(s *session) {
 	delete(sc.byID, s.id)
 	sc.lru.Remove(s.lru)
 	sc.parts -= s.counted
+	s.end()
 	sc.updateGaugesLocked()
 }
 

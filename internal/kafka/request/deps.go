@@ -2,7 +2,6 @@ package request
 
 import (
 	"context"
-	"sync/atomic"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
@@ -18,20 +17,6 @@ type Partitions interface {
 	// topic's name, the id of a Raft group is never used again: if a topic is deleted and created
 	// again, its partitions get new groups.
 	Replica(raftGroup uint64) (Partition, bool)
-	// NewPoll returns a poll for partitions that Replica returned.
-	NewPoll() Poll
-}
-
-// Poll waits for changes of many partitions, for one long poll. It is used by one goroutine.
-type Poll interface {
-	// Wait makes C receive when p's Readable is above offset, which may be at once, when p's
-	// leadership changes on this node, or when p is closed. fired becomes true before that, and stays so until
-	// the next Wait for p.
-	Wait(p Partition, offset int64, committed bool) (fired *atomic.Bool)
-	// C receives after a change. Changes between two receives count as one.
-	C() <-chan struct{}
-	// Cancel ends all waits.
-	Cancel()
 }
 
 // Partition is one topic partition; internal/partition implements it. CodeOf maps its errors to
@@ -51,6 +36,8 @@ type Partition interface {
 	// req.Buf if its capacity is large enough, otherwise in new memory. They belong to the caller,
 	// which may change the memory and use it again.
 	Fetch(req partition.FetchRequest) (partition.FetchResult, error)
+	// Watchers returns the list through which fetches learn of the partition's changes.
+	Watchers() *partition.Watchers
 	// ListOffset answers ListOffsets for one timestamp, which may be a special one. It returns -1,
 	// -1, -1 and no error if there is no such offset. With committed the log ends at the last
 	// stable offset.
