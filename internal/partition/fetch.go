@@ -39,9 +39,10 @@ type FetchRequest struct {
 	Measure *segment.Position
 	// CountDiskReads, unless it is nil, runs the functions with which a Span reads from the disk.
 	CountDiskReads func(read func())
-	// Class and Reserve are as in segment.Request.
+	// Class, Reserve and Recent are as in segment.Request.
 	Class   iosched.Class
 	Reserve func(bytes int) bool
+	Recent  *segment.Recent
 }
 
 // Span has records that stay in their file until they are sent. *segment.Span describes the methods.
@@ -221,7 +222,7 @@ func (p *Partition) fetchLocal(req *FetchRequest, end int64, res *FetchResult) e
 	err := p.store.With(func(l *segment.Log) (err error) {
 		records, span, next, err = l.ReadSpan(segment.Request{
 			Offset: req.Offset, Limit: end, MaxBytes: req.MaxBytes, Exact: req.Exact,
-			Buf: req.Buf, Reserve: req.Reserve, Class: req.Class,
+			Buf: req.Buf, Reserve: req.Reserve, Class: req.Class, Recent: req.Recent,
 		}, req.SpanFrom)
 		return err
 	})

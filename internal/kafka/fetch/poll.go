@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -209,7 +210,12 @@ func (op *fetchOp) patience() int {
 // noteChanges marks the reads whose partitions have changed, and adds those of parked partitions that have. With all it
 // also marks the reads whose results can change without notice, which excludes a leader that has nothing to read.
 func (op *fetchOp) noteChanges(all bool) {
-	for _, watch := range op.waiter.Changed() {
+	changed := op.waiter.Changed()
+	if op.hasParked() {
+		op.reads = slices.Grow(op.reads, len(changed))
+	}
+
+	for _, watch := range changed {
 		part := watch.Key.(*fetchPart)
 		if part.parked {
 			op.join(part)

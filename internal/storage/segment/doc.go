@@ -33,7 +33,7 @@
 //   - append.go: appends and extents; roll.go: when a segment ends; flush.go: checkpoints
 //   - reader.go: the one reader of batches; damage.go: its reaction to a bad block or page
 //   - read.go: fetches; span.go: records that stay in their file; measure.go: what a waiting fetch asks
-//   - cursors.go: what fetches remember; lookup.go: timestamps and aborts
+//   - cursors.go: what fetches remember; recent.go: the new batches that they share; lookup.go: timestamps and aborts
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair
 //   - legacy.go: the segments of older releases, until they have segment indexes

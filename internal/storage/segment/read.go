@@ -20,6 +20,8 @@ type Request struct {
 	// Reserve, if it is not nil, is called with the size of a first batch above MaxBytes, before that is read into
 	// memory. If it returns false, the response has no batch. It must not wait.
 	Reserve func(bytes int) bool
+	// Recent, if it is not nil, may supply the batches instead of the file, and keeps them for other readers.
+	Recent *Recent
 }
 
 // Read returns whole, checked batches of one segment. They belong to the caller. It stops before a
@@ -310,18 +312,44 @@ func (f *fetch) deliver(ends []index.Mark) (err error) {
 // copyBatches reads the batches up to the last of ends, or up to a corrupt block.
 func (f *fetch) copyBatches(ends []index.Mark) (err error) {
 	r := &f.reader
+	err = f.readShared(ends)
+	if len(f.out) == 0 {
+		return err
+	}
+
+	f.next = r.at.Offset
+	if r.done() { // The segment may end in a gap.
+		for h := range batchesOf(f.out) {
+			f.next = h.LastOffset() + 1
+		}
+	}
+	return err
+}
+
+// readShared is reader.readTo into the empty f.out. It takes the batches from f.Recent if another reader has left them there.
+func (f *fetch) readShared(ends []index.Mark) (err error) {
+	r := &f.reader
 	from := r.at.Pos
+	end := ends[len(ends)-1]
+
+	slot := f.Recent.slotFor(r, end.Pos-from)
+	if slot != nil {
+		var found bool
+		f.out, found = slot.appendTo(f.out, r.seg, from, end.Pos)
+		if found {
+			r.at = end
+			return nil
+		}
+	}
+
 	f.out, err = r.readTo(f.out, ends)
 	if len(f.out) == 0 {
 		return err
 	}
 
 	r.seg.checked.add(from, r.at.Pos)
-	f.next = r.at.Offset
-	if r.done() { // The segment may end in a gap.
-		for h := range batchesOf(f.out) {
-			f.next = h.LastOffset() + 1
-		}
+	if slot != nil {
+		slot.store(r.seg, from, f.out)
 	}
 	return err
 }
