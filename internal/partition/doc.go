@@ -80,7 +80,7 @@
 //	store.Store (Acquire)       which generation is in use; held for reading while its files are used, never taken by the raft shard
 //	store.Generation.Appending  appending to the segments: the applier, and a catch-up that fetches records ahead of it
 //	Partition.mu                applied state, overlay, leadership; never held over I/O, so that the raft shard never waits for a disk
-//	the locks in integrity and catchup, and those of the waiters
+//	the locks in integrity and catchup, and those of the watchers and waiters
 //	Manager.mu                  may be taken with any of the others held
 //
 // # Not obvious

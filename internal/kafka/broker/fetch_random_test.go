@@ -118,7 +118,11 @@ func (m *sessionModel) fetchAcrossEvent() *kmsg.FetchResponse {
 	} else {
 		m.changePartition()
 	}
-	m.clk.Advance(10 * time.Millisecond)
+
+	// If the event has woken the fetch, it may set its timer again just as the clock advances, and need a second step.
+	endWait := func() { m.clk.Advance(10 * time.Millisecond) }
+	endWait()
+	defer time.AfterFunc(time.Second, endWait).Stop()
 	return finish()
 }
 
