@@ -14,9 +14,6 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
-// writebackBytes is how much a partition appends between two writebacks.
-const writebackBytes = 512 << 10
-
 // Apply implements multiraft.StateMachine: it carries out the leader's decisions. If it can't, the
 // replica is fenced.
 func (p *Partition) Apply(entries []raftpb.Entry) error {

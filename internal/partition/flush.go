@@ -16,7 +16,6 @@ type upkeep struct {
 	p         *Partition
 	dirty     atomic.Bool  // something was applied since the last checkpoint
 	unflushed atomic.Int64 // bytes appended since the last flush
-	unwritten atomic.Int64 // bytes appended since the last writeback
 	// readAt is Partition.Written at the last fetch of records, 0 if there was none.
 	readAt atomic.Int64
 	polls  followerPolls

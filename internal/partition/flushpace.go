@@ -1,6 +1,10 @@
 package partition
 
-import "time"
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
+)
 
 // A flush takes several syncs and a checkpoint, however few records it covers. And each sync makes the file system
 // journal the inodes of all files that have grown since the last one. Nothing waits for most flushes, because the records
@@ -64,4 +68,19 @@ func latest(a, b time.Time) time.Time {
 		return a
 	}
 	return b
+}
+
+// writebackBytes is how much a partition appends between two writebacks. A commit may wait behind one.
+const writebackBytes = files.WriteBytes
+
+// writebackDue reports whether a replica writes its records back, after its appended bytes have grown from before to after.
+//
+// Producers fill a topic's partitions evenly. With a common threshold all of them would write back at the same moment,
+// and commits would wait behind the whole burst. So each replica has its own phase. Multiples of the golden ratio
+// spread consecutive replica ids evenly.
+func writebackDue(replica uint64, before, after int64) bool {
+	const goldenStep = writebackBytes * 618034 / 1000000
+
+	phase := int64(replica * goldenStep % writebackBytes)
+	return (before+phase)/writebackBytes != (after+phase)/writebackBytes
 }

@@ -30,3 +30,34 @@ func TestFlushesAreDeferredUpToAnAge(t *testing.T) {
 		}
 	}
 }
+
+// Six partitions with three replicas each get the same records at the same moments.
+func TestEvenlyFilledReplicasWriteBackAtDifferentMoments(t *testing.T) {
+	const (
+		replicas = 18
+		step     = writebackBytes / 32
+		periods  = 10
+	)
+
+	for _, first := range []uint64{1, 1000, 1 << 40} {
+		writebacks := map[uint64]int{}
+		for written := int64(0); written < periods*writebackBytes; written += step {
+			together := 0
+			for id := first; id < first+replicas; id++ {
+				if writebackDue(id, written, written+step) {
+					together++
+					writebacks[id]++
+				}
+			}
+			if together > 1 {
+				t.Fatalf("ids from %d: %d replicas write back after %d bytes", first, together, written)
+			}
+		}
+
+		for id := first; id < first+replicas; id++ {
+			if writebacks[id] != periods {
+				t.Errorf("replica %d wrote back %d times, want %d", id, writebacks[id], periods)
+			}
+		}
+	}
+}

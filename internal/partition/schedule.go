@@ -320,13 +320,12 @@ func (m *Manager) later(d time.Duration, f func()) { m.cfg.Clock.AfterFunc(d, f)
 // flushed.
 func (m *Manager) markDirty(p *Partition, bytes int) {
 	var t task
-	p.written.Add(int64(bytes))
+	written := p.written.Add(int64(bytes))
 	m.unflushed.Add(int64(bytes))
 	if n := p.upkeep.unflushed.Add(int64(bytes)); n >= m.cfg.Limits.FlushBytes && n-int64(bytes) < m.cfg.Limits.FlushBytes {
 		t |= taskFlush
 	}
-	if n := p.upkeep.unwritten.Add(int64(bytes)); n >= writebackBytes {
-		p.upkeep.unwritten.Add(-n)
+	if writebackDue(p.self, written-int64(bytes), written) {
 		t |= taskWriteback
 	}
 	first := !p.upkeep.dirty.Swap(true)
