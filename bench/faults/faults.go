@@ -19,7 +19,7 @@ type fault func(context.Context, *lab, *harness.Node) error
 
 // The system calls that a slow disk delays.
 const (
-	syncCalls  = "fsync,fdatasync"
+	syncCalls  = "fsync,fdatasync,io_getevents" // the last waits for the syncs of several files
 	writeCalls = "pwrite64,pwritev,pwritev2"
 )
 

@@ -53,3 +53,6 @@ func (f *osFile) StartWriteback(int64, int64) error { return nil }
 
 // abandoned is false, because the system does not tell whether others have the file open.
 func (f *osFile) abandoned() bool { return false }
+
+// syncInKernel syncs no file, so that SyncAll gives each a goroutine.
+func syncInKernel([]File, []error) (n int) { return 0 }

@@ -9,13 +9,18 @@ import (
 // mostSyncs limits the concurrent syncs of one SyncAll, each of which takes a thread.
 const mostSyncs = 256
 
-// SyncAll calls SyncData on several files concurrently (see Together), and joins the errors.
+// SyncAll does what SyncData does for several files, concurrently (see Together), and joins the errors.
 func SyncAll(files []File) error {
-	if len(files) == 1 {
+	switch len(files) {
+	case 0:
+		return nil
+	case 1:
 		return files[0].SyncData()
 	}
+
 	errs := make([]error, len(files))
-	Together(files, mostSyncs, func(i int) { errs[i] = files[i].SyncData() })
+	synced := syncInKernel(files, errs)
+	Together(files[synced:], mostSyncs, func(i int) { errs[synced+i] = files[synced+i].SyncData() })
 	return errors.Join(errs...)
 }
 
