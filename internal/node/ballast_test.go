@@ -10,12 +10,15 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/extent"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
 type oneExtent struct{}
 
-func (oneExtent) Place([]byte, int64) wal.Placement { return wal.ThisFile }
+func (oneExtent) Times([]byte) extent.Times { return extent.Times{} }
+
+func (oneExtent) Place([]byte, extent.Times, int64) wal.Placement { return wal.ThisFile }
 
 // A node is killed with a busy group's entries in an extent. The disk has more free space than the
 // ballast takes, but the copies of the entries need both.
