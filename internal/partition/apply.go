@@ -147,6 +147,8 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 	if err := p.append(g, missing, add); err != nil {
 		return 0, p.storageFailed("appending to", err)
 	}
+
+	p.activeSegment = g.State().ClosedEnd
 	return len(missing), nil
 }
 

@@ -91,6 +91,13 @@ func (w *Waiter) Await(patience int) {
 	w.patience = int64(max(patience, 0))
 }
 
+// Cancel ends a wait, and keeps the changes for the next call of Changed.
+func (w *Waiter) Cancel() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.patience = -1
+}
+
 // Changed ends a wait, and returns the watches whose partitions have changed since the last call. They must be added
 // again to report further changes.
 func (w *Waiter) Changed() []*Watch {
@@ -247,15 +254,21 @@ func (p *Partition) Readable(committed bool) int64 {
 	return p.highWatermark.Load()
 }
 
-// visibleOffsets are the offsets that a fetch reports.
-type visibleOffsets struct{ logStart, lastStable, highWatermark int64 }
+// visibleOffsets are the offsets that a fetch reports, and the start of the active segment. A response has the records
+// of one segment only, so it can't grow beyond that offset.
+type visibleOffsets struct{ logStart, lastStable, highWatermark, activeSegment int64 }
 
+// visibleOffsets may be called only by the applier.
 func (p *Partition) visibleOffsets() visibleOffsets {
-	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load()}
+	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load(), p.activeSegment}
 }
 
 // changeBetween describes the effect of entries that have appended so many bytes.
 func changeBetween(before, after visibleOffsets, appended int) Change {
+	if after.logStart != before.logStart || after.activeSegment != before.activeSegment {
+		return UrgentChange
+	}
+
 	c := Change{Bytes: int64(appended)}
 	if appended == 0 && after.highWatermark != before.highWatermark {
 		c.Bytes = unmeasured // The records were imported, or fetched from another replica.

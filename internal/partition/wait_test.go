@@ -106,12 +106,12 @@ func TestChangeBetween(t *testing.T) {
 		appended      int
 		want          Change
 	}{
-		"records":                   {visibleOffsets{0, 5, 5}, visibleOffsets{0, 7, 7}, 90, Change{90, 90}},
-		"a transaction begins":      {visibleOffsets{0, 5, 5}, visibleOffsets{0, 5, 7}, 90, Change{90, 0}},
-		"a transaction ends":        {visibleOffsets{0, 5, 7}, visibleOffsets{0, 8, 8}, 78, Change{78, unmeasured}},
-		"the log start moves":       {visibleOffsets{0, 5, 5}, visibleOffsets{3, 5, 5}, 0, Change{}},
-		"it passes a transaction":   {visibleOffsets{0, 2, 5}, visibleOffsets{3, 3, 5}, 0, Change{0, unmeasured}},
-		"records without an append": {visibleOffsets{0, 5, 5}, visibleOffsets{0, 9, 9}, 0, UrgentChange},
+		"records":                   {visibleOffsets{0, 5, 5, 0}, visibleOffsets{0, 7, 7, 0}, 90, Change{90, 90}},
+		"a transaction begins":      {visibleOffsets{0, 5, 5, 0}, visibleOffsets{0, 5, 7, 0}, 90, Change{90, 0}},
+		"a transaction ends":        {visibleOffsets{0, 5, 7, 0}, visibleOffsets{0, 8, 8, 0}, 78, Change{78, unmeasured}},
+		"the log start moves":       {visibleOffsets{0, 5, 5, 0}, visibleOffsets{3, 5, 5, 0}, 0, UrgentChange},
+		"a segment begins":          {visibleOffsets{0, 5, 5, 0}, visibleOffsets{0, 7, 7, 5}, 90, UrgentChange},
+		"records without an append": {visibleOffsets{0, 5, 5, 0}, visibleOffsets{0, 9, 9, 0}, 0, UrgentChange},
 	} {
 		if got := changeBetween(c.before, c.after, c.appended); got != c.want {
 			t.Errorf("%s: %+v, want %+v", name, got, c.want)

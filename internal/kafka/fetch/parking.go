@@ -18,7 +18,7 @@ import (
 //   - A request names it.
 //   - A request has other premises than the last one. That unparks all partitions.
 //   - The permissions change during a wait. All partitions then join the fetch's reads.
-//   - The time for a recheck has come. That unparks all partitions too.
+//   - The time for a recheck has come, at the start or the end of a wait. That unparks all partitions too.
 //
 // A session remembers no result, permit or replica, so an unparked partition is resolved and authorized like any other.
 // Partitions with an error are never parked, nor are those for which each fetch must ask another node.
@@ -71,6 +71,11 @@ func (p *premises) renew(op *fetchOp) (renewed bool) {
 		client: client, recheckAt: rc.Received.Add(interval),
 	}
 	return true
+}
+
+// recheckDue reports whether the time for a recheck has come since the fetch began.
+func (op *fetchOp) recheckDue() bool {
+	return op.hasParked() && !op.env.Clock.Now().Before(op.session.premises.recheckAt)
 }
 
 // mayPark reports whether a fetch that is answered has nothing more to tell about a read until its replica changes.

@@ -98,6 +98,8 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 		op.waiter = partition.NewWaiter()
 		defer op.stopWatches()
 	}
+	defer op.waiter.Cancel() // Otherwise the watches of a client that has left would go on counting every write.
+
 	deadline := op.rc.Received.Add(wait)
 
 	var calls *peerCalls
@@ -149,6 +151,9 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 		}
 
 		over := event == onDeadline || event == onShutdown
+		if over && op.recheckDue() {
+			op.joinAll()
+		}
 		op.noteChanges(over || event == onDownload)
 
 		complete := op.attempt(ctx, over)
