@@ -16,7 +16,7 @@ type mailbox[E any] struct {
 	tick   bool
 	closed bool
 
-	// due says that there is a tick, or an item that can't wait. It is written under mu, and read without it.
+	// due says that there are items or a tick. It is written under mu, and read without it.
 	due atomic.Bool
 
 	working atomic.Bool // the worker is between take and finish
@@ -41,34 +41,6 @@ func (m *mailbox[E]) post(items ...E) bool {
 	m.items = append(m.items, items...)
 	m.wakeAndUnlock()
 	return true
-}
-
-// postLater adds an item. If canWait returns true, the item stays in the mailbox until the worker's next step, which
-// saves waking it. canWait is called under the mailbox's lock. Whoever makes it false must call hurry afterwards. A
-// closed mailbox drops the item.
-func (m *mailbox[E]) postLater(item E, canWait func() bool) {
-	m.mu.Lock()
-	if m.closed {
-		m.mu.Unlock()
-		return
-	}
-
-	m.items = append(m.items, item)
-	if canWait() {
-		m.mu.Unlock()
-		return
-	}
-	m.wakeAndUnlock()
-}
-
-// hurry ends the wait of the items of postLater.
-func (m *mailbox[E]) hurry() {
-	m.mu.Lock()
-	if len(m.items) == 0 {
-		m.mu.Unlock()
-		return
-	}
-	m.wakeAndUnlock()
 }
 
 // postTick makes a tick due. Ticks do not add up.
@@ -125,7 +97,6 @@ func (m *mailbox[E]) idle() bool { return m.empty() && !m.working.Load() }
 func (m *mailbox[E]) close() {
 	m.mu.Lock()
 	m.closed = true
-	m.due.Store(m.tick || len(m.items) > 0)
 	m.cond.Broadcast()
 	m.mu.Unlock()
 }

@@ -146,12 +146,8 @@ func (r *Replica) updateHardState(m *raftpb.Message) (newTermOrVote bool) {
 	}
 
 	newTermOrVote = hs.Term != r.hard.Term || hs.Vote != r.hard.Vote
-	commits := hs.Commit > r.hard.Commit
 	r.hard = hs
 	r.commit.Store(hs.Commit)
-	if commits && !r.view.Load().isLeader {
-		r.shard.inbox.hurry() // see deliver
-	}
 	return newTermOrVote
 }
 
@@ -254,17 +250,9 @@ func (r *Replica) deliver(responses []raftpb.Message) {
 	}
 
 	own := r.sendOthers(responses)
-	if len(own) == 0 {
-		return
+	if len(own) > 0 {
+		r.shard.post(event{replica: r, kind: evLocal, local: own})
 	}
-
-	// A follower has sent its acknowledgement by now. Raft needs to know of the write only before it applies the
-	// entries, so the shard is not woken until they are committed.
-	ev := event{replica: r, kind: evLocal, local: own}
-	onlyDurability := len(own) == 1 && own[0].Type == raftpb.MsgStorageAppendResp
-	r.shard.inbox.postLater(ev, func() bool {
-		return onlyDurability && r.commit.Load() <= r.applied.Load() && !r.view.Load().isLeader
-	})
 }
 
 // sendOthers sends the responses to other replicas, and returns those to this one in the same array.
