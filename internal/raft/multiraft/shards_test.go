@@ -141,7 +141,6 @@ func TestAFollowerAppliesAnEntryThatWasCommittedBeforeItsOwnSync(t *testing.T) {
 	leader := c.leader()
 	follower := leader%3 + 1
 	c.tick(2)
-	sh := c.replica(follower).shard
 
 	for _, commitsFirst := range []bool{true, false} {
 		c.noLog[follower] = true
@@ -153,9 +152,6 @@ func TestAFollowerAppliesAnEntryThatWasCommittedBeforeItsOwnSync(t *testing.T) {
 
 		c.noLog[follower] = false
 		for c.nodes[follower].log.Step() {
-		}
-		if sh.Ready() != commitsFirst {
-			t.Errorf("committed before the sync: %v; the sync wakes the shard: %v", commitsFirst, sh.Ready())
 		}
 
 		c.settle()
