@@ -148,7 +148,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 		return 0, p.storageFailed("appending to", err)
 	}
 
-	p.activeSegment = g.State().ClosedEnd
+	p.lastSegment = g.State().LastBase
 	return len(missing), nil
 }
 

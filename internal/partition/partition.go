@@ -134,8 +134,8 @@ type Partition struct {
 	// These describe the batches of the entry that is being applied. Only the applier uses them.
 	entryHeaders []record.Header
 	entryMarkers []record.Marker // one for each batch that ends a transaction
-	// activeSegment is where the active segment began after the last append. Only the applier uses it.
-	activeSegment int64
+	// lastSegment is where the log's last segment began after the latest append. Only the applier uses it.
+	lastSegment int64
 
 	joining   joining
 	scheduled scheduled

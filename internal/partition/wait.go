@@ -254,18 +254,18 @@ func (p *Partition) Readable(committed bool) int64 {
 	return p.highWatermark.Load()
 }
 
-// visibleOffsets are the offsets that a fetch reports, and the start of the active segment. A response has the records
+// visibleOffsets are the offsets that a fetch reports, and the start of the last segment. A response has the records
 // of one segment only, so it can't grow beyond that offset.
-type visibleOffsets struct{ logStart, lastStable, highWatermark, activeSegment int64 }
+type visibleOffsets struct{ logStart, lastStable, highWatermark, lastSegment int64 }
 
 // visibleOffsets may be called only by the applier.
 func (p *Partition) visibleOffsets() visibleOffsets {
-	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load(), p.activeSegment}
+	return visibleOffsets{p.logStart.Load(), p.lastStable.Load(), p.highWatermark.Load(), p.lastSegment}
 }
 
 // changeBetween describes the effect of entries that have appended so many bytes.
 func changeBetween(before, after visibleOffsets, appended int) Change {
-	if after.logStart != before.logStart || after.activeSegment != before.activeSegment {
+	if after.logStart != before.logStart || after.lastSegment != before.lastSegment {
 		return UrgentChange
 	}
 

@@ -49,8 +49,8 @@ func TestWaitersFire(t *testing.T) {
 	w = awaitChange(p, false)
 	p.DeleteRecords(1, func(int64, error) {})
 	c.flow()
-	if fired(w) || len(w.Changed()) != 1 {
-		t.Fatal("a new log start must be reported, but is no reason to wake up")
+	if !fired(w) || len(w.Changed()) != 1 {
+		t.Fatal("a new log start must fire")
 	}
 
 	w = awaitChange(p, false)

@@ -259,6 +259,7 @@ func TestAPausedNodeDelaysWritesOnlyBriefly(t *testing.T) {
 	s.lead(1, metadata.MetadataTopic)
 	s.write(1)
 	_, p := s.leader()
+	s.w.Network.Link(1, 2).Delay = 5 * ms // Node 2 is paused before it is told to hold.
 	s.reachMoment(p)
 	s.Pause(2, true)
 	began := s.w.Clock.Now()

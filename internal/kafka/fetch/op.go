@@ -50,6 +50,8 @@ type fetchOp struct {
 	waiter *partition.Waiter // the session's; without a session it is nil until the fetch waits
 	remote *remoteFetch      // the partitions that other nodes must read, in proxy mode; nil if there are none
 
+	rechecked bool // see recheckFollowers
+
 	// The memory of the records (memory.go).
 	memory         *capacity.Lease
 	copies         *[copyBytes]byte // nil unless the fetch has read records

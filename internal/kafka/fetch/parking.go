@@ -18,7 +18,8 @@ import (
 //   - A request names it.
 //   - A request has other premises than the last one. That unparks all partitions.
 //   - The permissions change during a wait. All partitions then join the fetch's reads.
-//   - The time for a recheck has come, at the start or the end of a wait. That unparks all partitions too.
+//   - The time for a recheck has come. At the start of a fetch that unparks all partitions too, and later in it those
+//     that a follower serves.
 //
 // A session remembers no result, permit or replica, so an unparked partition is resolved and authorized like any other.
 // Partitions with an error are never parked, nor are those for which each fetch must ask another node.
@@ -73,9 +74,19 @@ func (p *premises) renew(op *fetchOp) (renewed bool) {
 	return true
 }
 
-// recheckDue reports whether the time for a recheck has come since the fetch began.
-func (op *fetchOp) recheckDue() bool {
-	return op.hasParked() && !op.env.Clock.Now().Before(op.session.premises.recheckAt)
+// recheckFollowers adds the reads of the parked partitions that a follower serves, if the time for a recheck has come since
+// the fetch began. No watch reports that a follower has fallen behind.
+func (op *fetchOp) recheckFollowers() {
+	if op.rechecked || !op.hasParked() || op.env.Clock.Now().Before(op.session.premises.recheckAt) {
+		return
+	}
+	op.rechecked = true
+
+	for _, part := range op.session.parked() {
+		if part.followed {
+			op.join(part)
+		}
+	}
 }
 
 // mayPark reports whether a fetch that is answered has nothing more to tell about a read until its replica changes.

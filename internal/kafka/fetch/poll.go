@@ -151,9 +151,7 @@ func (op *fetchOp) longPoll(ctx context.Context, wait time.Duration) {
 		}
 
 		over := event == onDeadline || event == onShutdown
-		if over && op.recheckDue() {
-			op.joinAll()
-		}
+		op.recheckFollowers()
 		op.noteChanges(over || event == onDownload)
 
 		complete := op.attempt(ctx, over)

@@ -50,6 +50,7 @@ type fetchPart struct {
 	// reported is the error in the last answer, until the client changes its request for the partition.
 	reported reportedError
 	parked   bool // see parking.go
+	followed bool // a follower was allowed to give the last answer
 }
 
 func newFetchPart(k request.PartKey) fetchPart {
@@ -325,6 +326,7 @@ func byTurn(a, b *fetchPart) int { return cmp.Compare(a.turn, b.turn) }
 func (s *session) answered(r *fetchRead, park bool) {
 	p := r.part
 	p.parked = park
+	p.followed = r.followed
 	if !park {
 		s.active = append(s.active, p)
 	}

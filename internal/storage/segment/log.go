@@ -71,6 +71,7 @@ type Log struct {
 type State struct {
 	Start, End int64 // the offsets [Start, End) may be read; a batch may begin before Start
 	ClosedEnd  int64 // where the active segment begins, or End
+	LastBase   int64 // where the last segment begins, active or not; 0 without segments
 	manifest.Cleaning
 	// DurableClean is the part of Cleaning.Clean that no crash undoes. Only this offset may be reported to other
 	// replicas, because they use it to decide which tombstones to remove.
@@ -91,6 +92,9 @@ func (l *Log) State() State {
 	st.ClosedEnd = st.End
 	if s := active(l.segs); s != nil {
 		st.ClosedEnd = s.row.Base
+	}
+	if n := len(l.segs); n > 0 {
+		st.LastBase = l.segs[n-1].row.Base
 	}
 	return st
 }
