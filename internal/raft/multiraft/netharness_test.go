@@ -27,6 +27,9 @@ type netCluster struct {
 	t     *testing.T
 	nodes map[int32]*netNode
 	conf  raftpb.ConfState
+
+	offload bool // transport.Config.Offload
+	tune    func(*Config)
 }
 
 type netNode struct {
@@ -121,12 +124,16 @@ func (c *netCluster) start(id int32) {
 	var err error
 	n.log, err = wal.Open(wal.Options{FS: n.disk, Dir: "/log", Logger: quiet, FileBytes: 4 << 20, OnFatal: func(err error) { c.t.Error(err) }})
 	must(err)
-	tc := transport.Config{NodeID: id, ClusterID: func() string { return "test" }, Listen: n.addr, Logger: quiet}
+	tc := transport.Config{NodeID: id, ClusterID: func() string { return "test" }, Listen: n.addr, Logger: quiet, Offload: c.offload}
 	n.client = transport.NewClient(tc, n)
 	tc.OnInbound = n.client.Wake
 	n.server, err = transport.NewServer(tc, n)
 	must(err)
-	svc, err := NewService(Config{NodeID: id, Log: n.log, Sender: n, Clock: clock.System{}, Logger: quiet, TickInterval: 80 * time.Millisecond})
+	cfg := Config{NodeID: id, Log: n.log, Sender: n, Clock: clock.System{}, Logger: quiet, TickInterval: 80 * time.Millisecond}
+	if c.tune != nil {
+		c.tune(&cfg)
+	}
+	svc, err := NewService(cfg)
 	must(err)
 	var members []Member
 	for other := range c.nodes {
