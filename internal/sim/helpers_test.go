@@ -56,7 +56,7 @@ func (s trial) raft(node int32, topic string) *multiraft.Replica {
 	return nil
 }
 
-// lead makes a node the leader of a topic's first partition, or of the metadata.
+// lead makes a node the leader of a topic's first partition, or of the metadata. It waits until the node serves clients.
 func (s trial) lead(to int32, topic string) {
 	s.t.Helper()
 	var asked time.Time
@@ -69,7 +69,7 @@ func (s trial) lead(to int32, topic string) {
 			}
 		}
 		r := s.raft(to, topic)
-		return r != nil && r.Status().Ready
+		return r != nil && r.Status().Ready && s.w.Nodes[to-1].Process.Registered
 	})
 }
 

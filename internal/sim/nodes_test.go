@@ -142,6 +142,9 @@ func TestARequestWithoutAMajorityIsNotCarriedOutLater(t *testing.T) {
 func TestWhatMayStillBeDoneIsSaid(t *testing.T) {
 	s := newTrial(t, 3)
 	s.must(s.Topic("t", 1, 1, "", 1))
+	for _, n := range s.w.Nodes {
+		s.await("the nodes are registered", func() bool { return n.Process.Registered })
+	}
 	s.lead(1, metadata.MetadataTopic)
 	for _, to := range []int32{2, 3} {
 		s.w.Network.Link(1, to).Delay = 50 * ms // so that there is a moment between writing and committing

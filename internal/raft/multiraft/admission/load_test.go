@@ -101,7 +101,7 @@ func (m *model) run(d time.Duration) (bytes int64, quiet time.Duration) {
 			if i%100 == 0 {
 				m.queues[q].Tick(m.now, m.base())
 			}
-			serve(&m.queues[q], m.propose)
+			m.queues[q].Serve(m.propose)
 		}
 		if sent := m.now; i%50 == 0 {
 			m.queued = append(m.queued, write{done: func() { latencies = append(latencies, m.now.Sub(sent)) }})

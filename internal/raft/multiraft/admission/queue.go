@@ -1,4 +1,4 @@
-// Package admission bounds the entries that the leaders of a node have in flight, so that a bulk load does not delay
+// Package admission bounds the entries that the leaders of a shard have in flight, so that a bulk load does not delay
 // other topics.
 //
 // Once an entry is proposed, it passes through queues that all Raft groups share: the connections to the peers, the
@@ -9,14 +9,12 @@
 // A window limits the bytes in flight, and adapts to the queueing delay (window.go). While it is full, topics share it
 // equally, small entries go first, and the partitions of a topic take turns. Nothing is ever rejected.
 //
-// The package does no I/O and reads no clock.
+// The package does no I/O, reads no clock, and is not safe for concurrent use.
 package admission
 
 import (
 	"container/heap"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/probe"
@@ -36,13 +34,8 @@ const (
 	stuckAfter = 300 * time.Millisecond
 )
 
-// Queue decides which partition proposes next. The zero value is ready for use. All shards of a node share one, so it
-// is safe for concurrent use, provided that each Flow is passed to it by one goroutine at a time.
+// Queue decides which partition proposes next. The zero value is ready for use.
 type Queue[T any] struct {
-	waitingFlows atomic.Int64 // written under mu
-
-	mu       sync.Mutex
-	ticked   time.Time // of the last Tick
 	window   window
 	inFlight int64                // the cost of all entries in the window
 	bulk     int64                // the part of inFlight that is due to bulk loads
@@ -65,13 +58,9 @@ type Flow[T any] struct {
 
 	topic   *topic[T] // nil unless the flow is active
 	size    int64     // of its next entry
-	waits   atomic.Bool
-	entries []entry // in flight, oldest first; only the flow's own goroutine changes their number
-
-	hasTurn   bool
-	openTurns int       // the calls of EndTurn that are still to come
-	reserved  int64     // the part of the window that is kept for the turn
-	turnBegan time.Time // Queue.ticked when the turn was given
+	waits   bool
+	hasTurn bool
+	entries []entry // in flight, oldest first
 }
 
 type entry struct {
@@ -81,23 +70,20 @@ type entry struct {
 }
 
 // Waits says whether the flow waits for its turn.
-func (f *Flow[T]) Waits() bool { return f.waits.Load() }
+func (f *Flow[T]) Waits() bool { return f.waits }
 
-// LimitWindow lowers the largest size of the window, in bytes. 0 keeps the default. Call it before any other method.
+// LimitWindow lowers the largest size of the window, in bytes. 0 keeps the default.
 func (q *Queue[T]) LimitWindow(most int64) { q.window.most = most }
 
-// Admit says whether a flow may propose an entry of size bytes now. If not, the flow waits until NextTurn gives it a turn.
+// Admit says whether a flow may propose an entry of size bytes now. If not, the flow waits until Serve gives it a turn.
 // The caller asks again when the entry grows.
 func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
 	q.activate(f)
 	f.size = size
 	t := f.topic
 	share := max(q.window.limit()/int64(len(q.topics)), leastShare)
 	switch {
-	case f.Waits():
+	case f.waits:
 		q.waiting.update(t)
 		return false
 	case f.hasTurn:
@@ -109,48 +95,22 @@ func (q *Queue[T]) Admit(f *Flow[T], size int64) bool {
 	if len(t.waiting) == 1 {
 		heap.Push(&q.waiting, t)
 	}
-	f.waits.Store(true)
-	q.waitingFlows.Add(1)
+	f.waits = true
 	return false
 }
 
-// NextTurn returns the waiting flow whose turn it is, or nil if none waits or the window is full. The flow is admitted
-// once from now on, and the window keeps room for its entry. Its goroutine must try to propose, and then call EndTurn.
-func (q *Queue[T]) NextTurn() *Flow[T] {
-	if q.waitingFlows.Load() == 0 {
-		return nil
-	}
-
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	if q.waiting.Len() == 0 {
-		return nil
-	}
-	if q.full() {
-		probeFull.Reached()
-		q.window.full = true
-		return nil
-	}
-
-	f := q.next()
-	f.hasTurn = true
-	f.openTurns++
-	f.turnBegan = q.ticked
-	f.reserved = f.size + entryCost
-	q.charge(f, f.reserved, true)
-	return f
-}
-
-// EndTurn ends a turn, whether or not the flow has used it. A flow that has got another turn meanwhile keeps that one.
-func (q *Queue[T]) EndTurn(f *Flow[T]) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	f.openTurns--
-	if f.openTurns == 0 {
+// Serve calls propose for waiting flows, in turn, until the window is full. During that call the flow is admitted once.
+func (q *Queue[T]) Serve(propose func(T)) {
+	for q.waiting.Len() > 0 {
+		if q.full() {
+			probeFull.Reached()
+			q.window.full = true
+			return
+		}
+		f := q.next()
+		f.hasTurn = true
+		propose(f.Owner)
 		f.hasTurn = false
-		q.unreserve(f)
 	}
 }
 
@@ -170,18 +130,13 @@ func (q *Queue[T]) next() *Flow[T] {
 	if len(t.waiting) > 0 {
 		heap.Push(&q.waiting, t)
 	}
-	f.waits.Store(false)
-	q.waitingFlows.Add(-1)
+	f.waits = false
 	return f
 }
 
 // Proposed records an entry of size bytes. The caller may also propose entries that were not admitted.
 func (q *Queue[T]) Proposed(f *Flow[T], size int64, now time.Time) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
 	q.activate(f)
-	q.unreserve(f)
 	e := entry{cost: size + entryCost, proposed: now, bulk: f.hasTurn || f.topic.inFlight+size > bulkBytes}
 	f.hasTurn = false
 	f.entries = append(f.entries, e)
@@ -190,14 +145,7 @@ func (q *Queue[T]) Proposed(f *Flow[T], size int64, now time.Time) {
 
 // Applied records that at most the newest remaining entries of a flow are still in flight.
 func (q *Queue[T]) Applied(f *Flow[T], remaining int, now time.Time) {
-	done := len(f.entries) - remaining
-	if done <= 0 {
-		return
-	}
-
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
+	done := max(len(f.entries)-remaining, 0)
 	for _, e := range f.entries[:done] {
 		q.charge(f, -e.cost, e.bulk)
 		if e.bulk {
@@ -209,37 +157,23 @@ func (q *Queue[T]) Applied(f *Flow[T], remaining int, now time.Time) {
 
 // Abandon forgets the entries of a flow whose replica no longer leads. A waiting flow still gets its turn.
 func (q *Queue[T]) Abandon(f *Flow[T]) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
 	q.release(f)
 	f.entries = nil
 }
 
 // AllowBacklog sets how long entries wait for their turns in the write-ahead logs. That wait does not count as
 // queueing delay, because small entries pass.
-func (q *Queue[T]) AllowBacklog(wait time.Duration) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.window.backlog = wait
-}
+func (q *Queue[T]) AllowBacklog(wait time.Duration) { q.window.backlog = wait }
 
-// Tick takes stuck entries and turns out of the window, and forgets idle flows and topics. base is the part of an
-// entry's latency that is not queueing delay.
+// Tick takes stuck entries out of the window, and forgets idle flows and topics. base is the part of an entry's
+// latency that is not queueing delay.
 func (q *Queue[T]) Tick(now time.Time, base time.Duration) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-
-	q.ticked = now
 	q.window.base = base
 	q.active = slices.DeleteFunc(q.active, func(f *Flow[T]) bool {
 		if len(f.entries) > 0 && now.Sub(f.entries[0].proposed) >= stuckAfter+3*q.window.backlog {
 			q.release(f)
 		}
-		if now.Sub(f.turnBegan) >= stuckAfter {
-			q.unreserve(f) // Its shard is busy, and must not keep the others waiting.
-		}
-		if f.Waits() || f.openTurns > 0 || len(f.entries) > 0 {
+		if f.waits || len(f.entries) > 0 {
 			return false
 		}
 		f.topic.flows--
@@ -273,14 +207,6 @@ func (q *Queue[T]) charge(f *Flow[T], cost int64, bulk bool) {
 	}
 	f.topic.inFlight += cost
 	q.waiting.update(f.topic)
-}
-
-// unreserve frees the part of the window that was kept for a flow's turn.
-func (q *Queue[T]) unreserve(f *Flow[T]) {
-	if f.reserved > 0 {
-		q.charge(f, -f.reserved, true)
-		f.reserved = 0
-	}
 }
 
 // release takes all entries of a flow out of the window.

@@ -31,18 +31,10 @@ func (b *bench) offer(name string, size int64) (admitted bool) {
 	return admitted
 }
 
-// serve gives out turns until the window is full, as a single shard does.
-func serve[T any](q *Queue[T], propose func(T)) {
-	for f := q.NextTurn(); f != nil; f = q.NextTurn() {
-		propose(f.Owner)
-		q.EndTurn(f)
-	}
-}
-
 func (b *bench) expectTurns(t *testing.T, want string) {
 	t.Helper()
 	var turns []string
-	serve(&b.Queue, func(name string) {
+	b.Serve(func(name string) {
 		if b.offer(name, b.sizes[name]) {
 			turns = append(turns, name)
 		}
@@ -90,7 +82,7 @@ func TestSmallEntriesGoFirstButStarveNoLargeOne(t *testing.T) {
 		b.Applied(f, 0, b.now)
 	}
 	var turns []string
-	serve(&b.Queue, func(name string) { turns = append(turns, name) })
+	b.Serve(func(name string) { turns = append(turns, name) })
 	if at := slices.Index(turns, "a1"); at <= 0 || at == len(turns)-1 {
 		t.Errorf("the large entry has turn %d of %d", at, len(turns))
 	}
@@ -107,7 +99,7 @@ func TestAPartitionThatCommitsNothingBlocksNoOther(t *testing.T) {
 	b.Applied(b.flows["a3"], 0, b.now)
 	b.Tick(b.now, 0)
 	if b.inFlight != 0 || b.bulk != 0 || len(b.topics)+len(b.active)+b.waiting.Len() != 0 {
-		t.Errorf("an idle queue keeps %+v", &b.Queue)
+		t.Errorf("an idle queue keeps %+v", b.Queue)
 	}
 }
 
@@ -131,43 +123,6 @@ func TestResize(t *testing.T) {
 		if got := resize(c.size, c.least, target, c.full); got != c.want {
 			t.Errorf("%s: %d, want %d", c.name, got, c.want)
 		}
-	}
-}
-
-func TestATurnKeepsItsRoomWhileItTravelsToAnotherShard(t *testing.T) {
-	for name, ends := range map[string]func(*bench, *Flow[string]){
-		"it is not used":  func(b *bench, f *Flow[string]) { b.EndTurn(f) },
-		"its shard hangs": func(b *bench, _ *Flow[string]) { b.Tick(b.now.Add(stuckAfter), 0) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			b := saturated(t)
-			b.Applied(b.flows["a1"], 0, b.now)
-			b.Tick(b.now, 0)
-
-			f := b.NextTurn()
-			b.Tick(b.now.Add(stuckAfter/2), 0)
-			b.expectTurns(t, "")
-
-			ends(b, f)
-			b.expectTurns(t, "a3")
-		})
-	}
-}
-
-func TestTheEndOfATurnDoesNotCancelTheNext(t *testing.T) {
-	b := newBench()
-	b.offer("a1", mostWindow)
-	f := b.NextTurn()
-	b.offer("a1", mostWindow)
-	b.offer("a1", mostWindow)
-	b.Applied(f, 0, b.now)
-
-	if b.NextTurn() != f {
-		t.Fatal("the flow got no second turn")
-	}
-	b.EndTurn(f)
-	if !b.offer("a1", mostWindow) {
-		t.Error("the second turn is lost")
 	}
 }
 

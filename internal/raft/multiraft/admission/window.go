@@ -11,7 +11,7 @@ const (
 	queueingDelay = 50 * time.Millisecond
 	// leastWindow and mostWindow bound the window, in bytes.
 	leastWindow = 256 << 10
-	mostWindow  = 128 << 20
+	mostWindow  = 64 << 20
 	// increment is added in each round, so that leaders which compete converge to equal windows.
 	increment = 16 << 10
 )
