@@ -36,7 +36,7 @@ type Config struct {
 	// MaxUnappliedBytes bounds the bytes that the leader of a Raft group has proposed and not
 	// applied yet. Default 32 MiB.
 	MaxUnappliedBytes int64
-	// MaxWindowBytes bounds the window of the node's admission control. Default 64 MiB with one shard, otherwise 128 MiB.
+	// MaxWindowBytes bounds the window of each shard's admission control. Default 64 MiB.
 	MaxWindowBytes int64
 	// MaxQueuedBytes bounds the proposals of one Raft group that are queued on its leader and not
 	// in an entry yet. A proposal beyond it ends with ErrOverloaded. Default 128 MiB.
@@ -93,7 +93,6 @@ func (c *Config) setDefaults() error {
 	defaults.Set(&c.HeartbeatTicks, 2)
 	defaults.Set(&c.MaxEntryBytes, 1<<20)
 	defaults.Set(&c.MaxUnappliedBytes, 32<<20)
-	defaults.Set(&c.MaxWindowBytes, int64(min(c.Shards, 2))*(64<<20))
 	defaults.Set(&c.MaxQueuedBytes, 128<<20)
 	defaults.Set(&c.MaxInflightBytes, 16<<20)
 	defaults.Set(&c.MaxAppendBacklog, 128<<20)

@@ -99,8 +99,8 @@ func allowedLatency(own distance, peers []distance) (base, backlog time.Duration
 	return base, min(max(own.backlog, second), mostBacklog)
 }
 
-// tickAdmission gives admission control the current measurements.
-func (s *Service) tickAdmission() {
+// measureLatency updates the measurements that the admission control of all shards goes by.
+func (s *Service) measureLatency() {
 	var degraded []int32
 	if health := s.nodeHealth.Load(); health != nil {
 		degraded = health.Degraded
@@ -120,9 +120,19 @@ func (s *Service) tickAdmission() {
 	base, backlog := allowedLatency(own, peers)
 	s.pulses.mu.Unlock()
 
-	s.backlogTicks.Store(uint64(backlog / s.cfg.TickInterval))
-	s.admission.AllowBacklog(backlog)
-	s.admission.Tick(s.cfg.Clock.Now(), base)
+	s.baseLatency.Store(int64(base))
+	s.logBacklog.Store(int64(backlog))
+}
+
+// backlogTicks returns how long entries wait for their turns in the write-ahead logs.
+func (s *Service) backlogTicks() uint64 {
+	return uint64(time.Duration(s.logBacklog.Load()) / s.cfg.TickInterval)
+}
+
+// tickAdmission gives admission control the current measurements.
+func (sh *shard) tickAdmission() {
+	sh.admission.AllowBacklog(time.Duration(sh.svc.logBacklog.Load()))
+	sh.admission.Tick(sh.now, time.Duration(sh.svc.baseLatency.Load()))
 }
 
 func (s *Service) uptime() time.Duration { return s.cfg.Clock.Now().Sub(s.pulses.started) }

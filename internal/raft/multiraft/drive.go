@@ -25,7 +25,7 @@ func (r *Replica) handle(ev *event) {
 		r.stepAll(ev.local)
 		r.setRaftApplied(ev.index)
 		r.entriesApplied(ev.noopTerm)
-		r.svc.admission.Applied(&r.flow, r.waiters.count(), r.shard.now)
+		r.shard.admission.Applied(&r.flow, r.waiters.count(), r.shard.now)
 	case evInstalled:
 		r.snapshotInstalled(ev.index, ev.local)
 	case evConf:

@@ -31,7 +31,7 @@ func (r *Replica) lagTick() {
 		return
 	}
 	// A follower whose disk is as slow as this one may be two writes and two turns behind.
-	if r.tickCount >= r.lag.at+2*(r.svc.writeTicks()+r.svc.backlogTicks.Load()) {
+	if r.tickCount >= r.lag.at+2*(r.svc.writeTicks()+r.svc.backlogTicks()) {
 		r.lookForLag(r.lag.commit)
 		r.probeLog(r.lag.commit)
 		r.lag.commit, r.lag.at = r.commit.Load(), r.tickCount+election

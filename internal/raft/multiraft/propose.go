@@ -207,7 +207,7 @@ func (r *Replica) proposeEntry() (size int64, dropped bool) {
 	size = int64(len(data))
 	// bound may share the array of the queue, which dequeue overwrites.
 	r.prepared = append(r.prepared, prepared{bound: slices.Clone(bound), size: size})
-	r.svc.admission.Proposed(&r.flow, size, r.shard.now)
+	r.shard.admission.Proposed(&r.flow, size, r.shard.now)
 	r.dequeue(taken, nil)
 	return size, false
 }
@@ -220,7 +220,7 @@ func (r *Replica) admit() bool {
 	}
 
 	expectedSize := min(r.queuedBytes.Load(), int64(r.svc.cfg.MaxEntryBytes))
-	return r.svc.admission.Admit(&r.flow, expectedSize)
+	return r.shard.admission.Admit(&r.flow, expectedSize)
 }
 
 // dequeue removes the first taken proposals from the queue, and puts keep back at its head.
@@ -386,7 +386,7 @@ func (r *Replica) failAll(err error) {
 	}
 
 	// These requests are in no log, so they have certainly failed.
-	r.svc.admission.Abandon(&r.flow)
+	r.shard.admission.Abandon(&r.flow)
 	r.failQueue(err)
 	r.reads.fail(err)
 	r.failConfQueue(err)

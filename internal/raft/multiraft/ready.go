@@ -146,7 +146,7 @@ func (r *Replica) publish(v *view) {
 // the errors name its leader.
 func (r *Replica) leadershipLost(ledTerm, currentTerm uint64) {
 	r.sm.LeaderLost(ledTerm)
-	r.svc.admission.Abandon(&r.flow)
+	r.shard.admission.Abandon(&r.flow)
 
 	removed := currentTerm == ledTerm && !r.votes()
 	if removed {

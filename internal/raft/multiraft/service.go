@@ -10,7 +10,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -32,7 +31,6 @@ type Service struct {
 	nodeHealth  atomic.Pointer[leadership.NodeHealth] // see SetNodeHealth
 
 	// The shards share these, because they share the log and the connections.
-	admission    admission.Queue[*Replica]
 	catchUpReads catchUpReads
 	noticeTimer  noticeTimer
 
@@ -41,8 +39,8 @@ type Service struct {
 	logHangs atomic.Bool
 	// writeTime is how long the log's writes have recently taken, in nanoseconds.
 	writeTime atomic.Int64
-	// backlogTicks is how long entries wait for their turns in the write-ahead logs.
-	backlogTicks atomic.Uint64
+	// baseLatency and logBacklog are the results of allowedLatency, in nanoseconds.
+	baseLatency, logBacklog atomic.Int64
 	// pauseNoticedAt is the uptime at which a shard last noticed a pause, in nanoseconds.
 	pauseNoticedAt atomic.Int64
 
@@ -54,6 +52,9 @@ type Service struct {
 	byName      map[record.TopicPartition]*Replica
 	spread      spread
 	closed      bool
+
+	// unregistered has the last unregistered *Replica of each Raft group, by its id, until its state machine is closed.
+	unregistered sync.Map
 
 	eventLists sync.Pool // of *[][]event: the messages of a frame, by shard
 
@@ -74,7 +75,6 @@ func NewService(cfg Config) (*Service, error) {
 		stop:        make(chan struct{}),
 		pulses:      pulses{started: cfg.Clock.Now(), peers: make(map[int32]*pulse), ticked: make([]uint64, cfg.Shards)},
 	}
-	s.admission.LimitWindow(cfg.MaxWindowBytes)
 	for i := range cfg.Shards {
 		s.appliers = append(s.appliers, newApplier(cfg.Shards))
 		s.shards = append(s.shards, newShard(s, i))
@@ -127,7 +127,7 @@ func (s *Service) PausedTime() (d time.Duration) {
 func (s *Service) Tick() {
 	s.pulseTick()
 	s.watchLog()
-	s.tickAdmission()
+	s.measureLatency()
 	for _, sh := range s.shards {
 		sh.tick()
 	}
@@ -217,7 +217,11 @@ func (s *Service) Register(o RegisterOptions) (*Replica, error) {
 		return nil, fmt.Errorf("multiraft: %s-%d is registered already, as group %d", o.Topic, o.Partition, s.byName[key].raftGroup)
 	}
 
-	worker := s.spread.add(r.class)
+	worker := s.spread.choose(r.class)
+	if earlier, ok := s.unregistered.Load(o.Group); ok {
+		worker = earlier.(*Replica).shard.index // Otherwise that replica could report its status after this one.
+	}
+	s.spread.add(r.class, worker)
 	r.shard = s.shards[worker]
 	r.applier = s.appliers[worker]
 	s.byRaftGroup[o.Group] = r
@@ -245,7 +249,14 @@ func (s *Service) Unregister(topic string, partition int32, done func()) error {
 	delete(s.byName, key)
 	delete(s.byRaftGroup, r.raftGroup)
 	s.spread.remove(r.class, r.shard.index)
-	r.shard.post(event{replica: r, kind: evStop, fn: done})
+
+	s.unregistered.Store(r.raftGroup, r)
+	r.shard.post(event{replica: r, kind: evStop, fn: func() {
+		s.unregistered.CompareAndDelete(r.raftGroup, r)
+		if done != nil {
+			done()
+		}
+	}})
 	return nil
 }
 

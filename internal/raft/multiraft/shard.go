@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/raft/multiraft/admission"
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -28,7 +29,6 @@ type shard struct {
 	replicas []*Replica // in order of registration
 	awake    []*Replica // the replicas that get ticks, and some that tickAll has yet to remove
 	active   []*Replica // the replicas that have work for the next step, each once
-	turns    []*Replica // the replicas of this step's evTurn
 	free     []*Replica // an empty slice, whose array the next active reuses
 
 	now time.Time // when the current step began
@@ -37,6 +37,7 @@ type shard struct {
 	nodeHealth leadership.NodeHealth
 	observed   leadership.Observation // the last one of any replica; see Replica.observe
 	notices    noticeRounds
+	admission  admission.Queue[*Replica]
 
 	// catchUpBytes is this shard's part of Service.catchUpReads, by node.
 	catchUpBytes map[int32]int64
@@ -53,7 +54,6 @@ const (
 	evInstalled                       // the snapshot at index is installed; local has the responses
 	evConf                            // entry has a committed membership change
 	evPropose                         // proposal is to be proposed
-	evTurn                            // admission control has given replica a turn
 	evFunc                            // fn is to be called
 	evNotices                         // it is time for sendNotices; replica is nil
 	evPeer                            // the state of node is peer now; replica is nil
@@ -84,6 +84,7 @@ type event struct {
 func newShard(s *Service, index int) *shard {
 	sh := &shard{svc: s, index: index, peers: map[int32]leadership.NodeState{}, catchUpBytes: map[int32]int64{}}
 	sh.inbox.init(s.cfg.Shards)
+	sh.admission.LimitWindow(s.cfg.MaxWindowBytes)
 	return sh
 }
 
@@ -113,8 +114,7 @@ func (ev *event) fail(err error) {
 }
 
 // tick makes a tick due. If the shard has nothing to do, the tick is only counted, so that an idle node's CPU time does
-// not grow with its shards. The first shard always runs: it notices pauses, and gives out the turns that the tick of
-// admission control has made room for.
+// not grow with its shards. The first shard always runs: it notices pauses.
 func (sh *shard) tick() {
 	sleepersDue := (sh.ticks.Load()+1)%wakeCheck == 0
 	if sh.index == 0 || sleepersDue || !sh.inbox.idle() || !sh.allAsleep.Load() {
@@ -137,48 +137,17 @@ func (sh *shard) Step() (more bool) {
 	sh.inbox.give(events)
 
 	if tickDue {
+		sh.tickAdmission()
 		sh.tickAll()
 	}
 
 	sh.processActive()
-	sh.takePostedTurns()
-	sh.giveTurns()
+	sh.admission.Serve(sh.process)
 
 	sh.forgetCatchUp()
 	sh.allAsleep.Store(len(sh.awake) == 0)
 	sh.inbox.finish()
 	return sh.Ready()
-}
-
-// giveTurns lets leaders that wait for admission propose, until the window is full. They may be on any shard.
-func (sh *shard) giveTurns() {
-	for {
-		flow := sh.svc.admission.NextTurn()
-		if flow == nil {
-			return
-		}
-
-		r := flow.Owner
-		if r.shard == sh {
-			sh.takeTurn(r)
-		} else {
-			r.shard.post(event{replica: r, kind: evTurn})
-		}
-	}
-}
-
-// takePostedTurns takes the turns that other shards have given, now that all events of the step are handled.
-func (sh *shard) takePostedTurns() {
-	for _, r := range sh.turns {
-		sh.takeTurn(r)
-	}
-	clear(sh.turns)
-	sh.turns = sh.turns[:0]
-}
-
-func (sh *shard) takeTurn(r *Replica) {
-	sh.process(r)
-	sh.svc.admission.EndTurn(&r.flow)
 }
 
 // processActive gives each replica with work one turn. Those that have more go on a new list, for the next step.
@@ -232,8 +201,6 @@ func (sh *shard) handle(ev *event) {
 		sh.nodeHealthChanged()
 	case evProbe:
 		sh.probe.stop(sh.svc.cfg.Clock.Now())
-	case evTurn:
-		sh.turns = append(sh.turns, ev.replica)
 	case evShard:
 		ev.fn()
 	case evStart:

@@ -2,7 +2,6 @@ package multiraft
 
 import (
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -36,34 +35,6 @@ func newShardedCluster(t *testing.T) (*cluster, []*Replica) {
 		}
 	}
 	return c, leaders
-}
-
-func TestAllShardsShareOneAdmissionWindow(t *testing.T) {
-	c, leaders := newShardedCluster(t)
-	c.noApply[1] = true
-	acknowledged := 0
-	for _, r := range leaders {
-		r.Enqueue(&RawProposal{Data: []byte(strings.Repeat("x", 200<<10)), OnDone: func(err error) {
-			if err == nil {
-				acknowledged++
-			}
-		}})
-	}
-	c.settle()
-
-	inFlight := 0
-	for _, r := range leaders {
-		inFlight += r.waiters.count()
-	}
-	if inFlight != 2 {
-		t.Errorf("%d entries are in flight, want 2 as with one shard", inFlight)
-	}
-
-	c.noApply[1] = false
-	c.settle()
-	if acknowledged != len(leaders) {
-		t.Errorf("without a tick, %d of %d proposals have had their turns", acknowledged, len(leaders))
-	}
 }
 
 func TestIdleShardsAreNotWoken(t *testing.T) {

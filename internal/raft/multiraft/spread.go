@@ -37,8 +37,8 @@ func (c replicaClass) counters(shard int) [4]spreadCounter {
 	}
 }
 
-// add counts a replica on the shard that has the fewest like it, and returns that shard.
-func (s *spread) add(c replicaClass) (shard int) {
+// choose returns the shard that has the fewest replicas of a class.
+func (s *spread) choose(c replicaClass) (shard int) {
 	least := s.load(c, 0)
 	for i := 1; i < s.shards; i++ {
 		load := s.load(c, i)
@@ -47,11 +47,14 @@ func (s *spread) add(c replicaClass) (shard int) {
 			least = load
 		}
 	}
+	return shard
+}
 
+// add counts a replica on a shard.
+func (s *spread) add(c replicaClass, shard int) {
 	for _, counter := range c.counters(shard) {
 		s.counts[counter]++
 	}
-	return shard
 }
 
 func (s *spread) load(c replicaClass, shard int) (load [4]int) {

@@ -22,7 +22,9 @@ type placedReplica struct {
 func (s *spreadReplicas) create(topic string, partitions int, preferred func(partition int) int32) {
 	for p := range partitions {
 		class := replicaClass{topic: topic, preferred: preferred(p)}
-		s.placed = append(s.placed, placedReplica{class, s.add(class)})
+		shard := s.choose(class)
+		s.add(class, shard)
+		s.placed = append(s.placed, placedReplica{class, shard})
 	}
 }
 
