@@ -37,14 +37,14 @@ type model struct {
 	admits          bool
 	now, diskFree   time.Time
 	queued, written []write
-	queues          [3]Queue[*partition]
+	queues          []Queue[*partition]
 	bulk            []*partition
 	bytes           int64
 }
 
 // newModel returns a model in which a client keeps 200 KB waiting for each of 99 partitions.
 func newModel(c conditions, admits bool) *model {
-	m := &model{conditions: c, admits: admits, now: time.Unix(1000, 0)}
+	m := &model{conditions: c, admits: admits, now: time.Unix(1000, 0), queues: make([]Queue[*partition], 3)}
 	for i := range 99 {
 		p := &partition{queue: &m.queues[i%3], backlog: 200_000}
 		p.flow = Flow[*partition]{Owner: p, Topic: fmt.Sprint(i % c.topics)}
