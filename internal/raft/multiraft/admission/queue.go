@@ -32,7 +32,16 @@ const (
 	// stuckAfter is the age at which an entry leaves the window. Its partition may lack a majority, and must not keep the
 	// others waiting.
 	stuckAfter = 300 * time.Millisecond
+	// mostPatience bounds how far the latency of earlier entries raises that age.
+	mostPatience = 2 * time.Second
 )
+
+// stuckAge returns the age at which an entry counts as stuck, given the backlog of the logs and the least latency of the
+// last round. Each shard admits at least one entry, so many shards on a slow link can make every entry take longer than
+// stuckAfter. If these all left their windows, nothing would limit the load.
+func stuckAge(backlog, latency time.Duration) time.Duration {
+	return max(stuckAfter+3*backlog, min(2*latency, mostPatience))
+}
 
 // Queue decides which partition proposes next. The zero value is ready for use.
 type Queue[T any] struct {
@@ -170,7 +179,7 @@ func (q *Queue[T]) AllowBacklog(wait time.Duration) { q.window.backlog = wait }
 func (q *Queue[T]) Tick(now time.Time, base time.Duration) {
 	q.window.base = base
 	q.active = slices.DeleteFunc(q.active, func(f *Flow[T]) bool {
-		if len(f.entries) > 0 && now.Sub(f.entries[0].proposed) >= stuckAfter+3*q.window.backlog {
+		if len(f.entries) > 0 && now.Sub(f.entries[0].proposed) >= stuckAge(q.window.backlog, q.window.lastLeast) {
 			q.release(f)
 		}
 		if f.waits || len(f.entries) > 0 {

@@ -161,3 +161,17 @@ func TestTheOrderFollowsChangesWhileTopicsWait(t *testing.T) {
 	b.Applied(b.flows["a1"], 0, b.now)
 	b.expectTurns(t, "c1 a2")
 }
+
+func TestStuckAge(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct{ backlog, latency, want time.Duration }{
+		"an ordinary load": {0, 60 * ms, 300 * ms},
+		"a saturated disk": {500 * ms, 560 * ms, 1800 * ms},
+		"a saturated link": {0, 550 * ms, 1100 * ms},
+		"after an outage":  {0, time.Minute, 2000 * ms},
+	} {
+		if got := stuckAge(c.backlog, c.latency); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}

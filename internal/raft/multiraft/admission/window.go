@@ -32,6 +32,7 @@ type window struct {
 
 	roundBegan time.Time     // the round ends when an entry that was proposed since then is applied
 	least      time.Duration // the least latency of the round; 0 before the first
+	lastLeast  time.Duration // that of the round before
 	full       bool          // a flow had to wait in this round
 }
 
@@ -48,6 +49,7 @@ func (w *window) observe(proposed, now time.Time) {
 	}
 	w.size = resize(w.limit(), w.least, w.base+w.backlog+queueingDelay, w.full)
 	w.roundBegan = now
+	w.lastLeast = w.least
 	w.least = 0
 	w.full = false
 }
