@@ -233,7 +233,24 @@ func (n *Node) openDir() (err error) {
 		n.cfg.NodeID = n.id.Node
 	}
 	diskspace.FreeBallastIfLow(n.fs, dir, n.log)
+	n.checkPageCache()
 	return nil
+}
+
+// checkPageCache finds out whether the node can tell cached records from cold ones. The topics may have a volume of their own.
+func (n *Node) checkPageCache() {
+	if _, onDisk := n.fs.(vfs.OS); !onDisk {
+		return
+	}
+
+	for _, dir := range []string{n.cfg.DataDir, filepath.Join(n.cfg.DataDir, topicsName)} {
+		visible, err := vfs.CheckPageCache(dir)
+		if err == nil && !visible {
+			n.log.Info("the file system does not tell which records are in the page cache, so cold reads are not scheduled, "+
+				"and sendfile is not used", "dir", dir)
+			return
+		}
+	}
 }
 
 func subdirs(dir string) []string {

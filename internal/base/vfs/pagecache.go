@@ -26,6 +26,11 @@ func WriteDirect(f File, bufs [][]byte, off int64) (int, error) {
 	return f.WriteVecAt(bufs, off)
 }
 
+// CheckPageCache tests, with a scratch file in dir, how the operating system reports the pages that it has cached. A way
+// that gives wrong results there is not used again by this process. It reports whether a truthful way is left. After an
+// error, as on a full disk, nothing has changed.
+func CheckPageCache(dir string) (visible bool, err error) { return checkPageCache(dir) }
+
 // Cached reports whether all of f's bytes [off, off+n) are in the page cache. It returns false if the system can't
 // report that.
 func Cached(f File, off, n int64) bool {
@@ -33,8 +38,9 @@ func Cached(f File, off, n int64) bool {
 	return ok && n > 0 && c.cached(off, n)
 }
 
-// Resident is like Cached, for a caller that will not send the bytes. The two differ only on Mem, where Cached also
-// records that the kernel is sending the bytes.
+// Resident is like Cached, for a caller that will not send the bytes. It returns true if CheckPageCache has found that the
+// system can't tell, so that reads from memory do not queue for the disk. On Mem, only Cached records that the kernel is
+// sending the bytes.
 func Resident(f File, off, n int64) bool {
 	if r, ok := f.(interface{ resident(off, n int64) bool }); ok {
 		return r.resident(off, n)

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"sync/atomic"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -16,14 +14,17 @@ func (f *osFile) dropCache(off, n int64) {
 	_ = f.control("fadvise", func(fd int) error { return unix.Fadvise(fd, off, n, unix.FADV_DONTNEED) })
 }
 
-// withoutCachestat is set once cachestat has failed.
-var withoutCachestat atomic.Bool
-
 // cached implements Cached.
 func (f *osFile) cached(off, n int64) bool {
 	page := int64(os.Getpagesize())
 	count, err := f.pages(off, n)
 	return err == nil && count == (off+n-1)/page-off/page+1
+}
+
+// resident implements Resident.
+func (f *osFile) resident(off, n int64) bool {
+	unknown := int(rejectedProbes.Load()) == len(pageProbes)
+	return unknown || Cached(f, off, n)
 }
 
 // evict implements Evict.
@@ -66,38 +67,6 @@ func (f *osFile) detach(off int64) error {
 		return nil
 	}
 	return err
-}
-
-// pages counts the pages with bytes of [off, off+n) that are in the page cache, with cachestat, or
-// with mincore before Linux 6.5, which costs ten times as much.
-func (f *osFile) pages(off, n int64) (count int64, err error) {
-	if !withoutCachestat.Load() {
-		var st unix.Cachestat_t
-		err := f.control("cachestat", func(fd int) error {
-			return unix.Cachestat(uint(fd), &unix.CachestatRange{Off: uint64(off), Len: uint64(n)}, &st, 0)
-		})
-		if err == nil {
-			return int64(st.Cache), nil
-		}
-		withoutCachestat.Store(true)
-	}
-	page := int64(os.Getpagesize())
-	first, pages := off/page, (off+n-1)/page-off/page+1
-	err = f.control("mincore", func(fd int) error {
-		b, err := unix.Mmap(fd, first*page, int(pages*page), unix.PROT_READ, unix.MAP_SHARED)
-		if err != nil {
-			return err
-		}
-		in := make([]byte, pages)
-		if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)), uintptr(unsafe.Pointer(&in[0]))); errno != 0 {
-			err = errno
-		}
-		for _, x := range in {
-			count += int64(x & 1)
-		}
-		return errors.Join(err, unix.Munmap(b))
-	})
-	return count, err
 }
 
 // send implements Send with sendfile. It passes an explicit offset, so the file's shared position does not change.

@@ -34,7 +34,7 @@ func TestCached(t *testing.T) {
 		}
 		check()
 		if name == "disk" {
-			defer withoutCachestat.Store(withoutCachestat.Swap(true)) // older kernels
+			defer rejectedProbes.Store(rejectedProbes.Swap(1)) // older kernels
 			check()
 		}
 	}
