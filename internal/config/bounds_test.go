@@ -32,7 +32,9 @@ func TestNumbersThatKafkaTakesStartANode(t *testing.T) {
 
 func TestKafkasLimitsYieldToASmallMachine(t *testing.T) {
 	const file = "socket.request.max.bytes=500000000\nmax.connections=100000"
-	for m, reduced := range map[Machine]int{{64 << 30, 1 << 20}: 0, {64 << 30, 4096}: 1, {256 << 20, 4096}: 2} {
+	for m, reduced := range map[Machine]int{
+		{Memory: 64 << 30, Files: 1 << 20}: 0, {Memory: 64 << 30, Files: 4096}: 1, {Memory: 256 << 20, Files: 4096}: 2,
+	} {
 		n := loadProperties(t, file)
 		n.Fit(m)
 		if notes := said(t, n); len(n.Notes()) != reduced || (n.Limits.MaxFrameBytes == 500000000) != (reduced < 2) ||

@@ -72,6 +72,8 @@ type budgetRule struct {
 	usual int64
 	// grows raises that cap in proportion to the memory limit, above usualMemory (growth.go).
 	grows bool
+	// buffer is set if the budget holds only data in passing or cached data. It then follows Node.BufferMemory.
+	buffer bool
 	// reservePercent is how far established clients may exceed the budget. Reserves are always overcommitted.
 	reservePercent int64
 
@@ -84,43 +86,43 @@ var budgetRules = [budgetCount]budgetRule{
 	baseBudget: {name: "the node itself", usual: baseMemory},
 	// The reserve has three parts, and is rounded up. A semaphore.Semaphore exceeds its limit by up to a half while partly
 	// read requests wait. Small frames, and connections with little in flight, each have a sixteenth (kafka/server).
-	RequestBudget: {name: "requests in flight", flag: "request-memory",
+	RequestBudget: {name: "requests in flight", flag: "request-memory", buffer: true,
 		divisor: 12, usual: defaultRequestMemory, grows: true, reservePercent: 63,
 		limit: func(l *Limits) *int64 { return &l.RequestMemory }},
 	largestRequestBudget: {name: "one more request of the largest size", flag: "max-request-bytes",
 		divisor: 12, least: LeastFrameBytes, usual: defaultMaxFrameBytes,
 		limit: func(l *Limits) *int64 { return &l.MaxFrameBytes }},
 	// The reserve is the budget for large fetches, which may wait for records and so are kept apart.
-	DecodedBudget: {name: "large requests after decoding",
+	DecodedBudget: {name: "large requests after decoding", buffer: true,
 		divisor: 20, usual: defaultDecodedMemory, grows: true, reservePercent: 100,
 		limit: func(l *Limits) *int64 { return &l.DecodedMemory }},
 	inflateBudget: {name: "decompression",
 		divisor: 16, least: leastInflateMemory, usual: defaultInflateMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.InflateMemory }},
-	FetchBudget: {name: "fetched records",
+	FetchBudget: {name: "fetched records", buffer: true,
 		divisor: 12, usual: defaultFetchMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.FetchMemory }},
-	ResponseBudget: {name: "other large responses",
+	ResponseBudget: {name: "other large responses", buffer: true,
 		divisor: 20, usual: defaultResponseMemory, grows: true, reservePercent: 25,
 		limit: func(l *Limits) *int64 { return &l.ResponseMemory }},
-	connectionBudget: {name: "Kafka connections", flag: "max-connections",
+	connectionBudget: {name: "Kafka connections", flag: "max-connections", buffer: true,
 		divisor: 10, smallDivisor: 13, usual: defaultMaxConnections * connectionMemory, grows: true},
-	adminHeaderBudget: {name: "the console's large headers", used: (*Node).LargeAdminHeaders,
+	adminHeaderBudget: {name: "the console's large headers", used: (*Node).LargeAdminHeaders, buffer: true,
 		divisor: 32, usual: AdminConnections * LargeHeaderMemory},
-	WALCacheBudget: {name: "write-ahead log cache", flag: "wal-cache-bytes",
+	WALCacheBudget: {name: "write-ahead log cache", flag: "wal-cache-bytes", buffer: true,
 		divisor: 16, usual: defaultWALCacheBytes, grows: true,
 		limit: func(l *Limits) *int64 { return &l.WALCacheBytes }},
 	// The peers divide the share. The sizes least and usual are those of one peer. They do not grow, because they
 	// depend on the link to that peer, and on what a smaller peer accepts.
-	peerBudget: {name: "messages to peers", used: hasPeers,
+	peerBudget: {name: "messages to peers", used: hasPeers, buffer: true,
 		divisor: 12, least: leastPeerBytes, usual: defaultPeerMemory,
 		limit: func(l *Limits) *int64 { return &l.PeerMemory }},
 	// With less memory for keys, compaction takes more passes. It does not grow, because the table is sized by the number
 	// of records, so that a quiet node with a large log would fill it.
-	cleanerBudget: {name: "keys during compaction",
+	cleanerBudget: {name: "keys during compaction", buffer: true,
 		divisor: 8, smallDivisor: 32, usual: DefaultCleanerMemory,
 		limit: func(l *Limits) *int64 { return &l.CleanerMemory }},
-	RemoteBudget: {name: "object storage", flag: "remote-memory", used: hasBucket,
+	RemoteBudget: {name: "object storage", flag: "remote-memory", used: hasBucket, buffer: true,
 		divisor: 10, offset: MinMemory, least: 8 << 20, usual: defaultRemoteMemory, grows: true,
 		limit: func(l *Limits) *int64 { return &l.RemoteMemory }},
 	GroupBudget: {name: "consumer groups",
@@ -130,8 +132,9 @@ var budgetRules = [budgetCount]budgetRule{
 		divisor: 16, smallDivisor: 32, usual: defaultProducerMemory, grows: true, reservePercent: 25,
 		limit: func(l *Limits) *int64 { return &l.ProducerMemory }},
 
-	replicaBudget:      {name: "partition replicas", divisor: 2, overcommitted: true},
-	pendingWriteBudget: {name: "uncommitted and timed-out writes", divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
+	replicaBudget: {name: "partition replicas", divisor: 2, overcommitted: true},
+	pendingWriteBudget: {name: "uncommitted and timed-out writes", buffer: true,
+		divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
 	// It follows GroupBudget (Node.Budget).
 	dormantGroupBudget: {name: "ids of stopped groups without offsets", divisor: 32 * DormantGroupDivisor, overcommitted: true},
 	// A healthy Flink job keeps an id for each subtask and checkpoint of a week, so this share is large.
@@ -142,15 +145,16 @@ var budgetRules = [budgetCount]budgetRule{
 	JobScheduleBudget: {name: "schedules of delayed and ordered jobs", divisor: 16, reservePercent: 50, overcommitted: true},
 	JobRetryBudget:    {name: "retries of share groups", divisor: 32, overcommitted: true},
 
-	HTTPUploadBudget:         httpRule("request bodies during their upload", 32),
-	HTTPWriteBudget:          httpRule("writes until their commit", 16),
-	HTTPFetchBudget:          httpRule("records that are being turned into JSON", 32),
-	HTTPDecodeBudget:         httpRule("records that are being decoded with a schema", 64),
-	HTTPPageBudget:           httpRule("responses and events that readers have not received", 32),
-	HTTPJobBudget:            httpRule("jobs that workers have not received", 32),
-	HTTPSchemaBudget:         httpRule("cached schemas", 64),
-	HTTPConnectionBudget:     httpRule("connections", 2),
-	HTTPLargestRequestBudget: {name: "HTTP: one request beyond its budget", used: hasGateway, divisor: 2, overcommitted: true},
+	HTTPUploadBudget:     httpRule("request bodies during their upload", 32),
+	HTTPWriteBudget:      httpRule("writes until their commit", 16),
+	HTTPFetchBudget:      httpRule("records that are being turned into JSON", 32),
+	HTTPDecodeBudget:     httpRule("records that are being decoded with a schema", 64),
+	HTTPPageBudget:       httpRule("responses and events that readers have not received", 32),
+	HTTPJobBudget:        httpRule("jobs that workers have not received", 32),
+	HTTPSchemaBudget:     httpRule("cached schemas", 64),
+	HTTPConnectionBudget: httpRule("connections", 2),
+	HTTPLargestRequestBudget: {name: "HTTP: one request beyond its budget", used: hasGateway, buffer: true,
+		divisor: 2, overcommitted: true},
 
 	// A request holds two parsed schemas at a time. A stored schema may be larger than a new one, because clients depend
 	// on it.
@@ -162,7 +166,8 @@ var budgetRules = [budgetCount]budgetRule{
 
 // httpRule returns the rule of a budget of the HTTP gateway. They all reach their usual size at 2 GiB.
 func httpRule(name string, divisor int64) budgetRule {
-	return budgetRule{name: "HTTP: " + name, used: hasGateway, divisor: divisor, usual: 2 << 30 / divisor, grows: true, overcommitted: true}
+	return budgetRule{name: "HTTP: " + name, used: hasGateway, buffer: true,
+		divisor: divisor, usual: 2 << 30 / divisor, grows: true, overcommitted: true}
 }
 
 func hasPeers(n *Node) bool          { return len(n.Members()) > 1 }

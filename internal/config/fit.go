@@ -7,6 +7,8 @@ import "fmt"
 type Machine struct {
 	Memory int64 // bytes: the machine's, or its control group's if that is less
 	Files  int64 // open descriptors (RLIMIT_NOFILE)
+	// MemoryHigh is the number of bytes above which the kernel slows the process down (memory.high of cgroup v2).
+	MemoryHigh int64
 }
 
 const (
@@ -33,7 +35,7 @@ func (n *Node) Fit(m Machine) (notes []string) {
 
 // fit is Fit after it has decided which of Kafka's configs count as explicit.
 func (n *Node) fit(m Machine) (notes []string) {
-	notes = n.fitMemory(m.Memory)
+	notes = n.fitMemory(m)
 	notes = append(notes, n.fitFiles(m.Files)...)
 	n.grow(m.Files)
 	return notes

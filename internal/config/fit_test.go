@@ -38,6 +38,49 @@ func TestRoomyMachinesChangeNothing(t *testing.T) {
 	}
 }
 
+func TestMemoryHighLowersOnlyBuffersAndTheCollectorsGoal(t *testing.T) {
+	flags := []string{"--http-addr", "a:3", "--http-access", "everyone",
+		"--node-id", "1", "--peers", "1@a:1,2@b:1,3@c:1", "--raft-addr", "a:1", "--advertised-kafka-addr", "a:2"}
+	machine := Machine{Memory: 64 << 30, Files: 1 << 20}
+	whole, _ := fitted(t, machine, flags...)
+
+	for _, high := range []int64{1 << 20, 512 << 20, 8 << 30, 128 << 30} {
+		machine.MemoryHigh = high
+		n, _ := fitted(t, machine, flags...)
+		if err := n.Validate(); err != nil {
+			t.Fatalf("memory.high %d: %v", high, err)
+		}
+
+		size := min(max(high, MinMemory), machine.Memory)
+		small, _ := fitted(t, Machine{Memory: size, Files: machine.Files}, flags...)
+		for b := range budgetCount {
+			want := whole.Budget(b)
+			if budgetRules[b].buffer {
+				want = small.Budget(b)
+			}
+			// Uncommitted writes keep room for the largest request.
+			if got := n.Budget(b); got != want && b != pendingWriteBudget {
+				t.Errorf("memory.high %d: %s has %d bytes, want %d", high, budgetRules[b].name, got, want)
+			}
+		}
+		if n.MostReplicas() != whole.MostReplicas() || n.ReplicaCapacity() != whole.ReplicaCapacity() {
+			t.Errorf("memory.high %d: %d replicas fit", high, n.ReplicaCapacity())
+		}
+
+		if goal := n.MemoryGoal(0, size/4); goal > size {
+			t.Errorf("memory.high %d: the collector's goal is %d", high, goal)
+		}
+		if goal := n.MemoryGoal(0, 16<<30); goal < 24<<30 {
+			t.Errorf("memory.high %d: the goal %d leaves the collector no room beside 16 GiB of live data", high, goal)
+		}
+	}
+
+	machine.MemoryHigh = 512 << 20
+	if n, _ := fitted(t, machine, "--memory-limit", "2GiB"); n.BufferMemory() != 2<<30 {
+		t.Errorf("an explicit limit counts as %d", n.BufferMemory())
+	}
+}
+
 // For any memory limit, the sum of all limits must fit into it.
 func TestLimitsFitTheMemory(t *testing.T) {
 	for _, mib := range []int64{256, 300, 400, 512, 700, 1000, 1024, 2048} {

@@ -36,10 +36,17 @@ func (n *Node) grow(files int64) {
 		if r.limit == nil {
 			continue
 		}
-		n.grownBy[b] = (scaled(r.usual, memory) - r.usual) &^ (1<<20 - 1)
+		n.grownBy[b] = (scaled(r.usual, min(memory, n.memoryFor(b))) - r.usual) &^ (1<<20 - 1)
 		*r.limit(l) += n.grownBy[b]
 	}
 
+	n.growClientLimits(min(memory, n.BufferMemory()), files)
+	n.growOpenFiles(memory, files)
+}
+
+// growClientLimits raises the default limits on sessions and connections.
+func (n *Node) growClientLimits(memory, files int64) {
+	l := &n.Limits
 	for _, c := range sessionCaps {
 		if *c.limit(l) == c.usual {
 			*c.limit(l) = c.at(memory)
@@ -47,7 +54,6 @@ func (n *Node) grow(files int64) {
 	}
 
 	n.growConnections(memory, files)
-	n.growOpenFiles(memory, files)
 
 	byMemory := growingCap{usual: defaultMaxConnections}.at(memory)
 	if files > 0 && !n.given["max-connections"] && defaultMaxConnections <= l.MaxConnections && l.MaxConnections < byMemory {

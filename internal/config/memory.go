@@ -32,12 +32,13 @@ const (
 )
 
 // fitMemory sets the memory limit, reduces the default budgets to their shares of it, and records a problem if the
-// settings do not fit. machine is the memory of the machine in bytes, or 0. It returns messages for the log.
-func (n *Node) fitMemory(machine int64) (notes []string) {
+// settings do not fit. It returns messages for the log.
+func (n *Node) fitMemory(machine Machine) (notes []string) {
 	l := &n.Limits
 	explicit := n.given["memory-limit"]
 	if !explicit {
-		l.MemoryLimit = machine
+		l.MemoryLimit = machine.Memory
+		l.memoryHigh = machine.MemoryHigh
 	}
 
 	total := l.MemoryLimit
@@ -53,6 +54,10 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 		return nil
 	}
 
+	if n.BufferMemory() < total {
+		notes = append(notes, fmt.Sprintf("buffers are sized for %d MiB of memory, because the control group has memory.high",
+			n.BufferMemory()>>20))
+	}
 	notes = append(notes, n.reduceBudgets()...)
 	notes = append(notes, n.reduceConnections()...)
 	notes = append(notes, n.yieldMemory()...)
@@ -66,15 +71,34 @@ func (n *Node) fitMemory(machine int64) (notes []string) {
 	return notes
 }
 
+// BufferMemory returns the bytes that buffers and the garbage collector's goal are sized for. That is the memory limit,
+// or the control group's memory.high if it is lower. Exceeding memory.high only slows a node down. So it lowers no limit
+// on replicas, stored state or the size of a request, and it never makes a start fail.
+func (n *Node) BufferMemory() int64 {
+	l := &n.Limits
+	if l.memoryHigh <= 0 {
+		return l.MemoryLimit
+	}
+	return min(l.MemoryLimit, max(l.memoryHigh, MinMemory))
+}
+
+// memoryFor returns the bytes of which a budget is a share.
+func (n *Node) memoryFor(b Budget) int64 {
+	if budgetRules[b].buffer {
+		return n.BufferMemory()
+	}
+	return n.Limits.MemoryLimit
+}
+
 // reduceBudgets lowers each budget in Limits to its share of the memory limit, unless it was set explicitly.
 func (n *Node) reduceBudgets() (notes []string) {
-	total := n.Limits.MemoryLimit
 	for b := range budgetCount {
 		r := &budgetRules[b]
 		if r.limit == nil || n.given[r.flag] || !r.usedBy(n) {
 			continue
 		}
 
+		total := n.memoryFor(b)
 		size := r.limit(&n.Limits)
 		share := r.share(total, n.holders(b))
 		switch {
@@ -94,11 +118,12 @@ func (n *Node) reduceBudgets() (notes []string) {
 // admin port come out of that share.
 func (n *Node) reduceConnections() (notes []string) {
 	l := &n.Limits
-	share := budgetRules[connectionBudget].share(l.MemoryLimit, 1) - n.Budget(adminHeaderBudget)
+	total := n.memoryFor(connectionBudget)
+	share := budgetRules[connectionBudget].share(total, 1) - n.Budget(adminHeaderBudget)
 	fitting := int(share / connectionMemory)
 	if !n.given["max-connections"] && fitting < l.MaxConnections {
 		l.MaxConnections = fitting
-		notes = append(notes, fmt.Sprintf("--max-connections is reduced to %d, to fit into %d MiB of memory", fitting, l.MemoryLimit>>20))
+		notes = append(notes, fmt.Sprintf("--max-connections is reduced to %d, to fit into %d MiB of memory", fitting, total>>20))
 	}
 
 	n.fitPerAddr()
@@ -168,7 +193,7 @@ func (n *Node) Budget(b Budget) int64 {
 		_, bytes := n.PendingWrites()
 		return bytes
 	}
-	return b.Size(l.MemoryLimit)
+	return b.Size(n.memoryFor(b))
 }
 
 // memoryNeeded returns the sum of the budgets that the check at startup counts, and a list of them in MiB.
@@ -258,20 +283,22 @@ func (n *Node) describeBudget(b Budget) string {
 // live bytes, which grow with partitions, groups and connections: with less the collector would run
 // all the time. The goal is at most nine tenths of the process's memory limit, because freed memory
 // counts until it is returned to the system. The program's own code is subtracted from that bound,
-// because the collector does not count it.
+// because the collector does not count it. The same bound follows from memory.high, as long as it leaves room for some garbage.
 func (n *Node) MemoryGoal(held, live int64) int64 {
 	// The factor 5/2 includes half of live for memory outside the heap.
 	// What the budgets have grown counts only through live, or a quiet node would fill it with garbage.
 	normal := steadyMemory + n.BaseSize(RequestBudget) + n.BaseSize(WALCacheBudget) + n.BaseSize(RemoteBudget)
 	goal := max(normal+held, steadyMemory+live*5/2)
 	if n.Limits.MemoryLimit > 0 {
-		goal = min(goal, n.mostGoal())
+		goal = min(goal, n.mostGoal(), max(goalWithin(n.BufferMemory()), steadyMemory+live*3/2))
 	}
 	return goal
 }
 
 // mostGoal returns the highest goal for the garbage collector that the memory limit allows.
-func (n *Node) mostGoal() int64 { return n.Limits.MemoryLimit/10*9 - codeMemory }
+func (n *Node) mostGoal() int64 { return goalWithin(n.Limits.MemoryLimit) }
+
+func goalWithin(memory int64) int64 { return memory/10*9 - codeMemory }
 
 const (
 	// idleReplicaMemory is the memory of a partition's replica without traffic, measured with
@@ -310,6 +337,6 @@ func (n *Node) PendingWrites() (partition, node int64) {
 
 	forRequests := (l.RequestMemory + l.MaxFrameBytes) * 4 / 3
 	most := scaled(budgetRules[pendingWriteBudget].usual, l.MemoryLimit)
-	node = max(pendingWriteBudget.Size(l.MemoryLimit), min(forRequests, most))
+	node = max(pendingWriteBudget.Size(n.memoryFor(pendingWriteBudget)), min(forRequests, most))
 	return min(node*3/4, 128<<20), node
 }

@@ -113,6 +113,8 @@ type Limits struct {
 	// MemoryLimit is the memory that the process may use; 0 means that of the machine. Fit adapts
 	// the other limits to it.
 	MemoryLimit int64
+	// memoryHigh is Machine.MemoryHigh if that applies, and otherwise 0. See BufferMemory.
+	memoryHigh int64
 	// RequestMemory bounds the requests in progress. While they use it up, the node does not read
 	// from its clients.
 	RequestMemory int64

@@ -96,7 +96,7 @@ func (n *Node) MaxAdminConnections() int {
 	if !n.LargeAdminHeaders() {
 		return AdminConnections
 	}
-	return int(adminHeaderBudget.Size(n.Limits.MemoryLimit) / LargeHeaderMemory)
+	return int(adminHeaderBudget.Size(n.memoryFor(adminHeaderBudget)) / LargeHeaderMemory)
 }
 
 func oidcDefs() []*Def {

@@ -31,7 +31,7 @@ func openGateway(n *Node, c *Core) error {
 	n.gateway = gateway.New(gateway.Config{
 		Broker: c.broker, Cluster: brokerView{c.view, c.configs, c.health}, LatestImage: c.controller.Read,
 		Topics: topicRules{c}, Registerer: n.reg, Waits: c.env.Waits, Spool: c.spool, Clock: c.Clock(),
-		Ready: n.readiness, Registry: n.askRegistryForGateway, MemoryLimit: n.cfg.Limits.MemoryLimit, LargeHeaders: n.readsGroups(),
+		Ready: n.readiness, Registry: n.askRegistryForGateway, MemoryLimit: n.cfg.BufferMemory(), LargeHeaders: n.readsGroups(),
 		Connections: n.cfg.Limits.HTTPConnections,
 	})
 	cfg := apiConfig(n, c, n.cfg.HTTP)

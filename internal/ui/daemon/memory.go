@@ -97,39 +97,51 @@ func readHeap() (allocated, heap uint64) {
 
 // machine returns the resources that this process may use.
 func machine() config.Machine {
-	return config.Machine{Memory: machineMemory(os.DirFS("/")), Files: raiseFiles()}
+	root := os.DirFS("/")
+	return config.Machine{Memory: machineMemory(root), MemoryHigh: memoryHigh(root), Files: raiseFiles()}
 }
 
 // machineMemory returns the memory of the machine, or the lowest limit of the control groups
 // (version 1 or 2) that contain the process; 0 if both are unknown.
 func machineMemory(root fs.FS) int64 {
-	least := int64(0)
-	note := func(n int64) {
-		if n > 0 && (least == 0 || n < least) {
-			least = n
-		}
+	return lowerLimit(memTotal(root), controlGroupLimit(root, "memory.limit_in_bytes", "memory.max"))
+}
+
+// memoryHigh returns the lowest memory.high of the control groups that contain the process, or 0. Version 1 has none.
+func memoryHigh(root fs.FS) int64 { return controlGroupLimit(root, "", "memory.high") }
+
+// lowerLimit returns the lower of two limits, of which 0 stands for none.
+func lowerLimit(a, b int64) int64 {
+	if a <= 0 || b <= 0 {
+		return max(a, b, 0)
 	}
-	note(memTotal(root))
+	return min(a, b)
+}
+
+// controlGroupLimit returns the lowest number in a file of the memory controller, among the control groups that contain
+// the process, or 0. The file has one name in version 1, and another in version 2.
+func controlGroupLimit(root fs.FS, version1, version2 string) (least int64) {
 	groups, err := fs.ReadFile(root, "proc/self/cgroup")
 	if err != nil {
-		return least
+		return 0
 	}
+
 	for _, line := range strings.Split(string(groups), "\n") {
 		parts := strings.SplitN(line, ":", 3) // hierarchy, controllers, path
 		if len(parts) != 3 {
 			continue
 		}
-		dir, name := "sys/fs/cgroup", "memory.max"
+		dir, name := "sys/fs/cgroup", version2
 		if parts[1] != "" {
-			if !strings.Contains(","+parts[1]+",", ",memory,") {
+			if version1 == "" || !strings.Contains(","+parts[1]+",", ",memory,") {
 				continue
 			}
-			dir, name = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
+			dir, name = "sys/fs/cgroup/memory", version1
 		}
 		// In some namespaces this is the path on the host, which does not exist here: fileNumber
 		// returns 0 for files that it can't read.
 		for at := path.Clean("/" + parts[2]); ; at = path.Dir(at) {
-			note(fileNumber(root, path.Join(dir, at, name)))
+			least = lowerLimit(least, fileNumber(root, path.Join(dir, at, name)))
 			if at == "/" {
 				break
 			}

@@ -35,6 +35,18 @@ func TestMachineMemory(t *testing.T) {
 	}
 }
 
+func TestMemoryHighIsNotTheMemoryLimit(t *testing.T) {
+	root := fstest.MapFS{
+		"proc/meminfo":                  {Data: []byte("MemTotal: 4194304 kB\n")},
+		"proc/self/cgroup":              {Data: []byte("0::/a/b\n")},
+		"sys/fs/cgroup/a/b/memory.high": {Data: []byte("max\n")},
+		"sys/fs/cgroup/a/memory.high":   {Data: []byte("536870912\n")},
+	}
+	if machineMemory(root) != 4<<30 || memoryHigh(root) != 512<<20 {
+		t.Errorf("the limit is %d, and memory.high %d", machineMemory(root), memoryHigh(root))
+	}
+}
+
 func TestDescriptorsAreRaisedToTheHardLimit(t *testing.T) {
 	if raiseFiles() <= 0 {
 		t.Skip("no such limit here")
