@@ -25,6 +25,7 @@ func TestPartitionValues(t *testing.T) {
 		zoned     = `"int64","name":"org.apache.kafka.connect.data.Timestamp"`
 		clock     = `"int64","name":"io.debezium.time.MicroTime"`
 		decimal   = `"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"1","connect.decimal.precision":"9"}`
+		whole     = `"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"0","connect.decimal.precision":"10"}`
 	)
 	value := func(of, text string) string {
 		return fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":"a b","type":%s}]},"payload":{"a b":%s}}`, of, text)
@@ -48,6 +49,7 @@ func TestPartitionValues(t *testing.T) {
 		{"identity", decimal, "-12.9", decimal, "12.8", "-12.9 12.8"},
 		{"identity", decimal, "-12.8", decimal, "0", "-12.8 0.0"},
 		{"identity", decimal, "-1.5", strings.Replace(decimal, `"9"`, `"30"`, 1), "2", "-1.5 2.0"},
+		{"identity", whole, "-7", whole, "1999", "-7 1999"},
 	} {
 		w.lake.Drop(name)
 		w.trim(int64(5 * i))
@@ -81,11 +83,30 @@ func TestPartitionValues(t *testing.T) {
 			t.Errorf("%s of %s: got %q, want %q", c.transform, c.firstType, got, want)
 		}
 
+		w.checkDecimalScales()
+
 		w.lake.Maintain(name) // This carries the manifest over to another list.
 		bounds := w.partitionBounds()
 		if !slices.Contains(bounds, first) || second != "NaN" && !slices.Contains(bounds, second) {
 			t.Errorf("%s of %s: the manifest has the bounds %q", c.transform, c.firstType, bounds)
 		}
+	}
+}
+
+// checkDecimalScales checks that the newest manifest states the scale of each decimal, which pyiceberg needs.
+func (w *world) checkDecimalScales() {
+	t := w.lake.Table(name)
+	data, err := t.Files.Get(w.Context(), t.Current().ManifestList)
+	check(w, err)
+	list, err := apache.ReadManifestList(bytes.NewReader(data))
+	check(w, err)
+	manifest, err := t.Files.Get(w.Context(), list[0].FilePath())
+	check(w, err)
+
+	decimals := bytes.Count(manifest, []byte(`"logicalType":"decimal"`))
+	scales := bytes.Count(manifest, []byte(`"scale":`))
+	if scales != decimals || list[0].Length() != int64(len(manifest)) {
+		w.Errorf("the manifest has %d decimals, %d scales, and %d of %d bytes", decimals, scales, len(manifest), list[0].Length())
 	}
 }
 

@@ -24,11 +24,10 @@ const (
 
 // PoolConfig says what a Pool does.
 type PoolConfig struct {
-	// Writer is the template for all writers. The pool sets the names of the topic and the table, the catalog and the observer.
+	// Writer is the template for all writers. The pool sets the names of the topic and the table and the observer, and
+	// clones the catalog.
 	Writer Config
 	Topics Selection
-	// OpenCatalog returns a client for one table, without sending a request.
-	OpenCatalog func() (iceberg.Catalog, error)
 	// Observe returns the observer of one table.
 	Observe func(iceberg.Name) Observer
 	// Note reports what concerns no single table.
@@ -154,12 +153,8 @@ func (p *Pool) discover(reading, committing context.Context) error {
 		if _, running := p.reports[topic]; running {
 			continue
 		}
-		w, err := p.newWriter(topic)
-		if err != nil {
-			p.listed = false
-			return err
-		}
 
+		w := p.newWriter(topic)
 		report := Report{Topic: topic, Table: w.Table.String()}
 		p.reports[topic] = report
 		p.writers.Go(func() { p.follow(reading, committing, w, report) })
@@ -194,14 +189,9 @@ func (p *Pool) list(ctx context.Context) (selected []string, err error) {
 	return selected, nil
 }
 
-func (p *Pool) newWriter(topic string) (*writer, error) {
-	catalog, err := p.cfg.OpenCatalog()
-	if err != nil {
-		return nil, err
-	}
-
+func (p *Pool) newWriter(topic string) *writer {
 	cfg := p.cfg.Writer
-	cfg.Catalog = catalog
+	cfg.Catalog = cfg.Catalog.Clone()
 	cfg.Topic.Name = topic
 	cfg.Table.Table = tableFor(topic)
 	cfg.Observer = p.cfg.Observe(cfg.Table)
@@ -211,7 +201,7 @@ func (p *Pool) newWriter(topic string) (*writer, error) {
 		defer p.mu.Unlock()
 		return checkClaim(topic, owner, p.selected)
 	}
-	return newTurnWriter(cfg, claim), nil
+	return newTurnWriter(cfg, claim)
 }
 
 // follow gives a writer its turns, until its topic is deleted or reading ends.

@@ -157,11 +157,10 @@ func TestATurnBeginsWithThePartitionsThatHaveWaitedLongest(t *testing.T) {
 	cfg := w.config(w.client())
 	cfg.MaxRows = 1
 	pool := table.NewPool(table.PoolConfig{
-		Writer:      cfg,
-		Topics:      table.Selection{Include: []string{"orders"}},
-		OpenCatalog: func() (iceberg.Catalog, error) { return cfg.Catalog, nil },
-		Observe:     func(iceberg.Name) table.Observer { return cfg.Observer },
-		Note:        cfg.Observer.Note,
+		Writer:  cfg,
+		Topics:  table.Selection{Include: []string{"orders"}},
+		Observe: func(iceberg.Name) table.Observer { return cfg.Observer },
+		Note:    cfg.Observer.Note,
 	})
 	check(t, pool.Run(t.Context(), t.Context()))
 	check(t, w.compare())

@@ -96,6 +96,10 @@ func (o *writeOptions) run(cmd *cobra.Command, name string, write func(reading, 
 		return err
 	}
 	defer done()
+	if err := cluster.UseFastFailover(); err != nil {
+		return err
+	}
+
 	if os.Getenv("GOMEMLIMIT") == "" {
 		previous := debug.SetMemoryLimit(memoryGoal)
 		defer debug.SetMemoryLimit(previous)

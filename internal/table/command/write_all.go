@@ -52,12 +52,8 @@ func (o *writeAllOptions) writeAll(cmd *cobra.Command, args []string) error {
 	return o.run(cmd, anyTable, func(reading, committing context.Context, cfg table.Config) error {
 		lines := log.New(cmd.ErrOrStderr(), "", 0)
 		pool := table.NewPool(table.PoolConfig{
-			Writer: cfg,
-			Topics: topics,
-			OpenCatalog: func() (iceberg.Catalog, error) {
-				catalog, _, err := o.open(anyTable)
-				return catalog, err
-			},
+			Writer:  cfg,
+			Topics:  topics,
 			Observe: func(name iceberg.Name) table.Observer { return &tableLog{lines: lines, name: name} },
 			Note:    func(text string) { lines.Print(text) },
 		})

@@ -98,11 +98,16 @@ func (t *Table) writeManifest(
 	if err := w.Close(); err != nil {
 		return nil, Refusal("encoding a manifest: %w", err)
 	}
+	manifest, err := withDecimalScales(out.Bytes())
+	if err != nil {
+		return nil, Refusal("encoding a manifest: %w", err)
+	}
+
 	location := t.newLocation("metadata", "-m0.avro")
-	if err := t.Files.Put(ctx, location, out.Bytes()); err != nil {
+	if err := t.Files.Put(ctx, location, manifest); err != nil {
 		return nil, err
 	}
-	return w.ToManifestFile(location, int64(out.Len()))
+	return w.ToManifestFile(location, int64(len(manifest)))
 }
 
 // manifests returns the manifest list of a snapshot, which may be nil.

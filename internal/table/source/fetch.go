@@ -14,8 +14,9 @@ import (
 const (
 	// fetchBytes bounds a response, unless its first batch is larger.
 	fetchBytes = 4 << 20
-	// remoteWaitMillis is how long a broker may wait for object storage. Without MinBytes, it waits for nothing else.
-	remoteWaitMillis = 5000
+	// remoteWaitMillis is how long a broker may wait for object storage. Without MinBytes, it waits for nothing else. A
+	// download goes on afterwards. The wait adds to the time in which a vanished broker is noticed.
+	remoteWaitMillis = 1000
 )
 
 // The isolation levels of a fetch.

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/signer"
@@ -21,13 +20,24 @@ import (
 	"github.com/chronik-go/chronik/internal/table/iceberg/files"
 )
 
-// login gets a token with OAuth's client credentials grant, if there is a credential and no fresh token. It uses only
-// the user's properties, so that a catalog can't direct the secret elsewhere.
-func (c *client) login(ctx context.Context) error {
-	fresh := c.token != "" && (c.renewAt.IsZero() || time.Now().Before(c.renewAt))
-	if fresh || c.user["credential"] == "" {
+// authenticate sets the catalog's token for the next request. If there is a credential, that is a fresh token other than
+// rejected, which may be empty.
+func (c *client) authenticate(ctx context.Context, rejected string) error {
+	if c.user["credential"] == "" {
 		return nil
 	}
+
+	token, err := c.session.freshToken(ctx, rejected, c.fetchToken)
+	if err != nil {
+		return err
+	}
+	c.token = token
+	return nil
+}
+
+// fetchToken gets a token with OAuth's client credentials grant. It uses only the user's properties, so that a catalog
+// can't direct the secret elsewhere.
+func (c *client) fetchToken(ctx context.Context) (clientgrant.Token, error) {
 	form := url.Values{"scope": {"catalog"}, "client_secret": {c.user["credential"]}}
 	if id, secret, ok := strings.Cut(c.user["credential"], ":"); ok {
 		form.Set("client_id", id)
@@ -40,23 +50,20 @@ func (c *client) login(ctx context.Context) error {
 	}
 	req, err := newRequest(ctx, c.user, c.user.tokenURL(), nil)
 	if err != nil {
-		return err
+		return clientgrant.Token{}, err
 	}
 
 	token, err := clientgrant.Client{Form: form}.Fetch(req, c.send)
 	// The cause is not wrapped, or its status would be taken for that of the request which needs the token.
 	switch {
 	case errors.Is(err, iceberg.ErrRefused):
-		return iceberg.Refusal("getting a token: %v: check credential, scope and oauth2-server-uri", err)
+		return token, iceberg.Refusal("getting a token: %v: check credential, scope and oauth2-server-uri", err)
 	case err != nil:
-		return cmp.Or(ctx.Err(), fmt.Errorf("getting a token: %v", err))
+		return token, cmp.Or(ctx.Err(), fmt.Errorf("getting a token: %v", err))
 	case token.Value == "":
-		return iceberg.Refusal("%s has sent no access token: check oauth2-server-uri", req.URL.Host)
+		return token, iceberg.Refusal("%s has sent no access token: check oauth2-server-uri", req.URL.Host)
 	}
-
-	c.token = token.Value
-	c.renewAt = token.RenewAt
-	return nil
+	return token, nil
 }
 
 // sigV4 signs requests with Amazon's Signature Version 4.

@@ -28,23 +28,20 @@ const (
 	maxErrorResponse = 256 << 10
 )
 
-// client sends authenticated requests to a catalog.
+// client sends authenticated requests to a catalog. It is not safe for concurrent use.
 type client struct {
-	http *http.Client
+	http    *http.Client
+	session *session
 	// user has the properties of the file, and merged also those of the catalog's configuration.
 	user, merged properties
 
-	token   string
-	renewAt time.Time         // zero if the token's end is unknown
-	sigV4   *sigV4            // nil without signatures
-	keys    credentials.Value // of the last signature
+	token string            // the catalog's token as of the last request
+	sigV4 *sigV4            // nil without signatures
+	keys  credentials.Value // of the last signature
 
 	// tableTokens has the tokens that the catalog has sent with tables, by the tables' URLs. They authorize commits. A table
 	// is loaded with the catalog's token, which renews the table's.
 	tableTokens map[string]string
-	// notBefore is the end of the pause that a server has asked for, and throttled the response that has done so.
-	notBefore time.Time
-	throttled error
 }
 
 func newClient(p properties) (*client, error) {
@@ -60,6 +57,7 @@ func newClient(p properties) (*client, error) {
 		IdleConnTimeout:     15 * time.Second,
 	}
 	c := &client{user: p, merged: p, tableTokens: map[string]string{}, token: strings.TrimPrefix(p["token"], "Bearer ")}
+	c.session = newSession(c.token)
 	c.http = &http.Client{
 		Transport: transport,
 		Timeout:   requestTimeout,
@@ -68,6 +66,13 @@ func newClient(p properties) (*client, error) {
 	}
 	c.sigV4, err = newSigV4(p, transport)
 	return c, err
+}
+
+// clone returns a client that shares the connections, the session and the source of SigV4 keys.
+func (c *client) clone() *client {
+	token, _ := c.session.current()
+	return &client{http: c.http, session: c.session, user: c.user, merged: c.user, token: token, sigV4: c.sigV4,
+		tableTokens: map[string]string{}}
 }
 
 // call posts in as JSON, or sends a GET if in is nil. It decodes the response into out, unless that is nil. It repeats
@@ -79,10 +84,9 @@ func (c *client) call(ctx context.Context, address string, in, out any) (err err
 			return iceberg.Refusal("encoding a request: %w", err)
 		}
 	}
-	err = c.attempt(ctx, address, body, out)
+	err = c.attempt(ctx, address, body, out, "")
 	if deniesAccess(statusOf(err)) && c.user["credential"] != "" {
-		c.token = ""
-		err = c.attempt(ctx, address, body, out)
+		err = c.attempt(ctx, address, body, out, c.token)
 	}
 	if deniesAccess(statusOf(err)) {
 		return fmt.Errorf("%w: check the token, credential or keys in the catalog's file, and their permissions", err)
@@ -90,13 +94,9 @@ func (c *client) call(ctx context.Context, address string, in, out any) (err err
 	return err
 }
 
-func (c *client) attempt(ctx context.Context, address string, body []byte, out any) error {
-	if pause := time.Until(c.notBefore); pause > 0 {
-		// The caller retries, and decides what else to do meanwhile. The cause is not wrapped, because nothing was sent.
-		return fmt.Errorf("%v, and its Retry-After ends in %v", c.throttled, pause.Round(time.Second))
-	}
-
-	if err := c.login(ctx); err != nil {
+// attempt sends a request once. rejected is a token that must not be used again, or empty.
+func (c *client) attempt(ctx context.Context, address string, body []byte, out any, rejected string) error {
+	if err := c.authenticate(ctx, rejected); err != nil {
 		return err
 	}
 	req, err := newRequest(ctx, c.merged, address, body)
@@ -146,6 +146,10 @@ func newRequest(ctx context.Context, p properties, address string, body []byte) 
 
 // send sends a request once, and decodes a successful response into out, unless that is nil.
 func (c *client) send(req *http.Request, out any) error {
+	if err := c.session.checkPause(); err != nil {
+		return err
+	}
+
 	host := req.URL.Host
 	resp, err := c.http.Do(req)
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -162,8 +166,7 @@ func (c *client) send(req *http.Request, out any) error {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorResponse)) // The status is enough.
 		failure := classify(&statusError{host: host, status: resp.StatusCode, message: c.redact(errorMessage(body))})
 		if !errors.Is(failure, iceberg.ErrRefused) {
-			c.notBefore = time.Now().Add(retryAfter(resp.Header, time.Now()))
-			c.throttled = failure
+			c.session.pause(retryAfter(resp.Header, time.Now()), failure)
 		}
 		return failure
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/table/iceberg/files"
 )
 
-// Catalog implements iceberg.Catalog.
+// Catalog implements iceberg.Catalog. It is not safe for concurrent use, so each writer needs a Clone.
 type Catalog struct {
 	*client
 	configured bool
@@ -36,6 +36,12 @@ func Open(file string) (*Catalog, error) {
 		return nil, iceberg.Refusal("%s: %w", file, err)
 	}
 	return &Catalog{client: c, files: map[string]*files.Remote{}}, nil
+}
+
+// Clone implements iceberg.Catalog. Clones share the catalog's token and the wait for a Retry-After. The tokens and
+// storage credentials that the catalog sends with a table stay with the clone that has loaded it.
+func (c *Catalog) Clone() iceberg.Catalog {
+	return &Catalog{client: c.clone(), files: map[string]*files.Remote{}}
 }
 
 // Close implements iceberg.Catalog.

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -150,11 +151,11 @@ func TestNoRequestIsSentBeforeRetryAfterEnds(t *testing.T) {
 		})
 
 		for _, want := range []int64{1, 1, 2} {
-			_, err := c.Load(t.Context(), orders)
+			_, err := c.Clone().Load(t.Context(), orders)
 			if err == nil || errors.Is(err, iceberg.ErrRefused) || requests.Load() != want {
 				t.Errorf("%d: got %v after %d requests, want %d", status, err, requests.Load(), want)
 			}
-			c.notBefore = c.notBefore.Add(-301 * time.Second)
+			c.session.notBefore = c.session.notBefore.Add(-301 * time.Second)
 		}
 	}
 }
@@ -181,5 +182,59 @@ func TestACommitUsesTheTablesOwnToken(t *testing.T) {
 		if _, err := c.Commit(t.Context(), table, iceberg.Change{}); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestClonesShareTheCatalogsTokenButNotThoseOfTables(t *testing.T) {
+	const metadata = `{"table-uuid":"u","location":"/t","schemas":[{"type":"struct","schema-id":0,"fields":[]}]}`
+	var issued atomic.Int64
+	var providerDown atomic.Bool
+	c := serve(t, "credential=me:secret", func(w http.ResponseWriter, r *http.Request) {
+		last := filepath.Base(r.URL.Path)
+		want := "Bearer general1"
+		if r.Method == http.MethodPost {
+			want = "Bearer own-" + last
+		}
+
+		switch {
+		case last == "tokens" && providerDown.Load():
+			w.WriteHeader(http.StatusBadGateway)
+		case last == "tokens":
+			fmt.Fprintf(w, `{"access_token":"general%d","expires_in":3600}`, issued.Add(1))
+		case last == "forbidden", r.Header.Get("Authorization") != want:
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			fmt.Fprintf(w, `{"metadata":%s,"config":{"token":"own-%s"}}`, metadata, last)
+		}
+	})
+	write := func(name string) error {
+		clone := c.Clone()
+		table, err := clone.Load(t.Context(), iceberg.Name{Namespace: []string{"shop"}, Table: name})
+		if err != nil {
+			return err
+		}
+		_, err = clone.Commit(t.Context(), table, iceberg.Change{})
+		return err
+	}
+
+	var writers sync.WaitGroup
+	for i := range 8 {
+		writers.Go(func() {
+			if err := write(fmt.Sprint("t", i)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	writers.Wait()
+	if issued.Load() != 1 {
+		t.Errorf("eight tables have taken %d tokens", issued.Load())
+	}
+
+	providerDown.Store(true)
+	if err := write("forbidden"); err == nil {
+		t.Error("a forbidden table was written")
+	}
+	if err := write("t0"); err != nil {
+		t.Errorf("a forbidden table has cost the others their token: %v", err)
 	}
 }
