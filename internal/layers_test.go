@@ -61,7 +61,8 @@ var folders = []folder{
 		"multiraft":            {"multiraft/admission", "multiraft/leadership", "transport"},
 	}},
 	{"auth", map[string][]string{
-		".":                 nil,
+		"audit":             nil,
+		".":                 {"audit"},
 		"certs":             nil,
 		"certs/certstest":   {"certs"},
 		"clientgrant":       nil,

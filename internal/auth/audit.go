@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
@@ -44,6 +45,8 @@ type Audit struct {
 	log   *slog.Logger
 	clock clock.Clock
 	own   bool // the log is a dedicated one, and has successful authentications too
+
+	changes *audit.Log // The limits for denials do not apply to it.
 
 	mu      sync.Mutex
 	minutes [len(decisions)]auditMinute
@@ -106,16 +109,23 @@ type auditLine struct {
 }
 
 // NewAudit returns an audit log that writes to a logger.
-func NewAudit(log *slog.Logger, c clock.Clock) *Audit { return &Audit{log: log, clock: c} }
+func NewAudit(log *slog.Logger, c clock.Clock) *Audit {
+	return &Audit{log: log, clock: c, changes: audit.NewLog(log, c)}
+}
 
 // NewOwnAudit returns an audit log that writes to a logger of its own. It has successful
 // authentications too.
 func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
-	return &Audit{log: log, clock: c, own: true}
+	a := NewAudit(log, c)
+	a.own = true
+	return a
 }
 
 // Changed logs a change of permissions, quotas, configs or nodes, which affects other clients.
 func (a *Audit) Changed(message string, args ...any) { a.log.Info(message, args...) }
+
+// Record logs a client's change of a resource. Repetitions may be merged, as audit.Log describes.
+func (a *Audit) Record(e audit.Entry) { a.changes.Write(e) }
 
 // Own says whether the log is a dedicated one. Then it has each change, however many a request
 // makes.
@@ -241,6 +251,7 @@ func (a *Audit) Flush() {
 	for d := range decisions {
 		a.turn(decision(d))
 	}
+	a.changes.Flush()
 }
 
 // HostOf returns the IP address in the address of a connection, as an Attempt has it.

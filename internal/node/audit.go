@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"os"
@@ -25,9 +26,29 @@ func (n *Node) openAudit() (err error) {
 		handler = slog.NewJSONHandler(n.auditFile, nil)
 	}
 
-	handler = slog.NewMultiHandler(handler, n.diagnostics.Log.FailedLogins())
+	handler = slog.NewMultiHandler(withFallback{handler, n.log}, n.diagnostics.Log.FailedLogins())
 	n.audit = auth.NewOwnAudit(slog.New(handler), n.clock)
 	return nil
+}
+
+// withFallback sends an entry to the server log if it can't be written to the audit log, for example because that
+// file's disk is full. The audit log has no loggers with attributes or groups, whose entries would lose the fallback.
+type withFallback struct {
+	slog.Handler
+	server *slog.Logger
+}
+
+// Handle implements slog.Handler.
+func (h withFallback) Handle(ctx context.Context, r slog.Record) error {
+	err := h.Handler.Handle(ctx, r)
+	if err == nil {
+		return nil
+	}
+
+	r = r.Clone()
+	r.Level = slog.LevelError
+	r.AddAttrs(slog.String("audit_log_error", err.Error()))
+	return h.server.Handler().Handle(ctx, r)
 }
 
 // auditsInDataDir reports whether the audit log is a file of the data directory. The node creates

@@ -53,3 +53,13 @@ func TestEveryTagIsDistinctAndDocumented(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryTagDeclaresItsAuditEntries(t *testing.T) {
+	const reserved = "rsn"
+	declared := AuditDeclarations()
+	for tag, letter := range pinned {
+		if !strings.ContainsRune(reserved, rune(letter)) && !declared[tag].Valid() {
+			t.Errorf("the tag %#x does not say what it logs: add it to AuditDeclarations", tag)
+		}
+	}
+}

@@ -78,7 +78,13 @@ type CommitRequest struct {
 	// Version is the version of OffsetCommit. The error for an unknown group depends on it.
 	Version    int16
 	Partitions []CommitPartition
+	// Replaced may be nil.
+	Replaced ReplacedFunc
 }
+
+// ReplacedFunc learns which committed offset a written one replaces, or -1 if there is none. It is called before the
+// commit is answered, under the shard's lock, and must not block.
+type ReplacedFunc func(tp record.TopicPartition, old int64)
 
 // Commit commits offsets. done gets an error for the request, or one for each partition, which is
 // nil if its offset is committed.
@@ -127,6 +133,7 @@ func (s *shard) writeOffsets(g *group, req *CommitRequest, done func([]error, er
 		}
 	}
 	w.append, w.put = s.Append, g.put
+	w.replaced = req.Replaced
 	return s.writeCommit(g, w)
 }
 
@@ -141,6 +148,8 @@ type commitWrite struct {
 	bytes  int // by how much the commit changes the memory of the group
 	append func(records []coord.Record, then func(int64, error), dropped func(error))
 	put    func(record.TopicPartition, *offset) // adds a committed offset to the group
+
+	replaced ReplacedFunc // may be nil
 }
 
 // newCommitWrite returns a commit without those offsets whose metadata is too large. If a partition is repeated, its
@@ -210,6 +219,7 @@ func (s *shard) writeCommit(g *group, w *commitWrite) error {
 		if err == nil {
 			for i, o := range w.offsets {
 				o.at = base + int64(i)
+				w.reportReplaced(g, w.partitions[i])
 				w.put(w.partitions[i], o)
 			}
 			s.updateMemory(g)
@@ -221,6 +231,19 @@ func (s *shard) writeCommit(g *group, w *commitWrite) error {
 		s.writeEnded(g)
 	}, func(err error) { s.Reply(func() { w.answer(err) }) })
 	return nil
+}
+
+// reportReplaced calls w.replaced for an offset that is about to be added to the group.
+func (w *commitWrite) reportReplaced(g *group, tp record.TopicPartition) {
+	if w.replaced == nil {
+		return
+	}
+
+	old := int64(-1)
+	if o := g.offsets[tp]; o != nil {
+		old = o.offset
+	}
+	w.replaced(tp, old)
 }
 
 // answer answers a commit whose offsets are committed, or are not because of err.

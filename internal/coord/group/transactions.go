@@ -32,6 +32,8 @@ type TxnCommitRequest struct {
 	// transaction already (AddOffsetsToTxn).
 	Version    int16
 	Partitions []CommitPartition
+	// Replaced may be nil. It learns the offsets that a commit of the transaction would replace at present.
+	Replaced ReplacedFunc
 }
 
 // CommitTransactional commits offsets which become the group's when the producer's transaction is
@@ -172,6 +174,7 @@ func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done fun
 		return ErrNotAvailable
 	}
 	w := s.newCommitWrite(req.Partitions, -1, done)
+	w.replaced = req.Replaced
 	for i, tp := range w.partitions {
 		w.bytes += pendingSize(tp, w.offsets[i]) + g.keyBytes()
 	}

@@ -13,6 +13,9 @@ type InitRequest struct {
 	// NewProducerID is an unused producer id. It is needed for a new transactional id, and when the
 	// current producer id has exhausted its epochs.
 	NewProducerID int64
+	// Aborting, if not nil, is called when the request begins to abort the open transaction of another producer. It runs
+	// under the shard's lock, and must not block.
+	Aborting func()
 }
 
 // Init fences all earlier producers with the transactional id, aborts their open transaction, and
@@ -51,6 +54,9 @@ func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(id
 		s.Reply(func() { answer(err) })
 	case t.state == Ongoing:
 		// The transaction is aborted first. If another producer began it, that producer is fenced.
+		if req.ProducerID < 0 && req.Aborting != nil {
+			req.Aborting()
+		}
 		s.write(t, t.aborted(req.ProducerID >= 0, now), func(error) {})
 		t.queue = append([]*request{{
 			run:  func() { s.init(t, req, true, done) },

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -31,6 +32,7 @@ func init() {
 		key: 0, min: 3, max: 13, start: startProduce,
 		inFrame:           true, // The batches are not copied.
 		access:            []need{{auth.Write, auth.Topic}},
+		audit:             audit.Producing,
 		advertiseFromZero: true, // or librdkafka drops the compression (KAFKA-18659)
 	})
 }

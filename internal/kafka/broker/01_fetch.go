@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -35,6 +36,7 @@ func init() {
 	serve(api{
 		key: 1, min: 4, max: 18, handle: handleFetch,
 		access:    []need{{auth.Read, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -38,6 +39,7 @@ func init() {
 	serve(api{
 		key: 3, min: 0, max: 13, handle: handleMetadata,
 		access: []need{{auth.Describe, auth.Topic}},
+		audit:  audit.Logs(audit.TopicsAutoCreated),
 	})
 }
 
@@ -279,6 +281,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 	}
 	for _, r := range b.env.Controller.CreateTopics(ctx, topics, false) {
 		tried[r.Name] = r.Err
+		b.changesOf(rc).failure(r.Err, audit.TopicsAutoCreated, "topics", r.Name)
 		if r.Err == nil {
 			rc.Quota.Spend(quota.MutationRate, float64(r.Partitions))
 			made = append(made, r.Name)
@@ -289,7 +292,7 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 			b.env.WarnRateLimited("topic not auto-created", "topic", request.ShortName(r.Name), "error", r.Err)
 		}
 	}
-	b.changedTopics(rc, "topics were created because a client has asked for them", made)
+	b.changedTopics(rc, audit.TopicsAutoCreated, made)
 	// If the time runs out, the answer has LEADER_NOT_AVAILABLE for the partitions without a leader.
 	_ = b.env.Cluster.Await(ctx, func() bool { return b.view.haveLeaders(await) })
 	return tried

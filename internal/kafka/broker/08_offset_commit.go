@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 8, min: 2, max: 10, handle: handleOffsetCommit,
 		access:    []need{{auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Logs(audit.OffsetsSet),
 		forwarded: true,
 	})
 }
@@ -50,13 +52,30 @@ func handleOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r k
 		&req.Topics, func(t *kmsg.OffsetCommitRequestTopic) (string, bool) {
 			return nameOf(img, rc.Version >= 10, t.Topic, t.TopicID)
 		})
-	resp, err := b.commitOffsets(ctx, rc, may, img, req)
-	if err == nil {
-		restore(&resp.Topics, func(t *kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {
-			return refusedCommit(t, withheldFor(img, rc.Version >= 10, t.Topic, t.TopicID))
-		})
+
+	did := commitEffects(req.Generation)
+	resp := b.commitOffsets(ctx, rc, may, img, req, did)
+	if did != nil {
+		b.changesOf(rc).commits(commitResults(img, req, resp), did, "group", req.Group)
 	}
-	return resp, err
+
+	restore(&resp.Topics, func(t *kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {
+		return refusedCommit(t, withheldFor(img, rc.Version >= 10, t.Topic, t.TopicID))
+	})
+	return did.attach(rc, resp), nil
+}
+
+// commitResults pairs the offsets of a request with their results. The response is in the order of the request.
+func commitResults(img *metadata.Image, req *kmsg.OffsetCommitRequest, resp *kmsg.OffsetCommitResponse) partitionResults {
+	results := partitionResults{}
+	for i, t := range req.Topics[:min(len(req.Topics), len(resp.Topics))] {
+		name := loggedTopic(img, req.Version >= 10, t.Topic, t.TopicID)
+		got := resp.Topics[i].Partitions
+		for j, p := range t.Partitions[:min(len(t.Partitions), len(got))] {
+			results.add(name, got[j].ErrorCode, audit.Offset{Partition: p.Partition, New: p.Offset})
+		}
+	}
+	return results
 }
 
 func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetCommitResponseTopic {
@@ -67,13 +86,14 @@ func refusedCommit(t *kmsg.OffsetCommitRequestTopic, k *kerr.Error) kmsg.OffsetC
 	return out
 }
 
-// commitOffsets commits the offsets that the client may commit.
+// commitOffsets commits the offsets that the client may commit. did may be nil.
 func (b *Broker) commitOffsets(
 	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image, req *kmsg.OffsetCommitRequest,
-) (*kmsg.OffsetCommitResponse, error) {
-	answer, forwarded, err := b.router.routeGroup(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
+	did *effects,
+) *kmsg.OffsetCommitResponse {
+	answer, forwarded, err := b.router.routeGroup(ctx, rc, may, req.Group, b.env.RequestTimeout, did.asking(req))
 	if forwarded {
-		return answer.(*kmsg.OffsetCommitResponse), nil
+		return withoutEffects[*kmsg.OffsetCommitResponse](answer)
 	}
 
 	if err == nil {
@@ -81,7 +101,7 @@ func (b *Broker) commitOffsets(
 	}
 	commit := group.CommitRequest{
 		Group: req.Group, Generation: req.Generation, Member: req.MemberID, Instance: req.InstanceID, RetentionMs: -1,
-		Version: rc.Version,
+		Version: rc.Version, Replaced: did.replacedFunc(),
 	}
 	if rc.Version <= 4 {
 		commit.RetentionMs = req.RetentionTimeMillis
@@ -106,7 +126,7 @@ func (b *Broker) commitOffsets(
 	}
 	commit.Partitions = c.partitions
 	c.write(ctx, err, func(done func([]error, error)) { b.coordinators.groups.Commit(commit, done) })
-	return resp, nil
+	return resp
 }
 
 // offsetCommit collects the offsets that a request commits, each with a pointer to its error code in

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -32,6 +33,7 @@ func init() {
 	serve(api{
 		key: 10, min: 0, max: 6, handle: handleFindCoordinator,
 		access: []need{{auth.Describe, auth.Group}},
+		audit:  audit.ReadOnly,
 	})
 }
 

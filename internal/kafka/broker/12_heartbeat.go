@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -22,6 +23,7 @@ func init() {
 	serve(api{
 		key: 12, min: 0, max: 4, handle: handleHeartbeat, quick: answeredHere,
 		access:    []need{{auth.Read, auth.Group}},
+		audit:     audit.Consuming,
 		forwarded: true,
 	})
 }

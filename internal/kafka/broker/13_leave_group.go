@@ -1,11 +1,14 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -21,15 +24,50 @@ func init() {
 	serve(api{
 		key: 13, min: 0, max: 5, handle: handleLeaveGroup,
 		access:    []need{{auth.Read, auth.Group}},
+		audit:     audit.Logs(audit.MemberRemoved),
 		forwarded: true,
 	})
 }
 
 func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.LeaveGroupRequest)
+	resp := b.leaveGroup(ctx, rc, req)
+	if !removesOthers(req.Members) {
+		return resp, nil
+	}
+
+	for i, m := range req.Members {
+		code := resp.ErrorCode
+		if i < len(resp.Members) {
+			code = cmp.Or(code, resp.Members[i].ErrorCode)
+		}
+
+		fields := []any{"group", req.Group, "member", m.MemberID}
+		if m.InstanceID != nil {
+			fields = append(fields, "instance", *m.InstanceID)
+		}
+		b.changesOf(rc).result(kerr.ErrorForCode(code), audit.MemberRemoved, fields...)
+	}
+	return resp, nil
+}
+
+// adminLeaveReason is the reason that Java's admin client gives by default.
+const adminLeaveReason = "member was removed by an admin"
+
+// removesOthers reports whether a request comes from an administrator. A member that leaves names only itself, by its
+// member id.
+func removesOthers(members []kmsg.LeaveGroupRequestMember) bool {
+	if len(members) != 1 {
+		return len(members) > 1
+	}
+	m := members[0]
+	return m.MemberID == "" || m.Reason != nil && *m.Reason == adminLeaveReason
+}
+
+func (b *Broker) leaveGroup(ctx context.Context, rc *request.Context, req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
 	answer, forwarded, err := b.router.routeMember(ctx, rc, req.Group, b.env.RequestTimeout, req)
 	if forwarded {
-		return answer, nil
+		return answer.(*kmsg.LeaveGroupResponse)
 	}
 
 	members := []group.LeaveMember{{Member: req.MemberID}}
@@ -64,5 +102,5 @@ func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kms
 			resp.Members = append(resp.Members, out)
 		}
 	}
-	return resp, nil
+	return resp
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -22,6 +23,7 @@ func init() {
 	serve(api{
 		key: 15, min: 0, max: 6, handle: handleDescribeGroups,
 		access:    []need{{auth.Describe, auth.Group}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -28,6 +29,7 @@ func init() {
 	serve(api{
 		key: 16, min: 0, max: 5, handle: handleListGroups,
 		access:    []need{{auth.Describe, auth.Group}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 17, min: 0, max: 1, start: startSASLHandshake,
 		access: free,
+		audit:  audit.Authenticating,
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -28,6 +29,7 @@ func init() {
 	serve(api{
 		key: 18, min: 0, max: 5, handle: handleApiVersions, quick: answeredHere,
 		access: free,
+		audit:  audit.ReadOnly,
 	})
 }
 

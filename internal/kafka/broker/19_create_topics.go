@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 19, min: 2, max: 7, handle: handleCreateTopics,
 		access: []need{{auth.Create, auth.Topic}},
+		audit:  audit.Logs(audit.TopicsCreated),
 	})
 }
 
@@ -84,6 +86,9 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
+		if !req.ValidateOnly {
+			b.changesOf(rc).failure(err, audit.TopicsCreated, "topics", out.Topic)
+		}
 		if err != nil {
 			b.failCreate(rc, out, err)
 			continue
@@ -104,7 +109,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		created = append(created, out.Topic)
 	}
 	if !req.ValidateOnly {
-		b.changedTopics(rc, "topics were created", created)
+		b.changedTopics(rc, audit.TopicsCreated, created)
 	}
 	if !req.ValidateOnly && req.TimeoutMillis > 0 {
 		b.propagation.awaitTopics(ctx, index, created)

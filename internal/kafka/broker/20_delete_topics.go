@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 20, min: 1, max: 6, handle: handleDeleteTopics,
 		access: []need{{auth.Delete, auth.Topic}},
+		audit:  audit.Logs(audit.TopicsDeleted),
 	})
 }
 
@@ -105,6 +107,8 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
 		if err != nil {
+			name := loggedTopic(img, out.Topic == nil, ask[i].Name, ask[i].ID)
+			b.changesOf(rc).failure(err, audit.TopicsDeleted, "topics", name)
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}
@@ -118,7 +122,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		out.TopicID = res.ID
 		deleted = append(deleted, res.Name)
 	}
-	b.changedTopics(rc, "topics were deleted", deleted)
+	b.changedTopics(rc, audit.TopicsDeleted, deleted)
 	if index > 0 && req.TimeoutMillis > 0 {
 		b.propagation.awaitImages(ctx, index)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -34,6 +35,7 @@ func init() {
 	serve(api{
 		key: 21, min: 0, max: 2, handle: handleDeleteRecords,
 		access:    []need{{auth.Delete, auth.Topic}},
+		audit:     audit.Logs(audit.RecordsDeleted),
 		forwarded: true,
 	})
 }
@@ -52,6 +54,7 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 	defer func() {
 		cancel()
 		op.asking.Wait()
+		op.logDeletions(req)
 		restore(&op.resp.Topics, func(t *kmsg.DeleteRecordsRequestTopic) kmsg.DeleteRecordsResponseTopic {
 			out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
 			for i := range t.Partitions {
@@ -127,6 +130,7 @@ type deleteOp struct {
 	resp    *kmsg.DeleteRecordsResponse
 	results chan deleted
 	pending int
+	begun   [][2]int // the indexes of topic and partition in the response, for each deletion that was passed to a leader
 	remote  []remoteDelete
 	asking  clock.Group
 }
@@ -167,12 +171,33 @@ func (op *deleteOp) begin(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.D
 	}
 	po.ErrorCode = kerr.RequestTimedOut.Code // until there is a result
 	op.pending++
+	op.begun = append(op.begun, [2]int{i, j})
 	if err != nil {
 		op.addRemote(node, i, j, t.Topic, p)
 		return
 	}
 	results := op.results
 	part.DeleteRecords(p.Offset, func(low int64, err error) { results <- deleted{i, j, low, err} })
+}
+
+// logDeletions writes the new log start offsets to the audit log. Kafka Streams trims its repartition topics all day, so
+// repetitions are merged.
+func (op *deleteOp) logDeletions(req *kmsg.DeleteRecordsRequest) {
+	results := partitionResults{}
+	for _, at := range op.begun {
+		t := &req.Topics[at[0]]
+		got := &op.resp.Topics[at[0]].Partitions[at[1]]
+		start := got.LowWatermark
+		if got.ErrorCode != 0 {
+			start = t.Partitions[at[1]].Offset
+		}
+		results.add(t.Topic, got.ErrorCode, audit.Offset{Partition: got.Partition, New: start})
+	}
+
+	results.each(func(topic string, err error, offsets []audit.Offset) {
+		e := audit.Entry{Event: audit.RecordsDeleted, Fields: []any{"topic", topic}, Offsets: offsets, Routine: true}
+		op.b.changesOf(op.rc).record(err, e)
+	})
 }
 
 // addRemote adds a partition to the request for another node.

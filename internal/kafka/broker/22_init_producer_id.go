@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -25,6 +26,7 @@ func init() {
 	serve(api{
 		key: 22, min: 0, max: 5, handle: handleInitProducerID,
 		access:    []need{{auth.IdempotentWrite, auth.Cluster}, {auth.Write, auth.TransactionalID}},
+		audit:     audit.Logs(audit.TransactionFenced),
 		forwarded: true,
 	})
 }
@@ -34,22 +36,10 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *request.Context, r
 	resp := kmsg.NewPtrInitProducerIDResponse()
 	resp.ProducerID, resp.ProducerEpoch = -1, -1
 	if req.TransactionalID != nil {
-		answer, forwarded, err := b.routeInitProducerID(ctx, rc, req)
-		if forwarded {
-			return answer, nil
-		}
-
-		var next producerIdentity
-		if err == nil {
-			next, err = b.initTransactionalProducer(ctx, req)
-		}
-		if err != nil {
-			b.refusedTransactionalID(rc, *req.TransactionalID, err)
-			resp.ErrorCode, _ = b.env.Refusal(rc, fencedSince(rc, 4, err))
-			return resp, nil
-		}
-		resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
-		return resp, nil
+		did := &effects{}
+		resp = b.initTransactional(ctx, rc, req, did)
+		b.logFencing(rc, req, kerr.ErrorForCode(resp.ErrorCode), did)
+		return did.attach(rc, resp), nil
 	}
 	if !b.guard.MayProduceIdempotently(rc.Subject) {
 		resp.ErrorCode, _ = b.env.Refusal(rc, kerr.ClusterAuthorizationFailed)
@@ -75,12 +65,56 @@ func handleInitProducerID(b *Broker, ctx context.Context, rc *request.Context, r
 	return resp, nil
 }
 
+// initTransactional answers the request of a transactional producer.
+func (b *Broker) initTransactional(
+	ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest, did *effects,
+) *kmsg.InitProducerIDResponse {
+	answer, forwarded, err := b.routeInitProducerID(ctx, rc, req, did)
+	if forwarded {
+		return withoutEffects[*kmsg.InitProducerIDResponse](answer)
+	}
+
+	var next producerIdentity
+	if err == nil {
+		next, err = b.initTransactionalProducer(ctx, req, did)
+	}
+
+	resp := kmsg.NewPtrInitProducerIDResponse()
+	if err != nil {
+		b.refusedTransactionalID(rc, *req.TransactionalID, err)
+		resp.ErrorCode, _ = b.env.Refusal(rc, fencedSince(rc, 4, err))
+		next = producerIdentity{-1, -1}
+	}
+	resp.ProducerID, resp.ProducerEpoch = next.id, next.epoch
+	return resp
+}
+
+// logFencing logs a new producer that has aborted the open transaction of an earlier one, which is how administrators
+// abort a transaction. err is the request's result. Producers that abort nothing are not logged, because some
+// applications start one for each transaction.
+func (b *Broker) logFencing(rc *request.Context, req *kmsg.InitProducerIDRequest, err error, did *effects) {
+	if req.ProducerID >= 0 {
+		return // The producer can abort only its own transaction.
+	}
+
+	e := audit.Entry{Event: audit.TransactionFenced, Fields: []any{"transactional_id", *req.TransactionalID}}
+	switch {
+	case leavesOutcomeOpen(err):
+		b.changesOf(rc).record(err, e)
+	case did.aborted(): // The client may have to ask again while the abort completes.
+		b.changesOf(rc).record(nil, e)
+	case did.missing:
+		e.Error = "the coordinator runs an earlier release"
+		b.changesOf(rc).record(nil, e)
+	}
+}
+
 // maxTransactionalID bounds a transactional id in bytes.
 const maxTransactionalID = 4096
 
 // routeInitProducerID validates and authorizes a transactional producer's request, and forwards it if that is necessary.
 func (b *Broker) routeInitProducerID(
-	ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest,
+	ctx context.Context, rc *request.Context, req *kmsg.InitProducerIDRequest, did *effects,
 ) (answer kmsg.Response, forwarded bool, err error) {
 	id := *req.TransactionalID
 	if id == "" || len(id) > maxTransactionalID || (req.ProducerID < 0) != (req.ProducerEpoch < 0) {
@@ -91,11 +125,11 @@ func (b *Broker) routeInitProducerID(
 	if !may.Given() {
 		return nil, false, kerr.TransactionalIDAuthorizationFailed
 	}
-	return b.router.routeTransaction(ctx, rc, may, id, req)
+	return b.router.routeTransaction(ctx, rc, may, id, did.asking(req))
 }
 
 // initTransactionalProducer gets the producer's next id and epoch from this node's coordinator.
-func (b *Broker) initTransactionalProducer(ctx context.Context, req *kmsg.InitProducerIDRequest) (producerIdentity, error) {
+func (b *Broker) initTransactionalProducer(ctx context.Context, req *kmsg.InitProducerIDRequest, did *effects) (producerIdentity, error) {
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	fresh, err := b.producerIDs.allocate(ctx)
@@ -106,7 +140,7 @@ func (b *Broker) initTransactionalProducer(ctx context.Context, req *kmsg.InitPr
 
 	ask := txn.InitRequest{
 		ID: *req.TransactionalID, TimeoutMs: req.TransactionTimeoutMillis,
-		ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, NewProducerID: fresh,
+		ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, NewProducerID: fresh, Aborting: did.noteAborted,
 	}
 	return request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func(producerIdentity, error)) {
 		b.coordinators.transactions.Init(ask, func(id int64, epoch int16, err error) { done(producerIdentity{id, epoch}, err) })

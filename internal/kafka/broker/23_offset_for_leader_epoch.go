@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 23, min: 2, max: 4, handle: handleOffsetForLeaderEpoch,
 		access:    []need{{auth.Describe, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

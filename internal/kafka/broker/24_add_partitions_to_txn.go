@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 24, min: 0, max: 5, handle: handleAddPartitionsToTxn,
 		access:    []need{{auth.Write, auth.TransactionalID}, {auth.Write, auth.Topic}},
+		audit:     audit.Producing,
 		forwarded: true,
 	})
 }

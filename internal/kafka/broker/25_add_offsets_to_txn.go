@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/txn"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 25, min: 0, max: 4, handle: handleAddOffsetsToTxn,
 		access:    []need{{auth.Write, auth.TransactionalID}, {auth.Read, auth.Group}},
+		audit:     audit.Producing,
 		forwarded: true,
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 26, min: 0, max: 5, handle: handleEndTxn,
 		access:    []need{{auth.Write, auth.TransactionalID}},
+		audit:     audit.Producing,
 		forwarded: true,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 27, min: 1, max: 2, handle: handleWriteTxnMarkers,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.TransactionEnded),
 	})
 }
 
@@ -65,6 +67,16 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *request.Context, 
 	for _, o := range waiting {
 		_, err := o.end.Await(b.env, ctx, b.env.RequestTimeout)
 		*o.code, _ = b.env.Refusal(rc, err)
+	}
+
+	for i, m := range resp.Markers {
+		results := partitionResults{}
+		for _, t := range m.Topics {
+			for _, p := range t.Partitions {
+				results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition})
+			}
+		}
+		b.changesOf(rc).partitions(results, audit.TransactionEnded, "producer", m.ProducerID, "committed", req.Markers[i].Committed)
 	}
 	return resp, nil
 }

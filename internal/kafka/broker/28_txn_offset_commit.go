@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -28,6 +29,7 @@ func init() {
 	serve(api{
 		key: 28, min: 0, max: 6, handle: handleTxnOffsetCommit,
 		access:    []need{{auth.Write, auth.TransactionalID}, {auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Logs(audit.OffsetsSet),
 		forwarded: true,
 	})
 }
@@ -52,11 +54,30 @@ func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, 
 		func(t *kmsg.TxnOffsetCommitRequestTopic) (string, bool) {
 			return nameOf(img, rc.Version >= 6, t.Topic, t.TopicID)
 		})
-	resp := b.commitInTransaction(ctx, rc, may, img, req)
+
+	did := commitEffects(req.Generation) // Versions before 3 can't name a member, and are decoded with -1.
+	resp := b.commitInTransaction(ctx, rc, may, img, req, did)
+	if did != nil {
+		b.changesOf(rc).commits(txnCommitResults(img, req, resp), did, "group", req.Group, "transactional", true)
+	}
+
 	restore(&resp.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {
 		return refusedTxnCommit(t, withheldFor(img, rc.Version >= 6, t.Topic, t.TopicID))
 	})
-	return resp, nil
+	return did.attach(rc, resp), nil
+}
+
+// txnCommitResults is commitResults for a transaction.
+func txnCommitResults(img *metadata.Image, req *kmsg.TxnOffsetCommitRequest, resp *kmsg.TxnOffsetCommitResponse) partitionResults {
+	results := partitionResults{}
+	for i, t := range req.Topics[:min(len(req.Topics), len(resp.Topics))] {
+		name := loggedTopic(img, req.Version >= 6, t.Topic, t.TopicID)
+		got := resp.Topics[i].Partitions
+		for j, p := range t.Partitions[:min(len(t.Partitions), len(got))] {
+			results.add(name, got[j].ErrorCode, audit.Offset{Partition: p.Partition, New: p.Offset})
+		}
+	}
+	return results
 }
 
 func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.TxnOffsetCommitResponseTopic {
@@ -69,11 +90,11 @@ func refusedTxnCommit(t *kmsg.TxnOffsetCommitRequestTopic, k *kerr.Error) kmsg.T
 
 func (b *Broker) commitInTransaction(
 	ctx context.Context, rc *request.Context, may access.Permit, img *metadata.Image,
-	req *kmsg.TxnOffsetCommitRequest,
+	req *kmsg.TxnOffsetCommitRequest, did *effects,
 ) *kmsg.TxnOffsetCommitResponse {
-	answer, forwarded, err := b.router.routeGroup(ctx, rc, may, req.Group, b.env.RequestTimeout, req)
+	answer, forwarded, err := b.router.routeGroup(ctx, rc, may, req.Group, b.env.RequestTimeout, did.asking(req))
 	if forwarded {
-		return answer.(*kmsg.TxnOffsetCommitResponse)
+		return withoutEffects[*kmsg.TxnOffsetCommitResponse](answer)
 	}
 
 	if err == nil {
@@ -81,6 +102,7 @@ func (b *Broker) commitInTransaction(
 	}
 	commit := group.TxnCommitRequest{
 		Group: req.Group, Generation: -1, TransactionalID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.ProducerEpoch, Version: rc.Version,
+		Replaced: did.replacedFunc(),
 	}
 	if rc.Version >= 3 {
 		commit.Generation, commit.Member, commit.Instance = req.Generation, req.MemberID, req.InstanceID

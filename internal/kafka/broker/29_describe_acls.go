@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -23,6 +24,7 @@ func init() {
 	serve(api{
 		key: 29, min: 1, max: 3, handle: handleDescribeACLs,
 		access: []need{{auth.Describe, auth.Cluster}},
+		audit:  audit.ReadOnly,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -24,6 +25,7 @@ func init() {
 	serve(api{
 		key: 30, min: 1, max: 3, handle: handleCreateACLs,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.ACLCreated),
 	})
 }
 
@@ -59,12 +61,13 @@ func handleCreateACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 		return resp, nil
 	}
 	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.CreateACLs(ctx, ask) })
-	log := changeLog{audit: b.cfg.Audit, rc: rc}
+	log := b.changesOf(rc)
 	defer log.end()
 	for i, slot := range at {
 		out := &resp.Results[slot]
+		log.failure(results[i].Err, audit.ACLCreated, "acl", ask[i])
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil {
-			log.Info("ACL created", "acl", ask[i])
+			log.Info(audit.ACLCreated, "acl", ask[i])
 		}
 	}
 	return resp, nil

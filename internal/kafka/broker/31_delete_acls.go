@@ -2,10 +2,12 @@ package broker
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -23,6 +25,7 @@ func init() {
 	serve(api{
 		key: 31, min: 1, max: 3, handle: handleDeleteACLs,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.ACLDeleted),
 	})
 }
 
@@ -47,14 +50,15 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 		return resp, nil
 	}
 	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.DeleteACLs(ctx, ask) })
-	log := changeLog{audit: b.cfg.Audit, rc: rc}
+	log := b.changesOf(rc)
 	defer log.end()
 	for i := range resp.Results {
 		out := &resp.Results[i]
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err)
+		log.failure(results[i].Err, audit.ACLDeleted, "filter", describeFilter(ask[i]))
 		out.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
 		for _, a := range results[i].Deleted {
-			log.Info("ACL deleted", "acl", a)
+			log.Info(audit.ACLDeleted, "acl", a)
 			out.MatchingACLs = append(out.MatchingACLs, kmsg.DeleteACLsResponseResultMatchingACL{
 				ResourceType: kmsg.ACLResourceType(a.Resource.Type), ResourceName: a.Resource.Name, ResourcePatternType: kmsg.ACLResourcePatternType(a.Resource.Pattern),
 				Principal: string(a.Principal), Host: a.Host, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionType(a.Permission),
@@ -62,4 +66,15 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 		}
 	}
 	return resp, nil
+}
+
+// describeFilter words a filter for the audit log.
+func describeFilter(f auth.Filter) string {
+	text := func(s *string) string {
+		if s == nil {
+			return "any"
+		}
+		return fmt.Sprintf("%.250q", *s)
+	}
+	return fmt.Sprintf("%v %v on %v %v %s for %s from %s", f.Permission, f.Operation, f.Pattern, f.Type, text(f.Name), text(f.Principal), text(f.Host))
 }

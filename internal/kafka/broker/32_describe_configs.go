@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 32, min: 1, max: 4, handle: handleDescribeConfigs,
 		access:    []need{{auth.DescribeConfigs, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -25,6 +26,7 @@ func init() {
 	serve(api{
 		key: 33, min: 0, max: 2, handle: handleAlterConfigs,
 		access: []need{{auth.AlterConfigs, auth.Topic}},
+		audit:  audit.Logs(audit.ConfigChanged),
 	})
 }
 

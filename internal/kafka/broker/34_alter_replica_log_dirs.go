@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -23,6 +24,7 @@ func init() {
 	serve(api{
 		key: 34, min: 1, max: 2, handle: handleAlterReplicaLogDirs,
 		access:    []need{{auth.Alter, auth.Cluster}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

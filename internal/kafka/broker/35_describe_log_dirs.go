@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 35, min: 1, max: 5, handle: handleDescribeLogDirs,
 		access:    []need{{auth.Describe, auth.Cluster}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -20,6 +21,7 @@ func init() {
 	serve(api{
 		key: 36, min: 0, max: 2, start: startSASLAuthenticate,
 		access: free,
+		audit:  audit.Authenticating,
 	})
 }
 

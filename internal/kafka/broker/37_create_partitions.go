@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 37, min: 0, max: 3, handle: handleCreatePartitions,
 		access: []need{{auth.Alter, auth.Topic}},
+		audit:  audit.Logs(audit.TopicsGrown),
 	})
 }
 
@@ -77,6 +79,9 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
+		if !req.ValidateOnly {
+			b.changesOf(rc).failure(err, audit.TopicsGrown, "topics", out.Topic)
+		}
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
@@ -88,7 +93,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 		grown = append(grown, out.Topic)
 	}
 	if !req.ValidateOnly {
-		b.changedTopics(rc, "topics have more partitions", grown)
+		b.changedTopics(rc, audit.TopicsGrown, grown)
 	}
 	if !req.ValidateOnly && req.TimeoutMillis > 0 {
 		b.propagation.awaitTopics(ctx, index, grown)

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -26,6 +27,7 @@ func init() {
 	tokens := func(key, max int16, refuse func(kmsg.Request, auth.Principal, int16) kmsg.Response) {
 		serve(api{
 			key: key, min: 1, max: max, access: free,
+			audit: audit.Exempt("it is always rejected"),
 			quick: func(*request.Context, kmsg.Request) bool { return true },
 			handle: func(b *Broker, _ context.Context, rc *request.Context, req kmsg.Request) (kmsg.Response, error) {
 				client, reason := auth.Anonymous, kerr.DelegationTokenRequestNotAllowed

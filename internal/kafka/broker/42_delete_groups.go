@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -20,6 +21,7 @@ func init() {
 	serve(api{
 		key: 42, min: 0, max: 3, handle: handleDeleteGroups,
 		access:    []need{{auth.Delete, auth.Group}},
+		audit:     audit.Logs(audit.GroupDeleted),
 		forwarded: true,
 	})
 }
@@ -31,7 +33,10 @@ func handleDeleteGroups(b *Broker, ctx context.Context, rc *request.Context, r k
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(groups))
 	var work []func()
 	for i, id := range groups {
-		work = append(work, func() { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
+		work = append(work, func() {
+			b.deleteGroup(ctx, rc, id, &resp.Groups[i])
+			b.changesOf(rc).result(kerr.ErrorForCode(resp.Groups[i].ErrorCode), audit.GroupDeleted, "group", id)
+		})
 	}
 	request.InParallel(b.env.Clock, work, request.ParallelLookups)
 	return resp, nil

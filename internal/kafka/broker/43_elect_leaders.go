@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 43, min: 0, max: 2, handle: handleElectLeaders,
 		access:    []need{{auth.Alter, auth.Cluster}},
+		audit:     audit.Exempt("a preferred election loses nothing, and only adminapi.UncleanTag runs an unclean one"),
 		forwarded: true,
 	})
 }
@@ -75,7 +77,7 @@ func handleElectLeaders(b *Broker, ctx context.Context, rc *request.Context, r k
 		defer b.elector.clusterWide.Release(1)
 	}
 	if order, ok := uncleanRequest(req); ok && b.elector.actions.ElectUnclean != nil {
-		return b.elector.recoverPartitions(ctx, req, order)
+		return b.elector.recoverPartitions(ctx, b.changesOf(rc), req, order)
 	}
 	img := b.env.Cluster.Image()
 	if all {

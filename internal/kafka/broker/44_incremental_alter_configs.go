@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -23,6 +24,7 @@ func init() {
 	serve(api{
 		key: 44, min: 0, max: 1, handle: handleIncrementalAlterConfigs,
 		access: []need{{auth.AlterConfigs, auth.Topic}},
+		audit:  audit.Logs(audit.ConfigChanged),
 	})
 }
 

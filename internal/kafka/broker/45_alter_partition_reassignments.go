@@ -3,12 +3,15 @@ package broker
 import (
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -25,6 +28,7 @@ func init() {
 	serve(api{
 		key: 45, min: 0, max: 1, handle: handleAlterPartitionReassignments,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.ReplicasReassigned),
 	})
 }
 
@@ -70,6 +74,7 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 	if len(ask) == 0 {
 		return resp, nil
 	}
+	before := b.env.Cluster.Image()
 	results := b.env.Controller.Reassign(ctx, ask, !resp.AllowReplicationFactorChange)
 	var index uint64
 	for i, slot := range at {
@@ -77,11 +82,27 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 		if i < len(results) {
 			err, index = results[i].Err, max(index, results[i].Index)
 		}
+		b.changesOf(rc).result(err, audit.ReplicasReassigned, reassignmentFields(before, ask[i])...)
 		out := &resp.Topics[slot[0]].Partitions[slot[1]]
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 	}
 	b.propagation.awaitImages(ctx, index)
 	return resp, nil
+}
+
+// reassignmentFields describes a reassignment for the audit log. img is from before it.
+func reassignmentFields(img *metadata.Image, r controller.Reassignment) []any {
+	fields := []any{"topic", r.Topic, "partitions", strconv.Itoa(int(r.Partition))}
+	if t := img.Topics.At(r.Topic); t != nil {
+		if p, unknown := request.FindPartition(t, r.Partition); unknown == nil {
+			fields = append(fields, "old", fmt.Sprint(p.Nodes()))
+		}
+	}
+
+	if r.Cancel {
+		return append(fields, "canceled", true)
+	}
+	return append(fields, "new", fmt.Sprint(r.Nodes))
 }
 
 // checkReassignment checks a partition's reassignment as far as that is possible without the cluster's metadata.

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 46, min: 0, max: 0, handle: handleListPartitionReassignments,
 		access: []need{{auth.Describe, auth.Cluster}},
+		audit:  audit.ReadOnly,
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 47, min: 0, max: 0, handle: handleOffsetDelete,
 		access:    []need{{auth.Delete, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Logs(audit.OffsetsDeleted),
 		forwarded: true,
 	})
 }
@@ -36,6 +38,9 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *request.Context, r k
 	_, restore := withhold[kmsg.OffsetDeleteRequestTopic, kmsg.OffsetDeleteResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.OffsetDeleteRequestTopic) (string, bool) { return t.Topic, true })
 	resp, err := b.deleteOffsets(ctx, rc, may, req)
+	if err == nil {
+		b.changesOf(rc).partitions(offsetDeleteResults(req, resp), audit.OffsetsDeleted, "group", req.Group)
+	}
 	if err == nil && resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.OffsetDeleteRequestTopic) kmsg.OffsetDeleteResponseTopic {
 			out := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
@@ -48,6 +53,26 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *request.Context, r k
 		})
 	}
 	return resp, err
+}
+
+// offsetDeleteResults returns the result of each partition, which may be the error of the whole request.
+func offsetDeleteResults(req *kmsg.OffsetDeleteRequest, resp *kmsg.OffsetDeleteResponse) partitionResults {
+	results := partitionResults{}
+	if resp.ErrorCode != 0 {
+		for _, t := range req.Topics {
+			for _, p := range t.Partitions {
+				results.add(t.Topic, resp.ErrorCode, audit.Offset{Partition: p.Partition})
+			}
+		}
+		return results
+	}
+
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition})
+		}
+	}
+	return results
 }
 
 // deleteOffsets deletes the offsets that the client may delete.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -24,6 +25,7 @@ func init() {
 	serve(api{
 		key: 48, min: 0, max: 1, handle: handleDescribeClientQuotas,
 		access: []need{{auth.DescribeConfigs, auth.Cluster}},
+		audit:  audit.ReadOnly,
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 49, min: 0, max: 1, handle: handleAlterClientQuotas,
 		access: []need{{auth.AlterConfigs, auth.Cluster}},
+		audit:  audit.Logs(audit.QuotasChanged),
 	})
 }
 
@@ -60,16 +62,19 @@ func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *request.Context
 	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult {
 		return b.env.Controller.ChangeQuotas(ctx, ask, req.ValidateOnly)
 	})
-	log := changeLog{audit: b.cfg.Audit, rc: rc}
+	log := b.changesOf(rc)
 	defer log.end()
 	for i, slot := range at {
 		out := &resp.Entries[slot]
+		if !req.ValidateOnly {
+			log.failure(results[i].Err, audit.QuotasChanged, "changes", ask[i])
+		}
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil && !req.ValidateOnly {
 			old := slices.Clone(ask[i])
 			for j, c := range old {
 				old[j].Value = before.Of(c.Entity)[c.Kind]
 			}
-			log.Info("quotas were changed", "changes", ask[i], "old", old)
+			log.Info(audit.QuotasChanged, "changes", ask[i], "old", old)
 		}
 	}
 	return resp, nil

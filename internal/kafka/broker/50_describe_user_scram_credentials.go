@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -24,6 +25,7 @@ func init() {
 	serve(api{
 		key: 50, min: 0, max: 0, handle: handleDescribeUserSCRAMCredentials,
 		access: []need{{auth.Describe, auth.Cluster}},
+		audit:  audit.ReadOnly,
 	})
 }
 

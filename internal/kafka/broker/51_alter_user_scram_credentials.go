@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -25,6 +26,7 @@ func init() {
 	serve(api{
 		key: 51, min: 0, max: 0, handle: handleAlterUserSCRAMCredentials,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.CredentialChanged),
 	})
 }
 
@@ -67,14 +69,15 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 	if len(ask) > 0 {
 		before := b.env.Cluster.Image().Users
 		results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.ChangeUsers(ctx, ask) })
-		log := changeLog{audit: b.cfg.Audit, rc: rc}
+		log := b.changesOf(rc)
 		defer log.end()
 		for i, c := range ask {
+			log.failure(results[i].Err, audit.CredentialChanged, "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil)
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
 				// The controller deletes the user's other credentials if the change replaces a credential, and keeps
 				// them if it adds one.
 				others := slices.DeleteFunc(b.env.Cluster.Image().Users.Mechanisms(c.User), func(m auth.Mechanism) bool { return m == c.Mechanism })
-				log.Info("a user's credential was changed", "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
+				log.Info(audit.CredentialChanged, "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil, "unchanged", others)
 				for _, m := range before.Mechanisms(c.User) {
 					if c.Credential != nil && m != c.Mechanism && !slices.Contains(others, m) {
 						log.Also("a new password has deleted the user's credential for the other mechanism", "user", c.User, "mechanism", m)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -33,6 +34,7 @@ func init() {
 	serve(api{
 		key: 55, min: 0, max: 2, handle: handleDescribeQuorum,
 		access:    []need{{auth.Describe, auth.Cluster}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -24,6 +25,7 @@ func init() {
 	serve(api{
 		key: 60, min: 0, max: 2, handle: handleDescribeCluster,
 		access: free,
+		audit:  audit.ReadOnly,
 	})
 }
 

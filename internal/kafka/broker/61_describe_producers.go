@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -24,6 +25,7 @@ func init() {
 	serve(api{
 		key: 61, min: 0, max: 0, handle: handleDescribeProducers,
 		access:    []need{{auth.Read, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

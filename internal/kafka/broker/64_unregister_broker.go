@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 64, min: 0, max: 0, handle: handleUnregisterBroker,
 		access: []need{{auth.Alter, auth.Cluster}},
+		audit:  audit.Logs(audit.NodeRemoved),
 	})
 }
 
@@ -38,18 +40,15 @@ func handleUnregisterBroker(b *Broker, ctx context.Context, rc *request.Context,
 	}
 	ctx, cancel := b.adminContext(ctx, 0)
 	defer cancel()
-	remove, done := b.env.Controller.RemoveNode, "a node was removed from the cluster"
+	remove, done := b.env.Controller.RemoveNode, audit.NodeRemoved
 	if adminapi.Has(&req.UnknownTags, adminapi.AbandonTag) && b.cfg.Directories != nil {
-		remove, done = b.cfg.Directories.Abandon, "the old data directory of a node was given up"
+		remove, done = b.cfg.Directories.Abandon, audit.DirectoryAbandoned
 	}
 	err := remove(ctx, req.BrokerID)
 	if errors.Is(err, controller.ErrUnknownNode) {
 		err = request.Coded(kerr.BrokerIDNotRegistered, err.Error())
 	}
-	if err == nil {
-		log := changeLog{audit: b.cfg.Audit, rc: rc}
-		log.Info(done, "node", req.BrokerID)
-	}
+	b.changesOf(rc).result(err, done, "node", req.BrokerID)
 	resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	return resp, nil
 }

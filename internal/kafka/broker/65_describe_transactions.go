@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -22,6 +23,7 @@ func init() {
 	serve(api{
 		key: 65, min: 0, max: 0, handle: handleDescribeTransactions,
 		access:    []need{{auth.Describe, auth.TransactionalID}, {auth.Describe, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

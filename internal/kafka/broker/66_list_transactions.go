@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/kafka/access"
@@ -30,6 +31,7 @@ func init() {
 	serve(api{
 		key: 66, min: 0, max: 2, handle: handleListTransactions,
 		access:    []need{{auth.Describe, auth.TransactionalID}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -26,6 +27,7 @@ func init() {
 	serve(api{
 		key: 68, min: 0, max: 1, handle: handleConsumerGroupHeartbeat, quick: quickConsumerGroupHeartbeat,
 		access:    []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.Consuming,
 		forwarded: true,
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 69, min: 0, max: 1, handle: handleConsumerGroupDescribe,
 		access:    []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

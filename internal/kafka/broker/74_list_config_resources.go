@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -25,6 +26,7 @@ func init() {
 	serve(api{
 		key: 74, min: 0, max: 1, handle: handleListConfigResources,
 		access: []need{{auth.DescribeConfigs, auth.Cluster}},
+		audit:  audit.ReadOnly,
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -28,6 +29,7 @@ func init() {
 	serve(api{
 		key: 75, min: 0, max: 0, handle: handleDescribeTopicPartitions,
 		access: []need{{auth.Describe, auth.Topic}},
+		audit:  audit.ReadOnly,
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
@@ -23,6 +24,7 @@ func init() {
 	serve(api{
 		key: 76, min: 1, max: 1, handle: handleShareGroupHeartbeat,
 		access:    []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.Consuming,
 		forwarded: true,
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 77, min: 1, max: 1, handle: handleShareGroupDescribe,
 		access:    []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

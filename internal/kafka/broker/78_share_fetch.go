@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 78, min: 1, max: 2, start: startShareFetch, handle: handleShareFetch,
 		access:    []need{{auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Consuming,
 		forwarded: true,
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -32,25 +33,27 @@ func init() {
 	serve(api{
 		key: 88, min: 0, max: 1, handle: handleStreamsGroupHeartbeat,
 		access:    []need{{auth.Read, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.Logs(audit.TopicsCreated),
 		forwarded: true,
 	})
 }
 
 func handleStreamsGroupHeartbeat(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
-	resp, err := b.streamsHeartbeat(ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest))
+	did := &effects{}
+	resp, err := b.streamsHeartbeat(ctx, rc, r.(*kmsg.StreamsGroupHeartbeatRequest), did)
 	if err != nil {
 		resp = kmsg.NewPtrStreamsGroupHeartbeatResponse()
 		resp.Status = []streams.Status{}
 		resp.ErrorCode, resp.ErrorMessage = b.groupRefusal(rc, err)
 	}
-	return b.env.ReserveBuilt(ctx, rc, resp, builtBytes(resp))
+	return b.env.ReserveBuilt(ctx, rc, did.attach(rc, resp), builtBytes(resp))
 }
 
 // builtBytes estimates the memory of an answer with many kinds of lists, decoded and encoded.
 func builtBytes(resp kmsg.Response) int { return 4 * len(resp.AppendTo(nil)) }
 
 func (b *Broker) streamsHeartbeat(
-	ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest,
+	ctx context.Context, rc *request.Context, req *kmsg.StreamsGroupHeartbeatRequest, did *effects,
 ) (*kmsg.StreamsGroupHeartbeatResponse, error) {
 	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // routeMember logs the decision.
 		if err := b.checkStreamsTopics(rc, streams.TopicsOf(req.Topology)); err != nil {
@@ -60,12 +63,15 @@ func (b *Broker) streamsHeartbeat(
 			return nil, err
 		}
 	}
-	proxied, forwarded, err := b.router.routeMember(ctx, rc, req.Group, b.env.RequestTimeout, req)
+	proxied, forwarded, err := b.router.routeMember(ctx, rc, req.Group, b.env.RequestTimeout, did.asking(req))
 	if err != nil {
 		return nil, err
 	}
 	if forwarded {
-		return proxied.(*kmsg.StreamsGroupHeartbeatResponse), nil
+		if b.cfg.Audit.Own() { // The coordinator's server log has a line already.
+			b.changesOf(rc).topics(audit.TopicsCreated, did.facts.Created)
+		}
+		return withoutEffects[*kmsg.StreamsGroupHeartbeatResponse](proxied), nil
 	}
 
 	hb := streams.Heartbeat{StreamsGroupHeartbeatRequest: req, ClientID: rc.Client(), ClientHost: rc.Host()}
@@ -84,7 +90,7 @@ func (b *Broker) streamsHeartbeat(
 		a, err = request.Wait(b.env, ctx, b.env.RequestTimeout, send)
 	}
 	if err == nil && len(a.Create) > 0 {
-		if err := b.createStreamsTopics(ctx, rc, a.Create); err != nil {
+		if err := b.createStreamsTopics(ctx, rc, a.Create, did); err != nil {
 			b.env.WarnRateLimited("the internal topics of a streams group were not created", "group", request.ShortName(req.Group), "error", err)
 			i := slices.IndexFunc(a.Status, func(s streams.Status) bool { return s.StatusCode == streams.StatusMissingInternal })
 			a.Status[i].StatusDetail += fmt.Sprintf("; %.500s", err)
@@ -112,7 +118,7 @@ func (b *Broker) checkStreamsTopics(rc *request.Context, topics []string) error 
 }
 
 // createStreamsTopics creates internal topics, if the client may create them all.
-func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, topics []kmsg.TopicInfo) (err error) {
+func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, topics []kmsg.TopicInfo, did *effects) (err error) {
 	if rc.FromPeer && rc.Who != nil {
 		rc.Policy = b.guard.Policy() // The client's node could not know which topics to check.
 	} else if rc.FromPeer && b.guard.HidesTopics() {
@@ -143,10 +149,12 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, t
 			budget.Spend(float64(r.Partitions))
 			made, index = append(made, r.Name), max(index, r.Index)
 		} else if !errors.Is(r.Err, controller.ErrTopicExists) {
+			b.changesOf(rc).failure(r.Err, audit.TopicsCreated, "topics", r.Name)
 			err = cmp.Or(err, r.Err)
 		}
 	}
-	b.changedTopics(rc, "topics were created", made)
+	did.facts.Created = made
+	b.changedTopics(rc, audit.TopicsCreated, made)
 	b.propagation.awaitTopics(ctx, index, made)
 	return err
 }

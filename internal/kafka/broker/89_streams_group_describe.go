@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -27,6 +28,7 @@ func init() {
 	serve(api{
 		key: 89, min: 0, max: 1, handle: handleStreamsGroupDescribe,
 		access:    []need{{auth.Describe, auth.Group}, {auth.Describe, auth.Topic}},
+		audit:     audit.ReadOnly,
 		forwarded: true,
 	})
 }

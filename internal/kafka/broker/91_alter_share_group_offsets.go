@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -21,6 +22,7 @@ func init() {
 	serve(api{
 		key: 91, min: 0, max: 0, handle: handleAlterShareGroupOffsets,
 		access:    []need{{auth.Read, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Logs(audit.OffsetsSet),
 		forwarded: true,
 	})
 }
@@ -42,12 +44,34 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 	if err != nil {
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	}
+
+	shareResetResults(req, resp).each(func(topic string, err error, offsets []audit.Offset) {
+		e := audit.Entry{Event: audit.OffsetsSet, Fields: []any{"group", req.GroupID, "topic", topic}, Offsets: offsets}
+		b.changesOf(rc).record(err, e)
+	})
+
 	if resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.AlterShareGroupOffsetsRequestTopic) kmsg.AlterShareGroupOffsetsResponseTopic {
 			return notAltered(t, kerr.TopicAuthorizationFailed)
 		})
 	}
 	return resp, nil
+}
+
+// shareResetResults pairs the offsets of a request with their results. The response is in the order of the request,
+// unless the whole request has failed.
+func shareResetResults(req *kmsg.AlterShareGroupOffsetsRequest, resp *kmsg.AlterShareGroupOffsetsResponse) partitionResults {
+	results := partitionResults{}
+	for i, t := range req.Topics {
+		for j, p := range t.Partitions {
+			code := resp.ErrorCode
+			if code == 0 && i < len(resp.Topics) && j < len(resp.Topics[i].Partitions) {
+				code = resp.Topics[i].Partitions[j].ErrorCode
+			}
+			results.add(t.Topic, code, audit.Offset{Partition: p.Partition, New: p.StartOffset})
+		}
+	}
+	return results
 }
 
 func notAltered(t *kmsg.AlterShareGroupOffsetsRequestTopic, k *kerr.Error) kmsg.AlterShareGroupOffsetsResponseTopic {

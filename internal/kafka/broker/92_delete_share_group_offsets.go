@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -20,6 +21,7 @@ func init() {
 	serve(api{
 		key: 92, min: 0, max: 0, handle: handleDeleteShareGroupOffsets,
 		access:    []need{{auth.Delete, auth.Group}, {auth.Read, auth.Topic}},
+		audit:     audit.Logs(audit.OffsetsDeleted),
 		forwarded: true,
 	})
 }
@@ -33,6 +35,15 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.C
 		resp = kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	}
+
+	for i, t := range req.Topics { // The response is in the order of the request, unless the whole request has failed.
+		code := resp.ErrorCode
+		if code == 0 && i < len(resp.Topics) {
+			code = resp.Topics[i].ErrorCode
+		}
+		b.changesOf(rc).result(kerr.ErrorForCode(code), audit.OffsetsDeleted, "group", req.GroupID, "topic", t.Topic)
+	}
+
 	if k := kerr.TopicAuthorizationFailed; resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) kmsg.DeleteShareGroupOffsetsResponseTopic {
 			return kmsg.DeleteShareGroupOffsetsResponseTopic{Topic: t.Topic, ErrorCode: k.Code, ErrorMessage: &k.Description}

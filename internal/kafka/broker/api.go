@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/wire"
 )
@@ -43,6 +44,9 @@ type api struct {
 	// access is nil is rejected while ACLs are enabled. Further permissions are described in the comment of the API's
 	// file.
 	access []need
+	// audit lists the events that the handler writes to the audit log (audit.go), or says why it writes none. The tags
+	// of package adminapi have declarations of their own.
+	audit audit.Declaration
 
 	// Either handle or start is set. An API with start also needs handle if other nodes forward its requests.
 	handle Handler

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -46,13 +47,16 @@ func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, 
 		ctx, cancel := b.adminContext(ctx, 0)
 		defer cancel()
 		err = b.cfg.Backups.Execute(ctx, cmd)
+
+		order := fmt.Sprintf("%+.250v", cmd)
+		if err == nil {
+			b.changesOf(rc).Info(audit.BackupCommand, "order", order)
+		}
+		b.changesOf(rc).failure(err, audit.BackupCommand, "order", order)
 	}
 	var result adminapi.BucketResult
 	if err != nil {
 		result.Error = err.Error()
-	} else {
-		log := changeLog{audit: b.cfg.Audit, rc: rc}
-		log.Info("an order about backups was carried out", "order", fmt.Sprintf("%+.250v", cmd))
 	}
 	adminapi.Put(to, adminapi.BucketTag, result)
 }

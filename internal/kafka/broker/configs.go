@@ -155,16 +155,20 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 			errs[slot] = request.ErrShortResult
 			continue
 		}
-		if errs[slot] = results[i].Err; errs[slot] == nil {
+		errs[slot] = results[i].Err
+		if validateOnly {
+			continue
+		}
+
+		before := currentConfigs(img, changes[slot])
+		after, err := ce.altered(img, changes[slot])
+		if err == nil {
+			log.configs(changes[slot], before, after, errs[slot])
+		}
+		if errs[slot] == nil {
 			index = max(index, results[i].Index)
-			if !validateOnly {
-				ce.warnInert(changes[slot])
-				before := currentConfigs(img, changes[slot])
-				if after, err := ce.altered(img, changes[slot]); err == nil {
-					log.configs(changes[slot], before, after)
-					warned.of(ce.env.Logger, changes[slot].name, before, after)
-				}
-			}
+			ce.warnInert(changes[slot])
+			warned.of(ce.env.Logger, changes[slot].name, before, after)
 		}
 	}
 	if !validateOnly && index > 0 {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -32,8 +33,7 @@ func (b *Broker) describeDiagnostics(ctx context.Context, rc *request.Context, f
 		if result.Content, err = b.cfg.Diagnostics(ctx, q.Node, q); err != nil {
 			result.Error = err.Error()
 		} else {
-			log := changeLog{audit: b.cfg.Audit, rc: rc}
-			log.Info("a file was collected for a debug bundle", "node", q.Node, "file", q.File)
+			b.changesOf(rc).Info(audit.FileCollected, "node", q.Node, "file", q.File)
 		}
 	}
 	adminapi.Put(to, adminapi.DiagnosticsTag, result)

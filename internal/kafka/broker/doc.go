@@ -27,8 +27,9 @@
 // To read the package, begin with api.go, which defines an API. conn.go has a request's first stage, and call.go its
 // second. 12_heartbeat.go is a small API.
 //
-// An API's file has its versions, its permissions and its handler. The wire layouts of its messages, called shapes, are
-// generated from kmsg into shapes_generated.go. docs/internals/hacking.md says how to add an API or a version.
+// An API's file has its versions, its permissions, its audit events and its handler. The wire layouts of its messages,
+// called shapes, are generated from kmsg into shapes_generated.go. docs/internals/hacking.md says how to add an API or
+// a version.
 //
 // Handlers share the parts of Broker, which Broker.buildParts connects. None of them refers to Broker:
 //   - clusterView, missingLeaders and frontBroker decide which brokers and leaders clients see;

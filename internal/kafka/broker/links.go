@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -47,6 +48,9 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 	}
 	if err == nil {
 		result, err = b.cfg.Links.Execute(ctx, cmd)
+		if cmd.Execute { // The order may be too long for the log, so its main parts have fields of their own.
+			b.changesOf(rc).result(err, audit.LinkCommand, "order", string(text), "link", cmd.Name, "verb", cmd.Verb, "force", cmd.Force)
+		}
 	}
 	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
 		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: "+
@@ -55,8 +59,6 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 	if err != nil {
 		result.Error = *request.MessageOf(err)
 	} else if cmd.Execute {
-		log := changeLog{audit: b.cfg.Audit, rc: rc}
-		log.Info("an order about a link was carried out", "order", fmt.Sprintf("%.1000s", text))
 		ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, configsVisible)
 		defer cancel()
 		b.propagation.awaitImages(ctx, b.env.Cluster.Image().Index)

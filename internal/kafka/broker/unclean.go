@@ -2,9 +2,13 @@ package broker
 
 import (
 	"context"
+	"maps"
+	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
@@ -19,7 +23,9 @@ func uncleanRequest(req *kmsg.ElectLeadersRequest) (order adminapi.UncleanOrder,
 }
 
 // recoverPartitions handles an ElectLeaders request that has adminapi.UncleanTag.
-func (el *elector) recoverPartitions(ctx context.Context, req *kmsg.ElectLeadersRequest, order adminapi.UncleanOrder) (kmsg.Response, error) {
+func (el *elector) recoverPartitions(
+	ctx context.Context, log *changeLog, req *kmsg.ElectLeadersRequest, order adminapi.UncleanOrder,
+) (kmsg.Response, error) {
 	var named map[string][]int32
 	if req.Topics != nil {
 		named = map[string][]int32{}
@@ -28,6 +34,10 @@ func (el *elector) recoverPartitions(ctx context.Context, req *kmsg.ElectLeaders
 		named[t.Topic] = append(named[t.Topic], t.Partitions...)
 	}
 	plan, err := el.actions.ElectUnclean(ctx, named, order)
+	if order.Execute {
+		log.uncleanElections(named, plan, err)
+	}
+
 	answer := adminapi.UncleanAnswer{Partitions: plan}
 	if err != nil {
 		answer.Error = err.Error()
@@ -35,4 +45,26 @@ func (el *elector) recoverPartitions(ctx context.Context, req *kmsg.ElectLeaders
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	adminapi.Put(&resp.UnknownTags, adminapi.UncleanTag, answer)
 	return resp, nil
+}
+
+// uncleanElections logs the partitions whose recoveries were begun. If there is no such list, a failed request is logged
+// with the topics that it has named, or with "*" for all.
+func (l *changeLog) uncleanElections(named map[string][]int32, begun []adminapi.UncleanElection, err error) {
+	for _, e := range begun {
+		if !e.Skipped { // A recovery that has begun goes on, even if the request has stopped waiting for it.
+			l.result(nil, audit.UncleanElection, "topic", e.Topic, "partitions", strconv.Itoa(int(e.Partition)),
+				"node", e.Node, "end", e.End, "lost", e.Lost, "done", e.Done)
+		}
+	}
+	if len(begun) > 0 {
+		return
+	}
+
+	topics := []string{"*"}
+	if named != nil {
+		topics = slices.Sorted(maps.Keys(named))
+	}
+	for _, topic := range topics {
+		l.failure(err, audit.UncleanElection, "topic", topic)
+	}
 }

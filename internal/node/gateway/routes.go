@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
@@ -26,6 +27,8 @@ type route struct {
 	params       []string // the query parameters; a trailing * marks one that may be repeated
 	answers      string
 	serve        func(*exchange) error
+	// audit has the events of the Kafka requests that the route makes for its client, or says why there are none.
+	audit audit.Declaration
 }
 
 var (
@@ -38,24 +41,36 @@ var (
 	senderParams = append([]string{"bodySHA256", "_", "evs_preamble", "evs_buffer_size_limit"}, eventIDParams...)
 )
 
+// writes declares the routes that produce. The first write may create its topic.
+var writes = audit.Logs(audit.TopicsAutoCreated)
+
 var routes = []route{
-	{"write", "POST", "/topics/{topic}/records", writeParams, plainJSON, serveWrite},
-	{"read", "GET", "/topics/{topic}/records", readParams, plainJSON, serveRead},
-	{"take", "POST", "/groups/{group}/take", []string{"topic", "max", "wait", "decode"}, plainJSON, serveTake},
-	{"accept", "POST", "/groups/{group}/accept", nil, plainJSON, settling(share.Accept)},
-	{"release", "POST", "/groups/{group}/release", nil, plainJSON, settling(share.Release)},
-	{"reject", "POST", "/groups/{group}/reject", nil, plainJSON, settling(share.Reject)},
-	{"renew", "POST", "/groups/{group}/renew", nil, plainJSON, settling(share.Renew)},
-	{"produce", "POST", "/topics/{topic}", []string{"async", "partitioner"}, confluentJSON, serveProduce},
-	{"produceToPartition", "POST", "/topics/{topic}/partitions/{partition}", []string{"async"}, confluentJSON, serveProduce},
-	{"listTopics", "GET", "/topics", nil, confluentJSON, serveTopics},
-	{"getTopic", "GET", "/topics/{topic}", nil, confluentJSON, serveTopic},
-	{"listPartitions", "GET", "/topics/{topic}/partitions", nil, confluentJSON, servePartitions},
-	{"getPartition", "GET", "/topics/{topic}/partitions/{partition}", nil, confluentJSON, servePartition},
-	{"getOffsets", "GET", "/topics/{topic}/partitions/{partition}/offsets", nil, confluentJSON, serveOffsets},
-	{"getOpenAPI", "GET", "/openapi.json", nil, plainJSON, constant(openAPI)},
-	{"getReadiness", "GET", "/readyz", nil, plainText, serveReadiness},
-	{"getRoot", "GET", "/", nil, plainJSON, constant(marshal(map[string]string{"openapi": "/openapi.json"}))},
+	{"write", "POST", "/topics/{topic}/records", writeParams, plainJSON, serveWrite, writes},
+	{"read", "GET", "/topics/{topic}/records", readParams, plainJSON, serveRead, audit.ReadOnly},
+	{"take", "POST", "/groups/{group}/take", []string{"topic", "max", "wait", "decode"}, plainJSON, serveTake, audit.Consuming},
+	{"accept", "POST", "/groups/{group}/accept", nil, plainJSON, settling(share.Accept), audit.Consuming},
+	{"release", "POST", "/groups/{group}/release", nil, plainJSON, settling(share.Release), audit.Consuming},
+	{"reject", "POST", "/groups/{group}/reject", nil, plainJSON, settling(share.Reject), audit.Consuming},
+	{"renew", "POST", "/groups/{group}/renew", nil, plainJSON, settling(share.Renew), audit.Consuming},
+	{"produce", "POST", "/topics/{topic}", []string{"async", "partitioner"}, confluentJSON, serveProduce, writes},
+	{"produceToPartition", "POST", "/topics/{topic}/partitions/{partition}", []string{"async"}, confluentJSON, serveProduce, writes},
+	{"listTopics", "GET", "/topics", nil, confluentJSON, serveTopics, audit.ReadOnly},
+	{"getTopic", "GET", "/topics/{topic}", nil, confluentJSON, serveTopic, audit.ReadOnly},
+	{"listPartitions", "GET", "/topics/{topic}/partitions", nil, confluentJSON, servePartitions, audit.ReadOnly},
+	{"getPartition", "GET", "/topics/{topic}/partitions/{partition}", nil, confluentJSON, servePartition, audit.ReadOnly},
+	{"getOffsets", "GET", "/topics/{topic}/partitions/{partition}/offsets", nil, confluentJSON, serveOffsets, audit.ReadOnly},
+	{"getOpenAPI", "GET", "/openapi.json", nil, plainJSON, constant(openAPI), audit.ReadOnly},
+	{"getReadiness", "GET", "/readyz", nil, plainText, serveReadiness, audit.ReadOnly},
+	{"getRoot", "GET", "/", nil, plainJSON, constant(marshal(map[string]string{"openapi": "/openapi.json"})), audit.ReadOnly},
+}
+
+// AuditDeclarations returns what each route writes to the audit log, by method and path.
+func AuditDeclarations() map[string]audit.Declaration {
+	all := map[string]audit.Declaration{}
+	for _, r := range routes {
+		all[r.method+" "+r.path] = r.audit
+	}
+	return all
 }
 
 // noRoute stands for the route of a request that has none.

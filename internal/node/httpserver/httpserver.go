@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/netlimit"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -90,7 +91,7 @@ func Start(cfg Config) (*Server, error) {
 	}
 	most := cmp.Or(cfg.MaxConnections, 128)
 	ln := netlimit.New(inner, netlimit.Config{Total: most, PerAddr: (most + 1) / 2})
-	mux := http.NewServeMux()
+	mux := &Mux{}
 	g := newGuard(&cfg)
 	notes := func(r *http.Request) string {
 		if cfg.Notes == nil {
@@ -102,8 +103,8 @@ func Start(cfg Config) (*Server, error) {
 		}
 		return text
 	}
-	mux.HandleFunc("GET /healthz", probe(cfg.Healthy, notes))
-	mux.HandleFunc("GET /readyz", probe(cfg.Ready, notes))
+	mux.HandleFunc("GET /healthz", audit.ReadOnly, probe(cfg.Healthy, notes))
+	mux.HandleFunc("GET /readyz", audit.ReadOnly, probe(cfg.Ready, notes))
 	for path, profile := range map[string]http.HandlerFunc{
 		"/debug/pprof/":        pprof.Index,
 		"/debug/pprof/profile": pprof.Profile,
@@ -111,14 +112,14 @@ func Start(cfg Config) (*Server, error) {
 		"/debug/pprof/mutex":   mutexProfile.ServeHTTP,
 		"/debug/pprof/block":   blockProfile.ServeHTTP,
 	} {
-		mux.Handle("GET "+path, g.only(cfg.Profiles, profile))
+		mux.Handle("GET "+path, audit.ReadOnly, g.only(cfg.Profiles, profile))
 	}
 	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
-	mux.Handle("GET /metrics", g.byToken(cfg.MetricsTokenFile, metrics, g.only(cfg.Metrics, metrics)))
+	mux.Handle("GET /metrics", audit.ReadOnly, g.byToken(cfg.MetricsTokenFile, metrics, g.only(cfg.Metrics, metrics)))
 	if cfg.Console != nil {
 		// Browsers keep idle connections open, and must not use up the connections that health probes need.
 		crowded := func() bool { return ln.Open() > most/2 }
-		mux.Handle("/", g.console(cfg.ConsoleAccess, crowded, cfg.Console))
+		mux.Handle("/", audit.Exempt("each route of the console has its own declaration"), g.console(cfg.ConsoleAccess, crowded, cfg.Console))
 	}
 	return serve(&cfg, ln, g, mux), nil
 }

@@ -38,6 +38,8 @@ type call struct {
 	guid    string
 	posted  catalog.Version // the body of a POST
 	leader  *leader         // set on the node that leads the topic
+
+	uncertain bool // A failed attempt may have written the request's records.
 }
 
 // flag reports whether a parameter of the query is true.

@@ -28,7 +28,9 @@ func (r *Registry) serveAsLeader(ctx context.Context, c call) *answer {
 	for {
 		result, err := c.route.handle(&c)
 		if err == nil {
-			return answerOf(result)
+			a := answerOf(result)
+			a.Wrote = c.leader.wrote.Load()
+			return a
 		}
 		if ctx.Err() != nil {
 			return failed(err, true) // The write may still be under way.

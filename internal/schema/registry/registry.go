@@ -75,7 +75,7 @@ type Config struct {
 	Leader func(raftGroup uint64) (node, epoch int32)
 	// Peers reaches the other nodes.
 	Peers rpc.Caller
-	// Policy returns the ACLs in force, nil if they are off. Audit logs their decisions.
+	// Policy returns the ACLs in force, nil if they are off. Audit logs their decisions, and changes.
 	Policy func() *auth.Policy
 	Audit  *auth.Audit
 	// MemoryLimit is the memory of the node in bytes, 0 if it is not known.
@@ -205,6 +205,7 @@ func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]b
 		}
 	}
 	a, err := r.askLeader(ctx, c)
+	r.logChange(c, a, err)
 	if err != nil {
 		return nil, err
 	}
@@ -231,6 +232,7 @@ func (r *Registry) askLeader(ctx context.Context, c *call) (*answer, error) {
 	var busy error
 	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
 		a := r.attempt(ctx, c)
+		c.uncertain = c.uncertain || a.Uncertain
 		retry, err := decideRetry(a, c.Method)
 		if err != nil {
 			return nil, err

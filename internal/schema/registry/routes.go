@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/version"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -17,6 +18,8 @@ type route struct {
 	// needs is the operation on the subject that a client must be allowed, or auth.Alter on the cluster. If needs is 0,
 	// the answer says which clients may see it.
 	needs auth.Operation
+	// audit has the event that auditEntry describes, or says why there is none.
+	audit audit.Declaration
 	// handle runs on the leader. Its result is an *answer, a []item, or a value to be sent as JSON.
 	handle func(*call) (any, error)
 	// fixed is the body of the answer if there is no handle.
@@ -26,35 +29,35 @@ type route struct {
 }
 
 var routes = []route{
-	{pattern: "GET /schemas/ids/ID", handle: schemaByID, cached: true},
-	{pattern: "GET /schemas/ids/ID/schema", handle: schemaByID, cached: true},
-	{pattern: "GET /schemas/guids/GUID", handle: schemaByID, cached: true},
-	{pattern: "GET /schemas/ids/ID/subjects", handle: listUsesOfID},
-	{pattern: "GET /schemas/ids/ID/versions", handle: listUsesOfID},
-	{pattern: "GET /schemas/types", fixed: `["AVRO","JSON","PROTOBUF"]`},
-	{pattern: "GET /", fixed: "{}"},
-	{pattern: "GET /v1/metadata/version", fixed: versionBody()},
-	{pattern: "GET /schemas", handle: listSchemas},
-	{pattern: "GET /subjects", handle: listSubjects},
-	{pattern: "GET /contexts", handle: listContexts},
-	{pattern: "GET /subjects/SUBJECT/versions", needs: auth.Read, handle: listVersions},
-	{pattern: "GET /subjects/SUBJECT/versions/VERSION", needs: auth.Read, handle: getVersion},
-	{pattern: "GET /subjects/SUBJECT/versions/VERSION/schema", needs: auth.Read, handle: getVersion},
-	{pattern: "GET /subjects/SUBJECT/versions/VERSION/referencedby", needs: auth.Read, handle: listReferrers},
-	{pattern: "GET /subjects/SUBJECT/metadata", needs: auth.Read, handle: versionByMetadata},
-	{pattern: "POST /subjects/SUBJECT", needs: auth.Read, handle: lookUp},
-	{pattern: "POST /subjects/SUBJECT/versions", needs: auth.Write, handle: register},
-	{pattern: "POST /compatibility/subjects/SUBJECT/versions", needs: auth.Read, handle: checkCompatibility},
-	{pattern: "POST /compatibility/subjects/SUBJECT/versions/VERSION", needs: auth.Read, handle: checkCompatibility},
-	{pattern: "DELETE /subjects/SUBJECT", needs: auth.Delete, handle: deleteSubject},
-	{pattern: "DELETE /subjects/SUBJECT/versions/VERSION", needs: auth.Delete, handle: deleteVersion},
-	{pattern: "GET /config/SCOPE", needs: auth.Read, handle: configs.get},
-	{pattern: "PUT /config/SCOPE", needs: auth.AlterConfigs, handle: putConfig},
-	{pattern: "DELETE /config/SCOPE", needs: auth.AlterConfigs, handle: configs.remove},
-	{pattern: "GET /mode/SCOPE", needs: auth.Read, handle: modes.get},
-	{pattern: "PUT /mode/SCOPE", needs: auth.Alter, handle: putMode}, // Imported ids affect all subjects.
-	{pattern: "DELETE /mode/SCOPE", needs: auth.Alter, handle: modes.remove},
-	{pattern: verifyMethod + " /claims", handle: verifyClaims},
+	{pattern: "GET /schemas/ids/ID", handle: schemaByID, cached: true, audit: audit.ReadOnly},
+	{pattern: "GET /schemas/ids/ID/schema", handle: schemaByID, cached: true, audit: audit.ReadOnly},
+	{pattern: "GET /schemas/guids/GUID", handle: schemaByID, cached: true, audit: audit.ReadOnly},
+	{pattern: "GET /schemas/ids/ID/subjects", handle: listUsesOfID, audit: audit.ReadOnly},
+	{pattern: "GET /schemas/ids/ID/versions", handle: listUsesOfID, audit: audit.ReadOnly},
+	{pattern: "GET /schemas/types", fixed: `["AVRO","JSON","PROTOBUF"]`, audit: audit.ReadOnly},
+	{pattern: "GET /", fixed: "{}", audit: audit.ReadOnly},
+	{pattern: "GET /v1/metadata/version", fixed: versionBody(), audit: audit.ReadOnly},
+	{pattern: "GET /schemas", handle: listSchemas, audit: audit.ReadOnly},
+	{pattern: "GET /subjects", handle: listSubjects, audit: audit.ReadOnly},
+	{pattern: "GET /contexts", handle: listContexts, audit: audit.ReadOnly},
+	{pattern: "GET /subjects/SUBJECT/versions", needs: auth.Read, handle: listVersions, audit: audit.ReadOnly},
+	{pattern: "GET /subjects/SUBJECT/versions/VERSION", needs: auth.Read, handle: getVersion, audit: audit.ReadOnly},
+	{pattern: "GET /subjects/SUBJECT/versions/VERSION/schema", needs: auth.Read, handle: getVersion, audit: audit.ReadOnly},
+	{pattern: "GET /subjects/SUBJECT/versions/VERSION/referencedby", needs: auth.Read, handle: listReferrers, audit: audit.ReadOnly},
+	{pattern: "GET /subjects/SUBJECT/metadata", needs: auth.Read, handle: versionByMetadata, audit: audit.ReadOnly},
+	{pattern: "POST /subjects/SUBJECT", needs: auth.Read, handle: lookUp, audit: audit.ReadOnly},
+	{pattern: "POST /subjects/SUBJECT/versions", needs: auth.Write, handle: register, audit: registers},
+	{pattern: "POST /compatibility/subjects/SUBJECT/versions", needs: auth.Read, handle: checkCompatibility, audit: audit.ReadOnly},
+	{pattern: "POST /compatibility/subjects/SUBJECT/versions/VERSION", needs: auth.Read, handle: checkCompatibility, audit: audit.ReadOnly},
+	{pattern: "DELETE /subjects/SUBJECT", needs: auth.Delete, handle: deleteSubject, audit: deletes},
+	{pattern: "DELETE /subjects/SUBJECT/versions/VERSION", needs: auth.Delete, handle: deleteVersion, audit: deletes},
+	{pattern: "GET /config/SCOPE", needs: auth.Read, handle: configs.get, audit: audit.ReadOnly},
+	{pattern: "PUT /config/SCOPE", needs: auth.AlterConfigs, handle: putConfig, audit: changesSetting},
+	{pattern: "DELETE /config/SCOPE", needs: auth.AlterConfigs, handle: configs.remove, audit: changesSetting},
+	{pattern: "GET /mode/SCOPE", needs: auth.Read, handle: modes.get, audit: audit.ReadOnly},
+	{pattern: "PUT /mode/SCOPE", needs: auth.Alter, handle: putMode, audit: changesSetting}, // Imported ids affect all subjects.
+	{pattern: "DELETE /mode/SCOPE", needs: auth.Alter, handle: modes.remove, audit: changesSetting},
+	{pattern: verifyMethod + " /claims", handle: verifyClaims, audit: audit.ReadOnly},
 }
 
 // versionBody names Chronik's release.

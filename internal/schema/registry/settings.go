@@ -125,12 +125,17 @@ func (s setting) update(all *catalog.Catalog, subject string, fields catalog.Set
 	return records, nil
 }
 
-func putConfig(c *call) (any, error) {
+// requestedConfig reads the body of a request that changes a config.
+func (c *call) requestedConfig() (configUpdate, error) {
 	var given catalog.Settings
 	if err := c.decodeBody(&given); err != nil {
-		return nil, err
+		return configUpdate{}, err
 	}
-	update, err := parseConfigUpdate(given)
+	return parseConfigUpdate(given)
+}
+
+func putConfig(c *call) (any, error) {
+	update, err := c.requestedConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -195,12 +200,17 @@ func decideConfig(all *catalog.Catalog, subject string, update configUpdate) (de
 	return decision{result: update.echo, records: records}, nil
 }
 
-func putMode(c *call) (any, error) {
+// requestedMode reads the body of a request that changes a mode.
+func (c *call) requestedMode() (string, error) {
 	var given struct{ Mode string }
 	if err := c.decodeBody(&given); err != nil {
-		return nil, err
+		return "", err
 	}
-	mode, err := modes.parseValue(given.Mode)
+	return modes.parseValue(given.Mode)
+}
+
+func putMode(c *call) (any, error) {
+	mode, err := c.requestedMode()
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/oidc"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
@@ -143,7 +144,7 @@ func TestALoginIsCheckedAgainstRecentUsers(t *testing.T) {
 		http.StatusServiceUnavailable: {known: old, present: old, err: errors.New("no majority")},
 	} {
 		c := New(n)
-		c.do("/change", func(*request) (string, error) { return "/", nil })
+		c.do("/change", audit.ReadOnly, func(*request) (string, error) { return "/", nil })
 		r := httptest.NewRequest(http.MethodPost, "/change", nil)
 		r.Header.Set("Accept", "application/json")
 		r.AddCookie(&http.Cookie{Name: c.cookieName(), Value: login.cookie(old)})

@@ -33,6 +33,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
@@ -79,7 +80,7 @@ type Node interface {
 // Console implements httpserver.Console.
 type Console struct {
 	node      Node
-	mux       *http.ServeMux
+	mux       httpserver.Mux
 	pool      clientPool
 	guard     *http.CrossOriginProtection
 	searches  chan struct{} // a semaphore for searches
@@ -103,7 +104,7 @@ const maxForm = 1 << 20
 
 // New returns the console of a node. Close must be called.
 func New(n Node) *Console {
-	c := &Console{node: n, mux: http.NewServeMux(), guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
+	c := &Console{node: n, guard: http.NewCrossOriginProtection(), searches: make(chan struct{}, 4)}
 	c.exports, c.templates.node = make(chan struct{}, maxExports), n
 	c.requeues = make(chan struct{}, 1)
 	c.pool.start(n)
@@ -189,12 +190,12 @@ type page func(r *request) (view, error)
 // change answers a POST request: it makes a change, and returns the page to go to.
 type change func(r *request) (to string, err error)
 
-// show serves a page with the template of that name.
+// show serves a page with the template of that name. A page must change nothing.
 func (c *Console) show(path, name string, p page) { c.showFor("GET "+path, name, p) }
 
 // showFor is show for a pattern with any method.
 func (c *Console) showFor(pattern, name string, p page) {
-	c.mux.HandleFunc(pattern, func(w http.ResponseWriter, hr *http.Request) {
+	c.mux.HandleFunc(pattern, audit.ReadOnly, func(w http.ResponseWriter, hr *http.Request) {
 		c.with(w, hr, func(r *request) {
 			began := time.Now()
 			v, err := p(r)
@@ -212,9 +213,9 @@ func (c *Console) showFor(pattern, name string, p page) {
 // a CPU.
 func refresh(took time.Duration) int { return int(min(max((100*took).Seconds(), 3), 60)) }
 
-// do serves a form that changes something.
-func (c *Console) do(path string, f change) {
-	c.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, hr *http.Request) {
+// do serves a form that changes something. logs has the audit events of the requests that f makes for the user.
+func (c *Console) do(path string, logs audit.Declaration, f change) {
+	c.mux.HandleFunc("POST "+path, logs, func(w http.ResponseWriter, hr *http.Request) {
 		c.with(w, hr, func(r *request) {
 			var to string
 			err := parseForm(hr)

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/auth/oidc"
 )
 
@@ -15,23 +16,23 @@ var menu = []entry{{Name: "Overview", Path: "/"}, {Name: "Topics", Path: "/topic
 	{Name: "Access", Path: "/access"}, {Name: "Transactions", Path: "/transactions"}, {Name: "Settings", Path: "/settings"}}
 
 func (c *Console) routes() {
-	c.mux.HandleFunc("GET /ui/{file}", c.file)
-	c.mux.HandleFunc("GET /login", func(w http.ResponseWriter, r *http.Request) {
+	c.mux.HandleFunc("GET /ui/{file}", audit.ReadOnly, c.file)
+	c.mux.HandleFunc("GET /login", audit.Authenticating, func(w http.ResponseWriter, r *http.Request) {
 		c.loginPage(w, r, visitorOf(r), http.StatusOK, login{To: "/"})
 	})
-	c.mux.HandleFunc("POST /login", c.logIn)
-	c.mux.HandleFunc("POST /logout", c.logOut)
-	c.mux.HandleFunc("GET "+beginPath, c.beginSSO)
-	c.mux.HandleFunc("GET "+oidc.CallbackPath, c.finishSSO)
-	c.mux.HandleFunc("GET "+oidc.ConfigPath, c.serveLoginConfig)
+	c.mux.HandleFunc("POST /login", audit.Authenticating, c.logIn)
+	c.mux.HandleFunc("POST /logout", audit.Authenticating, c.logOut)
+	c.mux.HandleFunc("GET "+beginPath, audit.Authenticating, c.beginSSO)
+	c.mux.HandleFunc("GET "+oidc.CallbackPath, audit.Authenticating, c.finishSSO)
+	c.mux.HandleFunc("GET "+oidc.ConfigPath, audit.ReadOnly, c.serveLoginConfig)
 	c.show("/account", "account", account)
 	c.show("/node/io", "nodeio", nodeIO)
-	c.mux.HandleFunc("GET /", func(w http.ResponseWriter, r *http.Request) {
+	c.mux.HandleFunc("GET /", audit.ReadOnly, func(w http.ResponseWriter, r *http.Request) {
 		c.with(w, r, func(q *request) { c.fail(w, q, notFound("there is no page %s", visible(r.URL.Path))) })
 	})
-	c.mux.HandleFunc("GET /record/value", c.download)
-	c.mux.HandleFunc("GET /topic/follow", c.follow)
-	c.mux.HandleFunc("GET /topic/export", c.export)
+	c.mux.HandleFunc("GET /record/value", audit.ReadOnly, c.download)
+	c.mux.HandleFunc("GET /topic/follow", audit.ReadOnly, c.follow)
+	c.mux.HandleFunc("GET /topic/export", audit.ReadOnly, c.export)
 	for _, p := range []struct {
 		path, template string
 		page           page
@@ -47,35 +48,64 @@ func (c *Console) routes() {
 	} {
 		c.show(p.path, p.template, p.page)
 	}
-	for path, f := range map[string]schemaPlanner{"/schema/delete": schemaDeletion, "/schema/compatibility": compatibilityChange} {
-		c.show(path, "confirm", f.preview)
-		c.do(path, f.apply)
-	}
 	c.show("/schema/new", "version", newVersion)
 	c.showFor("POST /schema/new", "version", checkVersion) // A schema is too long for a URL.
-	c.do("/schema/register", registerVersion)
-	for path, f := range map[string]change{
-		"/topics": createTopic, "/topic/write": writeRecord, "/topic/schema": decode, "/moves": pauseMoves,
-		"/moves/throttle": throttle, "/access/user": createUser, "/record/produce": produceAgain,
-	} {
-		c.do(path, f)
-	}
+	c.changeRoutes()
+}
+
+// changeRoutes adds the forms that change something.
+func (c *Console) changeRoutes() {
+	c.do("/topics", audit.Logs(audit.TopicsCreated), createTopic)
+	c.do("/topic/write", audit.Producing, writeRecord)
+	c.do("/record/produce", audit.Producing, produceAgain)
+	c.do("/topic/schema", audit.ReadOnly, decode)
+	c.do("/moves", audit.Logs(audit.ConfigChanged), pauseMoves)
+	c.do("/moves/throttle", audit.Logs(audit.ConfigChanged), throttle)
+	c.do("/access/user", audit.Logs(audit.CredentialChanged), createUser)
+	c.do("/schema/register", audit.Logs(audit.SchemaRegistered), registerVersion)
+
+	deleteSchema := schemaPlanner(schemaDeletion)
+	setCompatibility := schemaPlanner(compatibilityChange)
+
+	// These changes have a page that asks for confirmation.
 	for _, x := range []struct {
 		path string
 		plan page
 		do   change
+		logs audit.Declaration
 	}{
-		{"/topic/grow", planGrow, grow}, {"/topic/trim", planTrim, trim}, {"/topic/delete", planDeleteTopic, deleteTopic}, {"/setting/change", planSet, set},
-		{"/moves/cancel", planCancel, cancelMoves}, {"/transaction/abort", planAbort, abort},
-		{"/access/mode", planMode, setMode}, {"/user/delete", planDeleteUser, deleteUser},
-		{"/quota/change", planQuota, setQuota}, {"/group/offsets", planOffsets, moveOffsets}, {"/group/delete", planDeleteGroup, deleteGroup},
-		{"/node/drain", planDrain, drain}, {"/node/remove", planRemove, removeNode}, {"/topic/replicas", planReplicas, addReplicas},
-		{"/access/add", planAddACL, addACL}, {"/access/remove", planRemoveACL, removeACL}, {"/group/requeue", planRequeue, requeue},
-		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets}, {"/access/grant", planGrant, grant},
+		{"/topic/grow", planGrow, grow, audit.Logs(audit.TopicsGrown)},
+		{"/topic/trim", planTrim, trim, audit.Logs(audit.RecordsDeleted)},
+		{"/topic/delete", planDeleteTopic, deleteTopic, audit.Logs(audit.TopicsDeleted)},
+		{"/topic/replicas", planReplicas, addReplicas, audit.Logs(audit.ReplicasReassigned)},
+		{"/setting/change", planSet, set, audit.Logs(audit.ConfigChanged)},
+		{"/moves/cancel", planCancel, cancelMoves, audit.Logs(audit.ReplicasReassigned)},
+		{"/transaction/abort", planAbort, abort, audit.Logs(audit.TransactionFenced)},
+		{"/access/mode", planMode, setMode, audit.Logs(audit.ConfigChanged)},
+		{"/access/add", planAddACL, addACL, audit.Logs(audit.ACLCreated)},
+		{"/access/remove", planRemoveACL, removeACL, audit.Logs(audit.ACLDeleted)},
+		{"/access/grant", planGrant, grant, audit.Logs(audit.ACLCreated)},
+		{"/user/delete", planDeleteUser, deleteUser, audit.Logs(audit.CredentialChanged)},
+		{"/quota/change", planQuota, setQuota, audit.Logs(audit.QuotasChanged)},
+		{"/group/offsets", planOffsets, moveOffsets, audit.Logs(audit.OffsetsSet)},
+		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
+		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},
+		{"/group/requeue", planRequeue, requeue, audit.Producing},
+		{"/node/drain", planDrain, drain, audit.Logs(audit.ConfigChanged)},
+		{"/node/remove", planRemove, removeNode, audit.Logs(audit.NodeRemoved)},
+		{"/schema/delete", deleteSchema.preview, deleteSchema.apply, audit.Logs(audit.SchemaDeleted)},
+		{"/schema/compatibility", setCompatibility.preview, setCompatibility.apply, audit.Logs(audit.SchemaSettingChanged)},
 	} {
 		c.show(x.path, "confirm", x.plan)
-		c.do(x.path, x.do)
+		c.do(x.path, x.logs, x.do)
 	}
+}
+
+// AuditDeclarations returns what each route writes to the audit log, by method and path.
+func AuditDeclarations() map[string]audit.Declaration {
+	var c Console
+	c.routes()
+	return c.mux.Declarations()
 }
 
 // file serves the style sheet and the script. Their URLs change with their content, so
