@@ -211,6 +211,7 @@ var upwardTests = map[string]string{
 	"internal/node/share_directors_test.go": "ui/client",
 	"internal/node/share_requeue_test.go":   "ui/client",
 	"internal/node/degraded_test.go":        "ui/client",
+	"internal/node/racks_test.go":           "ui/client",
 }
 
 // free are the folders outside of internal/ that may import anything.

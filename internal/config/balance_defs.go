@@ -18,6 +18,8 @@ const (
 	// LeaderRacks is a topic config, and DefaultLeaderRacks its default.
 	LeaderRacks        = "leader.racks"
 	DefaultLeaderRacks = "default.leader.racks"
+	// RackToleranceRequired states that the cluster must survive the loss of a rack.
+	RackToleranceRequired = "rack.fault.tolerance.required"
 	// ReplicasPinned is a topic config that exempts the topic from automatic balancing.
 	ReplicasPinned = "replicas.pinned"
 	// Drain moves all leadership and replicas off a node. It is set for a single node.
@@ -47,6 +49,10 @@ func balanceDefs() []*Def {
 			ChronikOnly: true,
 			Doc: "How long an uneven load must last before data are copied to even it out, in milliseconds. Added nodes, " +
 				"drains and nearly full disks do not wait. 0 balances at once."},
+		{Name: RackToleranceRequired, Type: Boolean, Default: "false", ForAll: true,
+			ChronikOnly: true,
+			Doc: "Whether the cluster must survive the loss of a rack (availability zone). The status and the metrics then report " +
+				"what such a loss would stop even if there are fewer than three racks, or nodes without one. Placement does not change."},
 		{Name: SickNodeDetection, Type: Boolean, Default: "true", ForAll: true,
 			ChronikOnly: true,
 			Doc: "Whether to detect a degraded node (gray failure), which is one that is much slower than its peers, " +
@@ -69,3 +75,6 @@ func balanceDefs() []*Def {
 				"`chronik cluster drain` sets this for a single node."},
 	}
 }
+
+// RequiresRackTolerance reports whether RackToleranceRequired is set.
+func (l Layers) RequiresRackTolerance() bool { return isTrue(l.BrokerValue(RackToleranceRequired)) }

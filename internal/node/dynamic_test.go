@@ -71,6 +71,7 @@ func dynamicProbes(n *testNode) map[string]struct {
 		config.SickNodeDetection:              {"false", func() any { return core.degradedThreshold() }},
 		config.ClockJumpDelay:                 {"777", func() any { return core.clockJumpDelay() }},
 		config.SickNodeDelay:                  {"777", func() any { return core.degradedThreshold() }},
+		config.RackToleranceRequired:          {"true", func() any { return core.requiresRackTolerance() }},
 		config.DefaultLeaderRacks: {"a", func() any {
 			return len(core.balancer.LeaderRacks(core.metadata.Image(), core.metadata.Image().Topics.At("t")))
 		}},

@@ -9,6 +9,10 @@ type Racks struct {
 	Voters []int32 `json:"voters"`
 	// Upgraded says that all nodes run a release that takes racks into account for its majorities.
 	Upgraded bool `json:"upgraded"`
+	// Required says that the operator wants the cluster to survive the loss of a rack.
+	Required bool `json:"required,omitempty"`
+	// Unlabelled says what the nodes without a rack put at risk. It is nil if there are none, or unless Required is set.
+	Unlabelled *RackLoss `json:"unlabelled,omitempty"`
 }
 
 // RackLoss says what would be left without a majority if one rack failed while all other nodes run.

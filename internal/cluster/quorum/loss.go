@@ -59,6 +59,54 @@ func Losses(img *metadata.Image) []Loss {
 	return losses
 }
 
+// UnlabelledLoss returns what the nodes without a rack put at risk. Nothing says where they are, so it assumes the worst:
+// they fail together, and with any one rack. It visits every partition, and returns false if all nodes have a rack.
+func UnlabelledLoss(img *metadata.Image) (Loss, bool) {
+	var voters []metadata.Replica
+	found := false
+	for id, n := range img.Nodes {
+		if n.Rack == "" {
+			found = true
+		}
+		if n.Voter {
+			voters = append(voters, metadata.Replica{Node: id})
+		}
+	}
+	if !found {
+		return Loss{}, false
+	}
+
+	loss := Loss{Metadata: dependsOnUnlabelled(img, voters), Topics: map[string]int{}}
+	for name, t := range img.Topics.All() {
+		for _, p := range t.Partitions {
+			target := p.Target()
+			if len(target) >= fewestVoters && dependsOnUnlabelled(img, target) {
+				loss.Topics[name]++
+			}
+		}
+	}
+	return loss, true
+}
+
+// dependsOnUnlabelled reports whether some replicas have no rack, and no majority is left without them and the rack
+// that has most of the others.
+func dependsOnUnlabelled(img *metadata.Image, replicas []metadata.Replica) bool {
+	inRack := map[string]int{}
+	var unlabelled, largest int
+	for _, r := range replicas {
+		n := img.Nodes[r.Node]
+		switch {
+		case n == nil:
+		case n.Rack == "":
+			unlabelled++
+		default:
+			inRack[n.Rack]++
+			largest = max(largest, inRack[n.Rack])
+		}
+	}
+	return unlabelled > 0 && !isMajority(len(replicas)-unlabelled-largest, len(replicas))
+}
+
 // criticalRacks returns the racks that a partition can't do without. During a reassignment it may need a majority of
 // both its old and its new replicas.
 func criticalRacks(img *metadata.Image, p *metadata.Partition) []string {

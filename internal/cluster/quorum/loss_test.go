@@ -45,3 +45,29 @@ func TestWhatTheLossOfARackStops(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatNodesWithoutARackPutAtRisk(t *testing.T) {
+	for _, c := range []struct {
+		name, layout    string
+		replicas        []metadata.Replica
+		found, metadata bool
+		partitions      int
+	}{
+		{"all nodes have racks", "a* a* b*", on(1, 2, 3), false, false, 0},
+		{"no node has a rack", "-* -* -*", on(1, 2, 3), true, true, 1},
+		{"the third node may be in either rack", "a* b* -*", on(1, 2, 3), true, true, 1},
+		{"it has a replica, but no vote", "a* b* c* -", on(1, 2, 4), true, false, 1},
+		{"it has nothing", "a* a* b* -", on(1, 2, 3), true, false, 0},
+		{"three of five are left wherever it is", "a* b* c* d* -*", on(1, 2, 3, 4, 5), true, false, 0},
+		{"too few replicas to protect", "a* b* c* -", on(4), true, false, 0},
+	} {
+		img := imageOf(c.layout)
+		partition := &metadata.Partition{Group: 2, Replicas: c.replicas}
+		metadatatest.Put(img, &metadata.Topic{Name: "orders", ID: [16]byte{1}, Partitions: []*metadata.Partition{partition}})
+
+		loss, found := UnlabelledLoss(img)
+		if found != c.found || loss.Metadata != c.metadata || loss.Partitions() != c.partitions {
+			t.Errorf("%s: got %+v, %v", c.name, loss, found)
+		}
+	}
+}

@@ -84,11 +84,23 @@ func (hr *healthReporter) describeRacks(rc *request.Context) *adminapi.Racks {
 	}
 
 	for _, l := range quorum.Losses(img) {
-		out.Losses = append(out.Losses, adminapi.RackLoss{
-			Rack: l.Rack, Metadata: l.Metadata, Partitions: l.Partitions(), Topics: hr.lostTopics(rc, l),
-		})
+		out.Losses = append(out.Losses, hr.describeLoss(rc, l))
+	}
+
+	out.Required = hr.nodeConfigs.configLayers(img).RequiresRackTolerance()
+	if !out.Required {
+		return out
+	}
+
+	l, found := quorum.UnlabelledLoss(img)
+	if found {
+		out.Unlabelled = new(hr.describeLoss(rc, l))
 	}
 	return out
+}
+
+func (hr *healthReporter) describeLoss(rc *request.Context, l quorum.Loss) adminapi.RackLoss {
+	return adminapi.RackLoss{Rack: l.Rack, Metadata: l.Metadata, Partitions: l.Partitions(), Topics: hr.lostTopics(rc, l)}
 }
 
 // lostTopics returns the value of adminapi.RackLoss.Topics.

@@ -56,6 +56,9 @@ func describeLoss(l adminapi.RackLoss) string {
 	if len(stopped) == 0 {
 		return ""
 	}
+	if l.Rack == "" {
+		return "nodes without a rack may share a zone with other nodes, and its loss would stop " + strings.Join(stopped, " and ")
+	}
 	return fmt.Sprintf("the loss of rack %q would stop %s", l.Rack, strings.Join(stopped, " and "))
 }
 
@@ -87,13 +90,19 @@ func (o *Overview) RackDependencies() []Finding {
 	return j.found
 }
 
-// checkRackLosses adds a note for each rack that the cluster can't do without. A cluster in a single rack gets none.
+// checkRackLosses adds a note for each rack that the cluster can't do without. A cluster in a single rack, or
+// in none, gets them only if the operator requires it to survive the loss of a rack.
 func (o *Overview) checkRackLosses(j *checker) {
 	racks := o.health.Racks
-	if racks == nil || len(racks.Losses) < 2 {
+	if racks == nil || len(racks.Losses) < 2 && !racks.Required {
 		return
 	}
-	for _, l := range racks.Losses {
+
+	losses := racks.Losses
+	if racks.Unlabelled != nil {
+		losses = append(slices.Clip(losses), *racks.Unlabelled)
+	}
+	for _, l := range losses {
 		if what := describeLoss(l); what != "" {
 			j.note(o.forRackLoss(l), "%s", what)
 		}
@@ -110,6 +119,8 @@ func (o *Overview) forRackLoss(l adminapi.RackLoss) suggestion {
 	}
 
 	switch {
+	case l.Rack == "":
+		return suggestion{advice: "Start each node with its zone as --rack, or set zones.fromNodes in the Helm chart.", step: ShowNodes}
 	case len(usable) < quorum.FewestRacks:
 		return suggestion{advice: "Start or add nodes, so that three racks have running nodes that are not drained.", step: ShowNodes}
 	case l.Metadata && !o.health.Racks.Upgraded:

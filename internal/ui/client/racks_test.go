@@ -62,3 +62,26 @@ func TestANeededRackIsANote(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+func TestTooFewRacksAreANoteOnlyIfTheClusterMustSurvive(t *testing.T) {
+	single := []adminapi.RackLoss{{Rack: "a", Metadata: true}}
+	for name, c := range map[string]struct {
+		racks adminapi.Racks
+		want  string // how the only finding begins, if there is one
+	}{
+		"one rack":            {adminapi.Racks{Losses: single}, ""},
+		"one rack, required":  {adminapi.Racks{Losses: single, Required: true}, `the loss of rack "a" would stop the metadata`},
+		"no rack, required":   {adminapi.Racks{Unlabelled: &adminapi.RackLoss{Metadata: true}, Required: true}, "nodes without a rack"},
+		"nothing is at stake": {adminapi.Racks{Unlabelled: &adminapi.RackLoss{}, Required: true}, ""},
+	} {
+		o := threeRacks()
+		o.health.Racks = &c.racks
+
+		found := o.RackDependencies()
+		switch {
+		case c.want == "" && len(found) == 0:
+		case c.want == "" || len(found) != 1 || !strings.HasPrefix(found[0].What, c.want):
+			t.Errorf("%s: got %+v, want %q", name, found, c.want)
+		}
+	}
+}
