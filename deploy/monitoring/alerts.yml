@@ -1,5 +1,6 @@
 # Alerts for a Chronik cluster. docs/monitoring.md says how to use them, and docs/troubleshooting.md what each asks you to do.
 # `make monitoring` starts servers, injects the faults, and checks that each rule fires for its fault and for nothing else.
+# The Helm chart's rules.yaml adds its release's labels to every selector of up{...} and of a metric of Chronik.
 groups:
   - name: chronik-availability
     rules:
@@ -153,7 +154,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The loss of rack {{ $labels.needed_rack }} would stop {{ if eq $labels.stops "metadata" }}the metadata quorum{{ else }}{{ $value }} partitions{{ end }}'
+          summary: 'The loss of {{ with $labels.needed_rack }}rack {{ . }}{{ else }}the zone of nodes without a rack{{ end }} would stop {{ if eq $labels.stops "metadata" }}the metadata quorum{{ else }}{{ $value }} partitions{{ end }}'
           description: >-
             The other racks have no majority of the voters or replicas. Run chronik cluster status for the topics and the suggested action.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikracklosswouldstopclients
@@ -410,3 +411,49 @@ groups:
           description: >-
             Renew the certificate or its CA in {{ $labels.dir }}{{ $labels.file }}.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikcertificateexpires
+      - alert: ChronikSigningKeysMissing
+        expr: chronik_oauth_issuers_without_keys > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Node {{ $labels.instance }} has no signing keys of a token issuer'
+          description: >-
+            The node rejects all tokens of that issuer. chronik cluster status and the node's log name the issuer and the
+            cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniksigningkeysmissing
+      - alert: ChronikSigningKeysStale
+        expr: chronik_oauth_issuers_failing > chronik_oauth_issuers_without_keys
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot refresh the signing keys of a token issuer'
+          description: >-
+            The node uses the last keys that it got, so it will reject tokens once the issuer rotates them. chronik cluster
+            status names the issuer.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniksigningkeysstale
+  # These are for chronik table write-all. The Helm chart knows this group by its name.
+  - name: chronik-tables
+    rules:
+      - alert: ChronikTableFails
+        expr: chronik_table_failing > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The table {{ $labels.table }} is not being written'
+          description: >-
+            The records wait in the topic {{ $labels.topic }}, and are lost to the table if retention deletes them. The
+            table writer's log has the cause.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniktablefails
+      - alert: ChronikTableWriterDown
+        expr: up{job="iceberg-tables"} == 0 or chronik_table_discovery_failing > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The table writer {{ $labels.instance }} is down, or cannot reach its cluster'
+          description: >-
+            Its tables are not being written. Check its process and the end of its log.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chroniktablewriterdown

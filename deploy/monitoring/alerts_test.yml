@@ -167,3 +167,54 @@ tests:
           - {labels: '{alertname="ChronikBucketFails"}', value: 1}
           - {labels: '{alertname="ChronikUploadsBehind"}', value: 1}
           - {labels: '{alertname="ChronikBackupOld"}', value: 1}
+  - name: a cluster that must survive a zone has no racks
+    interval: 1m
+    input_series:
+      - {series: 'chronik_metadata_needs_rack{job="chronik", instance="h1"}', values: '1x40'}
+    alert_rule_test:
+      - alertname: ChronikRackLossWouldStopClients
+        eval_time: 32m
+        exp_alerts:
+          - exp_labels: {job: chronik, severity: warning, stops: metadata}
+            exp_annotations:
+              summary: The loss of the zone of nodes without a rack would stop the metadata quorum
+              description: >-
+                The other racks have no majority of the voters or replicas. Run chronik cluster status for the topics and the suggested action.
+              runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikracklosswouldstopclients
+  - name: an issuer is down, and only some nodes have its keys
+    interval: 1m
+    input_series:
+      - {series: 'chronik_oauth_issuers_failing{job="chronik", instance="new"}', values: '1x40'}
+      - {series: 'chronik_oauth_issuers_without_keys{job="chronik", instance="new"}', values: '1x40'}
+      - {series: 'chronik_oauth_issuers_failing{job="chronik", instance="old"}', values: '1x40'}
+      - {series: 'chronik_oauth_issuers_without_keys{job="chronik", instance="old"}', values: '0x40'}
+      - {series: 'chronik_oauth_issuers_failing{job="chronik", instance="starting"}', values: '1 0x39'}
+      - {series: 'chronik_oauth_issuers_without_keys{job="chronik", instance="starting"}', values: '1 0x39'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples: [{labels: '{alertname="ChronikSigningKeysMissing", instance="new"}', value: 1}]
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 32m
+        exp_samples:
+          - {labels: '{alertname="ChronikSigningKeysMissing", instance="new"}', value: 1}
+          - {labels: '{alertname="ChronikSigningKeysStale", instance="old"}', value: 1}
+  - name: tables fail briefly or for good, and writers lose their cluster or die
+    interval: 1m
+    input_series:
+      - {series: 'chronik_table_failing{job="iceberg-tables", instance="w1", topic="a", table="lake.a"}', values: '1x15'}
+      - {series: 'chronik_table_failing{job="iceberg-tables", instance="w1", topic="b", table="lake.b"}', values: '1x5 0x10'}
+      - {series: 'chronik_table_discovery_failing{job="iceberg-tables", instance="w1"}', values: '1 0x14'}
+      - {series: 'chronik_table_discovery_failing{job="iceberg-tables", instance="w2"}', values: '1x15'}
+      - {series: 'up{job="iceberg-tables", instance="w2"}', values: '1x15'}
+      - {series: 'up{job="iceberg-tables", instance="w3"}', values: '0x15'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: []
+      - expr: count by (alertname, instance, table) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ChronikTableFails", instance="w1", table="lake.a"}', value: 1}
+          - {labels: '{alertname="ChronikTableWriterDown", instance="w2"}', value: 1}
+          - {labels: '{alertname="ChronikTableWriterDown", instance="w3"}', value: 1}

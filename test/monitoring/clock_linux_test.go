@@ -13,7 +13,8 @@ import (
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// buildServer builds a server whose wall clock jumpClock can move, and returns its path.
+// buildServer builds a server whose wall clock jumpClock can move, and returns its path. Under another name, the
+// program is the chronik command.
 func buildServer(ctx context.Context, dir string) (string, error) {
 	const original = "../../internal/node/node.go"
 	source, err := os.ReadFile(original)
@@ -34,7 +35,7 @@ func buildServer(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 	bin := filepath.Join(dir, "chronik-server")
-	return bin, harness.RunContext(ctx, "go", "build", "-overlay", overlayFile, "-o", bin, "../../cmd/chronik-server")
+	return bin, harness.RunContext(ctx, "go", "build", "-overlay", overlayFile, "-o", bin, "../../cmd/chronik")
 }
 
 // jumpClock sets a node's clock two days ahead, until end is called.

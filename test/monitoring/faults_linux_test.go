@@ -12,9 +12,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -73,6 +75,30 @@ var faults = []fault{
 			return c.EndTransaction(ctx, kgo.TryAbort)
 		}, r.produce(ctx, c, "orders", 1)
 	}},
+	{name: "a cluster without racks must survive the loss of one", fires: []string{"ChronikRackLossWouldStopClients"},
+		make: func(ctx context.Context, r *run) (func() error, error) {
+			require := func(value string) error {
+				edit := kadm.AlterConfig{Name: config.RackToleranceRequired, Value: &value}
+				_, err := r.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{edit})
+				return err
+			}
+			return func() error { return require("false") }, require("true")
+		}},
+	{name: "the catalog denies a table", fires: []string{"ChronikTableFails"}, make: denyTables},
+	{name: "the table writer dies", fires: []string{"ChronikTableWriterDown"}, make: func(_ context.Context, r *run) (func() error, error) {
+		r.writer.Kill()
+		return r.writer.Start, nil
+	}},
+	{name: "a node restarts while the token issuer is down", fires: []string{"ChronikSigningKeysStale"}, also: singleRestarts,
+		make: func(ctx context.Context, r *run) (func() error, error) { return r.restartWithoutIssuer(ctx, nil) }},
+	{name: "it has no stored keys either", fires: []string{"ChronikSigningKeysMissing"}, also: singleRestarts,
+		make: func(ctx context.Context, r *run) (func() error, error) {
+			stored, err := filepath.Glob(filepath.Join(r.single.Dir, "jwks-*.json"))
+			if err != nil {
+				return nil, err
+			}
+			return r.restartWithoutIssuer(ctx, stored)
+		}},
 	{name: "a certificate is nearly over", fires: []string{"ChronikCertificateExpires"}, make: func(_ context.Context, r *run) (func() error, error) {
 		return func() error { return r.certify(365 * 24 * time.Hour) }, r.certify(3 * 24 * time.Hour)
 	}},

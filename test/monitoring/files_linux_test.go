@@ -48,10 +48,11 @@ func alerts(t *testing.T) (names []string) {
 }
 
 // Rules and dashboard use only metrics that docs/metrics.md has, which a test of internal/node
-// compares with the code.
+// compares with the code, and those of the table writer in docs/tables.md.
 func TestNamedMetricsExist(t *testing.T) {
 	known := map[string]bool{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `(chronik_\\w+)[`{]").FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
+	pages := read(t, "../../docs/metrics.md") + read(t, "../../docs/tables.md")
+	for _, m := range regexp.MustCompile("(?m)^\\| `(chronik_\\w+)[`{]").FindAllStringSubmatch(pages, -1) {
 		known[m[1]] = true
 	}
 	name := regexp.MustCompile(`chronik_\w+`)

@@ -16,6 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
+	"github.com/chronik-go/chronik/internal/table/iceberg/icebergtest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -27,7 +29,7 @@ const (
 	shareGroup       = "workers"
 )
 
-// run is a cluster of three, and a single server with a small disk and certificates.
+// run is a cluster of three, and a single server with a small disk, certificates, a token issuer and a table writer.
 type run struct {
 	*harness.Cluster
 	client *kgo.Client
@@ -38,6 +40,10 @@ type run struct {
 	disk      string // where the single server's disk is mounted
 	certs     string
 	authority *certs.Authority
+	issuer    *tokenstest.Provider
+
+	writer *harness.Node
+	lake   *icebergtest.Server
 }
 
 // TestAlertsFireForTheirFaults makes one fault after the other. The alerts of the fault must fire
@@ -143,9 +149,11 @@ func start(ctx context.Context, t *testing.T) *run {
 		t.Fatal(err)
 	}
 	addrs := harness.AddrsForTest(t, 2)
+	r.issuer = tokenstest.New(t)
 	r.single = harness.NewNode(harness.Config{Bin: bin, ID: 1, Kafka: addrs[0], Admin: addrs[1],
 		Dir: filepath.Join(r.disk, "data"), LogFile: filepath.Join(dir, "single.log"),
-		Flags: append(small, "--certs-dir", r.certs, "--max-connections-per-addr", fmt.Sprint(connectionsOfOne),
+		Prefix: []string{"env", "SSL_CERT_FILE=" + r.issuer.CAFile()},
+		Flags: append(slices.Concat(small, issuerFlags(r.issuer)), "--certs-dir", r.certs, "--max-connections-per-addr", fmt.Sprint(connectionsOfOne),
 			"--wal-file-bytes", "32MiB", "--wal-max-bytes", "64MiB")})
 	t.Cleanup(r.single.Kill)
 	if err := r.single.Start(); err != nil {
@@ -158,11 +166,15 @@ func start(ctx context.Context, t *testing.T) *run {
 		t.Fatal(err)
 	}
 	r.fill(ctx, t)
+	r.startWriter(t, bin, dir)
+
 	var servers []string
 	for _, n := range r.Nodes {
 		servers = append(servers, n.Admin)
 	}
-	r.prom = startPrometheus(t, dir, quickRules(t), map[string][]string{"chronik": servers, "chronik-single": {r.single.Admin}})
+	r.prom = startPrometheus(t, dir, quickRules(t), map[string][]string{
+		"chronik": servers, "chronik-single": {r.single.Admin}, "iceberg-tables": {r.writer.Admin},
+	})
 	return r
 }
 
@@ -184,7 +196,10 @@ func (r *run) fill(ctx context.Context, t *testing.T) {
 		admin              *kadm.Client
 		name               string
 		partitions, copies int
-	}{{r.admin, "orders", 6, 3}, {r.admin, "without-copies", 9, 1}, {kadm.NewClient(alone), "alone", 1, 1}} {
+	}{
+		{r.admin, "orders", 6, 3}, {r.admin, "without-copies", 9, 1},
+		{kadm.NewClient(alone), "alone", 1, 1}, {kadm.NewClient(alone), tableTopic, 1, 1},
+	} {
 		if _, err := topic.admin.CreateTopic(ctx, int32(topic.partitions), int16(topic.copies), nil, topic.name); err != nil {
 			t.Fatal(err)
 		}
@@ -287,7 +302,7 @@ func (r *run) checkMetrics(ctx context.Context, t *testing.T) {
 	}
 	poller.NoError(t, func() error {
 		n, err := r.prom.query(ctx, "count_over_time(up[1m]) > 5 and up == 1")
-		if err == nil && n < len(r.Nodes)+1 {
+		if err == nil && n < len(r.Nodes)+2 {
 			err = fmt.Errorf("Prometheus reads the metrics of %d servers", n)
 		}
 		return err

@@ -77,6 +77,8 @@ var (
 	commitsMetric   = tableMetric("commits_total", "Commits of this process.")
 	failingMetric   = tableMetric("failing", "1 if the last attempt to write the table has failed.")
 	caughtUpMetric  = tableMetric("caught_up_timestamp_seconds", "The time up to which the table has all committed records, or 0.")
+
+	discoveryMetric = prometheus.NewDesc("chronik_table_discovery_failing", "1 while the cluster's topics can't be listed.", nil, nil)
 )
 
 // poolCollector implements prometheus.Collector.
@@ -84,14 +86,21 @@ type poolCollector struct{ pool *table.Pool }
 
 // Describe implements prometheus.Collector.
 func (c poolCollector) Describe(out chan<- *prometheus.Desc) {
-	for _, metric := range []*prometheus.Desc{rowsMetric, undecodedMetric, commitsMetric, failingMetric, caughtUpMetric} {
+	for _, metric := range []*prometheus.Desc{rowsMetric, undecodedMetric, commitsMetric, failingMetric, caughtUpMetric, discoveryMetric} {
 		out <- metric
 	}
 }
 
 // Collect implements prometheus.Collector.
 func (c poolCollector) Collect(out chan<- prometheus.Metric) {
-	reports, _ := c.pool.Reports()
+	reports, listed := c.pool.Reports()
+
+	var discoveryFailing float64
+	if !listed {
+		discoveryFailing = 1
+	}
+	out <- prometheus.MustNewConstMetric(discoveryMetric, prometheus.GaugeValue, discoveryFailing)
+
 	for _, r := range reports {
 		send := func(metric *prometheus.Desc, kind prometheus.ValueType, value int64) {
 			out <- prometheus.MustNewConstMetric(metric, kind, float64(value), r.Topic, r.Table)
