@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 )
 
@@ -20,6 +21,9 @@ type file struct {
 	owner int // user and group
 	data  []byte
 	link  string
+
+	// rootGroup gives the file to group 0 instead, to which a platform's arbitrary user belongs.
+	rootGroup bool
 }
 
 // writeTar writes an archive that depends on nothing but its arguments.
@@ -27,6 +31,10 @@ func writeTar(w io.Writer, at time.Time, files []file) error {
 	t := tar.NewWriter(w)
 	for _, f := range files {
 		h := &tar.Header{Name: f.name, Mode: f.mode, Uid: f.owner, Gid: f.owner, ModTime: at, Format: tar.FormatPAX}
+		if f.rootGroup {
+			h.Gid = 0
+		}
+
 		switch {
 		case f.link != "":
 			h.Typeflag, h.Linkname = tar.TypeSymlink, f.link
@@ -54,7 +62,7 @@ func (r *release) writeTarGz(name string, files []file) error {
 	return r.write(name, b.Bytes())
 }
 
-// tree reads the files below dir, sorted, with names that begin with prefix.
+// tree reads the files below dir, sorted, with names that begin with prefix. It follows symbolic links to files.
 func tree(dir, prefix string) (files []file, err error) {
 	err = filepath.WalkDir(dir, func(p string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -71,17 +79,26 @@ func tree(dir, prefix string) (files []file, err error) {
 	return files, err
 }
 
-// archive writes the program with its licences, as people download it.
+// monitoringFiles are the files of deploy/monitoring that ship. The chart has symbolic links to them.
+var monitoringFiles = []string{"alerts.yml", "dashboard.json"}
+
+// archive writes the program with its licences and the files for monitoring, as people download it.
 func (r *release) archive(p program) error {
 	base := "chronik-" + p.os + "-" + p.arch
 	files := []file{{name: base + "/" + licencesFile, mode: 0o644, data: p.licences}}
-	for _, name := range []string{"LICENSE", "CHANGELOG.md"} {
-		b, err := os.ReadFile(filepath.Join(r.source, name))
+
+	sources := []string{"LICENSE", "CHANGELOG.md"}
+	for _, name := range monitoringFiles {
+		sources = append(sources, "deploy/monitoring/"+name)
+	}
+	for _, source := range sources {
+		b, err := os.ReadFile(filepath.Join(r.source, source))
 		if err != nil {
 			return err
 		}
-		files = append(files, file{name: base + "/" + name, mode: 0o644, data: b})
+		files = append(files, file{name: base + "/" + strings.TrimPrefix(source, "deploy/"), mode: 0o644, data: b})
 	}
+
 	if p.os == "windows" {
 		return r.writeZip(base+".zip", append(files, file{name: base + "/chronik.exe", mode: 0o755, data: p.binary}))
 	}

@@ -109,7 +109,7 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 	}
 	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	img, err := r.withLayer(base, []file{
-		{name: "data", mode: 0o750, owner: nobody},
+		{name: "data", mode: 0o770, owner: nobody, rootGroup: true},
 		{name: "etc", mode: 0o755},
 		{name: "etc/group", mode: 0o644, data: fmt.Appendf(nil, "root:x:0:\nchronik:x:%d:\n", nobody)},
 		{name: "etc/hosts", mode: 0o644, data: []byte("127.0.0.1 localhost\n::1 localhost\n")}, // for runtimes that write none

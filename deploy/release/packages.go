@@ -42,6 +42,10 @@ func (r *release) packages(p program) error {
 		content(licences, "/usr/share/doc/chronik/"+licencesFile, files.TypeFile, 0o644),
 		content(filepath.Join(r.source, "CHANGELOG.md"), "/usr/share/doc/chronik/CHANGELOG.md", files.TypeFile, 0o644),
 	}
+	for _, name := range monitoringFiles { // They are not below /usr/share/doc, which minimal systems leave out.
+		contents = append(contents, content(from("monitoring/"+name), "/usr/share/chronik/monitoring/"+name, files.TypeFile, 0o644))
+	}
+
 	needrestart := content(from("debian/needrestart.conf"), "/etc/needrestart/conf.d/chronik.conf", files.TypeConfig, 0o644)
 	return errors.Join(
 		r.pack("chronik_"+p.arch+".deb", deb.Default, p, nfpm.Overridables{

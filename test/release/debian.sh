@@ -29,6 +29,7 @@ systemd-analyze security --offline=true --threshold=20 --no-pager /usr/lib/syste
 for call in mincore cachestat; do # @system-service lacks them
   grep '^SystemCallFilter=[^~]' /usr/lib/systemd/system/chronik.service | grep -qw $call || fail "the unit forbids $call, which the server needs to use sendfile"
 done
+for f in alerts.yml dashboard.json; do test -s /usr/share/chronik/monitoring/$f || fail "$f is missing"; done
 test -s /etc/needrestart/conf.d/chronik.conf || fail "Ubuntu would restart all nodes after an upgrade"
 start
 quietly chronik topic create numbers

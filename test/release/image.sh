@@ -18,17 +18,23 @@ value() { sed -n "s/^ *\"$1\": \"\(.*\)\",*$/\1/p" $temp/config.json; }
 list() { sed -n "/\"$1\": \[/,/\]/s/^ *\"\(.*\)\",*$/\1/p" $temp/config.json; }
 mapfile -t variables < <(list Env)
 mapfile -t command < <(list Entrypoint)
-inside() { env -i "${variables[@]}" /usr/sbin/chroot --userspec="$(value User)" $temp/rootfs "$@"; }
+inside() { env -i "${variables[@]}" /usr/sbin/chroot --userspec="$user" $temp/rootfs "$@"; }
 
-env -i "${variables[@]}" /usr/sbin/chroot --userspec="$(value User)" $temp/rootfs "${command[@]}" >$temp/chronik.log 2>&1 &
-server=$!
-for _ in $(seq 600); do
-  inside /usr/bin/chronik ready 2>/dev/null && break
-  kill -0 $server || fail "the server has ended"
-  sleep 0.1
+# The second is as on OpenShift: it is in no /etc/passwd, has no home directory, and belongs to group 0.
+for user in "$(value User)" 1000680000:0; do
+  env -i "${variables[@]}" /usr/sbin/chroot --userspec="$user" $temp/rootfs "${command[@]}" >$temp/chronik.log 2>&1 &
+  server=$!
+  for _ in $(seq 600); do
+    inside /usr/bin/chronik ready 2>/dev/null && break
+    kill -0 $server || fail "the server of user $user has ended"
+    sleep 0.1
+  done
+  inside /usr/bin/chronik ready
+
+  echo 42 | inside /usr/bin/chronik produce numbers 2>/dev/null
+  test "$(inside /usr/bin/chronik consume numbers --until-end 2>/dev/null)" = 42 || fail "the record is not there"
+
+  kill $server
+  wait $server || fail "the server did not stop in order"
+  find $temp/rootfs/data -mindepth 1 -delete
 done
-inside /usr/bin/chronik ready
-echo 42 | inside /usr/bin/chronik produce numbers 2>/dev/null
-test "$(inside /usr/bin/chronik consume numbers --until-end 2>/dev/null)" = 42 || fail "the record is not there"
-kill $server
-wait $server || fail "the server did not stop in order"

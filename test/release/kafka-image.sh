@@ -76,6 +76,18 @@ inside plain /bin/sh -ec "/opt/kafka/bin/kafka-broker-api-versions.sh $at >/dev/
 stop plain
 test -f plain/var/lib/kafka/data/node.json
 
+echo "under an arbitrary user id, as on OpenShift"
+own_user=$user
+user=1000680000:0
+create arbitrary KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://arbitrary:9092
+start arbitrary /etc/confluent/docker/run
+inside arbitrary /bin/sh -ec "cub kafka-ready -b localhost:9092 1 100; kafka-topics.sh $at --create --topic a
+  kafka-storage format -t any --add-scram 'SCRAM-SHA-512=[name=u,password=p]'; touch in-the-working-directory" >/dev/null
+carries arbitrary:9092 a
+stop arbitrary
+test "$(stat -c %u:%g arbitrary/var/lib/kafka/data/node.json)" = $user
+user=$own_user
+
 echo "three voters and a further broker, each with two listeners"
 for i in 1 2 3 4; do
   roles=broker,controller controller=,CONTROLLER://:9093

@@ -13,6 +13,7 @@ quietly rpm -i --nodeps "$package"
 grep -q 'systemctl enable --now chronik' $temp/output || fail "the installation does not say how to go on"
 systemd-analyze verify /usr/lib/systemd/system/chronik.service
 test "$(stat -c %U:%a /var/lib/chronik)" = chronik:750 || fail "the data directory is $(stat -c %U:%a /var/lib/chronik)"
+for f in alerts.yml dashboard.json; do test -s /usr/share/chronik/monitoring/$f || fail "$f is missing"; done
 grep -q go-jose /usr/share/doc/chronik/THIRD-PARTY-LICENSES || fail "licences are missing"
 setpriv --reuid chronik --regid chronik --init-groups chronik-server --config /etc/chronik/chronik.toml >$temp/output 2>&1 &
 server=$!
