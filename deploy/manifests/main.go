@@ -67,7 +67,7 @@ func check(r io.Reader) (n int, err error) {
 			object = &networkingv1.NetworkPolicy{}
 		case "policy/v1 PodDisruptionBudget":
 			object = &policyv1.PodDisruptionBudget{}
-		case "monitoring.coreos.com/v1 PodMonitor":
+		case "monitoring.coreos.com/v1 PodMonitor", "monitoring.coreos.com/v1 PrometheusRule":
 			n++ // belongs to the Prometheus operator, whose types are not here
 			continue
 		default:

@@ -123,6 +123,58 @@ rejected "$tables,tables.catalogSecretName=" 'catalog.properties'
 rejected "$tables,tables.userSecretName=user" 'needs SASL'
 rejected "$tables,image.tag=0.6.0" '0.7.0 or later'
 
+# The StatefulSet, the table writer, and the Jobs for apply, upgrades and rollbacks.
+every_pod="$tables,apply.file=topics"
+count() { # count NAME TEXT TIMES
+  test "$(grep -cF -- "$2" "$temp/$1")" = "$3" || { echo "$1 does not have this $3 times: $2" >&2; exit 1; }
+}
+render ids --set "$every_pod"
+count ids 'runAsUser: 65532' 5
+render openshift --set "$every_pod,openShift=true"
+refuse openshift 65532
+count openshift 'runAsNonRoot: true' 5
+render chosen --set "$every_pod,podSecurityContext.runAsUser=1000680000,podSecurityContext.fsGroup=null"
+count chosen 'runAsUser: 1000680000' 5
+count chosen 'type: RuntimeDefault' 5
+refuse chosen fsGroup:
+
+cat >"$temp/scheduling.yaml" <<'YAML'
+nodeSelector: {pool: streaming}
+schedulerName: other
+runtimeClassName: sandbox
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms: [{matchExpressions: [{key: fast-disks, operator: Exists}]}]
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: chassis, labelSelector: {matchLabels: {app: database}}}]
+topologySpreadConstraints: [{topologyKey: row, maxSkew: 2, whenUnsatisfiable: ScheduleAnyway}]
+jobs: {nodeSelector: {}}
+tables: {affinity: {}, tolerations: [{key: spot, operator: Exists}]}
+YAML
+render placed --set "$every_pod,antiAffinity=hard,zones.spread=hard,zones.mustSurviveLoss=true" -f "$temp/scheduling.yaml"
+count placed 'schedulerName: other' 5
+count placed 'runtimeClassName: sandbox' 5
+count placed 'key: fast-disks' 4
+count placed 'pool: streaming' 2
+for once in 'key: spot' 'topologyKey: chassis' 'topologyKey: kubernetes.io/hostname' 'topologyKey: row' 'minDomains: 3' \
+  'whenUnsatisfiable: DoNotSchedule' '"rack.fault.tolerance.required" = "true"'; do
+  count placed "$once" 1
+done
+own_spread='topologySpreadConstraints[0].topologyKey=topology.kubernetes.io/zone,topologySpreadConstraints[0].whenUnsatisfiable'
+render replaced --set "$own_spread=ScheduleAnyway"
+count replaced 'topologyKey: topology.kubernetes.io/zone' 1
+rejected "$own_spread=DoNotSchedule,zones.spread=hard" 'remove one of them'
+rejected zones.spread=required 'soft or hard'
+rejected zones.spread=hard,nodes=2 'at least 3 nodes'
+rejected zones.mustSurviveLoss=true,image.tag=v0.7.0 '0.8.0 or later'
+
+render observed --set podMonitor.enabled=true,prometheusRule.enabled=true,grafanaDashboard.enabled=true
+expect observed 'grafana_dashboard: "1"'
+refuse observed ChronikTableFails
+rejected prometheusRule.enabled=true 'needs podMonitor'
+rejected 'podMonitor.enabled=true,prometheusRule.enabled=true,prometheusRule.disabled={NodeDown}' 'no alert NodeDown'
+
 # Values that the chart of release e197422 has accepted.
 for dir in /data/own /var/lib/chronik; do # its nodes have their data in /data all the same
   render stays --set settings.data-dir=$dir

@@ -33,6 +33,7 @@ version=$("$program/chronik-server" --version)
 tags=$(git tag --points-at HEAD 'v[0-9]*')
 grep -qxF "$version" <<<"${tags:-$(cat internal/base/version/next.txt)-dev}"
 grep -q '^github.com/go-jose/go-jose/v4 .*: LICENSE$' "$program/THIRD-PARTY-LICENSES"
+for f in alerts.yml dashboard.json; do cmp deploy/monitoring/$f "$program/monitoring/$f"; done
 if ldd "$program/chronik" >"$temp/ldd" 2>&1; then cat "$temp/ldd"; exit 1; fi
 
 say "go install and go get, from a git server"
@@ -40,6 +41,8 @@ bash $check/module.sh
 
 say "the chart"
 bash $check/chart.sh "$dist/chronik-chart.tgz"
+bash $check/chart-earlier.sh "$dist/chronik-chart.tgz"
+sh test/monitoring/run.sh bash $check/chart-monitoring.sh "$dist/chronik-chart.tgz"
 
 if [ "$(id -u)" = 0 ]; then
   say "the Debian package"

@@ -152,12 +152,17 @@ resources:
 podDisruptionBudget:
   maxUnavailable: 1
 
-# soft prefers a separate machine for each node, and hard requires it. Both spread the nodes over zones.
-# Kubernetes 1.35 and later tell them their zone, so that replicas are spread over zones as well.
+# soft prefers a separate machine for each node, and hard requires it.
 antiAffinity: soft
 
 zones:
-  # Lets nodes learn their zones before Kubernetes 1.35 too. This adds a ClusterRole that may read Node objects.
+  # soft prefers an even spread of the nodes over zones. hard requires it, over at least three zones, so a pod stays
+  # pending rather than get its volume in the wrong zone.
+  spread: soft
+  # Lets the status and an alert report a cluster that would not survive the loss of a zone, even if it has fewer than three.
+  mustSurviveLoss: false
+  # Kubernetes 1.35 and later tell the nodes their zones, so that replicas are spread over zones as well.
+  # This lets them learn their zones in earlier versions. It adds a ClusterRole that may read Node objects.
   fromNodes: false
   # Lets consumers that set client.rack read from a replica in their own zone, which saves cross-zone traffic.
   # Consumers with franz-go need 1.22.4 or later. A replica.selector.class in kafkaConfig takes precedence.
@@ -183,6 +188,25 @@ podMonitor:
   # helm template or Argo CD, which would make a new token each time.
   tokenSecretName: ""
 
+# Adds a PrometheusRule with the alerts for this release. It needs podMonitor.
+prometheusRule:
+  enabled: false
+  # The labels by which your Prometheus selects rules.
+  labels: {}
+  # Further labels for every alert: {team: streaming}
+  alertLabels: {}
+  # Alerts to leave out: [ChronikGroupFallsBehind]
+  disabled: []
+
+# Adds a ConfigMap with the dashboard, which Grafana's sidecar loads.
+grafanaDashboard:
+  enabled: false
+  # The labels by which the sidecar selects dashboards. Without any, the label is grafana_dashboard: "1".
+  labels: {}
+  annotations: {}
+  # The namespace that the sidecar watches, if it is not the release's.
+  namespace: ""
+
 # Seconds that a node may take to stop. It needs 10 at most.
 terminationGracePeriodSeconds: 30
 # Seconds for which a terminating pod keeps serving while a quorum depends on it. 0 turns that off.
@@ -205,7 +229,20 @@ jobs:
 
 podAnnotations: {}
 podLabels: {}
+serviceAccountName: ""
+
+# Leaves the user and group ids of all pods to the platform, as OpenShift's restricted-v2 policy demands. Otherwise they are 65532.
+openShift: false
+# Fields that replace those of the chart in the securityContext of all pods: {runAsUser: 1000, fsGroup: 1000}
+podSecurityContext: {}
+
+# Scheduling, as in a pod. These apply to all pods. The same keys below jobs and tables replace them for those pods.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-serviceAccountName: ""
+schedulerName: ""
+runtimeClassName: ""
+# The nodes get this in addition to antiAffinity. Other pods get only its nodeAffinity.
+affinity: {}
+# Only the nodes get these, in addition to zones.spread. A constraint without a labelSelector counts this release's nodes.
+topologySpreadConstraints: []

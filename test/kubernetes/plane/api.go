@@ -91,7 +91,7 @@ type pod struct {
 	Metadata metadata
 	Spec     struct {
 		NodeName, ServiceAccountName, RestartPolicy string
-		SecurityContext                             struct{ RunAsUser, RunAsGroup, FSGroup int }
+		SecurityContext                             identity
 		InitContainers, Containers                  []container
 		Volumes                                     []volume
 	}
@@ -130,6 +130,7 @@ type reference struct {
 	Name, SecretName, Key string
 	Optional              bool
 	Items                 []struct{ Key, Path string }
+	DefaultMode           os.FileMode
 }
 
 type source struct {
@@ -139,9 +140,12 @@ type source struct {
 
 type volume struct {
 	source
-	Name                  string
-	EmptyDir              *struct{}
-	Projected             struct{ Sources []source }
+	Name      string
+	EmptyDir  *struct{}
+	Projected struct {
+		Sources     []source
+		DefaultMode os.FileMode
+	}
 	PersistentVolumeClaim *struct{ ClaimName string }
 }
 

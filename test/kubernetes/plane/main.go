@@ -13,6 +13,7 @@
 // A container is a process with its pod's address and user, and a root directory that holds only the
 // program and the volumes. Init containers, probes, preStop hooks, kubectl logs and kubectl exec work.
 // Other images than those of -image can't be pulled. DIR/logs keeps the output of all containers.
+// In a namespace with OpenShift's annotation for a range of ids, pods get such an id, and don't start with one of their own.
 //
 // There are no resource limits, seccomp, NetworkPolicies or kube-proxy. A Service's name resolves to its
 // pods, and so does the host in its annotation for external-dns.

@@ -73,6 +73,10 @@ func (p *runningPod) note(err error) {
 }
 
 func (p *runningPod) run() error {
+	if err := p.admit(); err != nil {
+		return err
+	}
+
 	holder := exec.Command("sleep", "infinity")
 	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	if err := holder.Start(); err != nil {

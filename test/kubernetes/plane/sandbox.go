@@ -24,7 +24,7 @@ const (
 )
 
 var imageVariables = map[string]string{
-	"PATH": "/usr/bin", "HOME": "/data", "CHRONIK_DATA_DIR": "/data", "CHRONIK_KAFKA_ADDR": "0.0.0.0:9092",
+	"PATH": "/usr/bin", "CHRONIK_DATA_DIR": "/data", "CHRONIK_KAFKA_ADDR": "0.0.0.0:9092",
 	"CHRONIK_ADVERTISED_KAFKA_ADDR": "localhost:9092", "CHRONIK_ADMIN_ADDR": "0.0.0.0:9644", "CHRONIK_METRICS_ACCESS": "local",
 }
 
@@ -69,6 +69,11 @@ func (s *sandbox) close() {
 
 func (s *sandbox) readVariables() (err error) {
 	s.variables = map[string]string{"KUBERNETES_SERVICE_HOST": gateway, "KUBERNETES_SERVICE_PORT": apiPort}
+	s.variables["HOME"] = "/" // Runtimes set this for a user that the image does not know.
+	if s.pod.Spec.SecurityContext.RunAsUser == imageUser {
+		s.variables["HOME"] = "/data"
+	}
+
 	for _, from := range s.EnvFrom {
 		data, err := s.pod.read("secrets", &from.SecretRef)
 		if err != nil {
@@ -128,8 +133,8 @@ func (s *sandbox) commandLine() (words []string) {
 // command returns a command that runs in the container, and is killed when ctx ends.
 func (s *sandbox) command(ctx context.Context, words []string) *exec.Cmd {
 	ids := s.pod.Spec.SecurityContext
-	enter := []string{"--net", fmt.Sprint("--target=", s.pod.network), "--root=" + s.root, "--wd=" + s.root,
-		fmt.Sprint("--setuid=", cmp.Or(ids.RunAsUser, imageUser)), fmt.Sprint("--setgid=", cmp.Or(ids.RunAsGroup, imageUser)), "--"}
+	enter := []string{"--net", fmt.Sprint("--target=", s.pod.network), "--", "/usr/sbin/chroot",
+		fmt.Sprintf("--userspec=+%d:+%d", ids.RunAsUser, ids.RunAsGroup), fmt.Sprintf("--groups=+%d", cmp.Or(ids.FSGroup, ids.RunAsGroup)), s.root}
 	cmd := exec.CommandContext(ctx, "nsenter", append(enter, words...)...)
 	for _, variables := range []map[string]string{imageVariables, s.variables} {
 		for name, value := range variables {

@@ -39,13 +39,22 @@ func (p *runningPod) fillVolume(v volume) (dir string, err error) {
 	for _, s := range append([]source{v.source}, v.Projected.Sources...) {
 		files, err := p.files(s)
 		for name, content := range files {
-			err = errors.Join(err, writeFile(filepath.Join(dir, name), []byte(content)))
+			file := filepath.Join(dir, name)
+			err = errors.Join(err, writeFile(file, []byte(content)), os.Chown(file, 0, p.Spec.SecurityContext.FSGroup), os.Chmod(file, v.mode()))
 		}
 		if err != nil {
 			return "", err
 		}
 	}
 	return dir, nil
+}
+
+// mode returns the permissions of the volume's files. The API server has filled in the default.
+func (v volume) mode() os.FileMode {
+	if source := cmp.Or(v.Secret, v.ConfigMap); source != nil {
+		return source.DefaultMode
+	}
+	return v.Projected.DefaultMode
 }
 
 // attach returns the directory of a claim, and lets the pod's fsGroup write to it.

@@ -92,21 +92,35 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{- with .Values.serviceAccountName }}{{ . }}{{ else }}{{ if include "chronik.readsZone" . }}{{ include "chronik.name" . }}{{ end }}{{ end -}}
 {{- end -}}
 
-{{/* What the spec of every pod has, those of Jobs included. */}}
+{{/* What the spec of every pod has, those of Jobs included. The argument is that of chronik.scheduling. */}}
 {{- define "chronik.everyPod" -}}
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile:
-    type: RuntimeDefault
-{{- range $key := list "priorityClassName" "imagePullSecrets" "nodeSelector" "tolerations" }}
-{{- with get $.Values $key }}
-{{ dict $key . | toYaml }}
+securityContext: {{- include "chronik.podSecurityContext" (first .) | nindent 2 }}
+{{- include "chronik.scheduling" . }}
+{{- end -}}
+
+{{/* The argument is the values. */}}
+{{- define "chronik.podSecurityContext" -}}
+{{- $context := include "chronik.defaultSecurityContext" . -}}
+{{- with .podSecurityContext -}}
+  {{- $merged := fromYaml $context -}}
+  {{- range $key, $value := . -}}
+    {{- if kindIs "invalid" $value }}{{ $_ := unset $merged $key }}{{ else }}{{ $_ := set $merged $key $value }}{{ end -}}
+  {{- end -}}
+  {{- $context = toYaml $merged -}}
+{{- end -}}
+{{- $context -}}
+{{- end -}}
+
+{{- define "chronik.defaultSecurityContext" -}}
+runAsNonRoot: true
+{{- if not .openShift }}
+runAsUser: 65532
+runAsGroup: 65532
+fsGroup: 65532
 {{- end }}
-{{- end }}
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile:
+  type: RuntimeDefault
 {{- end -}}
 
 {{- define "chronik.everyContainer" -}}
@@ -124,4 +138,18 @@ securityContext:
 {{- if and .Values.podMonitor.enabled (include "chronik.tls" .) -}}
 {{- .Values.podMonitor.tokenSecretName | default (printf "%s-metrics" (include "chronik.name" .)) -}}
 {{- end -}}
+{{- end -}}
+
+{{/* The label "job" of the nodes' series, which the Prometheus operator derives from the PodMonitor. */}}
+{{- define "chronik.job" -}}
+{{ .Release.Namespace }}/{{ include "chronik.name" . }}
+{{- end -}}
+
+{{/* A file of deploy/monitoring, which Helm does not expand. The argument is a list of the root and the file's name. */}}
+{{- define "chronik.monitoringFile" -}}
+{{- $content := (first .).Files.Get (print "monitoring/" (last .)) -}}
+{{- if not (contains "chronik_" $content) -}}
+  {{- fail (printf "this copy of the chart lacks monitoring/%s, which is a symbolic link in the repository: use chronik-chart.tgz" (last .)) -}}
+{{- end -}}
+{{- $content -}}
 {{- end -}}

@@ -13,7 +13,13 @@ metadata:
   annotations: {{- mergeOverwrite $noSidecar ((.Values.jobs).podAnnotations | default dict) | toYaml | nindent 4 }}
 spec:
   restartPolicy: Never
-  {{- include "chronik.everyPod" . | nindent 2 }}
+  {{- include "chronik.clientPod" (list .Values .Values.jobs) | nindent 2 }}
+{{- end -}}
+
+{{/* What the spec of a Job's or the table writer's pod has. The argument is that of chronik.scheduling. */}}
+{{- define "chronik.clientPod" -}}
+{{ include "chronik.everyPod" . }}
+{{- include "chronik.clientPlacement" . }}
 {{- end -}}
 
 {{- define "chronik.jobContainer" -}}

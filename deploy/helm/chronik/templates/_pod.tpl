@@ -27,28 +27,8 @@ spec:
   {{- with include "chronik.serviceAccount" . }}
   serviceAccountName: {{ . }}
   {{- end }}
-  {{- include "chronik.everyPod" . | nindent 2 }}
-  affinity:
-    podAntiAffinity:
-      {{- if eq .Values.antiAffinity "hard" }}
-      requiredDuringSchedulingIgnoredDuringExecution:
-        - topologyKey: kubernetes.io/hostname
-          labelSelector:
-            matchLabels: {{- include "chronik.selector" . | nindent 14 }}
-      {{- else }}
-      preferredDuringSchedulingIgnoredDuringExecution:
-        - weight: 100
-          podAffinityTerm:
-            topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels: {{- include "chronik.selector" . | nindent 16 }}
-      {{- end }}
-  topologySpreadConstraints:
-    - topologyKey: topology.kubernetes.io/zone
-      maxSkew: 1
-      whenUnsatisfiable: ScheduleAnyway
-      labelSelector:
-        matchLabels: {{- include "chronik.selector" . | nindent 10 }}
+  {{- include "chronik.everyPod" (list .Values dict) | nindent 2 }}
+  {{- include "chronik.nodePlacement" . | nindent 2 }}
   {{- if or (.Values.admin).secretName (include "chronik.readsZone" .) }}
   initContainers: {{- include "chronik.prepare" . | nindent 4 }}
   {{- end }}

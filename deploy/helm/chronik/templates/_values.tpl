@@ -11,6 +11,7 @@
 {{- if and (include "chronik.oldImage" .) (or (.Values.admin).secretName (.Values.zones).fromNodes (.Values.apply).file (.Values.http).enabled) -}}
   {{- fail "admin, apply, http and zones need an image of release 0.5.0 or later: change image.tag" -}}
 {{- end -}}
+{{- include "chronik.validateZones" . -}}
 {{- include "chronik.validateListeners" . -}}
 {{- include "chronik.validateOidc" . -}}
 {{- $login := (.Values.admin).secretName -}}
@@ -19,6 +20,15 @@
 {{- end -}}
 {{- if and (include "chronik.ownListener" . | fromJson).sasl (not $login) -}}
   {{- fail "the first listener asks for passwords, so the pods' probes need a login: set admin.secretName to a secret with the keys username and password" -}}
+{{- end -}}
+{{- end -}}
+
+{{- define "chronik.validateZones" -}}
+{{- $spread := (.Values.zones).spread | default "soft" -}}
+{{- if not (has $spread (list "soft" "hard")) }}{{ fail "zones.spread is soft or hard" }}{{ end -}}
+{{- if and (eq $spread "hard") (lt (int .Values.nodes) 3) }}{{ fail "zones.spread=hard needs at least 3 nodes, one for each zone" }}{{ end -}}
+{{- if and (.Values.zones).mustSurviveLoss (regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag)) -}}
+  {{- fail "zones.mustSurviveLoss needs an image of release 0.8.0 or later: change image.tag" -}}
 {{- end -}}
 {{- end -}}
 
@@ -59,13 +69,15 @@
 
 {{/* All values that the chart reads. Nothing is checked below a key without a map, and "*" stands for any name. */}}
 {{- define "chronik.knownValues" -}}
+{{- $scheduling := "affinity, nodeSelector, priorityClassName, runtimeClassName, schedulerName, tolerations, topologySpreadConstraints" -}}
 {
   admin: {secretName},
   apply: {file, secretName, prune, allowDataLoss, allowMovingKeys},
   bucket: {url, secretName},
+  grafanaDashboard: {enabled, labels, annotations, namespace},
   http: {enabled},
   image: {repository, tag, pullPolicy},
-  jobs: {podAnnotations, replacePods},
+  jobs: {podAnnotations, replacePods, {{ $scheduling }} },
   listeners: {"*": {port, protocol, clientAuth, certificateSecretName, external: {host, port, annotations, sourceRanges, loadBalancerClass} } },
   networkPolicy: {enabled, clients, monitoring, extraIngress},
   oidc: {issuer, clientId, clientSecretName, cliClientId, scopes, userClaim, groupsClaim, caSecretName, allowWithoutAcls, consoleUrl,
@@ -73,14 +85,15 @@
   persistence: {size, storageClassName},
   podDisruptionBudget: {maxUnavailable},
   podMonitor: {enabled, labels, tokenSecretName},
+  prometheusRule: {enabled, labels, alertLabels, disabled},
   resources: {requests, limits, claims},
   tables: {topics, exclude, namespace, catalogSecretName, extraArgs, userSecretName, certificateSecretName, envSecretName,
-    serviceAccountName, podAnnotations, resources},
+    serviceAccountName, podAnnotations, resources, {{ $scheduling }} },
   tls: {secretName, certManager: {enabled, issuerRef} },
-  zones: {fromNodes, followerFetching},
+  zones: {fromNodes, followerFetching, mustSurviveLoss, spread},
   antiAffinity, clusterDomain, extraEnv, extraVolumeMounts, extraVolumes, global, imagePullSecrets, kafkaConfig,
-  linksSecretName, nodeSelector, nodes, podAnnotations, podLabels, priorityClassName, repair, serviceAccountName,
-  settings, stopWaitSeconds, terminationGracePeriodSeconds, tolerations
+  linksSecretName, nodes, openShift, podAnnotations, podLabels, podSecurityContext, repair, serviceAccountName,
+  settings, stopWaitSeconds, terminationGracePeriodSeconds, {{ $scheduling }}
 }
 {{- end -}}
 

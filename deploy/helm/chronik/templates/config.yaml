@@ -16,6 +16,9 @@ data:
     {{- if and (.Values.zones).followerFetching (not (hasKey (.Values.kafkaConfig | default dict) "replica.selector.class")) }}
     "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
     {{- end }}
+    {{- if and (.Values.zones).mustSurviveLoss (not (hasKey (.Values.kafkaConfig | default dict) "rack.fault.tolerance.required")) }}
+    "rack.fault.tolerance.required" = "true"
+    {{- end }}
     {{- range $name, $value := .Values.kafkaConfig }}
     {{ toJson $name }} = {{ include "chronik.value" $value }}
     {{- end }}

@@ -41,7 +41,7 @@ spec:
       annotations: {{- toYaml . | nindent 8 }}
       {{- end }}
     spec:
-      {{- include "chronik.everyPod" . | nindent 6 }}
+      {{- include "chronik.clientPod" (list .Values $tables) | nindent 6 }}
       automountServiceAccountToken: false
       {{- with $tables.serviceAccountName }}
       serviceAccountName: {{ . }}
@@ -130,5 +130,8 @@ spec:
       # The alerts take every job with "chronik" in its name for nodes.
       relabelings:
         - {action: replace, targetLabel: job, replacement: iceberg-tables}
+        {{- if (.Values.prometheusRule).enabled }}
+        - {action: replace, targetLabel: source_job, replacement: {{ include "chronik.job" . | quote }}}
+        {{- end }}
 {{- end }}
 {{- end }}

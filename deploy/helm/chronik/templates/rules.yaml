@@ -1,0 +1,49 @@
+{{- /*
+Restricts an alert's expression to some series, so that several releases can share a Prometheus. The argument is a list of
+the expression and the label matchers.
+*/ -}}
+{{- define "chronik.scopedExpression" -}}
+{{- $matchers := last . -}}
+{{- $expression := regexReplaceAll `\b(chronik_\w+)\{` (first .) (printf "${1}{%s, " $matchers) -}}
+{{- $expression = regexReplaceAll `\b(chronik_\w+)([^\w{]|$)` $expression (printf "${1}{%s}${2}" $matchers) -}}
+{{- regexReplaceAllLiteral `\bup\{[^}]*\}` $expression (printf "up{%s}" $matchers) -}}
+{{- end -}}
+
+{{- $values := .Values.prometheusRule | default dict }}
+{{- if $values.enabled }}
+{{- if not .Values.podMonitor.enabled }}{{ fail "prometheusRule needs podMonitor.enabled=true, because its rules select that PodMonitor's series" }}{{ end }}
+
+{{- $job := include "chronik.job" . }}
+{{- $disabled := $values.disabled | default list }}
+{{- $unknown := $disabled }}
+{{- $groups := list }}
+{{- range $group := (include "chronik.monitoringFile" (list . "alerts.yml") | fromYaml).groups }}
+  {{- $forTables := eq $group.name "chronik-tables" }}
+  {{- $matchers := ternary (printf `job="iceberg-tables", source_job=%q` $job) (printf "job=%q" $job) $forTables }}
+
+  {{- $rules := list }}
+  {{- range $rule := $group.rules }}
+    {{- $unknown = without $unknown $rule.alert }}
+    {{- $_ := set $rule "expr" (include "chronik.scopedExpression" (list $rule.expr $matchers)) }}
+    {{- /* Aggregations drop the namespace, by which Alertmanager routes. */}}
+    {{- $_ := mergeOverwrite $rule.labels (dict "namespace" $.Release.Namespace) ($values.alertLabels | default dict) }}
+    {{- if not (has $rule.alert $disabled) }}{{ $rules = append $rules $rule }}{{ end }}
+  {{- end }}
+
+  {{- if and $rules (or (not $forTables) ($.Values.tables).topics) }}
+    {{- $groups = append $groups (set $group "rules" $rules) }}
+  {{- end }}
+{{- end }}
+{{- with $unknown }}{{ fail (printf "prometheusRule.disabled: there is no alert %s" (first .)) }}{{ end }}
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+metadata:
+  name: {{ include "chronik.name" . }}
+  labels:
+    {{- include "chronik.labels" . | nindent 4 }}
+    {{- with $values.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  groups: {{- toYaml $groups | nindent 4 }}
+{{- end }}
