@@ -148,33 +148,55 @@ func (l *changeLog) topics(event audit.Event, names []string) {
 	}
 }
 
-// configs logs how the configs of a resource have changed: before and after are those that are set on it. err is the
-// result of the change.
-func (l *changeLog) configs(a alteration, before, after map[string]string, err error) {
+// configChange is an alteration, with the configs that are set on its resource before and after it.
+type configChange struct {
+	alteration
+	before, after map[string]string
+	// outdated says that before comes from metadata which lacks recent changes.
+	outdated bool
+}
+
+// changedNames returns the configs that have changed, or may have, in alphabetical order.
+func (c *configChange) changedNames() []string {
+	names := map[string]bool{}
+	for name, old := range c.before {
+		if now, is := c.after[name]; !is || now != old {
+			names[name] = true
+		}
+	}
+	for name := range c.after {
+		if _, was := c.before[name]; !was {
+			names[name] = true
+		}
+	}
+	if c.outdated {
+		for _, e := range c.edits {
+			names[e.Name] = true
+		}
+	}
+
+	delete(names, metadata.BalancerHistory) // The controller keeps it when a client replaces all configs.
+	return slices.Sorted(maps.Keys(names))
+}
+
+// configs logs a change of configs whose result is err.
+func (l *changeLog) configs(err error, c configChange) {
 	table, resource := config.Topics, "Topic"
-	switch a.kind {
+	switch c.kind {
 	case kmsg.ConfigResourceTypeBroker:
 		table, resource = config.Brokers, "Broker"
 	case kmsg.ConfigResourceTypeGroupConfig:
 		table, resource = config.Groups, "Group"
 	}
-	names := maps.Clone(before)
-	if names == nil {
-		names = map[string]string{}
-	}
-	maps.Copy(names, after)
-	delete(names, metadata.BalancerHistory) // The controller keeps it when a client replaces all configs.
-	for _, name := range slices.Sorted(maps.Keys(names)) {
-		old, was := before[name]
-		now, is := after[name]
-		if was == is && old == now {
-			continue
-		}
+
+	for _, name := range c.changedNames() {
+		old, was := c.before[name]
+		now, is := c.after[name]
 		def, known := table.Lookup(name)
 		if known && def.Secret {
 			old, now = "hidden", "changed"
 		}
-		args := []any{"resource", resource, "name", a.name, "config", name}
+		args := []any{"resource", resource, "name", c.name, "config", name}
 		if was {
 			args = append(args, "old", clipped(old))
 		}

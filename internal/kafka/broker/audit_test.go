@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -78,9 +79,9 @@ func TestAFailedChangeIsLoggedIfItMayHaveTakenEffect(t *testing.T) {
 func TestOtherChangesOfARequestDoNotHideADestructiveOne(t *testing.T) {
 	l, out := annsChanges(t)
 	for i := range 2 * loggedNames {
-		l.configs(alteration{name: fmt.Sprint(i)}, nil, map[string]string{"compression.type": "lz4"}, nil)
+		l.configs(nil, configChange{alteration: alteration{name: fmt.Sprint(i)}, after: map[string]string{"compression.type": "lz4"}})
 	}
-	l.configs(alteration{name: "victim"}, nil, map[string]string{"retention.ms": "1"}, nil)
+	l.configs(nil, configChange{alteration: alteration{name: "victim"}, after: map[string]string{"retention.ms": "1"}})
 	if !strings.Contains(out.String(), "name=victim config=retention.ms new=1 by=User:ann") {
 		t.Error(out)
 	}
@@ -90,6 +91,19 @@ func TestOtherChangesOfARequestDoNotHideADestructiveOne(t *testing.T) {
 	f.nodes[1].b.changedTopics(annsRequest(), audit.TopicsDeleted, append(slices.Repeat([]string{"t"}, loggedNames), "victim"))
 	if text := out.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "topics=victim by=User:ann") {
 		t.Error(text)
+	}
+}
+
+func TestANodeWithOldMetadataLogsAChangeThatLooksLikeNone(t *testing.T) {
+	short := map[string]string{"retention.ms": "1", "compression.type": "lz4"}
+	c := configChange{alteration: alteration{edits: []config.Op{{Name: "retention.ms", Value: new("1")}}}, before: short, after: short}
+	if names := c.changedNames(); len(names) > 0 {
+		t.Errorf("with current metadata, %v have changed", names)
+	}
+
+	c.outdated = true
+	if names := c.changedNames(); !slices.Equal(names, []string{"retention.ms"}) {
+		t.Errorf("with old metadata, %v have changed", names)
 	}
 }
 

@@ -145,6 +145,9 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 	if len(ask) == 0 {
 		return errs
 	}
+
+	// The audit log compares the configs with those in img, so an old image could make a change look like none.
+	img, errOutdated := ce.env.PresentImage(ctx)
 	results := ce.env.Controller.AlterConfigs(ctx, ask, validateOnly)
 	var index uint64
 	log := changeLog{audit: ce.audit, rc: rc}
@@ -163,7 +166,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		before := currentConfigs(img, changes[slot])
 		after, err := ce.altered(img, changes[slot])
 		if err == nil {
-			log.configs(changes[slot], before, after, errs[slot])
+			log.configs(errs[slot], configChange{changes[slot], before, after, errOutdated != nil})
 		}
 		if errs[slot] == nil {
 			index = max(index, results[i].Index)
