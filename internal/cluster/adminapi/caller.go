@@ -6,6 +6,21 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 )
 
+// Need is an operation on a resource.
+type Need struct {
+	Operation auth.Operation    `json:"operation"`
+	Type      auth.ResourceType `json:"type"`
+	Name      string            `json:"name"`
+}
+
+// MaxNeeds is how many needs a node checks for one request.
+const MaxNeeds = 1000
+
+// CallerQuery asks which of some permissions the client has. Releases before 0.8.0 ignore it.
+type CallerQuery struct {
+	Needs []Need `json:"needs"`
+}
+
 // Caller tells a client who it is for the responding node.
 type Caller struct {
 	Principal auth.Principal `json:"principal"`
@@ -26,4 +41,6 @@ type Caller struct {
 	Super bool `json:"super_user"`
 	// Expires is the expiry of the token, and zero for other methods.
 	Expires time.Time `json:"expires,omitzero"`
+	// Allowed says for each need of a CallerQuery whether the client has it. It is empty if there are more than MaxNeeds.
+	Allowed []bool `json:"allowed,omitempty"`
 }

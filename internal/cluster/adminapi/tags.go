@@ -43,7 +43,7 @@ const (
 	// HealthTag is empty in DescribeCluster, and has a Health in the response.
 	HealthTag uint32 = 0x63_6868
 
-	// CallerTag is empty in DescribeCluster, and has a Caller in the response.
+	// CallerTag is empty or has a CallerQuery in DescribeCluster, and has a Caller in the response.
 	CallerTag uint32 = 0x63_6869
 
 	// SchemaFloorTag has metadata.Image.SchemaFloor in the response to a LinkQuery.

@@ -42,5 +42,26 @@ func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
 	default:
 		caller.Method = "none"
 	}
+	caller.Allowed = b.checkNeeds(rc, from)
 	adminapi.Put(to, adminapi.CallerTag, caller)
+}
+
+// maxCallerQuery bounds the bytes of an adminapi.CallerQuery that are decoded.
+const maxCallerQuery = adminapi.MaxNeeds * 512
+
+// checkNeeds answers an adminapi.CallerQuery, if the tags have a valid one. The client could learn the same by trying.
+func (b *Broker) checkNeeds(rc *request.Context, tags *kmsg.Tags) (allowed []bool) {
+	if text, _ := adminapi.Bytes(tags, adminapi.CallerTag); len(text) > maxCallerQuery {
+		return nil
+	}
+	query, err := adminapi.Get[adminapi.CallerQuery](tags, adminapi.CallerTag)
+	if err != nil || len(query.Needs) > adminapi.MaxNeeds {
+		return nil
+	}
+
+	for _, n := range query.Needs {
+		known := n.Type >= auth.Topic && n.Type <= auth.TransactionalID && n.Operation >= auth.Read && n.Operation <= auth.TwoPhaseCommit
+		allowed = append(allowed, known && b.guard.Sees(rc.Subject, n.Operation, n.Type, n.Name))
+	}
+	return allowed
 }

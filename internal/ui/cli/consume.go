@@ -423,6 +423,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 			if e.Topic == "" { // An error of the group has no partition.
 				return nil, e.Err
 			}
+			if e.Partition < 0 { // It concerns the whole topic.
+				return nil, fmt.Errorf("%s: %w", e.Topic, e.Err)
+			}
 			return nil, fmt.Errorf("%s-%d: %w", e.Topic, e.Partition, e.Err)
 		}
 	}

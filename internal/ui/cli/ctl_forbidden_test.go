@@ -14,9 +14,15 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
-// openUnlessCovered starts a node with allow.everyone.if.no.acl.found=true, and logs in as its super
-// user admin. The result changes the user of the commands, to admin or ann.
+// openUnlessCovered is enforcing with allow.everyone.if.no.acl.found=true.
 func openUnlessCovered(t *testing.T, edit ...func(*config.Node)) (as func(user string)) {
+	t.Helper()
+	return enforcing(t, append(edit, func(c *config.Node) { c.Kafka[config.AllowWithoutACL] = "true" })...)
+}
+
+// enforcing starts a node that enforces ACLs, and logs in as its super user admin. The result changes the user of the
+// commands, to admin or ann.
+func enforcing(t *testing.T, edit ...func(*config.Node)) (as func(user string)) {
 	t.Helper()
 	dir := t.TempDir()
 	for name, text := range map[string]string{"admins": "admin:open sesame\n", "password": "open sesame\n"} {
@@ -27,7 +33,6 @@ func openUnlessCovered(t *testing.T, edit ...func(*config.Node)) (as func(user s
 	single(t, append(edit, func(c *config.Node) {
 		c.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
 		c.BootstrapUserFile = filepath.Join(dir, "admins")
-		c.Kafka["allow.everyone.if.no.acl.found"] = "true"
 	})...)
 	t.Setenv(PasswordVariable, filepath.Join(dir, "password"))
 	t.Setenv(UserVariable, "admin")

@@ -32,6 +32,7 @@ func groupList(o *options) *cobra.Command {
 			rows, failed := s.Groups(ctx, states, types)
 			fits := matcher(patterns...)
 			rows = slices.DeleteFunc(rows, func(g client.Group) bool { return !fits(g.Group) })
+			s.noteFilteredGroups(ctx, len(rows))
 			err := s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {

@@ -24,6 +24,7 @@ func groupLags(o *options) *cobra.Command {
 						names = append(names, g.Group)
 					}
 				}
+				s.noteFilteredGroups(ctx, len(names))
 			}
 			rows, lines := []client.GroupLag{}, [][]string{}
 			if len(names) > 0 {

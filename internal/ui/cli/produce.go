@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -219,6 +220,9 @@ func (p *producing) run(cmd *cobra.Command) error {
 	}
 	if failed := w.failure(); !errors.Is(err, failed) { // send has returned it already if the input went on
 		err = errors.Join(err, failed)
+	}
+	if takes.absent {
+		return client.Needing(err, client.OnTopic(auth.Create, p.topic))
 	}
 	return err
 }

@@ -29,7 +29,9 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	root.SetErr(stderr)
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
-	err := root.ExecuteContext(context.WithValue(ctx, abortKey{}, cancel))
+	reached := &connection{}
+	ctx = context.WithValue(ctx, connectionKey{}, reached)
+	cmd, err := root.ExecuteContextC(context.WithValue(ctx, abortKey{}, cancel))
 	if code, ok := errors.AsType[exitCode](err); ok {
 		return int(code)
 	}
@@ -37,7 +39,7 @@ func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 		err = errors.Join(cause, err)
 	}
 	if err != nil {
-		fmt.Fprintf(stderr, "chronik: %v\n", err)
+		fmt.Fprintf(stderr, "chronik: %v\n", reached.withMissingPermissions(cmd, err))
 		if errors.Is(err, errDrift) {
 			return driftCode
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -40,6 +41,7 @@ func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.
 	if f.client.urls == "" {
 		if inTopic() == nil {
 			if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
+				err = client.Needing(err, client.OnTopic(auth.Read, client.SchemasTopic))
 				return nil, nil, fmt.Errorf("reading %s (with --registry the schema registry is asked instead): %w", client.SchemasTopic, err)
 			}
 		}
@@ -179,7 +181,7 @@ func (d *decoding) schema(ctx context.Context, s *session, id client.SchemaID) *
 	atAPI := func(ctx context.Context) (*catalog.Version, error) { return d.byID(ctx, id) }
 	v, of, err := d.find(ctx, s, atAPI, func() *catalog.Version { return d.topic.Find(id) })
 	if err != nil && d.misses[id.Subject] < freeMisses {
-		s.note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", err))
+		s.note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", s.withLack(ctx, err)))
 	}
 	if of == nil {
 		d.misses[id.Subject]++

@@ -184,6 +184,10 @@ func (o *options) open(cmd *cobra.Command, endless bool, opts ...kgo.Opt) (*sess
 		return nil, nil, nil, err
 	}
 
+	if reached, ok := ctx.Value(connectionKey{}).(*connection); ok {
+		reached.options = o
+	}
+
 	s.Admin.SetTimeoutMillis(int32(o.timeout / time.Millisecond))
 	if !endless {
 		waits.expectBrief()

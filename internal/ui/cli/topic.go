@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -35,6 +36,7 @@ func topicList(o *options) *cobra.Command {
 			}
 			fits := matcher(patterns...)
 			rows = slices.DeleteFunc(rows, func(t client.Topic) bool { return !fits(t.Name) })
+			s.noteFiltered(ctx, len(rows), "topics", client.OnTopic(auth.Describe, auth.Wildcard))
 			return s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
@@ -76,6 +78,10 @@ func topicCreate(o *options) *cobra.Command {
 			s.NoteInert(config.Topics, changes)
 			var errs []error
 			for _, r := range all.Sorted() {
+				if r.Err == nil && r.NumPartitions < 0 { // The response has the counts only with describe-configs (KIP-525).
+					r.NumPartitions, r.ReplicationFactor = s.createdCounts(ctx, r.Topic, partitions, replication, dry)
+				}
+
 				switch {
 				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
 					fmt.Fprintf(s.errs, "%s exists, and stays as it is\n", r.Topic)
@@ -84,7 +90,7 @@ func topicCreate(o *options) *cobra.Command {
 				case dry:
 					fmt.Fprintf(s.errs, "%s could be created\n", r.Topic)
 				default:
-					fmt.Fprintf(s.errs, "%s created: %d partitions, replication factor %d\n", r.Topic, r.NumPartitions, r.ReplicationFactor)
+					fmt.Fprintln(s.errs, createdLine(r))
 				}
 				if r.Err == nil {
 					s.Note(config.ReplicationCaveat(r.Topic, int(r.ReplicationFactor)))
@@ -99,6 +105,34 @@ func topicCreate(o *options) *cobra.Command {
 	f.BoolVar(&mayExist, "if-not-exists", false, "succeed if the topic already exists, regardless of its partitions and configs")
 	f.BoolVar(&dry, "dry-run", false, "validate the request without applying it")
 	return cmd
+}
+
+// createdCounts returns the partitions and the replication factor of a new topic from its metadata. If the user may not
+// describe it, or after a dry run, it returns those that were requested.
+func (s *session) createdCounts(ctx context.Context, name string, partitions int32, replication int16, dry bool) (int32, int16) {
+	if dry {
+		return partitions, replication
+	}
+
+	t, err := s.Topic(ctx, name)
+	if err != nil {
+		return partitions, replication
+	}
+	return int32(t.Partitions), int16(t.Replication)
+}
+
+// createdLine reports a new topic. Negative counts are the cluster's defaults.
+func createdLine(r kadm.CreateTopicResponse) string {
+	partitions := "the default number of partitions"
+	if r.NumPartitions >= 0 {
+		partitions = fmt.Sprintf("%d partitions", r.NumPartitions)
+	}
+
+	replication := "the default replication factor"
+	if r.ReplicationFactor >= 0 {
+		replication = fmt.Sprintf("replication factor %d", r.ReplicationFactor)
+	}
+	return fmt.Sprintf("%s created: %s, %s", r.Topic, partitions, replication)
 }
 
 // pairs parses name=value arguments.
@@ -118,11 +152,14 @@ func topicDescribe(o *options) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{Use: "describe TOPIC...", Short: "Show topics with their partitions and configs", Args: cobra.MinimumNArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
-			details, err := s.DescribeTopics(ctx, names, all)
-			if err != nil {
+			details, err := s.DescribePermittedTopics(ctx, names, all)
+			if len(details) == 0 {
 				return err
 			}
-			return s.print(details, func() {
+
+			err = errors.Join(err, s.reportHiddenConfigs(ctx, details, all))
+
+			return errors.Join(err, s.print(details, func() {
 				for i, d := range details {
 					if i > 0 {
 						fmt.Fprintln(s.out)
@@ -130,10 +167,33 @@ func topicDescribe(o *options) *cobra.Command {
 					s.showTopic(d)
 					s.showTiers(ctx, d)
 				}
-			})
+			}))
 		})}
 	cmd.Flags().BoolVar(&all, "all-configs", false, "also show configs that have their default value")
 	return cmd
+}
+
+// reportHiddenConfigs names the topics whose configs the user may not see. That is an error if they are required, and
+// otherwise a note.
+func (s *session) reportHiddenConfigs(ctx context.Context, details []client.TopicDetail, required bool) error {
+	var names client.Named
+	var needs []client.Need
+	for _, d := range details {
+		if d.ConfigsHidden {
+			names = append(names, d.Name)
+			needs = append(needs, client.OnTopic(auth.DescribeConfigs, d.Name))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+
+	hidden := fmt.Sprintf("the configs of %s are not shown", names)
+	if required {
+		return fmt.Errorf("%s: %w", hidden, kerr.TopicAuthorizationFailed)
+	}
+	s.note(hidden + ". " + s.ExplainDenial(ctx, kerr.TopicAuthorizationFailed, needs...))
+	return nil
 }
 
 func (s *session) showTopic(d client.TopicDetail) {

@@ -212,7 +212,7 @@ type deleteRow struct {
 }
 
 func (s *session) showDelete(ctx context.Context, names []string) error {
-	details, err := s.DescribeTopics(ctx, names, false)
+	details, err := s.DescribePermittedTopics(ctx, names, false)
 	if err != nil {
 		return err
 	}

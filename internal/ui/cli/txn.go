@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -35,6 +36,7 @@ func txnList(o *options) *cobra.Command {
 				req.DurationFilterMillis = longer.Milliseconds()
 			}
 			rows, err := s.Transactions(ctx, req)
+			s.noteFiltered(ctx, len(rows), "transactional ids", client.Need{Operation: auth.Describe, Type: auth.TransactionalID, Name: auth.Wildcard})
 			return errors.Join(s.print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
@@ -95,7 +97,7 @@ func txnAbort(o *options) *cobra.Command {
 			case len(args) == 1 && topic == "":
 				return s.Fence(ctx, args[0])
 			case len(args) == 0 && topic != "" && partition >= 0 && start >= 0:
-				return s.abortHanging(ctx, topic, partition, start)
+				return client.Needing(s.abortHanging(ctx, topic, partition, start), client.OnCluster(auth.Alter))
 			}
 			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
 		})}

@@ -41,7 +41,7 @@ func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (admi
 func (s *Cluster) Execute(ctx context.Context, cmd adminapi.BucketCommand) error {
 	result, err := executeTagged[adminapi.BucketResult](ctx, s, adminapi.BucketTag, cmd, ErrNoBucket)
 	if err == nil && result.Error != "" {
-		err = errors.New(result.Error)
+		err = resultError(result.Error)
 	}
 	return err
 }
@@ -69,7 +69,7 @@ func (s *Cluster) PreviewRestore(ctx context.Context, cmd adminapi.BucketCommand
 		return nil, err
 	}
 	if result.Error != "" {
-		err = errors.New(result.Error)
+		err = resultError(result.Error)
 	}
 	return result.Expiring, err
 }

@@ -56,7 +56,7 @@ func (s *Cluster) Mirror(ctx context.Context, topic string) (*metadata.Mirror, e
 func (s *Cluster) ExecuteLinkCommand(ctx context.Context, cmd adminapi.LinkCommand) (*adminapi.LinkResult, error) {
 	result, err := executeTagged[adminapi.LinkResult](ctx, s, adminapi.LinksTag, cmd, ErrNoLinks)
 	if err == nil && result.Error != "" {
-		err = errors.New(result.Error)
+		err = resultError(result.Error)
 	}
 	return result, err
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -118,7 +119,7 @@ func (s *Cluster) PlanSeek(ctx context.Context, g Seeker, topics []string, parti
 		}
 		found, err := s.Resolve(ctx, topic, text, partitions)
 		if err != nil {
-			return nil, err
+			return nil, Needing(err, OnTopic(auth.Read, topic))
 		}
 		for _, p := range found.All {
 			row := Seek{Topic: topic, Partition: p.Partition, From: -1, To: p.At}
@@ -155,9 +156,14 @@ func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 			return s.setStarts(ctx, group, to)
 		}
 	}
+	var needs []Need
+	for _, topic := range offsets.TopicsSet().Sorted() {
+		needs = append(needs, OnTopic(auth.Read, topic.Topic))
+	}
+
 	all, err := commit(ctx, g.Group, offsets)
 	if err != nil {
-		return err
+		return Needing(err, needs...)
 	}
 	var errs []error
 	for _, r := range all.Sorted() {
@@ -165,10 +171,11 @@ func (s *Cluster) Seek(ctx context.Context, g Seeker, rows []Seek) error {
 			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 		}
 	}
-	if err = errors.Join(errs...); err != nil && !g.Shared && !kerr.IsRetriable(err) {
+	err = errors.Join(errs...)
+	if err != nil && !g.Shared && !kerr.IsRetriable(err) && !Denied(err) {
 		return fmt.Errorf("%w\n%s", err, stopMembers)
 	}
-	return err
+	return Needing(err, needs...)
 }
 
 // PlanSeekTo is PlanSeek for explicit offsets, optionally filtered by topic and partition. An offset

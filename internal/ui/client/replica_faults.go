@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -157,13 +156,4 @@ func (o *Overview) checkDeadLetters(j *checker, n *Node) {
 		slices.Sort(rest)
 		say(slices.Compact(rest), "for further reasons, which chronik group describe names")
 	}
-}
-
-// Quoted writes an argument for a shell.
-func Quoted(s string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/@+,="
-	if s != "" && strings.Trim(s, plain) == "" {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -72,7 +73,20 @@ func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Clien
 	if lacksPermission(err) {
 		err = fmt.Errorf("%w\nThe user needs read on %s, and read and write on the topics of the jobs", err, r.Letters)
 	}
-	return r.Requeued, err
+	return r.Requeued, Needing(err, r.needs()...)
+}
+
+// needs returns the permissions of a run, as far as prepare has found their resources.
+func (r *requeuing) needs() []Need {
+	if r.Letters == "" {
+		return nil
+	}
+
+	needs := []Need{OnTopic(auth.Read, r.Letters), OnGroup(auth.Read, r.group.Group+RequeuedSuffix)}
+	for _, t := range LagOf(r.group).Topics {
+		needs = append(needs, OnTopic(auth.Read, t.Topic), OnTopic(auth.Write, t.Topic))
+	}
+	return needs
 }
 
 // lacksPermission reports whether an error is a topic authorization failure. A producer that may not write

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -53,4 +54,12 @@ func readTagged[T any](tags *kmsg.Tags, tag uint32, missing error) (*T, error) {
 		return nil, missing
 	}
 	return &message, err
+}
+
+// resultError converts the error text of a command's result. Results have no error codes, so a denial is known by its text.
+func resultError(text string) error {
+	if text == kerr.ClusterAuthorizationFailed.Error() {
+		return kerr.ClusterAuthorizationFailed
+	}
+	return errors.New(text)
 }

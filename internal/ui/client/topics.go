@@ -154,6 +154,8 @@ type TopicDetail struct {
 	Internal   bool        `json:"internal"`
 	Partitions []Partition `json:"partitions"`
 	Configs    []Config    `json:"configs"`
+	// ConfigsHidden says that the user may not describe the configs. Configs is then nil.
+	ConfigsHidden bool `json:"configs_hidden,omitempty"`
 }
 
 type Partition struct {
@@ -174,25 +176,71 @@ type Config struct {
 	Source string  `json:"source"`
 }
 
+// DescribeTopics describes topics. As with Kafka's tool, it fails unless the user may describe all of them and their configs.
 func (s *Cluster) DescribeTopics(ctx context.Context, names []string, allConfigs bool) ([]TopicDetail, error) {
-	topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
+	v, err := s.settledSurvey(ctx, names)
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range topics.Sorted() {
+	return v.Describe(ctx, s, allConfigs)
+}
+
+// DescribePermittedTopics describes as much of some topics as the user may see. The error names the forbidden topics, and the
+// others are returned with it.
+func (s *Cluster) DescribePermittedTopics(ctx context.Context, names []string, allConfigs bool) ([]TopicDetail, error) {
+	details, err := s.DescribeTopics(ctx, names, allConfigs)
+	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return details, err
+	}
+
+	// kadm fails a whole request at the first denial, so each topic gets its own.
+	var errs []error
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		one, err := s.describePermittedTopic(ctx, name, allConfigs)
+		details = append(details, one...)
+		errs = append(errs, err)
+	}
+	return details, errors.Join(errs...)
+}
+
+func (s *Cluster) describePermittedTopic(ctx context.Context, name string, allConfigs bool) ([]TopicDetail, error) {
+	v, err := s.settledSurvey(ctx, []string{name})
+	if errors.As(err, new(*kadm.AuthError)) {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	details, err := v.Describe(ctx, s, allConfigs)
+	if !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return details, err
+	}
+
+	details = v.DescribePartitions(ctx, s)
+	for i := range details {
+		details[i].Configs = nil
+		details[i].ConfigsHidden = true
+	}
+	return details, nil
+}
+
+// settledSurvey looks up the offsets of topics that must all exist. Unlike survey, it waits for their leaders.
+func (s *Cluster) settledSurvey(ctx context.Context, names []string) (v Survey, err error) {
+	if v.Topics, err = s.Admin.ListTopicsWithInternal(ctx, names...); err != nil {
+		return v, err
+	}
+	for _, t := range v.Topics.Sorted() {
 		if t.Err != nil {
-			return nil, fmt.Errorf("%s: %w", t.Topic, t.Err)
+			return v, fmt.Errorf("%s: %w", t.Topic, t.Err)
 		}
 	}
-	starts, err := s.Admin.ListStartOffsets(ctx, names...)
-	if err != nil {
-		return nil, err
+
+	if v.Starts, err = s.Admin.ListStartOffsets(ctx, names...); err != nil {
+		return v, err
 	}
-	ends, err := s.Admin.ListEndOffsets(ctx, names...)
-	if err != nil {
-		return nil, err
-	}
-	return Survey{topics, starts, ends}.Describe(ctx, s, allConfigs)
+	v.Ends, err = s.Admin.ListEndOffsets(ctx, names...)
+	return v, err
 }
 
 // Describe adds their configs and sizes to the topics.

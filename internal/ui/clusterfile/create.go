@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -96,6 +97,7 @@ func (c *Cluster) createTopics(ctx context.Context, topics []topic, dry bool) er
 		case errors.Is(err, kerr.ThrottlingQuotaExceeded) && resp.ThrottleMillis > 0:
 			return errThrottled // A node checks the quota once for the whole request.
 		case err != nil:
+			err = client.Needing(err, client.OnTopic(auth.Create, t.Topic))
 			rejected = append(rejected, locations[t.Topic].errorf("topic %s: %w", t.Topic, err))
 		}
 	}

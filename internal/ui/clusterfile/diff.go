@@ -13,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
 
@@ -183,8 +185,20 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 		ops = append(ops, op)
 	}
 	d.add(step{when, want.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		return c.AlterOrCheck(ctx, o.resource, []string{want.name}, dry, ops...)
+		err := c.AlterOrCheck(ctx, o.resource, []string{want.name}, dry, ops...)
+		return client.Needing(err, o.alterNeed(want.name))
 	}})
+}
+
+// alterNeed returns the permission for changing the configs of the owner with a name.
+func (o owner) alterNeed(name string) client.Need {
+	switch o.resource {
+	case kmsg.ConfigResourceTypeTopic:
+		return client.OnTopic(auth.AlterConfigs, name)
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return client.OnGroup(auth.AlterConfigs, name)
+	}
+	return client.OnCluster(auth.AlterConfigs)
 }
 
 // keysOf returns the keys that either map has, in order.

@@ -26,7 +26,8 @@ func (c *Cluster) mayAlter(ctx context.Context) error {
 	req.IncludeClusterAuthorizedOperations = true
 	resp, err := req.RequestWith(ctx, c.Client)
 	if err == nil && !auth.Operations(resp.ClusterAuthorizedOperations).Has(auth.Alter) {
-		return client.Refusal(kerr.ClusterAuthorizationFailed, "this needs alter on the cluster")
+		denial := client.Refusal(kerr.ClusterAuthorizationFailed, "this needs alter on the cluster")
+		return client.Needing(denial, client.OnCluster(auth.Alter))
 	}
 	return err
 }
@@ -256,6 +257,6 @@ func (d *differ) diffLimits(q quota, have map[string]float64) {
 		changes = append(changes, c)
 	}
 	d.add(step{limiting, q.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		return c.SetOrCheckQuotas(ctx, q.Who, values, dry)
+		return client.Needing(c.SetOrCheckQuotas(ctx, q.Who, values, dry), client.OnCluster(auth.AlterConfigs))
 	}})
 }

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
@@ -59,7 +60,8 @@ func (d *differ) growTopic(t topic, have topicState) {
 			grow = c.Admin.ValidateUpdatePartitions
 		}
 		results, err := grow(ctx, t.partitions, t.name)
-		return cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
+		err = cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
+		return client.Needing(err, client.OnTopic(auth.Alter, t.name))
 	}})
 }
 
