@@ -29,6 +29,8 @@ type Query struct {
 	// Releases before 0.7.0 ignore both.
 	Latency  bool `json:",omitempty"`
 	IOPoints int  `json:",omitempty"`
+	// CurrentLags also asks for each node's largest lags. Releases before 0.8.0 ignore it.
+	CurrentLags bool `json:",omitempty"`
 	// Nodes are the nodes to ask. Nil stands for all.
 	Nodes []int32 `json:"-"`
 }
@@ -49,6 +51,8 @@ type Answer struct {
 	WithoutLatency []int32            `json:"-"`
 	// IO has an element for each node that has recorded I/O.
 	IO []NodeIO `json:",omitempty"`
+	// CurrentLags come from the newest samples, whatever the query's End. They name groups and topics that the user may not see.
+	CurrentLags []ReaderLag `json:",omitempty"`
 }
 
 func newAnswer() (a Answer) {
@@ -97,6 +101,9 @@ func (r *Recorder) Answer(q Query) Answer {
 	if q.Latency {
 		a.Latency = r.latency(q)
 	}
+	if q.CurrentLags {
+		a.CurrentLags = r.currentLags()
+	}
 	a.IO = r.io(q)
 	return a
 }
@@ -143,6 +150,7 @@ func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Conte
 			io.Node = nodes[i]
 			all.IO = append(all.IO, io)
 		}
+		all.CurrentLags = append(all.CurrentLags, a.CurrentLags...)
 
 		all.Samples, all.Crowded = max(all.Samples, a.Samples), all.Crowded || a.Crowded
 		for m := range a.Lines {

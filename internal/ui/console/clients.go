@@ -11,8 +11,20 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
+// period is the length in seconds of the period that a list's counts cover. Its methods write them in the units of the graphs.
+type period float64
+
+// Rate writes a count per second.
+func (p period) Rate(n int64) string { return amountPerSecond(float64(n) / float64(p)) }
+
+// ByteRate writes a size per second.
+func (p period) ByteRate(bytes int64) string { return bytesPerSecond(float64(bytes) / float64(p)) }
+
+// Delay writes a total delay.
+func (period) Delay(millis int64) string { return milliseconds(float64(millis)) }
+
 type clientsPage struct {
-	client.Period
+	period
 	Query     adminapi.ClientQuery
 	Groupings []string
 	Clients   []adminapi.Client
@@ -65,7 +77,7 @@ func clusterClients(r *request) (view, error) {
 	}
 
 	p := clientsPage{
-		Period: client.Period(list.Seconds), Query: q, Groupings: adminapi.ClientGroupings,
+		period: period(list.Seconds), Query: q, Groupings: adminapi.ClientGroupings,
 		Clients: list.Clients, query: r.URL.Query(),
 	}
 	return view{Title: "Clients", Nav: "Clients", Live: true, Data: p}, nil
@@ -76,7 +88,7 @@ const maxTopicClients = 1000
 
 type topicClientsPage struct {
 	pager
-	client.Period
+	period
 	Topic   client.Topic
 	Tab     string
 	Clients []topicClient
@@ -118,7 +130,7 @@ func topicClients(r *request) (view, error) {
 	slices.SortStableFunc(rows, by(func(c topicClient) int64 { return -c.Produced - c.Fetched }))
 	topicClientColumns.sort(r, rows)
 
-	p := topicClientsPage{Period: client.Period(list.Seconds), Topic: t, Tab: "clients"}
+	p := topicClientsPage{period: period(list.Seconds), Topic: t, Tab: "clients"}
 	p.Clients, p.pager = paged(r, rows, func(c topicClient) string { return c.ClientID })
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: p}, nil
 }

@@ -26,3 +26,22 @@ func TestClientsAreShownAsText(t *testing.T) {
 	s.has("/clients?find=nobody", "No client")
 	s.has("/topic/clients?name=quiet", "No client")
 }
+
+func TestClientsHaveTheUnitsOfTheGraphs(t *testing.T) {
+	const minute = period(60)
+	got := []string{minute.ByteRate(90_000_000), minute.Rate(120_000), minute.Rate(30), minute.Delay(2500)}
+	if want := "1.5 MB/s, 2,000/s, 0.5/s, 2.5 s"; strings.Join(got, ", ") != want {
+		t.Errorf("%q, want %s", got, want)
+	}
+}
+
+func TestClippedNamesStayText(t *testing.T) {
+	for name, want := range map[string]string{
+		"<short>":                          "&lt;short&gt;",
+		"<b>a-long-client-xid-\x00-<i>äöü": `<span class="start">&lt;b&gt;a-long-client-</span>xid-␀-&lt;i&gt;äöü`,
+	} {
+		if got := string(clip(name)); got != want {
+			t.Errorf("%q: %s, want %s", name, got, want)
+		}
+	}
+}

@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -31,7 +30,7 @@ func functions(zone *time.Location, at Node) template.FuncMap {
 		"size64":    func(n int) string { return size(int64(n)) },
 		"source":    sourceName, "missing": missing,
 		"parameters": parameters, "formats": serde.All, "levels": compatibilityLevels,
-		"lines": lines, "coloured": coloured, "lower": strings.ToLower, "state": state,
+		"lines": lines, "coloured": coloured, "lower": strings.ToLower, "state": state, "host": hostOf, "clip": clip,
 		"number": func(head string) bool { return strings.HasSuffix(head, "#") },
 		"label":  func(head string) string { return strings.TrimSuffix(head, "#") },
 		"plural": func(n any, one, many string) string {
@@ -125,6 +124,21 @@ func visible(s string) string {
 	return b.String()
 }
 
+// clip writes a name for a cell of the class "clip". If the cell is too narrow, the browser leaves out the name's middle, because
+// similar names differ at their end. The style sheet reserves the width of clipEnd characters.
+func clip(name string) template.HTML {
+	const clipEnd = 12
+
+	text := []rune(visible(name))
+	if len(text) <= 2*clipEnd {
+		return template.HTML(template.HTMLEscapeString(string(text)))
+	}
+
+	start := template.HTMLEscapeString(string(text[:len(text)-clipEnd]))
+	end := template.HTMLEscapeString(string(text[len(text)-clipEnd:]))
+	return template.HTML(`<span class="start">` + start + `</span>` + end)
+}
+
 // lines is visible for a text with several lines.
 func lines(s string) string {
 	all := strings.Split(s, "\n")
@@ -135,9 +149,7 @@ func lines(s string) string {
 }
 
 // hidden reports whether r is an invisible character that visible replaces.
-func hidden(r rune) bool {
-	return unicode.Is(unicode.Cc, r) || unicode.Is(unicode.Cf, r) && r != '\u200d' || r == '\u2028' || r == '\u2029'
-}
+func hidden(r rune) bool { return client.Invisible(r) }
 
 // path returns the URL of a page with parameters: path "/topic" "name" $name. Names are
 // parameters and not parts of the path, because browsers resolve ".." there.

@@ -160,5 +160,15 @@ func lagGraph(r *request, g *client.GroupDetail) *graphs {
 		return nil
 	}
 	slices.Sort(topics)
-	return graphsOf(r, g.Group, slices.Compact(topics)...)
+	drawn := graphsOf(r, g.Group, slices.Compact(topics)...)
+
+	// The newest sample is some seconds old, and would be a second figure for the lag. So the line ends in the page's own.
+	sampled := drawn.All[0]
+	current := draw(sampled.Title, append(sampled.Values[1:], float32(g.TotalLag)), amount)
+	current.Now = ""
+	if slices.Max(current.Values) == float32(g.TotalLag) {
+		current.Peak = count(g.TotalLag) // A float32 has only seven digits.
+	}
+	drawn.All[0] = current
+	return drawn
 }

@@ -57,12 +57,12 @@ func TestGraphsTellNothingOfHiddenTopics(t *testing.T) {
 		s.write(&kgo.Record{Topic: name})
 		s.commit("g", name, 0)
 	}
-	s.graphed("/group?name=g", "Records behind <b>2<", func() {})
+	s.graphed("/group?name=g", "peak 2<", func() {})
 	s.permit(auth.Allow, auth.Describe, auth.Topic, "hers", "*")
 	s.permit(auth.Allow, auth.Describe, auth.Group, "g", "*")
 	s.permit(auth.Allow, auth.Describe, auth.Cluster, "kafka-cluster", "*")
 	s.logIn("ann")
-	s.graphed("/group?name=g", "Records behind <b>1<", func() {})
+	s.graphed("/group?name=g", "peak 1<", func() {})
 	s.shows("/topic/traffic?name=hers", "<svg")
 	if status, _ := s.ask("GET", "/topic/traffic?name=covert", nil); status != http.StatusForbidden {
 		t.Errorf("the traffic of a hidden topic: %d", status)

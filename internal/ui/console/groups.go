@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -71,34 +70,6 @@ func groups(r *request) (view, error) {
 	return view{Title: "Groups", Nav: "Groups", Live: !p.costly, Data: p}, nil
 }
 
-type groupPage struct {
-	client.GroupDetail
-	Topics []string
-	Shown  []groupRow
-	Hidden int
-	Graphs *graphs
-	// MoreTasks counts the tasks that are left out.
-	MoreTasks int
-	Letters   string // the topic of a share group's dead letters
-}
-
-// groupRow is a partition that a group reads.
-type groupRow struct {
-	client.PartitionLag
-	Since  string // the time of the oldest record that was not read yet
-	Client string
-}
-
-var lagColumns = columns[groupRow]{
-	"topic":     by(func(x groupRow) string { return x.Topic }),
-	"partition": by(func(x groupRow) int32 { return x.Partition }),
-	"end":       by(func(x groupRow) int64 { return x.End }),
-	"lag":       by(func(x groupRow) int64 { return x.Lag }),
-}
-
-// maxSince bounds for how many partitions the oldest unread record is looked up.
-const maxSince = 16
-
 func (r *request) oneGroup() (*client.GroupDetail, error) {
 	name := r.FormValue("name")
 	found, err := r.DescribeGroups(r.ctx, []string{name})
@@ -109,47 +80,6 @@ func (r *request) oneGroup() (*client.GroupDetail, error) {
 		return nil, notFound("there is no group %q", visible(name))
 	}
 	return &found[0], nil
-}
-
-// group shows the members of a group and how far it is behind, the partition that is furthest
-// behind first.
-func group(r *request) (view, error) {
-	g, err := r.oneGroup()
-	if err != nil {
-		return view{}, err
-	}
-	r.AddRebalances(r.ctx, g)
-
-	if wantsJSON(r.Request) {
-		return view{Data: []client.GroupDetail{*g}}, nil
-	}
-	p := groupPage{GroupDetail: *g, Graphs: lagGraph(r, g), MoreTasks: max(len(g.Tasks)-5*perPage, 0)}
-	p.Tasks = p.Tasks[:len(p.Tasks)-p.MoreTasks]
-	if g.Type == client.ShareGroup {
-		p.Letters, _ = r.GroupConfig(r.ctx, g.Group, config.DeadLetterTopic) // Without it there is no button.
-	}
-	clients := map[string]string{}
-	for _, m := range g.Members {
-		clients[m.Member] = m.Client + " " + m.Host
-	}
-	for _, l := range g.Partitions {
-		if !slices.Contains(p.Topics, l.Topic) {
-			p.Topics = append(p.Topics, l.Topic)
-		}
-		p.Shown = append(p.Shown, groupRow{PartitionLag: l, Client: clients[l.Member]})
-	}
-	slices.SortStableFunc(p.Shown, func(a, b groupRow) int { return int(min(max(b.Lag-a.Lag, -1), 1)) })
-	lagColumns.sort(r, p.Shown)
-	p.Hidden = max(len(p.Shown)-5*perPage, 0)
-	p.Shown = p.Shown[:len(p.Shown)-p.Hidden]
-	for i := range p.Shown[:min(len(p.Shown), maxSince)] {
-		if row := &p.Shown[i]; row.Lag > 0 && row.Committed >= 0 {
-			if rec, err := r.Record(r.ctx, row.Topic, row.Partition, row.Committed); err == nil {
-				row.Since = rec.Timestamp.In(r.zone).Format("2006-01-02 15:04:05")
-			}
-		}
-	}
-	return view{Title: visible(g.Group), Nav: "Groups", Live: true, Data: p}, nil
 }
 
 // seekPlan is the content of the form that moves offsets: the offsets that were shown, and the
@@ -318,24 +248,5 @@ func deleteGroup(r *request) (string, error) {
 	return "/groups", err
 }
 
-// quote writes an argument for a shell. Characters that can't be seen are written by their bytes,
-// as bash and zsh read them.
-func quote(s string) string {
-	if s != "" && !strings.ContainsFunc(s, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("-_.:/@+,=", r))
-	}) {
-		return s
-	}
-	if visible(s) == s {
-		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-	}
-	var b strings.Builder
-	for i := range len(s) {
-		if c := s[i]; c < ' ' || c > '~' || c == '\'' || c == '\\' {
-			fmt.Fprintf(&b, `\x%02x`, c)
-		} else {
-			b.WriteByte(c)
-		}
-	}
-	return "$'" + b.String() + "'"
-}
+// quote writes an argument for a shell.
+func quote(s string) string { return client.ShellWord(s) }

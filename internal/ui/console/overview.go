@@ -29,6 +29,9 @@ func overview(r *request) (view, error) {
 	if !p.Empty && !o.Partial { // the total would reveal the traffic of hidden topics
 		p.Graphs = graphsFor(r, history.Query{Topics: []string{history.AllTopics}, Latency: true})
 	}
+	if !p.Empty {
+		p.Lagging = r.laggingGroups()
+	}
 	for _, f := range report.Findings {
 		if f.Bad {
 			p.Faults++
@@ -48,6 +51,7 @@ type overviewPage struct {
 	Internal        int // the partitions of internal topics, which Report and the findings count too
 	Empty, Partial  bool
 	Graphs          *graphs
+	Lagging         []client.GroupLag
 	Member          *memberPage // set in place of Report for a user without permission to describe the cluster
 }
 

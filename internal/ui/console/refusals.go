@@ -13,10 +13,7 @@ import (
 )
 
 // refused reports whether an error is for the lack of a permission.
-func refused(err error) bool {
-	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.GroupAuthorizationFailed) ||
-		errors.Is(err, kerr.ClusterAuthorizationFailed) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
-}
+func refused(err error) bool { return client.Denied(err) }
 
 // needs has the operations that a page or a change needs, as chronik acl allow takes them. An empty
 // field stands for describe.
