@@ -236,6 +236,9 @@ sso: ## a real browser and chronik login use Keycloak and oidc-provider while no
 http: ## third-party clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
 	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
 
+policies: ## Java's admin client and a Streams application work under the manual's topic policy (needs Java and Maven)
+	CHRONIK_POLICIES_JAVA=1 $(GO) test ./test/policies -run TestJava -count=1 -v
+
 powercuts-real: ROUNDS = 12
 powercuts-real: ## ROUNDS of power cuts of real servers on ext4 and XFS, and a control that must lose records; ONLY=pattern runs some (needs Linux and root)
 	GO="$(GO)" sh test/powercut/run.sh $(if $(ONLY),-run '$(ONLY)') -powercut.rounds $(ROUNDS) -powercut.seed $(SEED)

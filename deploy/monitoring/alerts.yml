@@ -271,6 +271,9 @@ groups:
           description: >-
             Its consumers are down, stuck or too slow. chronik group describe shows the members and the lag of each
             partition.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupfallsbehind
       # The sum comes first, because a partition's lag goes to another node with its leadership.
       # Scheduled jobs do not count. Nodes of 0.4.0 have no such series.
@@ -284,6 +287,9 @@ groups:
           description: >-
             Its consumers are down, too few, or failing to process records. chronik group describe shows the
             members.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuegrows
       - alert: ChronikQueueAtLimit
         expr: sum by (job, group, topic, limit) (chronik_share_limited_partitions) > 0
@@ -294,6 +300,9 @@ groups:
           summary: 'The {{ $labels.limit }} limit is blocking delivery from {{ $labels.topic }} to share group {{ $labels.group }}'
           description: >-
             Adding consumers does not help. chronik group describe lists the partitions and a suggested action.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueueatlimit
       - alert: ChronikQueueLosesJobs
         expr: sum by (job, group, topic) (chronik_share_expiring_partitions) > 0
@@ -304,6 +313,9 @@ groups:
           summary: 'Retention will soon delete jobs of {{ $labels.topic }} that share group {{ $labels.group }} has not finished'
           description: >-
             chronik group describe lists the affected partitions and the retention config that applies.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuelosesjobs
       - alert: ChronikQueueDropsJobs
         expr: increase(chronik_share_dropped_records_total[15m]) > 0
@@ -325,6 +337,9 @@ groups:
           summary: 'Share group {{ $labels.group }} finishes none of the waiting jobs in a partition of {{ $labels.topic }}'
           description: >-
             Its workers are down, hung or failing. chronik group describe shows the members and the partitions.
+            {{- with printf "chronik_policy_topic_info{job=%q,topic=%q}" $labels.job $labels.topic | query }}
+            {{- with first . | label "owner" }} The topic's owner is {{ . }}.{{ end }}
+            {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuestalled
       - alert: ChronikDeadLettersWait
         expr: chronik_share_dead_letters_waiting > 0

@@ -61,6 +61,28 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 17m
         exp_samples: [{labels: '{alertname="ChronikQueueStalled"}', value: 1}]
+  - name: an alert names the owner of its topic, if it has one
+    interval: 1m
+    input_series:
+      - {series: 'chronik_share_stalled_seconds{job="chronik", instance="h1", group="g", topic="owned"}', values: '1000x5'}
+      - {series: 'chronik_share_stalled_seconds{job="chronik", instance="h1", group="g", topic="t"}', values: '1000x5'}
+      - {series: 'chronik_policy_topic_info{job="chronik", instance="h2", topic="owned", prefix="o", owner="ann", description="Orders"}', values: '1x5'}
+    alert_rule_test:
+      - alertname: ChronikQueueStalled
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: chronik, group: g, topic: owned}
+            exp_annotations:
+              summary: Share group g finishes none of the waiting jobs in a partition of owned
+              description: >-
+                Its workers are down, hung or failing. chronik group describe shows the members and the partitions.
+                The topic's owner is ann. Its description is: Orders
+              runbook_url: &stalled https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikqueuestalled
+          - exp_labels: {severity: warning, job: chronik, group: g, topic: t}
+            exp_annotations:
+              summary: Share group g finishes none of the waiting jobs in a partition of t
+              description: Its workers are down, hung or failing. chronik group describe shows the members and the partitions.
+              runbook_url: *stalled
   - name: a disk hangs
     interval: 1m
     input_series:

@@ -174,6 +174,7 @@ type Core struct {
 	view        *gossip.View
 	partitions  *partition.Manager
 	configs     *configs
+	policies    *topicPolicies
 	throttle    *throttle.Replication
 	space       *diskspace.Guard
 	spool       *spool.Spool

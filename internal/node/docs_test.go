@@ -25,7 +25,7 @@ const (
 // of its name.
 var sections = map[string][]string{
 	"Cluster":      {"build_", "node_", "clock_", "metadata_", "leaderships_", "raft_", "standstill_", "replicas_", "partitions"},
-	"Topics":       {"topic_"},
+	"Topics":       {"topic_", "policy_"},
 	"Groups":       {"group_", "groups_", "share_"},
 	"Transactions": {"transactions_"},
 	"Budgets":      {"budget_", "limit_"},

@@ -79,6 +79,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerShares(reg)
 	c.registerBucket(reg)
 	c.registerLinks(reg)
+	c.registerPolicies(reg)
 }
 
 // registerTransactions registers the metrics of the transactional ids that this node coordinates.

@@ -28,7 +28,7 @@ func (c *Core) notes() []adminapi.Note {
 	if c.cfg.MayLackPeers() && len(c.metadata.Image().Nodes) == 1 {
 		notes = append(notes, aloneNote)
 	}
-	return notes
+	return append(notes, policyNotes(c.policies.Reports())...)
 }
 
 var unfinishedUpgradeNote = adminapi.Note{

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -42,6 +43,14 @@ func (c *cluster) command(m *member, tag uint32, command any) error {
 func (c *cluster) sendAdminCommands(m *member) {
 	c.expect(tagName(adminapi.BucketTag), audit.BackupCommand, "", func() error {
 		return c.command(m, adminapi.BucketTag, adminapi.BucketCommand{Create: "nightly"})
+	})
+
+	shop := policy.Policy{Prefix: "shop."}
+	c.expect(tagName(adminapi.PoliciesTag), audit.PolicySet, "prefix=shop.", func() error {
+		return c.command(m, adminapi.PoliciesTag, adminapi.PolicyCommand{Policy: shop})
+	})
+	c.expect(tagName(adminapi.PoliciesTag), audit.PolicyDeleted, "prefix=shop.", func() error {
+		return c.command(m, adminapi.PoliciesTag, adminapi.PolicyCommand{Policy: shop, Delete: true})
 	})
 
 	source := nodetest.Start(c.t, 1, nil)[0]

@@ -94,6 +94,8 @@ func (c *cluster) useAccessPages(m *member) {
 	c.confirm(m, "/access/remove", acl, audit.ACLDeleted, "")
 	c.confirm(m, "/access/grant", "role=producer&who=cy&topic=orders", audit.ACLCreated, "")
 	c.confirm(m, "/quota/change", "user=cy&produce=1MiB", audit.QuotasChanged, "")
+	c.confirm(m, "/policy/change", "prefix=shop.&owner=cy", audit.PolicySet, "prefix=shop.")
+	c.confirm(m, "/policy/delete", "prefix=shop.", audit.PolicyDeleted, "prefix=shop.")
 	c.confirm(m, "/user/delete", "user=cy", audit.CredentialChanged, "user=cy mechanism=2 deleted=true")
 	c.confirm(m, "/access/mode", "mode=trial", audit.ConfigChanged, "config=authorizer.mode new=trial")
 }

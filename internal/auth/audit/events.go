@@ -45,6 +45,8 @@ const (
 	ConfigChanged      Event = "a config was changed"
 	ACLCreated         Event = "ACL created"
 	ACLDeleted         Event = "ACL deleted"
+	PolicySet          Event = "a topic policy was set"
+	PolicyDeleted      Event = "a topic policy was deleted"
 	QuotasChanged      Event = "quotas were changed"
 	CredentialChanged  Event = "a user's credential was changed"
 	NodeRemoved        Event = "a node was removed from the cluster"

@@ -9,6 +9,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		BucketTag:      audit.Logs(audit.BackupCommand),
 		DiagnosticsTag: audit.Logs(audit.FileCollected),
 		LinksTag:       audit.Logs(audit.LinkCommand),
+		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
 		UncleanTag:     audit.Logs(audit.UncleanElection),
 
 		PasswordTag: audit.Exempt("it changes nothing, and a mismatch is logged as an authentication failure"),

@@ -86,6 +86,10 @@ const (
 	// NotesTag is empty in DescribeLogDirs, and has a list of Note in the response. It carries all new facts of the status.
 	NotesTag uint32 = 0x63_6833
 
+	// PoliciesTag carries a PolicyQuery in a DescribeCluster request, and a list of policy.Report in the response. In an
+	// IncrementalAlterConfigs request it carries a PolicyCommand, and in the response a PolicyResult.
+	PoliciesTag uint32 = 0x63_6854
+
 	// TroublesTag is empty in DescribeLogDirs, and has a list of Trouble in the response.
 	TroublesTag uint32 = 0x63_6874
 

@@ -106,6 +106,8 @@ type ConfigChange struct {
 	// Director, unless it is the zero value, becomes the user whose ACLs authorize the group's dead-letter writes.
 	// The controller fills in its Topic. A leader of release 0.4.0 ignores it.
 	Director metadata.Director
+	// ForLink says that a cluster link copies the change from its source, so that no topic policy applies to it.
+	ForLink bool
 }
 
 // ConfigResult is the result of a ConfigChange. Results are in the order of the request.
@@ -173,7 +175,7 @@ func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, v
 	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
 	for i, ch := range changes {
 		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly,
-			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host}
+			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host, ForLink: ch.ForLink}
 		for _, group := range ch.Director.Groups {
 			p.DirectorGroups = append(p.DirectorGroups, string(group))
 		}

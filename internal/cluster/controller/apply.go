@@ -79,6 +79,8 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, dama
 		damage = applyChangeACLs(b, op.ChangeAcls)
 	case *controllerpb.Command_ChangeLink:
 		refusal, damage = applyChangeLink(b, op.ChangeLink)
+	case *controllerpb.Command_ChangePolicy:
+		damage = applyChangePolicy(b, op.ChangePolicy)
 	case *controllerpb.Command_UseBucket:
 		damage = applyUseBucket(b, op.UseBucket)
 	case *controllerpb.Command_ChangeQuotas:

@@ -12,9 +12,9 @@ import (
 // UseBucket records that the cluster has claimed its object storage location. It may be called on any node, after
 // RequireVersion.
 //
-// If image holds the encoded metadata of a backup, UseBucket also restores the users, ACLs, quotas, and the configs
-// of groups and of all brokers, and marks the cluster as restored. A cluster that is already marked as restored
-// ignores image.
+// If image holds the encoded metadata of a backup, UseBucket also restores the users, ACLs, quotas, topic policies,
+// and the configs of groups and of all brokers, and marks the cluster as restored. A cluster that is already marked as
+// restored ignores image.
 func (c *Controller) UseBucket(ctx context.Context, image []byte) error {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_UseBucket{UseBucket: &controllerpb.UseBucket{Image: image}}}, 1)
 	if err != nil {
@@ -38,6 +38,7 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 		b.PutUsers(old.Users, old.HasFirstUsers)
 		b.PutACLs(old.ACLs)
 		b.PutQuotas(old.Quotas)
+		applyPolicies(b, old.Policies)
 		applyBrokerConfigs(b, -1, old.BrokerConfigs[-1])
 		for group, configs := range old.GroupConfigs.All() {
 			applyGroupConfigs(b, group, configs)

@@ -92,6 +92,7 @@ func EncodeImage(img *metadata.Image) ([]byte, error) {
 	if len(img.Links) > 0 {
 		out.Links = linkJSON(&img.Links)
 	}
+	out.Policies = policiesJSON(img.Policies)
 	if !img.Secured() {
 		return seal(magicImage, out)
 	}
@@ -207,7 +208,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		img.Retired = append(img.Retired, dir)
 	}
-	if err := cmp.Or(securityFromProto(img, in), fromLinkJSON(in.Links, &img.Links)); err != nil {
+	if err := cmp.Or(securityFromProto(img, in), fromLinkJSON(in.Links, &img.Links), policiesFromProto(img, in)); err != nil {
 		return nil, err
 	}
 	b := metadata.NewBuilder(img)

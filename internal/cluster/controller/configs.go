@@ -28,17 +28,25 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 		if err != nil {
 			return nil, 0, err
 		}
-		if u.Group != "" && len(u.Set) > 0 && len(r.b.GroupConfigs(u.Group)) == 0 {
-			if groups >= most {
-				return nil, 0, refuse(ErrPolicy, "the limit of %d groups with their own configs is reached: delete the configs of other groups first", most)
-			}
-			groups++
+		addsGroup := u.Group != "" && len(u.Set) > 0 && len(r.b.GroupConfigs(u.Group)) == 0
+		if addsGroup && groups >= most {
+			return nil, 0, refuse(ErrPolicy, "the limit of %d groups with their own configs is reached: delete the configs of other groups first", most)
 		}
 		broker := ResourceType(ch.Type) == ResourceBroker
-		if broker && Drains(updated(nil, u)) && !Drains(r.b.BrokerConfigs(u.Node)) {
+		startsDrain := broker && Drains(updated(nil, u)) && !Drains(r.b.BrokerConfigs(u.Node))
+		if startsDrain {
 			if err := r.checkDrain(u.Node, drained); err != nil {
 				return nil, 0, err
 			}
+		}
+		if err := r.reviewConfigs(ch, u); err != nil {
+			return nil, 0, err
+		}
+
+		if addsGroup {
+			groups++
+		}
+		if startsDrain {
 			drained = append(drained, u.Node)
 		}
 		bytes := 0

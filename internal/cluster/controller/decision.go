@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -72,7 +73,7 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 		d.n = 1
 	case *controllerpb.Ask_CreateAcls:
 		d.n = len(w.CreateAcls.Acls)
-	case *controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink:
+	case *controllerpb.Ask_UseBucket, *controllerpb.Ask_ChangeLink, *controllerpb.Ask_ChangePolicy:
 		d.n = 1
 	case *controllerpb.Ask_DeleteAcls:
 		d.n = len(w.DeleteAcls.Filters)
@@ -155,6 +156,8 @@ type round struct {
 	// folded maps the normalized name (metadata.Fold) of each topic that the current request creates to its real
 	// name. These topics are not in b yet.
 	folded map[string]string
+	// review checks the current request against the topic policies. It is nil until round.policies is called.
+	review *policy.Review
 	// members is the membership of the metadata Raft group. It is set only if a request removes a node.
 	members multiraft.Configuration
 }
@@ -198,6 +201,7 @@ func checkItemSize(item proto.Message) *Error {
 
 // take decides as many items of d as fit into the batch, but at least one.
 func (r *round) take(d *decision) {
+	r.review = nil
 	var cmd *controllerpb.Command
 	mark, _ := r.b.Request(d.id)
 	done := make([]byte, (d.n+7)/8)
@@ -238,6 +242,8 @@ func (r *round) take(d *decision) {
 		cmd = useBucket(d, w.UseBucket)
 	case *controllerpb.Ask_ChangeLink:
 		cmd = changeLink(r, d, w.ChangeLink)
+	case *controllerpb.Ask_ChangePolicy:
+		cmd = r.changePolicy(d, w.ChangePolicy, mark, done)
 	case *controllerpb.Ask_DeleteAcls:
 		cmd = r.deleteACLs(d, w.DeleteAcls.Filters, mark, done)
 	case *controllerpb.Ask_ChangeQuotas:

@@ -76,6 +76,12 @@ func (r *round) reassign(d *decision, w *controllerpb.AskReassign, mark metadata
 		if err != nil || sameSlots(p, target) {
 			return item, 0, err
 		}
+		// A cancellation only restores the earlier replicas, and the leader's own moves keep the cluster alive.
+		if d.planned == nil && !a.Cancel {
+			if err := violates(r.b.Policies().CheckReassignment(a.Topic, len(p.Target()), len(target))); err != nil {
+				return item, 0, err
+			}
+		}
 		more := 0
 		for _, slot := range target {
 			if slot.Replica == 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -68,12 +69,13 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 			}
 			return &controllerpb.Item{Name: t.Name, Id: id[:]}, 0, nil // it was created, and deleted in the meantime
 		}
-		made, err := r.newTopic(d, t, id)
+		made, err := r.newTopic(d, r.withPolicyDefaults(t), id)
 		if err != nil {
 			return itemf(t.Name), 0, err
 		}
 		r.partitions += len(made.Partitions)
 		r.folded[metadata.Fold(t.Name)] = t.Name
+		r.policies().Accept(policy.Topic{Name: t.Name, Partitions: len(made.Partitions), Configs: configsFromProto(made.Configs)})
 		op.Topics = append(op.Topics, made)
 		if len(t.Assignments) > 0 {
 			r.pin(d, id)
@@ -148,6 +150,9 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		if err := r.checkCount(t.Name, len(t.Assignments), len(t.Assignments)); err != nil {
 			return nil, err
 		}
+		if err := r.checkNewTopic(t, len(t.Assignments), len(t.Assignments[0].Nodes)); err != nil {
+			return nil, err
+		}
 		made.Partitions = t.Assignments
 		if err := r.assigned(t.Name, t.Assignments, 0); err != nil {
 			return nil, err
@@ -166,6 +171,9 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		return nil, refuse(ErrInvalidPartitions, "topic %q: %d partitions; at least 1 is needed, or -1 for the default", t.Name, count)
 	}
 	if err := r.checkCount(t.Name, int(count), int(count)); err != nil {
+		return nil, err
+	}
+	if err := r.checkNewTopic(t, int(count), int(factor)); err != nil {
 		return nil, err
 	}
 	var err *Error
@@ -260,6 +268,9 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 		if t.OfRegistry() {
 			return itemf(t.Name), 0, refuseForRegistry("be deleted")
 		}
+		if err := violates(r.b.Policies().CheckDeletion(t.Name)); err != nil {
+			return itemf(t.Name), 0, err
+		}
 		taken[t.ID] = true
 		r.partitions -= len(t.Partitions)
 		op.Ids = append(op.Ids, t.ID[:])
@@ -289,6 +300,7 @@ func (r *round) createPartitions(d *decision, asked []*controllerpb.AskCreatePar
 			return itemf(t.Name), 0, err
 		}
 		r.partitions += len(more.Partitions)
+		r.policies().Accept(grown(have, t.Count))
 		op.Topics = append(op.Topics, more)
 		if len(t.Assignments) > 0 {
 			r.pin(d, have.ID)
@@ -337,6 +349,9 @@ func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_
 		return nil, err
 	}
 	if err := r.checkImageSize(); err != nil {
+		return nil, err
+	}
+	if err := violates(r.policies().Check(grown(have, t.Count))); err != nil && !t.ForLink {
 		return nil, err
 	}
 	factor := len(have.Partitions[0].Target())

@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/cow"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 )
 
 // Builder builds the next Image from a base, which readers may be using. Lookups see the changes,
@@ -28,6 +29,7 @@ type Builder struct {
 	users                  *auth.Users
 	acls                   *auth.ACLs
 	quotas                 *quota.Set
+	policies               *policy.Set
 	bucket                 Bucket
 	links                  map[string]*Link
 	hasFirstUsers          bool
@@ -49,7 +51,7 @@ type Builder struct {
 // NewBuilder returns a builder that starts from base.
 func NewBuilder(base *Image) *Builder {
 	return &Builder{
-		base: base, clusterID: base.ClusterID, index: base.Index, bucket: base.Bucket, links: base.Links,
+		base: base, clusterID: base.ClusterID, index: base.Index, bucket: base.Bucket, links: base.Links, policies: base.Policies,
 		nextGroup: base.NextGroup, nextReplica: base.NextReplica, nextProducerID: base.NextProducerID, minVersion: base.MinVersion,
 		requests: base.Requests, retired: base.Retired, users: base.Users, acls: base.ACLs, quotas: base.Quotas, hasFirstUsers: base.HasFirstUsers,
 		nodes: map[int32]*Node{}, brokers: map[int32]map[string]string{},
@@ -293,7 +295,7 @@ func (b *Builder) Build() *Image {
 		return b.base
 	}
 	img := &Image{
-		ClusterID: b.clusterID, Index: b.index, Bucket: b.bucket, Links: b.links,
+		ClusterID: b.clusterID, Index: b.index, Bucket: b.bucket, Links: b.links, Policies: b.policies,
 		Nodes: b.base.Nodes, Topics: b.topics.Map(), TopicsByID: b.topicsByID.Map(), Groups: b.groups.Map(),
 		BrokerConfigs: b.base.BrokerConfigs, GroupConfigs: b.groupConfigs.Map(),
 		NextGroup: b.nextGroup, NextReplica: b.nextReplica, NextProducerID: b.nextProducerID, MinVersion: b.minVersion,

@@ -25,6 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/cow"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -211,6 +212,8 @@ type Image struct {
 	Links map[string]*Link
 	// Quotas is nil if there never were any.
 	Quotas *quota.Set
+	// Policies has the topic policies. It is nil if there are none.
+	Policies *policy.Set
 	// HasFirstUsers says that the cluster's first administrators were created. They are not created
 	// again, even if they were deleted since.
 	HasFirstUsers bool

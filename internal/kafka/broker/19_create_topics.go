@@ -96,7 +96,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		if caveat := config.ReplicationCaveat(out.Topic, int(res.ReplicationFactor)); caveat != "" && !req.ValidateOnly {
 			b.env.WarnRateLimited("a topic was created with a replication factor of 2", "name", out.Topic, "why", caveat)
 		}
-		describeCreated(out, res, layers.DescribeTopic(ask[i].Configs, nil))
+		describeCreated(out, res, layers.DescribeTopic(img.Policies.WithDefaults(out.Topic, ask[i].Configs), nil))
 		if !b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Topic, out.Topic) {
 			out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 			out.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code

@@ -270,6 +270,12 @@ func (b *Broker) deletable(
 	case offset < -1:
 		return nil, -1, kerr.OffsetOutOfRange
 	}
+	if violation := img.Policies.CheckTruncation(t.Name); violation != nil {
+		// The response has no field for the message.
+		b.env.WarnRateLimited("a topic policy has rejected the deletion of records", "error", violation)
+		return nil, -1, request.Coded(kerr.PolicyViolation, violation.Error())
+	}
+
 	raftGroup := t.Partitions[index].Group
 	if part, ok := b.env.Partitions.Replica(raftGroup); ok && part.Status().IsLeader {
 		return part, -1, nil

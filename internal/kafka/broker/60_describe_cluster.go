@@ -19,7 +19,7 @@ import (
 // v2  fenced brokers if the client asks for them (KIP-1073)
 //
 // In proxy mode there is one broker, as in Metadata. Chronik's own tools also ask for the listeners
-// that some nodes lack, and about object storage, links and dead-letter records (package adminapi).
+// that some nodes lack, and about object storage, links, policies and dead-letter records (package adminapi).
 
 func init() {
 	serve(api{
@@ -53,6 +53,7 @@ func handleDescribeCluster(b *Broker, ctx context.Context, rc *request.Context, 
 	if adminapi.Has(&req.UnknownTags, adminapi.ListenerGapsTag) && b.guard.Sees(rc.Subject, auth.Describe, auth.Cluster, auth.ClusterName) {
 		adminapi.Put(&resp.UnknownTags, adminapi.ListenerGapsTag, metadata.ListenerGaps(img.Nodes))
 	}
+	b.describePolicies(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeCaller(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.health.describeHealth(rc, &req.UnknownTags, &resp.UnknownTags)
 	b.describeDeadLetters(rc, &req.UnknownTags, &resp.UnknownTags)

@@ -35,6 +35,8 @@ type Storage struct {
 	DownloadWait func() time.Duration
 	// Links handles queries and commands about cluster links. It may be nil.
 	Links Links
+	// Policies handles queries and commands about topic policies. It may be nil.
+	Policies Policies
 	// RealThreads is false in the simulator, where disk reads are not counted for clients.
 	RealThreads bool
 }

@@ -196,6 +196,9 @@ func (l *deadLetters) topic(ctx context.Context, img *metadata.Image, route dead
 	}
 	ask := controller.NewTopic{Name: route.dlqTopic, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{config.DeadLetterEnable: "true"}}
 	created, err := request.ResultAt(l.env.Controller.CreateTopics(ctx, []controller.NewTopic{ask}, false), 0)
+	if errors.Is(err, controller.ErrPolicy) {
+		return nil, dlqConfigError{err}
+	}
 	if err != nil {
 		return nil, err
 	}

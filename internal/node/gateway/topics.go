@@ -85,7 +85,11 @@ func (x *exchange) describe(name string, create bool) (*kmsg.MetadataResponseTop
 		if err != nil {
 			return nil, err
 		}
-		if t := &resp.Topics[0]; t.ErrorCode != kerr.UnknownTopicOrPartition.Code {
+		t := &resp.Topics[0]
+		if t.ErrorCode == kerr.PolicyViolation.Code {
+			return t, fromKafka(t.ErrorCode, x.whyNotCreated(name))
+		}
+		if t.ErrorCode != kerr.UnknownTopicOrPartition.Code {
 			return t, fromKafka(t.ErrorCode, nil)
 		}
 		if latest {
@@ -95,6 +99,19 @@ func (x *exchange) describe(name string, create bool) (*kmsg.MetadataResponseTop
 			return nil, err
 		}
 	}
+}
+
+// whyNotCreated returns the message with which the cluster rejects a topic's automatic creation, or nil. A Metadata
+// response has no message, so it takes a dry run.
+func (x *exchange) whyNotCreated(name string) *string {
+	req := &kmsg.CreateTopicsRequest{
+		Version: 7, ValidateOnly: true, Topics: []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: -1, ReplicationFactor: -1}},
+	}
+	resp, err := ask[*kmsg.CreateTopicsResponse](x.ctx, x, req)
+	if err != nil {
+		return nil
+	}
+	return resp.Topics[0].ErrorMessage
 }
 
 // catchUp waits until this node has the latest metadata.

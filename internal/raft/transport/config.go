@@ -113,6 +113,8 @@ const (
 	CompactSessionVersion = 7
 	// IdleIDsVersion is the first version whose transaction coordinators leave idle transactional ids on disk.
 	IdleIDsVersion = 8
+	// PoliciesVersion is the first version whose nodes enforce topic policies. Clusters that have had one need it.
+	PoliciesVersion = 8
 
 	// LeastCalls is how many concurrent calls and streams every node accepts on one connection. Releases up to 0.7.0
 	// accept exactly this many.

@@ -187,7 +187,7 @@ func (t takeOver) changedMetadata(ctx context.Context) (string, error) {
 	if err != nil || bytes.Equal(before, after) {
 		return "", err
 	}
-	return "changed users, ACLs, quotas or configs", nil
+	return "changed users, ACLs, quotas, policies or configs", nil
 }
 
 // sameTopics reports whether two manifests have the same topics, with the same partition counts and configs.
@@ -217,6 +217,7 @@ func administered(m objformat.Manifest) ([]byte, error) {
 	part.Users = img.Users
 	part.ACLs = img.ACLs
 	part.Quotas = img.Quotas
+	part.Policies = img.Policies
 	part.GroupConfigs = img.GroupConfigs
 	part.BrokerConfigs[-1] = img.BrokerConfigs[-1]
 	return controller.EncodeImage(part)

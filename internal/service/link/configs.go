@@ -149,7 +149,7 @@ func firstConfigs(topics []describedConfigs, hasBucket, withValidation bool, o *
 // configChange returns the change that gives a mirror the configs of its source. The change removes no config. A local
 // retention that would exceed the total retention is set to -2, which means the total retention.
 func configChange(t *metadata.Topic, atSource map[string]string) controller.ConfigChange {
-	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceTopic, Name: t.Name}}
+	change := controller.ConfigChange{Resource: controller.Resource{Type: controller.ResourceTopic, Name: t.Name}, ForLink: true}
 	for _, name := range followedConfigs {
 		value, ok := atSource[name]
 		if !ok || value == t.Configs[name] {

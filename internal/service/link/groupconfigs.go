@@ -138,6 +138,7 @@ func (d *driver) copyGroupConfigs(ctx context.Context, o *outcome) error {
 			changes = append(changes, controller.ConfigChange{
 				Resource: controller.Resource{Type: controller.ResourceGroup, Name: id},
 				Ops:      groupConfigOps(next.GroupConfigs[id], atSource[id], d.Image().GroupConfigs.At(id)),
+				ForLink:  true,
 			})
 		}
 	}

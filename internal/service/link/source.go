@@ -130,9 +130,14 @@ func ask[R kmsg.Response](ctx context.Context, c *source, addr string, req kmsg.
 // askChronik returns a tagged field of the response to a query about the source's own links. It returns the zero value
 // for other servers than Chronik.
 func askChronik[T any](ctx context.Context, c *source, tag uint32) (T, error) {
-	var none T
 	req := kmsg.NewPtrDescribeClusterRequest()
 	adminapi.Put(&req.UnknownTags, adminapi.LinksTag, adminapi.LinkQuery{Stored: true})
+	return askTagged[T](ctx, c, req, tag)
+}
+
+// askTagged returns a tagged field of the source's response to req, or the zero value if the source does not know it.
+func askTagged[T any](ctx context.Context, c *source, req *kmsg.DescribeClusterRequest, tag uint32) (T, error) {
+	var none T
 	resp, err := ask[*kmsg.DescribeClusterResponse](ctx, c, "", req)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return none, nil

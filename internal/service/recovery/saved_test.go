@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
@@ -50,6 +51,18 @@ func TestSavedTopicsAreAddedUnlessALinkCreatesThem(t *testing.T) {
 	}
 	if img.Topics.At("mirror") != nil {
 		t.Error("a mirror has become an ordinary topic")
+	}
+}
+
+func TestARecoveryTakesTheSavedPolicies(t *testing.T) {
+	survivors := metadata.Empty()
+	survivors.Policies = policy.NewSet(policy.Policy{Prefix: "deleted"})
+	saved := savedMetadata{img: metadata.Empty()}
+	saved.img.Policies = policy.NewSet(policy.Policy{Prefix: "later"})
+
+	img := controller.Rebootstrap(saved.addTo(survivors), 1, 1, []int32{1})
+	if all := img.Policies.All(); len(all) != 1 || all[0].Prefix != "later" {
+		t.Errorf("the recovered cluster has %v", all)
 	}
 }
 

@@ -36,8 +36,8 @@ var errDrift = errors.New(driftText)
 func applyCommand() *cobra.Command {
 	o := &options{}
 	var a applying
-	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Apply topics, configs, users, ACLs and quotas from a YAML file", Args: cobra.NoArgs,
-		Long: "Compare the cluster's topics, configs, users, ACLs and quotas with a YAML file, and apply the " +
+	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Apply topics, policies, configs, users, ACLs and quotas from a YAML file", Args: cobra.NoArgs,
+		Long: "Compare the cluster's topics, policies, configs, users, ACLs and quotas with a YAML file, and apply the " +
 			"differences with --execute. Topics are never deleted. Use chronik export to generate the file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.checkPrefixes(); err != nil {
@@ -61,7 +61,7 @@ func applyCommand() *cobra.Command {
 	f.StringArrayVarP(&a.files, "file", "f", nil, "a file, a directory of YAML and JSON files, or - for standard input; may be repeated")
 	f.BoolVar(&a.execute, "execute", false, "apply the changes")
 	f.BoolVar(&a.check, "check", false, "exit with an error if the cluster differs from the file")
-	f.BoolVar(&a.prune, "prune", false, "also remove the configs, users, ACLs and quotas that are missing from the file's sections")
+	f.BoolVar(&a.prune, "prune", false, "also remove the policies, configs, users, ACLs and quotas that are missing from the file's sections")
 	f.StringArrayVar(&a.prefixes, "prune-prefix", nil, "limit --prune to names with this prefix, and to the ACLs on such resources; may be repeated")
 	f.BoolVar(&a.detailedCode, "detailed-exit-code", false, "like --check, but exit with 3 if the cluster differs, and with 1 only on an error")
 	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
@@ -238,7 +238,7 @@ func (s *session) planReplicas(ctx context.Context, topic string, replicas int) 
 
 func exportCommand() *cobra.Command {
 	o := &options{}
-	return connected(&cobra.Command{Use: "export", Short: "Export topics, configs, users, ACLs and quotas as YAML for chronik apply", Args: cobra.NoArgs,
+	return connected(&cobra.Command{Use: "export", Short: "Export topics, policies, configs, users, ACLs and quotas as YAML for chronik apply", Args: cobra.NoArgs,
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
 			cluster := &clusterfile.Cluster{Cluster: s.Cluster}
 			return cluster.Export(ctx, s.out, s.output == "json")

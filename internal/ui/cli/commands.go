@@ -31,6 +31,7 @@ func addCommands(root *cobra.Command) {
 		completing(userCommand()),
 		completing(aclCommand()),
 		completing(quotaCommand()),
+		policyCommand(),
 		loginCommand(),
 		logoutCommand(),
 		whoamiCommand(),

@@ -85,6 +85,8 @@ var commandNeeds = map[string][]need{
 	"topic delete":   {onTopic(auth.Delete, arguments)},
 	"topic restore":  {onCluster(auth.Alter)},
 
+	"policy": {onCluster(auth.Alter)},
+
 	"produce": {onTopic(auth.Write, arguments)},
 	"consume": {onTopic(auth.Read, arguments), onGroup(auth.Read, flagged("group")), onGroup(auth.Read, flagged("share"))},
 

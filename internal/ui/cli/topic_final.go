@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -117,6 +118,9 @@ func topicTrim(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if err := s.Protection(ctx, found.Topic, (*policy.Set).CheckTruncation); err != nil {
+				return err
+			}
 			if !s.mayAct(&do) {
 				return s.showTrim(found)
 			}
@@ -183,7 +187,7 @@ func topicDelete(o *options) *cobra.Command {
 				return err
 			}
 			if !s.mayAct(&do.consent) {
-				return s.showDelete(ctx, names)
+				return errors.Join(s.showDelete(ctx, names), s.deletionProtections(ctx, names))
 			}
 			all, err := s.Admin.DeleteTopics(ctx, names...)
 			if err != nil {
@@ -201,6 +205,15 @@ func topicDelete(o *options) *cobra.Command {
 		})}
 	do.flags(cmd)
 	return cmd
+}
+
+// deletionProtections returns an error for each topic that its policy protects from deletion.
+func (s *session) deletionProtections(ctx context.Context, names []string) error {
+	var errs []error
+	for _, name := range names {
+		errs = append(errs, s.Protection(ctx, name, (*policy.Set).CheckDeletion))
+	}
+	return errors.Join(errs...)
 }
 
 // deleteRow is a topic that would be deleted.

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
@@ -36,6 +37,7 @@ func Diff(f *File, s *State, opts Options) (*Plan, error) {
 	d.Notes = slices.Clone(f.notes)
 	d.diffUsers()
 	d.diffACLs()
+	d.diffPolicies()
 	d.diffCluster()
 	d.diffTopics()
 	d.diffGroups()
@@ -53,9 +55,11 @@ type differ struct {
 	file  *File
 	state *State
 	// next has the topics' defaults after the plan, once diffCluster has run.
-	next   config.Layers
-	spared []string
-	errs   []error
+	next config.Layers
+	// policies has the topic policies after the plan, once diffPolicies has run.
+	policies *policy.Set
+	spared   []string
+	errs     []error
 }
 
 func (d *differ) note(format string, args ...any) {

@@ -25,7 +25,7 @@ func (d *differ) diffTopics() {
 		case have.configs == nil:
 			d.fail(t.at, "comparing the topic %s needs describe-configs on it", t.name)
 		default:
-			d.configureTopic(t, have)
+			d.configureTopic(d.withPolicyDefaults(t, have.configs), have)
 			d.growTopic(t, have)
 			d.replicateTopic(t, have)
 		}

@@ -97,6 +97,9 @@ func valueNode(value any) *yaml.Node {
 func (s *State) document() *yaml.Node {
 	top := mappingNode()
 	clusterOwner.putConfigs(put(top, clusterSection, mappingNode()), s.cluster)
+	if s.policies.Len() > 0 { // Earlier releases reject a file with this section.
+		s.listPolicies(put(top, policiesSection, listNode()))
+	}
 	s.listTopics(put(top, topicsSection, listNode()))
 	groups := put(top, groupsSection, listNode())
 	for _, name := range slices.Sorted(maps.Keys(s.groups)) {

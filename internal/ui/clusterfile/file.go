@@ -1,5 +1,5 @@
-// Package clusterfile manages a cluster's topics, configs, users, ACLs and quotas declaratively, from YAML
-// files.
+// Package clusterfile manages a cluster's topics, policies, configs, users, ACLs and quotas declaratively, from
+// YAML files.
 //
 // Parse reads the files, Cluster.Read reads the cluster, and Diff compares the two without I/O. The
 // resulting Plan is then validated and executed. Export writes a file that matches the cluster.
@@ -19,21 +19,23 @@ import (
 
 // The sections of a file.
 const (
-	clusterSection = "cluster"
-	topicsSection  = "topics"
-	groupsSection  = "groups"
-	usersSection   = "users"
-	aclsSection    = "acls"
-	quotasSection  = "quotas"
+	clusterSection  = "cluster"
+	policiesSection = "policies"
+	topicsSection   = "topics"
+	groupsSection   = "groups"
+	usersSection    = "users"
+	aclsSection     = "acls"
+	quotasSection   = "quotas"
 )
 
-var sections = []string{clusterSection, topicsSection, groupsSection, usersSection, aclsSection, quotasSection}
+var sections = []string{clusterSection, policiesSection, topicsSection, groupsSection, usersSection, aclsSection, quotasSection}
 
 // File is the content of one or more files.
 type File struct {
 	// sections has the sections that are present. The others are neither compared nor pruned.
 	sections map[string]location
 	cluster  configured
+	policies []topicPolicy
 	topics   []topic
 	groups   []configured
 	users    []user

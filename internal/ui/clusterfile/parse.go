@@ -60,7 +60,7 @@ func (p *parser) note(n *yaml.Node, text string) {
 
 func (p *parser) document(n *yaml.Node) {
 	readItem := map[string]func(*yaml.Node){
-		topicsSection: p.topic, groupsSection: p.group, usersSection: p.user, aclsSection: p.acl, quotasSection: p.quota,
+		policiesSection: p.policy, topicsSection: p.topic, groupsSection: p.group, usersSection: p.user, aclsSection: p.acl, quotasSection: p.quota,
 	}
 	fields := p.fields(n, sections...)
 	for _, section := range sections {

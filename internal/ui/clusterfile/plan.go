@@ -31,7 +31,7 @@ const (
 // Change is one difference between a file and a cluster.
 type Change struct {
 	Action string `json:"action"` // add, change or remove
-	Kind   string `json:"kind"`   // cluster, topic, group, user, acl or quota
+	Kind   string `json:"kind"`   // cluster, policy, topic, group, user, acl or quota
 	Name   string `json:"name,omitempty"`
 	Detail string `json:"detail,omitempty"`
 	Needs  Risk   `json:"needs,omitempty"`
@@ -64,6 +64,7 @@ type phase int
 
 const (
 	granting   phase = iota // Users and ACLs exist before ACLs are enforced.
+	governing               // Policies are final before the changes that they limit.
 	holding                 // Groups keep their unfinished jobs before any retention changes.
 	overriding              // Topics get their own configs before the defaults change.
 	defaults
@@ -126,6 +127,8 @@ type Plan struct {
 	// Warnings name the losses of changes that need no flag, missing dead-letter topics, and ACLs of other teams.
 	Warnings []string
 	steps    []step
+	// changesPolicies says that a dry run of the other steps is judged by outdated policies.
+	changesPolicies bool
 }
 
 // Changes returns the differences in the order of their execution.
@@ -161,6 +164,10 @@ func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
 		for _, err := range failures {
 			if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 				return err
+			}
+			if p.changesPolicies && errors.Is(err, kerr.PolicyViolation) {
+				p.Warnings = append(p.Warnings, fmt.Sprintf("this fails unless the file's policies allow it: %v", err))
+				continue
 			}
 			if toExecute || !forbidden(err) {
 				errs = append(errs, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -50,6 +51,7 @@ type State struct {
 	acls          []auth.ACL
 	aclsOff       bool
 	quotas        []client.Quota
+	policies      *policy.Set
 
 	deadLetters deadLetterState
 }
@@ -71,6 +73,7 @@ func (c *Cluster) Read(ctx context.Context, f *File) (*State, error) {
 		read   func(context.Context, *File, *State) error
 	}{
 		{"topics", f.has(topicsSection) || f.has(clusterSection), c.readTopics},
+		{"topic policies", f.has(policiesSection) || f.has(topicsSection), c.readPolicies},
 		{"the cluster's configs", f.has(clusterSection), c.readCluster},
 		{"groups' configs", f.has(groupsSection), c.readGroups},
 		{"dead-letter topics", f.has(groupsSection), c.readDeadLetterTopics},

@@ -35,6 +35,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -128,16 +129,16 @@ func versionOf(files fs.FS) string {
 	return base64.RawURLEncoding.EncodeToString(sum.Sum(nil)[:6])
 }
 
-// policy lets pages load nothing but this server's own files, and run no script that a record or a
+// contentSecurityPolicy lets pages load nothing but this server's own files, and run no script that a record or a
 // name may contain.
-const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"form-action 'self'; base-uri 'none'; frame-ancestors 'none'; " +
 	"require-trusted-types-for 'script'; trusted-types console"
 
 // ServeConsole implements httpserver.Console.
 func (c *Console) ServeConsole(w http.ResponseWriter, r *http.Request, v *httpserver.Visitor) {
 	h := w.Header()
-	h.Set("Content-Security-Policy", policy)
+	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "same-origin")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
@@ -313,7 +314,9 @@ type frame struct {
 	Notes                        []string
 	Menu                         []entry
 	May                          permissions
-	query                        url.Values
+	// PolicyOf returns a topic's policy, or nil. It is nil before the login.
+	PolicyOf func(topic string) *policy.Policy
+	query    url.Values
 }
 
 type entry struct {
@@ -340,6 +343,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 	if r.Cluster != nil {
 		f.ClusterName = c.node.ClusterName()
 		f.May = r.permissions()
+		f.PolicyOf = r.topicPolicy
 		for _, m := range menu {
 			if !f.May.Open(m.Path) {
 				continue

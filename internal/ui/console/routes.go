@@ -45,6 +45,7 @@ func (c *Console) routes() {
 		{"/topic/traffic", "traffic", traffic}, {"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},
 		{"/backups", "backups", backups}, {"/links", "links", clusterLinks}, {"/record/produce", "again", planProduceAgain},
 		{"/clients", "clients", clusterClients}, {"/topic/clients", "topicclients", topicClients},
+		{"/policies", "policies", policies}, {"/policy", "policy", showPolicy}, {"/policy/edit", "policyedit", editPolicy},
 	} {
 		c.show(p.path, p.template, p.page)
 	}
@@ -87,6 +88,8 @@ func (c *Console) changeRoutes() {
 		{"/access/grant", planGrant, grant, audit.Logs(audit.ACLCreated)},
 		{"/user/delete", planDeleteUser, deleteUser, audit.Logs(audit.CredentialChanged)},
 		{"/quota/change", planQuota, setQuota, audit.Logs(audit.QuotasChanged)},
+		{"/policy/change", planPolicy, setPolicy, audit.Logs(audit.PolicySet)},
+		{"/policy/delete", planDeletePolicy, deletePolicy, audit.Logs(audit.PolicyDeleted)},
 		{"/group/offsets", planOffsets, moveOffsets, audit.Logs(audit.OffsetsSet)},
 		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
 		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},

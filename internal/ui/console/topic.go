@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -150,6 +151,7 @@ func planDeleteTopic(r *request) (view, error) {
 		plan{What: fmt.Sprintf("Topic %s will be deleted with all its records: %s, %s. That can't be undone.", t.Name,
 			times(int(all.Records), "record", "records"), size(all.Bytes)),
 			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
+			Blocked: r.protection(t.Name, (*policy.Set).CheckDeletion),
 			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic", "name", t.Name))}), nil
 }
 
@@ -186,6 +188,7 @@ func planTrim(r *request) (view, error) {
 	}
 	p.What = fmt.Sprintf("The oldest %s of topic %s will be deleted. That can't be undone.", times(int(n), "record", "records"), t.Name)
 	p.Fields = [][2]string{{"name", t.Name}, {"seen", seen(t)}, {"at", "<" + strings.Join(at, ",")}}
+	p.Blocked = r.protection(t.Name, (*policy.Set).CheckTruncation)
 	if n == 0 {
 		p.Blocked = "No record is older than that."
 	}

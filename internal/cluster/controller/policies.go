@@ -1,0 +1,212 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// The leader checks topic policies while it decides a request, where requests are serialized. Applying a command checks
+// none, so the replicas need not agree on the broker defaults from their flags.
+
+// maxPolicies bounds the policies of a cluster.
+const maxPolicies = 1000
+
+// policyChange sets or deletes the policy of a prefix.
+type policyChange struct {
+	Policy policy.Policy
+	// Delete removes the policy of Policy.Prefix.
+	Delete bool
+}
+
+// SetPolicy creates the policy of a prefix, or replaces it. It returns once this node's image has the change, and may be
+// called on any node. The error matches ErrOlderNode while the cluster may have a node that would ignore the policy.
+func (c *Controller) SetPolicy(ctx context.Context, p policy.Policy, validateOnly bool) error {
+	return c.changePolicy(ctx, policyChange{Policy: p}, validateOnly)
+}
+
+// DeletePolicy removes the policy of a prefix, and is otherwise like SetPolicy. The error matches ErrInvalidRequest if
+// there is no such policy.
+func (c *Controller) DeletePolicy(ctx context.Context, prefix string, validateOnly bool) error {
+	return c.changePolicy(ctx, policyChange{Policy: policy.Policy{Prefix: prefix}, Delete: true}, validateOnly)
+}
+
+func (c *Controller) changePolicy(ctx context.Context, change policyChange, validateOnly bool) error {
+	// The leader repeats this check, but may itself be too old to understand the request.
+	if img := c.machine.Image(); img.MinVersion < transport.PoliciesVersion {
+		if err := c.cfg.refuseBelow(transport.PoliciesVersion, slices.Collect(maps.Values(img.Nodes))); err != nil {
+			return err
+		}
+	}
+
+	what := &controllerpb.Ask_ChangePolicy{ChangePolicy: linkJSON(&change)}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, 1)
+	if err != nil {
+		return err
+	}
+
+	_, err = c.machine.Await(ctx, ans.Index)
+	return cmp.Or(fromProto(ans.Items[0].Error), err)
+}
+
+func (r *round) changePolicy(d *decision, text []byte, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+	var cmd *controllerpb.Command
+	r.each(d, mark, done, func(_ int, already bool) (*controllerpb.Item, int, *Error) {
+		if already {
+			return nil, 0, nil
+		}
+		if err := r.checkPolicyChange(text); err != nil {
+			return nil, 0, err
+		}
+
+		cmd = &controllerpb.Command{Op: &controllerpb.Command_ChangePolicy{ChangePolicy: text}}
+		return nil, len(text), nil
+	})
+	return cmd
+}
+
+func (r *round) checkPolicyChange(text []byte) *Error {
+	var change policyChange
+	if err := json.Unmarshal(text, &change); err != nil {
+		return refuse(ErrInvalidRequest, "%v", err)
+	}
+	if err := change.Policy.Check(); err != nil {
+		return refuse(ErrInvalidRequest, "%v", err)
+	}
+
+	_, exists := r.b.Policies().Get(change.Policy.Prefix)
+	switch {
+	case exists:
+		return nil // A full image must not keep an operator from relaxing a policy.
+	case change.Delete:
+		return refuse(ErrInvalidRequest, "there is no policy for the prefix %q", change.Policy.Prefix)
+	case r.b.Policies().Len() >= maxPolicies:
+		return refuse(ErrPolicy, "a cluster takes at most %d topic policies", maxPolicies)
+	}
+	return cmp.Or(refuseOlderThan(r, transport.PoliciesVersion), r.checkImageSize())
+}
+
+func applyChangePolicy(b *metadata.Builder, text []byte) (damage error) {
+	var change policyChange
+	if err := json.Unmarshal(text, &change); err != nil {
+		return err
+	}
+
+	if change.Delete {
+		applyPolicies(b, b.Policies().Without(change.Policy.Prefix))
+	} else {
+		applyPolicies(b, b.Policies().With(change.Policy))
+	}
+	return nil
+}
+
+// applyPolicies stores the policies, and excludes the nodes that would ignore them.
+func applyPolicies(b *metadata.Builder, policies *policy.Set) {
+	if policies.Len() > 0 {
+		b.RequireVersion(transport.PoliciesVersion)
+	}
+	b.PutPolicies(policies)
+}
+
+// policiesJSON encodes the policies for an image. It returns no bytes if there are none.
+func policiesJSON(policies *policy.Set) []byte {
+	if policies.Len() == 0 {
+		return nil
+	}
+	return linkJSON(new(policies.All()))
+}
+
+func policiesFromProto(img *metadata.Image, in *controllerpb.Image) error {
+	var all []policy.Policy
+	if err := fromLinkJSON(in.Policies, &all); err != nil {
+		return err
+	}
+
+	img.Policies = policy.NewSet(all...)
+	return nil
+}
+
+// violates returns the refusal for a violation, or nil for none.
+func violates(v *policy.Violation) *Error {
+	if v == nil {
+		return nil
+	}
+	return refuse(ErrPolicy, "%v", v)
+}
+
+// policies returns the review of the request that is being decided.
+func (r *round) policies() *policy.Review {
+	if r.review == nil {
+		r.review = r.b.ReviewChanges(r.c.cfg.StaticConfigs)
+	}
+	return r.review
+}
+
+// isCopy reports whether a restore or a cluster link asks for the topic. No policy may block those, or change the copy.
+func isCopy(t *controllerpb.AskCreateTopics_Topic) bool { return t.Origin != nil || len(t.Mirror) > 0 }
+
+// withPolicyDefaults returns the request for a topic with the defaults of its policy filled in.
+func (r *round) withPolicyDefaults(asked *controllerpb.AskCreateTopics_Topic) *controllerpb.AskCreateTopics_Topic {
+	policies := r.b.Policies()
+	if _, governed := policies.For(asked.Name); !governed || isCopy(asked) {
+		return asked
+	}
+
+	t := proto.CloneOf(asked)
+	t.Configs = configsProto(policies.WithDefaults(t.Name, configsFromProto(t.Configs)))
+	if t.ReplicationFactor == -1 && len(t.Assignments) == 0 {
+		_, factor := r.c.cfg.Defaults()
+		t.ReplicationFactor = int32(policies.DefaultReplicationFactor(t.Name, int(factor)))
+	}
+	return t
+}
+
+// checkNewTopic returns nil if the policies allow a topic with this many partitions and replicas.
+func (r *round) checkNewTopic(t *controllerpb.AskCreateTopics_Topic, partitions, replicas int) *Error {
+	if isCopy(t) {
+		return nil
+	}
+	return violates(r.policies().Check(policy.Topic{Name: t.Name, Partitions: partitions, Replicas: replicas, Configs: configsFromProto(t.Configs)}))
+}
+
+// grown returns a topic as it would be with more partitions, which get the replication factor of the first.
+func grown(t *metadata.Topic, partitions int32) policy.Topic {
+	return policy.Topic{Name: t.Name, Partitions: int(partitions), Replicas: len(t.Partitions[0].Target()), Configs: t.Configs}
+}
+
+// reviewConfigs returns nil if the policies allow a change of configs, and then counts it as made. u is its result.
+func (r *round) reviewConfigs(ch *controllerpb.AskAlterConfigs_Change, u *controllerpb.ConfigUpdate) *Error {
+	if r.b.Policies().Len() == 0 || ch.ForLink {
+		return nil
+	}
+
+	switch ResourceType(ch.Type) {
+	case ResourceTopic:
+		t := r.b.Topic(ch.Resource).ForPolicy()
+		t.Configs = updated(t.Configs, u)
+		if violation := r.policies().Check(t); violation != nil {
+			return violates(violation)
+		}
+		r.policies().Accept(t)
+	case ResourceBroker:
+		configs := updated(r.b.BrokerConfigs(u.Node), u)
+		if violation := r.policies().CheckBroker(u.Node, configs); violation != nil {
+			return violates(violation)
+		}
+		r.policies().AcceptBroker(u.Node, configs)
+	case ResourceGroup:
+		have := r.b.GroupConfigs(u.Group)
+		return violates(r.b.Policies().CheckKeptJobs(have[config.ShareKeep], updated(have, u)[config.ShareKeep]))
+	}
+	return nil
+}

@@ -1,0 +1,136 @@
+package controller
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
+)
+
+// withPolicies returns a cluster of three nodes of this release.
+func withPolicies(t *testing.T, policies ...policy.Policy) *fakeCluster {
+	fc := newFakeCluster(t, testImage(3), 3, speaking(transport.PoliciesVersion))
+	for _, p := range policies {
+		wantErr(t, "setting a policy", fc.ctl(2).SetPolicy(testContext(t), p, false), nil)
+	}
+	return fc
+}
+
+// speaking makes a node believe that its peers have a version of the peer protocol.
+func speaking(version uint32) func(*Config) {
+	return func(c *Config) {
+		c.Version = transport.PoliciesVersion
+		c.PeerVersion = func(int32) uint32 { return version }
+	}
+}
+
+func TestPoliciesAreOnEveryNodeAndExcludeOlderOnes(t *testing.T) {
+	fc := withPolicies(t)
+	ctx := testContext(t)
+	p := policy.Policy{Prefix: "a", Owner: "ann", Bounds: map[string]policy.Bound{"retention.ms": {Max: "5"}}}
+
+	wantErr(t, "a dry run", fc.ctl(2).SetPolicy(ctx, p, true), nil)
+	wantErr(t, "a malformed policy", fc.ctl(2).SetPolicy(ctx, policy.Policy{Prefix: "a*"}, false), ErrInvalidRequest)
+	wantErr(t, "deleting none", fc.ctl(2).DeletePolicy(ctx, "a", false), ErrInvalidRequest)
+	if img := fc.ctl(1).machine.Image(); img.Policies != nil || img.MinVersion >= transport.PoliciesVersion {
+		t.Fatalf("nothing was set, and the image has %v and version %d", img.Policies.All(), img.MinVersion)
+	}
+
+	wantErr(t, "setting", fc.ctl(2).SetPolicy(ctx, p, false), nil)
+	img, err := DecodeImage(fc.encodedAll(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := img.Policies.Get("a"); got.String() != p.String() || img.MinVersion != transport.PoliciesVersion {
+		t.Errorf("the snapshot has %v and version %d", got, img.MinVersion)
+	}
+
+	wantErr(t, "deleting", fc.ctl(3).DeletePolicy(ctx, "a", false), nil)
+	if left := fc.ctl(3).machine.Image().Policies; left != nil {
+		t.Errorf("after the deletion: %v", left.All())
+	}
+}
+
+func TestNoPolicyWhileANodeWouldIgnoreIt(t *testing.T) {
+	fc := newFakeCluster(t, testImage(2), 2, speaking(transport.PoliciesVersion-1))
+	wantErr(t, "a policy", fc.ctl(1).SetPolicy(testContext(t), policy.Policy{Prefix: "a"}, false), ErrOlderNode)
+}
+
+func TestConcurrentRequestsStayWithinABudget(t *testing.T) {
+	const budget = 7
+	fc := withPolicies(t, policy.Policy{Prefix: "a", MaxPartitions: budget})
+
+	var requests sync.WaitGroup
+	for i := range 12 {
+		requests.Go(func() {
+			var topics []NewTopic
+			for j := range 3 {
+				topics = append(topics, NewTopic{Name: fmt.Sprintf("a-%d-%d", i, j), Partitions: 1, ReplicationFactor: 1})
+			}
+			fc.ctl(int32(1+i%3)).CreateTopics(testContext(t), topics, false)
+		})
+	}
+	requests.Wait()
+
+	if got := fc.ctl(1).machine.Image().Groups.Len(); got != budget {
+		t.Errorf("%d partitions were created, want %d", got, budget)
+	}
+}
+
+func TestANewTopicGetsItsPolicysDefaults(t *testing.T) {
+	fc := withPolicies(t, policy.Policy{Prefix: "a", MinReplicationFactor: 3, Defaults: map[string]string{"retention.ms": "5", "segment.ms": "6"}})
+	created := mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: 1, ReplicationFactor: -1, Configs: map[string]string{"segment.ms": "7"}})
+	configs := fc.ctl(1).machine.Image().Topics.At("a").Configs
+	if created[0].ReplicationFactor != 3 || configs["retention.ms"] != "5" || configs["segment.ms"] != "7" {
+		t.Errorf("got %+v with %v", created[0], configs)
+	}
+
+	change := ConfigChange{Resource: Resource{ResourceTopic, "a"}, Ops: []config.Op{unset("retention.ms")}}
+	wantErr(t, "unsetting a default", fc.ctl(1).AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
+	if configs := fc.ctl(1).machine.Image().Topics.At("a").Configs; len(configs) != 1 {
+		t.Errorf("a default was applied after the creation: %v", configs)
+	}
+}
+
+// Alone, each change is allowed.
+func TestOneRequestCannotCombineAnUnsetConfigWithANewDefault(t *testing.T) {
+	ofTopic := ConfigChange{Resource: Resource{ResourceTopic, "a"}, Ops: []config.Op{unset("retention.ms")}}
+	ofBrokers := ConfigChange{Resource: Resource{ResourceBroker, ""}, Ops: []config.Op{set("log.retention.ms", "-1")}}
+	for _, changes := range [][]ConfigChange{{ofTopic, ofBrokers}, {ofBrokers, ofTopic}} {
+		fc := withPolicies(t, policy.Policy{Prefix: "a", Bounds: map[string]policy.Bound{"retention.ms": {Max: "604800000"}}})
+		mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"retention.ms": "5"}})
+
+		results := fc.ctl(1).AlterConfigs(testContext(t), changes, false)
+		wantErr(t, "the first change", results[0].Err, nil)
+		wantErr(t, "the second change", results[1].Err, ErrPolicy)
+	}
+}
+
+func TestARestoreBringsBackThePolicies(t *testing.T) {
+	saved := metadata.Empty()
+	saved.Policies = policy.NewSet(policy.Policy{Prefix: "a", MinReplicationFactor: 3})
+	image, err := EncodeImage(saved)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	fc := withPolicies(t)
+	wantErr(t, "the restore", fc.ctl(1).UseBucket(testContext(t), image), nil)
+	err = fc.ctl(1).CreateTopics(testContext(t), []NewTopic{{Name: "a", Partitions: 1, ReplicationFactor: 1}}, false)[0].Err
+	if !strings.Contains(fmt.Sprint(err), "min_replication_factor") || fc.ctl(1).machine.Image().MinVersion != transport.PoliciesVersion {
+		t.Errorf("got %v and version %d", err, fc.ctl(1).machine.Image().MinVersion)
+	}
+}
+
+func TestPoliciesExemptTheInternalTopics(t *testing.T) {
+	for _, name := range []string{metadata.OffsetsTopic, metadata.TransactionTopic, metadata.SchemasTopic} {
+		if (policy.Policy{Prefix: policy.AllTopics}).Matches(name) {
+			t.Errorf("a policy applies to %s", name)
+		}
+	}
+}

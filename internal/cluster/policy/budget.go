@@ -1,0 +1,124 @@
+package policy
+
+import (
+	"math"
+	"math/big"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// Usage is what the topics with a policy's prefix take of its budgets.
+type Usage struct {
+	Topics     int `json:"topics"`
+	Partitions int `json:"partitions"`
+	// Bytes is the sum of retention.bytes over the partitions, capped at the largest int64. It leaves out exempt topics,
+	// and those without a limit.
+	Bytes int64 `json:"bytes"`
+}
+
+// tally adds up topics. Its bytes are exact, because a few large limits would overflow an int64.
+type tally struct {
+	topics, partitions int
+	// budgeted counts the partitions of the topics that are not exempt.
+	budgeted int
+	bytes    big.Int
+}
+
+// cost is what one topic takes of the budgets. The zero value stands for a topic that does not exist.
+type cost struct {
+	partitions int
+	exempt     bool
+	// limit is the retention limit of each partition in bytes, or unlimited. It is 0 for an exempt topic.
+	limit int64
+}
+
+func (s *Set) cost(t Topic, v config.Values) cost {
+	if s.exempts(t.Name) {
+		return cost{partitions: t.Partitions, exempt: true}
+	}
+	return cost{partitions: t.Partitions, limit: retention(v, retentionBytes)}
+}
+
+// bytes returns the sum of the topic's limits, or 0 if it has none.
+func (c cost) bytes() *big.Int {
+	if c.limit == unlimited {
+		return new(big.Int)
+	}
+	return new(big.Int).Mul(big.NewInt(c.limit), big.NewInt(int64(c.partitions)))
+}
+
+// add counts a topic if sign is 1, and stops counting it if sign is -1.
+func (t *tally) add(c cost, sign int) {
+	if c.partitions == 0 {
+		return
+	}
+
+	t.topics += sign
+	t.partitions += sign * c.partitions
+	if !c.exempt {
+		t.budgeted += sign * c.partitions
+	}
+	t.bytes.Add(&t.bytes, new(big.Int).Mul(c.bytes(), big.NewInt(int64(sign))))
+}
+
+func (t *tally) usage() Usage {
+	return Usage{Topics: t.topics, Partitions: t.partitions, Bytes: capped(&t.bytes)}
+}
+
+func capped(n *big.Int) int64 {
+	if n.IsInt64() {
+		return n.Int64()
+	}
+	return math.MaxInt64
+}
+
+func showBytes(n *big.Int) string { return config.FormatBytes(capped(n)) }
+
+func (p *compiled) hasBudget() bool { return p.MaxPartitions > 0 || p.MaxBytes > 0 }
+
+func (p *compiled) exceedsBytes(n *big.Int) bool {
+	return p.MaxBytes > 0 && n.Cmp(big.NewInt(p.MaxBytes)) > 0
+}
+
+// checkBudgets returns a violation if a topic takes more than before, and the policy's budgets have no room for that.
+// today includes before.
+func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) *Violation {
+	added := after.partitions - before.partitions
+	if p.MaxPartitions > 0 && added > 0 && today.partitions+added > p.MaxPartitions {
+		return p.violation(topic, "max_partitions", "the budget is %d partitions, %d are in use, and the request adds %d",
+			p.MaxPartitions, today.partitions, added)
+	}
+
+	if p.MaxBytes == 0 {
+		return nil
+	}
+	if after.limit == unlimited && (before.limit != unlimited || added > 0) {
+		return p.needsLimit(topic, today)
+	}
+	if before.limit == unlimited && added == 0 {
+		return nil // Any limit is closer to the budget than none.
+	}
+
+	growth := new(big.Int).Sub(after.bytes(), before.bytes())
+	if growth.Sign() > 0 && p.exceedsBytes(new(big.Int).Add(&today.bytes, growth)) {
+		return p.violation(topic, "max_bytes", "the budget for retention.bytes times partitions is %s, %s are in use, and the request adds %s",
+			config.FormatBytes(p.MaxBytes), showBytes(&today.bytes), showBytes(growth))
+	}
+	return nil
+}
+
+// needsLimit returns the violation of a topic whose size has no limit.
+func (p *compiled) needsLimit(topic string, today *tally) *Violation {
+	return p.violation(topic, "max_bytes", "the budget is %s, of which %s are in use, so the topic needs retention.bytes and a cleanup.policy with delete",
+		config.FormatBytes(p.MaxBytes), showBytes(&today.bytes))
+}
+
+// share returns the retention.bytes with which all topics would fit into the byte budget, if a topic has no limit or the
+// budget is exceeded. Otherwise it returns unlimited.
+func (p *compiled) share(today *tally, topic cost) int64 {
+	mustShrink := topic.limit == unlimited || p.exceedsBytes(&today.bytes)
+	if p.MaxBytes == 0 || topic.exempt || !mustShrink {
+		return unlimited
+	}
+	return p.MaxBytes / int64(max(today.budgeted, 1))
+}

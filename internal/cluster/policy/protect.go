@@ -1,0 +1,118 @@
+package policy
+
+import (
+	"slices"
+	"strconv"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// compactionDelays say how long a compacted topic keeps replaced records and tombstones.
+var compactionDelays = []string{"min.compaction.lag.ms", "delete.retention.ms"}
+
+// protectedChange is a change of one topic's effective configs. A protection gives way as far as the policy's other
+// rules demand, or a topic that breaks them could never comply.
+type protectedChange struct {
+	policy        *compiled
+	topic         string
+	before, after config.Values
+	// share is the retention.bytes down to which the topic may go to meet a byte budget, or unlimited if no budget
+	// demands a change.
+	share int64
+}
+
+// check returns a violation if the change is one that the policy protects the topic from.
+func (c protectedChange) check() *Violation {
+	p := c.policy
+	protectsRetention := p.Protects(Retention) && !p.exempts(c.topic)
+
+	today := effective(c.before, cleanupPolicy)
+	next := effective(c.after, cleanupPolicy)
+	startsCompaction := !c.before.Has(cleanupPolicy, "compact") && c.after.Has(cleanupPolicy, "compact")
+	forbidden := p.Protects(CleanupPolicy) && next != today || protectsRetention && startsCompaction
+	if forbidden && !c.cleanupPolicyIsDemanded() {
+		return p.violation(c.topic, "protect", "cleanup.policy is %s today, and is protected from a change to %s",
+			Show(cleanupPolicy, today), Show(cleanupPolicy, next))
+	}
+
+	if protectsRetention {
+		return c.checkRetention()
+	}
+	return nil
+}
+
+// cleanupPolicyIsDemanded reports whether the new cleanup.policy fixes its own bound, or only adds the delete that a
+// limit on the retention needs.
+func (c protectedChange) cleanupPolicyIsDemanded() bool {
+	if c.fixes(cleanupPolicy) {
+		return true
+	}
+
+	onlyAddsDelete := effective(c.after, cleanupPolicy) == normalized(cleanupPolicy, withDelete(effective(c.before, cleanupPolicy)))
+	needsLimit := c.share != unlimited || c.maximum(retentionMs) != unlimited || c.maximum(retentionBytes) != unlimited
+	return onlyAddsDelete && needsLimit
+}
+
+func withDelete(cleanup string) string {
+	if cleanup == "" {
+		return "delete"
+	}
+	return cleanup + ",delete"
+}
+
+// fixes reports whether the change brings a config into its bound.
+func (c protectedChange) fixes(name string) bool {
+	bound := c.policy.Bounds[name]
+	applies := slices.Contains(c.policy.bounded(c.topic), name)
+	return applies && !bound.admits(name, effective(c.before, name)) && bound.admits(name, effective(c.after, name))
+}
+
+// maximum returns the upper bound of an integer config, or unlimited.
+func (c protectedChange) maximum(name string) int64 {
+	limit, err := strconv.ParseInt(normalized(name, c.policy.Bounds[name].Max), 10, 64)
+	if err != nil || c.policy.exempts(c.topic) {
+		return unlimited
+	}
+	return limit
+}
+
+// checkRetention returns a violation if the topic would remove records sooner.
+func (c protectedChange) checkRetention() *Violation {
+	if c.before.Bool(config.RemoteEnable) && !c.after.Bool(config.RemoteEnable) && !c.fixes(config.RemoteEnable) {
+		return c.policy.violation(c.topic, "protect", "the retention is protected, and disabling %s deletes records", config.RemoteEnable)
+	}
+
+	for _, name := range []string{retentionMs, retentionBytes} {
+		if violation := c.checkLimit(name, retention(c.before, name), retention(c.after, name)); violation != nil {
+			return violation
+		}
+	}
+
+	if !c.after.Has(cleanupPolicy, "compact") {
+		return nil
+	}
+	for _, name := range compactionDelays {
+		if violation := c.checkLimit(name, c.before.Int(name), c.after.Int(name)); violation != nil {
+			return violation
+		}
+	}
+	return nil
+}
+
+// checkLimit returns a violation if a limit falls further than the policy demands.
+func (c protectedChange) checkLimit(name string, today, next int64) *Violation {
+	lowest := min(today, c.maximum(name))
+	if name == retentionBytes {
+		lowest = min(lowest, c.share)
+	}
+	if next >= lowest {
+		return nil
+	}
+
+	show := func(n int64) string { return Show(name, strconv.FormatInt(n, 10)) }
+	violation := c.policy.violation(c.topic, "protect", "%s is %s today, and is protected from a reduction to %s", name, show(today), show(next))
+	if lowest < today {
+		violation.Detail += "; to meet the policy, it may fall to " + show(lowest)
+	}
+	return violation
+}

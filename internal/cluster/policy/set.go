@@ -1,0 +1,183 @@
+package policy
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Set holds a cluster's policies. It never changes, and is safe for concurrent use. A nil Set is empty.
+type Set struct {
+	byPrefix map[string]*compiled
+}
+
+// compiled is a policy with its regular expressions, which are compiled on first use.
+type compiled struct {
+	Policy
+	once   sync.Once
+	name   *regexp.Regexp // nil without a NamePattern
+	exempt []*regexp.Regexp
+}
+
+// NewSet returns a set of policies, or nil if there are none. The caller must not change them afterwards.
+func NewSet(policies ...Policy) *Set {
+	if len(policies) == 0 {
+		return nil
+	}
+
+	s := &Set{byPrefix: make(map[string]*compiled, len(policies))}
+	for _, p := range policies {
+		s.byPrefix[p.Prefix] = &compiled{Policy: p}
+	}
+	return s
+}
+
+// With returns a set in which p replaces the policy of its prefix.
+func (s *Set) With(p Policy) *Set {
+	next := NewSet(p)
+	if s != nil {
+		added := next.byPrefix[p.Prefix]
+		next.byPrefix = maps.Clone(s.byPrefix)
+		next.byPrefix[p.Prefix] = added
+	}
+	return next
+}
+
+// Without returns a set without the policy of a prefix.
+func (s *Set) Without(prefix string) *Set {
+	if s == nil {
+		return nil
+	}
+
+	rest := maps.Clone(s.byPrefix)
+	delete(rest, prefix)
+	if len(rest) == 0 {
+		return nil
+	}
+	return &Set{byPrefix: rest}
+}
+
+// Len returns the number of policies.
+func (s *Set) Len() int {
+	if s == nil {
+		return 0
+	}
+	return len(s.byPrefix)
+}
+
+// All returns the policies in order of prefix. The caller must not change their maps and slices.
+func (s *Set) All() []Policy {
+	if s == nil {
+		return nil
+	}
+
+	all := make([]Policy, 0, len(s.byPrefix))
+	for _, p := range s.byPrefix {
+		all = append(all, p.Policy)
+	}
+	slices.SortFunc(all, func(a, b Policy) int { return strings.Compare(a.Prefix, b.Prefix) })
+	return all
+}
+
+// Get returns the policy with exactly this prefix.
+func (s *Set) Get(prefix string) (p Policy, ok bool) {
+	if s == nil || s.byPrefix[prefix] == nil {
+		return Policy{}, false
+	}
+	return s.byPrefix[prefix].Policy, true
+}
+
+// For returns the policy that decides a topic's rules.
+func (s *Set) For(topic string) (p Policy, ok bool) {
+	if deciding := s.deciding(topic); deciding != nil {
+		return deciding.Policy, true
+	}
+	return Policy{}, false
+}
+
+// deciding returns the matching policy with the longest prefix, or nil.
+func (s *Set) deciding(topic string) *compiled {
+	if all := s.matching(topic); len(all) > 0 {
+		return all[0]
+	}
+	return nil
+}
+
+// matching returns the policies whose budgets apply to a topic, the longest prefix first.
+func (s *Set) matching(topic string) []*compiled {
+	if s == nil || isInternal(topic) {
+		return nil
+	}
+
+	var all []*compiled
+	for n := min(len(topic), maxPrefix); n > 0; n-- {
+		if p := s.byPrefix[topic[:n]]; p != nil {
+			all = append(all, p)
+		}
+	}
+	if p := s.byPrefix[AllTopics]; p != nil {
+		all = append(all, p)
+	}
+	return all
+}
+
+// exempts reports whether a topic's policy exempts it from the rules on retention and truncation.
+func (s *Set) exempts(topic string) bool {
+	p := s.deciding(topic)
+	return p != nil && p.exempts(topic)
+}
+
+// WithDefaults returns the configs of a new topic together with its policy's defaults. It does not change configs.
+//
+// An exempt topic gets no default that decides its retention, which would delete records that its application needs.
+func (s *Set) WithDefaults(topic string, configs map[string]string) map[string]string {
+	p := s.deciding(topic)
+	if p == nil || len(p.Defaults) == 0 {
+		return configs
+	}
+
+	all := maps.Clone(p.Defaults)
+	if p.exempts(topic) {
+		maps.DeleteFunc(all, func(name, _ string) bool { return decidesRetention(name) })
+	}
+	maps.Copy(all, configs)
+	return all
+}
+
+// DefaultReplicationFactor returns the replication factor of a new topic that asks for the default.
+func (s *Set) DefaultReplicationFactor(topic string, clusterDefault int) int {
+	p, _ := s.For(topic)
+	return max(clusterDefault, p.MinReplicationFactor)
+}
+
+func (p *compiled) compile() {
+	p.once.Do(func() {
+		if p.NamePattern != "" {
+			p.name = wholeName(p.NamePattern)
+		}
+		for _, pattern := range p.Exempt {
+			p.exempt = append(p.exempt, wholeName(pattern))
+		}
+	})
+}
+
+// wholeName compiles a pattern for whole names. One that does not compile, which Policy.Check rejects, matches no name.
+func wholeName(pattern string) *regexp.Regexp {
+	re, err := regexp.Compile("^(?:" + pattern + ")$")
+	if err != nil {
+		return regexp.MustCompile("^$")
+	}
+	return re
+}
+
+func (p *compiled) allowsName(topic string) bool {
+	p.compile()
+	return p.name == nil || p.name.MatchString(topic)
+}
+
+func (p *compiled) exempts(topic string) bool {
+	p.compile()
+	return slices.ContainsFunc(p.exempt, func(re *regexp.Regexp) bool { return re.MatchString(topic) })
+}

@@ -1,0 +1,171 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+func policyCommand() *cobra.Command {
+	o := &options{}
+	cmd := connected(&cobra.Command{Use: "policy", Short: "Manage topic policies",
+		Long: "Manage topic policies, which set rules and budgets for the topics with a prefix. The prefix * stands for " +
+			"all topics. Changes need alter on the cluster."}, o)
+	cmd.AddCommand(policyList(o), policyDescribe(o), policySet(o), policyDelete(o))
+	return cmd
+}
+
+func policyList(o *options) *cobra.Command {
+	var q adminapi.PolicyQuery
+	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the policies and their usage", Args: cobra.NoArgs,
+		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+			reports, err := s.Policies(ctx, q)
+			if err != nil {
+				return err
+			}
+
+			var lines [][]string
+			for _, r := range reports {
+				lines = append(lines, []string{
+					r.Prefix, client.OrDash(r.Owner), fmt.Sprint(r.Usage.Topics), client.PartitionBudget(r),
+					client.OrDash(client.ByteBudget(r)), fmt.Sprint(len(r.Violations)),
+				})
+			}
+			return s.print(reports, func() { s.table("PREFIX OWNER TOPICS PARTITIONS BYTES VIOLATIONS", lines) })
+		})}
+	cmd.Flags().StringVar(&q.Topic, "topic", "", "only the policies that apply to a topic of this name")
+	return cmd
+}
+
+func policyDescribe(o *options) *cobra.Command {
+	return &cobra.Command{Use: "describe PREFIX", Short: "Show a policy, and the topics that break it", Args: cobra.ExactArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			report, err := s.policyReport(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return s.print(report, func() { s.printPolicy(report) })
+		})}
+}
+
+func (s *session) policyReport(ctx context.Context, prefix string) (policy.Report, error) {
+	reports, err := s.Policies(ctx, adminapi.PolicyQuery{})
+	if err != nil {
+		return policy.Report{}, err
+	}
+
+	i := slices.IndexFunc(reports, func(r policy.Report) bool { return r.Prefix == prefix })
+	if i < 0 {
+		return policy.Report{}, fmt.Errorf("there is no policy for the prefix %q that you may see: chronik policy list shows the prefixes", prefix)
+	}
+	return reports[i], nil
+}
+
+func (s *session) printPolicy(r policy.Report) {
+	line := func(name, value string) {
+		if value != "" {
+			fmt.Fprintf(s.out, "%-24s%s\n", name, value)
+		}
+	}
+	line("prefix", r.Prefix)
+	for _, f := range client.PolicyFields {
+		line(f.Name, f.Show(r.Policy))
+	}
+
+	fmt.Fprintln(s.out)
+	line("topics", fmt.Sprint(r.Usage.Topics))
+	line("partitions", client.PartitionBudget(r))
+	line("bytes", client.ByteBudget(r))
+	if len(r.Violations) == 0 {
+		return
+	}
+
+	var lines [][]string
+	for _, v := range r.Violations {
+		lines = append(lines, []string{client.OrDash(v.Topic), v.Rule, v.Detail})
+	}
+	fmt.Fprintln(s.out)
+	s.table("TOPIC RULE VIOLATION", lines)
+}
+
+func policySet(o *options) *cobra.Command {
+	cmd := &cobra.Command{Use: "set PREFIX", Short: "Create a policy, or change parts of it", Args: cobra.ExactArgs(1),
+		Long: "Create a policy, or change the parts that the flags name. An empty value removes a rule, as in --max-bytes '' or " +
+			"--max retention.ms=. Existing topics are not changed.",
+		Example: "  chronik policy set payments. --owner team-payments --max-partitions 200 --max retention.ms=30d\n" +
+			"  chronik policy set payments. --protect deletion,truncation --exempt '.*-repartition' --exempt '.*-changelog'"}
+	typed := map[string]*[]string{}
+	for _, f := range client.PolicyFields {
+		typed[f.Name] = new([]string)
+		if f.Many {
+			cmd.Flags().StringArrayVar(typed[f.Name], f.Name, nil, f.Help+"; may be repeated")
+		} else {
+			cmd.Flags().Var(textsFlag{typed[f.Name]}, f.Name, f.Help)
+		}
+	}
+
+	cmd.RunE = o.run(func(ctx context.Context, s *session, args []string) error { return s.setPolicy(ctx, args[0], typed) })
+	return cmd
+}
+
+// textsFlag collects the values of a flag that is usually given once.
+type textsFlag struct{ values *[]string }
+
+var _ pflag.Value = textsFlag{}
+
+func (textsFlag) String() string { return "" }
+func (textsFlag) Type() string   { return "string" }
+
+// Set implements pflag.Value.
+func (f textsFlag) Set(text string) error {
+	*f.values = append(*f.values, text)
+	return nil
+}
+
+// setPolicy changes the fields for which typed has values.
+func (s *session) setPolicy(ctx context.Context, prefix string, typed map[string]*[]string) error {
+	stored, err := s.StoredPolicies(ctx, "")
+	if err != nil {
+		return err
+	}
+
+	p, _ := stored.Get(prefix)
+	p.Prefix = prefix
+	var errs []error
+	for _, f := range client.PolicyFields {
+		if values := *typed[f.Name]; len(values) > 0 {
+			errs = append(errs, f.Set(&p, values))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+
+	if err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: p}, false); err != nil {
+		return err
+	}
+	report, err := s.policyReport(ctx, prefix)
+	if err != nil {
+		return fmt.Errorf("the policy was set, but can't be shown: %w", err)
+	}
+	return s.print(report, func() { s.printPolicy(report) })
+}
+
+func policyDelete(o *options) *cobra.Command {
+	return &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
+		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			if err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}, false); err != nil {
+				return err
+			}
+			fmt.Fprintf(s.errs, "the policy for %s was deleted\n", args[0])
+			return nil
+		})}
+}

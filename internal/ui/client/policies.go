@@ -1,0 +1,64 @@
+package client
+
+import (
+	"context"
+	"errors"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
+)
+
+// ErrNoPolicies is the error of a server that does not know topic policies.
+var ErrNoPolicies = errors.New("the cluster does not support topic policies: they need Chronik 0.8.0 or later on all nodes")
+
+// Policies returns the topic policies that the user may see, in order of prefix.
+func (s *Cluster) Policies(ctx context.Context, q adminapi.PolicyQuery) ([]policy.Report, error) {
+	reports, err := describeTagged[[]policy.Report](ctx, s, adminapi.PoliciesTag, q, ErrNoPolicies)
+	if err != nil {
+		return nil, err
+	}
+	return *reports, nil
+}
+
+// StoredPolicies returns the policies that the user may see, or only those that match a topic if it is not empty. A
+// server that does not know policies has none.
+func (s *Cluster) StoredPolicies(ctx context.Context, topic string) (*policy.Set, error) {
+	reports, err := s.Policies(ctx, adminapi.PolicyQuery{Topic: topic, Stored: true})
+	if errors.Is(err, ErrNoPolicies) {
+		return nil, nil
+	}
+
+	var all []policy.Policy
+	for _, report := range reports {
+		all = append(all, report.Policy)
+	}
+	return policy.NewSet(all...), err
+}
+
+// ChangePolicy sets or deletes a policy. With dry it only asks whether the cluster would do so.
+func (s *Cluster) ChangePolicy(ctx context.Context, cmd adminapi.PolicyCommand, dry bool) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = dry
+	result, err := sendTagged[adminapi.PolicyResult](ctx, s, req, adminapi.PoliciesTag, cmd, ErrNoPolicies)
+	if err != nil {
+		return err
+	}
+
+	return Needing(ResponseError(result.Code, &result.Error), OnCluster(auth.Alter))
+}
+
+// Protection returns the error with which the cluster would reject the deletion or truncation of a topic. check is
+// policy.Set.CheckDeletion or CheckTruncation. Kafka's protocol has no dry run for either, and no message for the second.
+//
+// The result is nil if the policies can't be read, because the cluster decides in any case.
+func (s *Cluster) Protection(ctx context.Context, topic string, check func(*policy.Set, string) *policy.Violation) error {
+	policies, _ := s.StoredPolicies(ctx, topic)
+	if violation := check(policies, topic); violation != nil {
+		return Refusal(kerr.PolicyViolation, violation.Error())
+	}
+	return nil
+}

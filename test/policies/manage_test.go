@@ -1,0 +1,178 @@
+package policies
+
+import (
+	"html"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
+)
+
+// fails checks that a command has failed with all parts in its output.
+func fails(t *testing.T, output string, err error, parts ...string) {
+	t.Helper()
+	if err == nil {
+		t.Errorf("the command has succeeded:\n%s", output)
+	}
+	contains(t, output, parts...)
+}
+
+func TestExistingTopicsAreListedAndCanBeBroughtToComply(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.old -p 2 -c retention.ms=-1")
+	c.must("policy set payments. --owner team-payments --description Cards --max retention.ms=30d --max-bytes 2GiB --protect retention")
+	c.write("payments.old")
+
+	contains(t, c.must("policy list"), "payments. team-payments 1 2 ")
+	contains(t, c.must("cluster status"), `the topic policy for "payments." is broken by "payments.old"`)
+	contains(t, c.page("/metrics"), `chronik_policy_violations{owner="team-payments",prefix="payments."} 2`,
+		`chronik_policy_topic_info{description="Cards",owner="team-payments",prefix="payments.",topic="payments.old"} 1`)
+	output, err := c.asMember("policy", "describe", "payments.")
+	check(t, err)
+	contains(t, output, "payments.old bounds retention.ms must be at most 30d, not unlimited", "payments.old max_bytes")
+
+	for _, closer := range []string{"retention.ms=90d", "retention.ms=30d", "retention.bytes=1GiB"} {
+		_, err := c.asMember("topic", "alter", "payments.old", "--set", closer, "--execute")
+		check(t, err)
+	}
+	if status := c.must("cluster status"); strings.Contains(status, "topic policy") {
+		t.Errorf("the topic complies, and the status has:\n%s", status)
+	}
+}
+
+func TestOnlyAdministratorsChangePoliciesAndAreLogged(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "audit.log")
+	c := start(t, 1, func(cfg *config.Node) { cfg.AuditLog = log })
+	c.must("policy set payments. --max-partitions 5 --max retention.ms=30d")
+	c.must("policy set secrets. --owner spies")
+
+	for _, line := range []string{"policy set payments. --max-partitions 500", "policy set payments.mine", "policy delete payments."} {
+		output, err := c.asMember(strings.Fields(line)...)
+		fails(t, output, err, "alter on the cluster")
+	}
+	for _, line := range []string{"policy list", "policy list --topic secrets.plans"} {
+		if output, err := c.asMember(strings.Fields(line)...); err != nil || strings.Contains(output, "spies") {
+			t.Errorf("%s: %v\n%s", line, err, output)
+		}
+	}
+
+	changed := c.must("policy set payments. --max retention.ms= --owner ann")
+	if contains(t, changed, "owner ann", "max-partitions 5"); strings.Contains(changed, "30d") {
+		t.Errorf("the bound was not removed:\n%s", changed)
+	}
+	c.must("policy delete payments.")
+
+	entries, err := os.ReadFile(log)
+	check(t, err)
+	for event, want := range map[string]int{"a topic policy was set": 3, "a topic policy was deleted": 1} {
+		if got := regexp.MustCompile(event+`.*User:ANONYMOUS.*127\.0\.0\.1`).FindAll(entries, -1); len(got) != want {
+			t.Errorf("%d entries say %q, want %d:\n%s", len(got), event, want, entries)
+		}
+	}
+}
+
+func TestMistakesSayWhatToDo(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	for line, want := range map[string]string{
+		"policy set payments.*":                    "without a wildcard",
+		"policy set a --max retention.ms":          "CONFIG=VALUE",
+		"policy set a --max retention.sm=1d":       "Unknown topic config name",
+		"policy set a --max-bytes much":            "such as 500GiB",
+		"policy set a --max-partitions 0":          "an empty value sets no limit",
+		"policy set a --protect everything":        "protect takes deletion",
+		"policy set a --allow compression.type=xz": "must be one of",
+		"policy describe a":                        "chronik policy list",
+		"policy delete a":                          "there is no policy",
+	} {
+		output, err := c.chronik(strings.Fields(line)...)
+		fails(t, output, err, want)
+	}
+
+	output, err := c.chronik("apply", "-f", c.file(`policies:
+  - owner: nobody
+  - {prefix: a, max_bytes: much}
+  - {prefix: b, bounds: {retention.ms: {most: 1d}}}
+  - {prefix: c, bounds: {retention.ms: {max: 1d}}, defaults: {retention.ms: 2d}}
+  - {prefix: c}`))
+	fails(t, output, err, ":2: the policy needs a prefix", `:3: "much" is not a size`, `:4: unknown key "most"`,
+		":5: the default retention.ms=2d is outside its bound", ":6: the policy for c is defined already")
+}
+
+func TestApplyAndExport(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	example := strings.Replace(manualsExample(t), "min_replication_factor: 3", "min_replication_factor: 1", 1)
+	file := example + "topics: [{name: payments.cards, partitions: 2}]\n"
+	contains(t, c.apply(file), "+ policy payments.: owner team-payments", "+ topic payments.cards")
+
+	// The policy's default is on the topic, and is no difference.
+	exported := c.must("export")
+	contains(t, exported, "retention.ms: {min: 1h, max: 30d}", "partitions: 2 replicas: 1 configs: retention.bytes: 1GiB")
+	for _, same := range []string{file, exported, c.must("export -o json")} {
+		c.must("apply --check --prune -f " + c.file(same))
+	}
+
+	large := "topics: [{name: payments.large, partitions: 201, configs: {retention.bytes: 1}}]\n"
+	output, err := c.chronik("apply", "-f", c.file(example+large))
+	fails(t, output, err, "nothing was changed", "max_partitions")
+
+	// One run can raise a limit and use it.
+	relaxed := strings.Replace(example, "max: 30d", "max: 90d", 1) + "topics: [{name: payments.long, configs: {retention.ms: 90d}}]\n"
+	contains(t, c.apply(relaxed), "~ policy payments.: max retention.ms=30d", "all changes were made")
+
+	none := c.file("policies: []")
+	contains(t, c.must("apply --execute -f "+none), "removed only with --prune: policy payments.")
+	contains(t, c.must("apply --execute --prune --prune-prefix shop- -f "+none), "the cluster matches the file")
+	contains(t, c.must("apply --execute --prune -f "+none), "- policy payments.")
+	if exported := c.must("export"); strings.Contains(exported, "policies") {
+		t.Errorf("earlier releases can't read this file:\n%s", exported)
+	}
+}
+
+var hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)">`)
+
+// confirmation returns the form of a page that previews a change.
+func confirmation(page string) url.Values {
+	form := url.Values{}
+	for _, field := range hiddenField.FindAllStringSubmatch(page, -1) {
+		form.Set(field[1], html.UnescapeString(field[2]))
+	}
+	return form
+}
+
+func TestTheConsoleManagesPoliciesAndShowsTheOwner(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.cards")
+	c.must("policy set payments. --min retention.ms=1h --exempt old")
+	contains(t, c.page("/policy/edit?prefix=payments."), ">retention.ms=1h</textarea>")
+
+	typed := url.Values{
+		"prefix": {"payments."}, "owner": {"<b>team</b>"}, "description": {"Card payments"}, "max-partitions": {"9"},
+		"max": {"retention.ms=1d\r\nsegment.ms=7d\r\n"},
+	}
+	preview := c.page("/policy/change?" + typed.Encode())
+	contains(t, html.UnescapeString(preview), "--max-partitions 9 --min retention.ms= --max retention.ms=1d --max segment.ms=7d --exempt ''")
+
+	status, page := c.post("/policy/change", confirmation(preview))
+	if status != http.StatusOK {
+		t.Fatalf("status %d:\n%s", status, page)
+	}
+	contains(t, page, "retention.ms must be at most 1d, not 7d", "1 of 9 partitions")
+	contains(t, c.page("/policies"), "&lt;b&gt;team&lt;/b&gt;", "1 of 9")
+	contains(t, c.page("/topic/partitions?name="+cards), "Owner: &lt;b&gt;team&lt;/b&gt; · Card payments")
+
+	if status, _ := c.post("/policy/change", confirmation(preview)); status != http.StatusConflict {
+		t.Errorf("an outdated form got the status %d", status)
+	}
+	_, page = c.post("/policy/delete", confirmation(c.page("/policy/delete?prefix=payments.")))
+	contains(t, page, "There is no policy")
+}
