@@ -95,16 +95,22 @@ func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) 
 	if after.limit == unlimited && (before.limit != unlimited || added > 0) {
 		return p.needsLimit(topic, today)
 	}
-	if before.limit == unlimited && added == 0 {
-		return nil // Any limit is closer to the budget than none.
+	// A topic without a limit can always get its share. A larger limit must fit, or it would use up other teams' budget.
+	if before.limit == unlimited && added == 0 && after.limit <= p.share(today, before) {
+		return nil
 	}
 
 	growth := new(big.Int).Sub(after.bytes(), before.bytes())
-	if growth.Sign() > 0 && p.exceedsBytes(new(big.Int).Add(&today.bytes, growth)) {
-		return p.violation(topic, "max_bytes", "the budget for retention.bytes times partitions is %s, %s are in use, and the request adds %s",
-			config.FormatBytes(p.MaxBytes), showBytes(&today.bytes), showBytes(growth))
+	if growth.Sign() <= 0 || !p.exceedsBytes(new(big.Int).Add(&today.bytes, growth)) {
+		return nil
 	}
-	return nil
+
+	violation := p.violation(topic, "max_bytes", "the budget for retention.bytes times partitions is %s, %s are in use, and the request adds %s",
+		config.FormatBytes(p.MaxBytes), showBytes(&today.bytes), showBytes(growth))
+	if before.limit == unlimited {
+		violation.Detail += "; a topic without a limit may take " + config.FormatBytes(p.share(today, before)) + " for each partition"
+	}
+	return violation
 }
 
 // needsLimit returns the violation of a topic whose size has no limit.

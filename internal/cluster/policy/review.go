@@ -190,7 +190,7 @@ func (r *Review) checkInherited(node int32, t Topic, next *Review) *Violation {
 	before := r.cost(node, t)
 	after := next.cost(node, t)
 	if after.limit <= before.limit {
-		return nil
+		return nil // This includes a first limit, because only administrators change defaults.
 	}
 
 	for _, budget := range r.set.matching(t.Name) {

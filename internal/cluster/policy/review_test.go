@@ -218,7 +218,10 @@ func TestBudgets(t *testing.T) {
 		{over, topic("a1", 20, "retention.bytes=99"), ""},
 		{over, topic("a1", 20, "retention.bytes=101"), "max_bytes"},
 		{over, topic("a2", 1, "segment.ms=5"), ""},
-		{over, topic("a2", 1, "retention.bytes=5000"), ""},
+		{over, topic("a2", 1, "retention.bytes=47"), ""},
+		{over, topic("a2", 1, "retention.bytes=48"), "a topic without a limit may take 47"},
+		{over[1:], topic("a2", 1, "retention.bytes=1000"), ""},
+		{over[1:], topic("a2", 1, "retention.bytes=5000"), "max_bytes"},
 		{over[1:], topic("a2", 2, ""), "needs retention.bytes"},
 	} {
 		expect(t, fmt.Sprint(c.next), s.Review(slices.Values(c.existing), Brokers{}).Check(c.next), c.want)

@@ -449,7 +449,7 @@ func (w *writer) explain(r *kgo.Record, err error) error {
 		days := time.Until(r.Timestamp)/(24*time.Hour) + 2
 		return fmt.Errorf("%w (to allow times so far ahead, run: chronik topic alter %s --set message.timestamp.after.max.ms=%dd)", err, w.p.topic, days)
 	case errors.Is(err, kerr.PolicyViolation):
-		return fmt.Errorf("%w (a mirror is read-only until chronik link promote)", err)
+		return fmt.Errorf("%w (a mirror is read-only until chronik link promote; if the topic is missing, chronik topic create says why)", err)
 	case errors.Is(err, kerr.MessageTooLarge):
 		return fmt.Errorf("%w (each record must fit the topic's max.message.bytes before compression)", err)
 	case w.p.lacks(r.Partition):
