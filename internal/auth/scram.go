@@ -32,6 +32,7 @@ const (
 	SCRAMSHA256 = "SCRAM-SHA-256"
 	SCRAMSHA512 = "SCRAM-SHA-512"
 	OAuthBearer = config.OAuthBearer
+	GSSAPI      = config.GSSAPI
 )
 
 const (

@@ -80,7 +80,7 @@ func (n *Node) note(format string, args ...any) {
 
 // Notes returns lines for the log about settings that were given and are not used as given.
 func (n *Node) Notes() []string {
-	return n.Conceal(slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), unusedConfigs(n.Kafka), replicationNotes(n)))
+	return n.Conceal(slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), kerberosNotes(n), unusedConfigs(n.Kafka), replicationNotes(n)))
 }
 
 // listener is an element of Kafka's listeners: NAME://host:port.

@@ -256,15 +256,14 @@ func FuzzProperties(f *testing.F) {
 
 func TestTimersOfUnsupportedAuthenticationAreAccepted(t *testing.T) {
 	for setting, accepted := range map[string]bool{
-		"sasl.kerberos.min.time.before.relogin=45000":  true,
-		"sasl.kerberos.ticket.renew.jitter=0.1":        true,
-		"sasl.login.refresh.window.factor=0.7":         true,
-		"sasl.login.read.timeout.ms=1000":              true,
-		"delegation.token.expiry.time.ms=1000":         true,
-		"sasl.kerberos.min.time.before.relogin=soon":   false,
-		"sasl.kerberos.service.name=kafka":             false,
-		"sasl.kerberos.principal.to.local.rules=RULE:": false,
-		"sasl.login.class=com.example.Login":           false,
+		"sasl.kerberos.min.time.before.relogin=45000": true,
+		"sasl.kerberos.ticket.renew.jitter=0.1":       true,
+		"sasl.login.refresh.window.factor=0.7":        true,
+		"sasl.login.read.timeout.ms=1000":             true,
+		"delegation.token.expiry.time.ms=1000":        true,
+		"sasl.kerberos.min.time.before.relogin=soon":  false,
+		"sasl.kerberos.kinit.cmd=/bin/kinit":          false,
+		"sasl.login.class=com.example.Login":          false,
 	} {
 		name, value, _ := strings.Cut(setting, "=")
 		d, _ := Brokers.Lookup(name)

@@ -60,7 +60,7 @@ const (
 // brokerDefs returns all broker configs. A broker config that gives a topic config its default has
 // that config's type, limits, default and other properties.
 func brokerDefs() []*Def {
-	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), oidcDefs(), balanceDefs(), remoteDefs())
+	defs := slices.Concat(brokerOwnDefs(), groupBrokerDefs(), accessDefs(), oauthDefs(), kerberosDefs(), oidcDefs(), balanceDefs(), remoteDefs())
 	for _, t := range topicDefs() {
 		for i, s := range t.Synonyms {
 			d := *t

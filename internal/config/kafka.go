@@ -182,7 +182,7 @@ func whyInert(name string) string {
 }
 
 // supportedSecurity are the security configs that take effect.
-var supportedSecurity = namesOf(slices.Concat(accessDefs(), oauthDefs()))
+var supportedSecurity = namesOf(slices.Concat(accessDefs(), oauthDefs(), kerberosDefs()))
 
 // ofSecurity reports whether a broker config, Kafka's or a plugin's, makes an operator believe that
 // a listener is protected. Kafka accepts such configs for a single listener too, behind the prefix
@@ -204,7 +204,7 @@ func ofSecurity(name string) bool {
 }
 
 // authTimers are the prefixes of the configs that only set the timing of Kerberos, of delegation tokens, or of a
-// broker's own SASL login. They protect nothing. The configs that enable these features are rejected.
+// broker's own SASL login. They protect nothing, and a node never logs in to a KDC itself.
 var authTimers = []string{
 	"sasl.kerberos.min.time.", "sasl.kerberos.ticket.renew.",
 	"sasl.login.connect.timeout.", "sasl.login.read.timeout.", "sasl.login.refresh.", "sasl.login.retry.",

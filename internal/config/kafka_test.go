@@ -32,6 +32,8 @@ var differs = map[string]map[string]string{
 		"group.consumer.assignors": "values", ReplicaSelector: "values",
 		// The mechanisms that Chronik has.
 		SASLMechanisms: "default values",
+		// A node reads them with its keytab's path, when it starts.
+		KerberosService: "dynamic", KerberosRules: "dynamic",
 		// Kafka lists these values in capitals. Both accept any case.
 		"group.consumer.migration.policy": "values",
 	},

@@ -222,6 +222,8 @@ type Node struct {
 	ConsoleAccess string
 	// OIDC has the settings of single sign-on.
 	OIDC OIDC
+	// Kerberos has the settings of the mechanism GSSAPI.
+	Kerberos Kerberos
 	// ClusterName is the label that the console shows for the cluster. It may be empty.
 	ClusterName string
 	// DataDir is the directory that holds the node's data.
@@ -380,6 +382,7 @@ func (n *Node) Static() map[string]string {
 		m[k] = v
 	}
 	n.OIDC.report(m)
+	n.Kerberos.report(m)
 	if delete(m, RemoteSystem); n.Remote.URL != "" {
 		m[RemoteSystem] = "true"
 	}

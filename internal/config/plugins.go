@@ -48,6 +48,8 @@ func securityReplacement(name string) string {
 		return "give the node its certificates with --certs-dir, and another CA for clients with --client-ca"
 	case ofTLS(name):
 		return "give the node its certificates with --certs-dir"
+	case strings.Contains(name, ".gssapi."), strings.Contains(name, "sasl.kerberos."):
+		return "give the node its keytab with --kerberos-keytab, and set " + KerberosService + " and " + KerberosRules + " for all listeners"
 	case name == "security.inter.broker.protocol":
 		return "give the nodes certificates with --certs-dir, which enables mTLS between them"
 	case strings.Contains(name, "principal.builder."):

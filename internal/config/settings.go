@@ -33,7 +33,7 @@ const envPrefix = "CHRONIK_"
 const kafkaSetting = "kafka-config"
 
 func settings() []setting {
-	return slices.Concat(clusterSettings(), oidcSettings(), remoteSettings(), linkSettings(), limitSettings())
+	return slices.Concat(clusterSettings(), kerberosSettings(), oidcSettings(), remoteSettings(), linkSettings(), limitSettings())
 }
 
 // settingNamed returns a setting that exists.

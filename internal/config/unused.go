@@ -44,6 +44,7 @@ func unusedFlags(n *Node) (lines []string) {
 		{"http-cors-origins", "--http-addr", n.HTTP.Addr != ""},
 		{"http-access", "--http-addr", n.HTTP.Addr != ""},
 		{"console-url", "--oidc-client-id", n.OIDC.ClientID != ""},
+		{"kerberos-realm", "--kerberos-keytab", n.Kerberos.Keytab != ""},
 		{"peer-tls", "--raft-addr", n.RaftAddr != "" || n.PeerTLS == PeerTLSOff},
 		{"peer-names", "--certs-dir", tls},
 		{"certificate-names", "--certs-dir", tls},

@@ -56,6 +56,7 @@ func (n *Node) Validate() error {
 	v.clashes()
 	v.kafkaConfigs()
 	v.oauth()
+	v.kerberos()
 	v.groups()
 	v.oidc()
 	v.limits()

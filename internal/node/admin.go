@@ -121,21 +121,21 @@ func (i identities) ByToken(ctx context.Context, token string) (*auth.Token, err
 // refusedBy returns a function that lists the authentication methods which the console rejects under cfg.
 func (i identities) refusedBy(cfg *config.Node) func() httpserver.AuthMethods {
 	return func() httpserver.AuthMethods {
-		certificates, passwords := cfg.ConsoleTakes(!i.tokensOnly())
+		certificates, passwords := cfg.ConsoleTakes(!i.passwordless())
 		tokens := cfg.ConsoleTakesTokens(i.mechanismsSet())
 		return httpserver.AuthMethods{Certificates: !certificates, Passwords: !passwords, Tokens: !tokens}
 	}
 }
 
-// tokensOnly reports whether no password-based SASL mechanism is enabled.
-func (i identities) tokensOnly() bool {
+// passwordless reports whether no password-based SASL mechanism is enabled.
+func (i identities) passwordless() bool {
 	if i.broker() == nil {
 		return false
 	}
 	n := i.n
 	img := n.core.Load().metadata.Image()
 	enabled := config.SplitList(layers(n.cfg, n.cfg.Static(), img).BrokerValue(config.SASLMechanisms))
-	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer })
+	return !slices.ContainsFunc(enabled, func(m string) bool { return m != auth.OAuthBearer && m != auth.GSSAPI })
 }
 
 // mechanismsSet reports whether the enabled SASL mechanisms are configured explicitly. Listeners without TLS accept

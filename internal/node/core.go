@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/spool"
@@ -82,6 +83,8 @@ type CoreConfig struct {
 	Stores Stores
 	// Tokens verifies an OAUTHBEARER token, and returns its content (broker.Config.Tokens).
 	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
+	// Kerberos authenticates GSSAPI clients. It is nil without a keytab.
+	Kerberos *kerberos.Acceptor
 	// SigningKeys describes the node's keys of each token issuer. It may be nil.
 	SigningKeys func() []adminapi.SigningKeys
 	// Fail stops the node. It must not block, and must not be nil.

@@ -33,6 +33,7 @@ func (n *Node) inputs() []input {
 		{"certs-dir", n.readCertificates},
 		{"", n.readOIDC},
 		{"kafka-config", n.readTokenKeys},
+		{"", n.readKeytab},
 		{"", n.readMetricsToken},
 	}
 }

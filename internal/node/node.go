@@ -39,6 +39,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/auth/tokens"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
@@ -116,8 +117,9 @@ type Node struct {
 	peers     *peers
 	releases  gossip.Releases
 	certs     certificates
-	tokens    *tokens.Verifier // nil without an identity provider
-	auditFile *os.File         // nil without --audit-log
+	tokens    *tokens.Verifier   // nil without an identity provider
+	kerberos  *kerberos.Acceptor // nil without a keytab
+	auditFile *os.File           // nil without --audit-log
 	server    *transport.Server
 	client    *transport.Client
 	admin     *httpserver.Server
@@ -173,7 +175,7 @@ func Open(o Options) (*Node, error) {
 	n.waitingFor("opening the data directory")
 	registerBuild(n.reg)
 	n.reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	for _, open := range []func() error{n.readInputs, n.openDir, n.openAudit, n.openCertificates, n.openTokens, n.openLog, n.openPeers, n.openAdmin} {
+	for _, open := range []func() error{n.readInputs, n.openDir, n.openAudit, n.openCertificates, n.openTokens, n.logKerberos, n.openLog, n.openPeers, n.openAdmin} {
 		if err := open(); err != nil {
 			return nil, errors.Join(err, n.Close(context.Background()))
 		}
@@ -442,6 +444,7 @@ func (n *Node) run() error {
 		core.Tokens = n.tokens.Check
 		core.SigningKeys = n.signingKeys
 	}
+	core.Kerberos = n.kerberos
 	core.Usage = n.usage
 	core.Diagnostics = n.diagnosticsEndpoint().Call
 	core.RealThreads = true

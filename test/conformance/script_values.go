@@ -24,7 +24,7 @@ var probes = []string{"", " ", "x", "true", "TRUE", " false ", "1.5", "1e3", "-1
 // and those that are listed only if set. It also leaves out logins and permissions, whose valid values Kafka's
 // authorizer and login modules define, and not the broker. script_access.go tests their effects.
 func isCompared(d *config.Def) bool {
-	ofPlugins := []string{config.AuthorizerClass, config.SASLMechanisms, config.MaxReauthenticated}
+	ofPlugins := []string{config.AuthorizerClass, config.SASLMechanisms, config.MaxReauthenticated, config.KerberosService, config.KerberosRules}
 	return !d.Inert && !d.Extra && !d.Authorization && !slices.Contains(ofPlugins, d.Name)
 }
 

@@ -24,7 +24,7 @@ type CallerQuery struct {
 // Caller tells a client who it is for the responding node.
 type Caller struct {
 	Principal auth.Principal `json:"principal"`
-	// Method is how the client has authenticated: "token", "password", "certificate" or "none".
+	// Method is how the client has authenticated: "token", "password", "kerberos", "certificate" or "none".
 	Method string `json:"method"`
 	// Groups are the sorted names of the groups in the token. They count only if GroupsEnabled is set.
 	Groups        []string `json:"groups"`

@@ -22,6 +22,8 @@ type Caller struct {
 	// token is nil unless the client has authenticated with one. Its permissions end at until, unless that is zero.
 	token *auth.Token
 	until time.Time
+	// kerberos says that the client has authenticated with a ticket.
+	kerberos bool
 
 	mu     sync.Mutex
 	policy *auth.Policy // the policy that the cache below is valid for
@@ -37,6 +39,9 @@ func NewCaller(who auth.Identity, host string) *Caller {
 
 // Token returns the token that the caller has authenticated with, or nil.
 func (c *Caller) Token() *auth.Token { return c.token }
+
+// HasTicket says whether the caller has authenticated with Kerberos.
+func (c *Caller) HasTicket() bool { return c.kerberos }
 
 // NeedsACLs says whether the caller's authentication counts only while ACLs are enforced.
 func (c *Caller) NeedsACLs() bool { return c.token != nil && c.token.NeedsACLs }

@@ -17,7 +17,8 @@ func (g *Guard) Mechanisms(p config.Protocol) []string {
 	list := config.SplitList(l.BrokerValue(config.SASLMechanisms))
 	open := !p.TLS() && !l.IsSet(config.SASLMechanisms)
 	return slices.DeleteFunc(list, func(m string) bool {
-		return open && (m == auth.Plain || m == auth.OAuthBearer) || m == auth.OAuthBearer && g.cfg.Tokens == nil
+		lacksKeys := m == auth.OAuthBearer && g.cfg.Tokens == nil || m == auth.GSSAPI && g.cfg.Kerberos == nil
+		return lacksKeys || open && (m == auth.Plain || m == auth.OAuthBearer)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/waits"
@@ -14,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// Config configures a Guard. Only Tokens and Confirm may be nil.
+// Config configures a Guard. Only Tokens, Kerberos and Confirm may be nil.
 type Config struct {
 	Clock  clock.Clock
 	Logger *slog.Logger
@@ -29,6 +30,8 @@ type Config struct {
 	// Tokens validates an OAUTHBEARER token at the time now, and returns its content. Nil disables
 	// the mechanism.
 	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
+	// Kerberos authenticates GSSAPI clients. Nil disables the mechanism.
+	Kerberos *kerberos.Acceptor
 	// Confirm returns nil once this node's metadata includes every change committed before the call. If
 	// Confirm is nil, the metadata is always considered current.
 	Confirm func(ctx context.Context) error

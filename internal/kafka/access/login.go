@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/waits"
 )
@@ -33,6 +34,7 @@ type Login struct {
 	mechanism string // empty before SaslHandshake
 	claimed   string // the name that the client claims; empty if it has sent none
 	scram     *auth.SCRAM
+	kerberos  *kerberos.Exchange
 	users     *auth.Users // the users that the password was last checked against
 	badToken  bool        // the client has been told that its token is refused
 }
@@ -93,6 +95,9 @@ func (l *Login) Handshake(req *kmsg.SASLHandshakeRequest) (*kmsg.SASLHandshakeRe
 		return resp, fmt.Errorf("%w: the client wants the mechanism %.32q, and this listener has %q", ErrLogin, req.Mechanism, resp.SupportedMechanisms)
 	}
 	l.mechanism = req.Mechanism
+	if l.mechanism == auth.GSSAPI {
+		l.kerberos = l.session.guard.cfg.Kerberos.NewExchange()
+	}
 	if m := auth.ParseMechanism(req.Mechanism); m != 0 {
 		l.scram = auth.NewSCRAM(m, func() *auth.Users {
 			l.users = l.session.guard.cfg.Image().Users
@@ -112,7 +117,7 @@ func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequ
 	}
 	if err != nil {
 		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
-		resp.ErrorMessage = kmsg.StringPtr("Authentication failed: invalid credentials with SASL mechanism " + l.mechanism)
+		resp.ErrorMessage = kmsg.StringPtr(l.failure(err))
 		return resp, false, err
 	}
 	if in && !l.session.expires.IsZero() {
@@ -122,8 +127,17 @@ func (l *Login) Authenticate(ctx context.Context, req *kmsg.SASLAuthenticateRequ
 	return resp, in, nil
 }
 
+// failure returns what the client is told about an error. The usual causes in Kerberos help nobody to guess a credential.
+func (l *Login) failure(err error) string {
+	text := "Authentication failed: invalid credentials with SASL mechanism " + l.mechanism
+	if cause := kerberos.Cause(err); cause != "" {
+		return text + ": " + cause
+	}
+	return text
+}
+
 // Step processes one SASL token. in is true once the client is authenticated. An error is returned
-// after loginDelay.
+// after loginDelay. The answer is nil if a client that sends bare frames expects none.
 func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool, err error) {
 	g := l.session.guard
 	began := g.cfg.Clock.Now()
@@ -133,6 +147,9 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 	case l.scram != nil:
 		answer, user, err = l.scram.Step(token)
 		l.claimed = l.scram.User()
+	case l.kerberos != nil:
+		answer, user, err = l.kerberos.Step(token, clock.Likely(g.cfg.Clock))
+		l.claimed = l.kerberos.Principal()
 	case l.mechanism == auth.OAuthBearer:
 		if answer, bearer, err = l.bearer(ctx, token); bearer != nil {
 			user = bearer.Principal.Name()
@@ -149,12 +166,20 @@ func (l *Login) Step(ctx context.Context, token []byte) (answer []byte, in bool,
 		return nil, false, fmt.Errorf("%w: %s: %w", ErrLogin, l.mechanism, err)
 	}
 	if user != "" {
-		g.cfg.Audit.LoggedIn(l.session.attempt(), l.mechanism)
+		g.cfg.Audit.LoggedIn(l.session.attempt(), l.method())
 	}
-	if answer == nil {
+	if answer == nil && l.kerberos == nil {
 		answer = []byte{}
 	}
 	return answer, user != "", nil
+}
+
+// method says for the audit log how the client has authenticated. Many Kerberos principals may map to one user.
+func (l *Login) method() string {
+	if l.kerberos != nil {
+		return l.mechanism + " as " + l.kerberos.Principal()
+	}
+	return l.mechanism
 }
 
 // invalidToken is the answer to a token that is refused (RFC 7628, section 3.2.2). It is the same

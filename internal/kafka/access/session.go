@@ -58,7 +58,7 @@ func (g *Guard) Connect(client auth.Connection) *Session {
 // Caller returns the client that makes the next request.
 func (s *Session) Caller() *Caller { return s.who }
 
-// LoggedIn says whether the client has authenticated, with a password or a token.
+// LoggedIn says whether the client has authenticated, with a password, a token or a ticket.
 func (s *Session) LoggedIn() bool { return s.user != "" }
 
 // ClosedByClient says whether the client has closed the connection. Any goroutine may call it.
@@ -100,7 +100,7 @@ func (s *Session) logRefusal(ctx context.Context, claimed string, why error) {
 }
 
 // loggedIn sets the session's authenticated user. A client that re-authenticates must be the same user.
-// token is nil for a password. A token's groups replace those of the token before it.
+// token is nil for a password or a ticket. A token's groups replace those of the token before it.
 func (s *Session) loggedIn(user string, account *auth.Account, mechanism string, token *auth.Token) error {
 	now := clock.Likely(s.guard.cfg.Clock)
 	if s.user != "" && (s.user != user || s.mechanism != mechanism) {
@@ -111,6 +111,10 @@ func (s *Session) loggedIn(user string, account *auth.Account, mechanism string,
 		s.expires = now.Add(config.Milliseconds(ms))
 	}
 	s.who = NewCaller(auth.User(user).Alone(), s.host())
+	if mechanism == auth.GSSAPI { // The KDC has the account, so the cluster's users do not matter.
+		s.who.kerberos = true
+		return nil
+	}
 	if token == nil {
 		s.who.user, s.who.account = user, account
 		return nil

@@ -94,7 +94,7 @@ func New(cfg Config) (*Broker, error) {
 	b.guard = access.New(access.Config{
 		Clock: cfg.Clock, Logger: cfg.Logger, Audit: cfg.Audit, Image: b.image, Waits: cfg.Waits,
 		ConfigLayers: func(img *metadata.Image) config.Layers { return b.nodeConfigs.configLayers(img) },
-		Tokens:       cfg.Tokens, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
+		Tokens:       cfg.Tokens, Kerberos: cfg.Kerberos, Confirm: cfg.Confirm, PermissionAge: cfg.PermissionAge, Draining: b.draining.ch,
 		Degraded: func() bool { return b.env.Cluster.Health().Unhealthy() },
 	})
 

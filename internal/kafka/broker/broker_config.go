@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/base/spool"
@@ -55,6 +56,8 @@ type Config struct {
 	// Tokens validates an OAUTHBEARER token at the time now, and returns its content. Nil disables
 	// the mechanism.
 	Tokens func(ctx context.Context, token string, now time.Time) (*auth.Token, error)
+	// Kerberos authenticates GSSAPI clients. Nil disables the mechanism.
+	Kerberos *kerberos.Acceptor
 
 	// Containment lists the applications that strain the node. It may be nil.
 	Containment func() adminapi.Containment

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -19,11 +21,12 @@ import (
 //  3. It sends the tokens of the mechanism with SaslAuthenticate, or as bare frames if its
 //     SaslHandshake had version 0.
 //
+// Old Kerberos clients, such as Sarama's, skip the second step and send bare frames, which Kafka 3 accepts too.
 // Anything else closes the connection. Later the client may re-authenticate on the same connection, by
 // sending the same requests between its normal ones (KIP-368).
 
 // maxLoginFrames limits the frames that an unauthenticated client may send. Authentication takes at
-// most four.
+// most six.
 const maxLoginFrames = 16
 
 // loginState reads the frames of a client that has not authenticated yet.
@@ -52,6 +55,12 @@ func (l *loginState) frame(ctx context.Context, frame []byte) (answer []byte, in
 	}
 	if err := l.c.broker.guard.AwaitCurrent(ctx); err != nil { // users may have been deleted
 		return nil, false, err
+	}
+	if !l.named && kerberos.IsFirstToken(frame) {
+		if _, err := l.login.Handshake(&kmsg.SASLHandshakeRequest{Mechanism: auth.GSSAPI}); err != nil {
+			return nil, false, err
+		}
+		l.named, l.bare = true, true
 	}
 	if l.bare {
 		answer, in, err = l.login.Step(ctx, frame)

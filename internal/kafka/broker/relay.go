@@ -118,7 +118,7 @@ func identityOf(rc *request.Context) auth.Connection {
 		as.Token = who.Token()
 	case who.HasAccount():
 		as.User = who.Principal.Name()
-	case who.Principal != auth.Anonymous:
+	case who.Principal != auth.Anonymous: // A Kerberos principal has no account either.
 		as.Certificate = who.Principal.Name()
 	}
 	return as

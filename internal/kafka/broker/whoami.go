@@ -37,6 +37,8 @@ func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
 		caller.Expires = token.Expires.UTC()
 	case rc.Who.HasAccount():
 		caller.Method = "password"
+	case rc.Who.HasTicket():
+		caller.Method = "kerberos"
 	case rc.Who.Principal != auth.Anonymous:
 		caller.Method = "certificate"
 	default:

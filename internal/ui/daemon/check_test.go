@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
+	"github.com/chronik-go/chronik/internal/auth/kerberos/kerberostest"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/node"
@@ -54,6 +55,9 @@ func TestCheckAndStartAgree(t *testing.T) {
 	if err := os.WriteFile("empty", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	if err := os.WriteFile("keytab", kerberostest.Keytab(t, kerberostest.NewKey("kafka/h1")), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	issuer := tokenstest.New(t).URL()
 	sso := "--oidc-client-id=c --console-url=https://127.0.0.1 --oidc-issuer=" + issuer
 	cases := map[string]string{
@@ -64,11 +68,14 @@ func TestCheckAndStartAgree(t *testing.T) {
 		"--certs-dir=two --node-id=1 --raft-addr=127.0.0.1:0": refused,
 		"--client-ca=none --certs-dir=two":                    refused,
 		"--certificate-names=RULE:(":                          refused,
-		"--metrics-token-file=none":                           refused,
-		"--audit-log=none/audit":                              refused,
-		"--audit-log=two":                                     refused,
-		"--bootstrap-user-file=none":                          refused,
-		"--bootstrap-user-file=empty":                         refused,
+		"--kerberos-keytab=empty --kerberos-realm=R":          refused,
+		"--kerberos-keytab=keytab --kerberos-realm=R":         accepted,
+		"--kerberos-keytab=keytab --kerberos-realm=R --kafka-config=sasl.kerberos.principal.to.local.rules=RULE:": refused,
+		"--metrics-token-file=none":   refused,
+		"--audit-log=none/audit":      refused,
+		"--audit-log=two":             refused,
+		"--bootstrap-user-file=none":  refused,
+		"--bootstrap-user-file=empty": refused,
 		oauth + "jwks.endpoint.url=file:///none/keys " + oauth + "expected.issuer=i " + oauth + "expected.audience=a": refused,
 		"--oidc-client-secret-file=none " + sso:                 refused,
 		"--oidc-ca-file=none " + sso:                            refused,

@@ -34,7 +34,7 @@ var serverSections = []flaghelp.Section{
 	{Title: "Listeners",
 		Names: "kafka-addr advertised-kafka-addr one-address admin-addr schema-registry-addr http-addr"},
 	{Title: "TLS, Authentication and Authorization",
-		Names: "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file " +
+		Names: "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file kerberos-keytab kerberos-realm " +
 			"console-access metrics-access metrics-token-file schema-registry-access http-access http-cors-origins trust-local"},
 	{Title: "Single Sign-On",
 		Names: "oidc-issuer oidc-client-id oidc-client-secret-file oidc-cli-client-id oidc-scopes oidc-user-claim " +

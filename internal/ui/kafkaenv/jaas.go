@@ -11,21 +11,26 @@ import (
 // jaasModule matches the login modules that Chronik has an equivalent for.
 var jaasModule = regexp.MustCompile(`^org\.apache\.kafka\.common\.security\.(plain\.Plain|scram\.Scram|oauthbearer\.OAuthBearer)LoginModule$`)
 
-// jaasUsers returns the passwords in PLAIN's options user_NAME.
-func jaasUsers(tokens []string) (map[string]string, error) {
-	users := map[string]string{}
+// jaasLogins returns the passwords in PLAIN's options user_NAME, and the keytab of a Krb5LoginModule.
+func jaasLogins(tokens []string) (users map[string]string, key serviceKey, err error) {
+	users = map[string]string{}
 	for len(tokens) > 0 {
 		module, optionTokens, rest, err := jaas.CutEntry(tokens)
 		if err != nil {
-			return nil, err
+			return nil, key, err
 		}
-		if !jaasModule.MatchString(module) {
-			return nil, errors.New("use Kafka's PlainLoginModule, ScramLoginModule or OAuthBearerLoginModule, because no other can be loaded")
+		isKerberos := strings.HasSuffix(module, ".Krb5LoginModule")
+		if !isKerberos && !jaasModule.MatchString(module) {
+			return nil, key, errors.New("use PlainLoginModule, ScramLoginModule, OAuthBearerLoginModule or Krb5LoginModule, " +
+				"because no other can be loaded")
 		}
 
 		options, err := jaas.ParseOptions(optionTokens)
 		if err != nil {
-			return nil, err
+			return nil, key, err
+		}
+		if isKerberos {
+			key = serviceKeyOf(options)
 		}
 		for option, password := range options {
 			if name, ok := strings.CutPrefix(option, "user_"); ok && strings.HasSuffix(module, "PlainLoginModule") {
@@ -34,5 +39,5 @@ func jaasUsers(tokens []string) (map[string]string, error) {
 		}
 		tokens = rest
 	}
-	return users, nil
+	return users, key, nil
 }

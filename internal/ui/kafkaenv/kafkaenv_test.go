@@ -50,6 +50,7 @@ const (
 	sasl      = "KAFKA_LISTENERS=SASL_PLAINTEXT://:9092|"
 	ann       = "KAFKA_CLIENT_USERS=ann|KAFKA_CLIENT_PASSWORDS=hunter2|"
 	plain     = "org.apache.kafka.common.security.plain.PlainLoginModule required "
+	krb5      = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true "
 	ownJAAS   = "KAFKA_LISTENER_NAME_SASL_PLAINTEXT_PLAIN_SASL_JAAS_CONFIG="
 	zookeeper = "KAFKA_ZOOKEEPER_CONNECT=zoo:2181|KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1|"
 )
@@ -84,6 +85,12 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{sasl + "KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=ROOT/jaas", "users=map[bob:b]|initial=map[eve:e]", files{
 			"jaas":    "Client { Other required user_zoo=z; };\r\nKafkaServer {\n" + plain + "\n// user_old=\"o\"\n/* user_a=a */ user_bob=b;\n};",
 			scramFile: "SCRAM-SHA-256=[name=eve,password=e]\n"}},
+		{sasl + "KAFKA_SASL_ENABLED_MECHANISMS=GSSAPI|KAFKA_OPTS=-Djava.security.auth.login.config=ROOT/jaas -Djava.security.krb5.conf=ROOT/krb5",
+			"--kerberos-keytab=/k.keytab|--kerberos-realm=A.TEST|sasl.kerberos.service.name=broker", files{
+				"jaas": "KafkaServer {\n" + krb5 + `keyTab="/k.keytab" principal="broker/h@B.TEST";};`, "krb5": "[libdefaults]\ndefault_realm = A.TEST"}},
+		{sasl + "KAFKA_LISTENER_NAME_SASL__PLAINTEXT_GSSAPI_SASL_JAAS_CONFIG=" + krb5 + `keyTab="/k" principal="*";|` +
+			"KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES=RULE:[1:$1]|KAFKA_OPTS=-Djava.security.krb5.realm=R",
+			"--kerberos-keytab=/k |--kerberos-realm=R|to.local.rules=RULE:[1:$1]", nil},
 		{ann, "sasl_plaintext://0.0.0.0:7", files{"etc/kafka/docker/server.properties": "listeners=SASL_PLAINTEXT://:7"}},
 		{"", "--node-id=4", files{"mnt/shared/config/server.properties": "node.id=4", "etc/kafka/server.properties": "node.id=5"}},
 		{"CHRONIK_CONFIG=ROOT/server.properties|KAFKA_NODE_ID=5|" + ann, "--node-id=5|sasl_plaintext://0.0.0.0:7",

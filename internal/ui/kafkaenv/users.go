@@ -15,6 +15,13 @@ import (
 // scramFile has the value of each --add-scram that the image's kafka-storage was given, one a line.
 const scramFile = "/etc/kafka/scram-users"
 
+// admission says who may authenticate on a listener, apart from the users with passwords.
+type admission struct {
+	mechanisms string
+	// keytab, service and rules configure Kerberos.
+	keytab, service, rules string
+}
+
 // admitUsers sets the node's users and SASL mechanisms. Kafka configures them per listener, but Chronik shares them
 // between all listeners, so the listeners must agree.
 func (t *translation) admitUsers(all listeners) {
@@ -26,20 +33,24 @@ func (t *translation) admitUsers(all listeners) {
 	general := jaas.Tokens(t.take("sasl.jaas.config"))
 
 	var users map[string]string
-	var mechanisms, first string
+	var shared admission
+	var first string
 	for _, l := range all.clients {
-		offered := t.mechanisms(l)
+		offered := admission{mechanisms: t.mechanisms(l)}
+		offered.service, offered.rules = t.takeKerberos(l)
 		jaas := t.takeJAAS(l)
 		if !l.protocol.SASL() {
 			continue
 		}
-		admitted := t.usersOf(l, jaas, general)
+		admitted, key := t.loginsOf(l, jaas, general)
+		offered.keytab = key.keytab
+		offered.service = cmp.Or(key.service, offered.service) // Kafka accepts the tickets for its principal.
 		if first == "" {
 			first = l.name
 			users = admitted
-			mechanisms = offered
-		} else if offered != mechanisms || !maps.Equal(admitted, users) {
-			t.reject("the listeners %s and %s differ in their users or SASL mechanisms, but here every user can "+
+			shared = offered
+		} else if offered != shared || !maps.Equal(admitted, users) {
+			t.reject("the listeners %s and %s differ in their users, SASL mechanisms or Kerberos settings, but here every user can "+
 				"authenticate on each: give both the same", first, l.name)
 		}
 	}
@@ -49,13 +60,15 @@ func (t *translation) admitUsers(all listeners) {
 		}
 		return
 	}
-	if mechanisms != "" {
-		t.node.Kafka[config.SASLMechanisms] = mechanisms
+	if shared.mechanisms != "" {
+		t.node.Kafka[config.SASLMechanisms] = shared.mechanisms
 	}
+	t.enableKerberos(shared)
 	t.node.Users = t.checkedUsers(users, t.bitnamiUsers())
 	t.InitialUsers = t.checkedUsers(t.scramUsers())
 	otherWayIn := all.any(func(p config.Protocol) bool { return !p.SASL() })
-	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && !t.node.TakesTokens() && (!otherWayIn || t.bitnami) {
+	externalUsers := t.node.TakesTokens() || t.node.Kerberos.Keytab != ""
+	if len(t.node.Users)+len(t.InitialUsers) == 0 && t.node.BootstrapUserFile == "" && !externalUsers && (!otherWayIn || t.bitnami) {
 		t.reject("the listener %s requires authentication, but there is no user: set KAFKA_CLIENT_USERS and "+
 			"KAFKA_CLIENT_PASSWORDS, or CHRONIK_BOOTSTRAP_USER_FILE", first)
 	}
@@ -86,7 +99,7 @@ func (t *translation) mechanisms(l listener) string {
 
 // takeJAAS returns the tokens of a listener's own configurations.
 func (t *translation) takeJAAS(l listener) (tokens []string) {
-	for _, mechanism := range []string{"plain", "scram.sha.256", "scram.sha.512", "oauthbearer"} {
+	for _, mechanism := range []string{"plain", "scram.sha.256", "scram.sha.512", "oauthbearer", "gssapi"} {
 		name := mechanism + ".sasl.jaas.config"
 		tokens = append(tokens, jaas.Tokens(t.takeOwn(l, name)[name])...)
 	}
@@ -95,9 +108,9 @@ func (t *translation) takeJAAS(l listener) (tokens []string) {
 
 var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`)
 
-// usersOf returns the users in a listener's own JAAS configuration, or else in the JAAS file, or else in general, which
-// has the tokens of sasl.jaas.config.
-func (t *translation) usersOf(l listener, tokens, general []string) map[string]string {
+// loginsOf returns the users and the keytab in a listener's own JAAS configuration, or else in the JAAS file, or else in
+// general, which has the tokens of sasl.jaas.config.
+func (t *translation) loginsOf(l listener, tokens, general []string) (map[string]string, serviceKey) {
 	// Bitnami's image writes this file from its variables, so KAFKA_OPTS may name it although it is missing.
 	const generated = "/opt/bitnami/kafka/config/kafka_jaas.conf"
 	path := t.existing(generated, "/bitnami/kafka/config/kafka_jaas.conf")
@@ -110,11 +123,11 @@ func (t *translation) usersOf(l listener, tokens, general []string) map[string]s
 	if len(tokens) == 0 {
 		tokens = general
 	}
-	users, err := jaasUsers(tokens)
+	users, key, err := jaasLogins(tokens)
 	if err != nil {
 		t.reject("the JAAS configuration of the listener %s: %v", l.name, err)
 	}
-	return users
+	return users, key
 }
 
 // bitnamiUsers returns the users in KAFKA_CLIENT_USERS with their passwords. It does not create the Bitnami image's
