@@ -27,9 +27,13 @@ const tokenVariable = "CHRONIK_TOKEN_FILE"
 // tokenSource returns the token for one authentication. It is safe for concurrent use.
 type tokenSource func(context.Context) (string, error)
 
-// chooseCredentials decides between a password, a token file and the profile's login. A flag overrides the other kinds
-// of credentials that variables or the profile have set.
+// chooseCredentials decides between Kerberos, a password, a token file and the profile's login. A flag overrides the
+// other kinds of credentials that variables or the profile have set.
 func (o *options) chooseCredentials(cmd *cobra.Command) error {
+	if err := o.chooseKerberos(cmd); err != nil || o.kerberos != nil {
+		return err
+	}
+
 	f := cmd.Flags()
 	password := o.user != "" || o.secret != ""
 	passwordFlag := f.Changed("user") || f.Changed("password-file")
@@ -141,7 +145,8 @@ func (b bearer) Authenticate(ctx context.Context, addr string) (sasl.Session, []
 	return oauth.Auth{Token: token}.AsMechanism().Authenticate(ctx, addr)
 }
 
-// tokenUnavailable is the failure of a tokenSource. If the login has ended, tokenSource.watched has aborted the command.
+// tokenUnavailable is the failure to get a token or a Kerberos ticket. If a single sign-on has ended, tokenSource.watched
+// has aborted the command.
 type tokenUnavailable struct{ error }
 
 // Temporary makes the Kafka client retry, as it does while a broker is down.

@@ -48,7 +48,7 @@ var knownPasswords = []string{"a long password", "admin-secret", "password", "ch
 // auditPasswords tries the well-known passwords for the super users, if this command has authenticated
 // with SASL itself.
 func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
-	if s.user == "" && s.token == nil {
+	if s.user == "" && s.token == nil && s.kerberos == nil {
 		return nil
 	}
 	users, err := s.Users(ctx)

@@ -39,13 +39,16 @@ func clusterStatus(o *options) *cobra.Command {
 // connectionFlags returns the command's connection and authentication flags, so that a suggested command
 // reaches the same cluster.
 func connectionFlags(cmd *cobra.Command) (flags []string) {
-	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file", "token-file"} {
+	for _, name := range []string{"profile", "brokers", "certs-dir", "user", "password-file", "token-file",
+		"kerberos-keytab", "kerberos-principal", "kerberos-service"} {
 		if f := cmd.Flag(name); f != nil && f.Changed {
 			flags = append(flags, "--"+name, client.Quoted(f.Value.String()))
 		}
 	}
-	if on, _ := cmd.Flags().GetBool("tls"); on {
-		flags = append(flags, "--tls")
+	for _, name := range []string{"tls", "kerberos"} {
+		if on, _ := cmd.Flags().GetBool(name); on {
+			flags = append(flags, "--"+name)
+		}
 	}
 	return flags
 }

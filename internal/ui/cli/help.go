@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +13,7 @@ import (
 // connectionSection lists the flags that all commands for a running cluster share.
 var connectionSection = flaghelp.Section{
 	Title: "Connection Flags",
-	Names: "brokers profile timeout certs-dir tls user password-file token-file allow-plain",
+	Names: "brokers profile timeout certs-dir tls user password-file token-file allow-plain " + strings.Join(kerberosFlags, " "),
 }
 
 // aliases has further names of commands, from Kafka's tools and rpk.

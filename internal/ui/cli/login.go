@@ -131,7 +131,7 @@ func (l *loggingIn) load(ctx context.Context, console string) (err error) {
 	if l.saved, err = profile.Load(l.profile); err != nil && !errors.Is(err, profile.ErrUnknown) {
 		return err
 	}
-	if l.saved.User != "" || l.saved.TokenFile != "" {
+	if l.saved.User != "" || l.saved.TokenFile != "" || l.saved.Kerberos {
 		return fmt.Errorf("the profile %s has other credentials: choose another name with --profile", l.profile)
 	}
 	if !profile.HasLogin(l.profile) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -68,6 +69,9 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 	if !f.Changed("tls") {
 		o.tls = p.TLS
 	}
+	if to := f.Lookup("kerberos"); to != nil && !to.Changed {
+		_ = to.Value.Set(strconv.FormatBool(p.Kerberos))
+	}
 	for flag, value := range profileFlags(&p) {
 		if to := f.Lookup(flag); to != nil && !to.Changed {
 			_ = to.Value.Set(*value) // strings take any value
@@ -79,7 +83,8 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 // profileFlags returns the fields of a profile by their flags.
 func profileFlags(p *profile.Profile) map[string]*string {
 	return map[string]*string{"brokers": &p.Brokers, "certs-dir": &p.CertsDir, "user": &p.User, "password-file": &p.PasswordFile,
-		"token-file": &p.TokenFile, "registry": &p.Registry}
+		"token-file": &p.TokenFile, "registry": &p.Registry,
+		"kerberos-keytab": &p.Keytab, "kerberos-principal": &p.Principal, "kerberos-service": &p.Service}
 }
 
 func profileNames(*cobra.Command, []string, string) ([]cobra.Completion, cobra.ShellCompDirective) {
@@ -144,6 +149,9 @@ func profileSet() *cobra.Command {
 					*value, _ = f.GetString(flag)
 				}
 			}
+			if err := setKerberos(&p, f); err != nil {
+				return err
+			}
 			if p.PasswordFile == "-" {
 				p.PasswordFile = ""
 				if p.Password, err = readPassword("-", cmd.InOrStdin()); err != nil {
@@ -163,6 +171,7 @@ func profileSet() *cobra.Command {
 	f.String("password-file", "", "a file whose first line is the password; - reads it from standard input, and stores "+
 		"it in the profile")
 	f.String("token-file", "", "a file with an OAuth token, in place of a user and a password")
+	addKerberosFlags(f)
 	f.Bool("tls", false, tlsUsage)
 	f.String("registry", "", "the schema registry's URLs, separated by commas")
 	return cmd

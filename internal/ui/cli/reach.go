@@ -82,6 +82,11 @@ func passes(err error) bool {
 
 // explain returns the cause and a suggested action after the last attempt to reach the cluster has failed.
 func (o *options) explain(ctx context.Context, err error, d *dialer) error {
+	if o.kerberos != nil {
+		if explained := o.explainKerberos(err); explained != nil {
+			return explained
+		}
+	}
 	if errors.Is(err, kerr.UnsupportedSaslMechanism) {
 		return err // logIn tries the next mechanism.
 	}
@@ -97,7 +102,7 @@ func (o *options) explain(ctx context.Context, err error, d *dialer) error {
 	}
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
 		return fmt.Errorf("%s closes the connection without a response: it requires TLS (--certs-dir) or SASL "+
-			"authentication (--user and --password-file, --token-file, or chronik login), or it has no TLS and --certs-dir is set", o.brokers)
+			"authentication (--user and --password-file, --token-file, --kerberos, or chronik login), or it has no TLS and --certs-dir is set", o.brokers)
 	}
 	why := d.String()
 	if why == "" && !errors.Is(err, context.DeadlineExceeded) {

@@ -83,8 +83,8 @@ func rootCommand(more ...*cobra.Command) *cobra.Command {
 // expandPaths lets ~ mean the home directory in the flags that name a file or a directory, and in
 // the variables that give them their defaults.
 func expandPaths(cmd *cobra.Command, _ []string) {
-	for _, name := range []string{"ca-dir", "catalog", "certs-dir", "client-secret-file", "dir", "file", "from", "oidc-ca-file",
-		"out", "password-file", "plan", "token-file"} {
+	for _, name := range []string{"ca-dir", "catalog", "certs-dir", "client-secret-file", "dir", "file", "from", "kerberos-keytab",
+		"oidc-ca-file", "out", "password-file", "plan", "token-file"} {
 		f := cmd.Flags().Lookup(name)
 		if f == nil {
 			continue

@@ -65,6 +65,8 @@ type options struct {
 	tokenFile    string
 	// token is nil unless the command authenticates with tokenFile or the profile's login.
 	token tokenSource
+	// kerberos is nil unless the command authenticates with it.
+	kerberos *gssapi
 }
 
 // connected adds the flags in options to cmd and its subcommands.
@@ -84,6 +86,7 @@ func connected(cmd *cobra.Command, o *options) *cobra.Command {
 		PasswordVariable+" sets the default")
 	f.StringVar(&o.tokenFile, "token-file", os.Getenv(tokenVariable), "a file with an OAuth token, which is read for each authentication; "+
 		tokenVariable+" sets the default")
+	addKerberosFlags(f)
 	f.BoolVar(&o.tls, "tls", false, tlsUsage)
 	f.BoolVar(&o.plain, "allow-plain", false, "without TLS, send a token unencrypted, or the password if the listener has no SCRAM")
 	f.StringVar(&o.profile, "profile", "", "use the address and credentials of this profile (see chronik profile); "+profileVariable+" sets the default")
@@ -230,6 +233,9 @@ func (o *options) readLogin() (password string, err error) {
 // mechanisms returns the SASL mechanisms in order of preference, and none without credentials. PLAIN without
 // TLS needs a flag, because anyone on the network could ask for it and read the password.
 func (o *options) mechanisms() ([]sasl.Mechanism, error) {
+	if o.kerberos != nil {
+		return []sasl.Mechanism{o.kerberos}, o.kerberos.Check()
+	}
 	if o.token != nil {
 		return []sasl.Mechanism{bearer{token: o.token, remote: o.encrypted() || o.plain}}, nil
 	}

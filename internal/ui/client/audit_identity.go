@@ -66,6 +66,7 @@ func (a *Audit) checkIdentities(in identities) {
 	a.changedClaim(in)
 	a.subjectFallback(in)
 	a.serviceIssuers(in)
+	a.kerberosRules(in)
 }
 
 const enableGroups = "Start every node with --oidc-groups-claim. A standby or a restored cluster needs the same --oidc flags as its source."

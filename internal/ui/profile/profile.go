@@ -29,9 +29,22 @@ type Profile struct {
 	TokenFile    string `toml:"token-file,omitempty" json:"token_file,omitempty"`
 	TLS          bool   `toml:"tls,omitempty" json:"tls,omitempty"`
 	Registry     string `toml:"registry,omitempty" json:"registry,omitempty"`
+
+	Kerberos  bool   `toml:"kerberos,omitempty" json:"kerberos,omitempty"`
+	Keytab    string `toml:"kerberos-keytab,omitempty" json:"kerberos_keytab,omitempty"`
+	Principal string `toml:"kerberos-principal,omitempty" json:"kerberos_principal,omitempty"`
+	Service   string `toml:"kerberos-service,omitempty" json:"kerberos_service,omitempty"`
 }
 
-func (p *Profile) paths() []*string { return []*string{&p.CertsDir, &p.PasswordFile, &p.TokenFile} }
+func (p *Profile) paths() []*string {
+	return []*string{&p.CertsDir, &p.PasswordFile, &p.TokenFile, &p.Keytab}
+}
+
+// ClearKerberos removes the settings for Kerberos, so that other credentials apply.
+func (p *Profile) ClearKerberos() {
+	p.Kerberos = false
+	p.Keytab, p.Principal, p.Service = "", "", ""
+}
 
 // ErrUnknown is wrapped by the error for a name without a profile.
 var ErrUnknown = errors.New("there is no profile")
@@ -84,7 +97,8 @@ func Load(name string) (p Profile, err error) {
 		err = toml.NewDecoder(strings.NewReader(text)).DisallowUnknownFields().Decode(&p)
 	}
 	if err != nil {
-		return Profile{}, fmt.Errorf("%s: %w (a profile has brokers, certs-dir, tls, user, password, password-file, token-file and registry)", path, err)
+		return Profile{}, fmt.Errorf("%s: %w (a profile has brokers, certs-dir, tls, user, password, password-file, token-file, "+
+			"registry, kerberos, kerberos-keytab, kerberos-principal and kerberos-service)", path, err)
 	}
 	if mode := info.Mode(); runtime.GOOS != "windows" && (mode&0o022 != 0 || p.Password != "" && mode&0o044 != 0) {
 		return Profile{}, fmt.Errorf("other users have access to the profile %s: chmod 600 %q", name, path)

@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 // versions has the oldest and newest version of each request that may be sent. Kafka 2.4 has all
@@ -168,14 +169,17 @@ func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
 	if err != nil {
 		return err
 	}
-	for done := false; !done; {
+	for done := false; !done || len(out) > 0; {
 		resp, err := c.Ask(ctx, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: out})
 		if err != nil {
 			return err
 		}
 		r := resp.(*kmsg.SASLAuthenticateResponse)
 		if r.ErrorCode != 0 {
-			return fmt.Errorf("%w: check the user and the password: %.200q", errLogin, *cmp.Or(r.ErrorMessage, new("")))
+			return fmt.Errorf("%w: check %s: %.300q", errLogin, suspects(m), *cmp.Or(r.ErrorMessage, new("")))
+		}
+		if done { // That was the last token of GSSAPI, to which the broker only agrees.
+			return nil
 		}
 		done, out, err = session.Challenge(bytes.Clone(r.SASLAuthBytes))
 		if err != nil {
@@ -183,6 +187,14 @@ func (c *Conn) logIn(ctx context.Context, m sasl.Mechanism) error {
 		}
 	}
 	return nil
+}
+
+// suspects names the usual causes when a broker rejects a login.
+func suspects(m sasl.Mechanism) string {
+	if m.Name() == config.GSSAPI {
+		return "the clocks, " + config.KerberosService + ", and whether the source's keytab is old"
+	}
+	return "the user and the password"
 }
 
 // setVersion gives a request the newest version that both sides have. If a Fetch already has a version, that version is

@@ -31,7 +31,7 @@ func (p properties) mechanism() (sasl.Mechanism, error) {
 	password := cmp.Or(options["password"], p.get("sasl.password"))
 	salted := scram.Auth{User: user, Pass: password, IsToken: options["tokenauth"] == "true"}
 	var m sasl.Mechanism
-	switch strings.ToUpper(p.get("sasl.mechanism", "sasl.mechanisms")) {
+	switch p.mechanismName() {
 	case "PLAIN":
 		m = plain.Auth{User: user, Pass: password}.AsMechanism()
 	case "SCRAM-SHA-256":
@@ -43,10 +43,12 @@ func (p properties) mechanism() (sasl.Mechanism, error) {
 			return p.amazon(options), nil
 		}
 		return p.bearer(options)
+	case "GSSAPI":
+		return p.kerberos(options)
 	case "AWS_MSK_IAM":
 		return p.amazon(options), nil
 	default:
-		return nil, errors.New("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM")
+		return nil, errors.New("sasl.mechanism must be PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, GSSAPI or AWS_MSK_IAM")
 	}
 	if user == "" || password == "" {
 		return nil, errors.New(`sasl.jaas.config needs username="…" password="…"; on one line, ` +
