@@ -31,6 +31,11 @@ expect closed 'scheme: https'
 expect closed 'subPathExpr: node-$(CHRONIK_NODE_ID).key' # each pod sees its own key only
 expect plain 'kind: NetworkPolicy'
 
+render kerberos --set keytabSecretName=keys
+expect kerberos 'value: /etc/chronik-kerberos/keytab'
+expect kerberos 'secretName: keys'
+refuse plain kerberos
+
 # Prometheus gets a token for the metrics, and nothing from the secret with the super user's key.
 monitored=tls.secretName=certs,podMonitor.enabled=true
 render monitor --set $monitored --show-only templates/monitor.yaml

@@ -215,6 +215,9 @@ stopWaitSeconds: 300
 # A secret with the files of --links-dir: NAME.properties for each link, and its certificates.
 linksSecretName: ""
 
+# A secret whose key `keytab` enables Kerberos. It needs a principal for each host name that clients connect to.
+keytabSecretName: ""
+
 # More environment variables, as in a pod. A variable overrides the same setting in `settings`.
 extraEnv: []
 # More volumes and their mounts, as in a pod.

@@ -62,6 +62,10 @@
   value: {{ quote . }}
 {{- end }}
 {{- end }}
+{{- if .Values.keytabSecretName }}
+- name: CHRONIK_KERBEROS_KEYTAB
+  value: /etc/chronik-kerberos/keytab
+{{- end }}
 {{- with .Values.linksSecretName }}
 - name: CHRONIK_LINKS_DIR
   value: /etc/chronik-links

@@ -11,6 +11,9 @@
 {{- if and (include "chronik.oldImage" .) (or (.Values.admin).secretName (.Values.zones).fromNodes (.Values.apply).file (.Values.http).enabled) -}}
   {{- fail "admin, apply, http and zones need an image of release 0.5.0 or later: change image.tag" -}}
 {{- end -}}
+{{- if and .Values.keytabSecretName (include "chronik.imageBefore080" .) -}}
+  {{- fail "keytabSecretName needs an image of release 0.8.0 or later: change image.tag" -}}
+{{- end -}}
 {{- include "chronik.validateZones" . -}}
 {{- include "chronik.validateListeners" . -}}
 {{- include "chronik.validateOidc" . -}}
@@ -23,11 +26,15 @@
 {{- end -}}
 {{- end -}}
 
+{{- define "chronik.imageBefore080" -}}
+{{- if regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) }}true{{ end -}}
+{{- end -}}
+
 {{- define "chronik.validateZones" -}}
 {{- $spread := (.Values.zones).spread | default "soft" -}}
 {{- if not (has $spread (list "soft" "hard")) }}{{ fail "zones.spread is soft or hard" }}{{ end -}}
 {{- if and (eq $spread "hard") (lt (int .Values.nodes) 3) }}{{ fail "zones.spread=hard needs at least 3 nodes, one for each zone" }}{{ end -}}
-{{- if and (.Values.zones).mustSurviveLoss (regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag)) -}}
+{{- if and (.Values.zones).mustSurviveLoss (include "chronik.imageBefore080" .) -}}
   {{- fail "zones.mustSurviveLoss needs an image of release 0.8.0 or later: change image.tag" -}}
 {{- end -}}
 {{- end -}}
@@ -92,7 +99,7 @@
   tls: {secretName, certManager: {enabled, issuerRef} },
   zones: {fromNodes, followerFetching, mustSurviveLoss, spread},
   antiAffinity, clusterDomain, extraEnv, extraVolumeMounts, extraVolumes, global, imagePullSecrets, kafkaConfig,
-  linksSecretName, nodes, openShift, podAnnotations, podLabels, podSecurityContext, repair, serviceAccountName,
+  keytabSecretName, linksSecretName, nodes, openShift, podAnnotations, podLabels, podSecurityContext, repair, serviceAccountName,
   settings, stopWaitSeconds, terminationGracePeriodSeconds, {{ $scheduling }}
 }
 {{- end -}}

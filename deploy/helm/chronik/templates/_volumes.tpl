@@ -27,6 +27,9 @@
 {{- if include "chronik.issuerFiles" . }}
 - {name: chronik-issuers, mountPath: /etc/chronik-issuers, readOnly: true}
 {{- end }}
+{{- if .Values.keytabSecretName }}
+- {name: chronik-kerberos, mountPath: /etc/chronik-kerberos, readOnly: true}
+{{- end }}
 {{- if .Values.linksSecretName }}
 - {name: links, mountPath: /etc/chronik-links, readOnly: true}
 {{- end }}
@@ -115,6 +118,13 @@
   projected:
     defaultMode: 0440
     sources: {{- trim . | nindent 6 }}
+{{- end }}
+{{- with .Values.keytabSecretName }}
+- name: chronik-kerberos
+  secret:
+    secretName: {{ . }}
+    defaultMode: 0440
+    items: [{key: keytab, path: keytab}]
 {{- end }}
 {{- with .Values.linksSecretName }}
 - name: links
