@@ -233,6 +233,9 @@ console: ## a real browser uses the console (needs Chromium)
 sso: ## a real browser and chronik login use Keycloak and oidc-provider while nodes restart; ONLY=name runs one (needs Chromium, Java, Maven and Node)
 	CHRONIK_SSO=1 sh test/console/run.sh $(GO) test ./test/console -run 'TestSingleSignOn/$(ONLY)' -count=1 -v -timeout 30m
 
+kerberos: ## Java, librdkafka, the CLI and a link from Apache Kafka log in at MIT's KDC (needs Debian, Java and Maven)
+	CHRONIK_KERBEROS=1 sh test/kerberos/run.sh $(GO) test ./test/kerberos -run '$(ONLY)' -count=1 -v -timeout 20m
+
 http: ## third-party clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
 	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
 

@@ -50,8 +50,9 @@ func TestRulesNameTestsThatExist(t *testing.T) {
 func TestLinksOfTheManualLeadSomewhere(t *testing.T) {
 	pages := manual(t)
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	codeBlock := regexp.MustCompile("(?ms)^```.*?^```")
 	for path, text := range pages {
-		for _, m := range link.FindAllStringSubmatch(text, -1) {
+		for _, m := range link.FindAllStringSubmatch(codeBlock.ReplaceAllString(text, ""), -1) {
 			if strings.Contains(m[1], "://") {
 				continue
 			}
