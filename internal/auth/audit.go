@@ -110,16 +110,17 @@ type auditLine struct {
 
 // NewAudit returns an audit log that writes to a logger.
 func NewAudit(log *slog.Logger, c clock.Clock) *Audit {
-	return &Audit{log: log, clock: c, changes: audit.NewLog(log, c)}
+	return &Audit{log: log, clock: c, changes: audit.NewLog(log, nil, c)}
 }
 
 // NewOwnAudit returns an audit log that writes to a logger of its own. It has successful
-// authentications too.
-func NewOwnAudit(log *slog.Logger, c clock.Clock) *Audit {
-	a := NewAudit(log, c)
-	a.own = true
-	return a
+// authentications too. sync makes the logger's lines durable, and may be nil.
+func NewOwnAudit(log *slog.Logger, sync func(), c clock.Clock) *Audit {
+	return &Audit{log: log, clock: c, own: true, changes: audit.NewLog(log, sync, c)}
 }
+
+// Announce logs a request before it is executed. It returns when the entries are as durable as the log can make them.
+func (a *Audit) Announce(entries ...audit.Entry) { a.changes.Announce(entries...) }
 
 // Changed logs a change of permissions, quotas, configs or nodes, which affects other clients.
 func (a *Audit) Changed(message string, args ...any) { a.log.Info(message, args...) }

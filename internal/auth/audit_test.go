@@ -110,7 +110,7 @@ func TestLoginsAreInTheAuditLogOfItsOwn(t *testing.T) {
 	if out.Len() > 0 {
 		t.Errorf("in the node's log: %s", out)
 	}
-	NewOwnAudit(a.log, a.clock).LoggedIn(reads, "SCRAM-SHA-512")
+	NewOwnAudit(a.log, nil, a.clock).LoggedIn(reads, "SCRAM-SHA-512")
 	if want := `msg="a client has logged in" principal=User:alice host=10.0.0.1 operation=Login`; !strings.Contains(out.String(), want) {
 		t.Errorf("%s", out)
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -27,8 +28,24 @@ func (n *Node) openAudit() (err error) {
 	}
 
 	handler = slog.NewMultiHandler(withFallback{handler, n.log}, n.diagnostics.Log.FailedLogins())
-	n.audit = auth.NewOwnAudit(slog.New(handler), n.clock)
+	n.audit = auth.NewOwnAudit(slog.New(handler), n.syncAudit, n.clock)
+
+	// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
+	_ = vfs.OS{}.SyncDir(filepath.Dir(path))
 	return nil
+}
+
+// syncAudit makes the audit log durable. A failure is logged, but does not stop the request that waits for it.
+func (n *Node) syncAudit() {
+	err := n.auditFile.Sync()
+	if err == nil {
+		return
+	}
+
+	if info, statErr := n.auditFile.Stat(); statErr == nil && !info.Mode().IsRegular() {
+		return // A pipe or a terminal can't be synced.
+	}
+	n.log.Error("the audit log could not be synced, so a power cut may lose its latest entries", "error", err)
 }
 
 // withFallback sends an entry to the server log if it can't be written to the audit log, for example because that

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -234,18 +235,46 @@ func (c *cluster) expect(request string, event audit.Event, fields string, do fu
 	if found != 1 {
 		c.t.Errorf("%s: %d entries say %q with %s, among %v", request, found, event, fields, entries)
 	}
+	if isAnnounced(request, event) && !c.wasAnnounced(entries, event) {
+		c.t.Errorf("%s: %q does not follow an announcement: %v", request, event, entries)
+	}
 	c.seen[declared{request, event}] = true
 }
 
-// expectNone fails if do logs a change that has certainly taken effect.
+// isAnnounced reports whether each such request is logged before it is executed. The others are routine, and are
+// announced only at first, or they destroy nothing.
+func isAnnounced(request string, event audit.Event) bool {
+	switch event {
+	case audit.OffsetsSet:
+		return request == "AlterShareGroupOffsets"
+	case audit.TopicsCreated:
+		return request != "StreamsGroupHeartbeat"
+	case audit.TopicsAutoCreated, audit.TransactionFenced, audit.SchemaRegistered, audit.FileCollected, audit.MemberRemoved:
+		return false
+	}
+	return true
+}
+
+// wasAnnounced reports whether the node that has logged an event has announced a request of ann before it.
+func (c *cluster) wasAnnounced(entries []entry, event audit.Event) bool {
+	i := slices.IndexFunc(entries, func(e entry) bool { return e["msg"] == string(event) })
+	return i >= 0 && anyEntry(entries[:i], audit.Requested, fmt.Sprint("by=User:ann log_of_node=", entries[i]["log_of_node"]))
+}
+
+// expectNone fails if do logs a change as done.
 func (c *cluster) expectNone(what string, do func() error) {
 	c.t.Helper()
 	c.newEntries()
 	poll.NoError(c.t, bound, do)
 
 	for _, e := range c.newEntries() {
-		if e["msg"] != audit.Uncertain {
+		if e["msg"] != string(audit.Requested) && e["msg"] != string(audit.Failed) {
 			c.t.Errorf("%s has logged %v", what, e)
 		}
 	}
+}
+
+// anyEntry reports whether an entry has the event and the fields.
+func anyEntry(entries []entry, event audit.Event, fields string) bool {
+	return slices.ContainsFunc(entries, func(e entry) bool { return e["msg"] == string(event) && e.has(fields) })
 }

@@ -60,3 +60,27 @@ func TestRoutineEntriesAreMergedButEveryRewindIsLogged(t *testing.T) {
 		}
 	}
 }
+
+// Kafka Streams' reset tool deletes topics, and the application creates them again.
+func TestTrimsOfTwoTopicsWithOneNameAreNotMerged(t *testing.T) {
+	c := start(t, 1)
+	m, topic := c.nodes[0], c.newTopic()
+	check(t, c.trim(m, topic, 1))
+	check(t, c.trim(m, topic, 9))
+	check(t, firstError(m.admin.DeleteTopics(t.Context(), topic)))
+
+	c.createOn(1, topic)
+	producer := c.connect(m.endpoint)
+	check(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}, &kgo.Record{Topic: topic}).FirstErr())
+	check(t, c.trim(m, topic, 2))
+	entries := c.newEntries()
+	if !anyEntry(entries, audit.RecordsDeleted, "new=0:2") {
+		t.Error("the first trim of the new topic is not logged")
+	}
+
+	c.stop(m.Node)
+	entries = append(entries, c.newEntries()...)
+	if !anyEntry(entries, audit.RecordsDeleted, "new=0:9") {
+		t.Errorf("the old topic's trim to offset 9 is never logged: %v", entries)
+	}
+}

@@ -8,10 +8,6 @@ import (
 	"strings"
 )
 
-// Uncertain is the message of an entry whose request has failed in a way that leaves its outcome open, such as a
-// timeout. The field "change" has the event.
-const Uncertain = "a request may have taken effect"
-
 const (
 	// maxText bounds a field's text in bytes, because clients choose names of up to 32 KiB.
 	maxText = 1000
@@ -29,8 +25,6 @@ type Entry struct {
 	Fields []any
 	// Offsets are the offsets that the request has set, at most one for each partition.
 	Offsets []Offset
-	// Error, if not empty, names the failure that leaves the outcome unknown.
-	Error string
 	// Routine says that applications make this change all day, so that repetitions may be merged.
 	Routine bool
 }
@@ -50,11 +44,24 @@ func (o Offset) rewinds() bool { return o.HasOld && o.New < o.Old }
 type key [sha256.Size]byte
 
 func (e *Entry) key() key {
-	text := fmt.Appendf(nil, "%q %q %s %q %#v", e.Event, e.By, e.Host, e.Error, e.Fields)
-	if e.Error != "" { // Only a retry is merged, because nobody knows whether these offsets were rewinds.
-		text = fmt.Append(text, e.Offsets)
+	return sha256.Sum256(fmt.Appendf(nil, "%q %q %s %#v", e.Event, e.By, e.Host, e.Fields))
+}
+
+// Lists joins names to as few texts as possible that fit into a field.
+func Lists(names []string) []string {
+	const separator = ", "
+
+	var lists []string
+	for len(names) > 0 {
+		n, length := 1, len(names[0])
+		for n < len(names) && length+len(separator)+len(names[n]) <= maxText {
+			length += len(separator) + len(names[n])
+			n++
+		}
+		lists = append(lists, strings.Join(names[:n], separator))
+		names = names[n:]
 	}
-	return sha256.Sum256(text)
+	return lists
 }
 
 // clipped returns a copy of the entry whose texts have at most maxText bytes.
@@ -76,14 +83,9 @@ func clip(text string) string {
 	return strings.ToValidUTF8(text[:maxText], "") + "…"
 }
 
-// line returns the message and the fields of a line with some of the entry's offsets.
-func (e *Entry) line(offsets []Offset) (message string, args []any) {
-	message = string(e.Event)
-	if e.Error != "" {
-		message = Uncertain
-		args = append(args, "change", string(e.Event), "error", e.Error)
-	}
-	args = append(args, e.Fields...)
+// line returns the fields of a line with some of the entry's offsets.
+func (e *Entry) line(offsets []Offset) []any {
+	args := slices.Clone(e.Fields)
 
 	var old, next []string
 	for _, o := range offsets {
@@ -101,5 +103,5 @@ func (e *Entry) line(offsets []Offset) (message string, args []any) {
 	if slices.ContainsFunc(offsets, Offset.rewinds) {
 		args = append(args, "rewind", true)
 	}
-	return message, append(args, "by", e.By, "host", e.Host)
+	return append(args, "by", e.By, "host", e.Host)
 }

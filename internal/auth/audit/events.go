@@ -5,12 +5,21 @@
 // logs, or says why it logs none. The tests in test/audit cause each declared event, and look for its entry.
 //
 // The node that authorizes a request logs it. That node knows the user and the client's address, and a node to which it
-// forwards the request logs nothing.
+// forwards the request logs nothing. Before it acts, it announces the request with a durable entry, so a crash can lose
+// the outcome of a request, but not who has made it.
 package audit
 
 // Event is a kind of change. Its value is the message of its entries, on which operators' tools rely. The messages are
 // listed in docs/permissions.md.
 type Event string
+
+// Events of all requests. Their field "api" names the Kafka API or the HTTP route. Declarations leave them out.
+const (
+	// Requested announces an authorized request. The entries of its changes follow, or Failed.
+	Requested Event = "a change was requested"
+	// Failed has the error of a request, or of some of its items. After a timeout, they may take effect all the same.
+	Failed Event = "a requested change has failed"
+)
 
 // Events of topics.
 const (

@@ -26,14 +26,14 @@ const (
 
 // Log writes entries. It has no rate limit and drops nothing, so no flood can hide an entry.
 //
-// It merges the repetitions of routine entries, and of those with an unknown outcome. An entry repeats another if the
-// event, the user, the address and all fields are equal, and if it has neither a new partition nor a rewind. When the
+// It merges the repetitions of routine entries. An entry repeats another if the event, the user, the address and all
+// fields are equal, and if it has neither a new partition nor a rewind. A repetition does not wait for the disk. When the
 // memory for merging is used up, further entries are written one by one. A Log is safe for concurrent use.
 type Log struct {
-	to    *slog.Logger
+	out   output
 	clock clock.Clock
 
-	mu      sync.Mutex // is held while writing, which keeps the lines of a series in order
+	mu      sync.Mutex // is held while lines are queued, which keeps those of a series in order
 	series  map[key]*series
 	bytes   int
 	started int // counts the series that were ever started
@@ -46,43 +46,66 @@ type series struct {
 	bytes  int
 	timer  clock.Timer
 
-	written  map[int32]bool   // the partitions that have had a line
+	lastLine int64            // the number of its latest line in the output
+	latest   map[int32]int64  // the last new offset of each partition that has had a line
 	pending  map[int32]Offset // from the first old offset to the last new one
 	repeated int
 	since    time.Time // of the first pending repetition
 }
 
-// NewLog returns a Log that writes to a logger at level info.
-func NewLog(to *slog.Logger, c clock.Clock) *Log {
-	return &Log{to: to, clock: c, series: map[key]*series{}}
+// NewLog returns a Log that writes to a logger at level info. sync makes the logger's lines durable, and may be nil.
+func NewLog(to *slog.Logger, sync func(), c clock.Clock) *Log {
+	return &Log{out: output{to: to, sync: sync}, clock: c, series: map[key]*series{}}
 }
 
 // Write logs an entry, or counts it as a repetition.
 func (l *Log) Write(e Entry) {
+	if line, repeated := l.add(e); !repeated {
+		l.out.write(line)
+	}
+}
+
+// Announce logs entries, and returns when they or the entries that they repeat are durable.
+func (l *Log) Announce(entries ...Entry) {
+	var last int64
+	for _, e := range entries {
+		line, _ := l.add(e)
+		last = max(last, line)
+	}
+	l.out.makeDurable(last)
+}
+
+// add queues an entry or counts it as a repetition. It returns the number of the last line that stands for the entry.
+func (l *Log) add(e Entry) (line int64, repeated bool) {
 	k := e.key()
 	e = e.clipped()
-	mayMerge := e.Routine || e.Error != ""
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	s := l.series[k]
-	if s != nil && mayMerge && s.isRepeatedBy(&e) {
+	if s != nil && e.Routine && s.isRepeatedBy(&e) {
 		s.add(&e, l.clock.Now())
-		return
+		return s.lastLine, true
 	}
 
 	if s != nil {
-		l.writeRepetitions(s)
+		l.queueRepetitions(s)
 	}
-	l.writeLines(&e)
-	if mayMerge {
-		l.remember(k, &e)
+	line = l.queueLines(&e)
+	if e.Routine {
+		l.remember(k, &e, line)
 	}
+	return line, false
 }
 
+// isRepeatedBy reports whether e only advances partitions that have had a line. If e does not know which offset it has
+// replaced, the last one of the series stands in for that.
 func (s *series) isRepeatedBy(e *Entry) bool {
-	return !slices.ContainsFunc(e.Offsets, func(o Offset) bool { return o.rewinds() || !s.written[o.Partition] })
+	return !slices.ContainsFunc(e.Offsets, func(o Offset) bool {
+		latest, logged := s.latest[o.Partition]
+		return !logged || o.rewinds() || !o.HasOld && o.New < latest
+	})
 }
 
 // add counts a repetition.
@@ -93,6 +116,7 @@ func (s *series) add(e *Entry, now time.Time) {
 	s.repeated++
 
 	for _, o := range e.Offsets {
+		s.latest[o.Partition] = o.New
 		if first, ok := s.pending[o.Partition]; ok {
 			first.New = o.New
 			o = first
@@ -102,7 +126,7 @@ func (s *series) add(e *Entry, now time.Time) {
 }
 
 // remember starts or extends the series of an entry that has been written, as far as there is memory for that.
-func (l *Log) remember(k key, e *Entry) {
+func (l *Log) remember(k key, e *Entry, line int64) {
 	s := l.series[k]
 	if s == nil {
 		bytes := seriesBytes + len(e.By) + len(fmt.Sprint(e.Fields...))
@@ -112,30 +136,35 @@ func (l *Log) remember(k key, e *Entry) {
 
 		l.started++
 		l.bytes += bytes
-		s = &series{entry: *e, number: l.started, bytes: bytes, written: map[int32]bool{}, pending: map[int32]Offset{}}
+		s = &series{entry: *e, number: l.started, bytes: bytes, latest: map[int32]int64{}, pending: map[int32]Offset{}}
 		s.entry.Offsets = nil
 		s.timer = l.clock.AfterFunc(firstPeriod, func() { l.endPeriod(k, s) })
 		l.series[k] = s
 	}
 
+	s.lastLine = line
 	for _, o := range e.Offsets {
-		if !s.written[o.Partition] && l.bytes+partitionBytes <= maxBytes {
-			s.written[o.Partition] = true
+		if _, known := s.latest[o.Partition]; !known {
+			if l.bytes+partitionBytes > maxBytes {
+				continue
+			}
 			s.bytes += partitionBytes
 			l.bytes += partitionBytes
 		}
+		s.latest[o.Partition] = o.New
 	}
 }
 
 // endPeriod writes the repetitions of a series, or ends it if there were none.
 func (l *Log) endPeriod(k key, s *series) {
+	defer l.out.writeAll()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	switch {
 	case l.series[k] != s: // Flush has ended it.
 	case s.repeated > 0:
-		l.writeRepetitions(s)
+		l.queueRepetitions(s)
 		s.timer.Reset(laterPeriod)
 	default:
 		l.bytes -= s.bytes
@@ -143,42 +172,42 @@ func (l *Log) endPeriod(k key, s *series) {
 	}
 }
 
-// writeRepetitions writes the pending repetitions of a series as one entry.
-func (l *Log) writeRepetitions(s *series) {
-	if s.repeated == 0 {
-		return
+// queueRepetitions queues the pending repetitions of a series as one entry. Those of an announcement get none, because
+// the entries of their outcomes count them.
+func (l *Log) queueRepetitions(s *series) {
+	if s.repeated > 0 && s.entry.Event != Requested {
+		merged := s.entry
+		merged.Offsets = slices.Collect(maps.Values(s.pending))
+		l.queueLines(&merged, "repeated", s.repeated, "since", s.since)
 	}
-
-	merged := s.entry
-	merged.Offsets = slices.Collect(maps.Values(s.pending))
-	l.writeLines(&merged, "repeated", s.repeated, "since", s.since)
 
 	s.repeated = 0
 	clear(s.pending)
 }
 
-func (l *Log) writeLines(e *Entry, more ...any) {
+// queueLines queues the lines of an entry, and returns the number of the last one.
+func (l *Log) queueLines(e *Entry, more ...any) int64 {
 	rest := slices.SortedFunc(slices.Values(e.Offsets), func(a, b Offset) int { return cmp.Compare(a.Partition, b.Partition) })
 	for {
 		n := min(len(rest), offsetsPerLine)
-		message, args := e.line(rest[:n])
-		l.to.Info(message, append(args, more...)...)
+		line := l.out.queue(string(e.Event), append(e.line(rest[:n]), more...))
 
 		rest = rest[n:]
 		if len(rest) == 0 {
-			return
+			return line
 		}
 	}
 }
 
 // Flush writes all pending repetitions, and stops the timers. The Log may be used afterwards.
 func (l *Log) Flush() {
+	defer l.out.writeAll()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	for _, s := range slices.SortedFunc(maps.Values(l.series), func(a, b *series) int { return a.number - b.number }) {
 		s.timer.Stop()
-		l.writeRepetitions(s)
+		l.queueRepetitions(s)
 	}
 	clear(l.series)
 	l.bytes = 0

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -28,7 +30,7 @@ func newTestLog(t *testing.T) *testLog {
 		}
 		return a
 	}
-	l.Log = NewLog(slog.New(slog.NewTextHandler(&l.out, &slog.HandlerOptions{ReplaceAttr: drop})), l.now)
+	l.Log = NewLog(slog.New(slog.NewTextHandler(&l.out, &slog.HandlerOptions{ReplaceAttr: drop})), nil, l.now)
 	return l
 }
 
@@ -91,7 +93,7 @@ func TestOnlyARepetitionIsMerged(t *testing.T) {
 		"another address":     func(e *Entry) { e.Host = e.Host.Next() },
 		"another event":       func(e *Entry) { e.Event = RecordsDeleted },
 		"another long name":   func(e *Entry) { e.Fields[1] = long + "2" },
-		"an unknown outcome":  func(e *Entry) { e.Error = "REQUEST_TIMED_OUT" },
+		"a step back":         func(e *Entry) { e.Offsets[0] = Offset{New: 1} },
 		"an entry of its own": func(e *Entry) { e.Routine = false },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -116,13 +118,70 @@ func TestEveryRewindFollowsTheRepetitionsBeforeIt(t *testing.T) {
 	l.expect("new=0:2", "new=0:9 by=User:ann host=10.0.0.7 repeated=1", "old=0:9 new=0:5 rewind=true", "old=0:9 new=0:5 rewind=true")
 }
 
-func TestOnlyTheRetriesOfAnUncertainRequestAreMerged(t *testing.T) {
+func TestOnlyANewAnnouncementWaitsForASync(t *testing.T) {
 	l := newTestLog(t)
-	for _, offset := range []int64{5, 5, 5, 6} {
-		l.Write(Entry{Event: OffsetsSet, Error: "REQUEST_TIMED_OUT", Offsets: []Offset{{New: offset}}})
+	var synced []int // the number of lines at each sync
+	l.Log.out.sync = func() { synced = append(synced, strings.Count(l.out.String(), "\n")) }
+	request := func(group string, routine bool) Entry {
+		return Entry{Event: Requested, Fields: []any{"group", group}, Routine: routine}
 	}
+
+	for i := range int64(100) {
+		l.Announce(request("flink", true))
+		l.Write(commit("flink", 0, i, i+1))
+	}
+	l.Announce(request("a", false), request("b", false))
+	l.Announce(request("a", false))
 	l.Flush()
-	l.expect(`msg="a request may have taken effect" change="a group's offsets were set" error=REQUEST_TIMED_OUT new=0:5`, "new=0:6", "repeated=2")
+
+	if !slices.Equal(synced, []int{1, 4, 5}) {
+		t.Errorf("the log was synced after the lines %v", synced)
+	}
+	l.expect(`requested" group=flink`, `set" group=flink`, "group=a", "group=b", "group=a", "new=0:100 by=User:ann host=10.0.0.7 repeated=99")
+}
+
+type writerFunc func([]byte)
+
+func (w writerFunc) Write(p []byte) (int, error) {
+	w(p)
+	return len(p), nil
+}
+
+func TestAStalledDiskDoesNotHoldUpRepetitions(t *testing.T) {
+	stalled, resume := make(chan struct{}), make(chan struct{})
+	disk := writerFunc(func(line []byte) {
+		if bytes.Contains(line, []byte(GroupDeleted)) {
+			close(stalled)
+			<-resume
+		}
+	})
+	l := NewLog(slog.New(slog.NewTextHandler(disk, nil)), func() {}, clock.NewSim(time.Unix(0, 0)))
+	routine := func(offset int64) {
+		l.Announce(Entry{Event: Requested, Routine: true})
+		l.Write(commit("g", 0, offset-1, offset))
+	}
+	routine(1)
+
+	var other sync.WaitGroup
+	other.Go(func() { l.Write(Entry{Event: GroupDeleted}) })
+	<-stalled
+	routine(2)
+	close(resume)
+	other.Wait()
+}
+
+func TestLists(t *testing.T) {
+	half, long := strings.Repeat("h", maxText/2-1), strings.Repeat("l", 2*maxText)
+	for _, c := range []struct{ names, want []string }{
+		{nil, nil},
+		{[]string{"a", "b"}, []string{"a, b"}},
+		{[]string{half, half, "a"}, []string{half + ", " + half, "a"}},
+		{[]string{"a", long, "b"}, []string{"a", long, "b"}},
+	} {
+		if got := Lists(c.names); !slices.Equal(got, c.want) {
+			t.Errorf("%.20q: %.20q", c.names, got)
+		}
+	}
 }
 
 func TestAFloodTakesBoundedMemoryAndHidesNothing(t *testing.T) {

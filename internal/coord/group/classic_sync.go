@@ -204,6 +204,24 @@ type LeaveMember struct {
 	Member   string
 	Instance *string
 	Reason   string // the client's explanation (KIP-800)
+	// Found, if not nil, is called with the client id and the address of the member that Member names, if there is one.
+	Found func(clientID, clientHost string)
+}
+
+// reportClients calls Found for the members of a request.
+func (g *group) reportClients(members []LeaveMember) {
+	for _, l := range members {
+		switch {
+		case l.Found == nil:
+		case g.consumer != nil:
+			if m := g.consumer.state.Identity(l.Member); m.Version != nil {
+				l.Found(m.ClientID, m.ClientHost)
+			}
+		case g.classic.members[l.Member] != nil:
+			m := g.classic.members[l.Member]
+			l.Found(m.clientID, m.clientHost)
+		}
+	}
 }
 
 // Leave removes members from a group. done gets an error for the request, or one for each member.
@@ -215,6 +233,10 @@ func (c *Coordinator) Leave(id string, members []LeaveMember, done func(each []e
 	ask(c, id, done, func(s *shard, done func([]error, error)) {
 		each := make([]error, len(members))
 		g, err := s.find(id)
+		if err == nil {
+			g.reportClients(members)
+		}
+
 		switch {
 		case errors.Is(err, ErrGroupNotFound):
 			for i := range each {

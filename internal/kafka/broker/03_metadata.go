@@ -281,7 +281,6 @@ func (b *Broker) autoCreate(ctx context.Context, rc *request.Context, img *metad
 	}
 	for _, r := range b.env.Controller.CreateTopics(ctx, topics, false) {
 		tried[r.Name] = r.Err
-		b.changesOf(rc).failure(r.Err, audit.TopicsAutoCreated, "topics", r.Name)
 		if r.Err == nil {
 			rc.Quota.Spend(quota.MutationRate, float64(r.Partitions))
 			made = append(made, r.Name)

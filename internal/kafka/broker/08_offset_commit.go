@@ -54,9 +54,10 @@ func handleOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, r k
 		})
 
 	did := commitEffects(req.Generation)
+	log := b.announceCommit(rc, did, req.Group)
 	resp := b.commitOffsets(ctx, rc, may, img, req, did)
 	if did != nil {
-		b.changesOf(rc).commits(commitResults(img, req, resp), did, "group", req.Group)
+		log.commits(commitResults(img, req, resp), did, "group", req.Group)
 	}
 
 	restore(&resp.Topics, func(t *kmsg.OffsetCommitRequestTopic) kmsg.OffsetCommitResponseTopic {

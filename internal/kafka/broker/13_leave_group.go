@@ -31,56 +31,77 @@ func init() {
 
 func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.LeaveGroupRequest)
-	resp := b.leaveGroup(ctx, rc, req)
-	if !removesOthers(req.Members) {
-		return resp, nil
+	members := leavingMembers(rc.Version, req)
+	log := b.changesOf(rc, "group", req.Group)
+	defer log.end()
+	if removesOthers(members) && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) {
+		log.announce()
 	}
 
-	for i, m := range req.Members {
+	did := &effects{}
+	resp := b.leaveGroup(ctx, rc, req, members, did)
+	if removesOthers(members) || did.otherClient() {
+		log.removedMembers(req.Group, members, resp)
+	}
+	return did.attach(rc, resp), nil
+}
+
+// leavingMembers returns the members that a request of any version names.
+func leavingMembers(version int16, req *kmsg.LeaveGroupRequest) []group.LeaveMember {
+	if version < 3 {
+		return []group.LeaveMember{{Member: req.MemberID}}
+	}
+
+	var members []group.LeaveMember
+	for _, m := range req.Members {
+		member := group.LeaveMember{Member: m.MemberID, Instance: m.InstanceID}
+		if m.Reason != nil {
+			member.Reason = *m.Reason
+		}
+		members = append(members, member)
+	}
+	return members
+}
+
+// removesOthers reports whether a request can come only from an administrator. A member that leaves names only itself, by
+// its member id. Only the coordinator can tell who has sent such a request.
+func removesOthers(members []group.LeaveMember) bool {
+	return len(members) > 1 || len(members) == 1 && members[0].Member == ""
+}
+
+// removedMembers logs the result for each member.
+func (l *changeLog) removedMembers(groupID string, members []group.LeaveMember, resp *kmsg.LeaveGroupResponse) {
+	for i, m := range members {
 		code := resp.ErrorCode
 		if i < len(resp.Members) {
 			code = cmp.Or(code, resp.Members[i].ErrorCode)
 		}
 
-		fields := []any{"group", req.Group, "member", m.MemberID}
-		if m.InstanceID != nil {
-			fields = append(fields, "instance", *m.InstanceID)
+		fields := []any{"group", groupID, "member", m.Member}
+		if m.Instance != nil {
+			fields = append(fields, "instance", *m.Instance)
 		}
-		b.changesOf(rc).result(kerr.ErrorForCode(code), audit.MemberRemoved, fields...)
+		l.result(kerr.ErrorForCode(code), audit.MemberRemoved, fields...)
 	}
-	return resp, nil
 }
 
-// adminLeaveReason is the reason that Java's admin client gives by default.
-const adminLeaveReason = "member was removed by an admin"
-
-// removesOthers reports whether a request comes from an administrator. A member that leaves names only itself, by its
-// member id.
-func removesOthers(members []kmsg.LeaveGroupRequestMember) bool {
-	if len(members) != 1 {
-		return len(members) > 1
-	}
-	m := members[0]
-	return m.MemberID == "" || m.Reason != nil && *m.Reason == adminLeaveReason
-}
-
-func (b *Broker) leaveGroup(ctx context.Context, rc *request.Context, req *kmsg.LeaveGroupRequest) *kmsg.LeaveGroupResponse {
-	answer, forwarded, err := b.router.routeMember(ctx, rc, req.Group, b.env.RequestTimeout, req)
+func (b *Broker) leaveGroup(
+	ctx context.Context, rc *request.Context, req *kmsg.LeaveGroupRequest, members []group.LeaveMember, did *effects,
+) *kmsg.LeaveGroupResponse {
+	answer, forwarded, err := b.router.routeMember(ctx, rc, req.Group, b.env.RequestTimeout, did.asking(req))
 	if forwarded {
-		return answer.(*kmsg.LeaveGroupResponse)
+		return withoutEffects[*kmsg.LeaveGroupResponse](answer)
 	}
 
-	members := []group.LeaveMember{{Member: req.MemberID}}
-	if rc.Version >= 3 {
-		members = members[:0]
-		for _, m := range req.Members {
-			member := group.LeaveMember{Member: m.MemberID, Instance: m.InstanceID}
-			if m.Reason != nil {
-				member.Reason = *m.Reason
+	if len(members) == 1 {
+		senderID, senderHost := rc.Client(), rc.Host() // The coordinator may call back after the request has ended.
+		members[0].Found = func(clientID, clientHost string) {
+			if clientID != senderID || clientHost != senderHost {
+				did.noteOtherClient()
 			}
-			members = append(members, member)
 		}
 	}
+
 	var each []error
 	if err == nil {
 		each, err = request.Wait(b.env, ctx, b.env.RequestTimeout, func(done func([]error, error)) {

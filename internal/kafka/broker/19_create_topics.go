@@ -79,6 +79,12 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		return resp, nil
 	}
 
+	log := b.changesOf(rc)
+	defer log.end()
+	if !req.ValidateOnly {
+		log.announceList("topics", namesOf(at, func(slot int) string { return resp.Topics[slot].Topic }))
+	}
+
 	results := b.env.Controller.CreateTopics(ctx, ask, req.ValidateOnly)
 	var index uint64
 	var created []string
@@ -86,9 +92,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
-		if !req.ValidateOnly {
-			b.changesOf(rc).failure(err, audit.TopicsCreated, "topics", out.Topic)
-		}
+		log.failure(err)
 		if err != nil {
 			b.failCreate(rc, out, err)
 			continue

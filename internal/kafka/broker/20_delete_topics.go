@@ -100,6 +100,12 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		return resp, nil
 	}
 
+	log := b.changesOf(rc)
+	defer log.end()
+	log.announceList("topics", namesOf(ask, func(k controller.TopicKey) string {
+		return loggedTopic(img, k.ID != uuid.Nil, k.Name, k.ID)
+	}))
+
 	results := b.env.Controller.DeleteTopics(ctx, ask)
 	var index uint64
 	var deleted []string
@@ -107,8 +113,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
 		if err != nil {
-			name := loggedTopic(img, out.Topic == nil, ask[i].Name, ask[i].ID)
-			b.changesOf(rc).failure(err, audit.TopicsDeleted, "topics", name)
+			log.failure(err)
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"slices"
 	"time"
@@ -50,11 +51,13 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 		b: b, rc: rc, may: may, asking: clock.Group{Clock: b.env.Clock}, img: b.env.Cluster.Image(),
 		resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse),
 	}
+	op.log = b.changesOf(rc)
+	op.log.routine = true                              // Kafka Streams trims its repartition topics all day.
 	op.results = make(chan deleted, countDeletes(req)) // with a buffer for every result, so that a late one blocks nothing
 	defer func() {
 		cancel()
 		op.asking.Wait()
-		op.logDeletions(req)
+		op.logDeletions()
 		restore(&op.resp.Topics, func(t *kmsg.DeleteRecordsRequestTopic) kmsg.DeleteRecordsResponseTopic {
 			out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
 			for i := range t.Partitions {
@@ -72,8 +75,13 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 		out.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(t.Partitions))
 		op.resp.Topics = append(op.resp.Topics, out)
 		for j := range t.Partitions {
-			op.begin(i, j, t, &t.Partitions[j])
+			op.plan(i, j, t, &t.Partitions[j])
 		}
+	}
+
+	op.announce(req)
+	for _, start := range op.local {
+		start()
 	}
 	for i := range op.remote {
 		remote := &op.remote[i]
@@ -130,7 +138,9 @@ type deleteOp struct {
 	resp    *kmsg.DeleteRecordsResponse
 	results chan deleted
 	pending int
-	begun   [][2]int // the indexes of topic and partition in the response, for each deletion that was passed to a leader
+	log     *changeLog
+	planned [][2]int // the indexes of topic and partition in the response, for each deletion that goes to a leader
+	local   []func() // each starts a deletion on this node
 	remote  []remoteDelete
 	asking  clock.Group
 }
@@ -158,9 +168,8 @@ func countDeletes(req *kmsg.DeleteRecordsRequest) int {
 	return n
 }
 
-// begin asks the leader of a partition if it is on this node. Otherwise it adds the partition to
-// the request for the leader's node.
-func (op *deleteOp) begin(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.DeleteRecordsRequestTopicPartition) {
+// plan checks the deletion in a partition, and adds it to those of this node, or to the request for the leader's node.
+func (op *deleteOp) plan(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.DeleteRecordsRequestTopicPartition) {
 	po := &op.resp.Topics[i].Partitions[j]
 	po.Default()
 	po.Partition, po.LowWatermark = p.Partition, -1
@@ -171,33 +180,58 @@ func (op *deleteOp) begin(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.D
 	}
 	po.ErrorCode = kerr.RequestTimedOut.Code // until there is a result
 	op.pending++
-	op.begun = append(op.begun, [2]int{i, j})
+	op.planned = append(op.planned, [2]int{i, j})
 	if err != nil {
 		op.addRemote(node, i, j, t.Topic, p)
 		return
 	}
 	results := op.results
-	part.DeleteRecords(p.Offset, func(low int64, err error) { results <- deleted{i, j, low, err} })
+	op.local = append(op.local, func() {
+		part.DeleteRecords(p.Offset, func(low int64, err error) { results <- deleted{i, j, low, err} })
+	})
 }
 
-// logDeletions writes the new log start offsets to the audit log. Kafka Streams trims its repartition topics all day, so
-// repetitions are merged.
-func (op *deleteOp) logDeletions(req *kmsg.DeleteRecordsRequest) {
-	results := partitionResults{}
-	for _, at := range op.begun {
+// topicFields names a topic in the audit log. The id keeps the entries of a deleted topic from being merged with those of
+// a new one that has its name.
+func (op *deleteOp) topicFields(topic string) []any {
+	fields := []any{"topic", topic}
+	if t := op.img.Topics.At(topic); t != nil {
+		fields = append(fields, "topic_id", base64.RawURLEncoding.EncodeToString(t.ID[:]))
+	}
+	return fields
+}
+
+// announce writes the requested offsets to the audit log.
+func (op *deleteOp) announce(req *kmsg.DeleteRecordsRequest) {
+	requested := partitionResults{}
+	for _, at := range op.planned {
 		t := &req.Topics[at[0]]
-		got := &op.resp.Topics[at[0]].Partitions[at[1]]
-		start := got.LowWatermark
-		if got.ErrorCode != 0 {
-			start = t.Partitions[at[1]].Offset
-		}
-		results.add(t.Topic, got.ErrorCode, audit.Offset{Partition: got.Partition, New: start})
+		p := &t.Partitions[at[1]]
+		requested.add(t.Topic, 0, audit.Offset{Partition: p.Partition, New: p.Offset})
+	}
+
+	var entries []audit.Entry
+	requested.each(func(topic string, _ error, offsets []audit.Offset) {
+		e := op.log.about(audit.Requested, op.topicFields(topic)...)
+		e.Offsets = offsets
+		entries = append(entries, e)
+	})
+	op.log.announceEntries(entries...)
+}
+
+// logDeletions writes the new log start offsets to the audit log.
+func (op *deleteOp) logDeletions() {
+	results := partitionResults{}
+	for _, at := range op.planned {
+		t := &op.resp.Topics[at[0]]
+		p := &t.Partitions[at[1]]
+		results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition, New: p.LowWatermark})
 	}
 
 	results.each(func(topic string, err error, offsets []audit.Offset) {
-		e := audit.Entry{Event: audit.RecordsDeleted, Fields: []any{"topic", topic}, Offsets: offsets, Routine: true}
-		op.b.changesOf(op.rc).record(err, e)
+		op.log.record(err, audit.Entry{Event: audit.RecordsDeleted, Fields: op.topicFields(topic), Offsets: offsets, Routine: true})
 	})
+	op.log.end()
 }
 
 // addRemote adds a partition to the request for another node.

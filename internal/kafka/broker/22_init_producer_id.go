@@ -91,22 +91,30 @@ func (b *Broker) initTransactional(
 
 // logFencing logs a new producer that has aborted the open transaction of an earlier one, which is how administrators
 // abort a transaction. err is the request's result. Producers that abort nothing are not logged, because some
-// applications start one for each transaction.
+// applications start one for each transaction. So the request is not announced, but logged afterwards if its outcome is
+// unknown.
 func (b *Broker) logFencing(rc *request.Context, req *kmsg.InitProducerIDRequest, err error, did *effects) {
 	if req.ProducerID >= 0 {
 		return // The producer can abort only its own transaction.
 	}
 
-	e := audit.Entry{Event: audit.TransactionFenced, Fields: []any{"transactional_id", *req.TransactionalID}}
+	log := b.changesOf(rc, "transactional_id", *req.TransactionalID)
+	log.routine = true
 	switch {
-	case leavesOutcomeOpen(err):
-		b.changesOf(rc).record(err, e)
 	case did.aborted(): // The client may have to ask again while the abort completes.
-		b.changesOf(rc).record(nil, e)
-	case did.missing:
-		e.Error = "the coordinator runs an earlier release"
-		b.changesOf(rc).record(nil, e)
+		log.result(nil, audit.TransactionFenced, log.subject...)
+	case did.missing || coordinatorMayHaveActed(err):
+		log.record(nil, log.about(audit.Requested))
 	}
+}
+
+// coordinatorMayHaveActed reports whether a request that has failed with err may have taken effect all the same.
+func coordinatorMayHaveActed(err error) bool {
+	switch request.ErrorOf(err) {
+	case kerr.RequestTimedOut, kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.UnknownServerError:
+		return true
+	}
+	return false
 }
 
 // maxTransactionalID bounds a transactional id in bytes.

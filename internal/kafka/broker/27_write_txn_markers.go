@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,6 +39,15 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *request.Context, 
 	if !b.guard.Sees(rc.Subject, auth.ClusterAction, auth.Cluster, auth.ClusterName) {
 		refused = b.authorizer.mayCluster(rc, auth.Alter)
 	}
+
+	log := b.changesOf(rc)
+	defer log.end()
+	if refused == nil {
+		log.announceList("producers", namesOf(req.Markers, func(m kmsg.WriteTxnMarkersRequestMarker) string {
+			return strconv.FormatInt(m.ProducerID, 10)
+		}))
+	}
+
 	img := b.env.Cluster.Image()
 	type outcome struct {
 		code *int16
@@ -76,7 +86,7 @@ func handleWriteTxnMarkers(b *Broker, ctx context.Context, rc *request.Context, 
 				results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition})
 			}
 		}
-		b.changesOf(rc).partitions(results, audit.TransactionEnded, "producer", m.ProducerID, "committed", req.Markers[i].Committed)
+		log.partitions(results, audit.TransactionEnded, "producer", m.ProducerID, "committed", req.Markers[i].Committed)
 	}
 	return resp, nil
 }

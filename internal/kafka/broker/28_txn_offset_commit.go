@@ -56,9 +56,10 @@ func handleTxnOffsetCommit(b *Broker, ctx context.Context, rc *request.Context, 
 		})
 
 	did := commitEffects(req.Generation) // Versions before 3 can't name a member, and are decoded with -1.
+	log := b.announceCommit(rc, did, req.Group)
 	resp := b.commitInTransaction(ctx, rc, may, img, req, did)
 	if did != nil {
-		b.changesOf(rc).commits(txnCommitResults(img, req, resp), did, "group", req.Group, "transactional", true)
+		log.commits(txnCommitResults(img, req, resp), did, "group", req.Group, "transactional", true)
 	}
 
 	restore(&resp.Topics, func(t *kmsg.TxnOffsetCommitRequestTopic) kmsg.TxnOffsetCommitResponseTopic {

@@ -60,12 +60,15 @@ func handleCreateACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 	if len(ask) == 0 {
 		return resp, nil
 	}
-	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.CreateACLs(ctx, ask) })
+
 	log := b.changesOf(rc)
 	defer log.end()
+	log.announceList("acls", namesOf(ask, auth.ACL.String))
+
+	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.CreateACLs(ctx, ask) })
 	for i, slot := range at {
 		out := &resp.Results[slot]
-		log.failure(results[i].Err, audit.ACLCreated, "acl", ask[i])
+		log.failure(results[i].Err)
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil {
 			log.Info(audit.ACLCreated, "acl", ask[i])
 		}

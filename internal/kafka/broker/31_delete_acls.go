@@ -49,13 +49,16 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 	if denied != nil || len(ask) == 0 {
 		return resp, nil
 	}
-	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.DeleteACLs(ctx, ask) })
+
 	log := b.changesOf(rc)
 	defer log.end()
+	log.announceList("filters", namesOf(ask, describeFilter))
+
+	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.DeleteACLs(ctx, ask) })
 	for i := range resp.Results {
 		out := &resp.Results[i]
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err)
-		log.failure(results[i].Err, audit.ACLDeleted, "filter", describeFilter(ask[i]))
+		log.failure(results[i].Err)
 		out.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
 		for _, a := range results[i].Deleted {
 			log.Info(audit.ACLDeleted, "acl", a)

@@ -73,15 +73,19 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 		return resp, nil
 	}
 
+	log := b.changesOf(rc)
+	defer log.end()
+	if !req.ValidateOnly {
+		log.announceList("topics", namesOf(at, func(slot int) string { return resp.Topics[slot].Topic }))
+	}
+
 	results := b.env.Controller.CreatePartitions(ctx, ask, req.ValidateOnly)
 	var index uint64
 	var grown []string
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
-		if !req.ValidateOnly {
-			b.changesOf(rc).failure(err, audit.TopicsGrown, "topics", out.Topic)
-		}
+		log.failure(err)
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue

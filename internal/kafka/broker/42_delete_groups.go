@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -31,14 +32,21 @@ func handleDeleteGroups(b *Broker, ctx context.Context, rc *request.Context, r k
 	resp := kmsg.NewPtrDeleteGroupsResponse()
 	groups := unique(req.Groups)
 	resp.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(groups))
+
+	log := b.changesOf(rc)
+	defer log.end()
+	denied := func(id string) bool { return !b.guard.Sees(rc.Subject, auth.Delete, auth.Group, id) }
+	log.announceList("groups", slices.DeleteFunc(slices.Clone(groups), denied))
+
 	var work []func()
 	for i, id := range groups {
-		work = append(work, func() {
-			b.deleteGroup(ctx, rc, id, &resp.Groups[i])
-			b.changesOf(rc).result(kerr.ErrorForCode(resp.Groups[i].ErrorCode), audit.GroupDeleted, "group", id)
-		})
+		work = append(work, func() { b.deleteGroup(ctx, rc, id, &resp.Groups[i]) })
 	}
 	request.InParallel(b.env.Clock, work, request.ParallelLookups)
+
+	for i, id := range groups {
+		log.result(kerr.ErrorForCode(resp.Groups[i].ErrorCode), audit.GroupDeleted, "group", id)
+	}
 	return resp, nil
 }
 

@@ -74,6 +74,11 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 	if len(ask) == 0 {
 		return resp, nil
 	}
+
+	log := b.changesOf(rc)
+	defer log.end()
+	log.announceList("topics", unique(namesOf(ask, func(r controller.Reassignment) string { return r.Topic })))
+
 	before := b.env.Cluster.Image()
 	results := b.env.Controller.Reassign(ctx, ask, !resp.AllowReplicationFactorChange)
 	var index uint64
@@ -82,7 +87,7 @@ func handleAlterPartitionReassignments(b *Broker, ctx context.Context, rc *reque
 		if i < len(results) {
 			err, index = results[i].Err, max(index, results[i].Index)
 		}
-		b.changesOf(rc).result(err, audit.ReplicasReassigned, reassignmentFields(before, ask[i])...)
+		log.result(err, audit.ReplicasReassigned, reassignmentFields(before, ask[i])...)
 		out := &resp.Topics[slot[0]].Partitions[slot[1]]
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 	}

@@ -37,9 +37,14 @@ func handleOffsetDelete(b *Broker, ctx context.Context, rc *request.Context, r k
 	}
 	_, restore := withhold[kmsg.OffsetDeleteRequestTopic, kmsg.OffsetDeleteResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.OffsetDeleteRequestTopic) (string, bool) { return t.Topic, true })
+
+	log := b.changesOf(rc, "group", req.Group)
+	defer log.end()
+	log.announceList("topics", namesOf(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) string { return t.Topic }))
+
 	resp, err := b.deleteOffsets(ctx, rc, may, req)
 	if err == nil {
-		b.changesOf(rc).partitions(offsetDeleteResults(req, resp), audit.OffsetsDeleted, "group", req.Group)
+		log.partitions(offsetDeleteResults(req, resp), audit.OffsetsDeleted, "group", req.Group)
 	}
 	if err == nil && resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.OffsetDeleteRequestTopic) kmsg.OffsetDeleteResponseTopic {

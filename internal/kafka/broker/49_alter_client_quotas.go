@@ -58,17 +58,20 @@ func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *request.Context
 	if len(ask) == 0 {
 		return resp, nil
 	}
+
+	log := b.changesOf(rc)
+	defer log.end()
+	if !req.ValidateOnly {
+		log.announceList("changes", namesOf(slices.Concat(ask...), quota.Change.String))
+	}
+
 	before := b.env.Cluster.Image().Quotas
 	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult {
 		return b.env.Controller.ChangeQuotas(ctx, ask, req.ValidateOnly)
 	})
-	log := b.changesOf(rc)
-	defer log.end()
 	for i, slot := range at {
 		out := &resp.Entries[slot]
-		if !req.ValidateOnly {
-			log.failure(results[i].Err, audit.QuotasChanged, "changes", ask[i])
-		}
+		log.failure(results[i].Err)
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil && !req.ValidateOnly {
 			old := slices.Clone(ask[i])
 			for j, c := range old {

@@ -67,12 +67,14 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 		}
 	}
 	if len(ask) > 0 {
-		before := b.env.Cluster.Image().Users
-		results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.ChangeUsers(ctx, ask) })
 		log := b.changesOf(rc)
 		defer log.end()
+		log.announceList("users", namesOf(ask, func(c auth.UserChange) string { return c.User }))
+
+		before := b.env.Cluster.Image().Users
+		results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.ChangeUsers(ctx, ask) })
 		for i, c := range ask {
-			log.failure(results[i].Err, audit.CredentialChanged, "user", c.User, "mechanism", c.Mechanism, "deleted", c.Credential == nil)
+			log.failure(results[i].Err)
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
 				// The controller deletes the user's other credentials if the change replaces a credential, and keeps
 				// them if it adds one.

@@ -44,11 +44,16 @@ func handleUnregisterBroker(b *Broker, ctx context.Context, rc *request.Context,
 	if adminapi.Has(&req.UnknownTags, adminapi.AbandonTag) && b.cfg.Directories != nil {
 		remove, done = b.cfg.Directories.Abandon, audit.DirectoryAbandoned
 	}
+
+	log := b.changesOf(rc, "node", req.BrokerID)
+	defer log.end()
+	log.announce()
+
 	err := remove(ctx, req.BrokerID)
 	if errors.Is(err, controller.ErrUnknownNode) {
 		err = request.Coded(kerr.BrokerIDNotRegistered, err.Error())
 	}
-	b.changesOf(rc).result(err, done, "node", req.BrokerID)
+	log.result(err, done, "node", req.BrokerID)
 	resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	return resp, nil
 }

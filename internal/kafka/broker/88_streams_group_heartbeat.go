@@ -149,7 +149,6 @@ func (b *Broker) createStreamsTopics(ctx context.Context, rc *request.Context, t
 			budget.Spend(float64(r.Partitions))
 			made, index = append(made, r.Name), max(index, r.Index)
 		} else if !errors.Is(r.Err, controller.ErrTopicExists) {
-			b.changesOf(rc).failure(r.Err, audit.TopicsCreated, "topics", r.Name)
 			err = cmp.Or(err, r.Err)
 		}
 	}

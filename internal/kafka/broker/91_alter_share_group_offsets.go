@@ -34,6 +34,13 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 	}
 	_, restore := withhold[kmsg.AlterShareGroupOffsetsRequestTopic, kmsg.AlterShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.AlterShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
+
+	log := b.changesOf(rc, "group", req.GroupID)
+	defer log.end()
+	if b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.GroupID) {
+		log.announceList("topics", namesOf(req.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) string { return t.Topic }))
+	}
+
 	resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
 	proxied, forwarded, err := b.router.routeShareCreation(ctx, rc, req.GroupID, req)
 	if forwarded {
@@ -47,7 +54,7 @@ func handleAlterShareGroupOffsets(b *Broker, ctx context.Context, rc *request.Co
 
 	shareResetResults(req, resp).each(func(topic string, err error, offsets []audit.Offset) {
 		e := audit.Entry{Event: audit.OffsetsSet, Fields: []any{"group", req.GroupID, "topic", topic}, Offsets: offsets}
-		b.changesOf(rc).record(err, e)
+		log.record(err, e)
 	})
 
 	if resp.ErrorCode == 0 {

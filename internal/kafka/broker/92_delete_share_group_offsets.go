@@ -30,19 +30,30 @@ func handleDeleteShareGroupOffsets(b *Broker, ctx context.Context, rc *request.C
 	req := r.(*kmsg.DeleteShareGroupOffsetsRequest)
 	_, restore := withhold[kmsg.DeleteShareGroupOffsetsRequestTopic, kmsg.DeleteShareGroupOffsetsResponseTopic](b, rc, auth.Read, &req.Topics,
 		func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) (string, bool) { return t.Topic, true })
+
+	log := b.changesOf(rc, "group", req.GroupID)
+	defer log.end()
+	if b.guard.Sees(rc.Subject, auth.Delete, auth.Group, req.GroupID) {
+		log.announceList("topics", namesOf(req.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) string { return t.Topic }))
+	}
+
 	resp, err := b.deleteStarts(ctx, rc, req)
 	if err != nil {
 		resp = kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 		resp.ErrorCode, resp.ErrorMessage = b.env.Refusal(rc, err)
 	}
 
+	results := partitionResults{}  // It has a repeated topic only once.
 	for i, t := range req.Topics { // The response is in the order of the request, unless the whole request has failed.
 		code := resp.ErrorCode
 		if code == 0 && i < len(resp.Topics) {
 			code = resp.Topics[i].ErrorCode
 		}
-		b.changesOf(rc).result(kerr.ErrorForCode(code), audit.OffsetsDeleted, "group", req.GroupID, "topic", t.Topic)
+		results.add(t.Topic, code, audit.Offset{})
 	}
+	results.each(func(topic string, err error, _ []audit.Offset) {
+		log.result(err, audit.OffsetsDeleted, "group", req.GroupID, "topic", topic)
+	})
 
 	if k := kerr.TopicAuthorizationFailed; resp.ErrorCode == 0 {
 		restore(&resp.Topics, func(t *kmsg.DeleteShareGroupOffsetsRequestTopic) kmsg.DeleteShareGroupOffsetsResponseTopic {

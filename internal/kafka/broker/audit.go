@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -34,44 +33,82 @@ func AuditDeclarations() map[string]audit.Declaration {
 	return all
 }
 
-// leavesOutcomeOpen reports whether a change that has failed with err may have taken effect all the same. That is so
-// after a timeout, a disconnect, or the loss of a leader or coordinator.
-func leavesOutcomeOpen(err error) bool {
-	switch request.ErrorOf(err) {
-	case kerr.RequestTimedOut, kerr.NotCoordinator, kerr.CoordinatorNotAvailable, kerr.NotLeaderForPartition,
-		kerr.KafkaStorageError, kerr.UnknownServerError:
-		return true
-	}
-	return false
-}
-
-// changeLog logs the changes of one request, with the client's principal and address.
+// changeLog logs one request and its changes, with the client's principal and address. A handler calls announce before it
+// acts, then logs the results, and calls end. Only Info logs for a forwarded request, because the client's node does the
+// rest. A changeLog is not safe for concurrent use.
 type changeLog struct {
-	audit   *auth.Audit
-	rc      *request.Context
-	changes int // counts the calls of Info
+	audit *auth.Audit
+	rc    *request.Context
+	// subject has the fields that the announcement and the failures share, such as the group.
+	subject []any
+	// routine says that applications send this request all day, so that its announcement may be merged.
+	routine bool
+
+	announced bool
+	failures  map[string]int // counts the failed items by their error
+	changes   int            // counts the calls of Info
 }
 
-// changesOf returns the log for a request's changes.
-func (b *Broker) changesOf(rc *request.Context) *changeLog {
-	return &changeLog{audit: b.cfg.Audit, rc: rc}
+// changesOf returns the log for a request. subject has the fields that say what the whole request is about.
+func (b *Broker) changesOf(rc *request.Context, subject ...any) *changeLog {
+	return &changeLog{audit: b.cfg.Audit, rc: rc, subject: subject}
 }
 
-// record logs a change whose result is err. It logs a failed change only if that may have taken effect. It logs nothing
-// for a forwarded request, because the client's node does. It is safe for concurrent use.
-func (l *changeLog) record(err error, e audit.Entry) {
-	if l.rc.FromPeer || err != nil && !leavesOutcomeOpen(err) {
-		return
+// announce makes it durable who has sent the request. Call it after the authorization.
+func (l *changeLog) announce() { l.announceEntries(l.about(audit.Requested)) }
+
+// announceList is announce for a request with several items, which it lists in the field key. Without items it does
+// nothing. The node's log gets only the first few.
+func (l *changeLog) announceList(key string, items []string) {
+	var others []any
+	if len(items) > loggedNames && !l.audit.Own() {
+		others = []any{"and_others", len(items) - loggedNames}
+		items = items[:loggedNames]
 	}
 
-	if err != nil {
-		e.Error = request.ErrorOf(err).Message // The error's own text may quote a secret from the request.
+	var entries []audit.Entry
+	for _, list := range audit.Lists(items) {
+		entries = append(entries, l.about(audit.Requested, append([]any{key, list}, others...)...))
 	}
+	l.announceEntries(entries...)
+}
+
+func (l *changeLog) announceEntries(entries ...audit.Entry) {
+	if len(entries) > 0 && !l.rc.FromPeer {
+		l.announced = true
+		l.audit.Announce(entries...)
+	}
+}
+
+// namesOf returns the name of each item, for announceList.
+func namesOf[T any](items []T, name func(T) string) []string {
+	names := make([]string, len(items))
+	for i, item := range items {
+		names[i] = name(item)
+	}
+	return names
+}
+
+// about returns an entry about the request as a whole.
+func (l *changeLog) about(event audit.Event, fields ...any) audit.Entry {
+	fields = slices.Concat([]any{"api", request.APIName(l.rc.Key)}, l.subject, fields)
+	return l.signed(audit.Entry{Event: event, Fields: fields, Routine: l.routine})
+}
+
+func (l *changeLog) signed(e audit.Entry) audit.Entry {
 	if who := l.rc.Who; who != nil {
 		e.By = string(who.Principal)
 		e.Host = who.Host
 	}
-	l.audit.Record(e)
+	return e
+}
+
+// record logs a change if err is nil, and otherwise notes the failure.
+func (l *changeLog) record(err error, e audit.Entry) {
+	l.failure(err)
+	if err == nil && !l.rc.FromPeer {
+		l.audit.Record(l.signed(e))
+	}
 }
 
 // result is record for an entry that has only fields.
@@ -79,11 +116,25 @@ func (l *changeLog) result(err error, event audit.Event, fields ...any) {
 	l.record(err, audit.Entry{Event: event, Fields: fields})
 }
 
-// failure is result for a change whose success is logged in another way.
-func (l *changeLog) failure(err error, event audit.Event, fields ...any) {
+// failure notes that an item of the request has failed, unless err is nil.
+func (l *changeLog) failure(err error) {
 	if err != nil {
-		l.result(err, event, fields...)
+		l.failedWith(request.ErrorOf(err).Message) // The error's own text may quote a secret from the request.
 	}
+}
+
+// commandFailure is failure for the commands of Chronik's own tools, which have no secrets, and whose errors have no codes.
+func (l *changeLog) commandFailure(err error) {
+	if err != nil {
+		l.failedWith(err.Error())
+	}
+}
+
+func (l *changeLog) failedWith(text string) {
+	if l.failures == nil {
+		l.failures = map[string]int{}
+	}
+	l.failures[text]++
 }
 
 // Info logs a change of users, permissions, quotas, configs or nodes. The node's log gets one line for each of the first
@@ -101,8 +152,15 @@ func (l *changeLog) Also(message string, args ...any) {
 	}
 }
 
-// end logs how many changes were not logged individually.
+// end logs the failures of an announced request, in one entry for each error however many items have it. It also logs how
+// many changes were not logged individually.
 func (l *changeLog) end() {
+	if l.announced {
+		for _, text := range slices.Sorted(maps.Keys(l.failures)) {
+			l.audit.Record(l.about(audit.Failed, "error", text, "failed", l.failures[text]))
+		}
+	}
+
 	if others := l.changes - loggedNames; others > 0 && !l.audit.Own() {
 		l.audit.Changed("the same request has made more changes of this kind", append([]any{"others", others}, l.by()...)...)
 	}
@@ -148,17 +206,36 @@ func (l *changeLog) topics(event audit.Event, names []string) {
 	}
 }
 
-// configChange is an alteration, with the configs that are set on its resource before and after it.
+// resource returns the table of an alteration's configs, and the type of its resource as the audit log has it.
+func (a alteration) resource() (*config.Table, string) {
+	switch a.kind {
+	case kmsg.ConfigResourceTypeBroker:
+		return config.Brokers, "Broker"
+	case kmsg.ConfigResourceTypeGroupConfig:
+		return config.Groups, "Group"
+	}
+	return config.Topics, "Topic"
+}
+
+// logName names an alteration's resource in an announcement.
+func (a alteration) logName() string {
+	_, resource := a.resource()
+	return resource + ":" + a.name
+}
+
+// configChange is an alteration, with the configs that this node's metadata has for its resource before and after it.
 type configChange struct {
 	alteration
 	before, after map[string]string
-	// outdated says that before comes from metadata which lacks recent changes.
-	outdated bool
 }
 
-// changedNames returns the configs that have changed, or may have, in alphabetical order.
+// changedNames returns the configs that have changed, or may have, in alphabetical order. A config that the request
+// names always counts, because another client may have changed it since this node has read its metadata.
 func (c *configChange) changedNames() []string {
 	names := map[string]bool{}
+	for _, e := range c.edits {
+		names[e.Name] = true
+	}
 	for name, old := range c.before {
 		if now, is := c.after[name]; !is || now != old {
 			names[name] = true
@@ -169,26 +246,14 @@ func (c *configChange) changedNames() []string {
 			names[name] = true
 		}
 	}
-	if c.outdated {
-		for _, e := range c.edits {
-			names[e.Name] = true
-		}
-	}
 
 	delete(names, metadata.BalancerHistory) // The controller keeps it when a client replaces all configs.
 	return slices.Sorted(maps.Keys(names))
 }
 
-// configs logs a change of configs whose result is err.
-func (l *changeLog) configs(err error, c configChange) {
-	table, resource := config.Topics, "Topic"
-	switch c.kind {
-	case kmsg.ConfigResourceTypeBroker:
-		table, resource = config.Brokers, "Broker"
-	case kmsg.ConfigResourceTypeGroupConfig:
-		table, resource = config.Groups, "Group"
-	}
-
+// configs logs a change of configs.
+func (l *changeLog) configs(c configChange) {
+	table, resource := c.resource()
 	for _, name := range c.changedNames() {
 		old, was := c.before[name]
 		now, is := c.after[name]
@@ -196,7 +261,7 @@ func (l *changeLog) configs(err error, c configChange) {
 		if known && def.Secret {
 			old, now = "hidden", "changed"
 		}
-		args := []any{"resource", resource, "name", c.name, "config", name}
+		args := []any{"resource", resource, "name", clipped(c.name), "config", name}
 		if was {
 			args = append(args, "old", clipped(old))
 		}
@@ -204,12 +269,9 @@ func (l *changeLog) configs(err error, c configChange) {
 			args = append(args, "new", clipped(now))
 		}
 
-		switch {
-		case err != nil:
-			l.failure(err, audit.ConfigChanged, args...)
-		case known && def.LosesData: // Other changes of the request must not crowd this one out.
+		if known && def.LosesData { // Other changes of the request must not crowd this one out.
 			l.audit.Changed(string(audit.ConfigChanged), append(args, l.by()...)...)
-		default:
+		} else {
 			l.Info(audit.ConfigChanged, args...)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/coord/group"
+	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
 // This file has the audit entries of the requests that name partitions.
@@ -77,10 +78,24 @@ func (e *effects) replacedFunc() group.ReplacedFunc {
 	return e.noteReplaced
 }
 
-// commits logs the offsets that a client has committed for a group of which it is not a member. Consumers that assign
-// their own partitions do that all day, and can't be told from an administrator. So entries are merged, but only those
-// that are known to advance existing offsets.
+// announceCommit announces a commit, unless did is nil, which stands for a member's.
+func (b *Broker) announceCommit(rc *request.Context, did *effects, groupID string) *changeLog {
+	if did == nil {
+		return nil
+	}
+
+	log := b.changesOf(rc, "group", groupID)
+	log.routine = true
+	log.announce()
+	return log
+}
+
+// commits logs the offsets that a client has committed for a group of which it is not a member, and ends the log.
+// Consumers that assign their own partitions do that all day, and can't be told from an administrator. So entries are
+// merged, but only those that advance existing offsets. A coordinator of release 0.7.0 does not report the replaced
+// offsets, and then the audit log compares with the client's previous commit.
 func (l *changeLog) commits(results partitionResults, did *effects, fields ...any) {
+	defer l.end()
 	results.each(func(topic string, err error, offsets []audit.Offset) {
 		routine := true
 		for i := range offsets {
@@ -94,7 +109,7 @@ func (l *changeLog) commits(results partitionResults, did *effects, fields ...an
 		}
 
 		fields := slices.Concat(fields, []any{"topic", topic})
-		l.record(err, audit.Entry{Event: audit.OffsetsSet, Fields: fields, Offsets: offsets, Routine: routine})
+		l.record(err, audit.Entry{Event: audit.OffsetsSet, Fields: fields, Offsets: offsets, Routine: routine || did.missing})
 	})
 }
 

@@ -9,19 +9,15 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -50,28 +46,24 @@ func annsChanges(t *testing.T) (*changeLog, *bytes.Buffer) {
 	return l, out
 }
 
-func TestAFailedChangeIsLoggedIfItMayHaveTakenEffect(t *testing.T) {
-	for err, logged := range map[error]bool{
-		context.Canceled:              true, // The client has hung up.
-		context.DeadlineExceeded:      true,
-		controller.ErrNoLeader:        true,
-		multiraft.ErrUnknownOutcome:   true,
-		group.ErrNotCoordinator:       true,
-		group.ErrNotAvailable:         true,
-		request.ErrShortResult:        true,
-		group.ErrLoading:              false,
-		group.ErrNonEmptyGroup:        false,
-		controller.ErrUnknownTopic:    false,
-		kerr.GroupAuthorizationFailed: false,
-	} {
-		l, out := annsChanges(t)
-		l.result(fmt.Errorf("a secret: %w", err), audit.GroupDeleted, "group", "g")
+func TestTheFailuresOfARequestAreOneEntryForEachError(t *testing.T) {
+	l, out := annsChanges(t)
+	l.rc.Key = kmsg.DeleteGroups.Int16()
+	l.announceList("groups", slices.Repeat([]string{"g"}, 2000))
+	for range 1000 {
+		l.result(fmt.Errorf("a secret: %w", context.DeadlineExceeded), audit.GroupDeleted, "group", "g")
+		l.result(group.ErrNonEmptyGroup, audit.GroupDeleted, "group", "g")
+	}
+	l.end()
 
-		text := out.String()
-		complete := strings.Contains(text, `msg="a request may have taken effect" change="a group was deleted" error=`) &&
-			strings.HasSuffix(text, " group=g by=User:ann host=10.0.0.7\n")
-		if complete != logged || (text != "") != logged || strings.Contains(text, "secret") {
-			t.Errorf("%v: %q", err, text)
+	text := out.String()
+	for _, want := range []string{
+		`msg="a change was requested" api=DeleteGroups groups="g, g, g, g, g, g, g, g, g, g" and_others=1990 by=User:ann host=10.0.0.7`,
+		`msg="a requested change has failed" api=DeleteGroups error=NON_EMPTY_GROUP failed=1000 by=User:ann`,
+		`msg="a requested change has failed" api=DeleteGroups error=REQUEST_TIMED_OUT failed=1000 by=User:ann`,
+	} {
+		if !strings.Contains(text, want) || strings.Count(text, "\n") != 3 {
+			t.Errorf("want three lines, and %s in:\n%s", want, text)
 		}
 	}
 }
@@ -79,9 +71,9 @@ func TestAFailedChangeIsLoggedIfItMayHaveTakenEffect(t *testing.T) {
 func TestOtherChangesOfARequestDoNotHideADestructiveOne(t *testing.T) {
 	l, out := annsChanges(t)
 	for i := range 2 * loggedNames {
-		l.configs(nil, configChange{alteration: alteration{name: fmt.Sprint(i)}, after: map[string]string{"compression.type": "lz4"}})
+		l.configs(configChange{alteration: alteration{name: fmt.Sprint(i)}, after: map[string]string{"compression.type": "lz4"}})
 	}
-	l.configs(nil, configChange{alteration: alteration{name: "victim"}, after: map[string]string{"retention.ms": "1"}})
+	l.configs(configChange{alteration: alteration{name: "victim"}, after: map[string]string{"retention.ms": "1"}})
 	if !strings.Contains(out.String(), "name=victim config=retention.ms new=1 by=User:ann") {
 		t.Error(out)
 	}
@@ -94,31 +86,17 @@ func TestOtherChangesOfARequestDoNotHideADestructiveOne(t *testing.T) {
 	}
 }
 
-func TestANodeWithOldMetadataLogsAChangeThatLooksLikeNone(t *testing.T) {
-	short := map[string]string{"retention.ms": "1", "compression.type": "lz4"}
-	c := configChange{alteration: alteration{edits: []config.Op{{Name: "retention.ms", Value: new("1")}}}, before: short, after: short}
-	if names := c.changedNames(); len(names) > 0 {
-		t.Errorf("with current metadata, %v have changed", names)
-	}
-
-	c.outdated = true
-	if names := c.changedNames(); !slices.Equal(names, []string{"retention.ms"}) {
-		t.Errorf("with old metadata, %v have changed", names)
-	}
-}
-
 func TestRemovesOthers(t *testing.T) {
-	type members = []kmsg.LeaveGroupRequestMember
+	type members = []group.LeaveMember
 	for name, c := range map[string]struct {
 		members members
 		want    bool
 	}{
-		"a version before 3":    {nil, false},
-		"a member leaves":       {members{{MemberID: "m", Reason: new("the consumer is being closed")}}, false},
-		"a static one leaves":   {members{{MemberID: "m", InstanceID: new("i")}}, false},
-		"by the instance id":    {members{{InstanceID: new("i")}}, true},
-		"several members":       {members{{MemberID: "m"}, {MemberID: "n"}}, true},
-		"Java's admin client's": {members{{MemberID: "m", Reason: new(adminLeaveReason)}}, true},
+		"nobody":              {nil, false},
+		"a member leaves":     {members{{Member: "m"}}, false},
+		"a static one leaves": {members{{Member: "m", Instance: new("i")}}, false},
+		"by the instance id":  {members{{Instance: new("i")}}, true},
+		"several members":     {members{{Member: "m"}, {Member: "n"}}, true},
 	} {
 		if got := removesOthers(c.members); got != c.want {
 			t.Errorf("%s: %v", name, got)
@@ -170,5 +148,17 @@ func TestACommitIsMergedOnlyIfItIsKnownToAdvance(t *testing.T) {
 		if got := strings.Count(out.String(), "\n"); got != lines {
 			t.Errorf("three commits of 50 that replace %d:\n%s", old, out)
 		}
+	}
+}
+
+func TestCommitsAreMergedUnderACoordinatorOfAnEarlierRelease(t *testing.T) {
+	l, out := annsChanges(t)
+	for _, offset := range []int64{1, 2, 9, 5, 6} {
+		results := partitionResults{}
+		results.add("t", 0, audit.Offset{New: offset})
+		l.commits(results, &effects{missing: true}, "group", "g")
+	}
+	if text := out.String(); strings.Count(text, "\n") != 3 || !strings.Contains(text, "repeated=2") || !strings.Contains(text, "new=0:5") {
+		t.Errorf("want the first commit, two merged ones and the rewind:\n%s", text)
 	}
 }

@@ -44,21 +44,29 @@ func (b *Broker) executeBucketCommand(ctx context.Context, rc *request.Context, 
 		err = errors.New("the cluster has no bucket: start all nodes with --remote-url")
 	}
 	if err == nil {
-		ctx, cancel := b.adminContext(ctx, 0)
-		defer cancel()
-		err = b.cfg.Backups.Execute(ctx, cmd)
-
-		order := fmt.Sprintf("%+.250v", cmd)
-		if err == nil {
-			b.changesOf(rc).Info(audit.BackupCommand, "order", order)
-		}
-		b.changesOf(rc).failure(err, audit.BackupCommand, "order", order)
+		err = b.runBucketCommand(ctx, rc, cmd)
 	}
 	var result adminapi.BucketResult
 	if err != nil {
 		result.Error = err.Error()
 	}
 	adminapi.Put(to, adminapi.BucketTag, result)
+}
+
+// runBucketCommand executes an authorized command.
+func (b *Broker) runBucketCommand(ctx context.Context, rc *request.Context, cmd adminapi.BucketCommand) error {
+	log := b.changesOf(rc, "order", fmt.Sprintf("%+.250v", cmd))
+	defer log.end()
+	log.announce()
+
+	ctx, cancel := b.adminContext(ctx, 0)
+	defer cancel()
+	if err := b.cfg.Backups.Execute(ctx, cmd); err != nil {
+		log.commandFailure(err)
+		return err
+	}
+	log.Info(audit.BackupCommand, log.subject...)
+	return nil
 }
 
 // previewRestore handles a restore command in the tagged fields of a ValidateOnly request: it reports what retention

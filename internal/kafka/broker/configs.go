@@ -103,7 +103,8 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 	}
 	errs := make([]error, len(changes))
 	var ask []controller.ConfigChange
-	var at []int // the index in changes of each change in ask
+	var at []int               // the index in changes of each change in ask
+	var requested []alteration // each change in ask as the client has sent it
 	for i, a := range changes {
 		if count[resource{a.kind, a.name}] > 1 {
 			errs[i] = request.Coded(kerr.InvalidRequest, "Each resource must appear at most once.")
@@ -121,6 +122,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		if a, errs[i] = ce.keepingAccessConfigs(ctx, a); errs[i] != nil {
 			continue
 		}
+		sent := changes[i]
 		changes[i] = a
 		if errs[i] = ce.checkLockOut(rc, img, a); errs[i] != nil {
 			continue
@@ -141,36 +143,36 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 			Director: director,
 		})
 		at = append(at, i)
+		requested = append(requested, sent)
 	}
 	if len(ask) == 0 {
 		return errs
 	}
 
-	// The audit log compares the configs with those in img, so an old image could make a change look like none.
-	img, errOutdated := ce.env.PresentImage(ctx)
-	results := ce.env.Controller.AlterConfigs(ctx, ask, validateOnly)
-	var index uint64
 	log := changeLog{audit: ce.audit, rc: rc}
 	defer log.end()
+	if !validateOnly {
+		log.announceList("resources", namesOf(requested, alteration.logName))
+	}
+
+	results := ce.env.Controller.AlterConfigs(ctx, ask, validateOnly)
+	var index uint64
 	warned := caveats{}
 	for i, slot := range at {
-		if i >= len(results) {
-			errs[slot] = request.ErrShortResult
-			continue
+		errs[slot] = request.ErrShortResult
+		if i < len(results) {
+			errs[slot] = results[i].Err
 		}
-		errs[slot] = results[i].Err
-		if validateOnly {
+		log.failure(errs[slot])
+		if errs[slot] != nil || validateOnly {
 			continue
 		}
 
+		index = max(index, results[i].Index)
+		ce.warnInert(changes[slot])
 		before := currentConfigs(img, changes[slot])
-		after, err := ce.altered(img, changes[slot])
-		if err == nil {
-			log.configs(errs[slot], configChange{changes[slot], before, after, errOutdated != nil})
-		}
-		if errs[slot] == nil {
-			index = max(index, results[i].Index)
-			ce.warnInert(changes[slot])
+		if after, err := ce.altered(img, changes[slot]); err == nil {
+			log.configs(configChange{requested[i], before, after})
 			warned.of(ce.env.Logger, changes[slot].name, before, after)
 		}
 	}

@@ -29,6 +29,8 @@ type effectFacts struct {
 	Replaced map[string]map[int32]int64 `json:"replaced,omitempty"`
 	// Aborted says that InitProducerId has aborted the transaction of another producer.
 	Aborted bool `json:"aborted,omitempty"`
+	// OtherClient says that LeaveGroup has named a member with another client id or address than its sender's.
+	OtherClient bool `json:"other_client,omitempty"`
 	// Created has the internal topics that a heartbeat of a streams group has created.
 	Created []string `json:"created,omitempty"`
 }
@@ -65,6 +67,18 @@ func (e *effects) aborted() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return e.facts.Aborted
+}
+
+func (e *effects) noteOtherClient() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.facts.OtherClient = true
+}
+
+func (e *effects) otherClient() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.facts.OtherClient
 }
 
 // asking returns the form of req that is forwarded, whose response fills in e. withoutEffects unwraps that response.

@@ -47,10 +47,7 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 		cmd, err = adminapi.Get[adminapi.LinkCommand](from, adminapi.LinksTag)
 	}
 	if err == nil {
-		result, err = b.cfg.Links.Execute(ctx, cmd)
-		if cmd.Execute { // The order may be too long for the log, so its main parts have fields of their own.
-			b.changesOf(rc).result(err, audit.LinkCommand, "order", string(text), "link", cmd.Name, "verb", cmd.Verb, "force", cmd.Force)
-		}
+		result, err = b.runLinkCommand(ctx, rc, cmd, string(text))
 	}
 	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
 		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: "+
@@ -64,6 +61,28 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 		b.propagation.awaitImages(ctx, b.env.Cluster.Image().Index)
 	}
 	adminapi.Put(to, adminapi.LinksTag, result)
+}
+
+// runLinkCommand executes or checks an authorized command, whose JSON is order.
+func (b *Broker) runLinkCommand(
+	ctx context.Context, rc *request.Context, cmd adminapi.LinkCommand, order string,
+) (adminapi.LinkResult, error) {
+	if !cmd.Execute {
+		return b.cfg.Links.Execute(ctx, cmd)
+	}
+
+	// The order may be too long for the log, so its main parts have fields of their own.
+	log := b.changesOf(rc, "order", order, "link", cmd.Name, "verb", cmd.Verb, "force", cmd.Force)
+	defer log.end()
+	log.announce()
+
+	result, err := b.cfg.Links.Execute(ctx, cmd)
+	if err != nil {
+		log.commandFailure(err)
+		return result, err
+	}
+	log.result(nil, audit.LinkCommand, log.subject...)
+	return result, nil
 }
 
 // keepMirrored rejects a config change that would make a read-only mirror differ from its source topic in a config that

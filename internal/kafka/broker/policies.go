@@ -108,6 +108,12 @@ func (b *Broker) changePolicy(ctx context.Context, rc *request.Context, from *km
 		return request.Coded(kerr.InvalidRequest, err.Error())
 	}
 
+	log := b.changesOf(rc, "prefix", cmd.Policy.Prefix)
+	defer log.end()
+	if !validateOnly {
+		log.announce()
+	}
+
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
 	defer cancel()
 	before := b.env.Cluster.Image().Policies
@@ -120,7 +126,7 @@ func (b *Broker) changePolicy(ctx context.Context, rc *request.Context, from *km
 		return err
 	}
 
-	b.logPolicyChange(rc, before, cmd, err)
+	log.policyChange(before, cmd, err)
 	if err != nil {
 		return err
 	}
@@ -132,16 +138,16 @@ func (b *Broker) changePolicy(ctx context.Context, rc *request.Context, from *km
 	return nil
 }
 
-// logPolicyChange writes the audit entry for a command whose result is err.
-func (b *Broker) logPolicyChange(rc *request.Context, before *policy.Set, cmd adminapi.PolicyCommand, err error) {
+// policyChange writes the audit entry for a command whose result is err.
+func (l *changeLog) policyChange(before *policy.Set, cmd adminapi.PolicyCommand, err error) {
 	fields := []any{"prefix", cmd.Policy.Prefix}
 	if old, existed := before.Get(cmd.Policy.Prefix); existed {
 		fields = append(fields, "old", old.String())
 	}
 
 	if cmd.Delete {
-		b.changesOf(rc).result(err, audit.PolicyDeleted, fields...)
+		l.result(err, audit.PolicyDeleted, fields...)
 	} else {
-		b.changesOf(rc).result(err, audit.PolicySet, append(fields, "new", cmd.Policy.String())...)
+		l.result(err, audit.PolicySet, append(fields, "new", cmd.Policy.String())...)
 	}
 }

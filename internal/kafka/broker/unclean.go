@@ -33,9 +33,16 @@ func (el *elector) recoverPartitions(
 	for _, t := range req.Topics {
 		named[t.Topic] = append(named[t.Topic], t.Partitions...)
 	}
+
+	defer log.end()
+	if order.Execute {
+		log.announceList("topics", uncleanTopics(named))
+	}
+
 	plan, err := el.actions.ElectUnclean(ctx, named, order)
 	if order.Execute {
-		log.uncleanElections(named, plan, err)
+		log.uncleanElections(plan)
+		log.commandFailure(err)
 	}
 
 	answer := adminapi.UncleanAnswer{Partitions: plan}
@@ -47,24 +54,20 @@ func (el *elector) recoverPartitions(
 	return resp, nil
 }
 
-// uncleanElections logs the partitions whose recoveries were begun. If there is no such list, a failed request is logged
-// with the topics that it has named, or with "*" for all.
-func (l *changeLog) uncleanElections(named map[string][]int32, begun []adminapi.UncleanElection, err error) {
+// uncleanTopics returns the topics that a request names, or "*" for all.
+func uncleanTopics(named map[string][]int32) []string {
+	if named == nil {
+		return []string{"*"}
+	}
+	return slices.Sorted(maps.Keys(named))
+}
+
+// uncleanElections logs the partitions whose recoveries were begun.
+func (l *changeLog) uncleanElections(begun []adminapi.UncleanElection) {
 	for _, e := range begun {
 		if !e.Skipped { // A recovery that has begun goes on, even if the request has stopped waiting for it.
 			l.result(nil, audit.UncleanElection, "topic", e.Topic, "partitions", strconv.Itoa(int(e.Partition)),
 				"node", e.Node, "end", e.End, "lost", e.Lost, "done", e.Done)
 		}
-	}
-	if len(begun) > 0 {
-		return
-	}
-
-	topics := []string{"*"}
-	if named != nil {
-		topics = slices.Sorted(maps.Keys(named))
-	}
-	for _, topic := range topics {
-		l.failure(err, audit.UncleanElection, "topic", topic)
 	}
 }

@@ -3,12 +3,13 @@ package registry
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
+	"net/http"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
-	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
 // The declarations of the routes that change something.
@@ -27,47 +28,63 @@ func AuditDeclarations() map[string]audit.Declaration {
 	return all
 }
 
-// logChange writes a client's request to the audit log if it has changed something, or may have. a and err are the
-// results of askLeader. The client's own node calls it, so a forwarded request is logged once.
-func (r *Registry) logChange(c *call, a *answer, err error) {
-	e, ok := auditEntry(c, a, err)
-	if !ok || r.cfg.Audit == nil {
-		return
-	}
-
-	e.By = string(cmp.Or(c.Client.Principal, auth.Anonymous))
-	e.Host = c.Client.Host
-	r.cfg.Audit.Record(e)
+// announced reports whether a request is logged before it is executed. Registrations are not, because they destroy
+// nothing, and serializers send them at each start.
+func (c *call) announced() bool {
+	events := c.route.audit.Events
+	return len(events) > 0 && events[0] != audit.SchemaRegistered
 }
 
-// auditEntry describes a request for logChange. ok is false if there is nothing to log.
+// entry returns an audit entry about the request's subject.
+func (c *call) entry(event audit.Event, fields ...any) audit.Entry {
+	return audit.Entry{
+		Event: event, By: string(cmp.Or(c.Client.Principal, auth.Anonymous)), Host: c.Client.Host,
+		Fields: append([]any{"subject", c.subject}, fields...),
+	}
+}
+
+// announce logs an authorized request before it is executed.
+func (r *Registry) announce(c *call) {
+	if r.cfg.Audit != nil && c.announced() {
+		r.cfg.Audit.Announce(c.entry(audit.Requested, "api", c.route.pattern))
+	}
+}
+
+// logChange logs the outcome of a request. a and err are the results of askLeader. The client's own node calls it, so a
+// forwarded request is logged once.
+func (r *Registry) logChange(c *call, a *answer, err error) {
+	if e, ok := auditEntry(c, a, err); ok && r.cfg.Audit != nil {
+		r.cfg.Audit.Record(e)
+	}
+}
+
+// auditEntry describes an outcome for logChange. ok is false if there is nothing to log.
 func auditEntry(c *call, a *answer, err error) (e audit.Entry, ok bool) {
-	if len(c.route.audit.Events) == 0 || err != nil && !c.uncertain {
+	if len(c.route.audit.Events) == 0 {
 		return e, false
 	}
-
-	e.Event = c.route.audit.Events[0]
-	e.Fields = []any{"subject", c.subject}
-	var body []byte
-	if err == nil {
-		body = a.Body
-	} else {
-		e.Error = "no leader has confirmed it"
+	if err != nil {
+		return c.entry(audit.Failed, "api", c.route.pattern, "error", errorCode(err)), c.announced() || c.uncertain
 	}
 
-	switch e.Event {
+	switch event := c.route.audit.Events[0]; event {
 	case audit.SchemaRegistered:
-		// Serializers register their schemas at each start, which usually changes nothing.
-		if err == nil && !a.Wrote && !c.uncertain {
-			return e, false
-		}
-		e.Fields = append(e.Fields, registeredFields(body)...)
+		e = c.entry(event, registeredFields(a.Body)...)
+		e.Routine = true // A leader of release 0.7.0 does not say that it has had the schema before.
+		return e, !a.Unchanged || c.uncertain
 	case audit.SchemaDeleted:
-		e.Fields = append(e.Fields, "versions", deletedVersions(c, body), "permanent", c.flag("permanent"))
-	case audit.SchemaSettingChanged:
-		e.Fields = append(e.Fields, settingFields(c)...)
+		return c.entry(event, "versions", string(a.Body), "permanent", c.flag("permanent")), true
+	default:
+		return c.entry(event, settingFields(c)...), true
 	}
-	return e, true
+}
+
+// errorCode returns the registry's code for an error, whose text may quote the request.
+func errorCode(err error) int {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		return refusal.Code
+	}
+	return http.StatusInternalServerError
 }
 
 // registeredFields returns the id and the version in the response to a registration, if there is one.
@@ -77,19 +94,6 @@ func registeredFields(body []byte) []any {
 		return nil
 	}
 	return []any{"id", stored.ID, "version", stored.Version}
-}
-
-// deletedVersions names the versions in the response to a deletion, or else those that the request names.
-func deletedVersions(c *call, body []byte) string {
-	switch {
-	case len(body) > 0:
-		return string(body)
-	case c.version == 0:
-		return "all"
-	case c.version == latest:
-		return "latest"
-	}
-	return string(catalog.Marshal(c.version))
 }
 
 // settingFields describes the change of a config or a mode. It has only the values that are stored, because the rest

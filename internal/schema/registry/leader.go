@@ -29,7 +29,7 @@ func (r *Registry) serveAsLeader(ctx context.Context, c call) *answer {
 		result, err := c.route.handle(&c)
 		if err == nil {
 			a := answerOf(result)
-			a.Wrote = c.leader.wrote.Load()
+			a.Unchanged = !c.leader.wrote.Load()
 			return a
 		}
 		if ctx.Err() != nil {

@@ -204,6 +204,7 @@ func (r *Registry) serve(ctx context.Context, req Request, may Permissions) ([]b
 			return a.Body, nil
 		}
 	}
+	r.announce(c)
 	a, err := r.askLeader(ctx, c)
 	r.logChange(c, a, err)
 	if err != nil {
