@@ -56,6 +56,7 @@ var folders = []folder{
 		"rpc":                  nil,
 		"transport/peerpb":     nil,
 		"transport":            {"transport/peerpb"},
+		"remote":               {"rpc", "transport"},
 		"multiraft/leadership": nil,
 		"multiraft/admission":  nil,
 		"multiraft":            {"multiraft/admission", "multiraft/leadership", "transport"},

@@ -107,6 +107,12 @@ type Proposal interface {
 	Done(err error)
 }
 
+// AdmittedProposal is a Proposal that may have passed a limit of its caller's long ago.
+type AdmittedProposal interface {
+	// Admitted says that Config.MaxQueuedBytes must not reject the proposal.
+	Admitted() bool
+}
+
 // Peer is a replica on another node.
 type Peer struct {
 	Node    int32

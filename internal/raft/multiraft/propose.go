@@ -58,13 +58,18 @@ func (r *Replica) Enqueue(p Proposal) {
 	size := int64(p.Size())
 	queued := r.queuedBytes.Add(size)
 	othersQueued := queued > size
-	if othersQueued && queued > r.svc.cfg.MaxQueuedBytes {
+	if othersQueued && queued > r.svc.cfg.MaxQueuedBytes && !isAdmitted(p) {
 		r.queuedBytes.Add(-size)
 		p.Done(ErrOverloaded)
 		return
 	}
 
 	r.shard.post(event{replica: r, kind: evPropose, proposal: p})
+}
+
+func isAdmitted(p Proposal) bool {
+	a, ok := p.(AdmittedProposal)
+	return ok && a.Admitted()
 }
 
 // RawProposal is a proposal of complete entry data, for state machines that take it as it is.

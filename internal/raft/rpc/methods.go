@@ -77,4 +77,6 @@ const (
 	MethodMoment uint16 = 0x1202
 	// MethodLink carries a link.Request.
 	MethodLink uint16 = 0x1300
+	// MethodAnnounce asks a follower to download records for remote replication.
+	MethodAnnounce uint16 = 0x1400
 )

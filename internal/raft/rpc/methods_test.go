@@ -36,6 +36,7 @@ var pinned = map[uint16]uint16{
 	MethodBackup:            0x1201,
 	MethodMoment:            0x1202,
 	MethodLink:              0x1300,
+	MethodAnnounce:          0x1400,
 }
 
 func TestMethodsKeepTheirNumbers(t *testing.T) {

@@ -57,7 +57,7 @@ func (e *Envelope) isBulk() bool {
 	switch e.Kind {
 	case KindRaft:
 		return e.Raft.Type == raftpb.MsgApp || e.Raft.Type == raftpb.MsgSnap || e.Raft.Type == raftpb.MsgProp
-	case KindDeltaChunk, KindProbe:
+	case KindDeltaChunk, KindProbe, KindReferences:
 		return true
 	default:
 		return false

@@ -47,6 +47,8 @@ const (
 	// KindHandover has the locks and delays of share groups from a leader whose term has ended
 	// (partition).
 	KindHandover
+	// KindReferences is a MsgApp with references in place of records that the receiver has downloaded (remote).
+	KindReferences
 )
 
 // Envelope is one message between two replicas of a Raft group, or between two nodes (Group is 0

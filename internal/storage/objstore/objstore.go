@@ -42,6 +42,15 @@ var (
 	ErrRefused = errors.New("the store refuses the request")
 )
 
+// DeleteAndCheck is s.Delete, and also reports whether the store says that it keeps the object's bytes, as with
+// versioning or soft deletion. Google Cloud Storage does not say so.
+func DeleteAndCheck(ctx context.Context, s Store, key string) (kept bool, err error) {
+	if r, overHTTP := s.(*rest); overHTTP {
+		return r.deleteAndCheck(ctx, key)
+	}
+	return false, s.Delete(ctx, key)
+}
+
 // Each calls visit with the names in a folder, ascending, until it returns an error.
 func Each(ctx context.Context, s Store, folder string, visit func(name string) error) error {
 	for page := ""; ; {

@@ -78,10 +78,17 @@ func (r *rest) Get(ctx context.Context, key string, from, size int64) ([]byte, e
 
 // Delete implements Store.
 func (r *rest) Delete(ctx context.Context, key string) error {
-	if _, err := r.do(ctx, http.MethodDelete, r.path(key), http.Header{}, nil); !errors.Is(err, ErrMissing) {
-		return err
+	_, err := r.deleteAndCheck(ctx, key)
+	return err
+}
+
+// deleteAndCheck implements DeleteAndCheck, with the headers of S3's versioning and of Azure's soft deletion.
+func (r *rest) deleteAndCheck(ctx context.Context, key string) (kept bool, err error) {
+	_, response, err := r.exchange(ctx, http.MethodDelete, r.path(key), http.Header{}, nil)
+	if errors.Is(err, ErrMissing) {
+		return false, nil
 	}
-	return nil
+	return response.Get("X-Amz-Delete-Marker") == "true" || response.Get("X-Ms-Delete-Type-Permanent") == "false", err
 }
 
 // List implements Store.
@@ -118,9 +125,15 @@ func (r *rest) List(ctx context.Context, folder, page string) (names []string, n
 
 // do sends one request, and returns the body of a successful answer.
 func (r *rest) do(ctx context.Context, method, path string, h http.Header, data []byte) ([]byte, error) {
+	body, _, err := r.exchange(ctx, method, path, h, data)
+	return body, err
+}
+
+// exchange is like do, and also returns the headers of a successful answer.
+func (r *rest) exchange(ctx context.Context, method, path string, h http.Header, data []byte) ([]byte, http.Header, error) {
 	req, err := http.NewRequestWithContext(ctx, method, r.base+path, nil)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if req.Header = h; len(data) > 0 {
 		body := &borrowedBody{data: data}
@@ -128,25 +141,26 @@ func (r *rest) do(ctx context.Context, method, path string, h http.Header, data 
 		req.Body, req.ContentLength = body, int64(len(data))
 	}
 	if err := r.sign(req); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	resp, err := r.client.Do(req)
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return nil, fmt.Errorf("%s: %w: if a private CA has signed it, put ca=FILE into the URL", r.base, untrusted)
+		return nil, nil, fmt.Errorf("%s: %w: if a private CA has signed it, put ca=FILE into the URL", r.base, untrusted)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("no answer from %s: %w", r.base, errors.Unwrap(err)) // The whole URL may have a token.
+		return nil, nil, fmt.Errorf("no answer from %s: %w", r.base, errors.Unwrap(err)) // The whole URL may have a token.
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode/100 != 2 {
-		return nil, explain(resp)
+		return nil, nil, explain(resp)
 	}
 	if resp.ContentLength < 0 || resp.ContentLength > maxObject {
-		return io.ReadAll(io.LimitReader(resp.Body, maxObject))
+		body, err := io.ReadAll(io.LimitReader(resp.Body, maxObject))
+		return body, resp.Header, err
 	}
 	body := make([]byte, resp.ContentLength)
 	_, err = io.ReadFull(resp.Body, body)
-	return body, err
+	return body, resp.Header, err
 }
 
 // borrowedBody is a request body that stops reading the caller's buffer at Close. The HTTP

@@ -1,0 +1,77 @@
+package remote
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestWhenAnObjectIsDue(t *testing.T) {
+	at := func(ms int) time.Time { return time.UnixMilli(1_000_000 + int64(ms)) }
+
+	for name, c := range map[string]struct {
+		progress progress
+		want     int
+	}{
+		"it is open":                  {progress{opened: at(0)}, 250},
+		"it is too small":             {progress{closed: at(250), skipped: true}, 250},
+		"all followers have answered": {progress{closed: at(250), firstConfirmed: at(500), finished: true}, 250},
+		"nobody has confirmed":        {progress{closed: at(250)}, 1250},
+		"one has confirmed":           {progress{closed: at(250), firstConfirmed: at(550)}, 750},
+		"one has confirmed late":      {progress{closed: at(250), firstConfirmed: at(1200)}, 1250},
+	} {
+		if got := c.progress.due(&DefaultLimits); !got.Equal(at(c.want)) {
+			t.Errorf("%s: due after %v", name, got.Sub(at(0)))
+		}
+	}
+}
+
+// A history has an x for each failure, and a dot for each success.
+func TestWhenABreakerIsOpen(t *testing.T) {
+	nine := strings.Repeat(".", 9)
+	for history, wantOpen := range map[string]bool{
+		"": false, "xx": false, "xx.xx.xx": false, "xxx": true,
+		"xxx" + nine: true, "xxx" + nine + ".": false, "xxx" + nine + "x" + nine: true, "xxx" + nine + ".xx": false,
+	} {
+		var b breaker
+		for _, event := range history {
+			var result error
+			if event == 'x' {
+				result = errors.New("failed")
+			}
+			b = b.after(result)
+		}
+
+		if open := b.cause != nil; open != wantOpen {
+			t.Errorf("after %q, open is %v", history, open)
+		}
+	}
+}
+
+func TestFollowersOfTheSameBatchesShareASection(t *testing.T) {
+	batches := []gathered{
+		{records: []byte("first"), followers: []int32{2, 3}},
+		{records: []byte("second"), followers: []int32{3, 2, 4}},
+		{records: []byte("third"), followers: []int32{5}},
+	}
+	sections, size := layOut(batches)
+	data, key, err := seal(sections, size)
+	if err != nil || int64(len(data)) != size || strings.Contains(string(data), "second") {
+		t.Fatalf("the object has %d of %d bytes: %q, %v", len(data), size, data, err)
+	}
+
+	got := map[int32]string{}
+	for _, s := range sections {
+		records, err := unseal(data[s.from:s.from+s.size], key)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, node := range s.nodes {
+			got[node] = string(records)
+		}
+	}
+	if len(sections) != 3 || got[2] != "firstsecond" || got[3] != "firstsecond" || got[4] != "second" || got[5] != "third" {
+		t.Errorf("%d sections have %v", len(sections), got)
+	}
+}

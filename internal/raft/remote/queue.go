@@ -1,0 +1,191 @@
+package remote
+
+import (
+	"slices"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// Accepts reports whether it is worth holding a batch of a Raft group, whose request times out after the given time. It
+// is not if the bucket fails, if no follower would download the batch, or if the request could not outlast the wait.
+func (s *Service) Accepts(raftGroup uint64, timeLeft time.Duration) bool {
+	longestWait := s.cfg.Limits.GatherTime + s.cfg.Limits.TransferTime
+	return timeLeft > longestWait && len(s.followers(raftGroup)) > 0
+}
+
+// followers returns the nodes that would download a batch of a Raft group.
+func (s *Service) followers(raftGroup uint64) []int32 {
+	return s.health.working(s.cfg.Followers(raftGroup))
+}
+
+// Hold delays a batch while its records travel to the followers, and reports whether it does. It then calls release once,
+// after those of the Raft group's earlier batches, and within Limits.GatherTime and Limits.TransferTime. release must
+// not block. The caller may change the batch's header, but never its records.
+//
+// A batch that is nil, or that can't be uploaded, is held only as long as earlier batches of its Raft group are.
+func (s *Service) Hold(raftGroup uint64, batch []byte, release func()) (held bool) {
+	var followers []int32
+	if batch != nil {
+		followers = s.followers(raftGroup)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if len(followers) > 0 && !s.stopped {
+		s.gather(gathered{raftGroup: raftGroup, records: batch[record.BatchOverhead:], followers: followers})
+	}
+
+	o := s.last[raftGroup]
+	if o == nil {
+		return false
+	}
+	o.releases = append(o.releases, release)
+	return true
+}
+
+// gather adds records to the open object, unless there is no memory for them. mu is held.
+func (s *Service) gather(b gathered) {
+	o := s.openObject()
+	bytes := int64(len(b.records))
+	fits := o.memory.grow(bytes)
+	if !fits {
+		return
+	}
+
+	o.batches = append(o.batches, b)
+	o.bytes += bytes
+	if s.last[b.raftGroup] != o {
+		s.last[b.raftGroup] = o
+		o.groups = append(o.groups, b.raftGroup)
+	}
+	if s.isFull(o) {
+		s.wakeUp()
+	}
+}
+
+func (s *Service) isFull(o *object) bool { return o.bytes >= s.cfg.Limits.ObjectBytes }
+
+// openObject returns the object that takes further records, and begins one if there is none. mu is held.
+func (s *Service) openObject() *object {
+	if len(s.queue) > 0 {
+		o := s.queue[len(s.queue)-1]
+		if o.closed.IsZero() && !s.isFull(o) {
+			return o
+		}
+	}
+
+	o := &object{id: s.lastID.Add(1), memory: lease{from: s.memory}, uploadErr: errLate}
+	o.opened = s.cfg.Clock.Now()
+	o.memory.use()
+	s.queue = append(s.queue, o)
+	s.wakeUp()
+	return o
+}
+
+// closeDue closes the objects that are old or full, and returns those that the caller must transfer.
+func (s *Service) closeDue() (closed []*object) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	now := s.cfg.Clock.Now()
+	for _, o := range s.queue {
+		keepsGathering := !s.isFull(o) && now.Before(o.due(&s.cfg.Limits))
+		if !o.closed.IsZero() || keepsGathering {
+			continue
+		}
+
+		o.closed = now
+		o.skipped = o.bytes < s.cfg.Limits.LeastBytes
+		if !o.skipped {
+			o.memory.use()
+			closed = append(closed, o)
+		}
+	}
+	return closed
+}
+
+// nextDue returns when an object is to be closed or released next, or the zero time.
+func (s *Service) nextDue() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if len(s.queue) == 0 {
+		return time.Time{}
+	}
+
+	due := s.queue[0].due(&s.cfg.Limits)
+	newest := s.queue[len(s.queue)-1]
+	if newest.closed.IsZero() {
+		due = earliest(due, newest.due(&s.cfg.Limits))
+	}
+	return due
+}
+
+// releaseDue releases the oldest objects as far as they are due, and all of them once the service has stopped.
+func (s *Service) releaseDue() {
+	for {
+		o := s.concludeOldest()
+		if o == nil {
+			return
+		}
+
+		for releases := s.takeReleases(o); len(releases) > 0; releases = s.takeReleases(o) {
+			for _, release := range releases {
+				release()
+			}
+		}
+		o.memory.end()
+	}
+}
+
+// concludeOldest takes the oldest object from the queue if it is due, and acts on the result of its transfer.
+func (s *Service) concludeOldest() *object {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	if len(s.queue) == 0 {
+		return nil
+	}
+	o := s.queue[0]
+	now := s.cfg.Clock.Now()
+	isDue := !o.closed.IsZero() && !now.Before(o.due(&s.cfg.Limits))
+	if !isDue && !s.stopped {
+		return nil
+	}
+
+	s.queue = slices.Delete(s.queue, 0, 1)
+	if s.stopped || o.skipped {
+		return o
+	}
+
+	s.health.observeUpload(o.uploadErr)
+	for _, d := range o.deliveries {
+		s.health.observeDownload(d.node, d.err)
+		if d.err == nil {
+			s.offers.add(d.node, o, d.section, now.Add(s.cfg.Limits.OfferTime))
+		}
+	}
+	return o
+}
+
+// takeReleases returns the functions that were added to a concluded object since the last call. If there are none, later
+// batches no longer wait behind the object. Until then they must, or they could overtake one that is being released.
+func (s *Service) takeReleases(o *object) []func() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+
+	releases := o.releases
+	o.releases = nil
+	if len(releases) > 0 {
+		return releases
+	}
+
+	for _, raftGroup := range o.groups {
+		if s.last[raftGroup] == o {
+			delete(s.last, raftGroup)
+		}
+	}
+	return nil
+}
