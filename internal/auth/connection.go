@@ -51,8 +51,8 @@ func (c Connection) Identity() Identity {
 	return Anonymous.Alone()
 }
 
-// Socket is the server's end of a Connection. Only the first stage of a request may call Linger and
-// Closing.
+// Socket is the server's end of a Connection. Only the first stage of a request may call Linger, Closing
+// and Delay.
 type Socket interface {
 	// ClosedByClient says whether the client has closed the connection, even if some of its requests
 	// are still unread.
@@ -62,4 +62,7 @@ type Socket interface {
 	Linger()
 	// Closing says whether the half-close described at Linger has begun, so that new requests get no response.
 	Closing() bool
+	// Delay says that the request waits on purpose, and has so many bytes besides its frame. The server then counts it
+	// against a budget of its own.
+	Delay(decodedBytes int64)
 }

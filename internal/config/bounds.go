@@ -75,6 +75,8 @@ func (t *Table) Caveat(name, value string) string {
 		return fmt.Sprintf("%s=%.32s sets no limit", name, value)
 	case used != value:
 		return fmt.Sprintf("%s=%d counts as %s, the nearest value that Chronik supports", name, n, used)
+	case name == RemoteReplication && isTrue(value):
+		return remoteReplicationCaveat
 	case name == MaxReauthenticated && n > 0 && n < shortSession:
 		return fmt.Sprintf("%s=%d is in force, but some clients need at least %d to re-authenticate in time", name, n, shortSession)
 	case d.lenient() && !d.Inert && n < 0:

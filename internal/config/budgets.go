@@ -24,6 +24,7 @@ const (
 
 	replicaBudget
 	pendingWriteBudget
+	RemoteReplicationBudget
 	dormantGroupBudget
 	TransactionalIDBudget
 	OpenTransactionBudget
@@ -135,6 +136,8 @@ var budgetRules = [budgetCount]budgetRule{
 	replicaBudget: {name: "partition replicas", divisor: 2, overcommitted: true},
 	pendingWriteBudget: {name: "uncommitted and timed-out writes", buffer: true,
 		divisor: 4, usual: 512 << 20, grows: true, overcommitted: true},
+	RemoteReplicationBudget: {name: "remote replication", used: hasRemoteReplication, buffer: true,
+		divisor: 4, usual: 256 << 20, grows: true, overcommitted: true},
 	// It follows GroupBudget (Node.Budget).
 	dormantGroupBudget: {name: "ids of stopped groups without offsets", divisor: 32 * DormantGroupDivisor, overcommitted: true},
 	// A healthy Flink job keeps an id for each subtask and checkpoint of a week, so this share is large.

@@ -327,7 +327,8 @@ func (n *Node) MostReplicas() int {
 }
 
 // PendingWrites returns the limits, in bytes, on batches that wait for their commit in one partition and on the whole
-// node. They leave room for all requests in flight, and a stalled partition leaves room for the others. Both are 0 if
+// node. They leave room for all requests in flight, also those that wait for remote replication,
+// and a stalled partition leaves room for the others. Both are 0 if
 // the memory limit is unknown.
 func (n *Node) PendingWrites() (partition, node int64) {
 	l := &n.Limits
@@ -338,5 +339,7 @@ func (n *Node) PendingWrites() (partition, node int64) {
 	forRequests := (l.RequestMemory + l.MaxFrameBytes) * 4 / 3
 	most := scaled(budgetRules[pendingWriteBudget].usual, l.MemoryLimit)
 	node = max(pendingWriteBudget.Size(n.memoryFor(pendingWriteBudget)), min(forRequests, most))
-	return min(node*3/4, 128<<20), node
+
+	delayed, _, _ := n.RemoteReplicationMemory()
+	return min(node*3/4, 128<<20) + delayed, node + delayed
 }

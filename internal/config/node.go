@@ -209,6 +209,8 @@ type Node struct {
 	HTTPOrigins string
 	// Remote has the object storage settings.
 	Remote Remote
+	// RemoteReplicationURL names the bucket for remote replication (package objstore). If empty, there is none.
+	RemoteReplicationURL string
 	// LinksDir is the directory with a file NAME.properties for each cluster link. If empty, the node can't connect to
 	// any source cluster.
 	LinksDir string

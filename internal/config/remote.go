@@ -45,6 +45,9 @@ func remoteSettings() []setting {
 		text("remote-url", "url", "the object storage URL for tiered storage and backups, the same on all nodes: "+
 			"s3://bucket/prefix, gs://bucket/prefix, azblob://container/prefix or file:///directory",
 			func(n *Node) *string { return &n.Remote.URL }),
+		text("remote-replication-url", "url", "a separate bucket, the same on all nodes, through which topics with "+RemoteReplication+
+			" replicate between racks; written like --remote-url",
+			func(n *Node) *string { return &n.RemoteReplicationURL }),
 		text("restore", "backup", "bootstrap a new cluster from a backup (--restore=NAME) or, without a name, from "+
 			"the latest state in object storage; ignored once the cluster is restored",
 			func(n *Node) *string { return &n.Remote.Restore }),

@@ -53,6 +53,7 @@ func (n *Node) Validate() error {
 	v.api(v.n.Registry, RegistryPort, "the schema registry")
 	v.api(v.n.HTTP, HTTPPort, "--http-addr")
 	v.remote()
+	v.remoteReplication()
 	v.clashes()
 	v.kafkaConfigs()
 	v.oauth()

@@ -27,8 +27,8 @@ import (
 )
 
 // Stores are the object stores of a node. Own is the store of --remote-url, and Foreign the store of --restore-from.
-// Each is nil if its flag is not set.
-type Stores struct{ Own, Foreign objstore.Store }
+// Replication is that of --remote-replication-url. Each is nil if its flag is not set.
+type Stores struct{ Own, Foreign, Replication objstore.Store }
 
 func (n *Node) readOwnStore() (err error) {
 	n.stores.Own, err = openStore("--remote-url", n.cfg.Remote.URL)

@@ -35,7 +35,7 @@ func fixedExpiries(cfg *config.Node) map[string]certs.Expiry {
 	for _, service := range cfg.OIDC.Services() {
 		paths = append(paths, service.CAFile)
 	}
-	for _, address := range []string{cfg.Remote.URL, cfg.Remote.RestoreFrom} {
+	for _, address := range []string{cfg.Remote.URL, cfg.Remote.RestoreFrom, cfg.RemoteReplicationURL} {
 		if u, err := url.Parse(address); err == nil {
 			paths = append(paths, u.Query().Get("ca"))
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"io"
 	"log/slog"
 	"path/filepath"
 	"time"
@@ -33,6 +34,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/cleaner"
 	"github.com/chronik-go/chronik/internal/partition/scrub"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/remote"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -143,6 +145,7 @@ type Tuning struct {
 	Tier         func(*tier.Config)
 	StoreTimeout time.Duration
 	Links        func(*link.Config)
+	Remote       func(*remote.Config)
 	// Reserve is how many bytes of the disk are kept free, and Ballast is the size of the ballast file
 	// (diskspace.Config).
 	Reserve, Ballast int64
@@ -172,6 +175,7 @@ type Core struct {
 	tune Tuning
 
 	raft        *multiraft.Service
+	remote      *remote.Service // nil without remote replication
 	metadata    *controller.StateMachine
 	controller  *controller.Controller
 	view        *gossip.View
@@ -234,6 +238,7 @@ func OpenCore(ctx context.Context, env CoreConfig) (*Core, error) {
 	c.configs.behind = c.view.Behind
 	c.throttle = c.newThrottle()
 	c.openHealth()
+	c.openRemote()
 	if err := c.openRaft(); err != nil {
 		return nil, err
 	}
@@ -301,6 +306,9 @@ func (c *Core) Start() {
 	c.tasks.Go(c.compact)
 	c.tasks.Go(func() { c.broker.Shares().WatchQueues(c.ctx, c.partitions.Partitions) })
 	c.tiers.start(c)
+	if c.remote != nil {
+		c.tasks.Go(func() { c.remote.Run(c.ctx) })
+	}
 	c.balancer.ImageChanged()
 	c.unwatch = c.metadata.Watch(func(*metadata.Image) {
 		c.balancer.ImageChanged()
@@ -344,6 +352,9 @@ func (c *Core) Close() error {
 	c.reconciler.Wait()
 	c.tasks.Wait()
 	c.tiers.close()
+	if store, keepsConnections := c.env.Stores.Replication.(io.Closer); keepsConnections {
+		_ = store.Close() // Nothing depends on them.
+	}
 	if c.unwatch != nil {
 		c.unwatch()
 	}

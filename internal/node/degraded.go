@@ -60,6 +60,9 @@ func (c *Core) usage() (u health.Usage) {
 		u = c.env.Usage()
 	}
 	u.DiskBytes = max(u.DiskBytes, c.env.WAL.Written())
+	if c.remote != nil { // This traffic loads the node's network as that of clients does.
+		u.ClientBytes += uint64(c.remote.Counters.Traffic.Load())
+	}
 	return u
 }
 

@@ -46,6 +46,11 @@ func RecordHistory(n *Node, at time.Time) {
 		}
 	}
 
+	if c.remote != nil {
+		counters := &c.remote.Counters
+		s.Replication = history.Replication{Bucket: float64(counters.BucketBytes.Load()), Direct: float64(counters.DirectBytes.Load())}
+	}
+
 	n.reg.Fill(&s)
 	n.history.Record(at, s)
 }

@@ -14,7 +14,7 @@ func (c *Core) HandleEnvelopes(from int32, envs []transport.Envelope) {
 	rest := envs[:0]
 	received := 0
 	for _, e := range envs {
-		if e.Kind == transport.KindRaft || e.Kind == transport.KindDeltaChunk {
+		if e.Kind == transport.KindRaft || e.Kind == transport.KindDeltaChunk || e.Kind == transport.KindReferences {
 			received += e.PayloadBytes() // Probes and gossip do not count, so that an idle link has no load.
 		}
 
@@ -26,6 +26,11 @@ func (c *Core) HandleEnvelopes(from int32, envs []transport.Envelope) {
 			err = c.view.HandleLag(from, e.Body)
 		case transport.KindProbe, transport.KindEcho, transport.KindHealth:
 			err = c.health.Handle(from, e.Kind, e.Body)
+		case transport.KindReferences:
+			expanded, ok := c.remote.Expand(from, e)
+			if ok {
+				rest = append(rest, expanded)
+			}
 		default:
 			rest = append(rest, e)
 		}
@@ -86,6 +91,7 @@ func (c *Core) registerCalls() {
 	c.Registry.Register(c.calls)
 	c.Recovery.Register(c.calls)
 	c.Links.Register(c.calls)
+	c.remote.Register(c.calls)
 	c.tiers.register(c.calls, c.cfg.ID())
 }
 

@@ -29,6 +29,7 @@ func (n *Node) inputs() []input {
 	return []input{
 		{"", n.readOwnStore},
 		{"", n.readForeignStore},
+		{"", n.readReplicationStore},
 		{"", n.readCertificateNames},
 		{"certs-dir", n.readCertificates},
 		{"", n.readOIDC},
@@ -67,6 +68,9 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	}
 	if err := objstore.CheckDirectory(n.stores.Own); err != nil {
 		doubts = append(doubts, "nothing can be uploaded to --remote-url: "+err.Error())
+	}
+	if err := objstore.CheckDirectory(n.stores.Replication); err != nil {
+		doubts = append(doubts, "nothing can be uploaded to --remote-replication-url: "+err.Error())
 	}
 	if err := objstore.CheckDirectory(n.stores.Foreign); err != nil {
 		doubts = append(doubts, "nothing can be restored from --restore-from: "+err.Error())

@@ -26,11 +26,13 @@ func (n *Node) openKafka(c *Core) (err error) {
 		listeners = append(listeners, server.ListenerConfig{Name: l.Name, Protocol: l.Protocol, Addr: l.Addr,
 			TLS: n.listenerTLS(l), ClientName: n.certs.clientName})
 	}
+	delayedBytes, _, _ := n.cfg.RemoteReplicationMemory()
 	n.kafka.server, err = server.New(server.Config{
 		Listeners: listeners, Handler: c.broker, Logger: n.log, Registerer: n.reg, ExplainTLS: n.certs.explain, Refused: n.refusedCertificate,
 		MaxFrameBytes: int(l.MaxFrameBytes), MaxConnections: l.MaxConnections, MaxConnectionsPerAddr: l.MaxConnectionsPerAddr,
 		MaxBytes: l.RequestMemory, MaxInFlightBytes: produceBytes(n.cfg), MaxResponseBytes: l.FetchMemory + l.ResponseMemory,
 		MemoryPressure: c.broker.MemoryPressure, IdleTimeout: l.IdleTimeout, Waits: c.env.Waits, Spool: c.spool,
+		MaxDelayedBytes: delayedBytes,
 	})
 	return err
 }

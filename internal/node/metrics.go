@@ -78,6 +78,7 @@ func (c *Core) registerMetrics(reg prometheus.Registerer, health func() gossip.H
 	c.registerRacks(reg)
 	c.registerShares(reg)
 	c.registerBucket(reg)
+	c.registerRemote(reg)
 	c.registerLinks(reg)
 	c.registerPolicies(reg)
 }

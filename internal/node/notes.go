@@ -28,6 +28,8 @@ func (c *Core) notes() []adminapi.Note {
 	if c.cfg.MayLackPeers() && len(c.metadata.Image().Nodes) == 1 {
 		notes = append(notes, aloneNote)
 	}
+
+	notes = append(notes, c.remoteNotes()...)
 	return append(notes, policyNotes(c.policies.Reports())...)
 }
 

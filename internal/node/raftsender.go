@@ -8,6 +8,9 @@ type raftSender struct{ c *Core }
 // Send implements multiraft.Sender.
 func (s raftSender) Send(node int32, env transport.Envelope) {
 	s.c.health.Sending(node, &env)
+	if s.c.remote != nil {
+		env = s.c.remote.Replace(node, env)
+	}
 	s.c.env.Peers.Send(node, env)
 }
 

@@ -54,7 +54,7 @@ func (j *joining) enqueue(r Replica, pr *produceProposal) {
 	pr.lastEnded = ended
 	before := j.waiting[id]
 	if len(before) == 0 && (pr.txn.Number != 0 || open) {
-		r.Enqueue(pr)
+		j.p.propose(r, pr)
 		j.mu.Unlock()
 		return
 	}
@@ -119,7 +119,7 @@ func (j *joining) answered(first *produceProposal, number int64, err error) {
 	if err == nil {
 		for _, pr := range same {
 			pr.txn.Number = number
-			r.Enqueue(pr)
+			j.p.propose(r, pr)
 		}
 	}
 	j.mu.Unlock()

@@ -102,6 +102,8 @@ type ManagerConfig struct {
 	// ProducerMemory is called with the memory that the state of idempotent producers and the delivery schedules of
 	// share groups use, when the amount has changed by memoryStep or more. It may be nil, and must not block.
 	ProducerMemory func(bytes int64)
+	// Remote is nil on a node without remote replication, whose batches must all have NoDelay.
+	Remote Holder
 	// Join asks the coordinator of a transactional id for the number of a producer's ongoing
 	// transaction, to which the partition must belong. done is called once, on any goroutine, also
 	// if there is no answer for a long time. Without Join, batches of transactions are refused.

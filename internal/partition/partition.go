@@ -112,6 +112,7 @@ type Partition struct {
 	logStart atomic.Int64
 
 	inFlightBytes atomic.Int64          // between Produce and done
+	held          atomic.Int32          // the batches that ManagerConfig.Remote has
 	fault         atomic.Pointer[error] // why the replica is fenced; the first error stays
 	filling       segment.Filling       // tracks how full the newest extent is; only the write-ahead log's writer uses it
 	closed        atomic.Bool

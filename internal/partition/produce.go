@@ -36,6 +36,10 @@ type produceProposal struct {
 	faults         []RecordError // of its ValidationResult
 	done           func(ProduceResult)
 
+	delay    Delay
+	proposed func() // WriteRequest.Proposed
+	mayWait  bool   // the batch was offered to the Holder
+
 	// Partition.mu guards the rest, until the proposal is finished.
 	base       int64 // the base offset; noOffset until Prepare has assigned it, or found the original of a retry
 	appendTime int64 // in ms, or noTimestamp
@@ -113,6 +117,11 @@ type WriteRequest struct {
 	Transaction *Transaction
 	// Validation is zero unless the batch was validated against its schemas.
 	Validation ValidationResult
+	// Delay needs ManagerConfig.Remote, unless it is NoDelay.
+	Delay Delay
+	// Proposed may be nil. With ThroughBucket it is called when the batch's wait is over, before done, unless the batch is
+	// rejected earlier. It must not block.
+	Proposed func()
 }
 
 // Produce is Write for a client's non-transactional batch, in any term.
@@ -166,11 +175,13 @@ func (p *Partition) enqueueBatch(req *WriteRequest, done func(ProduceResult)) er
 		term:           req.Term,
 		faults:         req.Validation.Faults,
 		done:           done,
+		delay:          req.Delay,
+		proposed:       req.Proposed,
 		base:           noOffset,
 		appendTime:     noTimestamp,
 	}
 	if req.Transaction == nil {
-		r.Enqueue(pr)
+		p.propose(r, pr)
 		return nil
 	}
 

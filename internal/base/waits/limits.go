@@ -17,6 +17,7 @@ const (
 	Downloads
 	Decompression
 	PartitionWrites
+	DelayedWrites
 	ForwardedWrites
 	ForwardedGroupRequests
 	ForwardedFetches
@@ -78,6 +79,8 @@ var descriptions = [Count]Description{
 		"Lower that client's compression level. " + moreMemory},
 	PartitionWrites: {"partition_writes", "write capacity in a partition",
 		"Check the latency of the disks, spread the records over more partitions, or set a quota for that client."},
+	DelayedWrites: {"delayed_writes", "memory for writes that wait for remote replication",
+		"Check the latency of the disks, or set a quota for that client. " + moreMemory},
 	ForwardedWrites:        {"forwarded_writes", "capacity for forwarded writes", useLeaders},
 	ForwardedGroupRequests: {"forwarded_group_requests", "capacity for forwarded group requests", useLeaders},
 	ForwardedFetches:       {"forwarded_fetches", "capacity for forwarded fetches", useLeaders},

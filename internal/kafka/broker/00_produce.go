@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
+	"github.com/chronik-go/chronik/internal/kafka/produce"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -42,3 +43,6 @@ func init() {
 func startProduce(c *conn, ctx context.Context, rc *request.Context, r kmsg.Request) (completeFunc, error) {
 	return c.produce.Start(ctx, rc, r.(*kmsg.ProduceRequest)), nil
 }
+
+// HeldBackProducers returns producers whose small batches limit their throughput with remote replication.
+func (b *Broker) HeldBackProducers() []produce.HeldBack { return b.produce.HeldBack() }

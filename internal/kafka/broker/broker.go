@@ -170,7 +170,7 @@ func (b *Broker) startEngines() (err error) {
 	b.produce, err = produce.New(b.env, produce.Config{
 		Timeout: cfg.ProduceTimeout, LeaderWait: cfg.LeaderWait,
 		PartitionBytes: cfg.ProduceBytes, ForwardBytes: cfg.ForwardBytes, WaitingBytes: cfg.DecodedBytes / waitingShare,
-		Transactions: cfg.Transactions != nil, Schemas: cfg.Schemas,
+		Transactions: cfg.Transactions != nil, Schemas: cfg.Schemas, Remote: cfg.Remote,
 	})
 	if err != nil {
 		return err

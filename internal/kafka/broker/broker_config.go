@@ -145,6 +145,8 @@ type Config struct {
 	Confirm func(ctx context.Context) error
 	// Schemas is needed for topics with schema validation.
 	Schemas produce.Schemas
+	// Remote is nil on a node without remote replication.
+	Remote produce.Remote
 	// RequireVersion is controller.Controller.RequireVersion, which fails while a node may be too old for the given
 	// version of the protocol between nodes. If it is nil, all nodes are assumed to run this release.
 	RequireVersion func(ctx context.Context, version uint32) error

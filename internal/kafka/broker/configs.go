@@ -222,10 +222,16 @@ type caveats map[string]bool
 func (warned caveats) of(log *slog.Logger, resource string, before, after map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		caveat := cmp.Or(config.Topics.Caveat(name, after[name]), config.Brokers.Caveat(name, after[name]))
-		if caveat != "" && after[name] != before[name] && !warned[caveat] {
-			warned[caveat] = true
-			log.Warn("a config is not used as it was set", "resource", resource, "why", caveat)
+		if caveat == "" || after[name] == before[name] || warned[caveat] {
+			continue
 		}
+
+		warned[caveat] = true
+		message := "a config is not used as it was set"
+		if name == config.RemoteReplication {
+			message = "remote replication is enabled"
+		}
+		log.Warn(message, "resource", resource, "why", caveat)
 	}
 }
 

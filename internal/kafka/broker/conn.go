@@ -142,6 +142,10 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		return nil, false, err
 	}
 
+	if call.rc.Delayed && c.socket != nil {
+		call.moveToDelayedMemory()
+	}
+
 	call.rc.Quota.Work(call.rc.Received)
 	call.quick = !c.relay.enabled && a.quick != nil && a.quick(&call.rc, r.req)
 	return call.finish, call.quick, nil

@@ -45,6 +45,8 @@ type produceCall struct {
 	img    *metadata.Image
 	slots  []produceSlot // one for each batch, in the order of the request
 
+	delayed delayedBatches // The first stage writes it.
+
 	// unsealed points to this call until seal freezes the outcomes for the response, and is nil afterwards. The
 	// callbacks of batches reach the call only through this pointer. So a batch that is still in flight after the
 	// response does not keep the request in memory, which no memory limit accounts for any more.
@@ -117,6 +119,11 @@ func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.Produce
 
 	call.enqueueAll(ctx)
 	rc.Quota.Spend(quota.ProduceRate, float64(bytes)) // Rejected batches count too.
+
+	rc.Delayed = call.delayed.count > 0
+	if rc.Delayed && req.Acks != acksNone {
+		c.pipeline.inFlight.Add(1)
+	}
 
 	if req.Acks == acksNone {
 		// With the first stage's context, the records are written even if the client closes the connection right

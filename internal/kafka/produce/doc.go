@@ -20,6 +20,7 @@
 //     the batch may wait for the registry (guard.go).
 //  3. The batch waits for capacity. Then it goes to its partition, or to the ordered stream to the
 //     node that leads it (send.go). That node gives it to the partition (forwarded.go).
+//     With remote replication, the partition holds the batch for a while (remote.go).
 //
 // The second stage (outcome.go) runs in the same order:
 //

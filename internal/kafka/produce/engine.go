@@ -38,6 +38,8 @@ type Config struct {
 	Transactions bool
 	// Schemas is needed for topics with schema validation.
 	Schemas Schemas
+	// Remote is nil on a node without remote replication.
+	Remote Remote
 }
 
 // Limits say how many batches may be under way, and for how long.
@@ -72,6 +74,7 @@ type Engine struct {
 	connIDs      atomic.Uint64 // starts at a random number, so that other nodes can tell this process from the one before it
 	incarnations proxy.Incarnations
 	forwarded    *proxy.Receiver
+	heldBack     heldBackProducers
 }
 
 type metrics struct {
@@ -131,6 +134,8 @@ type Conn struct {
 	routes         proxy.Routes
 	forwarding     atomic.Int64 // the bytes of the batches in flight to other nodes
 	unacknowledged atomic.Bool  // a request had acks=0
+
+	pipeline pipeline
 
 	// Only Start uses these fields.
 	unknownParts unknownPartitions // partitions whose batches were rejected because of stale metadata

@@ -49,7 +49,7 @@ func (e *Engine) produceForwarded(batch *proxy.Batch, followsFailure bool, done 
 		return
 	}
 
-	produceLocal(p, batch.Epoch, batch.Transaction, batch.Validation, batch.Records, func(r partition.ProduceResult) {
+	p.Write(writeRequest(batch.Epoch, batch.Transaction, batch.Validation, batch.Records), func(r partition.ProduceResult) {
 		done(e.outcomeOf(r, img, request.ListenerConfig{}, batch.RaftGroup))
 	})
 }

@@ -117,6 +117,9 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.leaveRoutes()
 
 	if c.req.Acks != acksNone {
+		if c.rc.Delayed {
+			c.observePipeline()
+		}
 		return c.response(), nil
 	}
 	for i := range c.slots {

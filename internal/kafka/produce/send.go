@@ -28,13 +28,16 @@ type attempt struct {
 	transaction *partition.Transaction
 	bytes       int64 // what the batch counts against each limit
 	inFlight    capacity.Share
+	suspended   bool // inFlight is released, because the batch waits for remote replication
 	holder      *waits.Holder
 	began       time.Time
 }
 
 // release gives the partition's capacity back. The arguments are those of capacity.Share.Release.
 func (a attempt) release(took time.Duration, written bool) {
-	a.inFlight.Release(took, written)
+	if !a.suspended {
+		a.inFlight.Release(took, written)
+	}
 	a.holder.Add(waits.PartitionWrites, -a.bytes)
 }
 
@@ -71,14 +74,14 @@ func (c *produceCall) send(ctx context.Context, i int, admit admission) {
 	try := attempt{slot: i, transaction: transaction, bytes: bytes, inFlight: inFlight, holder: c.rc.Holder, began: c.env.Clock.Now()}
 	try.holder.Add(waits.PartitionWrites, bytes)
 	if ledHere {
-		c.sendLocal(local, try)
+		c.sendLocal(local, try, c.delayOf(s, admit))
 	} else {
 		c.forward(ctx, try, admit)
 	}
 }
 
 // sendLocal gives a batch to a partition that this node leads.
-func (c *produceCall) sendLocal(local request.Partition, try attempt) {
+func (c *produceCall) sendLocal(local request.Partition, try attempt, delay partition.Delay) {
 	s := &c.slots[try.slot]
 
 	// The callback must not refer to c or s (see produceCall.unsealed).
@@ -95,14 +98,22 @@ func (c *produceCall) sendLocal(local request.Partition, try attempt) {
 		defer try.holder.Add(waits.Decompression, -try.bytes)
 	}
 
-	produceLocal(local, s.leader.Epoch, try.transaction, s.validation, s.records, func(r partition.ProduceResult) {
+	req := writeRequest(s.leader.Epoch, try.transaction, s.validation, s.records)
+	req.Delay = delay
+
+	held := c.prepareHold(&req, try)
+
+	local.Write(req, func(r partition.ProduceResult) {
 		o := engine.outcomeOf(r, img, mode, raftGroup)
 		if o.BreaksRoute { // Break the route before Release lets the next batch proceed.
 			routes.Break(raftGroup, incarnation, !o.Resendable())
 		}
 
-		took := engine.env.Clock.Now().Sub(try.began)
-		try.release(took, r.Err == nil)
+		latest := try
+		if held != nil {
+			latest = *held
+		}
+		latest.release(engine.env.Clock.Now().Sub(latest.began), r.Err == nil)
 
 		if call := unsealed.Load(); call != nil {
 			call.complete(try.slot, o)
@@ -160,16 +171,14 @@ func (c *produceCall) forward(ctx context.Context, try attempt, admit admission)
 	})
 }
 
-// produceLocal passes a batch to a local partition, which accepts it only in the Raft term given by epoch. The term is
-// fixed because another replica may have been the leader between two terms of this node.
-func produceLocal(
-	p request.Partition, epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte, done func(partition.ProduceResult),
-) {
+// writeRequest returns the request for a local partition, which accepts the batch only in the Raft term given by epoch.
+// The term is fixed because another replica may have been the leader between two terms of this node.
+func writeRequest(epoch int32, t *partition.Transaction, v *partition.ValidationResult, records []byte) partition.WriteRequest {
 	req := partition.WriteRequest{Records: records, Origin: partition.FromClient, Term: uint64(uint32(epoch)), Transaction: t}
 	if v != nil {
 		req.Validation = *v
 	}
-	p.Write(req, done)
+	return req
 }
 
 // acquire takes n bytes of a limit. It returns false if the request has ended during the wait.

@@ -25,6 +25,8 @@ type Context struct {
 	Received time.Time
 	// Memory is the bytes that the request holds, with its frame.
 	Memory int64
+	// Delayed is set by the first stage of a Produce request that waits for remote replication.
+	Delayed bool
 
 	// FromPeer says that the node Peer has forwarded the request for a client. This node must answer without asking a
 	// third one. ForwardedHost is the client's address, if that node has given it.

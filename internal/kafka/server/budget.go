@@ -41,7 +41,7 @@ func (c *conn) grow(n int64) error {
 	if err := c.takeMemory(n); err != nil {
 		return err
 	}
-	c.holder.Add(waits.RequestMemory, c.account.Held()-before)
+	c.holder.Add(c.server.limitOf(c.account.Source), c.account.Held()-before)
 
 	needsSocket := int64(c.in.buffered()) < n
 	if needsSocket {
@@ -59,6 +59,9 @@ func (c *conn) takeMemory(n int64) error {
 	case account.Held() == size:
 		return nil
 	case account.Held() > 0:
+		return account.Grow(c.ctx, n)
+	case c.expectsDelay():
+		account.Source = c.server.delayedBudget
 		return account.Grow(c.ctx, n)
 	}
 
@@ -86,6 +89,9 @@ func (c *conn) takeMemory(n int64) error {
 	account.Source = c.server.budget
 	return account.Grow(c.ctx, n)
 }
+
+// releaseRequestFrame is releaseFrame for a client that may send requests.
+func (c *conn) releaseRequestFrame() { c.releaseFrame(c.server.limitOf(c.account.Source)) }
 
 // releaseFrame gives back the memory of a frame that no request has taken over.
 func (c *conn) releaseFrame(limit waits.Limit) {

@@ -49,6 +49,7 @@ type conn struct {
 	deadline time.Time             // the last argument of setDeadline, or zero if readPrefix must set a new one
 	writer   sync.WaitGroup
 	linger   linger
+	delay    delayState
 
 	// Used by the goroutine that finishes requests: the reader while no request waits, otherwise the writer.
 	out          output

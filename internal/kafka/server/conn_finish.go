@@ -1,7 +1,6 @@
 package server
 
 import (
-	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 )
 
@@ -45,7 +44,7 @@ func (c *conn) finish(req pending) {
 		release()
 	}
 	req.budget.Release(req.frameBytes)
-	c.holder.Add(waits.RequestMemory, -req.frameBytes)
+	c.holder.Add(c.server.limitOf(req.budget), -req.frameBytes)
 	c.inFlight.done(req)
 
 	if err != nil && !c.answerFailed {

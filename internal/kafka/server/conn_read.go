@@ -5,8 +5,6 @@ import (
 	"io"
 	"os"
 	"time"
-
-	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // readRequests reads and begins requests until the connection ends. It returns nil if the server stops.
@@ -121,33 +119,36 @@ func (c *conn) readRequest(size int) error {
 	frame, err := c.receive(size)
 	c.account.Settle()
 	if err != nil {
-		c.releaseFrame(waits.RequestMemory)
+		c.releaseRequestFrame()
 		return c.classifyReadError(err)
 	}
 	c.server.metrics.bytesIn.Add(float64(prefixBytes + size))
 
 	head, rest, err := parseHeader(frame)
 	if err != nil {
-		c.releaseFrame(waits.RequestMemory)
+		c.releaseRequestFrame()
 		return &cutError{cutBad, err}
 	}
 	c.server.metrics.requests.Inc()
 
+	c.delay = delayState{}
 	finish, quick, err := c.begin(c.ctx, head.key, head.version, rest)
 	if err != nil {
-		c.releaseFrame(waits.RequestMemory)
+		c.releaseRequestFrame()
 		return c.beginFailed(err)
 	}
 
 	// The request takes the frame's bytes over, and conn.finish releases them.
 	frameBytes := c.account.Detach()
-	c.finishInOrder(pending{
+	req := pending{
 		finish:        finish,
 		key:           head.key,
 		correlationID: head.correlationID,
 		frameBytes:    frameBytes,
 		budget:        c.account.Source,
-	}, quick)
+	}
+	c.moveIfDelayed(&req)
+	c.finishInOrder(req, quick)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/semaphore"
@@ -15,6 +16,8 @@ type pending struct {
 	correlationID int32
 	frameBytes    int64
 	budget        *semaphore.Semaphore // the one that frameBytes were taken from
+	// delayed says that the handler delays the request on purpose, and uncounted that Config.MaxInFlight does not apply.
+	delayed, uncounted bool
 }
 
 // inFlight has the requests of a connection that were begun and are not finished. The reader goroutine adds requests.
@@ -23,11 +26,14 @@ type inFlight struct {
 	// freed wakes the reader. It buffers one signal, which may be stale, so the reader checks the limits again.
 	freed chan struct{}
 
+	delayed atomic.Int32 // the requests with pending.delayed
+
 	mu          sync.Mutex
 	queue       []pending  // the requests that the writer has yet to take; empty unless writerRuns
 	queueArray  [4]pending // backs a short queue, which then allocates nothing
 	writerRuns  bool
 	requests    int       // those in the queue, and the one that is being finished
+	uncounted   int       // those of them with pending.uncounted
 	bytes       int64     // the sum of their frameBytes
 	lastDone    time.Time // when the last request finished; initially when the connection opened
 	readerWaits bool      // the reader's last check found a limit reached
@@ -53,8 +59,7 @@ func (f *inFlight) add(req pending, quick bool) readerStep {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 
-	f.requests++
-	f.bytes += req.frameBytes
+	f.count(req, 1)
 	if quick && !f.writerRuns {
 		return finishNow
 	}
@@ -66,6 +71,20 @@ func (f *inFlight) add(req pending, quick bool) readerStep {
 	f.writerRuns = true
 	return startWriter
 }
+
+// count adds a request to the sums with the sign 1, and removes it with -1. mu is held.
+func (f *inFlight) count(req pending, sign int) {
+	f.requests += sign
+	f.bytes += int64(sign) * req.frameBytes
+	if req.uncounted {
+		f.uncounted += sign
+	}
+	if req.delayed {
+		f.delayed.Add(int32(sign))
+	}
+}
+
+func (f *inFlight) hasDelayed() bool { return f.delayed.Load() > 0 }
 
 // next takes the next request from the queue. If there is none it returns false, and the writer must end.
 func (f *inFlight) next() (pending, bool) {
@@ -88,8 +107,7 @@ func (f *inFlight) next() (pending, bool) {
 func (f *inFlight) done(req pending) {
 	f.mu.Lock()
 	f.lastDone = time.Now()
-	f.requests--
-	f.bytes -= req.frameBytes
+	f.count(req, -1)
 	readerWaits := f.readerWaits
 	f.mu.Unlock()
 
@@ -106,7 +124,7 @@ func (f *inFlight) done(req pending) {
 func (f *inFlight) awaitCapacity(ctx context.Context, maxRequests int, maxBytes int64) error {
 	for {
 		f.mu.Lock()
-		full := f.bytes >= maxBytes || f.requests >= maxRequests
+		full := f.bytes >= maxBytes || f.requests-f.uncounted >= maxRequests
 		f.readerWaits = full
 		f.mu.Unlock()
 		if !full {

@@ -127,6 +127,8 @@ type Config struct {
 	// MaxBytes bounds the bytes of all frames in flight on this node; default 256 MiB. Two reserves have
 	// another sixteenth of it each (budget.go).
 	MaxBytes int64
+	// MaxDelayedBytes bounds the requests that the handler delays on purpose (auth.Socket); default 64 MiB.
+	MaxDelayedBytes int64
 	// Spool takes slow frames beyond half of MaxBytes. If it is nil, they stay in memory.
 	Spool *spool.Spool
 	// MaxResponseBytes bounds the memory of the large responses on this node that clients have not read yet; default
@@ -171,6 +173,7 @@ func (c *Config) setDefaults() {
 	defaults.Set(&c.MaxInFlight, 128)
 	defaults.Set(&c.MaxInFlightBytes, 32<<20)
 	defaults.Set(&c.MaxBytes, 256<<20)
+	defaults.Set(&c.MaxDelayedBytes, 64<<20)
 	defaults.Set(&c.MaxResponseBytes, 256<<20)
 	defaults.Set(&c.FirstTimeout, time.Minute)
 	defaults.Set(&c.IdleTimeout, 10*time.Minute)
@@ -189,15 +192,16 @@ func (c *Config) setDefaults() {
 
 // Server serves Kafka's protocol on its listeners.
 type Server struct {
-	cfg          Config
-	log          *ratelog.Logger
-	budget       *semaphore.Semaphore // for the frames in flight; a connection is not read while it waits for it
-	reserve      *semaphore.Semaphore // for small frames while budget is exhausted
-	lightReserve *semaphore.Semaphore // the same for connections with few bytes in flight
-	logins       loginMemory
-	metrics      *metrics
-	slowBytes    atomic.Int64 // the sizes of the slow frames in memory
-	responses    atomic.Int64 // bytes of the responses that are being written
+	cfg           Config
+	log           *ratelog.Logger
+	budget        *semaphore.Semaphore // for the frames in flight; a connection is not read while it waits for it
+	reserve       *semaphore.Semaphore // for small frames while budget is exhausted
+	lightReserve  *semaphore.Semaphore // the same for connections with few bytes in flight
+	delayedBudget *semaphore.Semaphore // for requests that wait on purpose (delayed.go)
+	logins        loginMemory
+	metrics       *metrics
+	slowBytes     atomic.Int64 // the sizes of the slow frames in memory
+	responses     atomic.Int64 // bytes of the responses that are being written
 
 	ctx    context.Context // ends when all connections must be closed
 	cancel context.CancelFunc
@@ -226,14 +230,15 @@ func New(cfg Config) (*Server, error) {
 	cfg.setDefaults()
 	requestWaits := cfg.Waits.Queue(waits.RequestMemory)
 	s := &Server{
-		cfg:          cfg,
-		log:          &ratelog.Logger{Log: cfg.Logger, Clock: clock.System{}, Interval: time.Second, CountField: "suppressed"},
-		budget:       semaphore.NewWatched(cfg.MaxBytes, requestWaits),
-		reserve:      semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
-		lightReserve: semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
-		logins:       newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
-		conns:        map[*conn]struct{}{},
-		perAddr:      map[string]int{},
+		cfg:           cfg,
+		log:           &ratelog.Logger{Log: cfg.Logger, Clock: clock.System{}, Interval: time.Second, CountField: "suppressed"},
+		budget:        semaphore.NewWatched(cfg.MaxBytes, requestWaits),
+		reserve:       semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
+		lightReserve:  semaphore.NewWatched(cfg.MaxBytes/reserveDivisor, requestWaits),
+		delayedBudget: semaphore.NewWatched(cfg.MaxDelayedBytes, cfg.Waits.Queue(waits.DelayedWrites)),
+		logins:        newLoginMemory(cfg.Waits.Queue(waits.AuthenticationMemory)),
+		conns:         map[*conn]struct{}{},
+		perAddr:       map[string]int{},
 	}
 	var err error
 	if s.metrics, err = newMetrics(s, cfg.Registerer); err != nil {

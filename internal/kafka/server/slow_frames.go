@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/spool"
-	"github.com/chronik-go/chronik/internal/base/waits"
 )
 
 // A frame holds memory while it arrives, which takes seconds on a slow link. So a frame is slow once a step of readFrame
@@ -43,7 +42,7 @@ func (c *conn) receive(size int) ([]byte, error) {
 	if _, err := c.arrival.region.Write(frame); err != nil {
 		return nil, err
 	}
-	c.releaseFrame(waits.RequestMemory)
+	c.releaseRequestFrame()
 
 	// If the spool runs out of room, the rest arrives in memory after all.
 	rest := &timedFrame{conn: c, began: time.Now(), arrived: len(frame)}

@@ -47,6 +47,8 @@ type Sample struct {
 
 	Latency Histogram     // of all produce requests so far
 	IO      map[string]IO // by class
+	// Replication has the totals of remote replication.
+	Replication Replication
 }
 
 // key names a series. A key without a topic names the sum over all topics.
@@ -67,8 +69,9 @@ type column struct {
 	rates, moreTopics, moreLags bool
 
 	// These cover the time since the previous sample. Answers share them, so their contents never change.
-	latency Histogram
-	io      map[string]IO
+	latency     Histogram
+	io          map[string]IO
+	replication Replication
 }
 
 // slotOf returns the slot of a time, which is the number of Steps since the Unix epoch.
@@ -98,6 +101,7 @@ func (r *Recorder) Record(at time.Time, s Sample) {
 	if c.rates {
 		c.latency = s.Latency.since(r.before.Latency)
 		c.io = ioRates(s.IO, r.before.IO, elapsed)
+		c.replication = s.Replication.rateSince(r.before.Replication, elapsed)
 	}
 
 	for k, of := range r.series {

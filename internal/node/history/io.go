@@ -34,6 +34,8 @@ type NodeIO struct {
 	Node int32 `json:"-"` // set by Gather
 	// Points has the rates by class, with the oldest point first. A point without a sample is nil.
 	Points []map[string]IO
+	// Replication has the mean rates over the same time.
+	Replication Replication `json:",omitzero"`
 }
 
 // Mean returns the average rates of a class over the points that have a sample.
@@ -67,6 +69,7 @@ func (r *Recorder) io(q Query) []NodeIO {
 		own.Points = append(own.Points, point)
 		recorded = recorded || len(point) > 0
 	}
+	own.Replication = r.meanReplication(q)
 
 	if !recorded {
 		return nil

@@ -57,6 +57,19 @@ var ioMeasures = []struct {
 type ioTable struct {
 	Classes []ioClass
 	Rows    []ioRow
+	// Replication has a row for each node that leads topics with remote replication.
+	Replication []replicationRow
+}
+
+type replicationRow struct {
+	Node                  int32
+	Bucket, Direct, Share string
+}
+
+func newReplicationRow(n history.NodeIO) replicationRow {
+	r := n.Replication
+	share := fmt.Sprintf("%.0f %%", 100*r.Bucket/(r.Bucket+r.Direct))
+	return replicationRow{Node: n.Node, Bucket: bytesPerSecond(r.Bucket), Direct: bytesPerSecond(r.Direct), Share: share}
 }
 
 type ioRow struct {
@@ -84,6 +97,10 @@ func recentIO(r *request, nodes []*client.Node) ioTable {
 
 	table := ioTable{Classes: classesOf(answer.IO...)}
 	for _, n := range answer.IO {
+		if n.Replication != (history.Replication{}) {
+			table.Replication = append(table.Replication, newReplicationRow(n))
+		}
+
 		for i, measure := range ioMeasures {
 			row := ioRow{Node: n.Node, First: i == 0, Measure: measure.title}
 			for _, class := range table.Classes {

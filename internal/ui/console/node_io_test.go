@@ -57,3 +57,13 @@ func TestNodesWithoutIOCountersAreHidden(t *testing.T) {
 	}
 	s.shows("/node/io?node=1", "reports no I/O")
 }
+
+func TestRemoteReplicationIsShownForTheNodesThatUseIt(t *testing.T) {
+	points := []map[string]history.IO{{"commit": {Bytes: 1}}}
+	s := serveIO(t, history.NodeIO{Node: 1, Points: points, Replication: history.Replication{Bucket: 900, Direct: 100}})
+	s.shows("/nodes", `"Through the bucket">900 B/s<`, `"Directly">100 B/s<`, `"Traffic saved">90 %<`)
+
+	if body := serveIO(t, history.NodeIO{Node: 1, Points: points}).page("/nodes"); strings.Contains(body, "Remote replication") {
+		t.Error(body)
+	}
+}

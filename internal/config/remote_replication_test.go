@@ -1,0 +1,16 @@
+package config
+
+import "testing"
+
+func TestWhichBucketsOverlap(t *testing.T) {
+	const tiered = "s3://data/chronik?region=eu-west-1"
+	for address, want := range map[string]bool{
+		"": false, tiered: true, "s3://data": true, "s3://data/chronik/replication/": true,
+		"s3://data/chronik-replication": false, "s3://other/chronik": false, "gs://data/chronik": false,
+		"s3://data/chronik?endpoint=https://elsewhere": false,
+	} {
+		if got := overlaps(address, tiered); got != want {
+			t.Errorf("%q: got %v", address, got)
+		}
+	}
+}
