@@ -208,6 +208,10 @@ tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(BUCKET_TESTS)
 
+remote-replication: ## remote replication with a real S3 server behind a slow proxy, and three producers (needs Java, Maven and kcat)
+	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test ./test/remote -count=1 -v -timeout 30m -run '$(ONLY)'
+
 TABLE_TOOLS ?= $(HOME)/.cache/chronik-tables
 tables: ## Spark, Iceberg's Java library, pyiceberg and DuckDB use our tables; ONLY=spark selects cases (needs Java, Maven and Python 3.11)
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)

@@ -24,6 +24,8 @@ var namedScenarios = []namedScenario{
 		firstSeed: firstJobSeed, seeds: firstTieredSeed + tieredSeeds - firstJobSeed},
 	{name: "clocks", summary: "as mixed, with frequent clock jumps",
 		firstSeed: firstClockSeed, seeds: clockSeeds},
+	{name: "remote", summary: "as mixed, with remote replication through a failing bucket",
+		firstSeed: firstRemoteSeed, seeds: remoteSeeds},
 	{name: "power", summary: "repeated power cuts of the whole cluster, under load, in recovery and in elections",
 		mode: Options{Power: true}},
 	{name: "recovery", summary: "quorum loss and recovery; no acknowledged record that a survivor holds may be lost",

@@ -6,6 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/remote"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/sim/faults"
@@ -41,6 +42,9 @@ func (w *world) Sent(from *engine.Process, env *transport.Envelope) { w.Throttle
 
 // Arrived implements Observer.
 func (w *world) Arrived(from, to *engine.Process, env *transport.Envelope) {
+	if env.Kind == transport.KindReferences {
+		w.Counts[appendsWithReferences]++
+	}
 	w.CheckVote(env)
 	w.Throttles.Arrived(from, to, env)
 }
@@ -62,6 +66,8 @@ func (w *world) Logged(p *engine.Process, line *engine.LogLine) {
 		if offset, _ := line.Attr("offset"); w.mayBeLostFrom < 0 || offset.Int64() < w.mayBeLostFrom {
 			w.mayBeLostFrom = offset.Int64()
 		}
+	case remote.CannotExpand:
+		w.Fail("node %d has expanded an append wrongly: %s", p.Node.ID, line)
 	case "groups loaded":
 		index, _ := line.Attr("partition")
 		groups, _ := line.Attr("groups")

@@ -64,6 +64,9 @@ func newWorld(o Options) *world {
 		set.transactional = drawTransactional(draw(8), false)
 		set.balanced = draw(10).IntN(3) == 0
 	}
+	if replicatesRemotely(o) {
+		set.drawRemoteNodes(draw(32))
+	}
 	if o.Brief {
 		set.chaos, set.calm, set.scrub = set.chaos/5, set.calm/5, min(set.scrub, 5*time.Second)
 	}
@@ -100,6 +103,9 @@ func newWorld(o Options) *world {
 	w.startSchemas(o)
 	if isTiered(o) && !set.busy {
 		w.tiers = newTiers(w, draw(20))
+	}
+	if replicatesRemotely(o) {
+		w.startRemoteReplication(draw(33))
 	}
 	return w
 }

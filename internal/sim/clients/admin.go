@@ -152,6 +152,11 @@ func (c *Client) remove(name string) (*kerr.Error, error) {
 
 // configure sets retention.ms of a topic. Nothing in a simulation depends on it.
 func (c *Client) configure(name string, value int) (*kerr.Error, error) {
+	return c.SetConfig(name, "retention.ms", strconv.Itoa(value))
+}
+
+// SetConfig asks any node to set one config of a topic. After an error, or the code for a timeout, the outcome is unknown.
+func (c *Client) SetConfig(name, config, value string) (*kerr.Error, error) {
 	k := c.AnyNode()
 	if k == nil {
 		return nil, errRefused
@@ -161,9 +166,9 @@ func (c *Client) configure(name string, value int) (*kerr.Error, error) {
 	req.SetVersion(1)
 	r := kmsg.NewIncrementalAlterConfigsRequestResource()
 	r.ResourceType, r.ResourceName = kmsg.ConfigResourceTypeTopic, name
-	v := strconv.Itoa(value)
 	rc := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	rc.Name, rc.Value = "retention.ms", &v
+	rc.Name = config
+	rc.Value = &value
 	r.Configs = append(r.Configs, rc)
 	req.Resources = append(req.Resources, r)
 	resp, err := k.Ask(req, nil)

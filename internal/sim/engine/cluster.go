@@ -46,6 +46,8 @@ type Config struct {
 	Marks bool
 	// Store is the cluster's object store, and ForeignStore is the store that --restore-from names. Both may be nil.
 	Store, ForeignStore *Store
+	// ReplicationStore is the bucket for remote replication, or nil.
+	ReplicationStore *Store
 	// Successor gives the cluster an id other than the default one.
 	Successor bool
 	// Configure completes the configuration of a node. Tune sets the values that users of a server can't configure.

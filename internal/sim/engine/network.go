@@ -228,7 +228,7 @@ func isBulk(env *transport.Envelope) bool {
 	if env.Kind == transport.KindRaft {
 		return env.Raft.Type == raftpb.MsgApp || env.Raft.Type == raftpb.MsgSnap
 	}
-	return env.Kind == transport.KindDeltaChunk || env.Kind == transport.KindProbe
+	return env.Kind == transport.KindDeltaChunk || env.Kind == transport.KindProbe || env.Kind == transport.KindReferences
 }
 
 // loses draws whether the link loses a message that is sent now.

@@ -60,8 +60,9 @@ func (p *Process) open() error {
 	}
 	core, err := nodepkg.OpenCore(context.Background(), nodepkg.CoreConfig{
 		Config: p.config(), Identity: *identity, FS: p.fs, Clock: clk, WAL: p.log, Peers: p, Logger: logger, Fail: fatal,
-		Stores: nodepkg.Stores{Own: p.linkTo(w.Config.Store), Foreign: p.linkTo(w.Config.ForeignStore)},
-		Tune:   p.tuning(), Usage: p.usage, Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
+		Stores: nodepkg.Stores{Own: p.linkTo(w.Config.Store), Foreign: p.linkTo(w.Config.ForeignStore),
+			Replication: p.linkTo(w.Config.ReplicationStore)},
+		Tune: p.tuning(), Usage: p.usage, Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
 	})
 	if err != nil || p.Dead {
 		return err
