@@ -394,6 +394,28 @@ groups:
             Tiered records may be unreadable, and new records accumulate on local disks. chronik cluster status
             shows the cause.
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikbucketfails
+      - alert: ChronikRemoteReplicationBypassed
+        # A node with little traffic skips the bucket by design, so the direct bytes must also exceed 2 MB/s.
+        expr: >-
+          chronik_remote_replication_failing > 0
+          or (rate(chronik_remote_replication_bytes_total{path="direct"}[10m]) > 2e6)
+          > ignoring (path) rate(chronik_remote_replication_bytes_total{path="bucket"}[10m]) / 4
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} replicates across zones directly, instead of through the bucket'
+          description: No record is at risk, but the traffic costs money. chronik cluster status shows whether the bucket fails.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikremotereplicationbypassed
+      - alert: ChronikRemoteReplicationKeepsObjects
+        expr: chronik_remote_replication_keeps_objects > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The objects that {{ $labels.instance }} uploads for remote replication stay in the bucket'
+          description: The bucket keeps deleted objects, or deletions fail, so its cost grows with every record.
+          runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikremotereplicationkeepsobjects
       - alert: ChronikUploadsBehind
         expr: chronik_remote_overdue_seconds > 1800
         for: 0s

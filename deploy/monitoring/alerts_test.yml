@@ -189,6 +189,24 @@ tests:
           - {labels: '{alertname="ChronikBucketFails"}', value: 1}
           - {labels: '{alertname="ChronikUploadsBehind"}', value: 1}
           - {labels: '{alertname="ChronikBackupOld"}', value: 1}
+  - name: remote replication fails on one node, and is skipped by a busy and a quiet one
+    interval: 1m
+    input_series:
+      - {series: 'chronik_remote_replication_failing{job="chronik", instance="failing"}', values: '1x60'}
+      - {series: 'chronik_remote_replication_keeps_objects{job="chronik", instance="failing"}', values: '1x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="busy", path="direct"}', values: '0+6e8x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="busy", path="bucket"}', values: '0+6e8x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="quiet", path="direct"}', values: '0+6e7x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="quiet", path="bucket"}', values: '0x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="fine", path="direct"}', values: '0+6e8x60'}
+      - {series: 'chronik_remote_replication_bytes_total{job="chronik", instance="fine", path="bucket"}', values: '0+6e10x60'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="ChronikRemoteReplicationBypassed", instance="failing"}', value: 1}
+          - {labels: '{alertname="ChronikRemoteReplicationBypassed", instance="busy"}', value: 1}
+          - {labels: '{alertname="ChronikRemoteReplicationKeepsObjects", instance="failing"}', value: 1}
   - name: a cluster that must survive a zone has no racks
     interval: 1m
     input_series:

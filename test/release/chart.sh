@@ -24,6 +24,10 @@ expect plain "$("$helm" show chart "$chart" | sed -n 's/^appVersion: /image: "ch
 
 expect plain 'partition: 0' # or a pod that can't start is never repaired
 
+refuse plain CHRONIK_REMOTE_REPLICATION_URL
+render remote --set bucket.replicationUrl=s3://replication
+expect remote 'name: CHRONIK_REMOTE_REPLICATION_URL'
+
 render closed --set tls.secretName=certs,antiAffinity=hard,podMonitor.enabled=true,nodes=4
 expect closed 'requiredDuringSchedulingIgnoredDuringExecution'
 expect closed 'kind: PodMonitor'

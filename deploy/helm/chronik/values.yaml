@@ -75,6 +75,8 @@ http:
 bucket:
   # For example s3://my-bucket/orders?region=eu-west-1
   url: ""
+  # A separate bucket for topics with remote.replication.enable; see docs/remote-replication.md.
+  replicationUrl: ""
   # A secret whose keys become environment variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
   secretName: ""
 

@@ -42,6 +42,10 @@
 - name: CHRONIK_REMOTE_URL
   value: {{ quote . }}
 {{- end }}
+{{- with (.Values.bucket).replicationUrl }}
+- name: CHRONIK_REMOTE_REPLICATION_URL
+  value: {{ quote . }}
+{{- end }}
 {{- with include "chronik.httpAddr" . }}
 - name: CHRONIK_HTTP_ADDR
   value: {{ quote . }}

@@ -80,7 +80,7 @@
 {
   admin: {secretName},
   apply: {file, secretName, prune, allowDataLoss, allowMovingKeys},
-  bucket: {url, secretName},
+  bucket: {url, replicationUrl, secretName},
   grafanaDashboard: {enabled, labels, annotations, namespace},
   http: {enabled},
   image: {repository, tag, pullPolicy},
