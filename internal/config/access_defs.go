@@ -69,7 +69,7 @@ func accessDefs() []*Def {
 			ChronikOnly: true, Agreement: DescribesNode,
 			Doc: "The node's ports, each with its name, address, access level and TLS status. It is derived from the " +
 				"node's flags, and can't be set."},
-		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer + "," + GSSAPI,
+		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer,
 			OneOf:     []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer, GSSAPI},
 			Agreement: MustAgree,
 			// An older node would offer GSSAPI, and take its tokens for those of PLAIN.
@@ -77,7 +77,7 @@ func accessDefs() []*Def {
 			Doc: "The authentication mechanisms enabled on SASL listeners. PLAIN and " + OAuthBearer +
 				" send credentials in cleartext, so without TLS they are enabled only if you list them here " +
 				"explicitly. " + OAuthBearer + " requires --oidc-issuer or " + OAuthKeys + ", and " + GSSAPI +
-				" requires --kerberos-keytab."},
+				" requires --kerberos-keytab, which also enables it while this config is not set."},
 		{Name: MaxReauthenticated, Type: Long, Default: "0", Min: 0, Max: math.MaxInt64, ReadOnly: true,
 			clamped: true,
 			Doc: "The maximum session lifetime before a client must re-authenticate, in milliseconds. " +

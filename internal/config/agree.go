@@ -30,6 +30,8 @@ func (d *Def) Canonical(value string) string {
 		return strings.ToLower(value)
 	case d.Name == ConsumerAssignors: // The order matters, because the first assignor is the default.
 		return strings.Join(AssignorNames(value), ",")
+	case d.Name == KerberosRules: // The first rule that applies counts.
+		return strings.Join(SplitList(value), ",")
 	case d.Type == List:
 		list := SplitList(value)
 		slices.Sort(list)

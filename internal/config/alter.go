@@ -39,7 +39,12 @@ func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, e
 // AlterBroker applies ops to the configs set at run time on a broker or for all brokers, as
 // AlterTopic does. base has the effective values of lists. The error may also match ErrReadOnly.
 func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]string, error) {
-	next, err := alter(Brokers, set, ops, func(d *Def) string { return base.entry(d, nil).Value })
+	next, err := alter(Brokers, set, ops, func(d *Def) string {
+		if d.Name == SASLMechanisms {
+			return base.mechanisms()
+		}
+		return base.entry(d, nil).Value
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -58,6 +63,9 @@ func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]strin
 				return nil, err
 			}
 		}
+	}
+	if err := base.checkKeytab(set, next); err != nil {
+		return nil, err
 	}
 	return next, nil
 }

@@ -59,6 +59,29 @@ func (k Kerberos) report(static map[string]string) {
 // listsGSSAPI reports whether a value of SASLMechanisms enables Kerberos.
 func listsGSSAPI(mechanisms string) bool { return slices.Contains(SplitList(mechanisms), GSSAPI) }
 
+// hasKeytab reports whether the static configs are those of a node with a keytab.
+func (l Layers) hasKeytab() bool { return l.Static[KerberosService] != "" }
+
+// mechanisms returns the list that an APPEND or SUBTRACT of SASLMechanisms starts from. The default lacks GSSAPI, because
+// storing that excludes older nodes. But a keytab enables it, and removing another mechanism must not disable it.
+func (l Layers) mechanisms() string {
+	value := l.BrokerValue(SASLMechanisms)
+	if l.hasKeytab() && !l.IsSet(SASLMechanisms) {
+		return value + "," + GSSAPI
+	}
+	return value
+}
+
+// checkKeytab rejects a change that enables GSSAPI on a node without a keytab, which could lock all clients out.
+func (l Layers) checkKeytab(before, after map[string]string) error {
+	enables := listsGSSAPI(after[SASLMechanisms]) && !listsGSSAPI(before[SASLMechanisms])
+	if !enables || l.hasKeytab() {
+		return nil
+	}
+	return &Error{Name: SASLMechanisms, Value: after[SASLMechanisms], kind: ErrInvalidValue,
+		Reason: GSSAPI + " needs a keytab: start all nodes with --kerberos-keytab first"}
+}
+
 // kerberos reports the settings that promise Kerberos on a node without a keytab.
 func (v *validator) kerberos() {
 	if v.n.Kerberos.Keytab != "" {

@@ -73,7 +73,7 @@ func (n *Node) fitMemory(machine Machine) (notes []string) {
 
 // BufferMemory returns the bytes that buffers and the garbage collector's goal are sized for. That is the memory limit,
 // or the control group's memory.high if it is lower. Exceeding memory.high only slows a node down. So it lowers no limit
-// on replicas, stored state or the size of a request, and it never makes a start fail.
+// on replicas, stored state or the size of a Kafka request, and it never makes a start fail.
 func (n *Node) BufferMemory() int64 {
 	l := &n.Limits
 	if l.memoryHigh <= 0 {

@@ -140,7 +140,7 @@ func (e *Exchange) identify(request *messages.APReq, now time.Time) (sessionKey 
 		return sessionKey, none, fmt.Errorf("the authenticator names %.100q, who is not the ticket's client", claimed)
 	}
 
-	if !e.acceptor.replays.admit(request.EncryptedAuthenticator.Cipher, e.client.String(), madeAt(authenticator), now) {
+	if !e.acceptor.replays.admit(request.EncryptedAuthenticator.Cipher, madeAt(authenticator), now) {
 		return sessionKey, none, refuse(replayed, "its authenticator was used before")
 	}
 	return ticket.Key, authenticator, nil

@@ -213,27 +213,27 @@ func TestOnlyReplaysAreRejected(t *testing.T) {
 	}
 }
 
-func TestAFullReplayCacheAdmitsNoReplayAndLocksNobodyOut(t *testing.T) {
+// The hosts of an application share a principal, and their clocks may differ by up to maxSkew.
+func TestAFullReplayCacheLocksNobodyOut(t *testing.T) {
 	c := newReplayCache(4)
 	now := time.Unix(1_700_000_000, 0)
-	c.admit([]byte("first"), "alice", now, now)
 	for i := range 20 {
-		if !c.admit([]byte{byte(i)}, "flood", now.Add(time.Minute+time.Duration(i)), now) {
+		if !c.admit([]byte{byte(i)}, now.Add(4*time.Minute), now) {
 			t.Fatalf("login %d is rejected", i)
 		}
 	}
 
-	if len(c.seen) != 4 || c.admit([]byte("first"), "alice", now, now) {
-		t.Errorf("the cache has %d entries, or admits a replay", len(c.seen))
+	if len(c.seen) != 4 || c.admit([]byte{19}, now.Add(4*time.Minute), now) {
+		t.Errorf("the cache has %d entries, or admits a recent replay", len(c.seen))
 	}
-	if !c.admit([]byte("second"), "alice", now.Add(time.Second), now) || !c.admit([]byte("late"), "bob", now.Add(-time.Minute), now) {
+	if !c.admit([]byte("a host whose clock is slow"), now.Add(-4*time.Minute), now) {
 		t.Error("an innocent client is rejected")
 	}
 
 	later := now.Add(time.Hour)
-	c.admit([]byte("later"), "alice", later, later)
-	if len(c.seen) != 1 || len(c.forgotten) != 0 {
-		t.Errorf("%d entries and %d clients are left", len(c.seen), len(c.forgotten))
+	c.admit([]byte("later"), later, later)
+	if len(c.seen) != 1 {
+		t.Errorf("%d entries are left", len(c.seen))
 	}
 }
 

@@ -6,39 +6,35 @@ import (
 	"time"
 )
 
-// maxAuthenticators bounds the replay cache, which then takes about 8 MiB.
+// maxAuthenticators bounds the replay cache, which then takes about 4 MiB.
 const maxAuthenticators = 50_000
 
 // replayCache rejects an authenticator that was seen before (RFC 4120, section 3.2.3). Authenticators are told apart by
 // their ciphertext, which is random, so a client may log in any number of times in one instant.
 //
-// A full cache neither rejects new logins nor admits replays. It forgets its oldest authenticator, and from then on
-// accepts only later ones from that client.
+// A full cache forgets its oldest authenticator, so that a crowd locks nobody out. It can't stop every replay anyway: as
+// in Kafka, each process has its own. TLS or mutual authentication makes a recording useless.
 type replayCache struct {
 	capacity int
 
 	mu    sync.Mutex
 	seen  map[digest]struct{}
 	queue []sighting // in the order of arrival
-	// forgotten has the time of each client's latest authenticator that was dropped before it expired.
-	forgotten       map[string]time.Time
-	latestForgotten time.Time
 }
 
 type digest [16]byte
 
 type sighting struct {
 	digest digest
-	client string
 	made   time.Time // by the client's clock
 }
 
 func newReplayCache(capacity int) *replayCache {
-	return &replayCache{capacity: capacity, seen: map[digest]struct{}{}, forgotten: map[string]time.Time{}}
+	return &replayCache{capacity: capacity, seen: map[digest]struct{}{}}
 }
 
 // admit records an authenticator, and reports whether it is new. The caller has checked that made is within maxSkew of now.
-func (c *replayCache) admit(ciphertext []byte, client string, made, now time.Time) bool {
+func (c *replayCache) admit(ciphertext []byte, made, now time.Time) bool {
 	sum := sha256.Sum256(ciphertext)
 	id := digest(sum[:len(digest{})])
 
@@ -46,14 +42,15 @@ func (c *replayCache) admit(ciphertext []byte, client string, made, now time.Tim
 	defer c.mu.Unlock()
 
 	c.expire(now)
-	if _, seen := c.seen[id]; seen || !made.After(c.forgotten[client]) {
+	if _, seen := c.seen[id]; seen {
 		return false
 	}
 	if len(c.queue) >= c.capacity {
-		c.forget(c.pop())
+		c.dropOldest()
 	}
+
 	c.seen[id] = struct{}{}
-	c.queue = append(c.queue, sighting{digest: id, client: client, made: made})
+	c.queue = append(c.queue, sighting{digest: id, made: made})
 	return true
 }
 
@@ -63,25 +60,11 @@ func (c *replayCache) expire(now time.Time) {
 	const margin = time.Minute
 	oldest := now.Add(-maxSkew - margin)
 	for len(c.queue) > 0 && c.queue[0].made.Before(oldest) {
-		c.pop()
-	}
-	if c.latestForgotten.Before(oldest) {
-		clear(c.forgotten)
+		c.dropOldest()
 	}
 }
 
-func (c *replayCache) pop() sighting {
-	first := c.queue[0]
+func (c *replayCache) dropOldest() {
+	delete(c.seen, c.queue[0].digest)
 	c.queue = c.queue[1:]
-	delete(c.seen, first.digest)
-	return first
-}
-
-func (c *replayCache) forget(s sighting) {
-	if s.made.After(c.forgotten[s.client]) {
-		c.forgotten[s.client] = s.made
-	}
-	if s.made.After(c.latestForgotten) {
-		c.latestForgotten = s.made
-	}
 }

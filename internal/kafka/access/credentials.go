@@ -15,7 +15,12 @@ import (
 func (g *Guard) Mechanisms(p config.Protocol) []string {
 	l := g.cfg.ConfigLayers(g.cfg.Image())
 	list := config.SplitList(l.BrokerValue(config.SASLMechanisms))
-	open := !p.TLS() && !l.IsSet(config.SASLMechanisms)
+	isSet := l.IsSet(config.SASLMechanisms)
+	if !isSet {
+		list = append(list, auth.GSSAPI)
+	}
+
+	open := !p.TLS() && !isSet
 	return slices.DeleteFunc(list, func(m string) bool {
 		lacksKeys := m == auth.OAuthBearer && g.cfg.Tokens == nil || m == auth.GSSAPI && g.cfg.Kerberos == nil
 		return lacksKeys || open && (m == auth.Plain || m == auth.OAuthBearer)

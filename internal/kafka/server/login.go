@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -30,7 +31,7 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 	end := time.Now().Add(c.server.cfg.FirstTimeout)
 	for !in {
 		c.setDeadline(end)
-		frame, err := c.loginFrame()
+		frame, err := c.loginFrame(end)
 		switch {
 		case err == nil:
 		case c.draining.Load() && errors.Is(err, os.ErrDeadlineExceeded):
@@ -59,8 +60,8 @@ func (c *conn) logIn(login Login) (in bool, err error) {
 	return true, nil
 }
 
-// loginFrame reads a frame.
-func (c *conn) loginFrame() ([]byte, error) {
+// loginFrame reads a frame, which must have arrived by the time end.
+func (c *conn) loginFrame(end time.Time) ([]byte, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(&c.in, prefix[:]); err != nil {
 		return nil, err
@@ -73,6 +74,18 @@ func (c *conn) loginFrame() ([]byte, error) {
 				ErrFrame, size, maxLoginFrame),
 		}
 	}
+
+	if size > smallFrame {
+		ctx, cancel := context.WithDeadline(c.ctx, end)
+		defer cancel()
+
+		leave, admitted := c.server.logins.arriving.enter(ctx, c.addr)
+		if !admitted {
+			return nil, cmp.Or(c.ctx.Err(), os.ErrDeadlineExceeded)
+		}
+		defer leave()
+	}
+
 	frame, err := readFrame(&c.in, int(size), loginBudget{c})
 	c.account.Settle()
 	if err != nil {
@@ -84,10 +97,22 @@ func (c *conn) loginFrame() ([]byte, error) {
 // loginMemory bounds the memory of the frames of all unauthenticated clients. These frames do not count against
 // Config.MaxBytes, which is for authenticated clients. Ordinary authentication frames are smaller than smallFrame and
 // have their own budget, so they do not wait behind large frames either.
-type loginMemory struct{ small, large *semaphore.Semaphore }
+//
+// Kerberos tickets from Active Directory are large. So that stalled ones keep no others out, the large frames that are
+// arriving from one address fill about half of their budget at most.
+type loginMemory struct {
+	small, large *semaphore.Semaphore
+	arriving     *addressSlots
+}
+
+const largeLoginsPerAddress = 4
 
 func newLoginMemory(queue *waits.Queue) loginMemory {
-	return loginMemory{small: semaphore.NewWatched(2<<20, queue), large: semaphore.NewWatched(2*maxLoginFrame, queue)}
+	return loginMemory{
+		small:    semaphore.NewWatched(2<<20, queue),
+		large:    semaphore.NewWatched(2*largeLoginsPerAddress*maxLoginFrame, queue),
+		arriving: &addressSlots{each: largeLoginsPerAddress, waits: queue, byAddress: map[string]*slots{}},
+	}
 }
 
 // loginBudget implements grower. Unlike conn.grow it does not extend the read deadline.

@@ -145,10 +145,7 @@ func TestSilentLoginsTakeNoMemoryFromOthers(t *testing.T) {
 	for range 20 {
 		send(t, dial(t, s), half)
 	}
-	poll.Until(t, bound, "logins wait for memory", func() bool {
-		b := s.logins.large
-		return b.Waiting() > 10
-	})
+	poll.Until(t, bound, "logins wait for their turn", func() bool { return s.logins.arriving.count("127.0.0.1", 0).Waiting() > 10 })
 	if used := s.budget.InUse(); used != 0 {
 		t.Errorf("they use %d bytes of the memory for requests", used)
 	}
@@ -160,4 +157,18 @@ func TestSilentLoginsTakeNoMemoryFromOthers(t *testing.T) {
 	next := dial(t, s)
 	sendFrame(t, next, "open")
 	readAnswer(t, next)
+
+	// Active Directory's ticket for a user with many groups exceeds smallFrame.
+	elsewhere := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
+	kerberos, err := elsewhere.Dial("tcp", next.RemoteAddr().String())
+	if err != nil {
+		t.Skip("this system has only one loopback address")
+	}
+	defer kerberos.Close()
+
+	sendFrame(t, kerberos, strings.Repeat("t", 70<<10))
+	kerberos.SetReadDeadline(time.Now().Add(bound / 2))
+	if _, err := kerberos.Read(make([]byte, 1)); err != nil {
+		t.Errorf("a large ticket from another address gets no answer: %v", err)
+	}
 }

@@ -53,7 +53,8 @@ func (c *client) fetchToken(ctx context.Context) (clientgrant.Token, error) {
 		return clientgrant.Token{}, err
 	}
 
-	token, err := clientgrant.Client{Form: form}.Fetch(req, c.send)
+	send := func(req *http.Request, out any) error { return c.send(req, out, &c.session.tokenEndpoint) }
+	token, err := clientgrant.Client{Form: form}.Fetch(req, send)
 	// The cause is not wrapped, or its status would be taken for that of the request which needs the token.
 	switch {
 	case errors.Is(err, iceberg.ErrRefused):

@@ -96,6 +96,9 @@ func (c *client) call(ctx context.Context, address string, in, out any) (err err
 
 // attempt sends a request once. rejected is a token that must not be used again, or empty.
 func (c *client) attempt(ctx context.Context, address string, body []byte, out any, rejected string) error {
+	if err := c.session.catalog.check(); err != nil { // A token would be of no use yet.
+		return err
+	}
 	if err := c.authenticate(ctx, rejected); err != nil {
 		return err
 	}
@@ -116,7 +119,7 @@ func (c *client) attempt(ctx context.Context, address string, body []byte, out a
 			return err
 		}
 	}
-	return c.send(req, out)
+	return c.send(req, out, &c.session.catalog)
 }
 
 // newRequest returns a POST, or a GET if body is nil, with the headers of the properties. An empty value removes a header.
@@ -144,9 +147,10 @@ func newRequest(ctx context.Context, p properties, address string, body []byte) 
 	return req, nil
 }
 
-// send sends a request once, and decodes a successful response into out, unless that is nil.
-func (c *client) send(req *http.Request, out any) error {
-	if err := c.session.checkPause(); err != nil {
+// send sends a request once, and decodes a successful response into out, unless that is nil. It obeys the server's
+// pause, and extends it on request.
+func (c *client) send(req *http.Request, out any, server *pause) error {
+	if err := server.check(); err != nil {
 		return err
 	}
 
@@ -166,7 +170,7 @@ func (c *client) send(req *http.Request, out any) error {
 		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxErrorResponse)) // The status is enough.
 		failure := classify(&statusError{host: host, status: resp.StatusCode, message: c.redact(errorMessage(body))})
 		if !errors.Is(failure, iceberg.ErrRefused) {
-			c.session.pause(retryAfter(resp.Header, time.Now()), failure)
+			server.extend(retryAfter(resp.Header, time.Now()), failure)
 		}
 		return failure
 	}

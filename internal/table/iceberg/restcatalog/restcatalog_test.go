@@ -155,7 +155,7 @@ func TestNoRequestIsSentBeforeRetryAfterEnds(t *testing.T) {
 			if err == nil || errors.Is(err, iceberg.ErrRefused) || requests.Load() != want {
 				t.Errorf("%d: got %v after %d requests, want %d", status, err, requests.Load(), want)
 			}
-			c.session.notBefore = c.session.notBefore.Add(-301 * time.Second)
+			c.session.catalog.notBefore = c.session.catalog.notBefore.Add(-301 * time.Second)
 		}
 	}
 }
@@ -236,5 +236,35 @@ func TestClonesShareTheCatalogsTokenButNotThoseOfTables(t *testing.T) {
 	}
 	if err := write("t0"); err != nil {
 		t.Errorf("a forbidden table has cost the others their token: %v", err)
+	}
+}
+
+// Each attempt of a forbidden table asks for a new token, until the identity provider limits that.
+func TestAForbiddenTableDoesNotPauseTheOthers(t *testing.T) {
+	const metadata = `{"table-uuid":"u","location":"/t","schemas":[{"type":"struct","schema-id":0,"fields":[]}]}`
+	var asked atomic.Int64
+	c := serve(t, "credential=me:secret", func(w http.ResponseWriter, r *http.Request) {
+		switch filepath.Base(r.URL.Path) {
+		case "tokens":
+			n := asked.Add(1)
+			if n > 5 {
+				w.Header().Set("Retry-After", "300")
+				w.WriteHeader(http.StatusTooManyRequests)
+				return
+			}
+			fmt.Fprintf(w, `{"access_token":"t%d","expires_in":3600}`, n)
+		case "forbidden":
+			w.WriteHeader(http.StatusForbidden)
+		default:
+			fmt.Fprintf(w, `{"metadata":%s}`, metadata)
+		}
+	})
+
+	forbidden := c.Clone()
+	for range 10 {
+		_, _ = forbidden.Load(t.Context(), iceberg.Name{Namespace: []string{"shop"}, Table: "forbidden"})
+	}
+	if _, err := c.Clone().Load(t.Context(), orders); err != nil {
+		t.Errorf("with a valid token and a healthy catalog, after %d requests for tokens: %v", asked.Load(), err)
 	}
 }

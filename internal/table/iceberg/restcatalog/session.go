@@ -2,24 +2,23 @@ package restcatalog
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth/clientgrant"
 )
 
-// session is what all clones of a Catalog share: the catalog's token, and the pause that a server has asked for. It is
+// session is what all clones of a Catalog share: the catalog's token, and the pauses that servers have asked for. It is
 // safe for concurrent use.
 type session struct {
 	// renewing has an element while a client requests a token, so that the others wait for that one.
 	renewing chan struct{}
 
+	// The token endpoint has a pause of its own, because tables with a valid token need not wait for it.
+	catalog, tokenEndpoint pause
+
 	mu    sync.Mutex
 	token clientgrant.Token
-	// notBefore is the end of the pause, and throttled the response that has asked for it.
-	notBefore time.Time
-	throttled error
 }
 
 // newSession returns a session that begins with a fixed token, which may be empty.
@@ -65,28 +64,4 @@ func (s *session) freshToken(ctx context.Context, rejected string, fetch func(co
 	defer s.mu.Unlock()
 	s.token = renewed
 	return renewed.Value, nil
-}
-
-// pause lets no request begin for a time. It never shortens a pause.
-func (s *session) pause(length time.Duration, cause error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	end := time.Now().Add(length)
-	if end.After(s.notBefore) {
-		s.notBefore = end
-		s.throttled = cause
-	}
-}
-
-// checkPause returns an error during a pause. The caller retries, and decides what else to do meanwhile. The cause is not
-// wrapped, because nothing was sent. The text stays the same, so that each table reports the pause once.
-func (s *session) checkPause() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	if time.Now().Before(s.notBefore) {
-		return fmt.Errorf("%v, and its Retry-After ends at %s", s.throttled, s.notBefore.Format(time.TimeOnly))
-	}
-	return nil
 }

@@ -1,8 +1,10 @@
 package restcatalog
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
+	"sync"
 	"time"
 )
 
@@ -24,4 +26,36 @@ func retryAfter(header http.Header, now time.Time) time.Duration {
 		now = serverTime
 	}
 	return min(max(until.Sub(now), 0), maxRetryAfter)
+}
+
+// pause is a time in which a server wants no requests. It is safe for concurrent use.
+type pause struct {
+	mu sync.Mutex
+	// notBefore is its end, and cause the response that has asked for it.
+	notBefore time.Time
+	cause     error
+}
+
+// extend lets no request begin for a time. It never shortens the pause.
+func (p *pause) extend(length time.Duration, cause error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	end := time.Now().Add(length)
+	if end.After(p.notBefore) {
+		p.notBefore = end
+		p.cause = cause
+	}
+}
+
+// check returns an error during the pause. The caller retries, and decides what else to do meanwhile. The cause is not
+// wrapped, because nothing was sent. The text stays the same, so that each table reports the pause once.
+func (p *pause) check() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	if time.Now().Before(p.notBefore) {
+		return fmt.Errorf("%v, and its Retry-After ends at %s", p.cause, p.notBefore.Format(time.TimeOnly))
+	}
+	return nil
 }
