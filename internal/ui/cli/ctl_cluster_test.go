@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -181,12 +184,22 @@ func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
 	nodes := nodetest.Start(t, 2, nil, func(c *config.Node) { c.Peers = c.Peers[:1] }) // node 2 joins
 	reach(t, nodes[0].KafkaAddr())
 	must(t, "", "cluster", "balance", "--pause")
-	must(t, "", "topic", "create", "t", "-r", "1", "-p", "2")
-	var topics []struct{ Partitions []struct{ Replicas []int } }
-	if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "t", "-o", "json")), &topics); err != nil {
+
+	// The replicas are assigned by hand, because the controller avoids a node that is slow.
+	const intact = "0" // the partition on node 1
+	cl, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].KafkaAddr()))
+	if err != nil {
 		t.Fatal(err)
 	}
-	intact := fmt.Sprint(topics[0].Partitions[0].Replicas[0] - 1) // the partition on node 1
+	defer cl.Close()
+	create := kmsg.CreateTopicsRequest{TimeoutMillis: 60_000, Topics: []kmsg.CreateTopicsRequestTopic{{
+		Topic: "t", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}, {Partition: 1, Replicas: []int32{2}}},
+	}}}
+	if resp, err := create.RequestWith(t.Context(), cl); err != nil || resp.Topics[0].ErrorCode != 0 {
+		t.Fatalf("creating the topic: %+v, %v", resp, err)
+	}
+
 	must(t, "a\nb\n", "produce", "t", "-p", intact)
 	if err := nodes[1].Close(t.Context()); err != nil {
 		t.Fatal(err)
