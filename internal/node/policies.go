@@ -21,24 +21,25 @@ type topicPolicies struct {
 	static map[string]string
 
 	mu      sync.Mutex
+	tracker metadata.PolicyTracker
 	index   uint64 // of the image from which reports was made
 	reports []policy.Report
 }
 
-// Reports examines the topics once for each image, because any client may ask for the result.
+// Reports keeps the result for each image, because any client may ask for it.
 func (p *topicPolicies) Reports() []policy.Report {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
 	if img := p.source.Image(); img.Index != p.index {
-		p.reports = img.PolicyReports(p.static)
+		p.reports = p.tracker.Ledger(metadata.NewBuilder(img), p.static).Reports()
 		p.index = img.Index
 	}
 	return p.reports
 }
 
-// policyNotes returns a note for each policy that existing topics break. It names no config, because reading those needs
-// another permission.
+// policyNotes returns a note for each policy that existing topics break. It names no topic and no config, because
+// seeing those needs other permissions.
 func policyNotes(reports []policy.Report) []adminapi.Note {
 	var notes []adminapi.Note
 	for _, report := range reports {
@@ -54,24 +55,22 @@ func policyNotes(reports []policy.Report) []adminapi.Note {
 	return notes
 }
 
-// violators names the first few topics of sorted violations.
+// violators says how many topics have violations, and whether a budget is exceeded.
 func violators(violations []policy.Violation) string {
-	const most = 5
-
-	var names []string
+	topics := map[string]bool{}
 	for _, v := range violations {
-		if v.Topic == "" {
-			names = append(names, "its topics' total usage")
-		} else {
-			names = append(names, fmt.Sprintf("%q", v.Topic))
-		}
+		topics[v.Topic] = true
 	}
 
-	names = slices.Compact(names)
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more topics", strings.Join(names[:most], ", "), len(names)-most)
+	var parts []string
+	if topics[""] {
+		parts = append(parts, "its topics' total usage")
+		delete(topics, "")
 	}
-	return strings.Join(names, ", ")
+	if len(topics) > 0 {
+		parts = append(parts, fmt.Sprintf("%d of its topics", len(topics)))
+	}
+	return strings.Join(parts, " and ")
 }
 
 // maxOwnedTopics bounds the series of chronik_policy_topic_info.

@@ -30,12 +30,17 @@ func TestExistingTopicsAreListedAndCanBeBroughtToComply(t *testing.T) {
 	c.write("payments.old")
 
 	contains(t, c.must("policy list"), "payments. team-payments 1 2 ")
-	contains(t, c.must("cluster status"), `the topic policy for "payments." is broken by "payments.old"`)
+	contains(t, c.must("cluster status"), `the topic policy for "payments." is broken by 1 of its topics`)
 	contains(t, c.page("/metrics"), `chronik_policy_violations{owner="team-payments",prefix="payments."} 2`,
 		`chronik_policy_topic_info{description="Cards",owner="team-payments",prefix="payments.",topic="payments.old"} 1`)
 	output, err := c.asMember("policy", "describe", "payments.")
 	check(t, err)
 	contains(t, output, "payments.old bounds retention.ms must be at most 30d, not unlimited", "payments.old max_bytes")
+
+	// The budget does not lift the protection, so an administrator has to say how far the size may fall.
+	output, err = c.asMember("topic", "alter", "payments.old", "--set", "retention.bytes=1GiB", "--execute")
+	fails(t, output, err, "protected from a reduction")
+	c.must("policy set payments. --max retention.bytes=1GiB")
 
 	for _, closer := range []string{"retention.ms=90d", "retention.ms=30d", "retention.bytes=1GiB"} {
 		_, err := c.asMember("topic", "alter", "payments.old", "--set", closer, "--execute")
@@ -106,37 +111,6 @@ func TestMistakesSayWhatToDo(t *testing.T) {
 		":5: the default retention.ms=2d is outside its bound", ":6: the policy for c is defined already")
 }
 
-func TestApplyAndExport(t *testing.T) {
-	t.Parallel()
-	c := start(t, 1)
-	example := strings.Replace(manualsExample(t), "min_replication_factor: 3", "min_replication_factor: 1", 1)
-	file := example + "topics: [{name: payments.cards, partitions: 2}]\n"
-	contains(t, c.apply(file), "+ policy payments.: owner team-payments", "+ topic payments.cards")
-
-	// The policy's default is on the topic, and is no difference.
-	exported := c.must("export")
-	contains(t, exported, "retention.ms: {min: 1h, max: 30d}", "partitions: 2 replicas: 1 configs: retention.bytes: 1GiB")
-	for _, same := range []string{file, exported, c.must("export -o json")} {
-		c.must("apply --check --prune -f " + c.file(same))
-	}
-
-	large := "topics: [{name: payments.large, partitions: 201, configs: {retention.bytes: 1}}]\n"
-	output, err := c.chronik("apply", "-f", c.file(example+large))
-	fails(t, output, err, "nothing was changed", "max_partitions")
-
-	// One run can raise a limit and use it.
-	relaxed := strings.Replace(example, "max: 30d", "max: 90d", 1) + "topics: [{name: payments.long, configs: {retention.ms: 90d}}]\n"
-	contains(t, c.apply(relaxed), "~ policy payments.: max retention.ms=30d", "all changes were made")
-
-	none := c.file("policies: []")
-	contains(t, c.must("apply --execute -f "+none), "removed only with --prune: policy payments.")
-	contains(t, c.must("apply --execute --prune --prune-prefix shop- -f "+none), "the cluster matches the file")
-	contains(t, c.must("apply --execute --prune -f "+none), "- policy payments.")
-	if exported := c.must("export"); strings.Contains(exported, "policies") {
-		t.Errorf("earlier releases can't read this file:\n%s", exported)
-	}
-}
-
 var hiddenField = regexp.MustCompile(`<input type="hidden" name="([^"]+)" value="([^"]*)">`)
 
 // confirmation returns the form of a page that previews a change.
@@ -175,4 +149,37 @@ func TestTheConsoleManagesPoliciesAndShowsTheOwner(t *testing.T) {
 	}
 	_, page = c.post("/policy/delete", confirmation(c.page("/policy/delete?prefix=payments.")))
 	contains(t, page, "There is no policy")
+}
+
+// The manual makes an exception with an empty policy for a longer prefix. That must not reject what was allowed before.
+func TestAnExceptionDoesNotBreakStreamsOrAutomaticCreation(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.apply(strings.Replace(manualsExample(t), "min_replication_factor: 3", "min_replication_factor: 1", 1))
+	c.must("topic create payments.legacy-app-one-changelog -p 1 -c cleanup.policy=compact")
+	c.must("topic create payments.legacy.one -p 1")
+
+	c.must("policy set payments.legacy")
+	for _, line := range []string{
+		"topic create payments.legacy-app-two-changelog -p 1 -c cleanup.policy=compact",
+		"topic create payments.legacy.two -p 1",
+	} {
+		if _, err := c.asMember(strings.Fields(line)...); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func TestTheStatusNamesNoHiddenTopic(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.apply("acls: [{principal: ann, allow: describe, cluster: true}]")
+	c.must("topic create hr.layoffs -p 1 -c retention.ms=-1")
+	c.must("policy set hr. --max retention.ms=30d")
+
+	for _, line := range []string{"topic list", "policy describe hr.", "cluster status"} {
+		if output, _ := c.asMember(strings.Fields(line)...); strings.Contains(output, "hr.layoffs") {
+			t.Errorf("%s names a topic that ann may not describe:\n%s", line, output)
+		}
+	}
 }

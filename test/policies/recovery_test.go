@@ -96,3 +96,37 @@ func TestALinkIsNeverBlockedAndNamesTheMissingPolicies(t *testing.T) {
 	standby.await("link status", "promoted")
 	standby.write(cards)
 }
+
+// A mirror stops if its source is created again. It resumes only after the old copy is deleted.
+func TestAProtectionDoesNotKeepAStandbyFromReplacingAMirror(t *testing.T) {
+	t.Parallel()
+	source := start(t, 1)
+	source.must("topic create payments.cards -p 1")
+	source.write(cards)
+
+	links := t.TempDir()
+	check(t, os.WriteFile(filepath.Join(links, "main.properties"), []byte("bootstrap.servers="+source.nodes[0].KafkaAddr()), 0o600))
+	standby := start(t, 1, func(cfg *config.Node) { cfg.LinksDir = links })
+	standby.must("policy set payments. --protect deletion")
+	standby.must("link create main --topics payments.* --execute")
+	standby.await("consume payments.cards --from start -n 1", "v")
+
+	if preview, _ := standby.chronik("topic", "delete", cards, "--execute=false"); strings.Contains(preview, "protected") {
+		t.Errorf("the dry run says:\n%s", preview)
+	}
+	standby.must("topic delete payments.cards --execute")
+}
+
+func TestAnExportWithAnOldTopicCanBeAppliedToANewCluster(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.old -p 1 -c retention.ms=-1")
+	c.must("policy set payments. --max retention.ms=30d --default retention.bytes=1GiB")
+
+	fresh := start(t, 1)
+	exported := c.must("export")
+	contains(t, fresh.apply(exported), "before their new policy")
+	if rebuilt := fresh.must("export"); rebuilt != exported {
+		t.Errorf("the new cluster has:\n%s\nwant:\n%s", rebuilt, exported)
+	}
+}

@@ -37,8 +37,8 @@ policies:
     protect: [deletion, truncation, retention, cleanup_policy]
     exempt: ['.*-repartition']
 topics:
-  - {name: payments.cards, partitions: 1, configs: {retention.ms: 30d}}
-  - {name: payments.inherits, partitions: 1}
+  - {name: payments.cards, partitions: 1, replicas: 3, configs: {retention.ms: 30d, retention.bytes: 1GiB}}
+  - {name: payments.inherits, partitions: 1, replicas: 3, configs: {retention.bytes: 1GiB}}
 `
 
 const cards = "payments.cards"
@@ -366,5 +366,34 @@ func TestConcurrentRequestsOnAllNodesStayWithinTheBudgets(t *testing.T) {
 
 	if created.Load() != 5 {
 		t.Errorf("%d topics were created, want 5", created.Load())
+	}
+}
+
+func TestRemovingKeptJobsRespectsAProtectedRetention(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.cards -p 1 -c retention.ms=1d")
+	c.must("policy set payments. --protect retention,truncation,deletion")
+	_, err := c.asMember("config", "alter", "group:payments.g", "--set", config.ShareKeep+"="+cards+":20d")
+	check(t, err)
+
+	_, err = alter(kmsg.ConfigResourceTypeGroupConfig, "payments.g", kmsg.IncrementalAlterConfigOpDelete, config.ShareKeep, "")(c)
+	check(t, err)
+}
+
+// The leader can't know the flags of the other nodes, so a topic must not depend on them for its bounds.
+func TestANewTopicCompliesOnNodesWithOtherStaticDefaults(t *testing.T) {
+	t.Parallel()
+	retentions := []string{"1000000", "2000000", "3000000"}
+	c := start(t, 3, func(cfg *config.Node) {
+		cfg.Kafka["log.retention.ms"] = retentions[0]
+		retentions = retentions[1:]
+	})
+	c.must("policy set payments. --max retention.ms=30d")
+
+	for _, line := range []string{"topic create " + cards + " -p 3", "topic alter " + cards + " --unset retention.ms --execute"} {
+		_, err := c.asMember(strings.Fields(line)...)
+		check(t, err)
+		c.await("export", "configs: cleanup.policy: delete retention.ms: ")
 	}
 }

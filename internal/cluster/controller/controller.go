@@ -172,6 +172,8 @@ type Controller struct {
 
 	// answers caches recent responses, so that a delayed duplicate of a request is not executed. Only Step uses it.
 	answers lastAnswers
+	// policies tracks how the topics stand to their policies. Only Step uses it.
+	policies metadata.PolicyTracker
 
 	orderedAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
 	// pins tracks the topics with an explicit replica assignment, which the balancer keeps for Config.ManualMovePause.

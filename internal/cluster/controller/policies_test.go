@@ -105,6 +105,10 @@ func TestOneRequestCannotCombineAnUnsetConfigWithANewDefault(t *testing.T) {
 		fc := withPolicies(t, policy.Policy{Prefix: "a", Bounds: map[string]policy.Bound{"retention.ms": {Max: "604800000"}}})
 		mustCreate(t, fc.ctl(1), NewTopic{Name: "a", Partitions: 1, ReplicationFactor: 1, Configs: map[string]string{"retention.ms": "5"}})
 
+		// A topic inherits a bounded config only from a cluster-wide default.
+		inherited := ConfigChange{Resource: ofBrokers.Resource, Ops: []config.Op{set("log.retention.ms", "6")}}
+		wantErr(t, "today's default", fc.ctl(1).AlterConfigs(testContext(t), []ConfigChange{inherited}, false)[0].Err, nil)
+
 		results := fc.ctl(1).AlterConfigs(testContext(t), changes, false)
 		wantErr(t, "the first change", results[0].Err, nil)
 		wantErr(t, "the second change", results[1].Err, ErrPolicy)

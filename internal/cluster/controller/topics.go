@@ -268,7 +268,7 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 		if t.OfRegistry() {
 			return itemf(t.Name), 0, refuseForRegistry("be deleted")
 		}
-		if err := violates(r.b.Policies().CheckDeletion(t.Name)); err != nil {
+		if err := r.checkDeletion(t); err != nil {
 			return itemf(t.Name), 0, err
 		}
 		taken[t.ID] = true

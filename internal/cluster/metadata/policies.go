@@ -1,6 +1,8 @@
 package metadata
 
 import (
+	"slices"
+
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 )
 
@@ -17,32 +19,49 @@ func (t *Topic) ForPolicy() policy.Topic {
 	return facts
 }
 
-// PolicyReports says how the topics stand to each policy. static has the broker configs with which this node was started.
-func (img *Image) PolicyReports(static map[string]string) []policy.Report {
-	topics := func(yield func(policy.Topic) bool) {
-		for _, t := range img.Topics.All() {
-			if !yield(t.ForPolicy()) {
-				return
-			}
-		}
-	}
-	return img.Policies.Reports(topics, policy.Brokers{Static: static, Dynamic: img.BrokerConfigs})
+// PolicyTracker keeps a policy.Ledger up to date, so that only the topics that have changed are examined again. The zero
+// value is ready for use. It is not safe for concurrent use.
+type PolicyTracker struct {
+	ledger *policy.Ledger
+	// seen has the topics that the ledger knows. A change replaces a Topic, so comparing the pointers is enough.
+	seen map[string]*Topic
 }
 
-// ReviewChanges starts the review of one request by the policies. The builder must not change until it ends. static has
-// the broker configs with which this node was started.
-func (b *Builder) ReviewChanges(static map[string]string) *policy.Review {
-	topics := func(yield func(policy.Topic) bool) {
-		for _, t := range b.topics.All() {
-			if !yield(t.ForPolicy()) {
-				return
-			}
-		}
+// Ledger returns the ledger for a builder's present state. It is valid until the next call. static has the broker configs
+// with which this node was started.
+func (pt *PolicyTracker) Ledger(b *Builder, static map[string]string) *policy.Ledger {
+	brokers := policy.Brokers{Static: static, Dynamic: map[int32]map[string]string{-1: b.BrokerConfigs(-1)}}
+	b.EachNode(func(n *Node) { brokers.Dynamic[n.ID] = b.BrokerConfigs(n.ID) })
+	if pt.ledger == nil || !pt.ledger.IsFor(b.policies, brokers) {
+		pt.ledger = b.policies.Ledger(slices.Values([]policy.Topic{}), brokers)
+		pt.seen = map[string]*Topic{}
 	}
 
-	dynamic := map[int32]map[string]string{-1: b.BrokerConfigs(-1)}
-	b.EachNode(func(n *Node) { dynamic[n.ID] = b.BrokerConfigs(n.ID) })
-	return b.policies.Review(topics, policy.Brokers{Static: static, Dynamic: dynamic})
+	if b.policies.Len() > 0 {
+		pt.update(b)
+	}
+	return pt.ledger
+}
+
+func (pt *PolicyTracker) update(b *Builder) {
+	existing := 0
+	for name, t := range b.topics.All() {
+		existing++
+		if pt.seen[name] != t {
+			pt.seen[name] = t
+			pt.ledger.Put(t.ForPolicy())
+		}
+	}
+	if len(pt.seen) == existing {
+		return
+	}
+
+	for name := range pt.seen {
+		if b.Topic(name) == nil {
+			delete(pt.seen, name)
+			pt.ledger.Delete(name)
+		}
+	}
 }
 
 // Policies returns the topic policies.

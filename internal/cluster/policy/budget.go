@@ -32,13 +32,6 @@ type cost struct {
 	limit int64
 }
 
-func (s *Set) cost(t Topic, v config.Values) cost {
-	if s.exempts(t.Name) {
-		return cost{partitions: t.Partitions, exempt: true}
-	}
-	return cost{partitions: t.Partitions, limit: retention(v, retentionBytes)}
-}
-
 // bytes returns the sum of the topic's limits, or 0 if it has none.
 func (c cost) bytes() *big.Int {
 	if c.limit == unlimited {
@@ -59,6 +52,12 @@ func (t *tally) add(c cost, sign int) {
 		t.budgeted += sign * c.partitions
 	}
 	t.bytes.Add(&t.bytes, new(big.Int).Mul(c.bytes(), big.NewInt(int64(sign))))
+}
+
+func (t *tally) clone() *tally {
+	c := &tally{topics: t.topics, partitions: t.partitions, budgeted: t.budgeted}
+	c.bytes.Set(&t.bytes)
+	return c
 }
 
 func (t *tally) usage() Usage {
@@ -96,7 +95,7 @@ func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) 
 		return p.needsLimit(topic, today)
 	}
 	// A topic without a limit can always get its share. A larger limit must fit, or it would use up other teams' budget.
-	if before.limit == unlimited && added == 0 && after.limit <= p.share(today, before) {
+	if before.limit == unlimited && added == 0 && after.limit <= p.share(today) {
 		return nil
 	}
 
@@ -108,7 +107,7 @@ func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) 
 	violation := p.violation(topic, "max_bytes", "the budget for retention.bytes times partitions is %s, %s are in use, and the request adds %s",
 		config.FormatBytes(p.MaxBytes), showBytes(&today.bytes), showBytes(growth))
 	if before.limit == unlimited {
-		violation.Detail += "; a topic without a limit may take " + config.FormatBytes(p.share(today, before)) + " for each partition"
+		violation.Detail += "; a topic without a limit may take " + config.FormatBytes(p.share(today)) + " for each partition"
 	}
 	return violation
 }
@@ -119,12 +118,5 @@ func (p *compiled) needsLimit(topic string, today *tally) *Violation {
 		config.FormatBytes(p.MaxBytes), showBytes(&today.bytes))
 }
 
-// share returns the retention.bytes with which all topics would fit into the byte budget, if a topic has no limit or the
-// budget is exceeded. Otherwise it returns unlimited.
-func (p *compiled) share(today *tally, topic cost) int64 {
-	mustShrink := topic.limit == unlimited || p.exceedsBytes(&today.bytes)
-	if p.MaxBytes == 0 || topic.exempt || !mustShrink {
-		return unlimited
-	}
-	return p.MaxBytes / int64(max(today.budgeted, 1))
-}
+// share returns the retention.bytes with which all partitions would fit into the byte budget.
+func (p *compiled) share(today *tally) int64 { return p.MaxBytes / int64(max(today.budgeted, 1)) }

@@ -10,15 +10,12 @@ import (
 // compactionDelays say how long a compacted topic keeps replaced records and tombstones.
 var compactionDelays = []string{"min.compaction.lag.ms", "delete.retention.ms"}
 
-// protectedChange is a change of one topic's effective configs. A protection gives way as far as the policy's other
-// rules demand, or a topic that breaks them could never comply.
+// protectedChange is a change of one topic's effective configs. A protection gives way as far as the policy's bounds
+// demand, or a topic that breaks them could never comply. It never gives way to a budget, whose usage others control.
 type protectedChange struct {
 	policy        *compiled
 	topic         string
 	before, after config.Values
-	// share is the retention.bytes down to which the topic may go to meet a byte budget, or unlimited if no budget
-	// demands a change.
-	share int64
 }
 
 // check returns a violation if the change is one that the policy protects the topic from.
@@ -41,16 +38,15 @@ func (c protectedChange) check() *Violation {
 	return nil
 }
 
-// cleanupPolicyIsDemanded reports whether the new cleanup.policy fixes its own bound, or only adds the delete that a
-// limit on the retention needs.
+// cleanupPolicyIsDemanded reports whether the new cleanup.policy fixes its own bound, or only adds the delete with
+// which the retention comes within all its bounds.
 func (c protectedChange) cleanupPolicyIsDemanded() bool {
 	if c.fixes(cleanupPolicy) {
 		return true
 	}
 
 	onlyAddsDelete := effective(c.after, cleanupPolicy) == normalized(cleanupPolicy, withDelete(effective(c.before, cleanupPolicy)))
-	needsLimit := c.share != unlimited || c.maximum(retentionMs) != unlimited || c.maximum(retentionBytes) != unlimited
-	return onlyAddsDelete && needsLimit
+	return onlyAddsDelete && slices.ContainsFunc(retentionLimits, c.fixes) && !slices.ContainsFunc(retentionLimits, c.endsOutside)
 }
 
 func withDelete(cleanup string) string {
@@ -64,7 +60,12 @@ func withDelete(cleanup string) string {
 func (c protectedChange) fixes(name string) bool {
 	bound := c.policy.Bounds[name]
 	applies := slices.Contains(c.policy.bounded(c.topic), name)
-	return applies && !bound.admits(name, effective(c.before, name)) && bound.admits(name, effective(c.after, name))
+	return applies && !bound.admits(name, effective(c.before, name)) && !c.endsOutside(name)
+}
+
+// endsOutside reports whether a config is outside its bound after the change.
+func (c protectedChange) endsOutside(name string) bool {
+	return !c.policy.Bounds[name].admits(name, effective(c.after, name))
 }
 
 // maximum returns the upper bound of an integer config, or unlimited.
@@ -102,9 +103,6 @@ func (c protectedChange) checkRetention() *Violation {
 // checkLimit returns a violation if a limit falls further than the policy demands.
 func (c protectedChange) checkLimit(name string, today, next int64) *Violation {
 	lowest := min(today, c.maximum(name))
-	if name == retentionBytes {
-		lowest = min(lowest, c.share)
-	}
 	if next >= lowest {
 		return nil
 	}

@@ -1,9 +1,8 @@
 package policy
 
 import (
-	"iter"
-	"maps"
 	"slices"
+	"strings"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -17,23 +16,22 @@ type Report struct {
 }
 
 // Reports returns a report for each policy, in order of prefix.
-func (s *Set) Reports(topics iter.Seq[Topic], brokers Brokers) []Report {
-	if s.Len() == 0 {
-		return nil
-	}
-
-	r := s.Review(topics, brokers)
-	nodes := brokers.nodes()
+func (l *Ledger) Reports() []Report {
 	broken := map[string][]Violation{} // by prefix
-	for _, name := range slices.Sorted(maps.Keys(r.governed())) {
-		for _, v := range r.brokenRules(r.topics[name], nodes) {
+	for _, t := range l.topics {
+		if !t.examined {
+			t.broken = l.brokenRules(t.Topic)
+			t.examined = true
+		}
+		for _, v := range t.broken {
 			broken[v.Prefix] = append(broken[v.Prefix], v)
 		}
 	}
 
 	var reports []Report
-	for _, p := range s.All() {
-		report := r.budgetReport(s.byPrefix[p.Prefix], nodes)
+	for _, p := range l.set.All() {
+		slices.SortStableFunc(broken[p.Prefix], func(a, b Violation) int { return strings.Compare(a.Topic, b.Topic) })
+		report := l.budgetReport(l.set.byPrefix[p.Prefix])
 		report.Violations = append(report.Violations, broken[p.Prefix]...)
 		reports = append(reports, report)
 	}
@@ -41,10 +39,10 @@ func (s *Set) Reports(topics iter.Seq[Topic], brokers Brokers) []Report {
 }
 
 // budgetReport returns a policy's usage on the node where it is highest, and the budgets that it exceeds.
-func (r *Review) budgetReport(p *compiled, nodes []int32) Report {
+func (l *Ledger) budgetReport(p *compiled) Report {
 	report := Report{Policy: p.Policy}
-	for _, node := range nodes {
-		if usage := r.tally(node, p).usage(); usage.Bytes >= report.Usage.Bytes {
+	for _, node := range l.nodes {
+		if usage := l.tally(node, p).usage(); usage.Bytes >= report.Usage.Bytes {
 			report.Usage = usage
 		}
 	}
@@ -60,14 +58,14 @@ func (r *Review) budgetReport(p *compiled, nodes []int32) Report {
 	return report
 }
 
-// brokenRules returns the rules that an existing topic breaks on any of nodes.
-func (r *Review) brokenRules(t Topic, nodes []int32) []Violation {
-	p := r.set.deciding(t.Name)
+// brokenRules returns the rules that an existing topic breaks on any node.
+func (l *Ledger) brokenRules(t Topic) []Violation {
+	p := l.set.deciding(t.Name)
 	found := []*Violation{p.checkName(t.Name), p.checkReplicas(t.Name, t.Replicas)}
-	for _, node := range nodes {
-		found = append(found, p.brokenBounds(t.Name, r.brokers.values(node, t))...)
-		for _, budget := range r.set.matching(t.Name) {
-			if budget.MaxBytes > 0 && r.cost(node, t).limit == unlimited {
+	for _, node := range l.nodes {
+		found = append(found, p.brokenBounds(t.Name, l.brokers.values(node, t))...)
+		for _, budget := range l.set.matching(t.Name) {
+			if budget.MaxBytes > 0 && l.cost(node, budget, t).limit == unlimited {
 				found = append(found, budget.violation(t.Name, "max_bytes", "the topic needs retention.bytes and a cleanup.policy with delete"))
 			}
 		}

@@ -2,11 +2,10 @@ package policy
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/chronik-go/chronik/internal/config"
 )
 
 // configs reads words of the form NAME=VALUE.
@@ -50,7 +49,7 @@ func expectChanges(t *testing.T, p Policy, name string, changes []configChange) 
 		if c.before != created {
 			existing = append(existing, topic(name, 1, c.before))
 		}
-		got := NewSet(p).Review(slices.Values(existing), Brokers{}).Check(topic(name, 1, c.after))
+		got := NewSet(p).Ledger(slices.Values(existing), Brokers{}).Review().Check(topic(name, 1, c.after))
 		expect(t, fmt.Sprintf("%s from %q to %q", name, c.before, c.after), got, c.want)
 	}
 }
@@ -109,75 +108,9 @@ func TestBoundsOfListsAndLocalRetention(t *testing.T) {
 	})
 }
 
-func TestProtectedRetention(t *testing.T) {
-	p := Policy{Prefix: "a", Protect: []Protection{Retention}, Exempt: []string{".*-changelog"}}
-	const compact = "cleanup.policy=compact "
-	changes := []configChange{
-		{"", "retention.ms=-1", ""},
-		{"", compact, "cleanup.policy is delete today, and is protected from a change to compact"},
-		{"", "cleanup.policy=", ""},
-		{"", "retention.ms=1000", "retention.ms is 7d today, and is protected from a reduction to 1s"},
-		{"retention.ms=-1", "", "retention.ms is unlimited today"},
-		{"", "retention.bytes=1024", "retention.bytes is unlimited today"},
-		{"", "retention.bytes=-5", ""},
-		{compact, "cleanup.policy=compact,delete", "retention.ms is unlimited today"},
-		{compact, compact + "retention.ms=1", ""},
-		{compact + "min.compaction.lag.ms=5", compact, "min.compaction.lag.ms is 5 today"},
-		{compact, compact + "delete.retention.ms=5", "delete.retention.ms is 1d today"},
-		{"remote.storage.enable=true", "", "disabling remote.storage.enable deletes records"},
-		{"remote.storage.enable=true", "remote.storage.enable=true local.retention.ms=1", ""},
-	}
-	expectChanges(t, p, "a", changes)
-	expectChanges(t, p, "a-changelog", []configChange{{"", "retention.ms=1000", ""}, {"", compact, ""}})
-
-	for _, name := range config.Topics.Names(func(d *config.Def) bool { return d.LosesData }) {
-		if !slices.ContainsFunc(changes, func(c configChange) bool { return strings.Contains(c.want, name) }) {
-			t.Errorf("%s can delete records: protect topics from that in protect.go, and add a case here", name)
-		}
-	}
-}
-
-func TestProtectedCleanupPolicy(t *testing.T) {
-	p := Policy{Prefix: "a", Protect: []Protection{CleanupPolicy}, Exempt: []string{".*-changelog"}}
-	for _, name := range []string{"a", "a-changelog"} {
-		expectChanges(t, p, name, []configChange{
-			{"cleanup.policy=compact", "", "protected from a change to delete"},
-			{"cleanup.policy=compact", "cleanup.policy=compact,delete", "protected from a change to compact,delete"},
-			{"cleanup.policy=delete,compact", "cleanup.policy=compact,delete,delete", ""},
-			{"", "cleanup.policy=delete retention.ms=1", ""},
-		})
-	}
-}
-
-// Otherwise a protected topic that breaks its policy could never comply.
-func TestProtectionsGiveWayAsFarAsThePolicyDemands(t *testing.T) {
-	bounded := Policy{Prefix: "a", Protect: Protections, Bounds: map[string]Bound{"retention.ms": {Max: "5000"}}}
-	expectChanges(t, bounded, "a", []configChange{
-		{"", "retention.ms=9000", ""},
-		{"", "retention.ms=5000", ""},
-		{"", "retention.ms=4999", "to meet the policy, it may fall to 5s"},
-		{"retention.ms=5000", "retention.ms=4999", "protected from a reduction"},
-		{"cleanup.policy=compact", "cleanup.policy=compact,delete retention.ms=5000", ""},
-		{"cleanup.policy=compact", "cleanup.policy=compact,delete retention.ms=1", "protected from a reduction"},
-		{"cleanup.policy=compact", "retention.ms=5000", "protected from a change to delete"},
-	})
-
-	deleting := Policy{Prefix: "a", Protect: Protections, Bounds: map[string]Bound{"cleanup.policy": {Allowed: []string{"delete"}}}}
-	expectChanges(t, deleting, "a", []configChange{{"cleanup.policy=compact", "retention.ms=-1", ""}})
-
-	budgeted := NewSet(Policy{Prefix: "a", Protect: Protections, MaxBytes: 1000})
-	r := budgeted.Review(slices.Values([]Topic{topic("a1", 2, ""), topic("a2", 8, "retention.bytes=500")}), Brokers{})
-	expect(t, "below its share", r.Check(topic("a1", 2, "retention.bytes=99")), "it may fall to 100")
-	for _, next := range []Topic{topic("a1", 2, "retention.bytes=100"), topic("a2", 8, "retention.bytes=100")} {
-		expect(t, "to its share", r.Check(next), "")
-		r.Accept(next)
-	}
-	expect(t, "within the budget", r.Check(topic("a2", 8, "retention.bytes=99")), "protected from a reduction")
-}
-
 func TestNamesAndReplicas(t *testing.T) {
 	s := NewSet(Policy{Prefix: "a.", Owner: "ann", NamePattern: `a\.[a-z]+`, MinReplicationFactor: 3})
-	r := s.Review(slices.Values([]Topic{{Name: "a.OLD", Partitions: 1, Replicas: 1}}), Brokers{})
+	r := s.Ledger(slices.Values([]Topic{{Name: "a.OLD", Partitions: 1, Replicas: 1}}), Brokers{}).Review()
 	expect(t, "a good name", r.Check(topic("a.b", 1, "")), "")
 	expect(t, "a bad name", r.Check(topic("a.b2", 1, "")),
 		`topic "a.b2" would violate the rule name_pattern of the policy for "a.": the name must match a\.[a-z]+; the policy's owner is ann`)
@@ -224,12 +157,12 @@ func TestBudgets(t *testing.T) {
 		{over[1:], topic("a2", 1, "retention.bytes=5000"), "max_bytes"},
 		{over[1:], topic("a2", 2, ""), "needs retention.bytes"},
 	} {
-		expect(t, fmt.Sprint(c.next), s.Review(slices.Values(c.existing), Brokers{}).Check(c.next), c.want)
+		expect(t, fmt.Sprint(c.next), s.Ledger(slices.Values(c.existing), Brokers{}).Review().Check(c.next), c.want)
 	}
 }
 
 func TestTheChangesOfOneRequestShareTheBudgets(t *testing.T) {
-	r := NewSet(Policy{Prefix: "a", MaxPartitions: 3}).Review(slices.Values([]Topic{}), Brokers{})
+	r := NewSet(Policy{Prefix: "a", MaxPartitions: 3}).Ledger(slices.Values([]Topic{}), Brokers{}).Review()
 	for i, want := range []string{"", "", "", "3 are in use"} {
 		next := topic(fmt.Sprint("a", i), 1, "")
 		expect(t, next.Name, r.Check(next), want)
@@ -259,11 +192,11 @@ func TestBrokerDefaults(t *testing.T) {
 		{2, "log.retention.ms=-1", `topic "a" would violate the rule bounds`},
 		{2, "log.retention.bytes=251", "max_bytes"},
 	} {
-		expect(t, fmt.Sprint(c.node, " ", c.next), s.Review(slices.Values(topics), brokers).CheckBroker(c.node, configs(c.next)), c.want)
+		expect(t, fmt.Sprint(c.node, " ", c.next), s.Ledger(slices.Values(topics), brokers).Review().CheckBroker(c.node, configs(c.next)), c.want)
 	}
 
 	// Each of these two changes is allowed alone.
-	r := s.Review(slices.Values([]Topic{topic("a", 1, "retention.ms=5")}), brokers)
+	r := s.Ledger(slices.Values([]Topic{topic("a", 1, "retention.ms=5")}), brokers).Review()
 	expect(t, "unsetting", r.Check(topic("a", 1, "")), "")
 	expect(t, "one node's default", r.CheckBroker(2, configs("log.retention.ms=-1")), "")
 	r.AcceptBroker(2, configs("log.retention.ms=-1"))
@@ -279,7 +212,7 @@ func TestReportsListWhatExistingTopicsBreak(t *testing.T) {
 		topic("agood", 5, "retention.bytes=30"), topic("b", 1, ""), topic("c", 1, ""),
 		{Name: "aBAD", Partitions: 1, Replicas: 1, Configs: configs("retention.ms=-1")},
 	}
-	reports := s.Reports(slices.Values(topics), Brokers{Dynamic: map[int32]map[string]string{1: configs("log.roll.ms=5")}})
+	reports := s.Ledger(slices.Values(topics), Brokers{Dynamic: map[int32]map[string]string{1: configs("log.roll.ms=5")}}).Reports()
 
 	var got []string
 	for _, v := range reports[0].Violations {
@@ -291,5 +224,21 @@ func TestReportsListWhatExistingTopicsBreak(t *testing.T) {
 	}
 	if len(reports) != 2 || reports[1].Violations != nil || reports[1].Usage.Topics != 1 {
 		t.Errorf("got %+v", reports)
+	}
+}
+
+func TestALongerPrefixKeepsWhatAByteBudgetNeeds(t *testing.T) {
+	team := Policy{Prefix: "a", MaxBytes: 1000, Exempt: []string{".*-changelog"}, Defaults: configs("retention.bytes=5 segment.ms=7")}
+	s := NewSet(Policy{Prefix: AllTopics, MaxBytes: 2000}, team, Policy{Prefix: "a.legacy"}, Policy{Prefix: "a.own", MaxBytes: 10})
+	for _, c := range []struct{ name, set, defaults, want string }{
+		{"a.legacy", "", "retention.bytes=5", ""},
+		{"a.legacy-changelog", "cleanup.policy=compact", "", ""},
+		{"a.own-changelog", "cleanup.policy=compact", "retention.bytes=5", `max_bytes of the policy for "a.own"`},
+	} {
+		if got := s.WithDefaults(c.name, nil); !maps.Equal(got, configs(c.defaults)) {
+			t.Errorf("%s gets the defaults %v, want %q", c.name, got, c.defaults)
+		}
+		next := Topic{Name: c.name, Partitions: 1, Configs: s.WithDefaults(c.name, configs(c.set))}
+		expect(t, c.name, s.Ledger(slices.Values([]Topic{}), Brokers{}).Review().Check(next), c.want)
 	}
 }

@@ -123,33 +123,18 @@ func (s *Set) matching(topic string) []*compiled {
 	return all
 }
 
-// exempts reports whether a topic's policy exempts it from the rules on retention and truncation.
-func (s *Set) exempts(topic string) bool {
-	p := s.deciding(topic)
-	return p != nil && p.exempts(topic)
-}
-
-// WithDefaults returns the configs of a new topic together with its policy's defaults. It does not change configs.
-//
-// An exempt topic gets no default that decides its retention, which would delete records that its application needs.
-func (s *Set) WithDefaults(topic string, configs map[string]string) map[string]string {
-	p := s.deciding(topic)
-	if p == nil || len(p.Defaults) == 0 {
-		return configs
+// exemptsFrom reports whether a topic is exempt from the byte budget of one of its policies. That policy can exempt it,
+// and so can any with a longer prefix.
+func (s *Set) exemptsFrom(budget *compiled, topic string) bool {
+	for _, p := range s.matching(topic) {
+		if p.exempts(topic) {
+			return true
+		}
+		if p == budget {
+			break
+		}
 	}
-
-	all := maps.Clone(p.Defaults)
-	if p.exempts(topic) {
-		maps.DeleteFunc(all, func(name, _ string) bool { return decidesRetention(name) })
-	}
-	maps.Copy(all, configs)
-	return all
-}
-
-// DefaultReplicationFactor returns the replication factor of a new topic that asks for the default.
-func (s *Set) DefaultReplicationFactor(topic string, clusterDefault int) int {
-	p, _ := s.For(topic)
-	return max(clusterDefault, p.MinReplicationFactor)
+	return false
 }
 
 func (p *compiled) compile() {

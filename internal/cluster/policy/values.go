@@ -28,11 +28,13 @@ const unlimited = math.MaxInt64
 // retentionLimits are the configs in which a negative number means no limit.
 var retentionLimits = []string{retentionMs, retentionBytes, localPrefix + retentionMs, localPrefix + retentionBytes}
 
+func isRetentionLimit(name string) bool { return slices.Contains(retentionLimits, name) }
+
 // decidesRetention reports whether a config decides how long records are kept. Exempt topics get neither its bound nor
 // its default.
 func decidesRetention(name string) bool {
 	def, known := config.Topics.Lookup(name)
-	return known && def.LosesData || slices.Contains(retentionLimits, name)
+	return known && def.LosesData || isRetentionLimit(name)
 }
 
 func typeOf(name string) config.Type {
@@ -46,7 +48,7 @@ func typeOf(name string) config.Type {
 func normalized(name, value string) string {
 	value = strings.TrimSpace(value)
 	switch {
-	case slices.Contains(retentionLimits, name) && strings.HasPrefix(value, "-") && compare(value, "0") < 0:
+	case isRetentionLimit(name) && strings.HasPrefix(value, "-") && compare(value, "0") < 0:
 		return strconv.FormatInt(unlimited, 10)
 	case typeOf(name) == config.Boolean:
 		return strings.ToLower(value)
@@ -59,7 +61,7 @@ func normalized(name, value string) string {
 // effective returns the normalized value with which a topic's partitions work. It follows partition.NewTopicConfig.
 func effective(v config.Values, name string) string {
 	switch {
-	case slices.Contains(retentionLimits, name):
+	case isRetentionLimit(name):
 		return strconv.FormatInt(retention(v, name), 10)
 	case name == "segment.bytes" && v.Int("internal.segment.bytes") > 0:
 		return v.String("internal.segment.bytes")
@@ -89,7 +91,7 @@ func offloads(v config.Values) bool {
 
 // Show returns a config's value as people write it, such as 7d, 1GiB or unlimited.
 func Show(name, value string) string {
-	if slices.Contains(retentionLimits, name) && normalized(name, value) == strconv.FormatInt(unlimited, 10) {
+	if isRetentionLimit(name) && normalized(name, value) == strconv.FormatInt(unlimited, 10) {
 		return "unlimited"
 	}
 	if def, known := config.Topics.Lookup(name); known {
@@ -119,6 +121,23 @@ func (b Brokers) nodes() []int32 {
 		}
 	}
 	return nodes
+}
+
+// sameDefaults reports whether topics inherit the same configs from b and from other.
+func (b Brokers) sameDefaults(other Brokers) bool {
+	nodes := b.nodes()
+	differs := func(node int32) bool {
+		return !maps.Equal(topicDefaults(b.Dynamic[node]), topicDefaults(other.Dynamic[node]))
+	}
+	return maps.Equal(b.Static, other.Static) && slices.Equal(nodes, other.nodes()) && !slices.ContainsFunc(nodes, differs)
+}
+
+// with returns the configs after the dynamic ones of a node, or of allNodes, were replaced.
+func (b Brokers) with(node int32, configs map[string]string) Brokers {
+	dynamic := map[int32]map[string]string{}
+	maps.Copy(dynamic, b.Dynamic)
+	dynamic[node] = configs
+	return Brokers{Static: b.Static, Dynamic: dynamic}
 }
 
 // values returns a topic's effective configs on one of nodes.

@@ -132,9 +132,7 @@ func (b *Broker) changePolicy(ctx context.Context, rc *request.Context, from *km
 	}
 
 	// Each node checks truncations against its own image.
-	ctx, cancel = clock.WithTimeout(ctx, b.env.Clock, configsVisible)
-	defer cancel()
-	b.propagation.awaitImages(ctx, b.env.Cluster.Image().Index)
+	b.propagation.awaitPermissions(ctx, b.env.Cluster.Image().Index)
 	return nil
 }
 

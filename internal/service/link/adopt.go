@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 )
 
 // adopt reverses the direction of replication (failback): local topics become mirrors of their own promoted copies at
@@ -81,7 +82,7 @@ func (c *command) planAdoption(
 		case !slices.Contains(originals, t) || t.Mirror.ReadOnly():
 			return fmt.Errorf("the source's %s is not a promoted mirror of a topic here, "+orUnseen, name)
 		default:
-			refusals = append(refusals, checkAdoptable(t, theirs[name], here))
+			refusals = append(refusals, checkAdoptable(t, theirs[name], here, c.img.Policies))
 			c.change.Mirrors[t.ID] = c.adoptedMirror(t, from, theirs[name])
 		}
 		c.addResult(adminapi.LinkedTopic{Name: name, Partitions: len(from.partitions)})
@@ -109,10 +110,13 @@ func (c *command) adoptedMirror(t *metadata.Topic, from *sourceTopic, promoted *
 }
 
 // checkAdoptable returns nil if a topic has exactly the records with which its copy was promoted.
-func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports) error {
+func checkAdoptable(t *metadata.Topic, promoted *metadata.Mirror, here reports, policies *policy.Set) error {
 	suggestion := "delete the topic, which is then copied anew"
 	if t.OfRegistry() {
 		suggestion = "after setting its schema.registry=false, " + suggestion
+	}
+	if protected := policies.CheckDeletion(t.Name); protected != nil {
+		suggestion = fmt.Sprintf("after removing deletion from protect in the topic policy for %q, %s", protected.Prefix, suggestion)
 	}
 	if promoted.Failed || len(promoted.Ends) != len(t.Partitions) {
 		return fmt.Errorf("the copy of %s had failed, or lacked partitions: save what you need, and %s", t.Name, suggestion)

@@ -6,6 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 )
 
 func TestOnlyATopicWithTheRecordsOfItsCopyIsAdopted(t *testing.T) {
@@ -28,8 +29,12 @@ func TestOnlyATopicWithTheRecordsOfItsCopyIsAdopted(t *testing.T) {
 		{"the copy had failed", metadata.Mirror{Ends: promoted.Ends, Failed: true}, endsAt(20, 20), "had failed"},
 		{"the copy lacked a partition", metadata.Mirror{Ends: []int64{10}}, endsAt(20, 20), "lacked partitions"},
 	} {
-		checkError(t, c.name, checkAdoptable(topicWith("t", nil), &c.promoted, c.here), c.refusal)
+		checkError(t, c.name, checkAdoptable(topicWith("t", nil), &c.promoted, c.here, nil), c.refusal)
 	}
+
+	protected := policy.NewSet(policy.Policy{Prefix: "t", Protect: []policy.Protection{policy.Deletion}})
+	err := checkAdoptable(topicWith("t", nil), &metadata.Mirror{Failed: true}, nil, protected)
+	checkError(t, "a protected topic", err, `after removing deletion from protect in the topic policy for "t", delete the topic`)
 }
 
 func TestOnlyTheOriginalOfAPromotedMirrorCanBeAdopted(t *testing.T) {

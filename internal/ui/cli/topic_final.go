@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -118,7 +117,7 @@ func topicTrim(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := s.Protection(ctx, found.Topic, (*policy.Set).CheckTruncation); err != nil {
+			if err := s.TruncationProtection(ctx, found.Topic); err != nil {
 				return err
 			}
 			if !s.mayAct(&do) {
@@ -211,7 +210,7 @@ func topicDelete(o *options) *cobra.Command {
 func (s *session) deletionProtections(ctx context.Context, names []string) error {
 	var errs []error
 	for _, name := range names {
-		errs = append(errs, s.Protection(ctx, name, (*policy.Set).CheckDeletion))
+		errs = append(errs, s.DeletionProtection(ctx, name))
 	}
 	return errors.Join(errs...)
 }

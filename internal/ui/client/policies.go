@@ -51,13 +51,25 @@ func (s *Cluster) ChangePolicy(ctx context.Context, cmd adminapi.PolicyCommand, 
 	return Needing(ResponseError(result.Code, &result.Error), OnCluster(auth.Alter))
 }
 
-// Protection returns the error with which the cluster would reject the deletion or truncation of a topic. check is
-// policy.Set.CheckDeletion or CheckTruncation. Kafka's protocol has no dry run for either, and no message for the second.
-//
-// The result is nil if the policies can't be read, because the cluster decides in any case.
-func (s *Cluster) Protection(ctx context.Context, topic string, check func(*policy.Set, string) *policy.Violation) error {
+// DeletionProtection returns the error with which a topic's policy would reject its deletion, for which Kafka's protocol
+// has no dry run. The result is nil if the policies can't be read, because the cluster decides in any case.
+func (s *Cluster) DeletionProtection(ctx context.Context, topic string) error {
 	policies, _ := s.StoredPolicies(ctx, topic)
-	if violation := check(policies, topic); violation != nil {
+	violation := policies.CheckDeletion(topic)
+	if violation == nil {
+		return nil
+	}
+
+	if mirror, _ := s.Mirror(ctx, topic); mirror.ReadOnly() {
+		return nil
+	}
+	return Refusal(kerr.PolicyViolation, violation.Error())
+}
+
+// TruncationProtection is like DeletionProtection for the deletion of records, whose response has no message.
+func (s *Cluster) TruncationProtection(ctx context.Context, topic string) error {
+	policies, _ := s.StoredPolicies(ctx, topic)
+	if violation := policies.CheckTruncation(topic); violation != nil {
 		return Refusal(kerr.PolicyViolation, violation.Error())
 	}
 	return nil

@@ -40,6 +40,7 @@ func Diff(f *File, s *State, opts Options) (*Plan, error) {
 	d.diffPolicies()
 	d.diffCluster()
 	d.diffTopics()
+	d.rehearse()
 	d.diffGroups()
 	d.diffQuotas()
 	if len(d.spared) > 0 {
@@ -56,10 +57,13 @@ type differ struct {
 	state *State
 	// next has the topics' defaults after the plan, once diffCluster has run.
 	next config.Layers
-	// policies has the topic policies after the plan, once diffPolicies has run.
-	policies *policy.Set
-	spared   []string
-	errs     []error
+	// policies has the topic policies under which the topics change, and introduced those that are set afterwards. Both
+	// are complete once diffPolicies has run.
+	policies, introduced *policy.Set
+	// effects has what the steps do to the topics, for rehearse.
+	effects []effect
+	spared  []string
+	errs    []error
 }
 
 func (d *differ) note(format string, args ...any) {
@@ -218,6 +222,7 @@ func (d *differ) diffCluster() {
 		losses := d.lossesByDefaults()
 		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, losses)
 		d.warnOfOtherBrokers(losses)
+		d.effects = append(d.effects, effect{phase: defaults})
 	}
 }
 

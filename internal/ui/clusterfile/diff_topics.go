@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
@@ -31,6 +32,7 @@ func (d *differ) diffTopics() {
 		}
 	}
 	d.createTopics(missing)
+	d.foreseeCreations(missing)
 	maps.DeleteFunc(unlisted, func(name string, t topicState) bool { return t.own || !d.Scope.covers(name) })
 	if len(unlisted) > 0 && d.file.has(topicsSection) {
 		d.note("topics that are not in the file stay as they are: %s", dataloss.Some(slices.Sorted(maps.Keys(unlisted))))
@@ -38,7 +40,11 @@ func (d *differ) diffTopics() {
 }
 
 func (d *differ) configureTopic(t topic, have topicState) {
-	transition := d.planTransition(have.configs, d.after(have.configs, t.configured))
+	next := d.after(have.configs, t.configured)
+	transition := d.planTransition(have.configs, next)
+	if !maps.Equal(have.configs, next) {
+		d.effects = append(d.effects, effect{transition.overridePhase, t.at, policy.Topic{Name: t.name, Configs: next}})
+	}
 	d.alter(transition.overridePhase, topicOwner, t.configured, have.configs, transition.overrideLosses)
 }
 
@@ -54,6 +60,7 @@ func (d *differ) growTopic(t topic, have topicState) {
 		Action: change, Kind: "topic", Name: t.name, Detail: fmt.Sprintf("partitions %d -> %d", have.partitions, t.partitions),
 		Needs: MovesKeys, Why: "keys move to other partitions",
 	}}
+	d.effects = append(d.effects, effect{resizing, t.at, policy.Topic{Name: t.name, Partitions: t.partitions}})
 	d.add(step{resizing, t.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
 		grow := c.Admin.UpdatePartitions
 		if dry {

@@ -64,15 +64,16 @@ type phase int
 
 const (
 	granting   phase = iota // Users and ACLs exist before ACLs are enforced.
-	governing               // Policies are final before the changes that they limit.
+	governing               // Policies in force are final before the changes that they limit.
 	holding                 // Groups keep their unfinished jobs before any retention changes.
 	overriding              // Topics get their own configs before the defaults change.
 	defaults
 	inheriting // Topics are created, or return to the defaults, once those are final.
 	resizing
-	limiting // Groups may name new topics, and quotas may slow this client.
-	revoking // Permissions are removed late, because earlier steps may need them.
-	ownLogin // This client's password changes last, because it can't reconnect afterwards.
+	limiting    // Groups may name new topics, and quotas may slow this client.
+	introducing // New policies come after the topics, so that an export with older topics can rebuild a cluster.
+	revoking    // Permissions are removed late, because earlier steps may need them.
+	ownLogin    // This client's password changes last, because it can't reconnect afterwards.
 )
 
 // step is one request. With dry it changes nothing, and only asks whether it would be accepted.
@@ -127,8 +128,8 @@ type Plan struct {
 	// Warnings name the losses of changes that need no flag, missing dead-letter topics, and ACLs of other teams.
 	Warnings []string
 	steps    []step
-	// changesPolicies says that a dry run of the other steps is judged by outdated policies.
-	changesPolicies bool
+	// outdatesDryRun says that earlier steps change what the policies allow later ones, which the cluster's dry run misses.
+	outdatesDryRun bool
 }
 
 // Changes returns the differences in the order of their execution.
@@ -165,8 +166,8 @@ func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
 			if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 				return err
 			}
-			if p.changesPolicies && errors.Is(err, kerr.PolicyViolation) {
-				p.Warnings = append(p.Warnings, fmt.Sprintf("this fails unless the file's policies allow it: %v", err))
+			if p.outdatesDryRun && errors.Is(err, kerr.PolicyViolation) {
+				p.Warnings = append(p.Warnings, fmt.Sprintf("this fails unless the file's earlier changes allow it: %v", err))
 				continue
 			}
 			if toExecute || !forbidden(err) {

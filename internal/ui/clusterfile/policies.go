@@ -127,11 +127,17 @@ func (d *differ) diffPolicies() {
 	listed := map[string]bool{}
 	for _, want := range d.file.policies {
 		listed[want.Prefix] = true
-		d.policies = d.policies.With(want.Policy)
+		when := introducing
+		if _, overrides := d.state.policies.For(want.Prefix); overrides {
+			when = governing
+			d.policies = d.policies.With(want.Policy)
+		} else {
+			d.introduced = d.introduced.With(want.Policy)
+		}
 
 		have, exists := d.state.policies.Get(want.Prefix)
 		if changes := policyChanges(have, want.Policy, exists); len(changes) > 0 {
-			d.changePolicy(want.at, changes, adminapi.PolicyCommand{Policy: want.Policy})
+			d.changePolicy(when, want.at, changes, adminapi.PolicyCommand{Policy: want.Policy})
 		}
 	}
 
@@ -139,14 +145,16 @@ func (d *differ) diffPolicies() {
 		c := Change{Action: remove, Kind: policyKind, Name: have.Prefix}
 		if !listed[have.Prefix] && d.Scope.covers(have.Prefix) && d.prunes(c.subject()) {
 			d.policies = d.policies.Without(have.Prefix)
-			d.changePolicy(d.file.sections[policiesSection], []Change{c}, adminapi.PolicyCommand{Policy: have, Delete: true})
+			d.changePolicy(governing, d.file.sections[policiesSection], []Change{c}, adminapi.PolicyCommand{Policy: have, Delete: true})
 		}
 	}
 }
 
-func (d *differ) changePolicy(at location, changes []Change, cmd adminapi.PolicyCommand) {
-	d.changesPolicies = true
-	d.add(step{governing, at, changes, func(ctx context.Context, c *Cluster, dry bool) error { return c.ChangePolicy(ctx, cmd, dry) }})
+func (d *differ) changePolicy(when phase, at location, changes []Change, cmd adminapi.PolicyCommand) {
+	if when == governing {
+		d.outdatesDryRun = true
+	}
+	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error { return c.ChangePolicy(ctx, cmd, dry) }})
 }
 
 // policyChanges returns one change for a new policy, and otherwise one for each field that differs.
@@ -169,7 +177,7 @@ func policyChanges(have, want policy.Policy, exists bool) []Change {
 // Otherwise the next run would prune what the cluster has added to a topic of the file.
 func (d *differ) withPolicyDefaults(t topic, have map[string]string) topic {
 	configs := map[string]string{}
-	for name := range d.policies.WithDefaults(t.name, nil) {
+	for _, name := range slices.AppendSeq(d.policies.Limited(t.name), maps.Keys(d.policies.WithDefaults(t.name, nil))) {
 		if value, isSet := have[name]; isSet {
 			configs[name] = value
 		}

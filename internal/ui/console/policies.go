@@ -232,10 +232,10 @@ func (r *request) topicPolicy(topic string) *policy.Policy {
 	return nil
 }
 
-// protection returns why a topic's policy blocks a confirmation page, or "". See client.Cluster.Protection.
-func (r *request) protection(topic string, check func(*policy.Set, string) *policy.Violation) string {
-	if err := r.Protection(r.ctx, topic, check); err != nil {
-		return err.Error()
+// blockedBy returns why a protection blocks a confirmation page, or "" if there is none.
+func blockedBy(protection error) string {
+	if protection == nil {
+		return ""
 	}
-	return ""
+	return protection.Error()
 }

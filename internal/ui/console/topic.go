@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -151,7 +150,7 @@ func planDeleteTopic(r *request) (view, error) {
 		plan{What: fmt.Sprintf("Topic %s will be deleted with all its records: %s, %s. That can't be undone.", t.Name,
 			times(int(all.Records), "record", "records"), size(all.Bytes)),
 			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
-			Blocked: r.protection(t.Name, (*policy.Set).CheckDeletion),
+			Blocked: blockedBy(r.DeletionProtection(r.ctx, t.Name)),
 			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic", "name", t.Name))}), nil
 }
 
@@ -188,7 +187,7 @@ func planTrim(r *request) (view, error) {
 	}
 	p.What = fmt.Sprintf("The oldest %s of topic %s will be deleted. That can't be undone.", times(int(n), "record", "records"), t.Name)
 	p.Fields = [][2]string{{"name", t.Name}, {"seen", seen(t)}, {"at", "<" + strings.Join(at, ",")}}
-	p.Blocked = r.protection(t.Name, (*policy.Set).CheckTruncation)
+	p.Blocked = blockedBy(r.TruncationProtection(r.ctx, t.Name))
 	if n == 0 {
 		p.Blocked = "No record is older than that."
 	}
