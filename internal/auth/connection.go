@@ -62,7 +62,7 @@ type Socket interface {
 	Linger()
 	// Closing says whether the half-close described at Linger has begun, so that new requests get no response.
 	Closing() bool
-	// Delay says that the request waits on purpose, and has so many bytes besides its frame. The server then counts it
-	// against a budget of its own.
-	Delay(decodedBytes int64)
+	// Delay says that the request would wait on purpose, and needs so many bytes with its frame. It reports whether the
+	// server has moved it to the budget for such requests. Otherwise the request must not wait.
+	Delay(bytes int64) (moved bool)
 }

@@ -340,6 +340,6 @@ func (n *Node) PendingWrites() (partition, node int64) {
 	most := scaled(budgetRules[pendingWriteBudget].usual, l.MemoryLimit)
 	node = max(pendingWriteBudget.Size(n.memoryFor(pendingWriteBudget)), min(forRequests, most))
 
-	delayed, _, _ := n.RemoteReplicationMemory()
+	_, delayed, _ := n.RemoteReplicationMemory() // No more records than these are held.
 	return min(node*3/4, 128<<20) + delayed, node + delayed
 }

@@ -25,7 +25,8 @@ func TestRemoteReplicationReachesOnlyOtherRacksAndSaysWhatIsMissing(t *testing.T
 		n.cfg.Rack = []string{"a", "a", "b", "c"}[i]
 		n.tune = &Tuning{Remote: func(c *remote.Config) {
 			c.Limits.GatherTime = 5 * time.Millisecond
-			c.Limits.LeastBytes = 1
+			c.Limits.UploadCost = 0
+			c.Limits.DownloadCost = 0
 			c.Limits.UploadTime = 3 * time.Second
 			c.Limits.TransferTime = 5 * time.Second
 			c.Limits.StragglerTime = 5 * time.Second

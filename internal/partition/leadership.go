@@ -70,6 +70,7 @@ func (p *Partition) LeaderLost(term uint64) {
 	}
 	p.mu.Unlock()
 
+	p.ReleaseDelayed()
 	p.tier.EndCut(AnyHold)
 	p.wakeAll()
 }

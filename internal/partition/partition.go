@@ -111,8 +111,8 @@ type Partition struct {
 	// Invariant: logStart <= highWatermark.
 	logStart atomic.Int64
 
-	inFlightBytes atomic.Int64          // between Produce and done
-	held          atomic.Int32          // the batches that ManagerConfig.Remote has
+	inFlightBytes atomic.Int64 // between Produce and done
+	held          heldBatches
 	fault         atomic.Pointer[error] // why the replica is fenced; the first error stays
 	filling       segment.Filling       // tracks how full the newest extent is; only the write-ahead log's writer uses it
 	closed        atomic.Bool
@@ -270,6 +270,7 @@ func (p *Partition) Close() error {
 	p.mu.Lock()
 	p.aging.count()
 	p.mu.Unlock()
+	p.ReleaseDelayed()
 	p.wakeAll()
 
 	p.stager.Close()

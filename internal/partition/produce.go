@@ -38,7 +38,7 @@ type produceProposal struct {
 
 	delay    Delay
 	proposed func() // WriteRequest.Proposed
-	mayWait  bool   // the batch was offered to the Holder
+	wasHeld  bool   // the batch was offered to the Holder
 
 	// Partition.mu guards the rest, until the proposal is finished.
 	base       int64 // the base offset; noOffset until Prepare has assigned it, or found the original of a retry

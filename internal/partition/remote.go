@@ -1,54 +1,98 @@
 package partition
 
+import "sync"
+
 // A Holder delays batches while their records travel to the followers through object storage. remote.Service is one,
 // and documents the method.
 type Holder interface {
 	Hold(raftGroup uint64, batch []byte, release func()) (held bool)
 }
 
-// Delay says whether a batch may wait for remote replication before it is proposed.
+// Delay says how a batch relates to those that wait for remote replication.
 type Delay int8
 
 const (
-	// NoDelay proposes the batch at once, even before held ones. It is for batches whose wait would use up something that
-	// the producers of other topics need, such as the stream from the node that has forwarded them.
+	// NoDelay proposes the batch at once, even before held ones. It is for clients whose batches are never held.
 	NoDelay Delay = iota
-	// BehindHeld makes the batch wait only for the batches that the partition holds already.
-	BehindHeld
-	// ThroughBucket holds the batch while its records travel.
+	// EndDelays proposes the partition's held batches at once, and then this one.
+	EndDelays
+	// ThroughBucket holds the batch while its records travel. If the Holder declines, it is like EndDelays.
 	ThroughBucket
 )
+
+// heldBatches keeps the batches that wait for remote replication in order. Releasing one releases all before it.
+type heldBatches struct {
+	// mu is held while batches are enqueued, so that none overtakes another. It is taken after joining.mu, and before
+	// Partition.mu.
+	mu       sync.Mutex
+	queue    []*produceProposal
+	released uint64 // how many batches have left the queue, which is the number of its first one
+}
 
 // propose gives a batch to the log, after its Delay. The batch of a transaction must have been verified by now, so that
 // Producer.CheckTransaction rejects it if the marker of an abort overtakes it.
 func (p *Partition) propose(r Replica, pr *produceProposal) {
-	mayWait := pr.delay == ThroughBucket || pr.delay == BehindHeld && p.held.Load() > 0
-	if !mayWait {
+	if pr.delay == NoDelay {
 		r.Enqueue(pr)
 		return
 	}
 
-	release := func() {
+	h := &p.held
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if pr.delay == EndDelays {
+		h.release(r, len(h.queue))
+		r.Enqueue(pr)
+		return
+	}
+
+	number := h.released + uint64(len(h.queue))
+	pr.wasHeld = true
+	h.queue = append(h.queue, pr)
+
+	held := p.manager.cfg.Remote.Hold(p.raftGroup, pr.batch, func() { h.releaseThrough(r, number) })
+	if !held {
+		h.release(r, len(h.queue))
+	}
+}
+
+// releaseThrough releases the batches up to the one with a number, unless that has happened.
+func (h *heldBatches) releaseThrough(r Replica, number uint64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	if number >= h.released {
+		h.release(r, int(number-h.released)+1)
+	}
+}
+
+// release enqueues the first count batches. mu is held.
+func (h *heldBatches) release(r Replica, count int) {
+	for _, pr := range h.queue[:count] {
 		if pr.proposed != nil {
 			pr.proposed()
 		}
 		r.Enqueue(pr)
-		p.held.Add(-1) // Only now may a later batch skip the Holder.
 	}
 
-	var upload []byte
-	if pr.delay == ThroughBucket {
-		upload = pr.batch
-	}
+	clear(h.queue[:count]) // The array must not keep the batches in memory.
+	h.queue = h.queue[count:]
+	h.released += uint64(count)
+}
 
-	pr.mayWait = true
-	p.held.Add(1)
-	held := p.manager.cfg.Remote.Hold(p.raftGroup, upload, release)
-	if !held {
-		release()
-	}
+// ReleaseDelayed implements multiraft.Delaying. It must also be called when the leadership has ended, so that the held
+// batches fail at once, and are sent to the next leader before their producers write there.
+func (p *Partition) ReleaseDelayed() (released bool) {
+	h := &p.held
+	h.mu.Lock()
+	defer h.mu.Unlock()
+
+	count := len(h.queue)
+	h.release(p.raft(), count)
+	return count > 0
 }
 
 // Admitted implements multiraft.AdmittedProposal. If the queue refused a batch after its wait, the next one of the same
 // producer could overtake it. Partition.reserve has counted the batch all along.
-func (pr *produceProposal) Admitted() bool { return pr.mayWait }
+func (pr *produceProposal) Admitted() bool { return pr.wasHeld }

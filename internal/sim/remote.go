@@ -35,7 +35,8 @@ func (s *settings) drawRemoteNodes(r *rand.Rand) {
 // drawRemoteLimits returns limits with which small batches are uploaded. Some make followers lose their records early.
 func drawRemoteLimits(r *rand.Rand) remote.Limits {
 	return remote.Limits{
-		GatherTime: engine.Pick(r, 5*ms, 20*ms, 60*ms), ObjectBytes: engine.Pick[int64](r, 2<<10, 64<<10), LeastBytes: engine.Pick[int64](r, 1, 1, 500),
+		GatherTime: engine.Pick(r, 5*ms, 20*ms, 60*ms), ObjectBytes: engine.Pick[int64](r, 2<<10, 64<<10),
+		UploadCost: engine.Pick[int64](r, 0, 0, 800), DownloadCost: engine.Pick[int64](r, 0, 0, 100),
 		UploadTime: 75 * ms, TransferTime: 120 * ms, StragglerTime: engine.Pick(r, 5*ms, 30*ms),
 		OfferTime: 300 * ms, KeepTime: engine.Pick(r, 500*ms, 500*ms, 500*ms, 25*ms),
 		ProbeInterval: 30 * ms, IdleProbeInterval: 2 * time.Second,

@@ -62,15 +62,6 @@ func (c *call) begin(ctx context.Context, a *api, r *walked) (err error) {
 	return err
 }
 
-// moveToDelayedMemory makes a request that waits for remote replication give up the memory that other requests need.
-func (c *call) moveToDelayedMemory() {
-	c.conn.socket.Delay(c.decodedBytes)
-	if c.decodedBytes > 0 {
-		c.conn.releaseDecoded(c.req, c.decodedBytes)
-		c.decodedBytes = 0
-	}
-}
-
 // expectsNoResponse reports whether req is a Produce request with acks=0.
 func expectsNoResponse(req kmsg.Request) bool {
 	write, ok := req.(*kmsg.ProduceRequest)

@@ -131,6 +131,7 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 			Subject:  access.Subject{Who: c.session.Caller(), Policy: policy},
 			Session:  c.session,
 			Holder:   c.holder,
+			Socket:   c.socket,
 			Reader:   &c.reader,
 			Quota:    c.session.Meter(r.clientID),
 			Memory:   int64(len(rest)) + r.decodedBytes,
@@ -142,8 +143,9 @@ func (c *conn) begin(ctx context.Context, key, version int16, rest []byte) (fini
 		return nil, false, err
 	}
 
-	if call.rc.Delayed && c.socket != nil {
-		call.moveToDelayedMemory()
+	if call.rc.Delayed && call.decodedBytes > 0 { // The server counts these bytes now.
+		c.releaseDecoded(r.req, call.decodedBytes)
+		call.decodedBytes = 0
 	}
 
 	call.rc.Quota.Work(call.rc.Received)

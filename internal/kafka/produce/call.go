@@ -120,8 +120,7 @@ func (c *Conn) Start(ctx context.Context, rc *request.Context, req *kmsg.Produce
 	call.enqueueAll(ctx)
 	rc.Quota.Spend(quota.ProduceRate, float64(bytes)) // Rejected batches count too.
 
-	rc.Delayed = call.delayed.count > 0
-	if rc.Delayed && req.Acks != acksNone {
+	if call.delayed.count > 0 && req.Acks != acksNone {
 		c.pipeline.inFlight.Add(1)
 	}
 

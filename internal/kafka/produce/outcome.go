@@ -117,7 +117,7 @@ func (c *produceCall) finish(ctx context.Context) (kmsg.Response, error) {
 	c.leaveRoutes()
 
 	if c.req.Acks != acksNone {
-		if c.rc.Delayed {
+		if c.delayed.count > 0 {
 			c.observePipeline()
 		}
 		return c.response(), nil

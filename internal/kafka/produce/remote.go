@@ -25,7 +25,12 @@ func (c *produceCall) delayOf(s *produceSlot, admit admission) partition.Delay {
 
 	isResend := admit == exceedCapacity
 	if isResend || !config.ReplicatesRemotely(s.topic.Configs) || !remote.Accepts(s.part.Group, c.remaining()) {
-		return partition.BehindHeld
+		return partition.EndDelays
+	}
+
+	hasMemory := c.rc.Delay()
+	if !hasMemory {
+		return partition.EndDelays
 	}
 	return partition.ThroughBucket
 }

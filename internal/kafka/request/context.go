@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/activity"
@@ -25,7 +26,9 @@ type Context struct {
 	Received time.Time
 	// Memory is the bytes that the request holds, with its frame.
 	Memory int64
-	// Delayed is set by the first stage of a Produce request that waits for remote replication.
+	// Socket is the client's connection. It may be nil.
+	Socket auth.Socket
+	// Delayed says that Delay has succeeded.
 	Delayed bool
 
 	// FromPeer says that the node Peer has forwarded the request for a client. This node must answer without asking a
@@ -51,6 +54,15 @@ type Context struct {
 
 	held       int64 // bytes of answerMemory that the answer holds
 	unanswered bool  // see leaveUnanswered
+}
+
+// Delay asks for the memory with which a request can wait for remote replication, and reports whether it has that. Only
+// the first stage may call it.
+func (rc *Context) Delay() bool {
+	if !rc.Delayed {
+		rc.Delayed = rc.Socket == nil || rc.Socket.Delay(rc.Memory)
+	}
+	return rc.Delayed
 }
 
 // Client returns the client's id, which is empty if it has given none.

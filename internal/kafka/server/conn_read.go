@@ -147,7 +147,7 @@ func (c *conn) readRequest(size int) error {
 		frameBytes:    frameBytes,
 		budget:        c.account.Source,
 	}
-	c.moveIfDelayed(&req)
+	c.countIfDelayed(&req)
 	c.finishInOrder(req, quick)
 	return nil
 }

@@ -15,46 +15,48 @@ import (
 // requests.
 const delayedOverhead = 2 << 10
 
-// Delay implements auth.Socket.
-func (c *conn) Delay(decodedBytes int64) {
-	c.delay = delayState{requested: true, decodedBytes: decodedBytes}
-}
-
 // delayState is what the handler has said about the request that it begins, or has begun last.
 type delayState struct {
-	requested    bool
-	decodedBytes int64
+	wanted, granted bool
+	bytes           int64 // the request's memory, with its frame
+}
+
+// Delay implements auth.Socket. If the budget is full, the connection's next frame waits for it before it is read.
+func (c *conn) Delay(bytes int64) (moved bool) {
+	c.delay = delayState{wanted: true, bytes: bytes}
+
+	if c.account.Source != c.server.delayedBudget {
+		frameBytes := c.account.Held()
+		delayed := semaphore.Account{Source: c.server.delayedBudget}
+		fits := delayed.TryGrow(frameBytes)
+		if !fits {
+			return false
+		}
+
+		c.releaseRequestFrame()
+		c.account = delayed
+		c.holder.Add(waits.DelayedWrites, frameBytes)
+	}
+
+	c.delay.granted = true
+	return true
 }
 
 // expectsDelay reports whether the next frame is likely to be delayed, so that it should wait for that budget.
-func (c *conn) expectsDelay() bool { return c.delay.requested || c.inFlight.hasDelayed() }
+func (c *conn) expectsDelay() bool { return c.delay.wanted || c.inFlight.hasDelayed() }
 
-// moveIfDelayed puts a request that is delayed, or is behind one, into the budget for those. If that is full, a
-// connection's first such request stays where it is. The next one then waits before it is read.
-func (c *conn) moveIfDelayed(req *pending) {
-	if !c.expectsDelay() {
+// countIfDelayed completes the account of a request that is delayed, or is behind one.
+func (c *conn) countIfDelayed(req *pending) {
+	if req.budget != c.server.delayedBudget {
 		return
 	}
-	req.delayed = c.delay.requested
 
-	budget := c.server.delayedBudget
-	if req.budget != budget {
-		moved := budget.TryAcquire(req.frameBytes)
-		if !moved {
-			return
-		}
-
-		req.budget.Release(req.frameBytes)
-		c.holder.Add(waits.RequestMemory, -req.frameBytes)
-		c.holder.Add(waits.DelayedWrites, req.frameBytes)
-		req.budget = budget
-	}
-
-	extra := delayedOverhead + c.delay.decodedBytes
-	budget.Add(extra)
+	extra := delayedOverhead + max(c.delay.bytes-req.frameBytes, 0)
+	req.budget.Add(extra)
 	c.holder.Add(waits.DelayedWrites, extra)
 	req.frameBytes += extra
 	req.uncounted = true
+	req.delayed = c.delay.granted
 }
 
 // limitOf returns the shared limit that a budget of frames belongs to.

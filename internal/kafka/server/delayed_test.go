@@ -13,8 +13,8 @@ type delaying struct{ *echo }
 
 func (d delaying) Connect(client auth.Connection) (Login, Begin, func(context.Context), func()) {
 	begin := func(ctx context.Context, key, version int16, rest []byte) (Finish, bool, error) {
-		if key == 1 {
-			client.Socket.Delay(0)
+		if key == 1 && !client.Socket.Delay(0) {
+			key = 0 // It does not wait.
 		}
 		return d.begin(ctx, key, version, rest)
 	}
@@ -60,4 +60,26 @@ func TestDelayedRequestsUseOnlyTheirOwnBudget(t *testing.T) {
 		t.Error(err)
 	}
 	poll.Until(t, bound, "the budget is free", func() bool { return s.delayedBudget.InUse() == 0 })
+}
+
+// The proportions are those of a node with 256 MiB, divided by 64, and of requests of a megabyte.
+func TestManyDelayedConnectionsLeaveTheMainBudgetFree(t *testing.T) {
+	const producers, bodyBytes = 40, 16 << 10
+	e := newEcho()
+	s := start(t, delaying{e}, func(c *Config) {
+		c.MaxBytes = 340 << 10
+		c.MaxDelayedBytes = 256 << 10
+	})
+	defer e.Drain()
+
+	for range producers {
+		send(t, dial(t, s), request(1, 1, make([]byte, bodyBytes)))
+	}
+	poll.Until(t, bound, "all requests have arrived", func() bool {
+		return int(e.begun.Load())+s.budget.Waiting()+s.delayedBudget.Waiting() == producers
+	})
+
+	bystander := dial(t, s)
+	send(t, bystander, request(0, 1, make([]byte, bodyBytes)))
+	answer(t, bystander)
 }

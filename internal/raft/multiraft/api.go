@@ -107,6 +107,13 @@ type Proposal interface {
 	Done(err error)
 }
 
+// Delaying is implemented by a StateMachine that keeps proposals for a while before it enqueues them.
+type Delaying interface {
+	// ReleaseDelayed enqueues them all, and reports whether there were any. The shard calls it before it transfers the
+	// leadership.
+	ReleaseDelayed() (released bool)
+}
+
 // AdmittedProposal is a Proposal that may have passed a limit of its caller's long ago.
 type AdmittedProposal interface {
 	// Admitted says that Config.MaxQueuedBytes must not reject the proposal.

@@ -305,11 +305,31 @@ func (r *Replica) act(d leadership.Decision) {
 
 // beginTransfer starts a leadership transfer. After a planned one this node forwards the proposals that still wait for
 // admission. Otherwise it may be unable to, so they are proposed first, although they delay other topics.
+//
+// Delayed proposals always go first. They are many and old, so forwarding them would take long, and later ones of their
+// producers could reach the next leader before them. They pass through the mailbox, and so the transfer must too.
 func (r *Replica) beginTransfer(to uint64, why leadership.Reason) {
-	if why.Planned() {
-		r.proposeGathered()
-	} else {
+	sm, delays := r.sm.(Delaying)
+	released := delays && sm.ReleaseDelayed()
+	if !released {
+		r.transferAfterProposals(to, why, !why.Planned())
+		return
+	}
+
+	term := r.view.Load().term
+	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
+		if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && st.Term == term {
+			r.transferAfterProposals(to, why, true)
+		}
+	}})
+}
+
+// transferAfterProposals proposes the gathered proposals, or all of them, and then has raft transfer the leadership.
+func (r *Replica) transferAfterProposals(to uint64, why leadership.Reason, all bool) {
+	if all {
 		r.proposeAll()
+	} else {
+		r.proposeGathered()
 	}
 
 	r.succession.transfer = why

@@ -7,8 +7,13 @@ import (
 	"sync"
 )
 
-// A breaker opens after failuresToOpen failures in a row, and closes after successesToClose successes in a row.
-const failuresToOpen, successesToClose = 3, 10
+const (
+	// A breaker opens after failuresToOpen failures in a row, and closes after successesToClose successes in a row.
+	failuresToOpen, successesToClose = 3, 10
+	// Probes are small, so they may succeed where objects do not. If a breaker opens again before it has seen
+	// successesToForgive successes, it needs four times as many to close, up to mostRelapses times over.
+	successesToForgive, mostRelapses = 20, 3
+)
 
 // breaker is a circuit breaker. The zero value is closed, which means that its subject is used.
 type breaker struct {
@@ -16,19 +21,31 @@ type breaker struct {
 	cause error
 	// streak counts the results in a row that speak against the present state.
 	streak int
+	// probation is how many more successes a closed breaker needs until its relapses are forgotten.
+	probation, relapses int
 }
 
 // after returns the state that follows a result, which is nil for a success.
 func (b breaker) after(result error) breaker {
 	isOpen := b.cause != nil
 	failed := result != nil
+
 	switch {
-	case isOpen == failed:
+	case isOpen && failed:
+		return breaker{cause: result, relapses: b.relapses}
+	case isOpen && b.streak+1 >= successesToClose<<(2*b.relapses):
+		return breaker{probation: successesToForgive, relapses: b.relapses}
+	case isOpen, failed && b.streak+1 < failuresToOpen:
+		b.streak++
+		return b
+	case failed && b.probation > 0:
+		return breaker{cause: result, relapses: min(b.relapses+1, mostRelapses)}
+	case failed:
 		return breaker{cause: result}
-	case failed && b.streak+1 >= failuresToOpen, !failed && b.streak+1 >= successesToClose:
-		return breaker{cause: result}
+	case b.probation > 1:
+		return breaker{probation: b.probation - 1, relapses: b.relapses}
 	}
-	return breaker{cause: b.cause, streak: b.streak + 1}
+	return breaker{}
 }
 
 // Status says what keeps records from travelling through the bucket, or makes that expensive.
@@ -84,7 +101,7 @@ func (h *health) observeDownload(node int32, result error) {
 	defer h.mu.Unlock()
 
 	h.followers[node] = h.advance(h.followers[node], result, "a follower's downloads for remote replication", "peer", node)
-	if h.followers[node].cause == nil && h.followers[node].streak == 0 {
+	if h.followers[node] == (breaker{}) {
 		delete(h.followers, node)
 	}
 }
@@ -122,8 +139,8 @@ func (h *health) advance(b breaker, result error, subject string, attributes ...
 	return next
 }
 
-// doubts returns the followers that are left out, and whether frequent probes could change anything.
-func (h *health) doubts() (leftOut []int32, inDoubt bool) {
+// doubts returns the followers that are left out, and whether any breaker is open.
+func (h *health) doubts() (leftOut []int32, anyOpen bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
@@ -132,9 +149,7 @@ func (h *health) doubts() (leftOut []int32, inDoubt bool) {
 			leftOut = append(leftOut, node)
 		}
 	}
-
-	unsettled := func(b breaker) bool { return b.cause != nil || b.streak > 0 }
-	return leftOut, len(leftOut) > 0 || !h.proven || unsettled(h.uploads) || unsettled(h.deletions)
+	return leftOut, len(leftOut) > 0 || h.uploads.cause != nil || h.deletions.cause != nil
 }
 
 // Status returns the present problems.

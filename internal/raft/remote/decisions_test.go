@@ -2,6 +2,7 @@ package remote
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,9 +31,12 @@ func TestWhenAnObjectIsDue(t *testing.T) {
 // A history has an x for each failure, and a dot for each success.
 func TestWhenABreakerIsOpen(t *testing.T) {
 	nine := strings.Repeat(".", 9)
+	ten := nine + "."
 	for history, wantOpen := range map[string]bool{
 		"": false, "xx": false, "xx.xx.xx": false, "xxx": true,
 		"xxx" + nine: true, "xxx" + nine + ".": false, "xxx" + nine + "x" + nine: true, "xxx" + nine + ".xx": false,
+		// A relapse needs 40 successes, unless the breaker has been closed for 20.
+		"xxx" + ten + "xxx" + ten: true, "xxx" + ten + "xxx" + strings.Repeat(ten, 4): false, "xxx" + ten + ten + ten + "xxx" + ten: false,
 	} {
 		var b breaker
 		for _, event := range history {
@@ -55,7 +59,7 @@ func TestFollowersOfTheSameBatchesShareASection(t *testing.T) {
 		{records: []byte("second"), followers: []int32{3, 2, 4}},
 		{records: []byte("third"), followers: []int32{5}},
 	}
-	sections, size := layOut(batches)
+	sections, size := layOut(batches, &Limits{})
 	data, key, err := seal(sections, size)
 	if err != nil || int64(len(data)) != size || strings.Contains(string(data), "second") {
 		t.Fatalf("the object has %d of %d bytes: %q, %v", len(data), size, data, err)
@@ -73,5 +77,27 @@ func TestFollowersOfTheSameBatchesShareASection(t *testing.T) {
 	}
 	if len(sections) != 3 || got[2] != "firstsecond" || got[3] != "firstsecond" || got[4] != "second" || got[5] != "third" {
 		t.Errorf("%d sections have %v", len(sections), got)
+	}
+}
+
+func TestWhichDownloadsPay(t *testing.T) {
+	for name, c := range map[string]struct {
+		bytes     []int // for each follower
+		downloads int
+	}{
+		"two followers of 150 kB":  {[]int{150_000, 150_000}, 2},
+		"two followers of 140 kB":  {[]int{140_000, 140_000}, 0},
+		"one follower of 150 kB":   {[]int{150_000}, 0},
+		"a large and a tiny share": {[]int{1_000_000, 5_000}, 1},
+		"many small shares":        {slices.Repeat([]int{20_000}, 20), 0},
+	} {
+		var batches []gathered
+		for node, bytes := range c.bytes {
+			batches = append(batches, gathered{records: make([]byte, bytes), followers: []int32{int32(node)}})
+		}
+
+		if sections, _ := layOut(batches, &DefaultLimits); len(sections) != c.downloads {
+			t.Errorf("%s: %d downloads", name, len(sections))
+		}
 	}
 }

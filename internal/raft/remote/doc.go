@@ -11,12 +11,12 @@
 //     uploaded (section.go, transfer.go).
 //  3. An announcement tells each follower where its section is. The follower downloads it, and confirms (download.go).
 //  4. The object's batches are released to their partitions when the followers have answered, or have had enough time
-//     (object.go). Objects are released in order, and then deleted.
+//     (object.go). The object is then deleted. Each partition keeps its own batches in order.
 //  5. Replace puts references in place of the records in appends to the followers that have confirmed (offers.go).
 //
 // On the follower's node, Expand rebuilds such an append before Raft sees it (references.go). If the records are gone, it
 // drops the append. Each reference is sent once, so Raft's retransmission carries the records.
 //
-// A bucket or a follower that fails three objects in a row is left out until ten probes in a row have succeeded
+// A bucket or a follower that fails three objects in a row is left out until enough probes have succeeded
 // (breaker.go, probe.go). Nothing is stored that a later process needs.
 package remote

@@ -13,13 +13,11 @@ type object struct {
 	id     uint64 // constant
 	memory lease
 
-	// batches and bytes are constant once the object is closed.
-	batches []gathered
-	bytes   int64
-	// releases has a function for each held batch, in the order of their arrival. They include batches that only wait
-	// behind others of their partition.
+	// These fields are constant once the object is closed. releases has a function for each batch. The batches are cleared
+	// when the lease ends, because they keep their requests in memory.
+	batches  []gathered
 	releases []func()
-	groups   []uint64 // the keys under which Service.last may have the object
+	bytes    int64
 
 	progress
 	// uploadErr is errLate until the upload has ended.
@@ -67,6 +65,7 @@ func (p progress) due(l *Limits) time.Time {
 // lease is the memory of an object's records. The queue, the transfer and each offer use it.
 type lease struct {
 	from  *semaphore.Semaphore
+	ended func()
 	bytes atomic.Int64
 	users atomic.Int64
 }
@@ -86,6 +85,7 @@ func (l *lease) use() { l.users.Add(1) }
 func (l *lease) end() {
 	users := l.users.Add(-1)
 	if users == 0 {
+		l.ended()
 		l.from.Release(l.bytes.Load())
 	}
 }

@@ -12,10 +12,10 @@ func (s *Service) probeRegularly(ctx context.Context) {
 	limits := &s.cfg.Limits
 	for ctx.Err() == nil {
 		began := s.cfg.Clock.Now()
-		s.probe(ctx)
+		works := s.probe(ctx)
 
 		interval := limits.IdleProbeInterval
-		if _, inDoubt := s.health.doubts(); inDoubt {
+		if _, anyOpen := s.health.doubts(); anyOpen || !works {
 			interval = limits.ProbeInterval
 		}
 
@@ -26,25 +26,25 @@ func (s *Service) probeRegularly(ctx context.Context) {
 }
 
 // probe sends an object without records the way of the others: into the bucket, and to the followers that are left out.
-func (s *Service) probe(ctx context.Context) {
+// It reports whether the upload and the deletion have succeeded.
+func (s *Service) probe(ctx context.Context) (works bool) {
 	id := s.lastID.Add(1)
 	key, err := s.upload(ctx, id, []*section{{size: sealBytes}}, sealBytes)
 	if ctx.Err() != nil {
-		return
+		return false
 	}
 
 	s.health.observeUpload(err)
 	if err != nil {
-		return
+		return false
 	}
 
 	s.probeFollowers(ctx, announcement{Leader: s.cfg.Node, Object: id, Key: key, Size: sealBytes, Probe: true})
-	s.remove(ctx, id)
+	return s.remove(ctx, id)
 }
 
 func (s *Service) probeFollowers(ctx context.Context, a announcement) {
-	// A follower needs about half of a transfer's time.
-	timely, cancel := clock.WithTimeout(ctx, s.cfg.Clock, s.cfg.Limits.TransferTime/2)
+	timely, cancel := clock.WithTimeout(ctx, s.cfg.Clock, s.cfg.Limits.UploadTime) // A download may take as long as an upload.
 	defer cancel()
 
 	calls := clock.Group{Clock: s.cfg.Clock}

@@ -19,50 +19,32 @@ func (s *Service) followers(raftGroup uint64) []int32 {
 	return s.health.working(s.cfg.Followers(raftGroup))
 }
 
-// Hold delays a batch while its records travel to the followers, and reports whether it does. It then calls release once,
-// after those of the Raft group's earlier batches, and within Limits.GatherTime and Limits.TransferTime. release must
-// not block. The caller may change the batch's header, but never its records.
-//
-// A batch that is nil, or that can't be uploaded, is held only as long as earlier batches of its Raft group are.
+// Hold reports whether a batch's records will travel to the followers. It then calls release once, on another goroutine,
+// within Limits.GatherTime and Limits.TransferTime. release must not block. The caller may change the batch's header, but
+// never its records. It may propose the batch sooner, which only loses the saving.
 func (s *Service) Hold(raftGroup uint64, batch []byte, release func()) (held bool) {
-	var followers []int32
-	if batch != nil {
-		followers = s.followers(raftGroup)
-	}
+	followers := s.followers(raftGroup)
+	records := batch[record.BatchOverhead:]
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 
-	if len(followers) > 0 && !s.stopped {
-		s.gather(gathered{raftGroup: raftGroup, records: batch[record.BatchOverhead:], followers: followers})
-	}
-
-	o := s.last[raftGroup]
-	if o == nil {
+	if len(followers) == 0 || s.stopped {
 		return false
 	}
-	o.releases = append(o.releases, release)
-	return true
-}
-
-// gather adds records to the open object, unless there is no memory for them. mu is held.
-func (s *Service) gather(b gathered) {
 	o := s.openObject()
-	bytes := int64(len(b.records))
-	fits := o.memory.grow(bytes)
+	fits := o.memory.grow(int64(len(records)))
 	if !fits {
-		return
+		return false
 	}
 
-	o.batches = append(o.batches, b)
-	o.bytes += bytes
-	if s.last[b.raftGroup] != o {
-		s.last[b.raftGroup] = o
-		o.groups = append(o.groups, b.raftGroup)
-	}
+	o.batches = append(o.batches, gathered{raftGroup: raftGroup, records: records, followers: followers})
+	o.releases = append(o.releases, release)
+	o.bytes += int64(len(records))
 	if s.isFull(o) {
 		s.wakeUp()
 	}
+	return true
 }
 
 func (s *Service) isFull(o *object) bool { return o.bytes >= s.cfg.Limits.ObjectBytes }
@@ -76,7 +58,8 @@ func (s *Service) openObject() *object {
 		}
 	}
 
-	o := &object{id: s.lastID.Add(1), memory: lease{from: s.memory}, uploadErr: errLate}
+	o := &object{id: s.lastID.Add(1), uploadErr: errLate}
+	o.memory = lease{from: s.memory, ended: func() { clear(o.batches) }}
 	o.opened = s.cfg.Clock.Now()
 	o.memory.use()
 	s.queue = append(s.queue, o)
@@ -97,11 +80,8 @@ func (s *Service) closeDue() (closed []*object) {
 		}
 
 		o.closed = now
-		o.skipped = o.bytes < s.cfg.Limits.LeastBytes
-		if !o.skipped {
-			o.memory.use()
-			closed = append(closed, o)
-		}
+		o.memory.use()
+		closed = append(closed, o)
 	}
 	return closed
 }
@@ -131,10 +111,8 @@ func (s *Service) releaseDue() {
 			return
 		}
 
-		for releases := s.takeReleases(o); len(releases) > 0; releases = s.takeReleases(o) {
-			for _, release := range releases {
-				release()
-			}
+		for _, release := range o.releases {
+			release()
 		}
 		o.memory.end()
 	}
@@ -168,24 +146,4 @@ func (s *Service) concludeOldest() *object {
 		}
 	}
 	return o
-}
-
-// takeReleases returns the functions that were added to a concluded object since the last call. If there are none, later
-// batches no longer wait behind the object. Until then they must, or they could overtake one that is being released.
-func (s *Service) takeReleases(o *object) []func() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-
-	releases := o.releases
-	o.releases = nil
-	if len(releases) > 0 {
-		return releases
-	}
-
-	for _, raftGroup := range o.groups {
-		if s.last[raftGroup] == o {
-			delete(s.last, raftGroup)
-		}
-	}
-	return nil
 }

@@ -25,8 +25,9 @@ type section struct {
 	nodes      []int32
 }
 
-// layOut returns the sections for an object's batches, and their total size. Followers of the same batches share one.
-func layOut(batches []gathered) (sections []*section, size int64) {
+// layOut returns the sections for an object's batches, and their total size. Followers of the same batches share one. It
+// leaves out each download that would cost more than it saves, and returns nothing if the upload would.
+func layOut(batches []gathered, l *Limits) (sections []*section, size int64) {
 	wanted := map[int32][]*gathered{}
 	for i := range batches {
 		for _, node := range batches[i].followers {
@@ -34,19 +35,29 @@ func layOut(batches []gathered) (sections []*section, size int64) {
 		}
 	}
 
+	var saved int64
 	for _, node := range slices.Sorted(maps.Keys(wanted)) {
+		var bytes int64
+		for _, b := range wanted[node] {
+			bytes += int64(len(b.records))
+		}
+		if bytes <= l.DownloadCost {
+			continue
+		}
+		saved += bytes - l.DownloadCost
+
 		same := slices.IndexFunc(sections, func(s *section) bool { return slices.Equal(s.batches, wanted[node]) })
 		if same >= 0 {
 			sections[same].nodes = append(sections[same].nodes, node)
 			continue
 		}
 
-		s := &section{batches: wanted[node], from: size, size: sealBytes, nodes: []int32{node}}
-		for _, b := range s.batches {
-			s.size += int64(len(b.records))
-		}
-		sections = append(sections, s)
-		size += s.size
+		sections = append(sections, &section{batches: wanted[node], from: size, size: bytes + sealBytes, nodes: []int32{node}})
+		size += bytes + sealBytes
+	}
+
+	if saved <= l.UploadCost {
+		return nil, 0
 	}
 	return sections, size
 }

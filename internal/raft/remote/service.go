@@ -15,10 +15,12 @@ import (
 
 // Limits are the sizes, in bytes, and the times of remote replication.
 type Limits struct {
-	// An object is closed after GatherTime, or at ObjectBytes. Below LeastBytes it is not uploaded, because the requests
-	// would cost more than the traffic that they save.
-	GatherTime              time.Duration
-	ObjectBytes, LeastBytes int64
+	// An object is closed after GatherTime, or at ObjectBytes.
+	GatherTime  time.Duration
+	ObjectBytes int64
+	// UploadCost and DownloadCost are the bytes whose traffic between zones costs as much as one request. Records are
+	// replicated directly if that is cheaper.
+	UploadCost, DownloadCost int64
 	// UploadTime bounds an upload, and TransferTime the upload and the downloads together.
 	UploadTime, TransferTime time.Duration
 	// StragglerTime is how long an object waits for further followers once one has confirmed.
@@ -30,9 +32,9 @@ type Limits struct {
 	ProbeInterval, IdleProbeInterval time.Duration
 }
 
-// DefaultLimits suit S3, where an upload takes about 200 ms and a download about 100 ms.
+// DefaultLimits suit S3, where an upload takes about 200 ms and a download about 100 ms. docs/cost.md has its prices.
 var DefaultLimits = Limits{
-	GatherTime: 250 * time.Millisecond, ObjectBytes: 8 << 20, LeastBytes: 150 << 10,
+	GatherTime: 250 * time.Millisecond, ObjectBytes: 8 << 20, UploadCost: 250_000, DownloadCost: 20_000,
 	UploadTime: 750 * time.Millisecond, TransferTime: time.Second, StragglerTime: 200 * time.Millisecond,
 	OfferTime: 3 * time.Second, KeepTime: 5 * time.Second,
 	ProbeInterval: time.Second, IdleProbeInterval: time.Minute,
@@ -85,15 +87,13 @@ type Service struct {
 
 	mu sync.Mutex
 	// queue has the objects that are not released yet, the oldest first. Only the last one can be open.
-	queue []*object
-	// last has the object with the latest held batch of each Raft group.
-	last    map[uint64]*object
+	queue   []*object
 	stopped bool
 }
 
 // New returns a service, which holds no batch until Run has found the bucket to work.
 func New(cfg Config) *Service {
-	s := &Service{cfg: cfg, memory: semaphore.New(cfg.UploadMemory), wake: make(chan struct{}, 1), last: map[uint64]*object{}}
+	s := &Service{cfg: cfg, memory: semaphore.New(cfg.UploadMemory), wake: make(chan struct{}, 1)}
 	s.announce = rpc.Endpoint[announcement, struct{}]{Method: rpc.MethodAnnounce, Node: cfg.Node, Peers: cfg.Peers, Serve: s.download}
 	s.lastID.Store(uint64(cfg.Clock.Now().UnixNano())) // An earlier process has used lower ids.
 	s.health.init(cfg.Logger)

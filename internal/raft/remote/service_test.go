@@ -138,7 +138,7 @@ func (c *cluster) Call(ctx context.Context, node int32, method uint16, body []by
 }
 
 // produce offers the leader a batch of 20 kB every 10 ms, as the partition does.
-func (c *cluster) produce(length time.Duration, upload bool) {
+func (c *cluster) produce(length time.Duration) {
 	for range length / (10 * time.Millisecond) {
 		number := c.sent
 		c.sent++
@@ -146,11 +146,7 @@ func (c *cluster) produce(length time.Duration, upload bool) {
 		arrived := time.Now()
 		release := func() { c.append(number, batch, time.Since(arrived)) }
 
-		var offered []byte
-		if upload && c.services[0].Accepts(testGroup, time.Minute) {
-			offered = batch
-		}
-		held := c.services[0].Hold(testGroup, offered, release)
+		held := c.services[0].Hold(testGroup, batch, release)
 		if !held {
 			release()
 		}
@@ -187,7 +183,7 @@ func (c *cluster) append(number int, batch []byte, latency time.Duration) {
 }
 
 // measure produces for two seconds, and returns the longest latency and the share of bytes that were sent directly.
-func (c *cluster) measure(upload bool) (longest time.Duration, direct float64) {
+func (c *cluster) measure() (longest time.Duration, direct float64) {
 	counters := &c.services[0].Counters
 	directBefore := counters.DirectBytes.Load()
 	bucketBefore := counters.BucketBytes.Load()
@@ -195,7 +191,7 @@ func (c *cluster) measure(upload bool) (longest time.Duration, direct float64) {
 	first := len(c.latencies)
 	c.mu.Unlock()
 
-	c.produce(2*time.Second, upload)
+	c.produce(2 * time.Second)
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -203,13 +199,14 @@ func (c *cluster) measure(upload bool) (longest time.Duration, direct float64) {
 	return slices.Max(c.latencies[first:]), directBytes / (directBytes + float64(counters.BucketBytes.Load()-bucketBefore))
 }
 
-// checkEnd checks that every batch was released once, in order and in time, and that no memory is left.
+// checkEnd checks that every batch was released once and in time, and that no memory is left.
 func (c *cluster) checkEnd() {
 	time.Sleep(30 * time.Second)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 
-	if len(c.released) != c.sent || !slices.IsSorted(c.released) || len(slices.Compact(c.released)) != c.sent {
+	slices.Sort(c.released)
+	if len(c.released) != c.sent || len(slices.Compact(c.released)) != c.sent {
 		c.Errorf("of %d batches, these were released: %v", c.sent, c.released)
 	}
 	if longest := slices.Max(c.latencies); longest > DefaultLimits.GatherTime+DefaultLimits.TransferTime || c.dropped > 0 {
@@ -222,7 +219,7 @@ func (c *cluster) checkEnd() {
 	}
 }
 
-func TestNoFaultOfTheBucketLosesReordersOrBlocksABatch(t *testing.T) {
+func TestNoFaultOfTheBucketLosesOrBlocksABatch(t *testing.T) {
 	const usual = 550 * time.Millisecond
 	uploadsFail := func(s Status) bool { return s.Uploads != nil }
 	followersFail := func(count int) func(Status) bool { return func(s Status) bool { return len(s.Followers) == count } }
@@ -244,14 +241,16 @@ func TestNoFaultOfTheBucketLosesReordersOrBlocksABatch(t *testing.T) {
 			c.stores[1].get.Store(takes(time.Hour))
 			c.stores[2].get.Store(takes(time.Hour))
 		}, 0, 1, followersFail(2)},
+		"deletions hang": {func(c *cluster) { c.stores[0].delete.Store(takes(time.Hour)) }, usual, 0,
+			func(s Status) bool { return s.Deletions != nil }},
 		"deletions fail": {func(c *cluster) { c.stores[0].delete.Store(fault(fails)) }, usual, 0,
 			func(s Status) bool { return errors.Is(s.Deletions, objstore.ErrRefused) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := startCluster(t, 64<<20)
+				c := startCluster(t, 8<<20)
 				check := func(when string, latency time.Duration, direct float64) {
-					gotLatency, gotDirect := c.measure(true)
+					gotLatency, gotDirect := c.measure()
 					if gotLatency > latency || gotDirect < direct || gotDirect > direct+0.01 {
 						t.Errorf("%s, a batch waits for up to %v, and %.2f of the bytes go directly", when, gotLatency, gotDirect)
 					}
@@ -259,7 +258,7 @@ func TestNoFaultOfTheBucketLosesReordersOrBlocksABatch(t *testing.T) {
 				check("before the fault", usual, 0)
 
 				f.inject(c)
-				c.produce(5*time.Second, true)
+				c.produce(5 * time.Second)
 				check("during the fault", f.latency, f.direct)
 				if status := c.services[0].Status(); !f.reported(status) {
 					t.Errorf("the status is %+v", status)
@@ -268,7 +267,7 @@ func TestNoFaultOfTheBucketLosesReordersOrBlocksABatch(t *testing.T) {
 				for _, s := range c.stores {
 					s.heal()
 				}
-				c.produce(20*time.Second, true)
+				c.produce(20 * time.Second)
 				check("after the fault", usual, 0)
 				c.checkEnd()
 			})
@@ -276,14 +275,10 @@ func TestNoFaultOfTheBucketLosesReordersOrBlocksABatch(t *testing.T) {
 	}
 }
 
-func TestTheWaitEndsSoonAfterRemoteReplicationIsDisabled(t *testing.T) {
+func TestNoObjectIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, 64<<20)
-		c.produce(time.Second, true)
-		c.produce(time.Second, false)
-		if latency, _ := c.measure(false); latency != 0 {
-			t.Errorf("a batch waits for %v", latency)
-		}
+		c.produce(2 * time.Second)
 
 		c.checkEnd()
 		c.objects.Range(func(key, _ any) bool {
@@ -293,11 +288,11 @@ func TestTheWaitEndsSoonAfterRemoteReplicationIsDisabled(t *testing.T) {
 	})
 }
 
-func TestWithoutMemoryBatchesKeepTheirOrderAndGoDirectly(t *testing.T) {
+func TestWithoutMemoryBatchesGoDirectly(t *testing.T) {
 	for _, memory := range []int64{1, 300 << 10, 1 << 20} {
 		synctest.Test(t, func(t *testing.T) {
 			c := startCluster(t, memory)
-			if _, direct := c.measure(true); direct < 0.1 {
+			if _, direct := c.measure(); direct < 0.1 {
 				t.Errorf("with %d bytes, only %.2f of the bytes go directly", memory, direct)
 			}
 			c.checkEnd()
@@ -308,11 +303,11 @@ func TestWithoutMemoryBatchesKeepTheirOrderAndGoDirectly(t *testing.T) {
 func TestAStopReleasesEveryBatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, 64<<20)
-		c.produce(400*time.Millisecond, true)
+		c.produce(400 * time.Millisecond)
 		c.stop()
-		c.produce(100*time.Millisecond, true)
+		c.produce(100 * time.Millisecond)
 
-		if len(c.released) != c.sent || !slices.IsSorted(c.released) {
+		if len(c.released) != c.sent {
 			t.Errorf("of %d batches, these were released: %v", c.sent, c.released)
 		}
 	})

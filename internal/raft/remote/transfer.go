@@ -19,13 +19,21 @@ func objectName(node int32, id uint64) string { return fmt.Sprintf("%d/%016x", n
 // transfer uploads a closed object, announces it, and deletes it. It only records its progress: Run releases the batches
 // on time, even if a request to the bucket ignores its deadline.
 func (s *Service) transfer(ctx context.Context, o *object) {
-	defer o.memory.end()
+	tried := s.send(ctx, o)
+	o.memory.end()
 
-	sections, size := layOut(o.batches)
-	fits := s.memory.TryAcquire(size)
+	if tried { // An upload that has failed may have left the object too.
+		s.remove(ctx, o.id)
+	}
+}
+
+// send uploads and announces an object. It returns false if that would not pay, or if there is no memory for it.
+func (s *Service) send(ctx context.Context, o *object) (tried bool) {
+	sections, size := layOut(o.batches, &s.cfg.Limits)
+	fits := len(sections) > 0 && s.memory.TryAcquire(size)
 	if !fits {
 		s.update(func() { o.skipped = true })
-		return
+		return false
 	}
 
 	timely, cancel := clock.WithTimeout(ctx, s.cfg.Clock, s.cfg.Limits.TransferTime)
@@ -38,8 +46,7 @@ func (s *Service) transfer(ctx context.Context, o *object) {
 		s.deliver(timely, o, sections, key)
 	}
 	s.update(func() { o.finished = true })
-
-	s.remove(ctx, o.id) // An upload that has failed may have left the object too.
+	return true
 }
 
 // update changes the state of an object, and lets Run act on it.
@@ -108,11 +115,12 @@ func (s *Service) deliver(ctx context.Context, o *object, sections []*section, k
 // deleteTimeout bounds a deletion, for which no batch waits.
 const deleteTimeout = 5 * time.Second
 
-// remove deletes an object, and notes whether that frees its space.
-func (s *Service) remove(ctx context.Context, id uint64) {
+// remove deletes an object, and notes whether that frees its space. It reports whether the request has succeeded.
+func (s *Service) remove(ctx context.Context, id uint64) bool {
 	ctx, cancel := clock.WithTimeout(ctx, s.cfg.Clock, deleteTimeout)
 	defer cancel()
 
 	kept, err := objstore.DeleteAndCheck(ctx, s.cfg.Store, objectName(s.cfg.Node, id))
 	s.health.observeDeletion(kept, lateOr(ctx, err))
+	return err == nil
 }
