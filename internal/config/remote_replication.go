@@ -10,7 +10,7 @@ const RemoteReplication = "remote.replication.enable"
 
 // remoteReplicationCaveat is shown to whoever enables it.
 const remoteReplicationCaveat = RemoteReplication + " is a preview, and makes each produce request take about half a second. " +
-	"Tune the producers first: with Java's defaults a partition takes only 150 to 300 kB/s, and records expire beyond that. " +
+	"Tune the producers first: with Java's defaults a partition may take only 140 kB/s, and records expire beyond that. " +
 	"Set linger.ms=100, batch.size=1000000, max.request.size=8000000 and buffer.memory=134217728. " +
 	"All nodes need --remote-replication-url"
 

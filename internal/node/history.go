@@ -50,6 +50,7 @@ func RecordHistory(n *Node, at time.Time) {
 		counters := &c.remote.Counters
 		s.Replication = history.Replication{Bucket: float64(counters.BucketBytes.Load()), Direct: float64(counters.DirectBytes.Load())}
 	}
+	s.Replication.Failing = c.remoteFails()
 
 	n.reg.Fill(&s)
 	n.history.Record(at, s)

@@ -40,7 +40,7 @@ func (n *Node) readKeytab() error {
 // logKerberos says which tickets the node accepts, because the realm may come from a file that the operator has not named.
 func (n *Node) logKerberos() error {
 	if n.kerberos != nil {
-		n.log.Info("Kerberos is enabled", "principals", n.kerberos.Principals(), "default_realm", n.kerberos.Realm())
+		n.log.Info("the Kerberos keytab is loaded", "principals", n.kerberos.Principals(), "default_realm", n.kerberos.Realm())
 	}
 	return nil
 }

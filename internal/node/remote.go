@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	kafkaproduce "github.com/chronik-go/chronik/internal/kafka/produce"
 	"github.com/chronik-go/chronik/internal/raft/remote"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // This file connects remote replication to the node. Core.remote is nil without --remote-replication-url.
@@ -83,7 +85,7 @@ func (c *Core) remoteNotes() (notes []adminapi.Note) {
 
 	if c.remote == nil {
 		if topic := c.topicWithRemoteReplication(); topic != "" {
-			note(fmt.Sprintf("it has no bucket for remote replication, which the topic %q has enabled", topic),
+			note(fmt.Sprintf("remote replication has no bucket, although topics such as %q have enabled it", topic),
 				"Start all nodes with --remote-replication-url. Until then, the records cross zones directly.")
 		}
 		return notes
@@ -92,15 +94,15 @@ func (c *Core) remoteNotes() (notes []adminapi.Note) {
 	const meanwhile = " Meanwhile the records cross zones directly, which costs only money."
 	status := c.remote.Status()
 	if status.Uploads != nil {
-		note(fmt.Sprintf("its uploads for remote replication fail: %v", status.Uploads),
+		note(fmt.Sprintf("uploads for remote replication fail: %v", status.Uploads),
 			"Check the bucket of --remote-replication-url, and the way to it."+meanwhile)
 	}
 	for _, node := range slices.Sorted(maps.Keys(status.Followers)) {
-		note(fmt.Sprintf("node %d does not download its records for remote replication: %v", node, status.Followers[node]),
+		note(fmt.Sprintf("node %d does not download the records for remote replication: %s", node, ownWords(status.Followers[node])),
 			"Check that both nodes have the same --remote-replication-url, and that node's memory and way to the bucket."+meanwhile)
 	}
 	if status.Deletions != nil {
-		note(fmt.Sprintf("it can't delete its objects for remote replication: %v", status.Deletions),
+		note(fmt.Sprintf("the objects for remote replication can't be deleted: %v", status.Deletions),
 			"Allow the node to delete objects, and give the bucket a lifecycle rule that removes them after a day.")
 	}
 	if status.KeepsDeleted {
@@ -113,6 +115,24 @@ func (c *Core) remoteNotes() (notes []adminapi.Note) {
 			"and buffer.memory=134217728. Let it send without waiting for each record. Otherwise unset "+config.RemoteReplication+".")
 	}
 	return notes
+}
+
+// ownWords returns the text of an error, without the node and the method if a peer has sent it.
+func ownWords(err error) string {
+	if answer, fromPeer := errors.AsType[*transport.RemoteError](err); fromPeer {
+		return answer.Message
+	}
+	return err.Error()
+}
+
+// remoteFails reports whether records are replicated directly for lack of a bucket that works.
+func (c *Core) remoteFails() bool {
+	if c.remote == nil {
+		return c.topicWithRemoteReplication() != ""
+	}
+
+	status := c.remote.Status()
+	return status.Uploads != nil || len(status.Followers) > 0
 }
 
 func describeHeldBack(p kafkaproduce.HeldBack) string {
@@ -130,7 +150,7 @@ func (c *Core) topicWithRemoteReplication() (first string) {
 	return first
 }
 
-// registerRemote registers the metrics of remote replication. They are 0 on a node without it.
+// registerRemote registers the metrics of remote replication. The counters are 0 on a node without it.
 func (c *Core) registerRemote(reg prometheus.Registerer) {
 	counters := new(remote.Counters)
 	status := func() remote.Status { return remote.Status{} }
@@ -153,9 +173,8 @@ func (c *Core) registerRemote(reg prometheus.Registerer) {
 	counter("failed_requests_total", "Those of them that have failed or taken too long.", nil, counters.Failures.Load)
 
 	gauges := metrics{reg, "remote_replication", nil}
-	gauges.gauge("failing", "1 while this node replicates directly because its uploads or a follower's downloads fail.", func() float64 {
-		return truth(status().Uploads != nil || len(status().Followers) > 0)
-	})
+	gauges.gauge("failing", "1 while this node replicates directly because its uploads or a follower's downloads fail, "+
+		"or because a topic has remote replication and the node has no bucket.", func() float64 { return truth(c.remoteFails()) })
 	gauges.gauge("keeps_objects", "1 while the bucket for remote replication keeps deleted objects, or deletions fail.", func() float64 {
 		return truth(status().KeepsDeleted || status().Deletions != nil)
 	})

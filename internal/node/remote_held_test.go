@@ -50,7 +50,7 @@ func startRacks(t *testing.T) *racks {
 	r.moveTo(t, r.leader, "orders", 0)
 
 	raftGroup := r.leader.image().Topics.At("orders").Partitions[0].Group
-	poll.Until(t, bound, "the bucket is in use", func() bool { return r.leader.core.Load().remote.Accepts(raftGroup, time.Hour) })
+	poll.Until(t, bound, "the bucket is in use", func() bool { return r.leader.core.Load().remote.Accepts(raftGroup, 1, time.Hour) })
 	return r
 }
 

@@ -56,14 +56,14 @@ func TestRemoteReplicationReachesOnlyOtherRacksAndSaysWhatIsMissing(t *testing.T
 		written = append(written, value)
 
 		return slices.ContainsFunc(nodes[:2], func(n *testNode) bool {
-			return n.core.Load().remote.Counters.BucketBytes.Load() > 0 && strings.Contains(notesOf(n), "node 4 does not download")
+			return n.core.Load().remote.Counters.BucketBytes.Load() > 0 && strings.Contains(notesOf(n), "node 4 does not download the records for remote replication: it was started without")
 		})
 	})
 
 	if got := consume(t, nodes, "orders", 0, len(written)); !slices.Equal(got, written) {
 		t.Error("the consumer has read other records than were written")
 	}
-	if !strings.Contains(notesOf(nodes[3]), `no bucket for remote replication, which the topic "orders" has enabled`) {
+	if !strings.Contains(notesOf(nodes[3]), `no bucket, although topics such as "orders" have enabled it`) {
 		t.Errorf("node 4 notes %s", notesOf(nodes[3]))
 	}
 

@@ -37,6 +37,7 @@ func drawRemoteLimits(r *rand.Rand) remote.Limits {
 	return remote.Limits{
 		GatherTime: engine.Pick(r, 5*ms, 20*ms, 60*ms), ObjectBytes: engine.Pick[int64](r, 2<<10, 64<<10),
 		UploadCost: engine.Pick[int64](r, 0, 0, 800), DownloadCost: engine.Pick[int64](r, 0, 0, 100),
+		FutileTime: 200 * ms, RestTime: 100 * ms,
 		UploadTime: 75 * ms, TransferTime: 120 * ms, StragglerTime: engine.Pick(r, 5*ms, 30*ms),
 		OfferTime: 300 * ms, KeepTime: engine.Pick(r, 500*ms, 500*ms, 500*ms, 25*ms),
 		ProbeInterval: 30 * ms, IdleProbeInterval: 2 * time.Second,

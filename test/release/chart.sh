@@ -28,6 +28,16 @@ refuse plain CHRONIK_REMOTE_REPLICATION_URL
 render remote --set bucket.replicationUrl=s3://replication
 expect remote 'name: CHRONIK_REMOTE_REPLICATION_URL'
 
+render numbers --set podMonitor.enabled=true,prometheusRule.enabled=true,prometheusRule.alertLabels.tier=1 \
+  --set prometheusRule.disabled=ChronikBucketFails,grafanaDashboard.enabled=true,grafanaDashboard.labels.folder=2
+expect numbers 'tier: "1"'
+expect numbers 'folder: "2"'
+refuse numbers 'alert: ChronikBucketFails'
+if "$helm" template quoted "$chart" --set-string openShift=false >/dev/null 2>&1; then
+  echo 'the string "false" is taken for true' >&2
+  exit 1
+fi
+
 render closed --set tls.secretName=certs,antiAffinity=hard,podMonitor.enabled=true,nodes=4
 expect closed 'requiredDuringSchedulingIgnoredDuringExecution'
 expect closed 'kind: PodMonitor'

@@ -76,13 +76,24 @@ func TestDefaultProducers(t *testing.T) {
 	const length = 15 * time.Second
 
 	t.Run("Java", func(t *testing.T) {
-		topic := c.createTopic(t, partitions)
-		t.Log(c.runJava(t, topic, 40_000))
+		since := c.watch(t)
+		t.Log(c.runJava(t, c.createTopic(t, partitions), 40_000))
+		t.Log(since())
+	})
+
+	// Others fill the objects, so the node holds every batch.
+	t.Run("Java beside a tuned producer", func(t *testing.T) {
+		tuned := c.newFranz(t, c.createTopic(t, partitions), tunedFranz...)
+		var load sync.WaitGroup
+		defer load.Wait()
+		load.Go(func() { tuned.run(45 * time.Second) })
+
+		t.Log(c.runJava(t, c.createTopic(t, partitions), 20_000))
+		t.Log("on one partition:", c.runJava(t, c.createTopic(t, 1), 2000))
 		if held := c.heldBack(t); held == "" {
 			t.Error("the status names no producer that is held back")
 		}
 	})
-	t.Run("Java on one partition", func(t *testing.T) { t.Log(c.runJava(t, c.createTopic(t, 1), 2000)) })
 
 	for name, properties := range map[string][]string{"librdkafka": nil, "librdkafka, idempotent": {"enable.idempotence=true"}} {
 		t.Run(name, func(t *testing.T) {

@@ -20,7 +20,7 @@ const (
 	smallBatch  = 128 << 10
 	// A node names at most mostHeldBack producers, each for heldBackFor after its last period.
 	mostHeldBack = 5
-	heldBackFor  = 5 * time.Minute
+	heldBackFor  = time.Minute
 )
 
 // pipelineSample describes a connection's delayed requests of one period.

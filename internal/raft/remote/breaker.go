@@ -158,7 +158,10 @@ func (s *Service) Status() Status {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
-	status := Status{Uploads: h.uploads.cause, Deletions: h.deletions.cause, KeepsDeleted: h.keepsDeleted, Followers: map[int32]error{}}
+	status := Status{Uploads: h.uploads.cause, KeepsDeleted: h.keepsDeleted, Followers: map[int32]error{}}
+	if status.Uploads == nil { // A bucket that is down has only one problem.
+		status.Deletions = h.deletions.cause
+	}
 	for node, b := range h.followers {
 		if b.cause != nil {
 			status.Followers[node] = b.cause

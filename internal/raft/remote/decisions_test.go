@@ -101,3 +101,22 @@ func TestWhichDownloadsPay(t *testing.T) {
 		}
 	}
 }
+
+// A history has an object for each second: an x for one that was too small, and a dot for one that has paid.
+func TestWhenSmallBatchesAreNotHeld(t *testing.T) {
+	for history, want := range map[string]bool{"": false, "xx": false, "xx.xx": false, "xxx": true, "xxxx": true, "xxx.": false} {
+		var r rest
+		now := time.Unix(1_000_000, 0)
+		for _, event := range history {
+			now = now.Add(time.Second)
+			r = r.after(event == '.', now, &DefaultLimits)
+		}
+
+		if got := r.excludes(16<<10, now, &DefaultLimits); got != want {
+			t.Errorf("after %q, a small batch is excluded: %v", history, got)
+		}
+		if r.excludes(200_000, now, &DefaultLimits) || r.excludes(1, now.Add(DefaultLimits.RestTime), &DefaultLimits) {
+			t.Errorf("after %q, a large or a much later batch is excluded", history)
+		}
+	}
+}

@@ -18,5 +18,6 @@
 // drops the append. Each reference is sent once, so Raft's retransmission carries the records.
 //
 // A bucket or a follower that fails three objects in a row is left out until enough probes have succeeded
-// (breaker.go, probe.go). Nothing is stored that a later process needs.
+// (breaker.go, probe.go). A node with too little traffic
+// mostly holds nothing (rest.go). Nothing is stored that a later process needs.
 package remote

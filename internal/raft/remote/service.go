@@ -21,6 +21,8 @@ type Limits struct {
 	// UploadCost and DownloadCost are the bytes whose traffic between zones costs as much as one request. Records are
 	// replicated directly if that is cheaper.
 	UploadCost, DownloadCost int64
+	// After FutileTime without an object that is worth them, small batches are not held for RestTime.
+	FutileTime, RestTime time.Duration
 	// UploadTime bounds an upload, and TransferTime the upload and the downloads together.
 	UploadTime, TransferTime time.Duration
 	// StragglerTime is how long an object waits for further followers once one has confirmed.
@@ -35,6 +37,7 @@ type Limits struct {
 // DefaultLimits suit S3, where an upload takes about 200 ms and a download about 100 ms. docs/cost.md has its prices.
 var DefaultLimits = Limits{
 	GatherTime: 250 * time.Millisecond, ObjectBytes: 8 << 20, UploadCost: 250_000, DownloadCost: 20_000,
+	FutileTime: 2 * time.Second, RestTime: 15 * time.Second,
 	UploadTime: 750 * time.Millisecond, TransferTime: time.Second, StragglerTime: 200 * time.Millisecond,
 	OfferTime: 3 * time.Second, KeepTime: 5 * time.Second,
 	ProbeInterval: time.Second, IdleProbeInterval: time.Minute,
@@ -88,6 +91,7 @@ type Service struct {
 	mu sync.Mutex
 	// queue has the objects that are not released yet, the oldest first. Only the last one can be open.
 	queue   []*object
+	rest    rest
 	stopped bool
 }
 

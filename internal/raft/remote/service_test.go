@@ -316,7 +316,7 @@ func TestAStopReleasesEveryBatch(t *testing.T) {
 func TestARequestWithAShortTimeoutIsNotHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := startCluster(t, 64<<20).services[0]
-		if leader.Accepts(testGroup, time.Second) || !leader.Accepts(testGroup, 1800*time.Millisecond) {
+		if leader.Accepts(testGroup, 1, time.Second) || !leader.Accepts(testGroup, 1, 1800*time.Millisecond) {
 			t.Error("only a request that outlasts the longest wait may be held")
 		}
 	})

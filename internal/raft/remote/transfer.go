@@ -30,7 +30,10 @@ func (s *Service) transfer(ctx context.Context, o *object) {
 // send uploads and announces an object. It returns false if that would not pay, or if there is no memory for it.
 func (s *Service) send(ctx context.Context, o *object) (tried bool) {
 	sections, size := layOut(o.batches, &s.cfg.Limits)
-	fits := len(sections) > 0 && s.memory.TryAcquire(size)
+	pays := len(sections) > 0
+	s.update(func() { s.rest = s.rest.after(pays, s.cfg.Clock.Now(), &s.cfg.Limits) })
+
+	fits := pays && s.memory.TryAcquire(size)
 	if !fits {
 		s.update(func() { o.skipped = true })
 		return false
@@ -49,7 +52,7 @@ func (s *Service) send(ctx context.Context, o *object) (tried bool) {
 	return true
 }
 
-// update changes the state of an object, and lets Run act on it.
+// update changes the state that mu guards, and lets Run act on it.
 func (s *Service) update(change func()) {
 	s.mu.Lock()
 	change()

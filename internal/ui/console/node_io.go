@@ -68,7 +68,12 @@ type replicationRow struct {
 
 func newReplicationRow(n history.NodeIO) replicationRow {
 	r := n.Replication
-	share := fmt.Sprintf("%.0f %%", 100*r.Bucket/(r.Bucket+r.Direct))
+	share := "none: the bucket fails, or is missing"
+	if !r.Failing {
+		share = fmt.Sprintf("%.0f %%", 100*r.Bucket/(r.Bucket+r.Direct))
+	} else if r.Bucket > 0 {
+		share = "less than usual: the bucket fails"
+	}
 	return replicationRow{Node: n.Node, Bucket: bytesPerSecond(r.Bucket), Direct: bytesPerSecond(r.Direct), Share: share}
 }
 

@@ -63,6 +63,9 @@ func TestRemoteReplicationIsShownForTheNodesThatUseIt(t *testing.T) {
 	s := serveIO(t, history.NodeIO{Node: 1, Points: points, Replication: history.Replication{Bucket: 900, Direct: 100}})
 	s.shows("/nodes", `"Through the bucket">900 B/s<`, `"Directly">100 B/s<`, `"Traffic saved">90 %<`)
 
+	s = serveIO(t, history.NodeIO{Node: 1, Points: points, Replication: history.Replication{Failing: true}})
+	s.shows("/nodes", "the bucket fails")
+
 	if body := serveIO(t, history.NodeIO{Node: 1, Points: points}).page("/nodes"); strings.Contains(body, "Remote replication") {
 		t.Error(body)
 	}

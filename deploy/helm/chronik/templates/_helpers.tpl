@@ -153,3 +153,10 @@ securityContext:
 {{- end -}}
 {{- $content -}}
 {{- end -}}
+
+{{/* Renders a map with its values as strings, as Kubernetes requires of labels and annotations. */}}
+{{- define "chronik.strings" -}}
+{{- $strings := dict -}}
+{{- range $key, $value := . }}{{ $_ := set $strings $key (toString $value) }}{{ end -}}
+{{- toYaml $strings -}}
+{{- end -}}

@@ -14,6 +14,10 @@
 {{- if and .Values.keytabSecretName (include "chronik.imageBefore080" .) -}}
   {{- fail "keytabSecretName needs an image of release 0.8.0 or later: change image.tag" -}}
 {{- end -}}
+{{- range $name, $value := dict "openShift" .Values.openShift "zones.mustSurviveLoss" (.Values.zones).mustSurviveLoss
+    "prometheusRule.enabled" (.Values.prometheusRule).enabled "grafanaDashboard.enabled" (.Values.grafanaDashboard).enabled -}}
+  {{- if and $value (not (kindIs "bool" $value)) }}{{ fail (printf "%s is true or false, without quotes" $name) }}{{ end -}}
+{{- end -}}
 {{- include "chronik.validateZones" . -}}
 {{- include "chronik.validateListeners" . -}}
 {{- include "chronik.validateOidc" . -}}

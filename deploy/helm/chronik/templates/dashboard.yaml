@@ -19,9 +19,9 @@ metadata:
   {{- end }}
   labels:
     {{- include "chronik.labels" . | nindent 4 }}
-    {{- $values.labels | default (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
+    {{- $values.labels | default (dict "grafana_dashboard" "1") | include "chronik.strings" | nindent 4 }}
   {{- with $values.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  annotations: {{- include "chronik.strings" . | nindent 4 }}
   {{- end }}
 data:
   {{ $name }}.json: {{ toJson $dashboard | toJson }}

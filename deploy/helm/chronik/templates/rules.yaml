@@ -15,6 +15,7 @@ the expression and the label matchers.
 
 {{- $job := include "chronik.job" . }}
 {{- $disabled := $values.disabled | default list }}
+{{- if kindIs "string" $disabled }}{{ $disabled = list $disabled }}{{ end }}
 {{- $unknown := $disabled }}
 {{- $groups := list }}
 {{- range $group := (include "chronik.monitoringFile" (list . "alerts.yml") | fromYaml).groups }}
@@ -26,7 +27,7 @@ the expression and the label matchers.
     {{- $unknown = without $unknown $rule.alert }}
     {{- $_ := set $rule "expr" (include "chronik.scopedExpression" (list $rule.expr $matchers)) }}
     {{- /* Aggregations drop the namespace, by which Alertmanager routes. */}}
-    {{- $_ := mergeOverwrite $rule.labels (dict "namespace" $.Release.Namespace) ($values.alertLabels | default dict) }}
+    {{- $_ := mergeOverwrite $rule.labels (dict "namespace" $.Release.Namespace) (include "chronik.strings" $values.alertLabels | fromYaml) }}
     {{- if not (has $rule.alert $disabled) }}{{ $rules = append $rules $rule }}{{ end }}
   {{- end }}
 
@@ -42,7 +43,7 @@ metadata:
   labels:
     {{- include "chronik.labels" . | nindent 4 }}
     {{- with $values.labels }}
-    {{- toYaml . | nindent 4 }}
+    {{- include "chronik.strings" . | nindent 4 }}
     {{- end }}
 spec:
   groups: {{- toYaml $groups | nindent 4 }}

@@ -1,0 +1,31 @@
+package remote
+
+import "time"
+
+// rest keeps batches from waiting for nothing. Too little traffic fills no object that is worth its requests, and the wait
+// itself may be what keeps the traffic of an untuned producer that low. So after Limits.FutileTime without such an
+// object, no small batch is held for Limits.RestTime.
+type rest struct {
+	// futileSince is when the first of a series of objects was skipped as too small, or zero.
+	futileSince time.Time
+	until       time.Time
+}
+
+// after returns the state that follows a closed object. paid says that it was worth uploading.
+func (r rest) after(paid bool, now time.Time, l *Limits) rest {
+	switch {
+	case paid:
+		return rest{}
+	case r.futileSince.IsZero():
+		return rest{futileSince: now, until: r.until}
+	case now.Sub(r.futileSince) >= l.FutileTime:
+		return rest{until: now.Add(l.RestTime)}
+	}
+	return r
+}
+
+// excludes reports whether a batch of so many bytes should not be held. One that pays for an upload by itself always is.
+func (r rest) excludes(bytes int, now time.Time, l *Limits) bool {
+	paysAlone := 2*(int64(bytes)-l.DownloadCost) > l.UploadCost
+	return now.Before(r.until) && !paysAlone
+}
