@@ -172,3 +172,15 @@ func manualsExample(t *testing.T) string {
 	check(t, err)
 	return regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(string(page))[1]
 }
+
+// effectiveConfig returns the value with which a topic works.
+func (c *cluster) effectiveConfig(topic, name string) string {
+	described, err := c.asAdmin().DescribeTopicConfigs(c.t.Context(), topic)
+	check(c.t, err)
+	for _, entry := range described[0].Configs {
+		if entry.Key == name {
+			return entry.MaybeValue()
+		}
+	}
+	return ""
+}

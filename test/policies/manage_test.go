@@ -39,7 +39,7 @@ func TestExistingTopicsAreListedAndCanBeBroughtToComply(t *testing.T) {
 
 	// The budget does not lift the protection, so an administrator has to say how far the size may fall.
 	output, err = c.asMember("topic", "alter", "payments.old", "--set", "retention.bytes=1GiB", "--execute")
-	fails(t, output, err, "protected from a reduction")
+	fails(t, output, err, "protected from a reduction", "once an administrator has set one")
 	c.must("policy set payments. --max retention.bytes=1GiB")
 
 	for _, closer := range []string{"retention.ms=90d", "retention.ms=30d", "retention.bytes=1GiB"} {
@@ -182,4 +182,49 @@ func TestTheStatusNamesNoHiddenTopic(t *testing.T) {
 			t.Errorf("%s names a topic that ann may not describe:\n%s", line, output)
 		}
 	}
+}
+
+func TestAnOldTopicCanTakeTheExamplesDefaultAndExemptTopicsAreCounted(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.old -p 2")
+	c.must("topic create payments.hoard-changelog -p 1")
+	c.apply(manualsExample(t))
+
+	output, err := c.asMember("topic", "alter", "payments.old", "--set", "retention.bytes=1MiB", "--execute")
+	fails(t, output, err, "it may fall to 1GiB")
+	_, err = c.asMember("topic", "alter", "payments.old", "--set", "retention.bytes=1GiB", "--execute")
+	check(t, err)
+
+	contains(t, c.must("policy describe payments."), "topics 2 exempt topics 1")
+	contains(t, c.page("/policy?prefix=payments."), "2 topics (1 exempt)")
+}
+
+func TestAPolicyThatRejectsEveryPlainCreationCausesAWarning(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	contains(t, c.must("policy set a --max retention.ms=1d"), "warning: a new topic is rejected", "at most 1d, not 7d")
+	contains(t, c.must("apply -f "+c.file("policies: [{prefix: b, min_replication_factor: 3}]")), "warning: policy b: no topic can be created")
+	contains(t, c.page("/policy/change?prefix=c&max-bytes=1GiB"), "Warning: a new topic is rejected", "needs retention.bytes")
+
+	c.must("policy set c --max-bytes 1GiB")
+	contains(t, c.page("/topics"), `name="size"`)
+	for name, compact := range map[string]string{"c.plain": "", "c.table": "1"} {
+		status, page := c.post("/topics", url.Values{"name": {name}, "partitions": {"1"}, "size": {"1MiB"}, "compact": {compact}})
+		if status != http.StatusOK || c.effectiveConfig(name, "retention.bytes") != "1048576" {
+			t.Errorf("%s: status %d:\n%s", name, status, page)
+		}
+	}
+	if got := c.effectiveConfig("c.table", "retention.ms"); got != "-1" {
+		t.Errorf("the compacted topic has retention.ms=%s", got)
+	}
+}
+
+func TestProduceNamesThePolicyThatRejectsItsTopic(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("policy set payments. --name-pattern payments.[a-z]+")
+
+	output, err := c.asMember("produce", "payments.auto_bad", "--file", c.file("x\n"))
+	fails(t, output, err, `the rule name_pattern of the policy for "payments."`)
 }

@@ -381,19 +381,26 @@ func TestRemovingKeptJobsRespectsAProtectedRetention(t *testing.T) {
 	check(t, err)
 }
 
-// The leader can't know the flags of the other nodes, so a topic must not depend on them for its bounds.
-func TestANewTopicCompliesOnNodesWithOtherStaticDefaults(t *testing.T) {
+// A bound that the default satisfies must not make records disappear sooner than without the policy.
+func TestABoundDoesNotShortenTheRetentionThatTheBrokersGive(t *testing.T) {
 	t.Parallel()
-	retentions := []string{"1000000", "2000000", "3000000"}
-	c := start(t, 3, func(cfg *config.Node) {
-		cfg.Kafka["log.retention.ms"] = retentions[0]
-		retentions = retentions[1:]
-	})
-	c.must("policy set payments. --max retention.ms=30d")
+	c := start(t, 1)
+	c.must(fmt.Sprintf("config alter broker:%d --set log.retention.ms=30d", c.nodes[0].ID()))
+	c.must("policy set payments. --max retention.ms=90d")
+	c.must("topic create ungoverned -p 1")
+	c.must("topic create payments.cards -p 1")
 
-	for _, line := range []string{"topic create " + cards + " -p 3", "topic alter " + cards + " --unset retention.ms --execute"} {
-		_, err := c.asMember(strings.Fields(line)...)
-		check(t, err)
-		c.await("export", "configs: cleanup.policy: delete retention.ms: ")
+	if with, without := c.effectiveConfig(cards, "retention.ms"), c.effectiveConfig("ungoverned", "retention.ms"); with != without {
+		t.Errorf("retention.ms is %s under a maximum of 90 days, and %s without a policy", with, without)
 	}
+}
+
+// The topic keeps all records for 30 days, so a hold of one day keeps nothing more, and its removal loses nothing.
+func TestKeptJobsWithinTheTopicsRetentionCanBeReleased(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.must("topic create payments.cards -p 1 -c retention.ms=30d")
+	c.must("policy set payments. --protect retention")
+	c.must("config alter group:payments.g --set " + config.ShareKeep + "=" + cards + ":1d")
+	c.must("config alter group:payments.g --unset " + config.ShareKeep + " --execute")
 }

@@ -23,4 +23,6 @@ type PolicyResult struct {
 	// Code is Kafka's error code, and Error its message. Both are zero values after a success.
 	Code  int16  `json:"code,omitempty"`
 	Error string `json:"error,omitempty"`
+	// Warnings say why an accepted policy rejects the topics that are created without options. A dry run has them too.
+	Warnings []string `json:"warnings,omitempty"`
 }

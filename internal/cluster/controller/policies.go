@@ -163,8 +163,7 @@ func (r *round) withPolicyDefaults(asked *controllerpb.AskCreateTopics_Topic) *c
 	}
 
 	t := proto.CloneOf(asked)
-	configs := policies.WithDefaults(t.Name, configsFromProto(t.Configs))
-	t.Configs = configsProto(policies.Pinned(t.Name, configs, r.configLayers()))
+	t.Configs = configsProto(policies.WithDefaults(t.Name, configsFromProto(t.Configs)))
 	if t.ReplicationFactor == -1 && len(t.Assignments) == 0 {
 		_, factor := r.c.cfg.Defaults()
 		t.ReplicationFactor = int32(policies.DefaultReplicationFactor(t.Name, int(factor)))
@@ -185,8 +184,7 @@ func grown(t *metadata.Topic, partitions int32) policy.Topic {
 	return policy.Topic{Name: t.Name, Partitions: int(partitions), Replicas: len(t.Partitions[0].Target()), Configs: t.Configs}
 }
 
-// reviewConfigs returns nil if the policies allow a change of configs, and then counts it as made. u is its result,
-// which keepPinned may change.
+// reviewConfigs returns nil if the policies allow a change of configs, and then counts it as made. u is its result.
 func (r *round) reviewConfigs(ch *controllerpb.AskAlterConfigs_Change, u *controllerpb.ConfigUpdate) *Error {
 	if r.b.Policies().Len() == 0 || ch.ForLink {
 		return nil
@@ -195,7 +193,6 @@ func (r *round) reviewConfigs(ch *controllerpb.AskAlterConfigs_Change, u *contro
 	switch ResourceType(ch.Type) {
 	case ResourceTopic:
 		t := r.b.Topic(ch.Resource).ForPolicy()
-		r.keepPinned(t, u)
 		t.Configs = updated(t.Configs, u)
 		if violation := r.policies().Check(t); violation != nil {
 			return violates(violation)
@@ -214,24 +211,9 @@ func (r *round) reviewConfigs(ch *controllerpb.AskAlterConfigs_Change, u *contro
 	return nil
 }
 
-// keepPinned changes an update that removes a pinned config (policy.Set.Pinned) into one that sets it to its default.
-func (r *round) keepPinned(t policy.Topic, u *controllerpb.ConfigUpdate) {
-	pinned := r.b.Policies().Pinned(t.Name, updated(t.Configs, u), r.configLayers())
-	var removed []string
-	for _, name := range u.Remove {
-		if value, stays := pinned[name]; stays {
-			u.Set = append(u.Set, &controllerpb.Config{Name: name, Value: value})
-		} else {
-			removed = append(removed, name)
-		}
-	}
-	u.Remove = removed
-}
-
 // reviewKeptJobs returns nil if the policies allow a group's share.keep.unfinished to change between two values.
 func (r *round) reviewKeptJobs(before, after string) *Error {
-	existing := config.KeptOnly(before, func(topic string) bool { return r.b.Topic(topic) != nil })
-	return violates(cmp.Or(r.b.Policies().CheckKeptJobs(before, after), r.b.Policies().CheckReleasedJobs(existing, after)))
+	return violates(cmp.Or(r.b.Policies().CheckKeptJobs(before, after), r.policies().CheckReleasedJobs(before, after)))
 }
 
 // checkDeletion returns nil if the policies allow a topic's deletion. A mirror topic is only a copy, and deleting it is

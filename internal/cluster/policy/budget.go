@@ -14,11 +14,15 @@ type Usage struct {
 	// Bytes is the sum of retention.bytes over the partitions, capped at the largest int64. It leaves out exempt topics,
 	// and those without a limit.
 	Bytes int64 `json:"bytes"`
+	// Exempt counts the topics whose names exempt them from the byte budget and the rules on retention.
+	Exempt int `json:"exempt_topics"`
 }
 
 // tally adds up topics. Its bytes are exact, because a few large limits would overflow an int64.
 type tally struct {
 	topics, partitions int
+	// exempt counts the exempt topics.
+	exempt int
 	// budgeted counts the partitions of the topics that are not exempt.
 	budgeted int
 	bytes    big.Int
@@ -48,20 +52,22 @@ func (t *tally) add(c cost, sign int) {
 
 	t.topics += sign
 	t.partitions += sign * c.partitions
-	if !c.exempt {
+	if c.exempt {
+		t.exempt += sign
+	} else {
 		t.budgeted += sign * c.partitions
 	}
 	t.bytes.Add(&t.bytes, new(big.Int).Mul(c.bytes(), big.NewInt(int64(sign))))
 }
 
 func (t *tally) clone() *tally {
-	c := &tally{topics: t.topics, partitions: t.partitions, budgeted: t.budgeted}
+	c := &tally{topics: t.topics, partitions: t.partitions, exempt: t.exempt, budgeted: t.budgeted}
 	c.bytes.Set(&t.bytes)
 	return c
 }
 
 func (t *tally) usage() Usage {
-	return Usage{Topics: t.topics, Partitions: t.partitions, Bytes: capped(&t.bytes)}
+	return Usage{Topics: t.topics, Partitions: t.partitions, Bytes: capped(&t.bytes), Exempt: t.exempt}
 }
 
 func capped(n *big.Int) int64 {
@@ -80,8 +86,8 @@ func (p *compiled) exceedsBytes(n *big.Int) bool {
 }
 
 // checkBudgets returns a violation if a topic takes more than before, and the policy's budgets have no room for that.
-// today includes before.
-func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) *Violation {
+// today includes before. first is the result of Set.firstLimit, or 0.
+func (p *compiled) checkBudgets(topic string, today *tally, before, after cost, first int64) *Violation {
 	added := after.partitions - before.partitions
 	if p.MaxPartitions > 0 && added > 0 && today.partitions+added > p.MaxPartitions {
 		return p.violation(topic, "max_partitions", "the budget is %d partitions, %d are in use, and the request adds %d",
@@ -94,8 +100,11 @@ func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) 
 	if after.limit == unlimited && (before.limit != unlimited || added > 0) {
 		return p.needsLimit(topic, today)
 	}
-	// A topic without a limit can always get its share. A larger limit must fit, or it would use up other teams' budget.
-	if before.limit == unlimited && added == 0 && after.limit <= p.share(today) {
+
+	// A topic without a limit can always get its share or the default. A larger limit must fit, or it would use up other
+	// teams' budget.
+	granted := max(p.share(today), first)
+	if before.limit == unlimited && added == 0 && after.limit <= granted {
 		return nil
 	}
 
@@ -107,7 +116,7 @@ func (p *compiled) checkBudgets(topic string, today *tally, before, after cost) 
 	violation := p.violation(topic, "max_bytes", "the budget for retention.bytes times partitions is %s, %s are in use, and the request adds %s",
 		config.FormatBytes(p.MaxBytes), showBytes(&today.bytes), showBytes(growth))
 	if before.limit == unlimited {
-		violation.Detail += "; a topic without a limit may take " + config.FormatBytes(p.share(today)) + " for each partition"
+		violation.Detail += "; a topic without a limit may take " + config.FormatBytes(granted) + " for each partition"
 	}
 	return violation
 }

@@ -1,8 +1,10 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -49,43 +51,40 @@ func (s *Set) needsLimit(topic string) bool {
 	return slices.ContainsFunc(s.matching(topic), func(p *compiled) bool { return p.MaxBytes > 0 && !s.exemptsFrom(p, topic) })
 }
 
-// Limited returns the sorted names of the configs on which a topic's bounds and byte budgets depend.
-func (s *Set) Limited(topic string) []string {
-	p := s.deciding(topic)
-	if p == nil {
-		return nil
+// firstLimit returns the retention.bytes that a topic without one may always take: the default with which a new topic
+// would meet its byte budgets. ok is false if there is no such budget or default.
+func (s *Set) firstLimit(topic string) (limit int64, ok bool) {
+	if !s.needsLimit(topic) {
+		return 0, false
 	}
 
-	names := p.bounded(topic)
-	if s.needsLimit(topic) {
-		names = append(names, retentionBytes)
+	limit, err := strconv.ParseInt(normalized(retentionBytes, s.WithDefaults(topic, nil)[retentionBytes]), 10, 64)
+	if err != nil || limit == unlimited {
+		return 0, false
 	}
-	if slices.ContainsFunc(names, isRetentionLimit) {
-		names = append(names, cleanupPolicy)
-	}
-
-	slices.Sort(names)
-	return slices.Compact(names)
+	return limit, true
 }
 
-// Pinned returns a topic's configs together with the values that it would inherit for those of Limited. Other nodes may
-// have been started with other defaults, which the deciding node can't know. A cluster-wide dynamic default is the same
-// on all nodes and is checked when it changes, so the topic keeps inheriting it. Pinned does not change configs.
-func (s *Set) Pinned(topic string, configs map[string]string, layers config.Layers) map[string]string {
-	names := s.Limited(topic)
-	if len(names) == 0 {
-		return configs
+// Warnings returns the reasons for which the policy of a prefix rejects every topic that is created without options.
+// layers has the brokers' configs, and nodes is the size of the cluster.
+func (s *Set) Warnings(prefix string, layers config.Layers, nodes int) []string {
+	p := s.byPrefix[prefix]
+	values := layers.Topic(s.WithDefaults(prefix, nil)) // The prefix stands for the name of a topic.
+
+	var warnings []string
+	if p.MinReplicationFactor > nodes {
+		warnings = append(warnings, fmt.Sprintf("no topic can be created until the cluster has %d nodes, and it has %d: lower min_replication_factor",
+			p.MinReplicationFactor, nodes))
 	}
 
-	layers.Broker = nil // The result must not depend on the dynamic configs of the node that happens to decide.
-	all := map[string]string{}
-	for _, e := range layers.DescribeTopic(configs, names) {
-		if !e.Null && e.Source != config.SourceClusterDefault {
-			all[e.Def.Name] = layers.Topic(configs).String(e.Def.Name)
-		}
+	const rejected = "a new topic is rejected unless it sets its own configs, because %s: give the policy a default"
+	for _, violation := range p.brokenBounds(prefix, values) {
+		warnings = append(warnings, fmt.Sprintf(rejected, violation.Detail))
 	}
-	maps.Copy(all, configs)
-	return all
+	if s.needsLimit(prefix) && retention(values, retentionBytes) == unlimited {
+		warnings = append(warnings, fmt.Sprintf(rejected, "max_bytes needs retention.bytes"+whyUnlimited(retentionBytes, values)))
+	}
+	return warnings
 }
 
 // DefaultReplicationFactor returns the replication factor of a new topic that asks for the default.

@@ -11,8 +11,10 @@ import (
 var compactionDelays = []string{"min.compaction.lag.ms", "delete.retention.ms"}
 
 // protectedChange is a change of one topic's effective configs. A protection gives way as far as the policy's bounds
-// demand, or a topic that breaks them could never comply. It never gives way to a budget, whose usage others control.
+// demand, or a topic that breaks them could never comply. For a byte budget it gives way only as far as the default
+// retention.bytes, because others control the budget's usage.
 type protectedChange struct {
+	set           *Set
 	policy        *compiled
 	topic         string
 	before, after config.Values
@@ -103,14 +105,21 @@ func (c protectedChange) checkRetention() *Violation {
 // checkLimit returns a violation if a limit falls further than the policy demands.
 func (c protectedChange) checkLimit(name string, today, next int64) *Violation {
 	lowest := min(today, c.maximum(name))
+	lacksLimit := name == retentionBytes && today == unlimited && c.set.needsLimit(c.topic)
+	if first, ok := c.set.firstLimit(c.topic); ok && lacksLimit {
+		lowest = min(lowest, first)
+	}
 	if next >= lowest {
 		return nil
 	}
 
 	show := func(n int64) string { return Show(name, strconv.FormatInt(n, 10)) }
 	violation := c.policy.violation(c.topic, "protect", "%s is %s today, and is protected from a reduction to %s", name, show(today), show(next))
-	if lowest < today {
+	switch {
+	case lowest < today:
 		violation.Detail += "; to meet the policy, it may fall to " + show(lowest)
+	case lacksLimit:
+		violation.Detail += "; it may fall to the policy's default for retention.bytes, once an administrator has set one"
 	}
 	return violation
 }

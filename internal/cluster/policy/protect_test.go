@@ -75,6 +75,22 @@ func TestProtectionsGiveWayAsFarAsThePolicyDemands(t *testing.T) {
 	})
 }
 
+func TestATopicWithoutALimitCanTakeTheDefaultThatMeetsTheBudget(t *testing.T) {
+	p := Policy{Prefix: "a", Protect: Protections, MaxBytes: 1000, Defaults: configs("retention.bytes=100")}
+	expectChanges(t, p, "a", []configChange{
+		{"", "retention.bytes=100", ""},
+		{"", "retention.bytes=99", "it may fall to 100"},
+		{"retention.bytes=200", "retention.bytes=100", "protected from a reduction"},
+	})
+
+	r := NewSet(p).Ledger(slices.Values([]Topic{topic("a", 50, "")}), Brokers{}).Review()
+	expect(t, "the default exceeds the budget", r.Check(topic("a", 50, "retention.bytes=100")), "")
+	expect(t, "more than the default", r.Check(topic("a", 50, "retention.bytes=101")), "may take 100")
+
+	p.MaxBytes = 0
+	expectChanges(t, p, "a", []configChange{{"", "retention.bytes=100", "protected from a reduction"}})
+}
+
 // A topic with many partitions and next to no bytes lowers the equal share of the budget.
 func TestAMemberCannotLowerTheFloorOfAProtectedRetention(t *testing.T) {
 	p := Policy{Prefix: "a", MaxBytes: 100 << 30, Protect: []Protection{Retention}}
@@ -124,12 +140,16 @@ func TestAProtectedCleanupPolicyGivesWayOnlyToAChangeThatComplies(t *testing.T) 
 
 func TestKeptJobsAreProtectedLikeTheRetention(t *testing.T) {
 	s := NewSet(Policy{Prefix: "a", Protect: []Protection{Retention}, Exempt: []string{"a.free"}, Bounds: map[string]Bound{"retention.ms": {Max: "172800000"}}})
+	existing := []Topic{topic("a", 1, "retention.ms=1000"), topic("a.free", 1, "retention.ms=1000"), topic("a.long", 1, "retention.ms=86400000")}
+	r := s.Ledger(slices.Values(existing), Brokers{}).Review()
 	for _, c := range []configChange{
+		{"a.long:1h,a.deleted:1d", "", ""},
+		{"a.long:2d", "", "protected from a reduction to 1d"},
 		{"a:1d", "", "share.keep.unfinished keeps, retention.ms is 1d today"},
 		{"a:2d", "a:1d", "protected from a reduction to 1d"},
 		{"a:9d", "a:2d", ""},
 		{"a:1d,a.free:1d,b:1d", "a:2d", ""},
 	} {
-		expect(t, c.before+" to "+c.after, s.CheckReleasedJobs(c.before, c.after), c.want)
+		expect(t, c.before+" to "+c.after, r.CheckReleasedJobs(c.before, c.after), c.want)
 	}
 }

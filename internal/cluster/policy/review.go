@@ -102,6 +102,7 @@ func (r *Review) checkOn(node int32, p *compiled, before, after Topic) *Violatio
 		return broken[0]
 	}
 
+	first, _ := r.ledger.set.firstLimit(after.Name)
 	for _, budget := range r.ledger.set.matching(after.Name) {
 		if !budget.hasBudget() {
 			continue
@@ -109,7 +110,7 @@ func (r *Review) checkOn(node int32, p *compiled, before, after Topic) *Violatio
 
 		takes := r.ledger.cost(node, budget, before)
 		wouldTake := r.ledger.cost(node, budget, after)
-		if violation := budget.checkBudgets(after.Name, r.tally(node, budget), takes, wouldTake); violation != nil {
+		if violation := budget.checkBudgets(after.Name, r.tally(node, budget), takes, wouldTake, first); violation != nil {
 			return violation
 		}
 	}
@@ -118,8 +119,33 @@ func (r *Review) checkOn(node int32, p *compiled, before, after Topic) *Violatio
 
 // checkConfigs checks the bounds and protections of an existing topic whose effective configs on a node become after.
 func (r *Review) checkConfigs(node int32, p *compiled, t Topic, after config.Values) *Violation {
-	change := protectedChange{policy: p, topic: t.Name, before: r.ledger.brokers.values(node, t), after: after}
+	change := protectedChange{set: r.ledger.set, policy: p, topic: t.Name, before: r.ledger.brokers.values(node, t), after: after}
 	return cmp.Or(p.checkBounds(t.Name, change.before, after), change.check())
+}
+
+// CheckReleasedJobs is like Set.CheckKeptJobs for a protected retention, under which jobs may not be kept for a shorter
+// time. A job is kept for as long as the group or its topic's retention.ms says, whichever is longer.
+func (r *Review) CheckReleasedJobs(before, after string) *Violation {
+	had, _ := config.ParseKept(before) // An invalid value keeps nothing.
+	kept, _ := config.ParseKept(after)
+	for _, name := range had.Topics() {
+		t := r.topic(name)
+		p := r.ledger.set.deciding(name)
+		if t.Partitions == 0 || !p.Protects(Retention) || p.exempts(name) {
+			continue
+		}
+
+		change := protectedChange{set: r.ledger.set, policy: p, topic: name}
+		for _, node := range r.ledger.nodes {
+			retained := retention(r.ledger.brokers.values(node, t), retentionMs)
+			violation := change.checkLimit(retentionMs, max(had[name].Milliseconds(), retained), max(kept[name].Milliseconds(), retained))
+			if violation != nil {
+				violation.Detail = "for the jobs that " + config.ShareKeep + " keeps, " + violation.Detail
+				return violation
+			}
+		}
+	}
+	return nil
 }
 
 // Accept records that a topic is created as t, or changed to t.

@@ -79,25 +79,6 @@ func (s *Set) CheckKeptJobs(before, after string) *Violation {
 	return nil
 }
 
-// CheckReleasedJobs is like CheckKeptJobs for a protected retention, under which jobs may not be kept for a shorter time.
-func (s *Set) CheckReleasedJobs(before, after string) *Violation {
-	had, _ := config.ParseKept(before)
-	kept, _ := config.ParseKept(after)
-	for _, topic := range had.Topics() {
-		p := s.deciding(topic)
-		if p == nil || !p.Protects(Retention) || p.exempts(topic) {
-			continue
-		}
-
-		change := protectedChange{policy: p, topic: topic}
-		if violation := change.checkLimit(retentionMs, had[topic].Milliseconds(), kept[topic].Milliseconds()); violation != nil {
-			violation.Detail = "for the jobs that " + config.ShareKeep + " keeps, " + violation.Detail
-			return violation
-		}
-	}
-	return nil
-}
-
 func (p *compiled) checkName(topic string) *Violation {
 	if p.allowsName(topic) {
 		return nil

@@ -100,8 +100,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		if caveat := config.ReplicationCaveat(out.Topic, int(res.ReplicationFactor)); caveat != "" && !req.ValidateOnly {
 			b.env.WarnRateLimited("a topic was created with a replication factor of 2", "name", out.Topic, "why", caveat)
 		}
-		configs := img.Policies.Pinned(out.Topic, img.Policies.WithDefaults(out.Topic, ask[i].Configs), layers)
-		describeCreated(out, res, layers.DescribeTopic(configs, nil))
+		describeCreated(out, res, layers.DescribeTopic(img.Policies.WithDefaults(out.Topic, ask[i].Configs), nil))
 		if !b.guard.Sees(rc.Subject, auth.DescribeConfigs, auth.Topic, out.Topic) {
 			out.NumPartitions, out.ReplicationFactor, out.Configs = -1, -1, []kmsg.CreateTopicsResponseTopicConfig{}
 			out.ConfigErrorCode = kerr.TopicAuthorizationFailed.Code

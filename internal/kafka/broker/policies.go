@@ -91,8 +91,21 @@ func (b *Broker) executePolicyCommand(ctx context.Context, rc *request.Context, 
 	var result adminapi.PolicyResult
 	if err := b.changePolicy(ctx, rc, from, validateOnly); err != nil {
 		result = adminapi.PolicyResult{Code: request.CodeOf(err), Error: *request.MessageOf(err)}
+	} else {
+		result.Warnings = b.policyWarnings(from)
 	}
 	adminapi.Put(to, adminapi.PoliciesTag, result)
+}
+
+// policyWarnings returns the warnings for the accepted command in the tags of a request.
+func (b *Broker) policyWarnings(from *kmsg.Tags) []string {
+	cmd, err := adminapi.Get[adminapi.PolicyCommand](from, adminapi.PoliciesTag)
+	if err != nil || cmd.Delete {
+		return nil
+	}
+
+	img := b.env.Cluster.Image()
+	return img.Policies.With(cmd.Policy).Warnings(cmd.Policy.Prefix, b.nodeConfigs.configLayers(img), len(img.Nodes))
 }
 
 func (b *Broker) changePolicy(ctx context.Context, rc *request.Context, from *kmsg.Tags, validateOnly bool) error {

@@ -82,6 +82,9 @@ func (s *session) printPolicy(r policy.Report) {
 
 	fmt.Fprintln(s.out)
 	line("topics", fmt.Sprint(r.Usage.Topics))
+	if r.Usage.Exempt > 0 {
+		line("exempt topics", fmt.Sprint(r.Usage.Exempt))
+	}
 	line("partitions", client.PartitionBudget(r))
 	line("bytes", client.ByteBudget(r))
 	if len(r.Violations) == 0 {
@@ -149,9 +152,14 @@ func (s *session) setPolicy(ctx context.Context, prefix string, typed map[string
 		return err
 	}
 
-	if err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: p}, false); err != nil {
+	warnings, err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: p}, false)
+	if err != nil {
 		return err
 	}
+	for _, text := range warnings {
+		s.warn(text)
+	}
+
 	report, err := s.policyReport(ctx, prefix)
 	if err != nil {
 		return fmt.Errorf("the policy was set, but can't be shown: %w", err)
@@ -162,7 +170,7 @@ func (s *session) setPolicy(ctx context.Context, prefix string, typed map[string
 func policyDelete(o *options) *cobra.Command {
 	return &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
 		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			if err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}, false); err != nil {
+			if _, err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}, false); err != nil {
 				return err
 			}
 			fmt.Fprintf(s.errs, "the policy for %s was deleted\n", args[0])

@@ -378,7 +378,7 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.failed == nil {
-			w.failed = fmt.Errorf("record %d was not acknowledged: %w", number+1, w.explain(r, err))
+			w.failed = fmt.Errorf("record %d was not acknowledged: %w", number+1, w.explain(ctx, r, err))
 		}
 	})
 	return ctx.Err()
@@ -438,8 +438,19 @@ const keyHelp = "give all records one with --key, or each its own with --key-sep
 const schemaHelp = "a topic with schema validation needs --subject TOPIC-value or --key-subject TOPIC-key, unless " +
 	"chronik topic describe shows another subject.name.strategy"
 
+// explainViolation finds the reason for POLICY_VIOLATION, which a missing topic's policy and a mirror both answer.
+func (w *writer) explainViolation(ctx context.Context, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, w.s.timeout)
+	defer cancel()
+
+	if violation := w.s.CreationViolation(ctx, w.p.topic); violation != nil {
+		return fmt.Errorf("the topic does not exist, and was not created: %w", violation)
+	}
+	return fmt.Errorf("%w (a mirror is read-only until chronik link promote)", err)
+}
+
 // explain adds a suggested action to producer errors that have a common cause.
-func (w *writer) explain(r *kgo.Record, err error) error {
+func (w *writer) explain(ctx context.Context, r *kgo.Record, err error) error {
 	switch {
 	case errors.Is(err, kerr.InvalidRecord) && r.Key == nil:
 		return fmt.Errorf("%w (a compacted topic needs keys: %s; %s)", err, keyHelp, schemaHelp)
@@ -449,7 +460,7 @@ func (w *writer) explain(r *kgo.Record, err error) error {
 		days := time.Until(r.Timestamp)/(24*time.Hour) + 2
 		return fmt.Errorf("%w (to allow times so far ahead, run: chronik topic alter %s --set message.timestamp.after.max.ms=%dd)", err, w.p.topic, days)
 	case errors.Is(err, kerr.PolicyViolation):
-		return fmt.Errorf("%w (a mirror is read-only until chronik link promote; if the topic is missing, chronik topic create says why)", err)
+		return w.explainViolation(ctx, err)
 	case errors.Is(err, kerr.MessageTooLarge):
 		return fmt.Errorf("%w (each record must fit the topic's max.message.bytes before compression)", err)
 	case w.p.lacks(r.Partition):

@@ -100,10 +100,10 @@ func sameBytes(a, b []byte) bool { return (a == nil) == (b == nil) && string(a) 
 
 func TestRefusedKeylessRecordsAreExplained(t *testing.T) {
 	w := &writer{p: &producing{topic: "t"}}
-	if err := w.explain(&kgo.Record{}, kerr.InvalidRecord); !errors.Is(err, kerr.InvalidRecord) || !strings.Contains(err.Error(), "--key-separator") {
+	if err := w.explain(t.Context(), &kgo.Record{}, kerr.InvalidRecord); !errors.Is(err, kerr.InvalidRecord) || !strings.Contains(err.Error(), "--key-separator") {
 		t.Error(err)
 	}
-	if err := w.explain(&kgo.Record{Key: []byte("k")}, kerr.InvalidRecord); !errors.Is(err, kerr.InvalidRecord) || strings.Contains(err.Error(), keyHelp) {
+	if err := w.explain(t.Context(), &kgo.Record{Key: []byte("k")}, kerr.InvalidRecord); !errors.Is(err, kerr.InvalidRecord) || strings.Contains(err.Error(), keyHelp) {
 		t.Error(err)
 	}
 }

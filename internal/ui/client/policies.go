@@ -39,16 +39,27 @@ func (s *Cluster) StoredPolicies(ctx context.Context, topic string) (*policy.Set
 	return policy.NewSet(all...), err
 }
 
-// ChangePolicy sets or deletes a policy. With dry it only asks whether the cluster would do so.
-func (s *Cluster) ChangePolicy(ctx context.Context, cmd adminapi.PolicyCommand, dry bool) error {
+// ChangePolicy sets or deletes a policy, and returns the cluster's warnings about it. With dry it only asks whether the
+// cluster would do so.
+func (s *Cluster) ChangePolicy(ctx context.Context, cmd adminapi.PolicyCommand, dry bool) (warnings []string, err error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = dry
 	result, err := sendTagged[adminapi.PolicyResult](ctx, s, req, adminapi.PoliciesTag, cmd, ErrNoPolicies)
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	return Needing(ResponseError(result.Code, &result.Error), OnCluster(auth.Alter))
+	return result.Warnings, Needing(ResponseError(result.Code, &result.Error), OnCluster(auth.Alter))
+}
+
+// CreationViolation returns the error with which a policy rejects a topic's automatic creation, whose response has no
+// message. The result is nil if a dry run of the creation has any other outcome.
+func (s *Cluster) CreationViolation(ctx context.Context, topic string) error {
+	results, _ := s.Admin.ValidateCreateTopics(ctx, -1, -1, nil, topic)
+	if result := results[topic]; errors.Is(result.Err, kerr.PolicyViolation) {
+		return Refusal(result.Err, result.ErrMessage)
+	}
+	return nil
 }
 
 // DeletionProtection returns the error with which a topic's policy would reject its deletion, for which Kafka's protocol

@@ -222,7 +222,7 @@ func (d *differ) diffCluster() {
 		losses := d.lossesByDefaults()
 		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, losses)
 		d.warnOfOtherBrokers(losses)
-		d.effects = append(d.effects, effect{phase: defaults})
+		d.effects = append(d.effects, effect{phase: defaults, at: d.file.cluster.at})
 	}
 }
 

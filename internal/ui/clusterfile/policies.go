@@ -143,10 +143,17 @@ func (d *differ) diffPolicies() {
 
 	for _, have := range d.state.policies.All() {
 		c := Change{Action: remove, Kind: policyKind, Name: have.Prefix}
-		if !listed[have.Prefix] && d.Scope.covers(have.Prefix) && d.prunes(c.subject()) {
-			d.policies = d.policies.Without(have.Prefix)
-			d.changePolicy(governing, d.file.sections[policiesSection], []Change{c}, adminapi.PolicyCommand{Policy: have, Delete: true})
+		if listed[have.Prefix] || !d.Scope.covers(have.Prefix) || !d.prunes(c.subject()) {
+			continue
 		}
+
+		// A policy stays until the wider one that replaces it is set, so that its topics are never without one.
+		when := introducing
+		if _, replaced := d.introduced.For(have.Prefix); !replaced {
+			when = governing
+			d.policies = d.policies.Without(have.Prefix)
+		}
+		d.changePolicy(when, d.file.sections[policiesSection], []Change{c}, adminapi.PolicyCommand{Policy: have, Delete: true})
 	}
 }
 
@@ -154,7 +161,15 @@ func (d *differ) changePolicy(when phase, at location, changes []Change, cmd adm
 	if when == governing {
 		d.outdatesDryRun = true
 	}
-	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error { return c.ChangePolicy(ctx, cmd, dry) }})
+	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		warnings, err := c.ChangePolicy(ctx, cmd, dry)
+		if dry {
+			for _, text := range warnings {
+				d.warn(changes[0].subject(), text)
+			}
+		}
+		return err
+	}})
 }
 
 // policyChanges returns one change for a new policy, and otherwise one for each field that differs.
@@ -177,7 +192,7 @@ func policyChanges(have, want policy.Policy, exists bool) []Change {
 // Otherwise the next run would prune what the cluster has added to a topic of the file.
 func (d *differ) withPolicyDefaults(t topic, have map[string]string) topic {
 	configs := map[string]string{}
-	for _, name := range slices.AppendSeq(d.policies.Limited(t.name), maps.Keys(d.policies.WithDefaults(t.name, nil))) {
+	for name := range d.policies.WithDefaults(t.name, nil) {
 		if value, isSet := have[name]; isSet {
 			configs[name] = value
 		}

@@ -70,29 +70,39 @@ func (d *differ) rehearse() {
 	var errs []error
 	slices.SortStableFunc(d.effects, func(a, b effect) int { return cmp.Compare(a.phase, b.phase) })
 	for _, e := range d.effects {
-		if e.phase == defaults {
-			review.AcceptBroker(-1, d.next.Cluster)
-			continue
-		}
-
-		next := e.on(topics[e.topic.Name])
-		inOrder := review.Check(next)
-		alone := ledger.Review().Check(e.on(today[next.Name]))
+		inOrder := d.checkEffect(review, e, topics)
+		alone := d.checkEffect(ledger.Review(), e, today)
 		if d.state.isCertain(inOrder) != d.state.isCertain(alone) {
 			d.outdatesDryRun = true
 		}
-		if d.state.isCertain(inOrder) {
-			errs = append(errs, e.at.errorf("%w", inOrder))
-			continue
-		}
 
-		review.Accept(next)
-		topics[next.Name] = next
+		switch {
+		case d.state.isCertain(inOrder):
+			errs = append(errs, e.at.errorf("%w", inOrder))
+		case e.phase == defaults:
+			review.AcceptBroker(-1, d.next.Cluster)
+		default:
+			topics[e.topic.Name] = e.on(topics[e.topic.Name])
+			review.Accept(topics[e.topic.Name])
+		}
 	}
 
 	if d.outdatesDryRun {
 		d.errs = append(d.errs, errs...)
 	}
+}
+
+// checkEffect returns the violation that an effect on the topics would be, or nil.
+func (d *differ) checkEffect(review *policy.Review, e effect, topics map[string]policy.Topic) *policy.Violation {
+	if e.phase != defaults {
+		return review.Check(e.on(topics[e.topic.Name]))
+	}
+
+	violation := review.CheckBroker(-1, d.next.Cluster)
+	if violation != nil && d.state.topics[violation.Topic].configs == nil {
+		return nil // The topic's hidden configs may override the default.
+	}
+	return violation
 }
 
 // isCertain reports whether there is a violation that the cluster would find too. The brokers' defaults are read from

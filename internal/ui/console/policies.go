@@ -157,6 +157,12 @@ func planPolicy(r *request) (view, error) {
 	for _, diff := range client.PolicyDifferences(now, next) {
 		p.Rows = append(p.Rows, []string{diff.Field, orNone(diff.Before), orNone(diff.After)})
 	}
+
+	warnings, _ := r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: next}, true) // The change itself reports an error.
+	for _, text := range warnings {
+		p.Notes = append(p.Notes, "Warning: "+text+".")
+	}
+
 	if exists && len(p.Rows) == 0 {
 		p.Blocked = "The policy already has these rules."
 		p.Command = ""
@@ -195,7 +201,9 @@ func setPolicy(r *request) (string, error) {
 	if err := json.Unmarshal([]byte(r.PostFormValue("policy")), &next); err != nil || next.Prefix != now.Prefix {
 		return "", errDamaged
 	}
-	return string(path("/policy", "prefix", now.Prefix)), r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: next}, false)
+
+	_, err = r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: next}, false) // The preview has shown the warnings.
+	return string(path("/policy", "prefix", now.Prefix)), err
 }
 
 func planDeletePolicy(r *request) (view, error) {
@@ -219,7 +227,9 @@ func deletePolicy(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "/policies", r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: now, Delete: true}, false)
+
+	_, err = r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: now, Delete: true}, false)
+	return "/policies", err
 }
 
 // topicPolicy returns the policy of a topic for its page. The result is nil if there is none, or if it can't be read, which

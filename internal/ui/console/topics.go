@@ -171,7 +171,17 @@ func newConfigs(r *request) (map[string]*string, error) {
 	default:
 		configs["retention.ms"], policy = &keep, "compact,delete"
 	}
-	if r.FormValue("compact") != "" {
+
+	compacts := r.FormValue("compact") != ""
+	if size := strings.TrimSpace(r.FormValue("size")); size != "" {
+		configs["retention.bytes"] = &size
+		policy = "compact,delete"
+		if compacts && configs["retention.ms"] == nil {
+			configs["retention.ms"] = new("-1") // The form promises that a compacted topic has no age limit by default.
+		}
+	}
+
+	if compacts {
 		configs["cleanup.policy"] = &policy
 	}
 	return configs, r.FromTyped(config.Topics, configs)
