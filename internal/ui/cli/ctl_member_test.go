@@ -213,3 +213,16 @@ func TestTheNeedsNameExistingCommandsAndFlags(t *testing.T) {
 		needsOf(cmd) // It panics for an unknown flag.
 	}
 }
+
+func TestDescribingAPermittedTopicProvokesNoDenial(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "audit.log")
+	m := team{t, enforcing(t, func(c *config.Node) { c.AuditLog = file }), strings.NewReplacer()}
+	m.administer("topic create payments-orders")
+	m.administer(manualGrants(t)[:2]...)
+	m.try(works("topic describe payments-orders", "note: sizes are not shown"))
+
+	text, err := os.ReadFile(file)
+	if err != nil || strings.Contains(string(text), "a request was refused") {
+		t.Errorf("%v: %s", err, text)
+	}
+}

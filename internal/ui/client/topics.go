@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -295,11 +296,19 @@ func (v Survey) details(ctx context.Context, s *Cluster, configs kadm.ResourceCo
 
 // sizes returns the size of the largest replica of each partition, as far as brokers answer.
 func (s *Cluster) sizes(ctx context.Context, topics kadm.TopicDetails) map[record.TopicPartition]int64 {
+	const forbidden = "sizes are not shown, because they need the Describe permission on the cluster"
+
 	out := map[record.TopicPartition]int64{}
+	caller, err := s.Check(ctx, OnCluster(auth.Describe))
+	if err == nil && slices.Contains(caller.Allowed, false) { // Each node would log a denial.
+		s.Note(forbidden)
+		return out
+	}
+
 	dirs, err := s.Admin.DescribeAllLogDirs(ctx, topics.TopicsSet())
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		s.Note("sizes are not shown, because they need the Describe permission on the cluster")
+		s.Note(forbidden)
 	case err != nil:
 		s.Note("some sizes are unknown, because not every node responds")
 	}
