@@ -28,13 +28,17 @@ func TestRoutineEntriesAreMergedButEveryRewindIsLogged(t *testing.T) {
 			}
 
 			c.expect("OffsetCommit", audit.OffsetsSet, "new=0:1", commit(app, 1))
-			check(t, commit(app, 2)())
+			for range audit.Unmerged {
+				check(t, commit(app, 2)())
+			}
 			check(t, commit(app, 3)())
 
 			// The rewind is ahead of all that the application has committed, so only the coordinator can recognize it.
 			check(t, commit(c.nodes[2-m.ID()], 9)())
 			c.expect("OffsetCommit", audit.OffsetsSet, "old=0:9 new=0:5 rewind=true", commit(app, 5))
-			c.expect("DeleteRecords", audit.RecordsDeleted, "new=0:1", func() error { return c.trim(m, topic, 1) })
+			for range audit.Unmerged {
+				c.expect("DeleteRecords", audit.RecordsDeleted, "new=0:1", func() error { return c.trim(m, topic, 1) })
+			}
 
 			for offset := range int64(4) {
 				c.expectNone("a routine commit", commit(app, 6+offset))
@@ -65,7 +69,9 @@ func TestRoutineEntriesAreMergedButEveryRewindIsLogged(t *testing.T) {
 func TestTrimsOfTwoTopicsWithOneNameAreNotMerged(t *testing.T) {
 	c := start(t, 1)
 	m, topic := c.nodes[0], c.newTopic()
-	check(t, c.trim(m, topic, 1))
+	for range audit.Unmerged {
+		check(t, c.trim(m, topic, 1))
+	}
 	check(t, c.trim(m, topic, 9))
 	check(t, firstError(m.admin.DeleteTopics(t.Context(), topic)))
 

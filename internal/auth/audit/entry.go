@@ -23,7 +23,7 @@ type Entry struct {
 	Host netip.Addr
 	// Fields name the resource and describe the change, as alternating keys and values. They must not contain secrets.
 	Fields []any
-	// Offsets are the offsets that the request has set, at most one for each partition.
+	// Offsets are the offsets that the request has set or asked for, at most one for each partition.
 	Offsets []Offset
 	// Routine says that applications make this change all day, so that repetitions may be merged.
 	Routine bool
@@ -44,7 +44,11 @@ func (o Offset) rewinds() bool { return o.HasOld && o.New < o.Old }
 type key [sha256.Size]byte
 
 func (e *Entry) key() key {
-	return sha256.Sum256(fmt.Appendf(nil, "%q %q %s %#v", e.Event, e.By, e.Host, e.Fields))
+	text := fmt.Appendf(nil, "%q %q %s %#v", e.Event, e.By, e.Host, e.Fields)
+	if e.Event == Failed { // Any of several failed requests may have taken effect, so only retries are merged.
+		text = fmt.Append(text, e.Offsets)
+	}
+	return sha256.Sum256(text)
 }
 
 // Lists joins names to as few texts as possible that fit into a field.

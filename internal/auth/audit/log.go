@@ -13,6 +13,10 @@ import (
 )
 
 const (
+	// Unmerged is the number of entries of a series that are logged at once. A person repeats a command a few times, and
+	// only an application goes on.
+	Unmerged = 10
+
 	// The repetitions of an entry are logged after firstPeriod, and then after each laterPeriod until there are none.
 	firstPeriod = time.Minute
 	laterPeriod = 10 * time.Minute
@@ -27,11 +31,13 @@ const (
 // Log writes entries. It has no rate limit and drops nothing, so no flood can hide an entry.
 //
 // It merges the repetitions of routine entries. An entry repeats another if the event, the user, the address and all
-// fields are equal, and if it has neither a new partition nor a rewind. A repetition does not wait for the disk. When the
-// memory for merging is used up, further entries are written one by one. A Log is safe for concurrent use.
+// fields are equal, and if it has neither a new partition nor a rewind. A failure must also have the same offsets. Merging
+// begins after Unmerged entries, and a merged one does not wait for the disk. When the memory for merging is used up,
+// further entries are written one by one. A Log is safe for concurrent use.
 type Log struct {
-	out   output
-	clock clock.Clock
+	out      output
+	clock    clock.Clock
+	unmerged int // is Unmerged, except in tests
 
 	mu      sync.Mutex // is held while lines are queued, which keeps those of a series in order
 	series  map[key]*series
@@ -46,6 +52,9 @@ type series struct {
 	bytes  int
 	timer  clock.Timer
 
+	written int  // counts the entries that were logged at once
+	active  bool // says that it has had a further entry in this period
+
 	lastLine int64            // the number of its latest line in the output
 	latest   map[int32]int64  // the last new offset of each partition that has had a line
 	pending  map[int32]Offset // from the first old offset to the last new one
@@ -55,7 +64,7 @@ type series struct {
 
 // NewLog returns a Log that writes to a logger at level info. sync makes the logger's lines durable, and may be nil.
 func NewLog(to *slog.Logger, sync func(), c clock.Clock) *Log {
-	return &Log{out: output{to: to, sync: sync}, clock: c, series: map[key]*series{}}
+	return &Log{out: output{to: to, sync: sync}, clock: c, unmerged: Unmerged, series: map[key]*series{}}
 }
 
 // Write logs an entry, or counts it as a repetition.
@@ -84,7 +93,10 @@ func (l *Log) add(e Entry) (line int64, repeated bool) {
 	defer l.mu.Unlock()
 
 	s := l.series[k]
-	if s != nil && e.Routine && s.isRepeatedBy(&e) {
+	if s != nil {
+		s.active = true
+	}
+	if s != nil && e.Routine && s.written >= l.unmerged && s.isRepeatedBy(&e) {
 		s.add(&e, l.clock.Now())
 		return s.lastLine, true
 	}
@@ -142,6 +154,7 @@ func (l *Log) remember(k key, e *Entry, line int64) {
 		l.series[k] = s
 	}
 
+	s.written++
 	s.lastLine = line
 	for _, o := range e.Offsets {
 		if _, known := s.latest[o.Partition]; !known {
@@ -155,7 +168,7 @@ func (l *Log) remember(k key, e *Entry, line int64) {
 	}
 }
 
-// endPeriod writes the repetitions of a series, or ends it if there were none.
+// endPeriod writes the repetitions of a series, or ends it if it has had no further entry.
 func (l *Log) endPeriod(k key, s *series) {
 	defer l.out.writeAll()
 	l.mu.Lock()
@@ -163,7 +176,8 @@ func (l *Log) endPeriod(k key, s *series) {
 
 	switch {
 	case l.series[k] != s: // Flush has ended it.
-	case s.repeated > 0:
+	case s.active:
+		s.active = false
 		l.queueRepetitions(s)
 		s.timer.Reset(laterPeriod)
 	default:

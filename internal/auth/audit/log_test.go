@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
-// testLog is a Log whose lines have neither time nor level.
+// testLog is a Log whose lines have neither time nor level, and which merges from the second entry on.
 type testLog struct {
 	*Log
 	t   *testing.T
@@ -31,6 +31,7 @@ func newTestLog(t *testing.T) *testLog {
 		return a
 	}
 	l.Log = NewLog(slog.New(slog.NewTextHandler(&l.out, &slog.HandlerOptions{ReplaceAttr: drop})), nil, l.now)
+	l.unmerged = 1
 	return l
 }
 
@@ -82,6 +83,33 @@ func TestRepetitionsAreMergedWhileTheyLast(t *testing.T) {
 	l.Write(commit("g", 0, 102, 103))
 	l.Flush()
 	l.expect("new=0:102", "new=0:103 by=User:ann host=10.0.0.7 repeated=1")
+}
+
+func TestOnlySteadyRepetitionIsMerged(t *testing.T) {
+	l := newTestLog(t)
+	l.unmerged = Unmerged
+	for i := range int64(Unmerged) {
+		l.Write(commit("g", 0, i, i+1))
+		l.expect(fmt.Sprintf("new=0:%d by=", i+1))
+		l.now.Advance(30 * time.Second) // Kafka Streams trims at this interval.
+	}
+
+	l.Write(commit("g", 0, 10, 11))
+	l.expect()
+	l.now.Advance(2 * laterPeriod)
+	l.expect("new=0:11 by=User:ann host=10.0.0.7 repeated=1")
+
+	l.Write(commit("g", 0, 11, 12))
+	l.Write(commit("g", 0, 12, 13))
+	l.expect("new=0:12", "new=0:13")
+}
+
+func TestOnlyIdenticalFailuresAreMerged(t *testing.T) {
+	l := newTestLog(t)
+	for _, offset := range []int64{1, 2, 2, 3} {
+		l.Write(Entry{Event: Failed, Offsets: []Offset{{New: offset}}, Routine: true})
+	}
+	l.expect("new=0:1", "new=0:2", "new=0:3")
 }
 
 func TestOnlyARepetitionIsMerged(t *testing.T) {
@@ -160,7 +188,9 @@ func TestAStalledDiskDoesNotHoldUpRepetitions(t *testing.T) {
 		l.Announce(Entry{Event: Requested, Routine: true})
 		l.Write(commit("g", 0, offset-1, offset))
 	}
-	routine(1)
+	for range Unmerged {
+		routine(1)
+	}
 
 	var other sync.WaitGroup
 	other.Go(func() { l.Write(Entry{Event: GroupDeleted}) })
@@ -198,6 +228,14 @@ func TestAFloodTakesBoundedMemoryAndHidesNothing(t *testing.T) {
 	l.Write(commit("victim", 0, 1, 1000))
 	l.Write(Entry{Event: GroupDeleted, Fields: []any{"group", "victim"}})
 	l.expect("group=victim old=0:1 new=0:1000", `msg="a group was deleted" group=victim`)
+
+	request := Entry{Event: Requested, Fields: []any{"group", strings.Repeat("n", maxText)}, By: strings.Repeat("u", maxText), Routine: true}
+	l.Announce(request, request)
+	l.expect("requested", "requested")
+
+	l.now.Advance(firstPeriod) // The flood's series end, and merging resumes.
+	l.Announce(request, request)
+	l.expect("requested")
 }
 
 func TestAllPartitionsOfALargeEntryAreLogged(t *testing.T) {

@@ -40,10 +40,30 @@ func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kms
 
 	did := &effects{}
 	resp := b.leaveGroup(ctx, rc, req, members, did)
-	if removesOthers(members) || did.otherClient() {
-		log.removedMembers(req.Group, members, resp)
-	}
+	log.leave(req.Group, members, resp, did)
 	return did.attach(rc, resp), nil
+}
+
+// leave logs the outcome of a request, unless a member has left by itself. If the coordinator has not said who has sent the
+// request for a single member, it logs only the request.
+func (l *changeLog) leave(groupID string, members []group.LeaveMember, resp *kmsg.LeaveGroupResponse, did *effects) {
+	uncertain := did.missing || coordinatorMayHaveActed(kerr.ErrorForCode(leaveCode(resp, 0)))
+	switch {
+	case removesOthers(members):
+		l.removedMembers(groupID, members, resp)
+	case len(members) == 1 && uncertain:
+		l.record(nil, l.about(audit.Requested, "member", members[0].Member))
+	case did.otherClient():
+		l.removedMembers(groupID, members, resp)
+	}
+}
+
+// leaveCode returns the error code for member i of a request.
+func leaveCode(resp *kmsg.LeaveGroupResponse, i int) int16 {
+	if i < len(resp.Members) {
+		return cmp.Or(resp.ErrorCode, resp.Members[i].ErrorCode)
+	}
+	return resp.ErrorCode
 }
 
 // leavingMembers returns the members that a request of any version names.
@@ -72,16 +92,11 @@ func removesOthers(members []group.LeaveMember) bool {
 // removedMembers logs the result for each member.
 func (l *changeLog) removedMembers(groupID string, members []group.LeaveMember, resp *kmsg.LeaveGroupResponse) {
 	for i, m := range members {
-		code := resp.ErrorCode
-		if i < len(resp.Members) {
-			code = cmp.Or(code, resp.Members[i].ErrorCode)
-		}
-
 		fields := []any{"group", groupID, "member", m.Member}
 		if m.Instance != nil {
 			fields = append(fields, "instance", *m.Instance)
 		}
-		l.result(kerr.ErrorForCode(code), audit.MemberRemoved, fields...)
+		l.result(kerr.ErrorForCode(leaveCode(resp, i)), audit.MemberRemoved, fields...)
 	}
 }
 

@@ -92,7 +92,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
-		log.failure(err)
+		log.failure(err, "topics", out.Topic)
 		if err != nil {
 			b.failCreate(rc, out, err)
 			continue

@@ -102,9 +102,10 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 
 	log := b.changesOf(rc)
 	defer log.end()
-	log.announceList("topics", namesOf(ask, func(k controller.TopicKey) string {
+	asked := namesOf(ask, func(k controller.TopicKey) string {
 		return loggedTopic(img, k.ID != uuid.Nil, k.Name, k.ID)
-	}))
+	})
+	log.announceList("topics", asked)
 
 	results := b.env.Controller.DeleteTopics(ctx, ask)
 	var index uint64
@@ -113,7 +114,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
 		if err != nil {
-			log.failure(err)
+			log.failure(err, "topics", asked[i])
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue
 		}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -49,7 +50,7 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 	ctx, cancel := b.adminContext(ctx, req.TimeoutMillis)
 	op := &deleteOp{
 		b: b, rc: rc, may: may, asking: clock.Group{Clock: b.env.Clock}, img: b.env.Cluster.Image(),
-		resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse),
+		resp: req.ResponseKind().(*kmsg.DeleteRecordsResponse), violations: map[string]error{},
 	}
 	op.log = b.changesOf(rc)
 	op.log.routine = true                              // Kafka Streams trims its repartition topics all day.
@@ -57,7 +58,7 @@ func handleDeleteRecords(b *Broker, ctx context.Context, rc *request.Context, r 
 	defer func() {
 		cancel()
 		op.asking.Wait()
-		op.logDeletions()
+		op.logDeletions(req)
 		restore(&op.resp.Topics, func(t *kmsg.DeleteRecordsRequestTopic) kmsg.DeleteRecordsResponseTopic {
 			out := kmsg.DeleteRecordsResponseTopic{Topic: t.Topic}
 			for i := range t.Partitions {
@@ -139,10 +140,14 @@ type deleteOp struct {
 	results chan deleted
 	pending int
 	log     *changeLog
-	planned [][2]int // the indexes of topic and partition in the response, for each deletion that goes to a leader
 	local   []func() // each starts a deletion on this node
 	remote  []remoteDelete
 	asking  clock.Group
+
+	// audited has the indexes of topic and partition in the response, for each deletion that goes to a leader or that a
+	// policy rejects. violations has the policy's error for each topic.
+	audited    [][2]int
+	violations map[string]error
 }
 
 // deleted is the result for one partition. topic and partition are indexes into the response, and low is the new low
@@ -176,11 +181,15 @@ func (op *deleteOp) plan(i, j int, t *kmsg.DeleteRecordsRequestTopic, p *kmsg.De
 	part, node, err := op.b.deletable(op.rc, op.img, t, p.Partition, p.Offset)
 	if err != nil && (node < 0 || op.rc.FromPeer) {
 		po.ErrorCode, _ = op.b.env.Refusal(op.rc, err)
+		if po.ErrorCode == kerr.PolicyViolation.Code {
+			op.audited = append(op.audited, [2]int{i, j})
+			op.violations[t.Topic] = err
+		}
 		return
 	}
 	po.ErrorCode = kerr.RequestTimedOut.Code // until there is a result
 	op.pending++
-	op.planned = append(op.planned, [2]int{i, j})
+	op.audited = append(op.audited, [2]int{i, j})
 	if err != nil {
 		op.addRemote(node, i, j, t.Topic, p)
 		return
@@ -204,7 +213,7 @@ func (op *deleteOp) topicFields(topic string) []any {
 // announce writes the requested offsets to the audit log.
 func (op *deleteOp) announce(req *kmsg.DeleteRecordsRequest) {
 	requested := partitionResults{}
-	for _, at := range op.planned {
+	for _, at := range op.audited {
 		t := &req.Topics[at[0]]
 		p := &t.Partitions[at[1]]
 		requested.add(t.Topic, 0, audit.Offset{Partition: p.Partition, New: p.Offset})
@@ -219,16 +228,24 @@ func (op *deleteOp) announce(req *kmsg.DeleteRecordsRequest) {
 	op.log.announceEntries(entries...)
 }
 
-// logDeletions writes the new log start offsets to the audit log.
-func (op *deleteOp) logDeletions() {
+// logDeletions writes the new log start offsets to the audit log, and the requested ones for failures. A log that still
+// starts at 0 has lost nothing, and is left out.
+func (op *deleteOp) logDeletions(req *kmsg.DeleteRecordsRequest) {
 	results := partitionResults{}
-	for _, at := range op.planned {
+	for _, at := range op.audited {
 		t := &op.resp.Topics[at[0]]
 		p := &t.Partitions[at[1]]
-		results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition, New: p.LowWatermark})
+		switch {
+		case p.ErrorCode != 0:
+			requested := req.Topics[at[0]].Partitions[at[1]].Offset
+			results.add(t.Topic, p.ErrorCode, audit.Offset{Partition: p.Partition, New: requested})
+		case p.LowWatermark > 0:
+			results.add(t.Topic, 0, audit.Offset{Partition: p.Partition, New: p.LowWatermark})
+		}
 	}
 
 	results.each(func(topic string, err error, offsets []audit.Offset) {
+		err = cmp.Or(op.violations[topic], err)
 		op.log.record(err, audit.Entry{Event: audit.RecordsDeleted, Fields: op.topicFields(topic), Offsets: offsets, Routine: true})
 	})
 	op.log.end()
@@ -306,7 +323,8 @@ func (b *Broker) deletable(
 	}
 	if violation := img.Policies.CheckTruncation(t.Name); violation != nil {
 		// The response has no field for the message.
-		b.env.WarnRateLimited("a topic policy has rejected the deletion of records", "error", violation)
+		fields := append([]any{"error", violation}, b.changesOf(rc).by()...)
+		b.env.WarnRateLimited("a topic policy has rejected the deletion of records", fields...)
 		return nil, -1, request.Coded(kerr.PolicyViolation, violation.Error())
 	}
 

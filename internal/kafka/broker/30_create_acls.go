@@ -68,7 +68,7 @@ func handleCreateACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 	results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.CreateACLs(ctx, ask) })
 	for i, slot := range at {
 		out := &resp.Results[slot]
-		log.failure(results[i].Err)
+		log.failure(results[i].Err, "acl", ask[i].String())
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil {
 			log.Info(audit.ACLCreated, "acl", ask[i])
 		}

@@ -58,7 +58,7 @@ func handleDeleteACLs(b *Broker, ctx context.Context, rc *request.Context, r kms
 	for i := range resp.Results {
 		out := &resp.Results[i]
 		out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err)
-		log.failure(results[i].Err)
+		log.failure(results[i].Err, "filter", describeFilter(ask[i]))
 		out.MatchingACLs = []kmsg.DeleteACLsResponseResultMatchingACL{}
 		for _, a := range results[i].Deleted {
 			log.Info(audit.ACLDeleted, "acl", a)

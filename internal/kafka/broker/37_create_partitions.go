@@ -85,7 +85,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 	for i, slot := range at {
 		out := &resp.Topics[slot]
 		res, err := request.ResultAt(results, i)
-		log.failure(err)
+		log.failure(err, "topics", out.Topic)
 		if err != nil {
 			out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, err)
 			continue

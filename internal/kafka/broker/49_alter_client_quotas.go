@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -71,7 +72,7 @@ func handleAlterClientQuotas(b *Broker, ctx context.Context, rc *request.Context
 	})
 	for i, slot := range at {
 		out := &resp.Entries[slot]
-		log.failure(results[i].Err)
+		log.failure(results[i].Err, "changes", strings.Join(namesOf(ask[i], quota.Change.String), ", "))
 		if out.ErrorCode, out.ErrorMessage = b.env.Refusal(rc, results[i].Err); results[i].Err == nil && !req.ValidateOnly {
 			old := slices.Clone(ask[i])
 			for j, c := range old {

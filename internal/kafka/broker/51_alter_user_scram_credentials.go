@@ -74,7 +74,7 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 		before := b.env.Cluster.Image().Users
 		results := b.propagation.changeSecurity(ctx, func(ctx context.Context) []controller.SecurityResult { return b.env.Controller.ChangeUsers(ctx, ask) })
 		for i, c := range ask {
-			log.failure(results[i].Err)
+			log.failure(results[i].Err, "user", c.User)
 			if errs[c.User] = results[i].Err; results[i].Err == nil {
 				// The controller deletes the user's other credentials if the change replaces a credential, and keeps
 				// them if it adds one.

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -45,7 +46,9 @@ type changeLog struct {
 	routine bool
 
 	announced bool
-	failures  map[string]int // counts the failed items by their error
+	failures  []audit.Entry  // each names a failed item
+	unnamed   map[string]int // counts the other failed items by their error
+	unchanged [][]any        // the fields of each config that has kept its value
 	changes   int            // counts the calls of Info
 }
 
@@ -103,10 +106,12 @@ func (l *changeLog) signed(e audit.Entry) audit.Entry {
 	return e
 }
 
-// record logs a change if err is nil, and otherwise notes the failure.
+// record logs a change if err is nil, and otherwise notes the failure with the entry's fields and offsets.
 func (l *changeLog) record(err error, e audit.Entry) {
-	l.failure(err)
-	if err == nil && !l.rc.FromPeer {
+	switch {
+	case err != nil:
+		l.failedWith(request.ErrorOf(err).Message, err, e) // The error's own text may quote a secret from the request.
+	case !l.rc.FromPeer:
 		l.audit.Record(l.signed(e))
 	}
 }
@@ -116,25 +121,57 @@ func (l *changeLog) result(err error, event audit.Event, fields ...any) {
 	l.record(err, audit.Entry{Event: event, Fields: fields})
 }
 
-// failure notes that an item of the request has failed, unless err is nil.
-func (l *changeLog) failure(err error) {
+// failure notes that an item of the request has failed, unless err is nil. The fields name the item.
+func (l *changeLog) failure(err error, fields ...any) {
 	if err != nil {
-		l.failedWith(request.ErrorOf(err).Message) // The error's own text may quote a secret from the request.
+		l.result(err, audit.Failed, fields...)
 	}
 }
 
 // commandFailure is failure for the commands of Chronik's own tools, which have no secrets, and whose errors have no codes.
-func (l *changeLog) commandFailure(err error) {
+func (l *changeLog) commandFailure(err error, fields ...any) {
 	if err != nil {
-		l.failedWith(err.Error())
+		l.failedWith(err.Error(), nil, audit.Entry{Fields: fields})
 	}
 }
 
-func (l *changeLog) failedWith(text string) {
-	if l.failures == nil {
-		l.failures = map[string]int{}
+// failedWith notes a failed item, whose field "error" is text. cause may be nil. Only the first few items get entries of
+// their own, so that a rejected request can't fill the log. So do all offsets that may have been set nevertheless.
+func (l *changeLog) failedWith(text string, cause error, item audit.Entry) {
+	code := request.ErrorOf(cause)
+	uncertain := len(item.Offsets) > 0 && (coordinatorMayHaveActed(cause) || code == kerr.NotLeaderForPartition)
+	if len(l.failures) >= loggedNames && !uncertain {
+		if l.unnamed == nil {
+			l.unnamed = map[string]int{}
+		}
+		l.unnamed[text]++
+		return
 	}
-	l.failures[text]++
+
+	fields := append(l.withoutSubject(item.Fields), "error", text)
+	if code == kerr.PolicyViolation && cause != error(code) {
+		fields = append(fields, "reason", cause.Error())
+	}
+
+	e := l.about(audit.Failed, fields...)
+	e.Offsets = item.Offsets
+	l.failures = append(l.failures, e)
+}
+
+// withoutSubject returns the fields that the request's subject lacks.
+func (l *changeLog) withoutSubject(fields []any) []any {
+	shared := map[any]bool{}
+	for field := range slices.Chunk(l.subject, 2) {
+		shared[field[0]] = true
+	}
+
+	var rest []any
+	for field := range slices.Chunk(fields, 2) {
+		if !shared[field[0]] {
+			rest = append(rest, field...)
+		}
+	}
+	return rest
 }
 
 // Info logs a change of users, permissions, quotas, configs or nodes. The node's log gets one line for each of the first
@@ -152,12 +189,19 @@ func (l *changeLog) Also(message string, args ...any) {
 	}
 }
 
-// end logs the failures of an announced request, in one entry for each error however many items have it. It also logs how
-// many changes were not logged individually.
+// end logs the configs that have kept their values, and the failures of an announced request. It also logs how many
+// failures and changes were not logged individually.
 func (l *changeLog) end() {
+	for _, args := range l.unchanged {
+		l.Info(audit.ConfigChanged, args...)
+	}
+
 	if l.announced {
-		for _, text := range slices.Sorted(maps.Keys(l.failures)) {
-			l.audit.Record(l.about(audit.Failed, "error", text, "failed", l.failures[text]))
+		for _, e := range l.failures {
+			l.audit.Record(e)
+		}
+		for _, text := range slices.Sorted(maps.Keys(l.unnamed)) {
+			l.audit.Record(l.about(audit.Failed, "error", text, "and_others", l.unnamed[text]))
 		}
 	}
 
@@ -251,12 +295,13 @@ func (c *configChange) changedNames() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// configs logs a change of configs.
+// configs logs a change of configs. Those that keep their values wait for end, so that they can't crowd out the others.
 func (l *changeLog) configs(c configChange) {
 	table, resource := c.resource()
 	for _, name := range c.changedNames() {
 		old, was := c.before[name]
 		now, is := c.after[name]
+		kept := was == is && old == now
 		def, known := table.Lookup(name)
 		if known && def.Secret {
 			old, now = "hidden", "changed"
@@ -269,9 +314,12 @@ func (l *changeLog) configs(c configChange) {
 			args = append(args, "new", clipped(now))
 		}
 
-		if known && def.LosesData { // Other changes of the request must not crowd this one out.
+		switch {
+		case known && def.LosesData: // Other changes of the request must not crowd this one out.
 			l.audit.Changed(string(audit.ConfigChanged), append(args, l.by()...)...)
-		} else {
+		case kept:
+			l.unchanged = append(l.unchanged, args)
+		default:
 			l.Info(audit.ConfigChanged, args...)
 		}
 	}

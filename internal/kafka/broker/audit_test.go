@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -46,7 +47,7 @@ func annsChanges(t *testing.T) (*changeLog, *bytes.Buffer) {
 	return l, out
 }
 
-func TestTheFailuresOfARequestAreOneEntryForEachError(t *testing.T) {
+func TestTheFirstFailuresOfARequestAreNamedAndTheOthersCounted(t *testing.T) {
 	l, out := annsChanges(t)
 	l.rc.Key = kmsg.DeleteGroups.Int16()
 	l.announceList("groups", slices.Repeat([]string{"g"}, 2000))
@@ -59,11 +60,12 @@ func TestTheFailuresOfARequestAreOneEntryForEachError(t *testing.T) {
 	text := out.String()
 	for _, want := range []string{
 		`msg="a change was requested" api=DeleteGroups groups="g, g, g, g, g, g, g, g, g, g" and_others=1990 by=User:ann host=10.0.0.7`,
-		`msg="a requested change has failed" api=DeleteGroups error=NON_EMPTY_GROUP failed=1000 by=User:ann`,
-		`msg="a requested change has failed" api=DeleteGroups error=REQUEST_TIMED_OUT failed=1000 by=User:ann`,
+		`msg="a requested change has failed" api=DeleteGroups error=NON_EMPTY_GROUP and_others=995 by=User:ann`,
+		`msg="a requested change has failed" api=DeleteGroups group=g error=REQUEST_TIMED_OUT by=User:ann`,
+		`msg="a requested change has failed" api=DeleteGroups error=REQUEST_TIMED_OUT and_others=995 by=User:ann`,
 	} {
-		if !strings.Contains(text, want) || strings.Count(text, "\n") != 3 {
-			t.Errorf("want three lines, and %s in:\n%s", want, text)
+		if !strings.Contains(text, want) || strings.Count(text, "\n") != 3+loggedNames {
+			t.Errorf("want 13 lines, and %s in:\n%s", want, text)
 		}
 	}
 }
@@ -83,6 +85,43 @@ func TestOtherChangesOfARequestDoNotHideADestructiveOne(t *testing.T) {
 	f.nodes[1].b.changedTopics(annsRequest(), audit.TopicsDeleted, append(slices.Repeat([]string{"t"}, loggedNames), "victim"))
 	if text := out.String(); strings.Count(text, "\n") != 2 || !strings.Contains(text, "topics=victim by=User:ann") {
 		t.Error(text)
+	}
+}
+
+func TestAllOffsetsWithAnUnknownOutcomeAreLogged(t *testing.T) {
+	l, out := annsChanges(t)
+	l.subject = []any{"group", "g"}
+	l.announce()
+
+	results := partitionResults{}
+	for i := range 2 * loggedNames {
+		results.add(fmt.Sprint("t", i), kerr.RequestTimedOut.Code, audit.Offset{New: 7})
+	}
+	l.commits(results, &effects{}, "group", "g")
+	if text := out.String(); strings.Count(text, "new=0:7") != 2*loggedNames || strings.Contains(text, "group=g group=g") {
+		t.Error(text)
+	}
+}
+
+func TestALeaveIsLoggedUnlessItIsKnownToBeTheMembersOwn(t *testing.T) {
+	for name, c := range map[string]struct {
+		did  *effects
+		code int16
+		want audit.Event
+	}{
+		"its own":            {&effects{}, 0, ""},
+		"an unknown member":  {&effects{}, kerr.UnknownMemberID.Code, ""},
+		"another client's":   {&effects{facts: effectFacts{OtherClient: true}}, 0, audit.MemberRemoved},
+		"an old coordinator": {&effects{missing: true}, 0, audit.Requested},
+		"a timeout":          {&effects{}, kerr.RequestTimedOut.Code, audit.Requested},
+	} {
+		l, out := annsChanges(t)
+		l.leave("g", []group.LeaveMember{{Member: "m"}}, &kmsg.LeaveGroupResponse{ErrorCode: c.code}, c.did)
+
+		text := out.String()
+		if strings.Contains(text, "member=m by=User:ann") != (c.want != "") || !strings.Contains(text, string(c.want)) {
+			t.Errorf("%s: %q", name, text)
+		}
 	}
 }
 
@@ -132,33 +171,33 @@ func TestEffectsPassBetweenNodesOfDifferentReleases(t *testing.T) {
 }
 
 func TestACommitIsMergedOnlyIfItIsKnownToAdvance(t *testing.T) {
-	const unknown = -2
-	for old, lines := range map[int64]int{10: 1, 50: 1, 51: 3, -1: 3, unknown: 3} {
+	const unknown, commits = -2, audit.Unmerged + 2
+	for old, lines := range map[int64]int{10: audit.Unmerged, 50: audit.Unmerged, 51: commits, -1: commits, unknown: commits} {
 		l, out := annsChanges(t)
 		did := &effects{}
 		if old != unknown {
 			did.noteReplaced(record.TopicPartition{Topic: "t"}, old)
 		}
 
-		for range 3 {
+		for range commits {
 			results := partitionResults{}
 			results.add("t", 0, audit.Offset{New: 50})
 			l.commits(results, did, "group", "g")
 		}
 		if got := strings.Count(out.String(), "\n"); got != lines {
-			t.Errorf("three commits of 50 that replace %d:\n%s", old, out)
+			t.Errorf("commits of 50 that replace %d:\n%s", old, out)
 		}
 	}
 }
 
 func TestCommitsAreMergedUnderACoordinatorOfAnEarlierRelease(t *testing.T) {
 	l, out := annsChanges(t)
-	for _, offset := range []int64{1, 2, 9, 5, 6} {
+	for _, offset := range append(slices.Repeat([]int64{1}, audit.Unmerged), 2, 9, 5, 6) {
 		results := partitionResults{}
 		results.add("t", 0, audit.Offset{New: offset})
 		l.commits(results, &effects{missing: true}, "group", "g")
 	}
-	if text := out.String(); strings.Count(text, "\n") != 3 || !strings.Contains(text, "repeated=2") || !strings.Contains(text, "new=0:5") {
-		t.Errorf("want the first commit, two merged ones and the rewind:\n%s", text)
+	if text := out.String(); strings.Count(text, "\n") != audit.Unmerged+2 || !strings.Contains(text, "repeated=2") || !strings.Contains(text, "new=0:5") {
+		t.Errorf("want the first commits, two merged ones and the rewind:\n%s", text)
 	}
 }

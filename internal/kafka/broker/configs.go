@@ -163,7 +163,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		if i < len(results) {
 			errs[slot] = results[i].Err
 		}
-		log.failure(errs[slot])
+		log.failure(errs[slot], "resources", requested[i].logName())
 		if errs[slot] != nil || validateOnly {
 			continue
 		}

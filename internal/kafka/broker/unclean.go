@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -42,7 +43,7 @@ func (el *elector) recoverPartitions(
 	plan, err := el.actions.ElectUnclean(ctx, named, order)
 	if order.Execute {
 		log.uncleanElections(plan)
-		log.commandFailure(err)
+		log.commandFailure(err, "topics", strings.Join(uncleanTopics(named), ", "))
 	}
 
 	answer := adminapi.UncleanAnswer{Partitions: plan}
