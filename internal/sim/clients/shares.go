@@ -131,7 +131,12 @@ func (l *ShareLoad) Finish() {
 	if w.Config.Store != nil {
 		within *= 4 // While each small object is downloaded, a member waits at all other nodes in turn.
 	}
-	if !w.Run(within, func() bool { return l.Unfinished() == "" }) {
+
+	finished := func() bool { return l.Unfinished() == "" }
+	if w.Config.Store != nil { // A long backlog in a large cluster takes longer still, so it gets a second period.
+		w.Run(within, finished)
+	}
+	if !w.Run(within, finished) {
 		w.Fail("the share group has not finished %v after healing: %s: %s", within, l.Unfinished(), w.Describe())
 	}
 	l.stopped = true

@@ -243,6 +243,9 @@ func (w *Cluster) Heal() {
 			n.SyncFault.Remove()
 			n.SyncFault = nil
 		}
+		for _, stall := range n.ReadStalls {
+			stall.Remove()
+		}
 		n.FS.SetCapacity(0)
 		if n.Unrecoverable {
 			continue

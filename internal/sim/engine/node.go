@@ -35,7 +35,9 @@ type Node struct {
 	rate    float64
 	skew    time.Duration
 	// SyncFault is an injected failure of a sync. The process must stop when it happens.
-	SyncFault     *vfs.Injected
+	SyncFault *vfs.Injected
+	// ReadStalls last for a number of reads, which a node may make only much later. Healing removes them.
+	ReadStalls    []*vfs.Injected
 	Full          bool // its disk has little free space, or none
 	FlippedBits   int  // bits that have changed on its disk
 	Unrecoverable bool // it has stopped because of disk corruption, and stays down

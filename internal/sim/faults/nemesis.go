@@ -419,7 +419,8 @@ func stallReads(w *Nemesis, r *rand.Rand) bool {
 	if n == nil {
 		return false
 	}
-	n.FS.Inject(vfs.Fault{Ops: vfs.OpRead, Count: 1 + r.IntN(10), Delay: engine.Between(r, 10*ms, 400*ms)})
+	stall := n.FS.Inject(vfs.Fault{Ops: vfs.OpRead, Count: 1 + r.IntN(10), Delay: engine.Between(r, 10*ms, 400*ms)})
+	n.ReadStalls = append(n.ReadStalls, stall)
 	return true
 }
 
