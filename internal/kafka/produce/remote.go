@@ -9,7 +9,7 @@ import (
 
 // Remote is the node's remote replication. remote.Service is one, and documents the method.
 type Remote interface {
-	Accepts(raftGroup uint64, bytes int, timeLeft time.Duration) bool
+	Accepts(raftGroup uint64, requestBytes int64, timeLeft time.Duration) bool
 }
 
 // delayOf decides whether a batch for a partition that this node leads waits for remote replication.
@@ -24,7 +24,7 @@ func (c *produceCall) delayOf(s *produceSlot, admit admission) partition.Delay {
 	}
 
 	isResend := admit == exceedCapacity
-	if isResend || !config.ReplicatesRemotely(s.topic.Configs) || !remote.Accepts(s.part.Group, len(s.records), c.remaining()) {
+	if isResend || !config.ReplicatesRemotely(s.topic.Configs) || !remote.Accepts(s.part.Group, c.rc.Memory, c.remaining()) {
 		return partition.EndDelays
 	}
 

@@ -79,7 +79,7 @@ func (c *conn) loginFrame(end time.Time) ([]byte, error) {
 		ctx, cancel := context.WithDeadline(c.ctx, end)
 		defer cancel()
 
-		leave, admitted := c.server.logins.arriving.enter(ctx, c.addr)
+		leave, admitted := c.server.logins.arriving.enter(ctx, c.addr, int64(size))
 		if !admitted {
 			return nil, cmp.Or(c.ctx.Err(), os.ErrDeadlineExceeded)
 		}
@@ -102,16 +102,16 @@ func (c *conn) loginFrame(end time.Time) ([]byte, error) {
 // arriving from one address fill about half of their budget at most.
 type loginMemory struct {
 	small, large *semaphore.Semaphore
-	arriving     *addressSlots
+	arriving     *addressBudgets
 }
 
-const largeLoginsPerAddress = 4
+const largeLoginBytes = 8 * maxLoginFrame
 
 func newLoginMemory(queue *waits.Queue) loginMemory {
 	return loginMemory{
 		small:    semaphore.NewWatched(2<<20, queue),
-		large:    semaphore.NewWatched(2*largeLoginsPerAddress*maxLoginFrame, queue),
-		arriving: &addressSlots{each: largeLoginsPerAddress, waits: queue, byAddress: map[string]*slots{}},
+		large:    semaphore.NewWatched(largeLoginBytes, queue),
+		arriving: &addressBudgets{each: largeLoginBytes / 2, waits: queue, byAddress: map[string]*addressBudget{}},
 	}
 }
 

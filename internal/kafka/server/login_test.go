@@ -172,3 +172,19 @@ func TestSilentLoginsTakeNoMemoryFromOthers(t *testing.T) {
 		t.Errorf("a large ticket from another address gets no answer: %v", err)
 	}
 }
+
+// Behind a load balancer all clients have one address. The stalled logins hold next to no memory.
+func TestFourStalledLoginsKeepNoTicketOutBehindALoadBalancer(t *testing.T) {
+	s := start(t, gate{newEcho()}, func(c *Config) { c.FirstTimeout = time.Minute })
+	for range 4 {
+		send(t, dial(t, s), binary.BigEndian.AppendUint32(nil, 12<<10))
+	}
+	poll.Until(t, bound, "the frames have begun", func() bool { return s.logins.large.InUse() >= 4*min(firstStepBytes, 12<<10) })
+
+	innocent := dial(t, s)
+	sendFrame(t, innocent, strings.Repeat("t", 12<<10))
+	innocent.SetReadDeadline(time.Now().Add(bound / 2))
+	if _, err := innocent.Read(make([]byte, 1)); err != nil {
+		t.Errorf("a ticket of 12 kB gets no answer, with %d bytes of 4 MiB in use: %v", s.logins.large.InUse(), err)
+	}
+}

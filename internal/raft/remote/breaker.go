@@ -11,7 +11,7 @@ const (
 	// A breaker opens after failuresToOpen failures in a row, and closes after successesToClose successes in a row.
 	failuresToOpen, successesToClose = 3, 10
 	// Probes are small, so they may succeed where objects do not. If a breaker opens again before it has seen
-	// successesToForgive successes, it needs four times as many to close, up to mostRelapses times over.
+	// successesToForgive successes, it stays open four times as long, up to mostRelapses times over.
 	successesToForgive, mostRelapses = 20, 3
 )
 
@@ -23,6 +23,8 @@ type breaker struct {
 	streak int
 	// probation is how many more successes a closed breaker needs until its relapses are forgotten.
 	probation, relapses int
+	// cooldown is how many more results an open breaker ignores.
+	cooldown int
 }
 
 // after returns the state that follows a result, which is nil for a success.
@@ -31,15 +33,19 @@ func (b breaker) after(result error) breaker {
 	failed := result != nil
 
 	switch {
+	case b.cooldown > 0:
+		b.cooldown--
+		return b
 	case isOpen && failed:
 		return breaker{cause: result, relapses: b.relapses}
-	case isOpen && b.streak+1 >= successesToClose<<(2*b.relapses):
+	case isOpen && b.streak+1 >= successesToClose:
 		return breaker{probation: successesToForgive, relapses: b.relapses}
 	case isOpen, failed && b.streak+1 < failuresToOpen:
 		b.streak++
 		return b
 	case failed && b.probation > 0:
-		return breaker{cause: result, relapses: min(b.relapses+1, mostRelapses)}
+		relapses := min(b.relapses+1, mostRelapses)
+		return breaker{cause: result, relapses: relapses, cooldown: successesToClose<<(2*relapses) - successesToClose}
 	case failed:
 		return breaker{cause: result}
 	case b.probation > 1:

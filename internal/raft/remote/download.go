@@ -45,7 +45,7 @@ func (s *Service) download(ctx context.Context, a announcement) (struct{}, error
 		return struct{}{}, fmt.Errorf("there is no section of %d bytes at %d", a.Size, a.From)
 	}
 
-	fits := s.downloads.memory.TryAcquire(a.Size)
+	fits := s.reserveDownload(a.Size)
 	if !fits {
 		return struct{}{}, errNoMemory
 	}
@@ -62,6 +62,19 @@ func (s *Service) download(ctx context.Context, a announcement) (struct{}, error
 		s.wakeUp()
 	}
 	return struct{}{}, nil
+}
+
+// reserveDownload takes the memory for a section, if there is any. It first drops sections whose objects were released
+// long ago. They are left over because a leader has proposed some of their batches early, or has rejected them.
+func (s *Service) reserveDownload(bytes int64) bool {
+	fits := s.downloads.memory.TryAcquire(bytes)
+	if fits {
+		return true
+	}
+
+	limits := &s.cfg.Limits
+	s.downloads.expire(s.cfg.Clock.Now().Add(limits.KeepTime - limits.TransferTime))
+	return s.downloads.memory.TryAcquire(bytes)
 }
 
 // fetch returns the records of a section.

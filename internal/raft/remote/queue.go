@@ -7,10 +7,10 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// Accepts reports whether it is worth holding a batch of so many bytes, whose request times out after timeLeft. It is not
-// if the bucket fails, if no follower would download the batch, if the node has too little traffic, or if the request
+// Accepts reports whether it is worth holding a batch, whose request has requestBytes and times out after timeLeft. It is
+// not if the bucket fails, if no follower would download the batch, if the node has too little traffic, or if the request
 // could not outlast the wait.
-func (s *Service) Accepts(raftGroup uint64, bytes int, timeLeft time.Duration) bool {
+func (s *Service) Accepts(raftGroup uint64, requestBytes int64, timeLeft time.Duration) bool {
 	limits := &s.cfg.Limits
 	if timeLeft <= limits.GatherTime+limits.TransferTime || len(s.followers(raftGroup)) == 0 {
 		return false
@@ -18,7 +18,7 @@ func (s *Service) Accepts(raftGroup uint64, bytes int, timeLeft time.Duration) b
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.rest.excludes(bytes, s.cfg.Clock.Now(), limits)
+	return !s.rest.excludes(requestBytes, s.cfg.Clock.Now(), limits)
 }
 
 // followers returns the nodes that would download a batch of a Raft group.

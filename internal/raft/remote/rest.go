@@ -4,7 +4,7 @@ import "time"
 
 // rest keeps batches from waiting for nothing. Too little traffic fills no object that is worth its requests, and the wait
 // itself may be what keeps the traffic of an untuned producer that low. So after Limits.FutileTime without such an
-// object, no small batch is held for Limits.RestTime.
+// object, no small request is held for Limits.RestTime.
 type rest struct {
 	// futileSince is when the first of a series of objects was skipped as too small, or zero.
 	futileSince time.Time
@@ -24,8 +24,9 @@ func (r rest) after(paid bool, now time.Time, l *Limits) rest {
 	return r
 }
 
-// excludes reports whether a batch of so many bytes should not be held. One that pays for an upload by itself always is.
-func (r rest) excludes(bytes int, now time.Time, l *Limits) bool {
-	paysAlone := 2*(int64(bytes)-l.DownloadCost) > l.UploadCost
-	return now.Before(r.until) && !paysAlone
+// excludes reports whether the batches of a request of so many bytes should not be held. A large request always is,
+// because the few that a producer has in flight fill an object.
+func (r rest) excludes(requestBytes int64, now time.Time, l *Limits) bool {
+	isLarge := requestBytes > l.UploadCost/4
+	return now.Before(r.until) && !isLarge
 }

@@ -21,7 +21,7 @@ type Limits struct {
 	// UploadCost and DownloadCost are the bytes whose traffic between zones costs as much as one request. Records are
 	// replicated directly if that is cheaper.
 	UploadCost, DownloadCost int64
-	// After FutileTime without an object that is worth them, small batches are not held for RestTime.
+	// After FutileTime without an object that is worth them, small requests are not held for RestTime.
 	FutileTime, RestTime time.Duration
 	// UploadTime bounds an upload, and TransferTime the upload and the downloads together.
 	UploadTime, TransferTime time.Duration

@@ -29,6 +29,11 @@ func (s *Service) transfer(ctx context.Context, o *object) {
 
 // send uploads and announces an object. It returns false if that would not pay, or if there is no memory for it.
 func (s *Service) send(ctx context.Context, o *object) (tried bool) {
+	// One offer that is left over keeps its whole object's memory, as reserveDownload explains.
+	if limits := &s.cfg.Limits; s.memory.InUse() > s.cfg.UploadMemory/2 {
+		s.offers.expire(s.cfg.Clock.Now().Add(limits.OfferTime - limits.TransferTime))
+	}
+
 	sections, size := layOut(o.batches, &s.cfg.Limits)
 	pays := len(sections) > 0
 	s.update(func() { s.rest = s.rest.after(pays, s.cfg.Clock.Now(), &s.cfg.Limits) })
