@@ -79,6 +79,9 @@ func accepts(d *Def) string {
 		obeyed := Def{Type: d.Type, Min: d.supported.least, Max: d.supported.most}
 		return obeyed.Valid() + " [or beyond](#numbers-beyond-the-bounds)"
 	}
+	if d.Type == List && d.check == nil && len(d.OneOf) > 0 {
+		return "a list of " + strings.Join(d.OneOf, ", ")
+	}
 	return d.Valid()
 }
 

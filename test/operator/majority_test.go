@@ -58,7 +58,7 @@ func TestTheMajorityIsLost(t *testing.T) {
 	c.must(command + " --keep 2 --execute && " + command + " --cancel")
 	c.refuses(command+" --cancel", "no recovery")
 
-	blocks := section(t, "operations.md", "## Recover from quorum loss")
+	blocks := section(t, "quorum-recovery.md", "## Recover the cluster")
 	plan, execute, _ := strings.Cut(blocks[0], "\n")
 	c.refuses(strings.Replace(plan, "/var/lib/chronik", survivor.Dir, 1), "records from offset 60 on", "[2 3] must be stopped for good", "nothing was changed")
 	c.must(podCommand(t, section(t, "kubernetes.md", "### Recover from quorum loss")[0])+" --execute", "/usr/bin/", "", "/data", survivor.Dir)
@@ -88,7 +88,7 @@ func TestAPartitionsMajorityIsLost(t *testing.T) {
 	c.must("for t in orders single; do seq 10 | chronik produce $t; done; chronik consume single -g shop -n 10")
 	c.Nodes[2].Kill()
 	c.refuses("chronik cluster elect orders -p 0", "need --unclean")
-	plan, execute, _ := strings.Cut(section(t, "operations.md", "### Unclean leader election")[0], "\n")
+	plan, execute, _ := strings.Cut(section(t, "quorum-recovery.md", "## Unclean leader election")[0], "\n")
 	c.insist("[[ $(exec 2>&1; " + plan + "\n) == *orders*single*'left out'*'nothing was changed'* ]]")
 	for _, topic := range []string{"orders", "single"} {
 		c.insist("{ " + strings.Replace(execute, "orders", topic, 1) + "} && [[ $(chronik cluster elect --unclean " + topic + " 2>&1) == *'nothing to do'* ]]")

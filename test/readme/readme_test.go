@@ -23,7 +23,7 @@ func TestPrograms(t *testing.T) {
 	t.Parallel()
 	prints := regexp.MustCompile("prints `([^`]*)`")
 	programs, tests := 0, 0
-	for _, page := range []string{"README.md", "docs/start.md"} {
+	for _, page := range []string{"README.md", "docs/embedding.md"} {
 		for _, b := range blocks(t, page) {
 			if b.language != "go" || !strings.HasPrefix(b.code, "package ") {
 				continue
