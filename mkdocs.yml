@@ -11,7 +11,7 @@ theme:
   font: false
   icon:
     logo: material/book-open-variant
-  features: [content.code.copy, navigation.footer, search.highlight]
+  features: [content.code.copy, navigation.footer, search.highlight, toc.integrate]
   palette:
     - media: "(prefers-color-scheme: light)"
       scheme: default
@@ -19,6 +19,8 @@ theme:
     - media: "(prefers-color-scheme: dark)"
       scheme: slate
       primary: blue grey
+
+extra_css: [site.css]
 
 extra:
   source_url: https://github.com/chronik-go/chronik/blob/main/

@@ -13,19 +13,25 @@ CHANGELOG = "CHANGELOG.md"
 LINK = re.compile(r"(?<=\]\()(\.\./[^)#\s]*)")
 LIST_ITEM = re.compile(r" *(?:[-*]|\d+\.) ")
 FENCE = re.compile(r" *```")
+CELL = re.compile(r"<td.*?</td>")
+NAME_SEPARATOR = re.compile(r"(?<=[A-Za-z])[._](?=[A-Za-z])(?![^<]*>)")  # outside of tags
 
 # A warning of this logger fails a strict build.
 log = logging.getLogger("mkdocs.hooks")
 
 
 def on_files(files, config):
-    """Adds the changelog, which is outside docs/, as a page."""
+    """Adds the changelog, which is outside docs/, as a page, and the style sheet."""
     text = (ROOT / CHANGELOG).read_text(encoding="utf-8").replace("](docs/", "](")
     files.append(File.generated(config, CHANGELOG, content=text))
+    files.append(File.generated(config, "site.css", abs_src_path=str(Path(__file__).with_name("site.css"))))
     return files
 
 
 def on_page_markdown(markdown, page, config, files):
+    if page.file.src_uri.startswith("internals/"):
+        page.meta["search"] = {"boost": 0.3}  # Users' pages come first in search results.
+
     lines = []
     for line, is_code in reindent_lists(markdown.splitlines()):
         if not is_code:
@@ -33,6 +39,11 @@ def on_page_markdown(markdown, page, config, files):
             line = unescape_pipes(line)
         lines.append(line)
     return "\n".join(lines)
+
+
+def on_post_page(html, page, config):
+    """Lets long names in tables wrap at their dots and underscores. The search index has already read them whole."""
+    return CELL.sub(lambda cell: NAME_SEPARATOR.sub(r"\g<0><wbr>", cell[0]), html)
 
 
 def resolve(link, page, config):
