@@ -84,7 +84,8 @@ func (e *Engine) Dropped() int64 { return e.dlq.dropped.Load() }
 // DeadRecords implements partition.ManagerConfig.DeadRecords. It schedules the writing of a group's dead-letter records
 // for partition p.
 func (e *Engine) DeadRecords(p *partition.Partition, group string) {
-	l, job := &e.dlq, deadLetterJob{p, group}
+	l := &e.dlq
+	job := deadLetterJob{p, group}
 	l.jobsMu.Lock()
 	_, known := l.listed[job]
 	l.listed[job] = true
@@ -97,7 +98,9 @@ func (e *Engine) DeadRecords(p *partition.Partition, group string) {
 func (l *deadLetters) schedule(job deadLetterJob) {
 	l.jobsMu.Lock()
 	defer l.jobsMu.Unlock()
-	if l.ready = append(l.ready, job); l.writers < maxDeadLetterWriters && l.tasks.Start(l.work) {
+
+	l.ready = append(l.ready, job)
+	if l.writers < maxDeadLetterWriters && l.tasks.Start(l.work) {
 		l.writers++
 	}
 }
@@ -118,18 +121,24 @@ func (l *deadLetters) work() {
 	l.jobsMu.Lock()
 	for len(l.ready) > 0 && l.tasks.Context().Err() == nil {
 		job := l.ready[0]
-		l.ready, l.listed[job] = slices.Delete(l.ready, 0, 1), false
+		l.ready = slices.Delete(l.ready, 0, 1)
+		l.listed[job] = false
 		l.jobsMu.Unlock()
+
 		more, err := l.step(job)
+
 		l.jobsMu.Lock()
 		delete(l.refused, job)
 		if wrong, ok := errors.AsType[dlqConfigError](err); ok {
 			l.refused[job] = wrong
 		}
-		switch coming, _ := errors.AsType[*objformat.Pending](err); {
+
+		download, _ := errors.AsType[*objformat.Pending](err)
+		switch {
 		case l.tasks.Context().Err() != nil:
-		case coming != nil:
-			l.scheduleAfter(coming, job)
+		// The node is stopping, so the job is not scheduled again.
+		case download != nil:
+			l.scheduleAfter(download, job)
 		case err != nil:
 			l.logFailure(job, err)
 			l.env.Clock.AfterFunc(deadLetterBackoff, func() { l.schedule(job) })
@@ -139,6 +148,7 @@ func (l *deadLetters) work() {
 			delete(l.listed, job)
 		}
 	}
+
 	l.writers--
 	l.jobsMu.Unlock()
 }
@@ -150,12 +160,14 @@ func (l *deadLetters) step(job deadLetterJob) (more bool, err error) {
 	if len(op.Marks) == 0 || job.from.Leading() == 0 {
 		return false, nil
 	}
+
 	ctx, cancel := clock.WithTimeout(l.tasks.Context(), l.env.Clock, l.env.RequestTimeout)
 	defer cancel()
 	img, err := l.env.Controller.Read(ctx) // An old image could say that the group has no DLQ, or have old ACLs.
 	if err != nil {
 		return false, err
 	}
+
 	var dropped int64
 	if route := l.deadLetterRouteOf(img, job.group, job.from.Topic()); route.dlqTopic == "" {
 		for _, m := range op.Marks {
@@ -166,17 +178,26 @@ func (l *deadLetters) step(job deadLetterJob) (more bool, err error) {
 		if err != nil {
 			return false, err
 		}
+
 		configs := l.cfg.ConfigLayers(img).Topic(to.Configs)
-		batch := deadLetterBatch{deadLetterJob: job, Builder: record.NewBuilder(), now: l.env.Clock.Now().UnixMilli(),
-			limit: int(configs.Int("max.message.bytes")) - record.BatchOverhead, mayPack: configs.String("compression.type") == "producer"}
-		if op.Marks, err = batch.fill(op.Marks, route.copies); err != nil {
+		batch := deadLetterBatch{
+			deadLetterJob: job,
+			Builder:       record.NewBuilder(),
+			now:           l.env.Clock.Now().UnixMilli(),
+			limit:         int(configs.Int("max.message.bytes")) - record.BatchOverhead,
+			mayPack:       configs.String("compression.type") == "producer",
+		}
+		op.Marks, err = batch.fill(op.Marks, route.copies)
+		if err != nil {
 			return false, err
 		}
+
 		if err := l.send(ctx, to.Partitions[int(job.from.Index())%len(to.Partitions)].Group, batch.Builder); err != nil {
 			return false, fmt.Errorf("writing to %s: %w", to.Name, err)
 		}
 		l.written.Add(int64(batch.Len()))
 	}
+
 	for i := range op.Marks {
 		op.Marks[i].RecordState = share.RecordState{Status: share.Done}
 	}
@@ -294,16 +315,19 @@ func (b *deadLetterBatch) copyFrom(batch []byte) {
 
 // add adds the next dead-letter record with a copy of r. If the record does not fit, add sets b.full instead.
 func (b *deadLetterBatch) add(r record.Record) {
-	m, why := b.left[0], "Offset rejected by client."
+	m := b.left[0]
+	why := "Offset rejected by client."
 	if m.Status == share.Exhausted {
 		why = "Offset delivery count exceeded the threshold."
 	}
+
 	header := func(name string, value any) record.RecordHeader {
 		return record.RecordHeader{Key: []byte("__dlq.errors." + name), Value: fmt.Append(nil, value)}
 	}
 	own := []record.RecordHeader{header("topic", b.from.Topic()), header("partition", b.from.Index()), header("offset", m.First),
 		header("group", b.group), header("delivery.count", m.Count), header("message", why)}
 	r.Headers = slices.Concat(r.Headers, own)
+
 	if deadLetterBytes(&r) > b.limit && b.Len() == 0 { // Otherwise it begins the next batch.
 		if b.fitsPacked(&r) {
 			b.Codec = record.Gzip
@@ -311,10 +335,13 @@ func (b *deadLetterBatch) add(r record.Record) {
 			r = record.Record{Headers: own}
 		}
 	}
+
 	b.size += deadLetterBytes(&r)
-	if b.full = b.Len() > 0 && b.size > min(b.limit, deadLetterBatchBytes); !b.full {
+	b.full = b.Len() > 0 && b.size > min(b.limit, deadLetterBatchBytes)
+	if !b.full {
 		b.Add(b.now, r.Key, r.Value, r.Headers...)
-		b.left, b.added = b.left[1:], append(b.added, m)
+		b.left = b.left[1:]
+		b.added = append(b.added, m)
 	}
 }
 

@@ -110,7 +110,8 @@ const maxRefusedRoutes = 10_000
 // (adminapi.DeadLetterStatus.Refused). jobs has the source topics to check for each group. Groups and topics that the
 // client may not describe are left out.
 func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs map[string][]string) map[string]map[string]string {
-	refused, count := map[string]map[string]string{}, 0
+	refused := map[string]map[string]string{}
+	count := 0
 	for group, topics := range jobs {
 		if !e.env.Guard.Sees(client, auth.Describe, auth.Group, group) {
 			continue
@@ -128,7 +129,9 @@ func (e *Engine) RefusedRoutes(client access.Subject, img *metadata.Image, jobs 
 				refused[group] = map[string]string{}
 			}
 			refused[group][topic] = err.Error()
-			if count++; count == maxRefusedRoutes {
+
+			count++
+			if count == maxRefusedRoutes {
 				return refused
 			}
 		}

@@ -72,6 +72,7 @@ func (e *Engine) Sessions() int {
 func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestForgottenTopicsData) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	key := sessionKey{op.member.Group, op.member.ID}
 	se := c.all[key]
 	defer func() {
@@ -79,6 +80,7 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 			op.member.Via = share.Via(op.engine.env.Cluster.NodeID(), se.number)
 		}
 	}()
+
 	switch {
 	case op.epoch == epochOpen:
 		if se = c.open(key, op); se == nil {
@@ -97,12 +99,16 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 	case op.epoch != se.epoch:
 		return kerr.InvalidShareSessionEpoch
 	}
+
 	close(se.next)
-	se.epoch, se.next = op.epoch%math.MaxInt32+1, make(chan struct{})
-	op.session, op.interrupt = se, se.next
+	se.epoch = op.epoch%math.MaxInt32 + 1
+	se.next = make(chan struct{})
+	op.session = se
+	op.interrupt = se.next
 	if op.fetch == nil {
 		return nil
 	}
+
 	partitionsLeft := maxConnPartitions
 	for _, x := range c.byConn[se.conn] {
 		partitionsLeft -= len(x.parts)
@@ -111,17 +117,20 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 		c.end(se)
 		return kerr.ShareSessionLimitReached
 	}
+
 	for _, p := range op.parts {
 		if _, known := se.fetched[p.Partition]; !known {
 			se.parts = append(se.parts, p.Partition)
 			c.parts++
-			if partitionsLeft--; partitionsLeft < 0 || c.parts > op.engine.cfg.SessionPartitions {
+			partitionsLeft--
+			if partitionsLeft < 0 || c.parts > op.engine.cfg.SessionPartitions {
 				c.end(se) // Its locks expire.
 				return kerr.ShareSessionLimitReached
 			}
 		}
 		se.fetched[p.Partition] = true
 	}
+
 	for _, t := range forget {
 		for _, index := range t.Partitions {
 			if p := (consumer.Partition{Topic: t.TopicID, Index: index}); se.fetched[p] {
@@ -138,17 +147,22 @@ func (c *shareSessions) enter(op *shareRequest, forget []kmsg.ShareFetchRequestF
 func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	se, named := op.session, len(op.parts)
+
+	se := op.session
+	named := len(op.parts)
 	if se == nil || se.next != op.interrupt || se.ended.Load() {
 		return nil
 	}
+
 	for _, p := range se.parts {
 		if se.fetched[p] {
 			op.wanted = append(op.wanted, op.part(p))
 		}
 	}
+
 	// Each fetch begins with another partition, so that a busy one does not starve the others.
-	if se.fetches++; len(op.wanted) > 1 {
+	se.fetches++
+	if len(op.wanted) > 1 {
 		first := se.fetches % len(op.wanted)
 		op.wanted = slices.Concat(op.wanted[first:], op.wanted[:first])
 	}
@@ -158,7 +172,8 @@ func (c *shareSessions) addWanted(op *shareRequest) []*sharePart {
 // open opens a session, or resets an existing one and keeps its locks. It returns nil if a limit is
 // reached.
 func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
-	se, on := c.all[key], op.rc.Session
+	se := c.all[key]
+	on := op.rc.Session
 	switch {
 	case (se == nil || se.conn != on) && len(c.byConn[on]) >= maxConnSessions, se == nil && len(c.all) >= op.config.maxSessions:
 		return nil
@@ -171,9 +186,11 @@ func (c *shareSessions) open(key sessionKey, op *shareRequest) *shareSession {
 			se.fetched[p] = false
 		}
 	}
+
 	c.opened++
 	se.number = max(c.opened, 1)
-	se.conn, c.byConn[on] = on, append(c.byConn[on], se)
+	se.conn = on
+	c.byConn[on] = append(c.byConn[on], se)
 	se.holder = op.rc.Holder
 	se.holder.Add(waits.ShareSessions, 1)
 	return se
@@ -226,16 +243,19 @@ func (e *Engine) release(mode request.ListenerConfig, se *shareSession) {
 	if back { // The member has a new session here, whose locks can't be distinguished from the old locks.
 		return
 	}
+
 	op := newShareRequest(e, &request.Context{Mode: mode}, &se.group, &se.member, epochClose)
 	if op.config.Ordered && !se.closed {
 		return // The member may still be processing the records.
 	}
+
 	for _, p := range se.parts {
 		op.part(p)
 	}
 	op.may = access.OwnPermit
 	op.resolve(op.parts)
-	if op.beginAcks(op.parts); mode.ProxyMode {
+	op.beginAcks(op.parts)
+	if mode.ProxyMode {
 		e.tasks.Start(func() { op.finishAcks(e.tasks.Context()) })
 	}
 }

@@ -18,7 +18,8 @@ import (
 func (e *Engine) StartFetch(rc *request.Context, req *kmsg.ShareFetchRequest) func(context.Context) (kmsg.Response, error) {
 	op := newShareRequest(e, rc, req.GroupID, req.MemberID, req.ShareSessionEpoch)
 	op.readSessionTag(&req.UnknownTags)
-	op.fetch, op.renews = req, req.IsRenewAck
+	op.fetch = req
+	op.renews = req.IsRenewAck
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			nameSharePart(op, t.TopicID, p.Partition, p.AcknowledgementBatches)

@@ -46,12 +46,16 @@ func (op *shareRequest) maxWait() time.Duration {
 
 // run takes records until it has some, or the client must be answered.
 func (t *shareTake) run(ctx context.Context) {
-	clk, until := t.engine.env.Clock, t.rc.Received.Add(t.maxWait())
+	clk := t.engine.env.Clock
+	until := t.rc.Received.Add(t.maxWait())
 	t.resolve(t.engine.sessions.addWanted(t.shareRequest))
+
 	var spent bool
-	if t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes)); spent || len(t.wanted) == 0 {
+	t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes))
+	if spent || len(t.wanted) == 0 {
 		return
 	}
+
 	defer t.unwatch()
 	if t.fetch.MaxRecords <= 0 {
 		if t.rc.FromPeer && !t.failed() {
@@ -59,6 +63,7 @@ func (t *shareTake) run(ctx context.Context) {
 		}
 		return
 	}
+
 	if t.fetch.MinBytes > 1 && (t.rc.FromPeer || t.maxWait() > 0) {
 		t.minBytes = int(t.fetch.MinBytes)
 	}
@@ -81,13 +86,16 @@ func (t *shareTake) run(ctx context.Context) {
 			break
 		}
 	}
+
 	t.rc.Quota.Spend(quota.FetchRate, float64(t.bytes))
 	t.engine.cfg.Fetched.Add(float64(t.bytes))
 	if se := t.session; se != nil {
-		if se.failing.Store(t.bytes == 0 && t.failed()); t.bytes > 0 && se.ended.Load() {
+		se.failing.Store(t.bytes == 0 && t.failed())
+		if t.bytes > 0 && se.ended.Load() {
 			t.engine.release(t.rc.Mode, se)
 			for _, p := range t.wanted {
-				p.records, p.locked = nil, nil
+				p.records = nil
+				p.locked = nil
 			}
 		}
 	}
@@ -113,7 +121,8 @@ func (t *shareTake) failed() bool {
 // allowed says whether the permissions and configs with which the request began still hold. If they have changed, the
 // request gets no records, and the client's next request is checked against the new values.
 func (t *shareTake) allowed(ctx context.Context) bool {
-	e, rc := t.engine, t.rc
+	e := t.engine
+	rc := t.rc
 	switch {
 	case ctx.Err() != nil, e.settings(t.member.Group) != t.member.Settings:
 		return false
@@ -188,9 +197,16 @@ type localDelivery struct {
 // locks and returns nil if the records are too few for minBytes.
 func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDelivery) {
 	defer t.rc.Quota.Work(t.rc.Quota.Begin())
-	take := share.Acquisition{Member: t.member.ID, Via: t.member.Via, Most: int64(t.fetch.MaxRecords), Exact: t.fetch.ShareAcquireMode == recordLimitMode}
+
+	take := share.Acquisition{
+		Member: t.member.ID,
+		Via:    t.member.Via,
+		Most:   int64(t.fetch.MaxRecords),
+		Exact:  t.fetch.ShareAcquireMode == recordLimitMode,
+	}
 	member := t.member
 	member.Reserve = t.reserve
+
 	lacking := min(t.minBytes, maxBytes/2) // Whole batches seldom add up to maxBytes.
 	for _, p := range parts {
 		if t.lacksMemory > 0 && len(got) == 0 {
@@ -198,21 +214,27 @@ func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDeliv
 		}
 
 		var d partition.Delivery
-		if d, p.err = p.local.Lock(&member, &take, maxBytes, t.waiter); len(d.Locked) == 0 {
+		d, p.err = p.local.Lock(&member, &take, maxBytes, t.waiter)
+		if len(d.Locked) == 0 {
 			continue
 		}
-		got, lacking = append(got, localDelivery{&d, p, &pendingResult{}}), lacking-len(d.Records)
-		if maxBytes -= cap(d.Records); take.Taken >= take.Most || maxBytes <= 0 {
+
+		got = append(got, localDelivery{&d, p, &pendingResult{}})
+		lacking -= len(d.Records)
+		maxBytes -= cap(d.Records)
+		if take.Taken >= take.Most || maxBytes <= 0 {
 			lacking = 0
 			break
 		}
 	}
+
 	if lacking > 0 {
 		for _, d := range got {
 			d.part.local.Withdraw(d.Delivery)
 		}
 		return nil
 	}
+
 	for _, d := range got {
 		t.memory.Use(cap(d.Records))
 		d.part.local.Confirm(d.Delivery, d.part.ticket, d.confirmed.done)
@@ -226,18 +248,23 @@ func (t *shareTake) confirm(ctx context.Context, got []localDelivery) {
 	if len(got) == 0 {
 		return
 	}
+
 	t.unwatch()
 	bounded, cancel := clock.WithTimeout(ctx, t.engine.env.Clock, request.ConfirmTimeout)
 	defer cancel()
+
 	for _, d := range got {
 		p := d.part
-		if p.err = cmp.Or(d.confirmed.wait(bounded, t.engine.env), ctx.Err()); p.err != nil {
+		p.err = cmp.Or(d.confirmed.wait(bounded, t.engine.env), ctx.Err())
+		if p.err != nil {
 			p.local.Withdraw(d.Delivery)
 			t.memory.Use(-cap(d.Records))
 			continue
 		}
+
 		p.local.Sent(d.Delivery)
-		p.records, t.bytes = d.Records, t.bytes+len(d.Records)
+		p.records = d.Records
+		t.bytes += len(d.Records)
 		for _, m := range d.Locked {
 			p.locked = append(p.locked, kmsg.ShareFetchResponseTopicPartitionAcquiredRecord{FirstOffset: m.First, LastOffset: m.End - 1, DeliveryCount: m.Count})
 		}
@@ -257,7 +284,9 @@ func (t *shareTake) forPeer(parts []*sharePart) *kmsg.ShareFetchRequest {
 func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes int) {
 	t.unwatch() // Other members must not queue behind this request during the call.
 	req := t.forPeer(parts)
-	req.MinBytes, req.MaxBytes, req.MaxRecords = int32(t.minBytes), int32(maxBytes), t.fetch.MaxRecords
+	req.MinBytes = int32(t.minBytes)
+	req.MaxBytes = int32(maxBytes)
+	req.MaxRecords = t.fetch.MaxRecords
 	req.UnknownTags.Set(batchSizeTag, nil)
 	if t.epoch == NoSession {
 		// If an HTTP worker leaves now, the gateway must still learn which records are locked, so that it can withdraw them.
@@ -281,7 +310,9 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 	for _, topic := range resp.Topics {
 		for _, got := range topic.Partitions {
 			if p := t.byKey[consumer.Partition{Topic: topic.TopicID, Index: got.Partition}]; p != nil {
-				p.err, p.records, p.locked = kerr.ErrorForCode(got.ErrorCode), got.Records, got.AcquiredRecords
+				p.err = kerr.ErrorForCode(got.ErrorCode)
+				p.records = got.Records
+				p.locked = got.AcquiredRecords
 				t.bytes += len(got.Records)
 				t.memory.Use(len(got.Records))
 			}
@@ -291,17 +322,23 @@ func (t *shareTake) takeRemote(ctx context.Context, parts []*sharePart, maxBytes
 
 // watch waits until a partition may have records. It returns false if the request must end.
 func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
-	e, clk := t.engine, t.engine.env.Clock
+	e := t.engine
+	clk := t.engine.env.Clock
 	left := until.Sub(clk.Now())
 	if left <= 0 || t.waited && !t.failed() {
 		return false
 	}
+
 	if t.waiter == nil {
 		t.waiter = partition.NewWaiter()
 	}
 	remote, answered := context.WithCancel(ctx)
 	calls := clock.Group{Clock: clk}
-	defer func() { answered(); calls.Wait() }()
+	defer func() {
+		answered()
+		calls.Wait()
+	}()
+
 	wait := left
 	for _, parts := range byNode(t.wanted) {
 		switch {
@@ -325,6 +362,7 @@ func (t *shareTake) watch(ctx context.Context, until time.Time) bool {
 			})
 		}
 	}
+
 	expired, stop := clock.After(clk, wait)
 	defer stop()
 	by := clock.Select(clk, t.interrupt, e.env.Draining, expired, t.waiter.C(), remote.Done())
