@@ -21,13 +21,15 @@ const (
 	// maxBytes bounds all histories. Those of the groups that have been quiet for longest are dropped first.
 	maxBytes = 4 << 20
 	// groupBytes and entryBytes estimate the memory without texts.
-	groupBytes, entryBytes = 768, 192
+	groupBytes = 768
+	entryBytes = 192
 	// maxText bounds each text that a client has chosen, in bytes.
 	maxText = 200
 	// maxUnstable bounds the result of Unstable.
 	maxUnstable = 5
 	// groupLines and nodeLines bound the log lines in a minute.
-	groupLines, nodeLines = 5, 60
+	groupLines = 5
+	nodeLines  = 60
 )
 
 // Event is an entry for a group's history.
@@ -52,6 +54,7 @@ type History struct {
 	lines  lineLimit
 }
 
+// group is the history of one group.
 type group struct {
 	id        string
 	entries   []adminapi.Rebalance // oldest first
@@ -78,6 +81,8 @@ func (h *History) Add(id string, e Event, now time.Duration) {
 	}
 }
 
+// add records an event. It reports whether the event should be logged, and if so, how many of the group's events were
+// not logged since its last line.
 func (h *History) add(id string, e Event, now time.Duration) (logs bool, suppressed int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -99,7 +104,7 @@ func (h *History) add(id string, e Event, now time.Duration) (logs bool, suppres
 		h.take(h.order.Back().Value.(*group).id)
 	}
 
-	logs = g.lines.take(groupLines, now) && h.lines.take(nodeLines, now)
+	logs = g.lines.allow(groupLines, now) && h.lines.allow(nodeLines, now)
 	if !logs {
 		g.unlogged++
 		return false, 0
@@ -158,7 +163,7 @@ func (h *History) Count(reason adminapi.RebalanceReason) int64 {
 	return h.counts[reason]
 }
 
-// Unstable returns the worst of the groups that keep rebalancing, and the number of all.
+// Unstable returns the worst of the groups that keep rebalancing, and the total number of such groups.
 func (h *History) Unstable(now time.Duration) (worst []adminapi.UnstableGroup, total int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -173,19 +178,21 @@ func (h *History) Unstable(now time.Duration) (worst []adminapi.UnstableGroup, t
 	return worst[:min(len(worst), maxUnstable)], len(worst)
 }
 
-// lineLimit counts the log lines of a minute.
+// lineLimit allows a number of log lines in each minute. Package ratelog does not fit here: it allows only one line in
+// an interval and logs it as a warning, whereas one rebalance often has several events in a row. Also, a group's limit
+// is dropped together with its history, so that maxBytes bounds its memory too.
 type lineLimit struct {
-	until time.Duration
+	until time.Duration // when the current minute ends
 	lines int
 }
 
-// take counts a line, and reports whether it is among the minute's first ones.
-func (l *lineLimit) take(most int, now time.Duration) bool {
+// allow counts a line, and reports whether it is within the limit of the current minute.
+func (l *lineLimit) allow(limit int, now time.Duration) bool {
 	if now >= l.until {
 		*l = lineLimit{until: now + time.Minute}
 	}
 	l.lines++
-	return l.lines <= most
+	return l.lines <= limit
 }
 
 // printable returns a short copy of a client's text that is safe to show in a terminal.

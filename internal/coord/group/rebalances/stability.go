@@ -17,11 +17,12 @@ const (
 	rejoinGap  = time.Minute
 )
 
-// stability decides whether a group keeps rebalancing. The number of rebalances can't tell, because the rolling restart
-// of a large application causes hundreds. But there, no member that has just joined departs again.
+// stability decides whether a group keeps rebalancing. The number of rebalances does not show that, because the rolling
+// restart of a large application causes hundreds. So stability counts rounds: a round is the departure of a member that
+// has joined since the last round. In a rolling restart, no member that has just joined departs again.
 //
-// Nor can the rounds alone, because each run of a periodic job is one. But such a run ends with an empty group, and none
-// of its members has failed.
+// The number of rounds is not enough either, because each run of a periodic job is one round. Such a run ends with an
+// empty group, and none of its members has failed, so it does not count.
 type stability struct {
 	flaps    streak // rounds since the last run has ended
 	failures streak // rounds in which a member has failed, in any run
@@ -47,18 +48,21 @@ func (s *streak) extend(e Event, now, gap time.Duration) {
 	s.cause = e.Rebalance
 }
 
-// extendByRound counts a departure, unless its member was already there at the last one.
+// extendByRound counts a departure as a round, unless its member was already in the group at the last round.
 func (s *streak) extendByRound(e Event, now time.Duration) {
 	if !s.lasts(now, flapGap) || e.Joined >= s.last {
 		s.extend(e, now, flapGap)
 	}
 }
 
-// failed reports whether a departing member has not stopped by choice. The Java client also leaves when it is too slow.
+// failed reports whether a member's departure was involuntary. That includes a LeaveGroup that the Java client sends
+// when max.poll.interval.ms is exceeded.
 func (e Event) failed() bool {
 	return e.Reason != adminapi.MemberLeft || strings.Contains(e.Detail, "poll timeout")
 }
 
+// observe updates the streaks with an event. A join or a departure ends a streak of rejoins, because the members
+// change.
 func (s *stability) observe(e Event, now time.Duration) {
 	switch {
 	case e.Reason == adminapi.MemberRejoined:

@@ -6,18 +6,18 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// seatBudget is the number of seats up to which a group's members get every partition. A seat is the assignment of one
+// slotBudget is the number of slots up to which a group's members get every partition. A slot is the assignment of one
 // partition to one member. Each costs memory, and work in every fetch of that member.
-const seatBudget = 256
+const slotBudget = 256
 
-// smallGroup is the number of subscribers up to which a topic uses its seatBudget. With 100 busy members, the further
-// seats cost the brokers a third more CPU time per record.
+// smallGroup is the number of subscribers up to which a topic uses its slotBudget. With 100 busy members, the further
+// slots cost the brokers a third more CPU time per record.
 const smallGroup = 32
 
-// seatsFor returns the number of seats of a topic. Each member gets a partition, and each partition two members if there
-// are two, so that one slow member stops no partition. In a small group every member gets every partition as far as the
-// budget allows, so that a burst in one partition reaches all idle members.
-func seatsFor(members, partitions, budget int) int {
+// slotsFor returns the number of slots of a topic. Each member gets a partition, and each partition two members if
+// there are two, so that one slow member stops no partition. In a small group every member gets every partition as far
+// as the budget allows, so that a burst in one partition reaches all idle members.
+func slotsFor(members, partitions, budget int) int {
 	least := max(members, partitions*min(2, members))
 	if members > smallGroup {
 		return least
@@ -25,68 +25,111 @@ func seatsFor(members, partitions, budget int) int {
 	return max(least, min(members*partitions, budget))
 }
 
-// assign spreads the seats of each topic evenly over its partitions and subscribers. Members keep partitions of their
+// assign spreads the slots of each topic evenly over its partitions and subscribers. Members keep partitions of their
 // previous target as far as that is fair.
 func assign(topics []Topic, subscribers map[string][]string, previous map[string]consumer.Assignment) map[string]consumer.Assignment {
 	target := map[string]consumer.Assignment{}
 	for _, t := range topics {
-		ids, partitions := subscribers[t.Name], int(t.Ready)
-		seats := seatsFor(len(ids), partitions, seatBudget/len(topics))
-		holders, load := make([][]int, partitions), make([]int, len(ids))
-		free := func(p int) bool { return len(holders[p]) < (seats+partitions-1-p)/partitions }
-		give := func(p, m int) {
-			holders[p], load[m] = append(holders[p], m), load[m]+1
-		}
-		// The first pass keeps one existing member on each partition, so that consumption continues
-		// until the others receive their new assignments.
-		for round := range 2 {
-			for p := range partitions {
-				for m, id := range ids {
-					if free(p) && (round > 0 || len(holders[p]) == 0) && load[m] < seats/len(ids) && !slices.Contains(holders[p], m) &&
-						previous[id].Has(consumer.Partition{Topic: t.ID, Index: int32(p)}) {
-						give(p, m)
-					}
-				}
-			}
-		}
-		for p := range partitions {
-			for free(p) {
-				give(p, leastLoaded(load, holders[p]))
-			}
-		}
-		level(holders, load)
-		for p, members := range holders {
+		ids := subscribers[t.Name]
+		a := newTopicAssignment(len(ids), int(t.Ready), slotBudget/len(topics))
+
+		a.keepPrevious(func(member, partition int) bool {
+			return previous[ids[member]].Has(consumer.Partition{Topic: t.ID, Index: int32(partition)})
+		})
+		a.fill()
+		a.level()
+
+		for p, members := range a.holders {
 			for _, m := range members {
 				target[ids[m]] = append(target[ids[m]], consumer.Partition{Topic: t.ID, Index: int32(p)})
 			}
 		}
 	}
-	for id, a := range target {
-		target[id] = consumer.NewAssignment(a)
+
+	for id, partitions := range target {
+		target[id] = consumer.NewAssignment(partitions)
 	}
 	return target
 }
 
-// level moves seats to members that have at least two fewer than the seat's holder. The seats that others give up for a
-// new member may all be in one partition, where it can take only one. A partition's first holder stays.
-func level(holders [][]int, load []int) {
-	for _, members := range holders {
-		lowest := slices.Min(load)
-		for i := len(members) - 1; i > 0; i-- {
-			if load[members[i]] <= lowest+1 {
-				continue
-			}
-			least := leastLoaded(load, members)
-			if least >= 0 && load[least]+1 < load[members[i]] {
-				load[members[i]]--
-				load[least]++
-				members[i] = least
+// topicAssignment is the assignment of one topic while it is computed. A member is identified by its index among the
+// topic's subscribers.
+type topicAssignment struct {
+	slots   int     // of all partitions together
+	holders [][]int // the members of each partition
+	load    []int   // the number of partitions of each member
+}
+
+func newTopicAssignment(members, partitions, budget int) topicAssignment {
+	return topicAssignment{
+		slots:   slotsFor(members, partitions, budget),
+		holders: make([][]int, partitions),
+		load:    make([]int, members),
+	}
+}
+
+// hasFreeSlot reports whether a partition can get another member. If the slots can't be divided evenly, the first
+// partitions have one more than the others.
+func (a *topicAssignment) hasFreeSlot(partition int) bool {
+	partitions := len(a.holders)
+	capacity := (a.slots + partitions - 1 - partition) / partitions
+	return len(a.holders[partition]) < capacity
+}
+
+func (a *topicAssignment) add(partition, member int) {
+	a.holders[partition] = append(a.holders[partition], member)
+	a.load[member]++
+}
+
+// keepPrevious gives members the partitions that they had before, up to a fair share for each member. The first pass
+// keeps one existing member on each partition, so that consumption continues until the others receive their new
+// assignments. The second pass keeps as many more as fit.
+func (a *topicAssignment) keepPrevious(had func(member, partition int) bool) {
+	for pass := range 2 {
+		for p := range a.holders {
+			for m := range a.load {
+				wantsMember := a.hasFreeSlot(p) && (pass > 0 || len(a.holders[p]) == 0)
+				belowFairShare := a.load[m] < a.slots/len(a.load)
+				if wantsMember && belowFairShare && !slices.Contains(a.holders[p], m) && had(m, p) {
+					a.add(p, m)
+				}
 			}
 		}
 	}
 }
 
-// leastLoaded returns the member with the fewest seats that is not in except, or -1.
+// fill gives each free slot to the member that has the fewest.
+func (a *topicAssignment) fill() {
+	for p := range a.holders {
+		for a.hasFreeSlot(p) {
+			a.add(p, leastLoaded(a.load, a.holders[p]))
+		}
+	}
+}
+
+// level moves slots to members that have at least two fewer than the slot's holder. That is necessary because the slots
+// that others give up for a new member may all be in one partition, of which the new member can take only one. A
+// partition's first holder stays.
+func (a *topicAssignment) level() {
+	for _, members := range a.holders {
+		lowest := slices.Min(a.load)
+		for i := len(members) - 1; i > 0; i-- {
+			from := members[i]
+			if a.load[from] <= lowest+1 {
+				continue
+			}
+
+			to := leastLoaded(a.load, members)
+			if to >= 0 && a.load[to]+1 < a.load[from] {
+				a.load[from]--
+				a.load[to]++
+				members[i] = to
+			}
+		}
+	}
+}
+
+// leastLoaded returns the member with the fewest slots that is not in except, or -1.
 func leastLoaded(load, except []int) int {
 	least := -1
 	for m := range load {

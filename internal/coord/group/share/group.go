@@ -5,7 +5,7 @@
 // with its next heartbeat. The partitions store each record's delivery state (partition/share). This package tracks
 // which topics have that state, and assigns only partitions where it is initialized.
 //
-// A topic is tracked, or listed, once it is in the group's record of such topics (Group.Topics). A mirror is a topic
+// A topic is tracked once it is in the group's record of such topics (Group.Topics). A mirror is a topic
 // that a cluster link copies from a source cluster. Its round counts how often the topic has become a mirror.
 package share
 
@@ -69,7 +69,13 @@ type Env struct {
 
 // New returns a group without records.
 func New(id string) *Group {
-	return &Group{id: id, members: map[string]*Member{}, target: map[string]consumer.Assignment{}, current: map[string]current{}, values: map[Key][]byte{}}
+	return &Group{
+		id:      id,
+		members: map[string]*Member{},
+		target:  map[string]consumer.Assignment{},
+		current: map[string]current{},
+		values:  map[Key][]byte{},
+	}
 }
 
 // Written reports whether the group has records.
@@ -128,7 +134,8 @@ func (hb *Heartbeat) Check() error {
 // Begin handles a heartbeat that has passed Check. After an error it has changed nothing. Otherwise
 // Settle and Answer follow.
 func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
-	old, cur := g.members[hb.ID], g.current[hb.ID]
+	old := g.members[hb.ID]
+	cur := g.current[hb.ID]
 	switch {
 	case old == nil && hb.Epoch != 0:
 		return consumer.UnknownMember(g.id, hb.ID)
@@ -139,17 +146,20 @@ func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 		return nil
 	case hb.Epoch != 0 && hb.Epoch != cur.epoch && hb.Epoch != cur.previous:
 		return consumer.FencedEpoch("share", hb.Epoch, cur.epoch)
-	case hb.Topics == nil && hb.Rack == nil:
+	case hb.Topics == nil && hb.Rack == nil: // The member is unchanged.
 		g.markUsed(ch, env, old.Topics)
 		return nil
 	}
+
 	m := hb.Member
 	m.Topics = slices.Compact(slices.Sorted(slices.Values(m.Topics)))
 	if old != nil {
-		if m.Rack = cmp.Or(m.Rack, old.Rack); hb.Topics == nil {
+		m.Rack = cmp.Or(m.Rack, old.Rack)
+		if hb.Topics == nil {
 			m.Topics = old.Topics
 		}
 	}
+
 	return g.within(ch, env, func() {
 		subscribed := g.subscribers()
 		g.track(ch, env, m.Topics, func(name string) bool { return subscribed[name] != nil })
@@ -162,7 +172,9 @@ func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 func (g *Group) within(ch *consumer.Change, env *Env, f func()) error {
 	return ch.Try(func() error {
 		before := g.bytes
-		if f(); g.bytes > max(before, env.MaxBytes) {
+		f()
+
+		if g.bytes > max(before, env.MaxBytes) {
 			return fmt.Errorf("%w: its subscriptions are too large", consumer.ErrGroupFull)
 		}
 		if g.bytes-before > env.FreeBytes {
@@ -196,12 +208,31 @@ func (g *Group) Settle(ch *consumer.Change, env *Env) {
 	if g.settled == env.Topics.Version || !g.Written() {
 		return
 	}
+
 	subscribers := g.subscribers()
 	names := slices.Sorted(maps.Keys(subscribers))
 	g.track(ch, env, names, func(string) bool { return true })
+
+	ready, hash := g.assignorInputs(env, names, subscribers)
+	if hash != g.hash || g.targetEpoch != g.epoch {
+		g.put(ch, kindGroup, "", encodeGroup(max(g.epoch, 1)+1, hash))
+
+		target := assign(ready, subscribers, g.target)
+		for _, id := range g.Members() {
+			g.put(ch, kindTarget, id, consumer.EncodeTarget(target[id]))
+		}
+		g.put(ch, kindTargetEpoch, "", consumer.EncodeEpoch(g.epoch, 0))
+	}
+
+	g.settled = env.Topics.Version
+}
+
+// assignorInputs returns those of the named topics that have partitions to assign, and a hash of everything that the
+// target depends on: the members, their subscriptions and these partitions. The hash is stored in the log.
+func (g *Group) assignorInputs(env *Env, names []string, subscribers map[string][]string) (ready []Topic, hash int64) {
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%q", g.Members())
-	var ready []Topic
+
 	for _, name := range names {
 		fmt.Fprintf(h, "%q%q", name, subscribers[name])
 		if t, ok := g.named(env, name); ok && t.Ready > 0 {
@@ -209,15 +240,7 @@ func (g *Group) Settle(ch *consumer.Change, env *Env) {
 			ready = append(ready, t)
 		}
 	}
-	if hash := int64(h.Sum64()); hash != g.hash || g.targetEpoch != g.epoch {
-		g.put(ch, kindGroup, "", encodeGroup(max(g.epoch, 1)+1, hash))
-		target := assign(ready, subscribers, g.target)
-		for _, id := range g.Members() {
-			g.put(ch, kindTarget, id, consumer.EncodeTarget(target[id]))
-		}
-		g.put(ch, kindTargetEpoch, "", consumer.EncodeEpoch(g.epoch, 0))
-	}
-	g.settled = env.Topics.Version
+	return ready, int64(h.Sum64())
 }
 
 // Answer moves the sender of a heartbeat to its target, and returns the heartbeat's response.
@@ -225,12 +248,19 @@ func (g *Group) Answer(ch *consumer.Change, hb *Heartbeat) consumer.Answer {
 	if hb.Epoch < 0 {
 		return consumer.Answer{Member: hb.ID, Epoch: hb.Epoch}
 	}
-	old, target := g.current[hb.ID], g.target[hb.ID]
+
+	old := g.current[hb.ID]
+	target := g.target[hb.ID]
 	if old.epoch != g.targetEpoch {
-		g.put(ch, kindCurrent, hb.ID, current{g.targetEpoch, hb.Epoch, target}.encode())
+		g.put(ch, kindCurrent, hb.ID, current{epoch: g.targetEpoch, previous: hb.Epoch, assigned: target}.encode())
 	}
-	return consumer.Answer{Member: hb.ID, Epoch: g.targetEpoch, Assignment: target,
-		Changed: hb.Topics != nil || hb.Epoch != old.epoch || !old.assigned.Equal(target)}
+
+	return consumer.Answer{
+		Member:     hb.ID,
+		Epoch:      g.targetEpoch,
+		Assignment: target,
+		Changed:    hb.Topics != nil || hb.Epoch != old.epoch || !old.assigned.Equal(target),
+	}
 }
 
 // Description describes a group to an administrator.
@@ -253,7 +283,8 @@ type DescribedMember struct {
 func (g *Group) Describe() Description {
 	d := Description{State: g.State(), Epoch: g.epoch, TargetEpoch: g.targetEpoch, Topics: g.topics}
 	for _, id := range g.Members() {
-		d.Members = append(d.Members, DescribedMember{g.members[id], id, g.current[id].epoch, g.current[id].assigned})
+		cur := g.current[id]
+		d.Members = append(d.Members, DescribedMember{Member: g.members[id], ID: id, Epoch: cur.epoch, Assigned: cur.assigned})
 	}
 	return d
 }

@@ -9,6 +9,7 @@ import (
 // A cluster link syncs a group's start offsets for a mirror topic until the group uses that topic in
 // this cluster.
 
+// round returns the result of Env.Round, or 0 if that function is nil.
 func (env *Env) round(topic string) int32 {
 	if env.Round == nil {
 		return 0
@@ -22,8 +23,8 @@ func (env *Env) round(topic string) int32 {
 func (g *Group) markUsed(ch *consumer.Change, env *Env, names []string) {
 	var marked []Topic
 	for _, name := range names {
-		t, listed := g.named(env, name)
-		if round := env.round(name); listed && round > t.Used {
+		t, tracked := g.named(env, name)
+		if round := env.round(name); tracked && round > t.Used {
 			t.Used = round
 			marked = append(marked, t)
 		}
@@ -31,6 +32,7 @@ func (g *Group) markUsed(ch *consumer.Change, env *Env, names []string) {
 	if marked == nil {
 		return
 	}
+
 	g.edit(ch, marked, func(t *Topic, given Topic) bool {
 		*t = given
 		return true
@@ -47,10 +49,11 @@ func (g *Group) Uses(env *Env, name string) bool {
 // administrator. older becomes its Topic.Older.
 func (g *Group) Follow(ch *consumer.Change, env *Env, t consumer.Topic, older int32) error {
 	topics := slices.Clone(g.topics)
-	i, listed := search(topics, t.ID)
-	if !listed {
+	i, tracked := search(topics, t.ID)
+	if !tracked {
 		topics = slices.Insert(topics, i, Topic{})
 	}
 	topics[i] = Topic{Topic: t, Older: older}
+
 	return g.within(ch, env, func() { g.put(ch, kindTopics, "", encodeTopics(topics)) })
 }

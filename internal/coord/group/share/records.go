@@ -44,7 +44,9 @@ func (k Key) encode(group string) []byte {
 // ParseKey decodes a key whose kind has passed IsKind.
 func ParseKey(b []byte) (group string, k Key, err error) {
 	r := kbin.Reader{Src: b}
-	if k.kind, group = r.Int16(), r.String(); k.hasMember() {
+	k.kind = r.Int16()
+	group = r.String()
+	if k.hasMember() {
 		k.member = r.String()
 	}
 	return group, k, r.Complete()
@@ -74,12 +76,20 @@ func (g *Group) Replay(k Key, value []byte) error {
 	if err != nil {
 		return err
 	}
+
 	g.bytes -= g.cost(k)
 	switch k.kind {
 	case kindMember:
-		set(g.members, k.member, &Member{r.CompactNullableString(), r.CompactString(), r.CompactString(), consumer.ReadStrings(r)}, value)
+		m := &Member{
+			Rack:       r.CompactNullableString(),
+			ClientID:   r.CompactString(),
+			ClientHost: r.CompactString(),
+			Topics:     consumer.ReadStrings(r),
+		}
+		set(g.members, k.member, m, value)
 	case kindGroup:
-		g.epoch, g.hash = r.Int32(), r.Int64()
+		g.epoch = r.Int32()
+		g.hash = r.Int64()
 	case kindTargetEpoch:
 		g.targetEpoch = r.Int32()
 	case kindTarget:
@@ -95,15 +105,19 @@ func (g *Group) Replay(k Key, value []byte) error {
 		g.topics, err = readTopics(r)
 	}
 	set(g.values, k, bytes.Clone(value), value)
-	if g.bytes += g.cost(k); k.kind != kindCurrent {
+	g.bytes += g.cost(k)
+
+	if k.kind != kindCurrent { // Any other record may change the result of Settle.
 		g.settled = 0
 	}
+
 	if value == nil {
 		return nil
 	}
 	return errors.Join(err, consumer.ReadTags(r, nil), r.Complete())
 }
 
+// set stores v under k, or deletes k if the record from which v was decoded is a tombstone.
 func set[K comparable, V any](m map[K]V, k K, v V, record []byte) {
 	if record == nil {
 		delete(m, k)
@@ -114,10 +128,14 @@ func set[K comparable, V any](m map[K]V, k K, v V, record []byte) {
 
 // cost returns a record's part of Bytes.
 func (g *Group) cost(k Key) int {
-	const entry, decoded = 200, 6 // bytes of memory per record or partition, and per byte of a value
+	const (
+		entry   = 200 // bytes of memory for each record or partition
+		decoded = 6   // bytes of memory for each byte of a value
+	)
 	if g.values[k] == nil {
 		return 0
 	}
+
 	n := entry + len(g.id) + len(k.member) + decoded*len(g.values[k])
 	if k.kind == kindTopics {
 		for _, t := range g.topics {
@@ -127,24 +145,42 @@ func (g *Group) cost(k Key) int {
 	return n
 }
 
-// Each value begins with its version, 0, and ends with its number of tagged fields.
+// Each value begins with its version, and ends with its number of tagged fields.
+const (
+	valueVersion = 0
+	noTags       = 0
+)
+
+// stateStable is the only state of a member.
+const stateStable = 0
 
 func (m *Member) encode() []byte {
-	b := kbin.AppendCompactNullableString([]byte{0, 0}, m.Rack)
-	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
-	return append(consumer.AppendStrings(b, m.Topics), 0)
+	b := kbin.AppendInt16(nil, valueVersion)
+	b = kbin.AppendCompactNullableString(b, m.Rack)
+	b = kbin.AppendCompactString(b, m.ClientID)
+	b = kbin.AppendCompactString(b, m.ClientHost)
+	b = consumer.AppendStrings(b, m.Topics)
+	return append(b, noTags)
 }
 
 func encodeGroup(epoch int32, hash int64) []byte {
-	return append(kbin.AppendInt64(kbin.AppendInt32([]byte{0, 0}, epoch), hash), 0)
+	b := kbin.AppendInt16(nil, valueVersion)
+	b = kbin.AppendInt32(b, epoch)
+	b = kbin.AppendInt64(b, hash)
+	return append(b, noTags)
 }
 
 func (c current) encode() []byte {
-	b := kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, c.epoch), c.previous)
-	return append(consumer.AppendPartitions(append(b, 0), c.assigned, nil), 0)
+	b := kbin.AppendInt16(nil, valueVersion)
+	b = kbin.AppendInt32(b, c.epoch)
+	b = kbin.AppendInt32(b, c.previous)
+	b = append(b, stateStable)
+	b = consumer.AppendPartitions(b, c.assigned, nil)
+	return append(b, noTags)
 }
 
-// The record of the topics has three lists.
+// The record of the tracked topics has these three lists. A topic of which only some partitions are ready is in both of
+// the first two.
 const (
 	listCreating = iota
 	listReady
@@ -155,58 +191,70 @@ const (
 // tools skip it.
 const countsTag = 0x63_6873
 
+// encodeTopics returns the value of the record of the tracked topics, which is a tombstone if there are none.
 func encodeTopics(topics []Topic) []byte {
 	if len(topics) == 0 {
 		return nil
 	}
-	b := []byte{0, 0}
+
+	b := kbin.AppendInt16(nil, valueVersion)
 	for list := range listDeleting + 1 {
 		var entries []byte
-		n := 0
+		count := 0
 		for _, t := range topics {
-			from, to := t.Ready, t.Partitions
-			if list == listReady {
-				from, to = 0, t.Ready
-			}
+			from, to := t.partitionsIn(list)
 			if from == to || t.Deleting != (list == listDeleting) {
 				continue
 			}
-			n++
-			if entries = kbin.AppendCompactString(append(entries, t.ID[:]...), t.Name); !t.Deleting {
-				for entries = kbin.AppendCompactArrayLen(entries, int(to-from)); from < to; from++ {
-					entries = kbin.AppendInt32(entries, from)
-				}
-			}
-			counts := kbin.AppendInt32(kbin.AppendInt32(nil, t.Partitions), t.Older)
-			if t.Used != 0 {
-				counts = kbin.AppendInt32(counts, t.Used)
-			}
-			entries = append(kbin.AppendUvarint(append(entries, 1), countsTag), byte(len(counts)))
-			entries = append(entries, counts...)
+			entries = appendTopic(entries, t, from, to)
+			count++
 		}
-		b = append(kbin.AppendCompactArrayLen(b, n), entries...)
+
+		b = kbin.AppendCompactArrayLen(b, count)
+		b = append(b, entries...)
 	}
-	return append(b, 0)
+	return append(b, noTags)
 }
 
+// partitionsIn returns the range [from, to) of the topic's partitions that a list would describe.
+func (t Topic) partitionsIn(list int) (from, to int32) {
+	if list == listReady {
+		return 0, t.Ready
+	}
+	return t.Ready, t.Partitions
+}
+
+// appendTopic appends a list's entry for the partitions [from, to) of a topic. The entry of a topic that is being
+// deleted does not name its partitions.
+func appendTopic(b []byte, t Topic, from, to int32) []byte {
+	b = append(b, t.ID[:]...)
+	b = kbin.AppendCompactString(b, t.Name)
+	if !t.Deleting {
+		b = kbin.AppendCompactArrayLen(b, int(to-from))
+		for partition := from; partition < to; partition++ {
+			b = kbin.AppendInt32(b, partition)
+		}
+	}
+
+	counts := kbin.AppendInt32(nil, t.Partitions)
+	counts = kbin.AppendInt32(counts, t.Older)
+	if t.Used != 0 {
+		counts = kbin.AppendInt32(counts, t.Used)
+	}
+
+	b = append(b, 1) // the number of tagged fields
+	b = kbin.AppendUvarint(b, countsTag)
+	b = append(b, byte(len(counts)))
+	return append(b, counts...)
+}
+
+// readTopics decodes the value that encodeTopics returns. If a topic is in two lists, the later entry counts.
 func readTopics(r *kbin.Reader) (topics []Topic, err error) {
 	for list := range listDeleting + 1 {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok() && err == nil; n-- {
-			t := Topic{Topic: consumer.Topic{ID: r.Uuid(), Name: r.CompactString()}, Deleting: list == listDeleting}
-			if !t.Deleting {
-				if partitions := consumer.ReadInts(r); list == listReady {
-					t.Ready = int32(len(partitions))
-				}
-			}
-			err = consumer.ReadTags(r, func(tag uint32, v *kbin.Reader) error {
-				if tag == countsTag {
-					t.Partitions, t.Older = v.Int32(), v.Int32()
-					if len(v.Src) > 0 {
-						t.Used = v.Int32()
-					}
-				}
-				return v.Complete()
-			})
+			var t Topic
+			t, err = readTopic(r, list)
+
 			if i, ok := search(topics, t.ID); ok {
 				topics[i] = t
 			} else {
@@ -215,4 +263,27 @@ func readTopics(r *kbin.Reader) (topics []Topic, err error) {
 		}
 	}
 	return topics, err
+}
+
+// readTopic decodes an entry of a list.
+func readTopic(r *kbin.Reader, list int) (Topic, error) {
+	t := Topic{Topic: consumer.Topic{ID: r.Uuid(), Name: r.CompactString()}, Deleting: list == listDeleting}
+	if !t.Deleting {
+		partitions := consumer.ReadInts(r)
+		if list == listReady {
+			t.Ready = int32(len(partitions))
+		}
+	}
+
+	err := consumer.ReadTags(r, func(tag uint32, v *kbin.Reader) error {
+		if tag == countsTag {
+			t.Partitions = v.Int32()
+			t.Older = v.Int32()
+			if len(v.Src) > 0 {
+				t.Used = v.Int32()
+			}
+		}
+		return v.Complete()
+	})
+	return t, err
 }

@@ -16,7 +16,7 @@ type Topic struct {
 	// Older is the number of partitions that are older than the subscription. The group starts consuming these where
 	// share.auto.offset.reset says, and newer partitions at their first record.
 	Older int32
-	// Deleting: the state is being removed. Ready is 0.
+	// Deleting says that the state is being removed. Ready is 0 then.
 	Deleting bool
 	// Used is the last Env.Round in which the group has used the topic, or 0.
 	Used int32
@@ -25,8 +25,11 @@ type Topic struct {
 // Topics returns the tracked topics, which the caller must not change.
 func (g *Group) Topics() []Topic { return g.topics }
 
-func search(topics []Topic, id consumer.TopicID) (int, bool) {
-	return slices.BinarySearchFunc(topics, id, func(t Topic, id consumer.TopicID) int { return bytes.Compare(t.ID[:], id[:]) })
+// search returns the index of a topic among topics that are sorted by id, or the index at which it belongs.
+func search(topics []Topic, id consumer.TopicID) (index int, found bool) {
+	return slices.BinarySearchFunc(topics, id, func(t Topic, id consumer.TopicID) int {
+		return bytes.Compare(t.ID[:], id[:])
+	})
 }
 
 // named returns the tracked topic that currently has this name in the cluster.
@@ -48,25 +51,30 @@ func (g *Group) track(ch *consumer.Change, env *Env, names []string, subscribed 
 		if t == nil {
 			continue
 		}
-		switch i, ok := search(topics, t.ID); {
-		case ok && !topics[i].Deleting:
-			topics[i].Partitions = max(topics[i].Partitions, t.Partitions)
-		case ok:
-		case subscribed(name):
+
+		i, tracked := search(topics, t.ID)
+		switch {
+		case tracked:
+			if !topics[i].Deleting {
+				topics[i].Partitions = max(topics[i].Partitions, t.Partitions)
+			}
+		case subscribed(name): // No partition is older than the subscription.
 			topics = slices.Insert(topics, i, Topic{Topic: *t})
 		default:
 			topics = slices.Insert(topics, i, Topic{Topic: *t, Older: t.Partitions})
 		}
 	}
+
 	if !slices.Equal(topics, g.topics) {
 		g.put(ch, kindTopics, "", encodeTopics(topics))
 	}
 }
 
-// edit calls f for each tracked topic that is also in the argument some. It stops tracking a topic if f returns false.
-func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, given Topic) bool) {
+// edit calls f for each of the given topics that is tracked, and records the result. f may change the tracked topic.
+// If f returns false, the topic is no longer tracked.
+func (g *Group) edit(ch *consumer.Change, given []Topic, f func(tracked *Topic, given Topic) bool) {
 	topics := slices.Clone(g.topics)
-	for _, t := range some {
+	for _, t := range given {
 		if i, ok := search(topics, t.ID); ok && !f(&topics[i], t) {
 			topics = slices.Delete(topics, i, i+1)
 		}
@@ -74,15 +82,23 @@ func (g *Group) edit(ch *consumer.Change, some []Topic, f func(listed *Topic, gi
 	g.put(ch, kindTopics, "", encodeTopics(topics))
 }
 
-// Pending returns the topics whose state in the partitions must be removed or created. State must be created if a
-// member subscribes to the topic, or if Env.keeps is true for it.
+// Pending returns the topics whose state in the partitions must be removed or created.
 func (g *Group) Pending(env *Env) (pending []Topic) {
 	for _, t := range g.topics {
-		if t.Deleting || t.Ready < t.Partitions && env.Topics.WithID(t.ID) != nil && (g.subscribes(t.Name) || env.keeps(t.Name)) {
+		if t.Deleting || g.lacksState(env, t) {
 			pending = append(pending, t)
 		}
 	}
 	return pending
+}
+
+// lacksState reports whether state must be created in some partitions of a tracked topic. The topic must still exist,
+// and a member must subscribe to it or Env.keeps must be true for it.
+func (g *Group) lacksState(env *Env, t Topic) bool {
+	if t.Ready >= t.Partitions || env.Topics.WithID(t.ID) == nil {
+		return false
+	}
+	return g.subscribes(t.Name) || env.keeps(t.Name)
 }
 
 // keeps reports whether all partitions of a tracked topic need the group's state even without a member, because only
@@ -94,7 +110,7 @@ func (env *Env) keeps(topic string) bool {
 // Unkept returns the topics for which keeps is true and some partitions may still lack state.
 func (g *Group) Unkept(env *Env) (names []string) {
 	for _, t := range g.topics {
-		if now := env.Topics.WithID(t.ID); now != nil && t.Ready < now.Partitions && env.keeps(t.Name) {
+		if latest := env.Topics.WithID(t.ID); latest != nil && t.Ready < latest.Partitions && env.keeps(t.Name) {
 			names = append(names, t.Name)
 		}
 	}
@@ -121,22 +137,24 @@ func (g *Group) Finish(ch *consumer.Change, done []Topic) {
 	g.edit(ch, done, func(t *Topic, was Topic) bool {
 		switch {
 		case t.Deleting != was.Deleting:
+			// The outcome is outdated, because the topic's deletion has begun or ended meanwhile.
 		case !t.Deleting:
 			t.Ready = was.Partitions
-		case g.subscribes(t.Name): // A member has joined meanwhile.
+		case g.subscribes(t.Name): // A member has joined meanwhile, so the state must be created again.
 			*t = Topic{Topic: t.Topic, Older: t.Partitions}
 		default:
-			return false
+			return false // The state has been removed.
 		}
 		return true
 	})
 }
 
-// Delete marks the tracked topics that the function which selects as being deleted, and returns them.
-func (g *Group) Delete(ch *consumer.Change, which func(Topic) bool) (marked []Topic) {
+// Delete marks the tracked topics for which selected is true as being deleted, and returns them.
+func (g *Group) Delete(ch *consumer.Change, selected func(Topic) bool) (marked []Topic) {
 	g.edit(ch, g.topics, func(t *Topic, _ Topic) bool {
-		if which(*t) {
-			t.Deleting, t.Ready = true, 0
+		if selected(*t) {
+			t.Deleting = true
+			t.Ready = 0
 			marked = append(marked, *t)
 		}
 		return true
