@@ -33,7 +33,7 @@ func (c *Coordinator) Describe(id string, done func(Description, error)) {
 		done(d, err)
 	}, func(s *shard, done func(Description, error)) {
 		g, err := s.find(id)
-		if err != nil { // The group may be being deleted.
+		if err != nil { // A group that is being deleted is reported as missing too.
 			err = NotFound(id)
 		} else if !g.isClassic() {
 			err = wrongType(id, TypeClassic)
@@ -42,6 +42,7 @@ func (c *Coordinator) Describe(id string, done func(Description, error)) {
 			s.Reply(func() { done(Description{}, err) })
 			return
 		}
+
 		d := g.classic.describe()
 		s.Reply(func() { done(d, nil) })
 	})
@@ -52,15 +53,18 @@ func (c *classicGroup) describe() Description {
 	if c.state == Stable {
 		d.Protocol = c.protocol
 	}
+
 	for _, m := range c.order {
-		dm := DescribedMember{ID: m.id, Instance: m.instance, ClientID: m.clientID, ClientHost: m.clientHost}
-		if dm.Assignment = m.assignment; dm.Assignment == nil {
-			dm.Assignment = m.last
+		described := DescribedMember{ID: m.id, Instance: m.instance, ClientID: m.clientID, ClientHost: m.clientHost}
+		described.Assignment = m.assignment
+		if described.Assignment == nil {
+			described.Assignment = m.previousAssignment
 		}
 		if c.state == Stable {
-			dm.Metadata = m.metadata(c.protocol)
+			described.Metadata = m.metadata(c.protocol)
 		}
-		d.Members = append(d.Members, dm)
+
+		d.Members = append(d.Members, described)
 	}
 	return d
 }
@@ -74,7 +78,9 @@ type Listed struct {
 // given, it lists only groups that have one of them; case and surrounding white space do not matter.
 // The answer is ErrLoading while a partition is still loading, because its groups are not known yet.
 func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
-	hasState, hasType := among(states), among(types)
+	hasState := nameFilter(states)
+	hasType := nameFilter(types)
+
 	var out []Listed
 	c.AskAll(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {
@@ -92,9 +98,9 @@ func (c *Coordinator) List(states, types []string, done func([]Listed, error)) {
 	})
 }
 
-// among returns the function that reports whether a name passes a filter of List. It searches the
-// filter once for each name, because a filter may be long and the shard's lock is held.
-func among(filter []string) func(name string) bool {
+// nameFilter returns a function that reports whether a name passes a filter of List. The function caches its result for
+// each name, because a filter may be long and the shard's lock is held.
+func nameFilter(filter []string) func(name string) bool {
 	passes := map[string]bool{}
 	return func(name string) bool {
 		if _, known := passes[name]; !known {
@@ -123,6 +129,7 @@ func (c *Coordinator) Delete(id string, done func(error)) {
 			s.Reply(func() { done(err) })
 			return
 		}
+
 		delete(s.dormant, id)
 		s.deleteGroup(g, done)
 	})
@@ -134,24 +141,15 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 	if done == nil {
 		done = func(error) {}
 	}
+
 	g.deleting = true
 	s.afterWrites(g, func() {
 		if s.unloaded {
 			s.Reply(func() { done(ErrNotCoordinator) })
 			return
 		}
-		var records []coord.Record
-		for _, tp := range g.partitions() {
-			records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
-		}
-		records = append(records, g.kind().tombstones()...)
-		if d, isDormant := s.dormant[g.id]; isDormant {
-			records = append(records, dormantRecord(g.id, d))
-		} else if g.returned && !g.classic.hasRecord() {
-			records = append(records, coord.Record{Key: groupKey(g.id)}) // The log may still have it as dormant.
-		}
-		// The group's own record is deleted last, because a retried deletion needs it to find the other records.
-		s.AppendInOrder(records, func(partly bool, err error) {
+
+		s.AppendInOrder(s.deletionRecords(g), func(partly bool, err error) {
 			g.deleting = false
 			if err != nil {
 				s.log.Warn("a group could not be deleted", "group", g.id, "partly", partly, "error", err)
@@ -161,9 +159,28 @@ func (s *shard) deleteGroup(g *group, done func(error)) {
 				s.Reply(func() { done(coord.ClientError(err, ErrNotAvailable)) })
 				return
 			}
+
 			s.discard(g)
 			s.coordinator.rebalances.Forget(g.id)
 			s.Reply(func() { done(nil) })
 		}, func(err error) { s.Reply(func() { done(err) }) })
 	})
+}
+
+// deletionRecords returns the records that delete a group, in the order in which they must be written. The group's own
+// record is deleted last, because a retried deletion needs it to find the other records. A group that becomes dormant
+// gets a dormant record at the end.
+func (s *shard) deletionRecords(g *group) []coord.Record {
+	var records []coord.Record
+	for _, tp := range g.partitions() {
+		records = append(records, coord.Record{Key: offsetKey(g.id, tp)})
+	}
+	records = append(records, g.kind().tombstones()...)
+
+	if d, isDormant := s.dormant[g.id]; isDormant {
+		records = append(records, dormantRecord(g.id, d))
+	} else if g.returned && !g.classic.hasRecord() {
+		records = append(records, coord.Record{Key: groupKey(g.id)}) // The log may still have the dormant record.
+	}
+	return records
 }

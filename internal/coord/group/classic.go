@@ -49,7 +49,7 @@ type classicGroup struct {
 	leader       string // a member id, "" if there is none
 
 	members   map[string]*member // by id
-	order     []*member          // in the order in which they joined first
+	order     []*member          // in the order in which they first joined
 	instances map[string]*member // by group.instance.id
 	supported map[string]int     // number of members that support a protocol
 	bytes     int                // size of the members' protocols
@@ -64,22 +64,28 @@ type classicGroup struct {
 
 	joinTimer coord.Timer // ends the wait for members to join
 	syncTimer coord.Timer // ends the wait for members to request their assignments
-	// initial is set during the first rebalance since the group was Empty. newcomers says that members have joined
-	// since joinTimer was set. If both are set when joinTimer is due, the wait is extended, at most until initialEnd.
-	initial, newcomers bool
-	initialEnd         time.Duration
-	// assigned: the leader has sent the assignments of this generation. While they are being
+
+	// initial is set during the first rebalance since the group was Empty.
+	initial bool
+	// newcomers says that members have joined since joinTimer was set. If initial and newcomers are both set when
+	// joinTimer is due, the wait is extended, at most until initialEnd.
+	newcomers  bool
+	initialEnd time.Duration
+
+	// assigned says that the leader has sent the assignments of this generation. While they are being
 	// written, they can't be replaced.
 	assigned bool
 
-	// emptyUnwritten: the group has become empty, and the log does not say so yet. Until it does,
+	// emptyUnwritten says that the group has become empty, and the log does not say so yet. Until it does,
 	// the group's offsets do not expire.
 	emptyUnwritten bool
 	// consumersLeft is set if this group was converted from an empty consumer group. It is when that group's last
 	// member left, in ms since 1970, or 0 if that is not known. The record of generation 0 stores this time.
-	consumersLeft  int64
+	consumersLeft int64
+
 	unwrittenJoins int           // generations that are being written, and whose joins are not answered yet
 	onJoinsWritten []func(error) // called when unwrittenJoins is 0 again
+
 	// subscribed has the sorted topics that the members subscribe to, or nil if they are not known. It is set only for
 	// protocol type "consumer", once a protocol has been chosen.
 	subscribed []string
@@ -109,8 +115,8 @@ type member struct {
 	removed bool // see classicGroup.updateOrder
 	// consumerEpoch is the member's last epoch before a downgrade to the classic protocol, or 0. It
 	// remains valid until the next generation begins.
-	consumerEpoch int32
-	last          []byte // the assignment of the previous generation, until the leader sends a new one
+	consumerEpoch      int32
+	previousAssignment []byte // the assignment of the previous generation, until the leader sends a new one
 
 	joined   time.Duration // when the member joined, or 0 if it was loaded
 	deadline time.Duration // when the session expires, or the member id if no client has joined with it
@@ -132,8 +138,14 @@ type incarnation struct {
 
 func (s *shard) newClassicGroup(g *group, now int64) *classicGroup {
 	c := &classicGroup{state: Empty, since: now}
-	c.joinTimer = coord.NewTimer(func(time.Duration) { s.joinTimeout(g); s.updateMemory(g) })
-	c.syncTimer = coord.NewTimer(func(time.Duration) { s.syncTimeout(g); s.updateMemory(g) })
+	c.joinTimer = coord.NewTimer(func(time.Duration) {
+		s.joinTimeout(g)
+		s.updateMemory(g)
+	})
+	c.syncTimer = coord.NewTimer(func(time.Duration) {
+		s.syncTimeout(g)
+		s.updateMemory(g)
+	})
 	return c
 }
 
@@ -148,29 +160,37 @@ func (c *classicGroup) hasRecord() bool { return c.generation > 0 || c.consumers
 // deletable reports whether the group has no members, and none is joining.
 func (c *classicGroup) deletable() bool { return c.state == Empty && len(c.pendingIDs) == 0 }
 
-func (c *classicGroup) setState(s State, now int64) { c.state, c.since = s, now }
+func (c *classicGroup) setState(s State, now int64) {
+	c.state = s
+	c.since = now
+}
 
 func (c *classicGroup) add(m *member) {
 	if c.members == nil {
-		c.members, c.supported, c.instances = map[string]*member{}, map[string]int{}, map[string]*member{}
+		c.members = map[string]*member{}
+		c.supported = map[string]int{}
+		c.instances = map[string]*member{}
 	}
+
 	c.members[m.id] = m
 	c.order = append(c.order, m)
 	if m.instance != nil {
 		c.instances[*m.instance] = m
 	}
+
 	c.count(m.protocols, 1)
 	c.recount(m)
 }
 
-// remove removes a member. The caller must answer the requests of the member that wait, and call
-// updateOrder after the last removal.
+// remove removes a member. The caller must answer the member's waiting requests, and call updateOrder after the last
+// removal.
 func (c *classicGroup) remove(m *member) {
 	delete(c.members, m.id)
 	m.removed = true
 	if m.instance != nil && c.instances[*m.instance] == m {
 		delete(c.instances, *m.instance)
 	}
+
 	c.count(m.protocols, -1)
 	c.otherBytes -= m.countedBytes
 }
@@ -179,6 +199,7 @@ func (c *classicGroup) remove(m *member) {
 func (c *classicGroup) updateOrder() {
 	leaderRemoved := slices.ContainsFunc(c.order, func(m *member) bool { return m.removed && m.id == c.leader })
 	c.order = slices.DeleteFunc(c.order, func(m *member) bool { return m.removed })
+
 	if leaderRemoved {
 		c.leader = ""
 		if len(c.order) > 0 {
@@ -195,10 +216,13 @@ func (c *classicGroup) count(protocols []Protocol, by int) {
 			continue
 		}
 		seen[p.Name] = true
-		if c.supported[p.Name] += by; c.supported[p.Name] == 0 {
+
+		c.supported[p.Name] += by
+		if c.supported[p.Name] == 0 {
 			delete(c.supported, p.Name)
 		}
 	}
+
 	c.bytes += by * protocolBytes(protocols)
 }
 
@@ -226,19 +250,22 @@ func (c *classicGroup) accepts(protocolType string, protocols []Protocol) bool {
 // first vote earlier wins.
 func (c *classicGroup) chooseProtocol() string {
 	votes := map[string]int{}
-	best := ""
-	var order []string
+	var candidates []string // in the order of their first votes
 	for _, m := range c.order {
 		for _, p := range m.protocols {
-			if c.supported[p.Name] == len(c.members) {
-				if votes[p.Name]++; votes[p.Name] == 1 {
-					order = append(order, p.Name)
-				}
-				break
+			if c.supported[p.Name] != len(c.members) {
+				continue
 			}
+			votes[p.Name]++
+			if votes[p.Name] == 1 {
+				candidates = append(candidates, p.Name)
+			}
+			break
 		}
 	}
-	for _, name := range order {
+
+	best := ""
+	for _, name := range candidates {
 		if best == "" || votes[name] > votes[best] {
 			best = name
 		}
@@ -248,11 +275,11 @@ func (c *classicGroup) chooseProtocol() string {
 
 // rebalanceTimeout returns the longest rebalance timeout of the members.
 func (c *classicGroup) rebalanceTimeout() time.Duration {
-	most := int32(0)
+	longest := int32(0)
 	for _, m := range c.order {
-		most = max(most, m.rebalanceTimeout)
+		longest = max(longest, m.rebalanceTimeout)
 	}
-	return time.Duration(most) * time.Millisecond
+	return time.Duration(longest) * time.Millisecond
 }
 
 // allJoined reports whether all members have joined, and no client with a newly assigned member id is still expected.
@@ -294,6 +321,7 @@ func (c *classicGroup) find(id string, instance *string) (*member, error) {
 		}
 		return m, nil
 	}
+
 	if m := c.members[id]; m != nil {
 		return m, nil
 	}
@@ -308,6 +336,7 @@ func (c *classicGroup) readSubscriptions(budget int) {
 	if c.protocolType != consumerProtocol || c.protocol == "" || len(c.members) == 0 {
 		return
 	}
+
 	topics := map[string]bool{}
 	for _, m := range c.order {
 		err := consumer.ReadTopics(m.metadata(c.protocol), func(name string) {
@@ -319,6 +348,7 @@ func (c *classicGroup) readSubscriptions(budget int) {
 			return // These members use the protocol type "consumer" with metadata of their own.
 		}
 	}
+
 	names := slices.AppendSeq(make([]string, 0, len(topics)), maps.Keys(topics))
 	if subscribedSize(names) <= budget {
 		slices.Sort(names)
@@ -354,7 +384,7 @@ func (c *classicGroup) subscribes(topic string) bool {
 // a member needs it.
 func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok bool) {
 	switch {
-	case c.protocolType == "":
+	case c.protocolType == "": // The group has only offsets.
 		return max(c.consumersLeft, o.committed), c.state == Empty
 	case c.state == Empty:
 		return max(c.since, o.committed), true
@@ -366,20 +396,32 @@ func (c *classicGroup) unusedSince(topic string, o *offset) (since int64, ok boo
 
 // record returns the record that has the group's generation and members.
 func (c *classicGroup) record(id string) coord.Record {
-	v := kmsg.GroupMetadataValue{Version: groupMetadataVersion, ProtocolType: c.protocolType, Generation: c.generation, CurrentStateTimestamp: c.since}
+	v := kmsg.GroupMetadataValue{
+		Version:               groupMetadataVersion,
+		ProtocolType:          c.protocolType,
+		Generation:            c.generation,
+		CurrentStateTimestamp: c.since,
+	}
 	if c.protocol != "" {
 		v.Protocol = &c.protocol
 	}
 	if c.leader != "" {
 		v.Leader = &c.leader
 	}
+
 	for _, m := range c.order {
 		r := kmsg.NewGroupMetadataValueMember()
-		r.MemberID, r.InstanceID, r.ClientID, r.ClientHost = m.id, m.instance, m.clientID, m.clientHost
-		r.SessionTimeoutMillis, r.RebalanceTimeoutMillis = m.sessionTimeout, m.rebalanceTimeout
-		r.Subscription, r.Assignment = m.metadata(c.protocol), m.assignment
+		r.MemberID = m.id
+		r.InstanceID = m.instance
+		r.ClientID = m.clientID
+		r.ClientHost = m.clientHost
+		r.SessionTimeoutMillis = m.sessionTimeout
+		r.RebalanceTimeoutMillis = m.rebalanceTimeout
+		r.Subscription = m.metadata(c.protocol)
+		r.Assignment = m.assignment
 		v.Members = append(v.Members, r)
 	}
+
 	value := v.AppendTo(nil)
 	if c.awaitsDowngraded() {
 		// The members' epochs follow the value, where Kafka and earlier releases read no further.

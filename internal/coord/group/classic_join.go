@@ -8,7 +8,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/coord"
-	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
 // JoinRequest is the request to join a group, or to join its next generation.
@@ -50,22 +49,24 @@ type JoinedMember struct {
 const newMemberTimeout = 5 * time.Minute
 
 // Join adds a member to a group, or to its next generation. done is called when the generation
-// begins, or with an error. Errors of the group come with the member's id.
+// begins, or with an error. An error from the group comes with the member's id.
 func (c *Coordinator) Join(req JoinRequest, done func(JoinResult, error)) {
 	fail := func(err error) { done(JoinResult{Member: req.Member, Generation: -1}, err) }
-	set := &c.cfg.Settings
+	settings := &c.cfg.Settings
 	timeout := time.Duration(req.SessionTimeout) * time.Millisecond
 	switch {
 	case req.Group == "":
 		fail(ErrInvalidGroupID)
 		return
-	case timeout < set.MinSessionTimeout || timeout > set.MaxSessionTimeout:
+	case timeout < settings.MinSessionTimeout || timeout > settings.MaxSessionTimeout:
 		fail(ErrInvalidSessionTimeout)
 		return
 	}
+
 	if req.RebalanceTimeout < 0 {
 		req.RebalanceTimeout = req.SessionTimeout
 	}
+
 	// The protocols are kept as long as the member exists. The copy does not keep the request's
 	// whole frame in memory.
 	protocols := make([]Protocol, len(req.Protocols))
@@ -73,6 +74,7 @@ func (c *Coordinator) Join(req JoinRequest, done func(JoinResult, error)) {
 		protocols[i] = Protocol{p.Name, bytes.Clone(p.Metadata)}
 	}
 	req.Protocols = protocols
+
 	ask(c, req.Group, func(r JoinResult, err error) {
 		if err != nil {
 			r = JoinResult{Member: r.Member, Generation: -1}
@@ -87,30 +89,44 @@ func (c *Coordinator) Join(req JoinRequest, done func(JoinResult, error)) {
 
 // joinGroup handles a join. It returns an error, or answers with done.
 func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error {
-	var g *group
-	var err error
-	if req.Member == "" {
-		g, err = s.findOrCreate(req.Group)
-	} else if g, err = s.find(req.Group); errors.Is(err, ErrGroupNotFound) {
-		err = ErrUnknownMember
-	}
+	g, err := s.groupToJoin(req)
 	if err != nil {
 		return err
 	}
-	if g.consumer != nil {
+
+	switch {
+	case g.consumer != nil:
 		return s.joinConsumer(g, req, done)
-	}
-	if g.streams != nil {
+	case g.streams != nil:
 		return g.streams.joinClassic(req, done)
-	}
-	if !g.isClassic() {
+	case !g.isClassic():
 		return ErrInconsistentProtocol
 	}
+	return s.joinClassicGroup(g, req, done)
+}
+
+// groupToJoin returns the group of a join. Only a join without a member id creates a group.
+func (s *shard) groupToJoin(req *JoinRequest) (*group, error) {
+	if req.Member == "" {
+		return s.findOrCreate(req.Group)
+	}
+
+	g, err := s.find(req.Group)
+	if errors.Is(err, ErrGroupNotFound) {
+		return nil, ErrUnknownMember
+	}
+	return g, err
+}
+
+// joinClassicGroup handles a join in a classic group. It returns an error, or answers with done.
+func (s *shard) joinClassicGroup(g *group, req *JoinRequest, done func(JoinResult, error)) error {
 	c := g.classic
+
+	var err error
 	switch {
 	case !c.accepts(req.ProtocolType, req.Protocols):
 		err = ErrInconsistentProtocol
-	case !s.fits(c, req):
+	case !s.withinGroupLimits(c, req):
 		if m := c.members[req.Member]; m != nil {
 			s.evict(g, m, ErrGroupFull, causedBy(m, adminapi.CoordinatorForced, "the group is full"))
 		}
@@ -123,58 +139,61 @@ func (s *shard) joinGroup(req *JoinRequest, done func(JoinResult, error)) error 
 		err = s.joinKnown(g, req, done)
 	}
 	if err != nil {
-		s.dropPendingID(c, req.Member) // The next generation must not wait for a member that was refused.
+		s.dropPendingID(c, req.Member) // The next generation must not wait for a member that was rejected.
 	}
+
 	s.completeJoinIfReady(g)
 	s.discardUnused(g)
 	return err
 }
 
 // replacedBy returns the member whose place a join takes, or nil, and by how many bytes the group's protocols grow.
-func (c *classicGroup) replacedBy(req *JoinRequest) (replaced *member, more int) {
+func (c *classicGroup) replacedBy(req *JoinRequest) (replaced *member, growth int) {
 	replaced = c.members[req.Member]
 	if req.Member == "" && req.Instance != nil {
 		replaced = c.instances[*req.Instance]
 	}
 
-	more = protocolBytes(req.Protocols)
+	growth = protocolBytes(req.Protocols)
 	if replaced != nil {
-		more -= protocolBytes(replaced.protocols)
+		growth -= protocolBytes(replaced.protocols)
 	}
-	return replaced, more
+	return replaced, growth
 }
 
 // hasMemoryFor reports whether the node has memory for a join.
 func (s *shard) hasMemoryFor(g *group, req *JoinRequest) bool {
-	replaced, more := g.classic.replacedBy(req)
+	replaced, growth := g.classic.replacedBy(req)
 	if replaced == nil {
 		names := 2*len(req.ClientID) + len(req.ProtocolType) // The member id repeats the client id or the instance id.
 		if req.Instance != nil {
 			names += 2 * len(*req.Instance)
 		}
-		return memberBytes+names+more <= s.coordinator.room().forMembers(g)
+		return memberBytes+names+growth <= s.coordinator.headroom().forMembers(g)
 	}
 
 	longer := max(len(req.ClientID)-len(replaced.clientID), 0)
-	return more+longer <= s.coordinator.room().reserve()
+	return growth+longer <= s.coordinator.headroom().reserve()
 }
 
-// fits reports whether a join is within group.max.size and Limits.GroupBytes.
-func (s *shard) fits(c *classicGroup, req *JoinRequest) bool {
-	most := s.coordinator.cfg.Settings.MaxGroupSize
-	replaced, more := c.replacedBy(req)
-	if more > 0 && more > s.coordinator.cfg.Limits.GroupBytes-c.bytes {
+// withinGroupLimits reports whether a join is within group.max.size and Limits.GroupBytes.
+func (s *shard) withinGroupLimits(c *classicGroup, req *JoinRequest) bool {
+	maxSize := s.coordinator.cfg.Settings.MaxGroupSize
+	replaced, growth := c.replacedBy(req)
+	if growth > 0 && growth > s.coordinator.cfg.Limits.GroupBytes-c.bytes {
 		return false
 	}
+
 	switch c.state {
 	case Empty:
 		return true
 	case PreparingRebalance:
 		// Members that have not joined yet do not count. They are removed if they do not join in
 		// time.
-		return replaced != nil && replaced.onJoin != nil || c.joining < most
+		alreadyJoining := replaced != nil && replaced.onJoin != nil
+		return alreadyJoining || c.joining < maxSize
 	}
-	return replaced != nil || len(c.members) < most
+	return replaced != nil || len(c.members) < maxSize
 }
 
 // maxMemberName is the longest name in a member id. A string of Kafka's protocol has at most 32,767
@@ -196,36 +215,44 @@ func (c *Coordinator) newMemberID(req *JoinRequest) string {
 
 // joinNew handles a join without a member id. It returns an error, or answers with done.
 func (s *shard) joinNew(g *group, req *JoinRequest, done func(JoinResult, error)) error {
-	c := g.classic
 	id := s.coordinator.newMemberID(req)
+
 	if req.Instance != nil {
-		if old := c.instances[*req.Instance]; old != nil {
+		if old := g.classic.instances[*req.Instance]; old != nil {
 			s.replaceStatic(g, old, id, req, done)
 			return nil
 		}
+	}
+	if req.Instance != nil || !req.RequireMemberID {
 		s.addMember(g, id, req, done)
 		return nil
 	}
-	if !req.RequireMemberID {
-		s.addMember(g, id, req, done)
-		return nil
-	}
-	if len(c.pendingIDs) >= s.coordinator.cfg.Limits.MemberIDs {
+
+	// The member must join again with this id (KIP-394).
+	if len(g.classic.pendingIDs) >= s.coordinator.cfg.Limits.MemberIDs {
 		return ErrNotAvailable
 	}
-	// The member must join again, with this id.
-	now, life := s.coordinator.Now(), time.Duration(req.SessionTimeout)*time.Millisecond
-	m := &member{incarnation: incarnation{id: id}, awaited: true, deadline: now + life}
+	s.addPendingID(g, id, time.Duration(req.SessionTimeout)*time.Millisecond)
+	s.Reply(func() { done(JoinResult{Member: id, Generation: -1}, ErrMemberIDRequired) })
+	return nil
+}
+
+// addPendingID remembers a member id that a client has been given, until the client joins with it or lifetime has
+// passed.
+func (s *shard) addPendingID(g *group, id string, lifetime time.Duration) {
+	now := s.coordinator.Now()
+	m := &member{incarnation: incarnation{id: id}, awaited: true, deadline: now + lifetime}
 	m.timer = coord.NewTimer(func(time.Duration) { s.pendingIDDue(g, m) })
+
+	c := g.classic
 	if c.pendingIDs == nil {
 		c.pendingIDs = map[string]*member{}
 	}
 	c.pendingIDs[id] = m
 	c.otherBytes += len(id)
 	c.awaitedIDs++
-	s.SetTimer(&m.timer, now+min(idWait, life))
-	s.Reply(func() { done(JoinResult{Member: id, Generation: -1}, ErrMemberIDRequired) })
-	return nil
+
+	s.SetTimer(&m.timer, now+min(idWait, lifetime))
 }
 
 // joinKnown handles a join with a member id. It returns an error, or answers with done.
@@ -235,10 +262,12 @@ func (s *shard) joinKnown(g *group, req *JoinRequest, done func(JoinResult, erro
 		s.addMember(g, req.Member, req, done)
 		return nil
 	}
+
 	m, err := c.find(req.Member, req.Instance)
 	if err != nil {
 		return err
 	}
+
 	switch c.state {
 	case PreparingRebalance:
 		s.rejoin(g, m, req, done)
@@ -269,6 +298,7 @@ func (s *shard) dropPendingID(c *classicGroup, id string) bool {
 	if p == nil {
 		return false
 	}
+
 	s.StopTimer(&p.timer)
 	c.stopAwaiting(p)
 	delete(c.pendingIDs, id)
@@ -284,11 +314,12 @@ func (c *classicGroup) stopAwaiting(m *member) {
 	}
 }
 
-// answerJoin answers a join with the present generation, once that is committed.
+// answerJoin answers a join with the current generation, once that generation is committed.
 func (s *shard) answerJoin(g *group, m *member, done func(JoinResult, error)) {
 	c := g.classic
 	r := c.result(m)
 	s.renewSession(m)
+
 	if c.unwrittenJoins == 0 {
 		s.Reply(func() { done(r, nil) })
 		return
@@ -298,14 +329,23 @@ func (s *shard) answerJoin(g *group, m *member, done func(JoinResult, error)) {
 	})
 }
 
-// result returns the description of the present generation that a member gets. If the leader is a
-// static member that was restarted, and its new member id is not committed yet, the others are told
-// its earlier id.
+// result returns the description of the current generation that a member gets. If the leader is a restarted static
+// member whose new member id is not committed yet, the other members get its earlier id.
 func (c *classicGroup) result(m *member) JoinResult {
-	r := JoinResult{Generation: c.generation, ProtocolType: c.protocolType, Protocol: c.protocol, Leader: c.leader, Member: m.id}
-	if l := c.members[c.leader]; l != nil && l.written != nil && c.unwrittenJoins == 0 && c.state == Stable {
-		r.Leader = l.written.id
+	r := JoinResult{
+		Generation:   c.generation,
+		ProtocolType: c.protocolType,
+		Protocol:     c.protocol,
+		Leader:       c.leader,
+		Member:       m.id,
 	}
+
+	leader := c.members[c.leader]
+	leaderIDUnwritten := leader != nil && leader.written != nil
+	if leaderIDUnwritten && c.unwrittenJoins == 0 && c.state == Stable {
+		r.Leader = leader.written.id
+	}
+
 	if m.id == c.leader && c.state != Stable {
 		r.Members = c.joinedMembers()
 	}
@@ -324,11 +364,21 @@ func (c *classicGroup) joinedMembers() []JoinedMember {
 // addMember adds a new member. This begins a rebalance, if none is in progress.
 func (s *shard) addMember(g *group, id string, req *JoinRequest, done func(JoinResult, error)) {
 	c := g.classic
-	m := &member{instance: req.Instance, isNew: true, joined: s.coordinator.Now(), incarnation: incarnation{
-		id: id, clientID: req.ClientID, clientHost: req.ClientHost,
-		sessionTimeout: req.SessionTimeout, rebalanceTimeout: req.RebalanceTimeout, protocols: req.Protocols,
-	}}
+	m := &member{
+		instance: req.Instance,
+		isNew:    true,
+		joined:   s.coordinator.Now(),
+		incarnation: incarnation{
+			id:               id,
+			clientID:         req.ClientID,
+			clientHost:       req.ClientHost,
+			sessionTimeout:   req.SessionTimeout,
+			rebalanceTimeout: req.RebalanceTimeout,
+			protocols:        req.Protocols,
+		},
+	}
 	m.timer = s.sessionTimer(g, m)
+
 	if len(c.members) == 0 {
 		c.protocolType = req.ProtocolType
 	}
@@ -339,6 +389,7 @@ func (s *shard) addMember(g *group, id string, req *JoinRequest, done func(JoinR
 	if c.state == PreparingRebalance && c.initial {
 		c.newcomers = true
 	}
+
 	s.waitForGeneration(c, m, done)
 	m.deadline = s.coordinator.Now() + newMemberTimeout
 	s.SetTimer(&m.timer, m.deadline)
@@ -347,20 +398,23 @@ func (s *shard) addMember(g *group, id string, req *JoinRequest, done func(JoinR
 
 // rejoin lets a member join the next generation.
 func (s *shard) rejoin(g *group, m *member, req *JoinRequest, done func(JoinResult, error)) {
-	s.update(g, m, req)
+	s.updateMember(g, m, req)
 	s.waitForGeneration(g.classic, m, done)
 	s.rebalance(g, causedBy(m, adminapi.MemberRejoined, req.Reason))
 }
 
-// update updates a member from its join request.
-func (s *shard) update(g *group, m *member, req *JoinRequest) {
+// updateMember updates a member from its join request.
+func (s *shard) updateMember(g *group, m *member, req *JoinRequest) {
 	c := g.classic
 	c.count(m.protocols, -1)
 	m.protocols = req.Protocols
 	c.count(m.protocols, 1)
-	m.sessionTimeout, m.rebalanceTimeout = req.SessionTimeout, req.RebalanceTimeout
+
+	m.sessionTimeout = req.SessionTimeout
+	m.rebalanceTimeout = req.RebalanceTimeout
 	if req.ClientID != "" {
-		m.clientID, m.clientHost = req.ClientID, req.ClientHost
+		m.clientID = req.ClientID
+		m.clientHost = req.ClientHost
 	}
 	c.recount(m)
 }
@@ -400,109 +454,14 @@ func (s *shard) failSyncAndRenew(m *member, err error) {
 	s.failSync(m, err)
 }
 
-// replaceStatic handles the join of a static member whose process was restarted (KIP-345). The new
-// incarnation gets another member id and takes the place of the old one:
-//
-//  1. If the group is not stable, or its protocol changes, the new incarnation joins the next
-//     generation like any member. It also does so if the old incarnation had to give partitions
-//     up, because these have no consumer until the next generation (KIP-429).
-//  2. Otherwise the generation continues, and the other members notice nothing. The new incarnation
-//     is written and then answered. If it can't be written, the member is the old incarnation
-//     again, as in the log (staticMemberWritten).
-func (s *shard) replaceStatic(g *group, m *member, id string, req *JoinRequest, done func(JoinResult, error)) {
-	c := g.classic
-	oldID, oldProtocol := m.id, c.protocol
-	s.failJoin(c, m, ErrFencedInstance)
-	s.failSync(m, ErrFencedInstance)
-	wasLeader := c.leader == oldID
-	old := m.incarnation
-	revokes := c.protocolType == consumerProtocol && consumer.Revokes(m.metadata(c.protocol), m.assignment)
-	c.changeID(m, id)
-	same := m.sameProtocols(req.Protocols)
-	s.update(g, m, req)
-	protocolChanges := !same && c.chooseProtocol() != oldProtocol
-	if c.state != Stable || protocolChanges || revokes {
-		m.written = nil // The next generation will write the new incarnation.
-		s.waitForGeneration(c, m, done)
-		m.isNew = true
-		m.deadline = s.coordinator.Now() + newMemberTimeout
-		s.SetTimer(&m.timer, m.deadline)
-		s.rebalance(g, causedBy(m, adminapi.MemberJoined, "a static member has restarted"))
-		return
-	}
-	if m.written == nil {
-		m.written = &old
-	}
-	s.renewSession(m)
-	c.readSubscriptions(s.coordinator.room().reserve())
-	r := JoinResult{Generation: c.generation, ProtocolType: c.protocolType, Protocol: c.protocol, Leader: c.leader, Member: id}
-	switch {
-	case wasLeader && req.CanSkipAssignment:
-		r.SkipAssignment, r.Members = true, c.joinedMembers()
-	case wasLeader:
-		// This client would send a new assignment if it were the leader. With the old member id as
-		// the leader it does not, and the present assignment stays valid.
-		r.Leader = oldID
-	}
-	restarted, generation := m.incarnation, c.generation
-	answer := func(err error) {
-		if err != nil {
-			r = JoinResult{Generation: -1}
-		}
-		done(r, err)
-	}
-	s.writeGroup(g, func(err error) {
-		s.staticMemberWritten(g, c, m, restarted, generation, err)
-		s.Reply(func() { answer(err) })
-	}, answer)
-}
-
-// staticMemberWritten is called when it is known whether a static member's new incarnation
-// (restarted) was written. A member may be restarted again before that, so several writes may be in
-// progress.
-func (s *shard) staticMemberWritten(g *group, c *classicGroup, m *member, restarted incarnation, generation int32, err error) {
-	written := m.written
-	if written == nil || g.classic != c || c.instances[*m.instance] != m {
-		return
-	}
-	if m.id != restarted.id { // The member was restarted again, and that incarnation is being written.
-		if err == nil {
-			m.written = &restarted
-		}
-		return
-	}
-	m.written = nil
-	if err == nil || c.generation != generation {
-		return
-	}
-	// The log still has the earlier incarnation.
-	c.count(m.protocols, -1)
-	c.changeID(m, written.id)
-	m.incarnation = *written
-	c.count(m.protocols, 1)
-	s.renewSession(m)
-	c.readSubscriptions(s.coordinator.room().reserve())
-	c.recount(m)
-}
-
-// changeID changes a member's id.
-func (c *classicGroup) changeID(m *member, id string) {
-	if c.leader == m.id {
-		c.leader = id
-	}
-	delete(c.members, m.id)
-	m.id = id
-	c.members[id] = m
-}
-
-// writeGroup writes the group's generation and members. It calls then with the outcome, with the
-// lock held. If the partition was unloaded meanwhile, it calls dropped instead, without the lock.
-// See coord.Shard.Append.
+// writeGroup writes the group's generation and members. The callback then gets the outcome, with the shard's lock held.
+// If the partition was unloaded meanwhile, dropped is called instead, without the lock. See coord.Shard.Append.
 func (s *shard) writeGroup(g *group, then, dropped func(error)) {
 	s.Append([]coord.Record{g.classic.record(g.id)}, func(_ int64, err error) {
 		if err != nil {
 			err = coord.ClientError(err, ErrGroupTooLarge)
-			s.log.Warn("a group's metadata could not be written", "group", g.id, "generation", g.classic.generation, "error", err)
+			s.log.Warn("a group's metadata could not be written",
+				"group", g.id, "generation", g.classic.generation, "error", err)
 		}
 		then(err)
 		s.updateMemory(g)

@@ -20,17 +20,23 @@ func (s *shard) rebalance(g *group, cause rebalances.Event) {
 		s.completeJoinIfReady(g)
 		return
 	}
+
 	if c.state == CompletingRebalance {
+		// The assignments of the current generation are obsolete, even if they are being written.
 		for _, m := range c.order {
 			m.assignment = nil
 			c.recount(m)
 			s.failSyncAndRenew(m, ErrRebalanceInProgress)
 		}
 	}
+
 	s.StopTimer(&c.syncTimer)
-	c.initial, c.newcomers = c.state == Empty, false
+	c.initial = c.state == Empty
+	c.newcomers = false
 	c.setState(PreparingRebalance, s.coordinator.WallTime())
-	now, timeout := s.coordinator.Now(), c.rebalanceTimeout()
+
+	now := s.coordinator.Now()
+	timeout := c.rebalanceTimeout()
 	if c.initial {
 		// The first members of an application start one after the other. Waiting a little lets them
 		// all join the first generation (KIP-134).
@@ -39,6 +45,7 @@ func (s *shard) rebalance(g *group, cause rebalances.Event) {
 		s.SetTimer(&c.joinTimer, now+min(delay, timeout))
 		return
 	}
+
 	s.SetTimer(&c.joinTimer, now+timeout)
 	s.completeJoinIfReady(g)
 }
@@ -51,13 +58,16 @@ func (s *shard) completeJoinIfReady(g *group) {
 	}
 }
 
-// joinTimeout is called when the time to join is over.
+// joinTimeout is called when joinTimer is due. It ends the wait for members to join, or extends it.
 func (s *shard) joinTimeout(g *group) {
 	c := g.classic
 	if c.state != PreparingRebalance {
 		return
 	}
-	if now := s.coordinator.Now(); c.initial && c.newcomers && now < c.initialEnd {
+
+	// The first rebalance waits for as long as new members keep arriving.
+	now := s.coordinator.Now()
+	if c.initial && c.newcomers && now < c.initialEnd {
 		c.newcomers = false
 		s.SetTimer(&c.joinTimer, min(now+s.coordinator.cfg.Settings.InitialRebalanceDelay, c.initialEnd))
 		return
@@ -74,6 +84,7 @@ const rebalancePause = time.Second
 func (s *shard) completeJoin(g *group) {
 	c := g.classic
 	s.StopTimer(&c.joinTimer)
+
 	for _, m := range c.order {
 		if m.onJoin == nil && m.instance == nil {
 			s.StopTimer(&m.timer)
@@ -82,35 +93,41 @@ func (s *shard) completeJoin(g *group) {
 		}
 	}
 	c.updateOrder()
+
 	if len(c.members) > 0 && !c.electLeader() {
 		// There are only static members, and none has joined. The rebalance continues.
 		s.SetTimer(&c.joinTimer, s.coordinator.Now()+max(c.rebalanceTimeout(), rebalancePause))
 		return
 	}
+
 	c.initial = false
 	c.generation++
 	now := s.coordinator.WallTime()
 	if len(c.members) == 0 {
-		c.protocol, c.leader = "", ""
+		c.protocol = ""
+		c.leader = ""
 		c.setSubscribed(nil)
 		c.setState(Empty, now)
 		s.writeEmptyGroup(g)
 		return
 	}
+
 	c.protocol = c.chooseProtocol()
 	c.setState(CompletingRebalance, now)
-	c.readSubscriptions(s.coordinator.room().reserve())
+	c.readSubscriptions(s.coordinator.headroom().reserve())
 	s.beginGeneration(g)
 }
 
 // writeEmptyGroup writes that the group has no members any more. If that fails, expire retries the write before it
 // deletes any offsets: as long as the log has the members, the next coordinator would treat them as alive.
 func (s *shard) writeEmptyGroup(g *group) {
-	c, generation := g.classic, g.classic.generation
+	c := g.classic
+	generation := c.generation
 	c.emptyUnwritten = true
 	if !g.deleteLeftovers(s) {
 		return
 	}
+
 	s.writeGroup(g, func(err error) {
 		if err == nil && c.generation == generation {
 			c.emptyUnwritten = false
@@ -124,6 +141,7 @@ func (c *classicGroup) electLeader() bool {
 	if m := c.members[c.leader]; m != nil && m.onJoin != nil {
 		return true
 	}
+
 	for _, m := range c.order {
 		if m.onJoin != nil {
 			c.leader = m.id
@@ -141,13 +159,17 @@ func (s *shard) beginGeneration(g *group) {
 		done   func(JoinResult, error)
 		result JoinResult
 	}
+
 	var joins []join
 	for _, m := range c.order {
 		if m.assignment != nil {
-			m.last = m.assignment
+			m.previousAssignment = m.assignment
 		}
-		m.assignment, m.synced, m.consumerEpoch = nil, false, 0
+		m.assignment = nil
+		m.synced = false
+		m.consumerEpoch = 0
 		c.recount(m)
+
 		if m.onJoin == nil {
 			continue
 		}
@@ -156,8 +178,11 @@ func (s *shard) beginGeneration(g *group) {
 		m.isNew = false
 		s.renewSession(m)
 	}
-	c.joining, c.assigned = 0, false
+
+	c.joining = 0
+	c.assigned = false
 	s.SetTimer(&c.syncTimer, s.coordinator.Now()+c.rebalanceTimeout())
+
 	generation := c.generation
 	answer := func(err error) {
 		for _, j := range joins {
@@ -167,49 +192,55 @@ func (s *shard) beginGeneration(g *group) {
 			j.done(j.result, err)
 		}
 	}
+
 	c.unwrittenJoins++
 	s.writeGroup(g, func(err error) {
 		c.unwrittenJoins--
 		s.Reply(func() { answer(err) })
-		if c.unwrittenJoins == 0 { // Otherwise some of the waiting joins may belong to the next generation.
+
+		// While a later generation is being written, some of the waiting joins may belong to it.
+		if c.unwrittenJoins == 0 {
 			waiting := c.onJoinsWritten
 			c.onJoinsWritten = nil
 			for _, f := range waiting {
 				f(err)
 			}
 		}
-		if err != nil && g.classic == c && c.state == CompletingRebalance && c.generation == generation {
+
+		stillCurrent := g.classic == c && c.state == CompletingRebalance && c.generation == generation
+		if err != nil && stillCurrent {
 			s.rebalance(g, forced("the generation could not be written"))
 		}
 	}, answer)
 }
 
-// syncTimeout is called when the time to sync is over. It removes the members that have not
-// requested their assignment.
+// syncTimeout is called when syncTimer is due. It removes the members that have not requested their assignment.
 func (s *shard) syncTimeout(g *group) {
 	c := g.classic
 	if c.state != CompletingRebalance && c.state != Stable {
 		return
 	}
-	var gone *member
+
+	var blamed *member // the cause of the rebalance: the leader if it is removed, else the first removed member
 	for _, m := range c.order {
 		if !m.synced {
 			s.StopTimer(&m.timer)
 			c.remove(m)
-			if gone == nil || m.id == c.leader {
-				gone = m
+			if blamed == nil || m.id == c.leader {
+				blamed = m
 			}
 		}
 	}
-	if gone != nil {
+
+	if blamed != nil {
 		c.updateOrder()
 		s.log.Info("members that did not sync are removed", "group", g.id, "generation", c.generation)
-		s.rebalance(g, causedBy(gone, adminapi.RebalanceTimeout, ""))
+		s.rebalance(g, causedBy(blamed, adminapi.RebalanceTimeout, ""))
 	}
 }
 
-// renewSession extends a member's session from now on. Its timer is set only if it would be due too
-// late.
+// renewSession extends a member's session from now on. The timer is moved only if it would be due after the new
+// deadline. If it is due earlier, checkSession sets it again.
 func (s *shard) renewSession(m *member) {
 	m.deadline = s.coordinator.Now() + time.Duration(m.sessionTimeout)*time.Millisecond
 	s.SetTimerNoLater(&m.timer, m.deadline)
@@ -217,11 +248,14 @@ func (s *shard) renewSession(m *member) {
 
 // sessionTimer returns the timer of a member's session.
 func (s *shard) sessionTimer(g *group, m *member) coord.Timer {
-	return coord.NewTimer(func(now time.Duration) { s.checkSession(g, m, now); s.updateMemory(g) })
+	return coord.NewTimer(func(now time.Duration) {
+		s.checkSession(g, m, now)
+		s.updateMemory(g)
+	})
 }
 
 // checkSession removes a member whose session has ended. A session does not end while the member
-// waits for an answer of the coordinator.
+// waits for a response to a join or sync, unless the member is new (newMemberTimeout).
 func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 	if g.consumer != nil || g.classic.members[m.id] != m {
 		return // The group has become a consumer group, or is becoming one.
@@ -234,6 +268,7 @@ func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 		s.renewSession(m)
 		return
 	}
+
 	s.log.Info("a member's session has ended", "group", g.id, "member", m.id, "generation", g.classic.generation)
 	s.evict(g, m, ErrUnknownMember, causedBy(m, adminapi.SessionTimeout, ""))
 }
@@ -243,13 +278,15 @@ func (s *shard) checkSession(g *group, m *member, now time.Duration) {
 // timeout.
 const idWait = 3 * time.Second
 
-// pendingIDDue is called after idWait, and again when the id has expired, if no member has used it.
+// pendingIDDue is called for a member id that no client has joined with: first after idWait, when rebalances stop
+// waiting for it, and again when the id expires.
 func (s *shard) pendingIDDue(g *group, m *member) {
 	if m.awaited && m.deadline > s.coordinator.Now() {
 		s.SetTimer(&m.timer, m.deadline)
 	} else {
 		s.dropPendingID(g.classic, m.id)
 	}
+
 	g.classic.stopAwaiting(m)
 	s.completeJoinIfReady(g)
 	s.discardUnused(g)
@@ -262,8 +299,7 @@ func (s *shard) evict(g *group, m *member, err error, cause rebalances.Event) {
 	s.rebalance(g, cause)
 }
 
-// removeMember removes a member, and answers its requests that wait with err. updateOrder must
-// follow.
+// removeMember removes a member, and answers its waiting requests with err. The caller must call updateOrder.
 func (s *shard) removeMember(g *group, m *member, err error) {
 	s.StopTimer(&m.timer)
 	s.failJoin(g.classic, m, err)

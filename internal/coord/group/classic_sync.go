@@ -51,19 +51,23 @@ func (s *shard) syncGroup(req *SyncRequest, done func(SyncResult, error)) error 
 	if g, err := s.find(req.Group); err == nil && g.consumer != nil {
 		return s.syncConsumer(g, req, done)
 	}
+
 	g, m, err := s.findMember(req.Group, req.Member, req.Instance)
 	if err != nil {
 		return err
 	}
+
 	c := g.classic
 	switch {
 	case !c.isCurrent(m, req.Generation):
 		return ErrIllegalGeneration
 	case m.consumerEpoch > 0: // The consumer group may have told the member another protocol.
 		return ErrRebalanceInProgress
-	case req.ProtocolType != nil && *req.ProtocolType != c.protocolType, req.Protocol != nil && *req.Protocol != c.protocol:
+	case req.ProtocolType != nil && *req.ProtocolType != c.protocolType,
+		req.Protocol != nil && *req.Protocol != c.protocol:
 		return ErrInconsistentProtocol
 	}
+
 	switch c.state {
 	case PreparingRebalance:
 		return ErrRebalanceInProgress
@@ -71,10 +75,12 @@ func (s *shard) syncGroup(req *SyncRequest, done func(SyncResult, error)) error 
 		if m.id == c.leader && !c.assigned && !c.assignmentsFit(s, req.Assignments) {
 			return s.noMemory(g.id, "no memory for a group's assignments")
 		}
-		s.failSync(m, ErrRebalanceInProgress) // An earlier sync that still waits was given up by the client.
+
+		s.failSync(m, ErrRebalanceInProgress) // If an earlier sync still waits, the client has abandoned it.
 		m.onSync = done
 		m.synced = true
 		s.renewSession(m)
+
 		if m.id == c.leader && !c.assigned { // A repeated sync of the leader only waits for the outcome of the first.
 			s.assign(g, req.Assignments)
 		}
@@ -86,12 +92,13 @@ func (s *shard) syncGroup(req *SyncRequest, done func(SyncResult, error)) error 
 	default:
 		return ErrUnknownMember
 	}
-	s.syncsComplete(c)
+
+	s.stopSyncTimerIfAllSynced(c)
 	return nil
 }
 
-// syncsComplete stops the timer for syncs if all members have sent theirs.
-func (s *shard) syncsComplete(c *classicGroup) {
+// stopSyncTimerIfAllSynced stops syncTimer if all members have requested their assignments.
+func (s *shard) stopSyncTimerIfAllSynced(c *classicGroup) {
 	for _, m := range c.order {
 		if !m.synced {
 			return
@@ -100,12 +107,13 @@ func (s *shard) syncsComplete(c *classicGroup) {
 	s.StopTimer(&c.syncTimer)
 }
 
-// assign writes the leader's assignments, and then answers the syncs that wait.
+// assign writes the leader's assignments, and then answers the waiting syncs.
 func (s *shard) assign(g *group, assignments []Assignment) {
 	c := g.classic
 	c.assigned = true
 	for _, m := range c.order {
-		m.assignment, m.last = nil, nil // A member that the leader leaves out gets nothing.
+		m.assignment = nil // A member that the leader leaves out gets nothing.
+		m.previousAssignment = nil
 		c.recount(m)
 	}
 	for _, a := range assignments {
@@ -114,11 +122,13 @@ func (s *shard) assign(g *group, assignments []Assignment) {
 			c.recount(m)
 		}
 	}
+
 	generation := c.generation
 	s.writeGroup(g, func(err error) {
 		if c.state != CompletingRebalance || c.generation != generation {
 			return // The rebalance that began meanwhile has answered the syncs.
 		}
+
 		if err != nil {
 			for _, m := range c.order {
 				m.assignment = nil
@@ -127,6 +137,7 @@ func (s *shard) assign(g *group, assignments []Assignment) {
 			s.rebalance(g, forced("the assignment could not be written"))
 			return
 		}
+
 		c.setState(Stable, c.since)
 		for _, m := range c.order {
 			if done := m.onSync; done != nil {
@@ -148,6 +159,7 @@ func (s *shard) findMember(id, memberID string, instance *string) (*group, *memb
 	if err != nil {
 		return nil, nil, err
 	}
+
 	m, err := g.classic.find(memberID, instance)
 	return g, m, err
 }
@@ -166,6 +178,7 @@ func (c *Coordinator) Heartbeat(req HeartbeatRequest, done func(error)) {
 		done(ErrInvalidGroupID)
 		return
 	}
+
 	askError(c, req.Group, c.heartbeatAge(), func(err error) {
 		if errors.Is(err, ErrLoading) {
 			err = nil // Once the group is loaded, the member has a full new session.
@@ -181,6 +194,7 @@ func (c *Coordinator) Heartbeat(req HeartbeatRequest, done func(error)) {
 	})
 }
 
+// heartbeat handles the heartbeat of a classic group's member, and returns the error for the response.
 func (s *shard) heartbeat(req *HeartbeatRequest) error {
 	g, m, err := s.findMember(req.Group, req.Member, req.Instance)
 	switch {
@@ -194,6 +208,7 @@ func (s *shard) heartbeat(req *HeartbeatRequest) error {
 	case g.classic.state == Empty:
 		return ErrUnknownMember
 	}
+
 	s.renewSession(m)
 	return nil
 }
@@ -211,14 +226,15 @@ type LeaveMember struct {
 // reportClients calls Found for the members of a request.
 func (g *group) reportClients(members []LeaveMember) {
 	for _, l := range members {
-		switch {
-		case l.Found == nil:
-		case g.consumer != nil:
+		if l.Found == nil {
+			continue
+		}
+
+		if g.consumer != nil {
 			if m := g.consumer.state.Identity(l.Member); m.Version != nil {
 				l.Found(m.ClientID, m.ClientHost)
 			}
-		case g.classic.members[l.Member] != nil:
-			m := g.classic.members[l.Member]
+		} else if m := g.classic.members[l.Member]; m != nil {
 			l.Found(m.clientID, m.clientHost)
 		}
 	}
@@ -230,6 +246,7 @@ func (c *Coordinator) Leave(id string, members []LeaveMember, done func(each []e
 		done(nil, ErrInvalidGroupID)
 		return
 	}
+
 	ask(c, id, done, func(s *shard, done func([]error, error)) {
 		each := make([]error, len(members))
 		g, err := s.find(id)
@@ -255,25 +272,33 @@ func (c *Coordinator) Leave(id string, members []LeaveMember, done func(each []e
 	})
 }
 
+// leaveGroup removes members from a classic group, and stores the outcome for members[i] in each[i].
 func (s *shard) leaveGroup(g *group, members []LeaveMember, each []error) {
 	c := g.classic
-	left, idDropped := false, false
+	left := false
+	idDropped := false
 	var cause rebalances.Event
+
 	for i, l := range members {
 		if l.Instance == nil && s.dropPendingID(c, l.Member) {
 			idDropped = true
 			continue
 		}
+
 		m, err := c.find(l.Member, l.Instance)
 		if l.Member == "" && l.Instance != nil && c.instances[*l.Instance] != nil {
-			m, err = c.instances[*l.Instance], nil // An administrator removes the member that has this instance id now.
+			// An administrator removes the member that has this instance id now.
+			m = c.instances[*l.Instance]
+			err = nil
 		}
-		if each[i] = err; err == nil {
+		each[i] = err
+		if err == nil {
 			s.removeMember(g, m, ErrUnknownMember)
 			left = true
 			cause = causedBy(m, adminapi.MemberLeft, l.Reason)
 		}
 	}
+
 	switch {
 	case left:
 		c.updateOrder()
@@ -294,6 +319,7 @@ func (s *shard) checkClassicCommit(g *group, req *CommitRequest) error {
 	if req.Generation < 0 && req.Member == "" && req.Instance == nil {
 		return ErrUnknownMember
 	}
+
 	m, err := c.find(req.Member, req.Instance)
 	switch {
 	case err != nil:
@@ -304,6 +330,7 @@ func (s *shard) checkClassicCommit(g *group, req *CommitRequest) error {
 		s.renewSession(m)
 		return ErrRebalanceInProgress
 	}
+
 	s.renewSession(m)
 	return nil
 }

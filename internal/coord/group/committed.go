@@ -15,14 +15,14 @@ type Committed struct {
 }
 
 // Committed returns the offsets of the groups that this node coordinates, by group, topic and
-// partition. The parameter most caps the number of offsets. A group is included whole or not at all,
+// partition. limit caps the number of offsets. A group is included whole or not at all,
 // and the second result counts the omitted groups. Partitions of __consumer_offsets that are still
 // loading are skipped.
-func (c *Coordinator) Committed(most int) (all []Committed, left int) {
+func (c *Coordinator) Committed(limit int) (all []Committed, omitted int) {
 	c.EachServing(func(st coord.State) {
 		for _, g := range st.(*shard).sorted() {
-			if len(all)+len(g.offsets) > most {
-				left++
+			if len(all)+len(g.offsets) > limit {
+				omitted++
 				continue
 			}
 			for tp, o := range g.offsets {
@@ -30,8 +30,9 @@ func (c *Coordinator) Committed(most int) (all []Committed, left int) {
 			}
 		}
 	})
+
 	slices.SortFunc(all, func(a, b Committed) int {
 		return cmp.Or(cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return all, left
+	return all, omitted
 }

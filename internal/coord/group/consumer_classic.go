@@ -13,18 +13,21 @@ import (
 // joinConsumer handles a join of the classic protocol in a consumer group. It returns an error, or
 // answers with done.
 func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, error)) error {
-	c, set := g.consumer, &s.coordinator.cfg.Settings
-	again := *req
+	c := g.consumer
+	retry := *req
 	answer := func(r JoinResult, err error) {
 		switch {
 		case errors.Is(err, errHasMembers), errors.Is(err, errNoMembers), errors.Is(err, errNowClassic):
-			s.coordinator.Join(again, done)
+			s.coordinator.Join(retry, done)
 		case err != nil:
-			done(JoinResult{Generation: -1}, err) // As in Kafka, the answer has no member id here, unlike that of a classic group.
+			// As in Kafka, this response has no member id, unlike that of a classic group.
+			done(JoinResult{Generation: -1}, err)
 		default:
 			done(r, nil)
 		}
 	}
+
+	// A new classic member converts a consumer group without members into a classic group.
 	if !c.inUse() {
 		if req.Member != "" {
 			return ErrUnknownMember
@@ -37,19 +40,18 @@ func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, e
 		})
 		return nil
 	}
-	mayHaveBothProtocols := set.ConsumerUpgrade || set.ConsumerDowngrade
-	switch {
-	case !mayHaveBothProtocols, req.ProtocolType != consumerProtocol, len(req.Protocols) == 0:
+
+	settings := &s.coordinator.cfg.Settings
+	mayHaveBothProtocols := settings.ConsumerUpgrade || settings.ConsumerDowngrade
+	if !mayHaveBothProtocols || req.ProtocolType != consumerProtocol || len(req.Protocols) == 0 {
 		s.Reply(func() { answer(JoinResult{}, ErrInconsistentProtocol) })
 		return nil
-	case len(c.queue) >= s.coordinator.cfg.Limits.MemberIDs:
+	}
+	if c.queueFull() {
 		return ErrNotAvailable
 	}
-	join := consumer.ClassicJoin{Member: req.Member, New: req.Member == "", Instance: req.Instance, ClientID: req.ClientID, ClientHost: req.ClientHost,
-		SessionTimeout: req.SessionTimeout, RebalanceTimeout: req.RebalanceTimeout}
-	for _, p := range req.Protocols {
-		join.Protocols = append(join.Protocols, consumer.Protocol(p))
-	}
+
+	join := classicJoinOf(req)
 	if join.New {
 		join.Member = s.coordinator.newMemberID(req)
 		if req.Instance == nil && req.RequireMemberID {
@@ -57,20 +59,43 @@ func (s *shard) joinConsumer(g *group, req *JoinRequest, done func(JoinResult, e
 			return nil
 		}
 	}
+
 	r := JoinResult{ProtocolType: consumerProtocol, Protocol: join.Protocols[0].Name, Member: join.Member}
-	cause := adminapi.Rebalance{Member: join.Member, Detail: req.Reason}
-	g.consumer.enqueue(operation{cause: cause, run: func(ch *consumer.Change) error {
-		if c.state.Size() == 0 {
-			return errNoMembers
-		}
-		a, err := c.state.JoinClassic(ch, s.joinEnv(g), &join)
-		if r.Generation = a.Epoch; err == nil {
-			s.renewConsumerSession(g, join.Member)
-			s.startRebalanceTimer(g, c.sessions[join.Member], waitSync)
-		}
-		return err
-	}, done: func(err error) { answer(r, err) }})
+	c.enqueue(operation{
+		cause: adminapi.Rebalance{Member: join.Member, Detail: req.Reason},
+		run: func(ch *consumer.Change) error {
+			if c.state.Size() == 0 {
+				return errNoMembers
+			}
+
+			joined, err := c.state.JoinClassic(ch, s.joinEnv(g), &join)
+			r.Generation = joined.Epoch
+			if err == nil {
+				s.renewConsumerSession(g, join.Member)
+				s.startRebalanceTimer(g, c.sessions[join.Member], waitSync)
+			}
+			return err
+		},
+		done: func(err error) { answer(r, err) },
+	})
 	return nil
+}
+
+// classicJoinOf converts a join request for package consumer.
+func classicJoinOf(req *JoinRequest) consumer.ClassicJoin {
+	join := consumer.ClassicJoin{
+		Member:           req.Member,
+		New:              req.Member == "",
+		Instance:         req.Instance,
+		ClientID:         req.ClientID,
+		ClientHost:       req.ClientHost,
+		SessionTimeout:   req.SessionTimeout,
+		RebalanceTimeout: req.RebalanceTimeout,
+	}
+	for _, p := range req.Protocols {
+		join.Protocols = append(join.Protocols, consumer.Protocol(p))
+	}
+	return join
 }
 
 // syncConsumer handles the sync of a classic member in a consumer group.
@@ -79,28 +104,34 @@ func (s *shard) syncConsumer(g *group, req *SyncRequest, done func(SyncResult, e
 	if c.queueFull() {
 		return ErrNotAvailable
 	}
+
 	var r SyncResult
-	g.consumer.enqueue(operation{run: func(*consumer.Change) (err error) {
-		r.Assignment, err = c.state.SyncClassic(s.coordinator.env(), req.Member, req.Instance, req.Generation, req.ProtocolType, req.Protocol)
-		switch {
-		case errors.Is(err, ErrRebalanceInProgress):
-			s.expectRejoin(g, req.Member)
-		case err == nil:
-			r.ProtocolType, r.Protocol = consumerProtocol, c.state.Member(req.Member).Classic.Protocols[0].Name
-			s.renewConsumerSession(g, req.Member)
-			s.StopTimer(&c.sessions[req.Member].rebalance)
-		}
-		return err
-	}, done: func(err error) {
-		if errors.Is(err, errNowClassic) {
-			s.coordinator.Sync(*req, done)
-			return
-		}
-		if err != nil {
-			r = SyncResult{}
-		}
-		done(r, err)
-	}})
+	g.consumer.enqueue(operation{
+		run: func(*consumer.Change) (err error) {
+			r.Assignment, err = c.state.SyncClassic(s.coordinator.env(), req.Member, req.Instance,
+				req.Generation, req.ProtocolType, req.Protocol)
+			switch {
+			case errors.Is(err, ErrRebalanceInProgress):
+				s.expectRejoin(g, req.Member)
+			case err == nil:
+				r.ProtocolType = consumerProtocol
+				r.Protocol = c.state.Member(req.Member).Classic.Protocols[0].Name
+				s.renewConsumerSession(g, req.Member)
+				s.StopTimer(&c.sessions[req.Member].rebalance)
+			}
+			return err
+		},
+		done: func(err error) {
+			if errors.Is(err, errNowClassic) {
+				s.coordinator.Sync(*req, done)
+				return
+			}
+			if err != nil {
+				r = SyncResult{}
+			}
+			done(r, err)
+		},
+	})
 	return nil
 }
 
@@ -108,8 +139,8 @@ func (s *shard) syncConsumer(g *group, req *SyncRequest, done func(SyncResult, e
 // join again.
 func (s *shard) expectRejoin(g *group, id string) {
 	s.renewConsumerSession(g, id)
-	if se := g.consumer.sessions[id]; !se.rebalance.IsSet() || se.wait == waitSync {
-		s.startRebalanceTimer(g, se, waitJoin)
+	if sess := g.consumer.sessions[id]; !sess.rebalance.IsSet() || sess.step == waitSync {
+		s.startRebalanceTimer(g, sess, waitJoin)
 	}
 }
 
@@ -120,22 +151,26 @@ func (s *shard) heartbeatConsumer(g *group, req *HeartbeatRequest, done func(err
 		s.Reply(func() { done(ErrNotAvailable) })
 		return
 	}
-	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
-		err := c.state.HeartbeatClassic(ch, s.coordinator.env(), req.Member, req.Instance, req.Generation)
-		switch {
-		case errors.Is(err, ErrRebalanceInProgress):
-			s.expectRejoin(g, req.Member)
-		case err == nil:
-			s.renewConsumerSession(g, req.Member)
-		}
-		return err
-	}, done: func(err error) {
-		if errors.Is(err, errNowClassic) {
-			s.coordinator.Heartbeat(*req, done)
-			return
-		}
-		done(err)
-	}})
+
+	g.consumer.enqueue(operation{
+		run: func(ch *consumer.Change) error {
+			err := c.state.HeartbeatClassic(ch, s.coordinator.env(), req.Member, req.Instance, req.Generation)
+			switch {
+			case errors.Is(err, ErrRebalanceInProgress):
+				s.expectRejoin(g, req.Member)
+			case err == nil:
+				s.renewConsumerSession(g, req.Member)
+			}
+			return err
+		},
+		done: func(err error) {
+			if errors.Is(err, errNowClassic) {
+				s.coordinator.Heartbeat(*req, done)
+				return
+			}
+			done(err)
+		},
+	})
 }
 
 // leaveConsumer removes classic members from a consumer group.
@@ -157,16 +192,20 @@ func (s *shard) leaveConsumer(g *group, members []LeaveMember, done func([]error
 	}
 
 	each := make([]error, len(members))
-	g.consumer.enqueue(operation{cause: cause, run: func(ch *consumer.Change) error {
-		for i, l := range members {
-			each[i] = c.state.LeaveClassic(ch, l.Member, l.Instance)
-		}
-		return nil
-	}, done: func(err error) {
-		if errors.Is(err, errNowClassic) {
-			s.coordinator.Leave(g.id, members, done)
-			return
-		}
-		done(each, err)
-	}})
+	g.consumer.enqueue(operation{
+		cause: cause,
+		run: func(ch *consumer.Change) error {
+			for i, l := range members {
+				each[i] = c.state.LeaveClassic(ch, l.Member, l.Instance)
+			}
+			return nil
+		},
+		done: func(err error) {
+			if errors.Is(err, errNowClassic) {
+				s.coordinator.Leave(g.id, members, done)
+				return
+			}
+			done(each, err)
+		},
+	})
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 )
 
-// wait is the step that a member must take within its rebalance timeout.
-type wait uint8
+// rebalanceStep is the step that a member must take within its rebalance timeout.
+type rebalanceStep uint8
 
 const (
-	waitRevoke wait = iota // give up partitions
-	waitJoin               // join again, by the classic protocol
-	waitSync               // request its assignment, by the classic protocol
+	waitRevoke rebalanceStep = iota // revoke partitions
+	waitJoin                        // join again, by the classic protocol
+	waitSync                        // request its assignment, by the classic protocol
 )
 
 // ConsumerAnswer is the answer to a heartbeat of a consumer group's member.
@@ -30,6 +30,7 @@ func (c *Coordinator) ConsumerHeartbeat(hb consumer.Heartbeat, done func(Consume
 		done(ConsumerAnswer{}, err)
 		return
 	}
+
 	askRecent(c, hb.Group, c.heartbeatAge(), done, func(s *shard, done func(ConsumerAnswer, error)) {
 		if err := s.consumerHeartbeat(&hb, done); err != nil {
 			s.Reply(func() { done(ConsumerAnswer{}, err) })
@@ -53,26 +54,37 @@ func (s *shard) consumerHeartbeat(hb *consumer.Heartbeat, done func(ConsumerAnsw
 	var answer ConsumerAnswer
 	var finish func(*consumer.Change) (consumer.Answer, error)
 	c := g.consumer
-	g.consumer.enqueue(operation{
+	c.enqueue(operation{
 		member: hb.Member,
-		run: func(ch *consumer.Change) (err error) {
+		run: func(ch *consumer.Change) error {
 			return ch.Try(func() (err error) {
 				if err = s.upgrade(g, ch); err != nil {
 					return err
 				}
+
 				env := s.joinEnv(g)
-				hides := env.NoNewTopics
-				env.Sees, env.NoNewTopics = hb.Sees, false
-				if finish, err = c.state.Begin(ch, env, hb); err == nil && hides {
-					c.state.Settle(ch, env, hb.Epoch >= 0) // A regular expression only matches topics that this client may see.
+				hidesTopics := env.NoNewTopics
+				env.Sees = hb.Sees
+				env.NoNewTopics = false
+
+				finish, err = c.state.Begin(ch, env, hb)
+				if err == nil && hidesTopics {
+					// The group settles with this client's permissions, because a regular expression may only match
+					// topics that the client may see.
+					c.state.Settle(ch, env, hb.Epoch >= 0)
 				}
 				return err
 			})
 		},
-		assigned: func(ch *consumer.Change) (err error) {
-			if err = ch.Try(func() (err error) { answer.Answer, err = finish(ch); return err }); err != nil {
+		assigned: func(ch *consumer.Change) error {
+			err := ch.Try(func() (err error) {
+				answer.Answer, err = finish(ch)
+				return err
+			})
+			if err != nil {
 				return err
 			}
+
 			if hb.Epoch >= 0 {
 				_, answer.Interval = s.coordinator.cfg.Consumer(g.id)
 				s.renewConsumerSession(g, answer.Member)
@@ -101,6 +113,7 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	} else {
 		g, err = s.find(hb.Group)
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -109,7 +122,7 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	case !g.isClassic() || hb.Epoch != 0:
 		return nil, wrongType(g.id, TypeConsumer)
 	case g.classic.state != Empty && len(g.classic.members) == 0:
-		return nil, ErrNotAvailable // The group is empty at the end of its rebalance.
+		return nil, ErrNotAvailable // The group will be empty once its rebalance ends.
 	case g.classic.state != Empty:
 		if err := g.classic.checkUpgrade(g.id, &s.coordinator.cfg.Settings); err != nil {
 			return nil, err
@@ -124,8 +137,8 @@ func (s *shard) consumerGroupOf(hb *consumer.Heartbeat) (g *group, err error) {
 	return g, nil
 }
 
-// renewConsumerSession extends a member's session from now on. It also starts or stops the time
-// that the member has to give up partitions.
+// renewConsumerSession extends a member's session from now on. It also starts or stops the timer within which the
+// member must revoke partitions.
 func (s *shard) renewConsumerSession(g *group, id string) {
 	c := g.consumer
 	m := c.state.Member(id)
@@ -133,35 +146,40 @@ func (s *shard) renewConsumerSession(g *group, id string) {
 	if m.Classic != nil {
 		timeout = time.Duration(m.Classic.SessionTimeout) * time.Millisecond
 	}
-	se := c.renew(id, timeout)
+
+	sess := c.renew(id, timeout)
 	if m.Classic != nil {
-		return // Classic members do not give up partitions by heartbeats, but join again. See expectRejoin.
+		return // A classic member revokes partitions by joining again. See expectRejoin.
 	}
+
 	cur := c.state.Current(id)
 	if cur.State != consumer.Unrevoked {
-		s.StopTimer(&se.rebalance)
+		s.StopTimer(&sess.rebalance)
 		return
 	}
-	if !se.rebalance.IsSet() || se.wait != waitRevoke || se.since != cur {
-		s.startRebalanceTimer(g, se, waitRevoke)
+	if !sess.rebalance.IsSet() || sess.step != waitRevoke || sess.assignment != cur {
+		s.startRebalanceTimer(g, sess, waitRevoke)
 	}
 }
 
-// startRebalanceTimer gives a member its rebalance timeout to complete the step w.
-func (s *shard) startRebalanceTimer(g *group, se *session, w wait) {
-	st := g.consumer.state
-	se.wait, se.since = w, st.Current(se.id)
-	se.waitEnd = s.coordinator.Now() + time.Duration(st.Member(se.id).RebalanceTimeout)*time.Millisecond
-	s.SetTimer(&se.rebalance, se.waitEnd)
+// startRebalanceTimer gives a member its rebalance timeout to complete a step.
+func (s *shard) startRebalanceTimer(g *group, sess *session, step rebalanceStep) {
+	state := g.consumer.state
+	sess.step = step
+	sess.assignment = state.Current(sess.id)
+	sess.stepDeadline = s.coordinator.Now() + time.Duration(state.Member(sess.id).RebalanceTimeout)*time.Millisecond
+	s.SetTimer(&sess.rebalance, sess.stepDeadline)
 }
 
-func (c *consumerGroup) late(se *session) bool {
-	cur := c.state.Current(se.id)
-	if hasRevoked := cur != se.since; se.wait == waitRevoke && hasRevoked {
-		c.s.StopTimer(&se.rebalance)
+// missedStep implements protocol. A member whose assignment has changed since the timer was set has revoked in time.
+func (c *consumerGroup) missedStep(sess *session) bool {
+	cur := c.state.Current(sess.id)
+	if hasRevoked := cur != sess.assignment; sess.step == waitRevoke && hasRevoked {
+		c.shard.StopTimer(&sess.rebalance)
 		return false
 	}
-	what := [...]string{"given its partitions back", "joined again", "asked for its assignment"}[se.wait]
-	c.s.log.Info("a member has not "+what+" in time", "group", c.g.id, "member", se.id, "epoch", cur.Epoch)
+
+	what := [...]string{"given its partitions back", "joined again", "asked for its assignment"}[sess.step]
+	c.shard.log.Info("a member has not "+what+" in time", "group", c.group.id, "member", sess.id, "epoch", cur.Epoch)
 	return true
 }

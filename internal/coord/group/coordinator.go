@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"log/slog"
+	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -46,11 +47,23 @@ type Settings struct {
 // DefaultSettings are Kafka's defaults.
 func DefaultSettings() Settings {
 	return Settings{
-		MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute, InitialRebalanceDelay: 3 * time.Second,
-		MaxGroupSize: 1<<31 - 1, MaxOffsetMetadata: 4096, OffsetsRetention: 7 * 24 * time.Hour, RetentionInterval: 10 * time.Minute,
-		ConsumerSessionTimeout: 45 * time.Second, ConsumerHeartbeatInterval: 5 * time.Second, ConsumerMaxSize: 1<<31 - 1,
-		ConsumerAssignors: []string{consumer.Uniform, consumer.Range}, ConsumerUpgrade: true, ConsumerDowngrade: true,
-		ConsumerRegexRefresh: 10 * time.Minute, ShareMaxSize: 200,
+		MinSessionTimeout:     6 * time.Second,
+		MaxSessionTimeout:     30 * time.Minute,
+		InitialRebalanceDelay: 3 * time.Second,
+		MaxGroupSize:          math.MaxInt32,
+		MaxOffsetMetadata:     4096,
+		OffsetsRetention:      7 * 24 * time.Hour,
+		RetentionInterval:     10 * time.Minute,
+
+		ConsumerSessionTimeout:    45 * time.Second,
+		ConsumerHeartbeatInterval: 5 * time.Second,
+		ConsumerMaxSize:           math.MaxInt32,
+		ConsumerRegexRefresh:      10 * time.Minute,
+		ConsumerUpgrade:           true,
+		ConsumerDowngrade:         true,
+		ConsumerAssignors:         []string{consumer.Uniform, consumer.Range},
+
+		ShareMaxSize: 200,
 	}
 }
 
@@ -66,7 +79,7 @@ type Limits struct {
 	// Bytes is about the most memory that all groups of this node may take: names, subscriptions,
 	// assignments, offsets, and the structures that hold them; default 256 MiB. Requests that would
 	// exceed it get ErrNotAvailable. Groups that the node loads are not limited.
-	// Existing groups have a reserve beyond the limit (room).
+	// Existing groups have a reserve beyond the limit (see headroom).
 	Bytes int64
 	// MemberIDs is the largest number of member ids that a group has assigned and that no member
 	// has used yet. It also limits the requests that wait for a write of a consumer group. Default
@@ -133,6 +146,34 @@ type Config struct {
 	Limits       Limits
 }
 
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	c.Limits.setDefaults()
+
+	if c.Consumer == nil {
+		c.Consumer = func(string) (session, heartbeat time.Duration) {
+			return c.Settings.ConsumerSessionTimeout, c.Settings.ConsumerHeartbeatInterval
+		}
+	}
+	if c.Share == nil {
+		c.Share = c.Consumer
+	}
+	if c.Streams == nil {
+		c.Streams = func(id string) streams.Settings {
+			session, heartbeat := c.Consumer(id)
+			return streams.Settings{SessionTimeout: session, HeartbeatInterval: heartbeat, MaxSize: c.Settings.ConsumerMaxSize}
+		}
+	}
+
+	if c.ChangeShares == nil {
+		c.ChangeShares = func(call ShareCall, done func([]error)) {
+			done(slices.Repeat([]error{ErrNotAvailable}, len(call.Changes)))
+		}
+	}
+}
+
 // Coordinator coordinates the groups whose partitions this node leads. It is safe for concurrent
 // use.
 //
@@ -149,7 +190,7 @@ type Coordinator struct {
 
 	memoryRejections, countRejections budget.Rejections
 
-	topicsMu      sync.Mutex
+	topicsMu      sync.Mutex // guards image and clusterTopics
 	image         *metadata.Image
 	clusterTopics *consumer.Topics // the topics of image
 }
@@ -159,32 +200,25 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.NewID == nil {
 		return nil, errors.New("group: NewID is required")
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
+	cfg.setDefaults()
+
+	c := &Coordinator{
+		cfg:           cfg,
+		log:           cfg.Logger,
+		clusterTopics: consumer.NewTopics(1, nil),
+		rebalances:    rebalances.New(cfg.Logger),
 	}
-	cfg.Limits.setDefaults()
-	if cfg.Consumer == nil {
-		cfg.Consumer = func(string) (session, heartbeat time.Duration) {
-			return cfg.Settings.ConsumerSessionTimeout, cfg.Settings.ConsumerHeartbeatInterval
-		}
-	}
-	if cfg.Share == nil {
-		cfg.Share = cfg.Consumer
-	}
-	if cfg.Streams == nil {
-		cfg.Streams = func(id string) streams.Settings {
-			session, heartbeat := cfg.Consumer(id)
-			return streams.Settings{SessionTimeout: session, HeartbeatInterval: heartbeat, MaxSize: cfg.Settings.ConsumerMaxSize}
-		}
-	}
-	if cfg.ChangeShares == nil {
-		cfg.ChangeShares = func(c ShareCall, done func([]error)) { done(slices.Repeat([]error{ErrNotAvailable}, len(c.Changes))) }
-	}
-	c := &Coordinator{cfg: cfg, log: cfg.Logger, clusterTopics: consumer.NewTopics(1, nil), rebalances: rebalances.New(cfg.Logger)}
+
 	var err error
 	c.Runtime, err = coord.NewRuntime(coord.Config{
-		Clock: cfg.Clock, Logger: cfg.Logger, Topic: Topic, Partitions: cfg.Partitions, PartitionOf: cfg.PartitionOf, Log: cfg.Log,
-		New: func(sh *coord.Shard) coord.State { return newShard(c, sh) }, LoadBytes: cfg.Limits.LoadBytes,
+		Clock:       cfg.Clock,
+		Logger:      cfg.Logger,
+		Topic:       Topic,
+		Partitions:  cfg.Partitions,
+		PartitionOf: cfg.PartitionOf,
+		Log:         cfg.Log,
+		New:         func(sh *coord.Shard) coord.State { return newShard(c, sh) },
+		LoadBytes:   cfg.Limits.LoadBytes,
 	})
 	if err != nil {
 		return nil, err
@@ -240,19 +274,20 @@ func (c *Coordinator) OffsetBytes(id string) (n int64) {
 	return n
 }
 
-// topics returns the topics of the cluster. Most new images of the metadata have the same topics as
-// the one before. Then the result keeps its version, and consumer groups do not compare their
-// subscriptions again.
+// topics returns the topics of the cluster. Most new metadata images have the same topics as the previous image. In
+// that case the result keeps its version, so that consumer groups do not evaluate their subscriptions again.
 func (c *Coordinator) topics() *consumer.Topics {
 	if c.cfg.Image == nil {
 		return c.clusterTopics
 	}
+
 	img := c.cfg.Image()
 	c.topicsMu.Lock()
 	defer c.topicsMu.Unlock()
 	if img == c.image {
 		return c.clusterTopics
 	}
+
 	var before cow.Map[string, *metadata.Topic]
 	if c.image != nil {
 		before = c.image.Topics
@@ -261,6 +296,7 @@ func (c *Coordinator) topics() *consumer.Topics {
 	if haveSameTopics(before, img.Topics) {
 		return c.clusterTopics
 	}
+
 	list := make([]consumer.Topic, 0, img.Topics.Len())
 	for name, t := range img.Topics.All() {
 		list = append(list, consumer.Topic{Name: name, ID: t.ID, Partitions: int32(len(t.Partitions))})
@@ -273,7 +309,8 @@ func (c *Coordinator) topics() *consumer.Topics {
 // replicas do not matter to consumer groups.
 func haveSameTopics(a, b cow.Map[string, *metadata.Topic]) bool {
 	for name := range cow.Changed(a, b) {
-		x, y := a.At(name), b.At(name)
+		x := a.At(name)
+		y := b.At(name)
 		if x == nil || y == nil || x.ID != y.ID || len(x.Partitions) != len(y.Partitions) {
 			return false
 		}

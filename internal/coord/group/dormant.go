@@ -30,8 +30,9 @@ type dormantGroup struct {
 // dormantGroups has the dormant groups by id. An id stays when its group returns.
 type dormantGroups map[string]dormantGroup
 
-// surplus returns the ids that were last used at or before a time, and those that do not fit into maxBytes. The groups with
-// the longest use stay. Of equal ones the earlier stay, so that a flood does not replace what was there before it.
+// surplus returns the ids to forget: those that were last used at or before the time expired, and those that do not fit
+// into maxBytes. The groups that were in use for longest stay. Among equal groups the earlier ones stay, so that a
+// flood of new groups does not evict them.
 func (d dormantGroups) surplus(expired, maxBytes int64) (ids []string) {
 	bestFirst := slices.SortedFunc(maps.Keys(d), func(a, b string) int {
 		return cmp.Or(cmp.Compare(d[b].usedFor, d[a].usedFor), cmp.Compare(d[a].lastUsed, d[b].lastUsed), cmp.Compare(a, b))

@@ -8,6 +8,7 @@ import (
 // group is a group of any type, with its offsets.
 type group struct {
 	id string
+
 	// classic is the state of a classic group. A group that has only offsets is a classic group.
 	classic *classicGroup
 	// consumer is the state of a consumer group, nil for a classic group. While it is set, classic
@@ -19,15 +20,21 @@ type group struct {
 	// streams is the state of a streams group, nil for the other types. While it is set, classic
 	// has no members.
 	streams *streamsGroup
+
 	offsets map[record.TopicPartition]*offset
 	pending pendingOffsets
-	// offsetBytes is about how much memory offsets takes. countedBytes is the group's part of Coordinator.usedBytes
-	// (see group.memory). peakBytes is the highest countedBytes since the last call of shrink.
-	offsetBytes, countedBytes, peakBytes int
+
+	// offsetBytes is about how much memory offsets takes.
+	offsetBytes int
+	// countedBytes is the group's part of Coordinator.usedBytes (see group.memory).
+	countedBytes int
+	// peakBytes is the highest countedBytes since the last call of shrink.
+	peakBytes int
 	// writingBytes is how much memory the commits that are being written will add.
 	writingBytes int
 	// idleBytes is the group's part of Coordinator.idleBytes.
 	idleBytes int
+
 	// created is when this node created or loaded the group, in ms since 1970.
 	created int64
 	// usedBefore is how long the group counts as having been in use before created, in ms.
@@ -37,7 +44,7 @@ type group struct {
 
 	writes    []*write // the writes in flight, in the order in which they began
 	onWritten []func() // functions given to afterWrites that writeEnded must call
-	// deleting: the group's tombstones are being written. Nothing may be added to the group.
+	// deleting says that the group's tombstones are being written. Nothing may be added to the group.
 	deleting bool
 
 	// leftovers are the unwritten tombstones for consumer group records that an interrupted migration between the

@@ -12,8 +12,9 @@ import (
 
 // kind is the part of a group that depends on its protocol. Code for all groups (offsets,
 // retention, deletion, loading) knows a group only by its kind. The methods are called with the
-// shard's lock.
+// shard's lock held.
 type kind interface {
+	// listed returns the group's entry in the result of List.
 	listed() Listed
 	// hasOnlyOffsets reports whether nothing but offsets, if any, is known of the group.
 	hasOnlyOffsets() bool
@@ -30,22 +31,23 @@ type kind interface {
 	resume(s *shard)
 	unloaded(s *shard)
 
-	// changing reports whether a write is under way that gives the group another kind.
+	// changing reports whether a write that changes the group's kind is in flight.
 	changing() bool
 	// checkCommit returns nil if the sender may commit offsets. It renews a classic member's
 	// session.
 	checkCommit(s *shard, req *CommitRequest) error
 	// checkTransactional is like checkCommit, for a member's commit in a transaction.
 	checkTransactional(s *shard, req *TxnCommitRequest) error
+	// checkFetch returns nil if the sender may fetch offsets.
 	checkFetch(req *FetchRequest) error
 	// checkDeleteOffsets returns an error if the group allows no deletion of offsets at all.
 	checkDeleteOffsets() error
 	// subscriptions returns a function that reports whether a member subscribes to a topic, or may
 	// do so.
 	subscriptions() func(topic string) bool
-	// retention returns a function that says since when no member has needed an offset, in ms since 1970; ok is false
-	// while a member needs it. retention returns nil if the group's expiry check must be postponed because of a write.
-	retention(s *shard) func(topic string, o *offset) (since int64, ok bool)
+	// retention returns the function with which expire checks the group's offsets. It returns nil if the check must be
+	// postponed because of a write.
+	retention(s *shard) unusedSinceFunc
 }
 
 // kind returns the group's present kind.
@@ -102,7 +104,7 @@ func (k classicKind) checkTransactional(_ *shard, req *TxnCommitRequest) error {
 	return k.g.classic.checkTransactional(req)
 }
 
-func (k classicKind) retention(s *shard) func(string, *offset) (int64, bool) {
+func (k classicKind) retention(s *shard) unusedSinceFunc {
 	k.g.deleteLeftovers(s)
 	if c := k.g.classic; c.state == Empty && c.emptyUnwritten {
 		s.writeEmptyGroup(k.g)
@@ -128,7 +130,9 @@ func (k consumerKind) subscriptions() func(string) bool { return k.g.consumer.st
 
 // tombstones also deletes the classic group's record, if this group was a classic group before.
 func (k consumerKind) tombstones() []coord.Record {
-	records, ch := classicKind(k).tombstones(), &consumer.Change{}
+	records := classicKind(k).tombstones()
+
+	ch := &consumer.Change{}
 	k.g.consumer.state.Tombstones(ch)
 	for _, r := range ch.Records {
 		records = append(records, coord.Record{Key: r.Key})
@@ -137,7 +141,9 @@ func (k consumerKind) tombstones() []coord.Record {
 }
 
 func (k consumerKind) memory() int {
-	return k.g.consumer.state.Bytes() + (memberBytes+memberRecords*k.g.keyBytes())*k.g.consumer.state.Size()
+	state := k.g.consumer.state
+	bytesPerMember := memberBytes + memberRecords*k.g.keyBytes()
+	return state.Bytes() + bytesPerMember*state.Size()
 }
 
 // loaded gives the members a full session to find this coordinator.
@@ -157,7 +163,8 @@ func (k consumerKind) checkTransactional(s *shard, req *TxnCommitRequest) error 
 	return checkAsCommit(k, s, req)
 }
 
-// checkAsCommit is checkTransactional for the kinds whose members have epochs.
+// checkAsCommit implements checkTransactional for the kinds whose members have epochs. It applies the checks of an
+// ordinary commit of the latest version.
 func checkAsCommit(k kind, s *shard, req *TxnCommitRequest) error {
 	err := k.checkCommit(s, &CommitRequest{
 		Member: req.Member, Generation: req.Generation, Version: math.MaxInt16, Partitions: req.Partitions,
@@ -172,17 +179,19 @@ func (k consumerKind) checkFetch(req *FetchRequest) error {
 	return k.g.consumer.state.CheckFetch(req.Member, req.Epoch)
 }
 
-func (k consumerKind) retention(s *shard) func(string, *offset) (int64, bool) {
+func (k consumerKind) retention(s *shard) unusedSinceFunc {
 	c := k.g.consumer
 	if c.writing {
 		return nil
 	}
+
 	emptySince, known := c.state.EmptySince()
 	if !known && len(k.g.offsets) > 0 { // Computing a new target makes the retention time count from now.
 		nothing := func(*consumer.Change) error { return nil }
 		k.g.consumer.enqueue(operation{run: nothing, assigned: nothing, done: func(error) {}})
 		return nil
 	}
+
 	var topics []string
 	for _, tp := range sortedPartitions(k.g.offsets) {
 		topics = append(topics, tp.Topic)

@@ -21,19 +21,17 @@ func (s *shard) Replay(at int64, key, value []byte) error {
 		return err
 	}
 	s.loading.records++
-	switch kind {
-	case kindOffsetCommitOld, kindOffsetCommit:
+
+	switch {
+	case kind == kindOffsetCommitOld, kind == kindOffsetCommit:
 		return s.replayOffset(at, key, value, (*group).put)
-	case kindGroupMetadata:
+	case kind == kindGroupMetadata:
 		return s.replayGroup(key, value)
-	}
-	if consumer.IsKind(kind) {
+	case consumer.IsKind(kind):
 		return s.replayConsumer(key, value)
-	}
-	if share.IsKind(kind) {
+	case share.IsKind(kind):
 		return s.replayShare(key, value)
-	}
-	if streams.IsKind(kind) {
+	case streams.IsKind(kind):
 		return s.replayStreams(key, value)
 	}
 	s.loading.unknown++
@@ -46,6 +44,7 @@ func (s *shard) replayOffset(at int64, key, value []byte, put func(*group, recor
 	if err := k.ReadFrom(key); err != nil {
 		return err
 	}
+
 	tp := record.TopicPartition{Topic: k.Topic, Partition: k.Partition}
 	if value == nil {
 		if g := s.groups[k.Group]; g != nil {
@@ -53,17 +52,44 @@ func (s *shard) replayOffset(at int64, key, value []byte, put func(*group, recor
 		}
 		return nil
 	}
-	var v kmsg.OffsetCommitValue
-	if err := v.ReadFrom(value); err != nil {
+
+	o, err := parseOffset(value)
+	if err != nil {
 		return err
 	}
-	o := &offset{offset: v.Offset, leaderEpoch: -1, metadata: v.Metadata, committed: v.CommitTimestamp, expires: -1, at: at, topic: v.TopicID}
-	if v.Version >= 3 {
+	o.logOffset = at
+
+	g := s.groups[k.Group]
+	if g == nil {
+		g = s.create(k.Group)
+	}
+	put(g, tp, o)
+	return nil
+}
+
+// parseOffset decodes the value that offsetRecord has written.
+func parseOffset(value []byte) (*offset, error) {
+	var v kmsg.OffsetCommitValue
+	if err := v.ReadFrom(value); err != nil {
+		return nil, err
+	}
+
+	o := &offset{
+		offset:      v.Offset,
+		leaderEpoch: -1,
+		metadata:    v.Metadata,
+		committed:   v.CommitTimestamp,
+		expires:     -1,
+		topic:       v.TopicID,
+	}
+	if v.Version >= offsetLeaderEpochVersion {
 		o.leaderEpoch = v.LeaderEpoch
 	}
 	if v.Version == offsetExpiresVersion {
 		o.expires = v.ExpireTimestamp
-		if id := value[len(v.AppendTo(nil)):]; len(id) == len(o.topic) { // see offsetRecord
+
+		// This version has no field for the topic id, which may follow the value instead.
+		if id := value[len(v.AppendTo(nil)):]; len(id) == len(o.topic) {
 			o.topic = uuid.UUID(id)
 		}
 	}
@@ -72,13 +98,9 @@ func (s *shard) replayOffset(at int64, key, value []byte, put func(*group, recor
 			o.round = int32(binary.BigEndian.Uint32(b))
 		}
 	})
+
 	o.nameOnly = o.topic == (uuid.UUID{})
-	g := s.groups[k.Group]
-	if g == nil {
-		g = s.create(k.Group)
-	}
-	put(g, tp, o)
-	return nil
+	return o, nil
 }
 
 // ReplayPending implements coord.Transactional.
@@ -90,8 +112,11 @@ func (s *shard) ReplayPending(producer, at int64, key, value []byte) error {
 	if err != nil {
 		return err
 	}
+
 	s.loading.records++
-	return s.replayOffset(at, key, value, func(g *group, tp record.TopicPartition, o *offset) { s.putPending(producer, g, tp, o) })
+	return s.replayOffset(at, key, value, func(g *group, tp record.TopicPartition, o *offset) {
+		s.putPending(producer, g, tp, o)
+	})
 }
 
 // ReplayMarker implements coord.Transactional.
@@ -101,40 +126,18 @@ func (s *shard) ReplayMarker(m record.Marker) { s.endTransaction(m.ProducerID, m
 func (s *shard) Loaded(end int64) {
 	l := s.loading
 	for _, g := range s.sorted() {
-		if g.consumer != nil {
-			g.deleteOrphans(s, g.consumer.state.Loaded())
-			if !g.consumer.state.Written() {
-				g.consumer = nil // The log has neither an epoch nor members of the consumer group.
-			}
-		}
-		if g.consumer != nil && len(g.classic.members) > 0 {
-			g.dropConsumerGroup(s)
-		}
-		if c := g.consumer; c != nil {
-			// If the log also has a record of the group as a classic group, the next change deletes
-			// that record.
-			c.replacesClassic = g.classic.hasRecord()
-		}
-		if g.consumer == nil && g.classic.consumersLeft > 0 && !g.hasOffsets() {
-			// Without offsets, a record of generation 0 is that of a dormant group.
-			s.dormant[g.id] = dormantGroup{lastUsed: g.classic.consumersLeft, usedFor: g.usedBefore}
-			g.returned = true
-			g.classic = s.newClassicGroup(g, -1)
-		}
-		s.creditEarlierUse(g)
-		if !g.hasOffsets() && g.hasOnlyOffsets() {
-			s.discard(g) // Nothing is left of the group.
-		} else {
-			g.kind().loaded(s)
-			s.updateMemory(g)
-		}
+		s.groupLoaded(g)
 	}
+
 	s.loading = nil
 	for _, g := range s.sorted() {
 		g.shrink() // The log may have had a much larger group.
 		g.kind().resume(s)
 	}
-	s.log.Info("groups loaded", "term", s.Term(), "groups", len(s.groups), "records", l.records, "unknown", l.unknown, "end", end)
+
+	s.log.Info("groups loaded",
+		"term", s.Term(), "groups", len(s.groups), "records", l.records, "unknown", l.unknown, "end", end)
+
 	s.identifyTopics()
 	s.SetTimer(&s.retention, s.coordinator.NextTick(s.coordinator.cfg.Settings.expirePause(s.identified)))
 	if len(l.dropped) > 0 {
@@ -143,8 +146,41 @@ func (s *shard) Loaded(end int64) {
 	s.dropUnknownTopics()
 }
 
+// groupLoaded decides which type a group has now that all its records have been replayed, and starts its timers. It
+// discards a group of which nothing is left.
+func (s *shard) groupLoaded(g *group) {
+	if g.consumer != nil {
+		g.deleteOrphans(s, g.consumer.state.Loaded())
+		if !g.consumer.state.Written() {
+			g.consumer = nil // The log has neither an epoch nor members of the consumer group.
+		}
+	}
+	if g.consumer != nil && len(g.classic.members) > 0 {
+		g.dropConsumerGroup(s)
+	}
+	if g.consumer != nil {
+		// If the log also has a record of the group as a classic group, the next change deletes that record.
+		g.consumer.replacesClassic = g.classic.hasRecord()
+	}
+
+	// Without offsets, a record of generation 0 is that of a dormant group.
+	if g.consumer == nil && g.classic.consumersLeft > 0 && !g.hasOffsets() {
+		s.dormant[g.id] = dormantGroup{lastUsed: g.classic.consumersLeft, usedFor: g.usedBefore}
+		g.returned = true
+		g.classic = s.newClassicGroup(g, -1)
+	}
+	s.creditEarlierUse(g)
+
+	if !g.hasOffsets() && g.hasOnlyOffsets() {
+		s.discard(g)
+		return
+	}
+	g.kind().loaded(s)
+	s.updateMemory(g)
+}
+
 // deleteOrphans writes the tombstones of records that belong to no member or group. They are sent
-// at once, so that they precede any new record with the same key. If the log refuses them, the next
+// at once, so that they precede any new record with the same key. If the log rejects them, the next
 // load writes them again.
 func (g *group) deleteOrphans(s *shard, tombstones []consumer.Record) {
 	records := logRecords(tombstones)
@@ -161,6 +197,7 @@ func (s *shard) replayGroup(key, value []byte) error {
 	if err := k.ReadFrom(key); err != nil {
 		return err
 	}
+
 	g := s.groups[k.Group]
 	if value == nil {
 		if g != nil {
@@ -168,6 +205,7 @@ func (s *shard) replayGroup(key, value []byte) error {
 		}
 		return nil
 	}
+
 	var v kmsg.GroupMetadataValue
 	v.CurrentStateTimestamp = -1
 	if err := v.ReadFrom(value); err != nil {
@@ -176,8 +214,10 @@ func (s *shard) replayGroup(key, value []byte) error {
 	if g == nil {
 		g = s.create(k.Group)
 	}
+
 	c := s.newClassicGroup(g, v.CurrentStateTimestamp)
-	c.generation, c.protocolType = v.Generation, v.ProtocolType
+	c.generation = v.Generation
+	c.protocolType = v.ProtocolType
 	if c.generation == 0 {
 		c.consumersLeft = max(c.since, 0)
 		g.usedBefore = parseUsedFor(value[min(len(v.AppendTo(nil)), len(value)):])
@@ -188,26 +228,43 @@ func (s *shard) replayGroup(key, value []byte) error {
 	if v.Leader != nil {
 		c.leader = *v.Leader
 	}
+
 	for i := range v.Members {
-		r := &v.Members[i]
-		m := &member{instance: r.InstanceID, assignment: append([]byte{}, r.Assignment...), incarnation: incarnation{
-			id: r.MemberID, clientID: r.ClientID, clientHost: r.ClientHost,
-			sessionTimeout: r.SessionTimeoutMillis, rebalanceTimeout: r.RebalanceTimeoutMillis,
-			protocols: []Protocol{{c.protocol, append([]byte{}, r.Subscription...)}},
-		}}
-		if m.rebalanceTimeout < 0 {
-			m.rebalanceTimeout = m.sessionTimeout
-		}
+		m := loadedMember(&v.Members[i], c.protocol)
 		m.timer = s.sessionTimer(g, m)
 		c.add(m)
 	}
-	if n := len(v.AppendTo(nil)); len(value) == n+4*len(c.order) { // see classicGroup.record
+
+	// After a downgrade, four bytes with each member's epoch follow the value (see classicGroup.record).
+	if n := len(v.AppendTo(nil)); len(value) == n+4*len(c.order) {
 		for i, m := range c.order {
 			m.consumerEpoch = int32(binary.BigEndian.Uint32(value[n+4*i:]))
 		}
 	}
+
 	g.classic = c
 	return nil
+}
+
+// loadedMember returns the member that an entry of a classic group's record describes. The record has the member's
+// metadata only for the group's protocol.
+func loadedMember(r *kmsg.GroupMetadataValueMember, protocol string) *member {
+	m := &member{
+		instance:   r.InstanceID,
+		assignment: append([]byte{}, r.Assignment...),
+		incarnation: incarnation{
+			id:               r.MemberID,
+			clientID:         r.ClientID,
+			clientHost:       r.ClientHost,
+			sessionTimeout:   r.SessionTimeoutMillis,
+			rebalanceTimeout: r.RebalanceTimeoutMillis,
+			protocols:        []Protocol{{protocol, append([]byte{}, r.Subscription...)}},
+		},
+	}
+	if m.rebalanceTimeout < 0 {
+		m.rebalanceTimeout = m.sessionTimeout
+	}
+	return m
 }
 
 // classicLoaded starts a group that was loaded. Its members have a full session to find this
@@ -219,12 +276,14 @@ func (s *shard) classicLoaded(g *group) {
 		c.state = Empty
 		return
 	}
+
 	c.state = CompletingRebalance
 	for _, m := range c.order {
 		if len(m.assignment) > 0 {
 			c.state = Stable
 		}
 	}
+
 	for _, m := range c.order {
 		m.synced = c.state == Stable
 		s.renewSession(m)
@@ -232,7 +291,8 @@ func (s *shard) classicLoaded(g *group) {
 	if c.state == CompletingRebalance {
 		s.SetTimer(&c.syncTimer, s.coordinator.Now()+c.rebalanceTimeout())
 	}
-	c.readSubscriptions(s.coordinator.room().reserve())
+
+	c.readSubscriptions(s.coordinator.headroom().reserve())
 	if len(c.members) > s.coordinator.cfg.Settings.MaxGroupSize || c.awaitsDowngraded() {
 		s.rebalance(g, forced("the loaded group exceeds group.max.size, or has changed its protocol"))
 	}
@@ -244,6 +304,7 @@ func (s *shard) replayConsumer(key, value []byte) error {
 	if err != nil {
 		return err
 	}
+
 	g := s.groups[k.Group]
 	if value == nil {
 		switch {
@@ -254,6 +315,7 @@ func (s *shard) replayConsumer(key, value []byte) error {
 			return nil
 		}
 	}
+
 	if g == nil {
 		g = s.create(k.Group)
 	}

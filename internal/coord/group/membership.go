@@ -23,31 +23,32 @@ import (
 //  3. write writes the change. If that fails, the change is undone.
 //  4. The clients are answered.
 type membership struct {
-	s        *shard
-	g        *group
+	shard    *shard
+	group    *group
 	protocol protocol
 
-	sessions map[string]*session
+	sessions map[string]*session // by member id
 	queue    []operation
-	writing  bool
+	writing  bool // a change is being written
 }
 
 // protocol is a type of group, as membership sees it. The shard's lock is held.
 type protocol interface {
 	// active reports whether the group still is of this type, with this state.
 	active() bool
-	// size returns the number of members, has reports whether a member exists, and remove removes a member that has
-	// timed out.
+	// size returns the number of members.
 	size() int
+	// has reports whether a member exists.
 	has(member string) bool
+	// remove removes a member that has timed out.
 	remove(ch *consumer.Change, member string)
 	// epoch returns the epoch of a member.
 	epoch(member string) int32
 	// groupEpoch and identity let runObserved find the cause of a rebalance.
 	groupEpoch() int32
 	identity(member string) consumer.Identity
-	// late reports whether a member whose rebalance timer was due must be removed.
-	late(se *session) bool
+	// missedStep reports whether a member whose rebalance timer was due must be removed.
+	missedStep(sess *session) bool
 
 	// begin is called before the operations of a change run. The function that it returns is called if the change has
 	// records. That function returns the records to write, or an error that rejects the change.
@@ -88,14 +89,16 @@ type operation struct {
 }
 
 func newMembership(s *shard, g *group, p protocol) membership {
-	return membership{s: s, g: g, protocol: p, sessions: map[string]*session{}}
+	return membership{shard: s, group: g, protocol: p, sessions: map[string]*session{}}
 }
 
 // inUse reports whether the group has members, or operations that are not finished.
 func (m *membership) inUse() bool { return m.protocol.size() > 0 || m.writing || len(m.queue) > 0 }
 
 // queueFull reports whether new client requests must be rejected because too many are queued.
-func (m *membership) queueFull() bool { return len(m.queue) >= m.s.coordinator.cfg.Limits.MemberIDs }
+func (m *membership) queueFull() bool {
+	return len(m.queue) >= m.shard.coordinator.cfg.Limits.MemberIDs
+}
 
 // enqueue adds an operation to the queue. It runs at once if no change is being written.
 func (m *membership) enqueue(op operation) {
@@ -103,10 +106,10 @@ func (m *membership) enqueue(op operation) {
 	m.runQueue()
 }
 
-// failQueue answers the operations that wait, because the partition is being unloaded.
+// failQueue answers the queued operations, because the partition is being unloaded.
 func (m *membership) failQueue() {
 	for _, op := range m.queue {
-		m.s.Reply(func() { op.done(ErrNotCoordinator) })
+		m.shard.Reply(func() { op.done(ErrNotCoordinator) })
 	}
 	m.queue = nil
 }
@@ -115,43 +118,61 @@ func (m *membership) failQueue() {
 // computed.
 const maxOps = 500
 
-// runQueue runs the operations that wait, as one change, and writes that.
+// runQueue runs the queued operations and writes their change. It continues until a write is in flight or the queue is
+// empty.
 func (m *membership) runQueue() {
 	for m.protocol.active() && !m.writing && len(m.queue) > 0 {
-		w := &changeWrite{change: &consumer.Change{}, records: m.protocol.begin(), epochBefore: m.protocol.groupEpoch()}
+		w := &changeWrite{
+			change:      &consumer.Change{},
+			records:     m.protocol.begin(),
+			epochBefore: m.protocol.groupEpoch(),
+		}
 		m.runOps(w, m.queue[:min(len(m.queue), maxOps)])
 		m.queue = coord.Trim(slices.Delete(m.queue, 0, len(w.ops)))
+
 		if len(w.change.Records) == 0 {
-			w.answer(m.s, nil)
+			w.answer(m.shard, nil)
 			continue
 		}
 		m.write(w)
 	}
+
 	if m.protocol.active() {
 		m.protocol.idle()
 	}
-	m.s.discardUnused(m.g)
+	m.shard.discardUnused(m.group)
 }
 
-// runOps runs operations, as long as their change is not too large.
+// runOps runs the first of ops as one change, and adds them to w. It stops before a second operation of the same
+// member, after an operation that must be alone, or when the change fills a batch.
 func (m *membership) runOps(w *changeWrite, ops []operation) {
-	g, assigns, size, counted := m.g, false, 0, 0
+	g := m.group
 	members := make(map[string]bool, len(ops))
+	assigns := false // an operation needs the target assignment
+	size := 0        // of the records that have been counted, in bytes
+	counted := 0
+
 	for _, op := range ops {
 		if members[op.member] {
 			break
 		}
-		members[op.member] = op.member != ""
+		members[op.member] = op.member != "" // Any number of operations may be about the whole group.
+
 		err := ErrNotAvailable
 		if !g.deleting {
 			err = m.runObserved(w, op)
 		}
 		if errors.Is(err, errNoMemory) {
-			err = m.s.noMemory(g.id, "no memory for a group's member")
+			err = m.shard.noMemory(g.id, "no memory for a group's member")
 		}
-		assigns = assigns || err == nil && op.assigned != nil
-		w.ops, w.errs = append(w.ops, op), append(w.errs, err)
-		for counted = min(counted, len(w.change.Records)); counted < len(w.change.Records); counted++ {
+		if err == nil && op.assigned != nil {
+			assigns = true
+		}
+		w.ops = append(w.ops, op)
+		w.errs = append(w.errs, err)
+
+		counted = min(counted, len(w.change.Records))
+		for ; counted < len(w.change.Records); counted++ {
 			size += w.change.Records[counted].Size()
 		}
 		if op.alone || size >= coord.BatchBytes {
@@ -161,6 +182,7 @@ func (m *membership) runOps(w *changeWrite, ops []operation) {
 	if g.deleting {
 		return
 	}
+
 	m.protocol.settle(w.change, assigns)
 	for i, op := range w.ops {
 		if w.errs[i] == nil && op.assigned != nil {
@@ -183,58 +205,70 @@ type changeWrite struct {
 // write writes a change, which is already made in memory. There are three outcomes:
 //
 //   - It is committed.
-//   - It is not in the log, or the protocol refuses it. Then it is undone.
+//   - It is not in the log, or the protocol rejects it. Then it is undone.
 //   - The shard's state is dropped meanwhile. Then the operations are only answered.
 //
 // No other change of the group is made until the outcome is known.
 func (m *membership) write(w *changeWrite) {
-	s, g := m.s, m.g
 	m.writing = true
-	under := g.beginWrite(nil)
-	ended := func(partly bool, err error) {
+	inFlight := m.group.beginWrite(nil)
+
+	records, err := w.records(w.change)
+	if err != nil {
+		m.changeEnded(w, inFlight, err)
+		return
+	}
+
+	s := m.shard
+	s.AppendInOrder(records, func(partly bool, err error) {
 		if partly {
 			// The log has only part of the change. A coordinator can load that state, but it does not match the group
 			// in memory, either with or without the change.
-			s.log.Warn("loading groups again: a consumer group's change was not written as a whole", "group", g.id, "error", err)
+			s.log.Warn("loading groups again: a consumer group's change was not written as a whole",
+				"group", m.group.id, "error", err)
 			s.Reload()
 			w.dropped(s, ErrNotCoordinator)
 			return
 		}
-		m.writing = false
-		g.endWrite(under)
-		if err != nil {
-			w.change.Undo()
-		}
+		m.changeEnded(w, inFlight, err)
+	}, func(err error) { w.dropped(s, err) })
+}
 
-		var refusal error
-		switch {
-		case err == nil:
-			m.recordChange(w)
-		case errors.Is(err, errNoMemory):
-			refusal = s.noMemory(g.id, "no memory for a group's assignments")
-		default:
-			s.log.Warn("a consumer group's change could not be written", "group", g.id, "error", err)
-			refusal = coord.ClientError(err, ErrGroupTooLarge)
-		}
-		m.protocol.ended(err, func() {
-			w.answer(s, refusal)
-			m.endSessions()
-			m.runQueue()
-			s.writeEnded(g)
-		})
-	}
-	records, err := w.records(w.change)
+// changeEnded is called when a change is committed, or with an error when none of it is in the log. It answers the
+// change's operations, and runs the next ones.
+func (m *membership) changeEnded(w *changeWrite, inFlight *write, err error) {
+	s := m.shard
+	g := m.group
+
+	m.writing = false
+	g.endWrite(inFlight)
 	if err != nil {
-		ended(false, err)
-		return
+		w.change.Undo()
 	}
-	s.AppendInOrder(records, ended, func(err error) { w.dropped(s, err) })
+
+	var clientErr error
+	switch {
+	case err == nil:
+		m.recordChange(w)
+	case errors.Is(err, errNoMemory):
+		clientErr = s.noMemory(g.id, "no memory for a group's assignments")
+	default:
+		s.log.Warn("a consumer group's change could not be written", "group", g.id, "error", err)
+		clientErr = coord.ClientError(err, ErrGroupTooLarge)
+	}
+
+	m.protocol.ended(err, func() {
+		w.answer(s, clientErr)
+		m.endSessions()
+		m.runQueue()
+		s.writeEnded(g)
+	})
 }
 
 // logRecords converts the records of a change.
-func logRecords(of []consumer.Record) []coord.Record {
-	records := make([]coord.Record, len(of))
-	for i, r := range of {
+func logRecords(changed []consumer.Record) []coord.Record {
+	records := make([]coord.Record, len(changed))
+	for i, r := range changed {
 		records[i] = coord.Record(r)
 	}
 	return records
@@ -252,10 +286,10 @@ func (w *changeWrite) dropped(s *shard, err error) {
 // it is.
 func (w *changeWrite) answer(s *shard, err error) {
 	for i, op := range w.ops {
-		e := cmp.Or(w.errs[i], err)
-		if e == nil && op.then != nil {
+		outcome := cmp.Or(w.errs[i], err)
+		if outcome == nil && op.then != nil {
 			op.then()
 		}
-		s.Reply(func() { op.done(e) })
+		s.Reply(func() { op.done(outcome) })
 	}
 }

@@ -7,26 +7,26 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// These constants estimate the memory in bytes that groups use in addition to the data that clients send. In order,
-// they are for each group, each member with its session, each offset, each offset of a transaction that has not ended,
-// its entry in the transaction, each member id that was assigned and is not used yet, and each topic to which a classic
-// group subscribes.
+// These constants estimate the memory in bytes that groups use in addition to the data that clients send.
 const (
-	groupBytes         = 1 << 10
-	memberBytes        = 512
-	offsetBytes        = 192
-	pendingOffsetBytes = 256
-	pendingAtBytes     = 48
-	pendingIDBytes     = 256
-	subscribedBytes    = 16
+	groupBytes         = 1 << 10 // for each group
+	memberBytes        = 512     // for each member, with its session
+	offsetBytes        = 192     // for each offset
+	pendingOffsetBytes = 256     // in addition, for each offset of an open transaction
+	pendingAtBytes     = 48      // for such an offset's entry in its transaction
+	pendingIDBytes     = 256     // for each member id that was assigned and is not used yet
+	subscribedBytes    = 16      // for each topic to which a classic group subscribes
 )
 
 // memory returns about how many bytes the group takes. It is cheap, because the parts keep their
 // sizes up to date.
 func (g *group) memory() int {
-	n := groupBytes + g.offsetBytes + g.pending.bytes + g.classic.bytes + memberBytes*len(g.classic.members) + pendingIDBytes*len(g.classic.pendingIDs)
-	n += g.keyBytes() * (len(g.offsets) + g.pending.count + memberRecords*len(g.classic.members))
-	return n + len(g.id) + len(g.classic.protocolType) + g.classic.otherBytes + g.writingBytes + g.kind().memory()
+	c := g.classic
+	offsets := g.offsetBytes + g.pending.bytes + g.writingBytes
+	classic := len(c.protocolType) + c.bytes + c.otherBytes + memberBytes*len(c.members) + pendingIDBytes*len(c.pendingIDs)
+	records := len(g.offsets) + g.pending.count + memberRecords*len(c.members)
+
+	return groupBytes + len(g.id) + offsets + classic + records*g.keyBytes() + g.kind().memory()
 }
 
 // memberRecords is the largest number of records for a member. A classic member gets them in an
@@ -40,7 +40,7 @@ func (g *group) keyBytes() int { return max(len(g.id)-consumer.MaxName, 0) }
 
 // recount updates a member's part of otherBytes, after its names or assignments have changed.
 func (c *classicGroup) recount(m *member) {
-	n := len(m.id) + len(m.clientID) + len(m.assignment) + len(m.last)
+	n := len(m.id) + len(m.clientID) + len(m.assignment) + len(m.previousAssignment)
 	if m.instance != nil {
 		n += len(*m.instance)
 	}
@@ -49,25 +49,32 @@ func (c *classicGroup) recount(m *member) {
 }
 
 // assignmentsFit reports whether the node has memory for a leader's assignments. A group can't
-// work without them. So they may use the reserve, and small ones are never refused.
+// work without them. So they may use the reserve, and small ones are never rejected.
 func (c *classicGroup) assignmentsFit(s *shard, assignments []Assignment) bool {
-	size, before := 0, 0
+	size := 0
+	before := 0
 	for _, a := range assignments {
 		size += len(a.Data)
 	}
 	for _, m := range c.order {
-		before += len(m.last)
+		before += len(m.previousAssignment)
 	}
-	return size <= memberBytes*len(c.order) || size-before <= s.coordinator.room().reserve()
+
+	isSmall := size <= memberBytes*len(c.order)
+	return isSmall || size-before <= s.coordinator.headroom().reserve()
 }
 
 // fits reports whether the node has memory for a commit. A commit that only replaces offsets may use the reserve. In a
 // transaction, even such a commit needs extra memory until the transaction ends, and the application can't continue
 // without the commit.
 func (w *commitWrite) fits(c *Coordinator, g *group) bool {
+	r := c.headroom()
+	if w.bytes <= r.forOffsets(g) {
+		return true
+	}
+
 	isNew := func(tp record.TopicPartition) bool { return g.offsets[tp] == nil }
-	r := c.room()
-	return w.bytes <= r.forOffsets(g) || w.bytes <= r.forReplacements(g) && !slices.ContainsFunc(w.partitions, isNew)
+	return w.bytes <= r.forReplacements(g) && !slices.ContainsFunc(w.partitions, isNew)
 }
 
 func subscribedSize(topics []string) (n int) {
@@ -87,16 +94,19 @@ func (s *shard) updateMemory(g *group) {
 	if s.groups[g.id] != g {
 		return
 	}
-	now := g.memory()
-	s.addMemory(now - g.countedBytes)
-	g.countedBytes, g.peakBytes = now, max(g.peakBytes, now)
+
+	bytes := g.memory()
+	s.addMemory(bytes - g.countedBytes)
+	g.countedBytes = bytes
+	g.peakBytes = max(g.peakBytes, bytes)
+
 	if g.isIdle() {
-		s.setIdleBytes(g, now)
+		s.setIdleBytes(g, bytes)
 	} else {
 		s.setIdleBytes(g, 0)
 	}
 
-	if now < g.peakBytes/2 {
+	if bytes < g.peakBytes/2 {
 		g.shrink()
 	}
 }
@@ -111,10 +121,16 @@ func (s *shard) setIdleBytes(g *group, bytes int) {
 // not counted.
 func (g *group) shrink() {
 	g.peakBytes = g.countedBytes
-	g.offsets, g.pending.byPartition = consumer.Shrunk(g.offsets), consumer.Shrunk(g.pending.byPartition)
+	g.offsets = consumer.Shrunk(g.offsets)
+	g.pending.byPartition = consumer.Shrunk(g.pending.byPartition)
+
 	c := g.classic
-	c.members, c.instances, c.order = consumer.Shrunk(c.members), consumer.Shrunk(c.instances), slices.Clone(c.order)
-	c.supported, c.pendingIDs = consumer.Shrunk(c.supported), consumer.Shrunk(c.pendingIDs)
+	c.members = consumer.Shrunk(c.members)
+	c.instances = consumer.Shrunk(c.instances)
+	c.order = slices.Clone(c.order)
+	c.supported = consumer.Shrunk(c.supported)
+	c.pendingIDs = consumer.Shrunk(c.pendingIDs)
+
 	if c := g.consumer; c != nil {
 		c.sessions = consumer.Shrunk(c.sessions)
 		c.state.Shrink()
@@ -130,6 +146,7 @@ func (s *shard) discard(g *group) {
 	if s.groups[g.id] != g {
 		return
 	}
+
 	delete(s.groups, g.id)
 	s.addMemory(-g.countedBytes)
 	s.setIdleBytes(g, 0)

@@ -31,27 +31,46 @@ func (s *shard) upgrade(g *group, ch *consumer.Change) error {
 	if !c.replacesClassic || len(g.classic.members) == 0 || c.state.Written() {
 		return nil
 	}
+
 	var members []consumer.ClassicMember
 	for _, m := range g.classic.order {
-		cm := consumer.ClassicMember{Assignment: m.assignment, Generation: m.consumerEpoch,
-			Member: consumer.Member{ID: m.id, Instance: m.instance, ClientID: m.clientID,
-				ClientHost: m.clientHost, RebalanceTimeout: m.rebalanceTimeout, Classic: &consumer.Classic{SessionTimeout: m.sessionTimeout}}}
-		// The protocol that the classic group uses comes first, because the member's assignment is
-		// encoded for it.
-		for _, first := range []bool{true, false} {
-			for _, p := range m.protocols {
-				if (p.Name == g.classic.protocol) == first {
-					cm.Classic.Protocols = append(cm.Classic.Protocols, consumer.Protocol(p))
-				}
-			}
-		}
-		members = append(members, cm)
+		members = append(members, m.forUpgrade(g.classic.protocol))
 	}
+
 	if err := c.state.Upgrade(ch, s.coordinator.env(), g.classic.generation, members); err != nil {
 		s.log.Info("a classic group can't become a consumer group", "group", g.id, "error", err)
 		return notUpgradable(g.id, "the embedded consumer protocol is malformed. It may also be too large.")
 	}
 	return nil
+}
+
+// forUpgrade describes a classic member to package consumer. groupProtocol is the protocol that the classic group uses.
+func (m *member) forUpgrade(groupProtocol string) consumer.ClassicMember {
+	// The group's protocol comes first, because the member's assignment is encoded for it.
+	classic := &consumer.Classic{SessionTimeout: m.sessionTimeout}
+	for _, p := range m.protocols {
+		if p.Name == groupProtocol {
+			classic.Protocols = append(classic.Protocols, consumer.Protocol(p))
+		}
+	}
+	for _, p := range m.protocols {
+		if p.Name != groupProtocol {
+			classic.Protocols = append(classic.Protocols, consumer.Protocol(p))
+		}
+	}
+
+	return consumer.ClassicMember{
+		Assignment: m.assignment,
+		Generation: m.consumerEpoch,
+		Member: consumer.Member{
+			ID:               m.id,
+			Instance:         m.instance,
+			ClientID:         m.clientID,
+			ClientHost:       m.clientHost,
+			RebalanceTimeout: m.rebalanceTimeout,
+			Classic:          classic,
+		},
+	}
 }
 
 // endClassicWaits ends the timers and answers the requests of a classic group that becomes a
@@ -61,13 +80,16 @@ func (s *shard) endClassicWaits(g *group) {
 	if !g.consumer.replacesClassic {
 		return
 	}
+
 	for id := range c.pendingIDs {
 		s.dropPendingID(c, id)
 	}
 	if len(c.members) == 0 {
 		return
 	}
-	s.log.Info("a classic group becomes a consumer group", "group", g.id, "generation", c.generation, "members", len(c.members))
+
+	s.log.Info("a classic group becomes a consumer group",
+		"group", g.id, "generation", c.generation, "members", len(c.members))
 	s.StopTimer(&c.joinTimer)
 	s.StopTimer(&c.syncTimer)
 	for _, m := range c.order {
@@ -86,11 +108,13 @@ func (s *shard) revertToClassic(g *group) {
 	if g.consumer != nil && (g.consumer.inUse() || g.consumer.state.Written()) {
 		return // Another attempt is in progress.
 	}
+
 	g.consumer = nil
 	for _, m := range g.classic.order {
 		m.isNew = false
 		s.renewSession(m)
 	}
+
 	g.classic.state = Stable // This makes a new rebalance begin, whatever the state was.
 	s.rebalance(g, forced("the change to the consumer protocol has failed"))
 }
@@ -102,6 +126,7 @@ func (g *group) dropConsumerGroup(s *shard) {
 	ch := &consumer.Change{}
 	g.consumer.state.Tombstones(ch)
 	g.consumer = nil
+
 	for _, r := range ch.Records {
 		g.leftovers = append(g.leftovers, coord.Record(r))
 	}
@@ -119,13 +144,16 @@ func (g *group) deleteLeftovers(s *shard) (deleted bool) {
 	if g.deletingLeftovers {
 		return false
 	}
+
 	g.deletingLeftovers = true
 	batch := coord.Split(g.leftovers)[0]
 	s.Append(batch, func(_ int64, err error) {
-		if g.deletingLeftovers = false; err != nil {
+		g.deletingLeftovers = false
+		if err != nil {
 			s.log.Warn("the records of an unfinished upgrade could not be deleted", "group", g.id, "error", err)
 			return
 		}
+
 		g.leftovers = append([]coord.Record(nil), g.leftovers[len(batch):]...)
 		if g.deleteLeftovers(s) && g.classic.state == Empty {
 			s.writeEmptyGroup(g)
@@ -137,37 +165,53 @@ func (g *group) deleteLeftovers(s *shard) (deleted bool) {
 // mayDowngrade reports whether a consumer group should become a classic group, because no member
 // uses the consumer protocol any more.
 func (s *shard) mayDowngrade(g *group) bool {
-	c, set := g.consumer, &s.coordinator.cfg.Settings
-	return set.ConsumerDowngrade && !c.writing && !g.deleting && len(c.queue) == 0 && c.state.AllClassic() && c.state.Size() <= set.MaxGroupSize &&
-		c.downgradeTried != c.state.Epoch()
+	c := g.consumer
+	settings := &s.coordinator.cfg.Settings
+
+	busy := c.writing || g.deleting || len(c.queue) > 0
+	if !settings.ConsumerDowngrade || busy {
+		return false
+	}
+	return c.state.AllClassic() && c.state.Size() <= settings.MaxGroupSize && c.downgradeTried != c.state.Epoch()
 }
 
 // downgrade changes a consumer group into a classic group. Its members must join again.
 func (s *shard) downgrade(g *group) {
 	c := g.consumer
 	c.downgradeTried = c.state.Epoch() // If the write fails, there is one more attempt in each epoch.
+
 	var classic *classicGroup
-	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
-		if !c.state.AllClassic() {
-			return ErrNotAvailable
-		}
-		classic = s.downgraded(g)
-		c.state.Settle(ch, s.coordinator.env(), false) // No record of the group may follow its tombstones.
-		c.state.Tombstones(ch)
-		r := classic.record(g.id)
-		ch.Records = append(ch.Records, consumer.Record{Key: r.Key, Value: r.Value})
-		c.downgrading = true
-		return nil
-	}, then: func() {
-		s.log.Info("a consumer group becomes a classic group", "group", g.id, "generation", classic.generation, "members", len(classic.members))
-		waiting := c.queue
-		c.queue, g.consumer, g.classic = nil, nil, classic
-		for _, m := range classic.order {
-			s.renewSession(m)
-		}
-		s.rebalance(g, forced("the group has changed to the classic protocol"))
-		s.restartOps(waiting)
-	}, done: func(error) {}})
+	g.consumer.enqueue(operation{
+		run: func(ch *consumer.Change) error {
+			if !c.state.AllClassic() {
+				return ErrNotAvailable
+			}
+
+			classic = s.downgraded(g)
+			c.state.Settle(ch, s.coordinator.env(), false) // No record of the group may follow its tombstones.
+			c.state.Tombstones(ch)
+			r := classic.record(g.id)
+			ch.Records = append(ch.Records, consumer.Record{Key: r.Key, Value: r.Value})
+			c.downgrading = true
+			return nil
+		},
+		then: func() {
+			s.log.Info("a consumer group becomes a classic group",
+				"group", g.id, "generation", classic.generation, "members", len(classic.members))
+
+			waiting := c.queue
+			c.queue = nil
+			g.consumer = nil
+			g.classic = classic
+
+			for _, m := range classic.order {
+				s.renewSession(m)
+			}
+			s.rebalance(g, forced("the group has changed to the classic protocol"))
+			s.restartOps(waiting)
+		},
+		done: func(error) {},
+	})
 }
 
 // restartOps restarts the operations that were queued on a consumer group, after the group has become
@@ -181,21 +225,37 @@ func (s *shard) restartOps(waiting []operation) {
 // downgraded returns a classic group with the members and the generation of a consumer group.
 func (s *shard) downgraded(g *group) *classicGroup {
 	generation, members := g.consumer.state.Downgrade(s.coordinator.env())
+
 	classic := s.newClassicGroup(g, s.coordinator.WallTime())
-	classic.state, classic.generation, classic.protocolType = Stable, generation, consumerProtocol
+	classic.state = Stable
+	classic.generation = generation
+	classic.protocolType = consumerProtocol
+
 	for i := range members {
 		cm := &members[i]
-		m := &member{instance: cm.Instance, assignment: cm.Assignment, synced: true, consumerEpoch: cm.Generation, incarnation: incarnation{
-			id: cm.ID, clientID: cm.ClientID, clientHost: cm.ClientHost, sessionTimeout: cm.Classic.SessionTimeout, rebalanceTimeout: cm.RebalanceTimeout,
-		}}
+		m := &member{
+			instance:      cm.Instance,
+			assignment:    cm.Assignment,
+			synced:        true,
+			consumerEpoch: cm.Generation,
+			incarnation: incarnation{
+				id:               cm.ID,
+				clientID:         cm.ClientID,
+				clientHost:       cm.ClientHost,
+				sessionTimeout:   cm.Classic.SessionTimeout,
+				rebalanceTimeout: cm.RebalanceTimeout,
+			},
+		}
 		for _, p := range cm.Classic.Protocols {
 			m.protocols = append(m.protocols, Protocol(p))
 		}
 		m.timer = s.sessionTimer(g, m)
 		classic.add(m)
 	}
-	classic.leader, classic.protocol = classic.order[0].id, classic.chooseProtocol()
-	classic.readSubscriptions(s.coordinator.room().reserve())
+
+	classic.leader = classic.order[0].id
+	classic.protocol = classic.chooseProtocol()
+	classic.readSubscriptions(s.coordinator.headroom().reserve())
 	return classic
 }
 
@@ -206,43 +266,58 @@ func (s *shard) afterDowngrade(g *group, f func(error)) error {
 	if g.consumer.queueFull() {
 		return ErrNotAvailable
 	}
-	g.consumer.enqueue(operation{run: func(*consumer.Change) error { return nil }, done: func(err error) {
-		if errors.Is(err, errNowClassic) {
-			err = nil
-		}
-		f(err)
-	}})
+
+	g.consumer.enqueue(operation{
+		run: func(*consumer.Change) error { return nil },
+		done: func(err error) {
+			if errors.Is(err, errNowClassic) {
+				err = nil
+			}
+			f(err)
+		},
+	})
 	return nil
 }
 
 // makeEmptyClassic changes a consumer group without members into a classic group, and then calls
 // done, without the lock.
 func (s *shard) makeEmptyClassic(g *group, done func(error)) {
-	c, classic := g.consumer, s.newClassicGroup(g, s.coordinator.WallTime())
-	g.consumer.enqueue(operation{run: func(ch *consumer.Change) error {
-		if c.state.Size() > 0 {
-			return errHasMembers
-		}
-		c.state.Settle(ch, s.coordinator.env(), false) // as in downgrade
-		c.state.Tombstones(ch)
-		left, known := c.state.EmptySince()
-		if !known {
-			left = s.coordinator.WallTime()
-		}
-		if left > 0 && g.hasOffsets() {
-			// The joining client may never become a member. Offset retention then counts from when the last consumer
-			// left.
-			classic.since, classic.consumersLeft = left, left
-			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
-		}
-		return nil
-	}, then: func() {
-		if g.consumer == c && c.state.Size() == 0 {
-			// Other operations may be queued already. If the group stayed a consumer group for their sake, two classic
-			// members that join at the same time would trigger this conversion for each other endlessly.
-			waiting := c.queue
-			c.queue, g.consumer, g.classic = nil, nil, classic
-			s.restartOps(waiting)
-		}
-	}, done: done})
+	c := g.consumer
+	classic := s.newClassicGroup(g, s.coordinator.WallTime())
+
+	g.consumer.enqueue(operation{
+		run: func(ch *consumer.Change) error {
+			if c.state.Size() > 0 {
+				return errHasMembers
+			}
+
+			c.state.Settle(ch, s.coordinator.env(), false) // No record of the group may follow its tombstones.
+			c.state.Tombstones(ch)
+
+			emptySince, known := c.state.EmptySince()
+			if !known {
+				emptySince = s.coordinator.WallTime()
+			}
+			if emptySince > 0 && g.hasOffsets() {
+				// The joining client may never become a member. Offset retention then counts from when the last consumer
+				// left.
+				classic.since = emptySince
+				classic.consumersLeft = emptySince
+				ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
+			}
+			return nil
+		},
+		then: func() {
+			if g.consumer == c && c.state.Size() == 0 {
+				// Other operations may be queued already. If the group stayed a consumer group for their sake, two classic
+				// members that join at the same time would trigger this conversion for each other endlessly.
+				waiting := c.queue
+				c.queue = nil
+				g.consumer = nil
+				g.classic = classic
+				s.restartOps(waiting)
+			}
+		},
+		done: done,
+	})
 }

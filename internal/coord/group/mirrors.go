@@ -41,53 +41,84 @@ type Copied struct {
 // receives the topic of each skipped offset that differs from the source's. The caller retries after an error.
 func Copy(c *Coordinator, id string, offsets []Copied, done func(kept []string, err error)) {
 	var kept []string
-	askError(c, id, 0, func(err error) {
+	answer := func(err error) {
 		if err != nil {
 			done(nil, err)
 			return
 		}
 		done(kept, nil)
-	}, func(s *shard, done func(error)) {
-		if slices.ContainsFunc(offsets, func(o Copied) bool { m := c.cfg.mirror(o.Topic); return m == nil || m.Version != o.Version }) {
+	}
+
+	askError(c, id, 0, answer, func(s *shard, done func(error)) {
+		isOutdated := func(o Copied) bool {
+			m := c.cfg.mirror(o.Topic)
+			return m == nil || m.Version != o.Version
+		}
+		if slices.ContainsFunc(offsets, isOutdated) {
 			s.Reply(func() { done(ErrNotAvailable) })
 			return
 		}
+
+		// A share group has no committed offsets, so nothing is copied into it.
 		g, err := s.findOrCreate(id)
 		if err != nil || g.share != nil {
 			s.Reply(func() { done(err) })
 			return
 		}
+
 		var changed []CommitPartition
-		subscribes, empty := g.kind().subscriptions(), g.kind().deletable()
-		for _, o := range offsets {
-			tp := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
-			old, m := g.offsets[tp], c.cfg.mirror(o.Topic)
-			known := old != nil && old.topic == o.TopicID
-			moved := m == nil || !empty && subscribes(o.Topic) || g.pending.has(tp) || known && old.round == m.Round
-			same := known && old.offset == o.Offset && old.metadata == o.Metadata && len(g.writes) == 0
-			if !moved && !same {
-				changed = append(changed, o.CommitPartition)
-			} else if moved && (!known || old.offset != o.Offset) {
-				kept = append(kept, o.Topic)
-			}
-		}
+		changed, kept = s.offsetsToCopy(g, offsets)
 		g.commitForLink(s, changed, done)
 	})
+}
+
+// offsetsToCopy returns the source offsets that must be committed. kept has the topic of each offset that differs from
+// the source's and stays, because the group uses it in this cluster.
+func (s *shard) offsetsToCopy(g *group, offsets []Copied) (changed []CommitPartition, kept []string) {
+	subscribes := g.kind().subscriptions()
+	hasMembers := !g.kind().deletable()
+
+	for _, o := range offsets {
+		tp := record.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+		old := g.offsets[tp]
+		known := old != nil && old.topic == o.TopicID
+
+		m := s.coordinator.cfg.mirror(o.Topic)
+		committedHere := m != nil && known && old.round == m.Round
+		usedHere := m == nil || (hasMembers && subscribes(o.Topic)) || g.pending.has(tp) || committedHere
+		if usedHere {
+			if !known || old.offset != o.Offset {
+				kept = append(kept, o.Topic)
+			}
+			continue
+		}
+
+		// While a write is in flight, the offset in memory may be about to change.
+		unchanged := known && old.offset == o.Offset && old.metadata == o.Metadata && len(g.writes) == 0
+		if !unchanged {
+			changed = append(changed, o.CommitPartition)
+		}
+	}
+	return changed, kept
 }
 
 // commitForLink writes offsets without a round tag, unless that would overwrite an in-flight write.
 // done is called without the lock.
 func (g *group) commitForLink(s *shard, offsets []CommitPartition, done func(error)) {
-	written, err := g.beingWritten(), error(ErrNotAvailable)
+	written := g.beingWritten()
 	busy := slices.ContainsFunc(offsets, func(o CommitPartition) bool {
 		return written[record.TopicPartition{Topic: o.Topic, Partition: o.Partition}]
 	})
+
 	for i := range offsets {
 		offsets[i].LeaderEpoch = -1 // The source's epochs mean nothing here.
 		offsets[i].copied = true
 	}
+
+	err := ErrNotAvailable
 	if !busy && !g.deleting && !g.kind().changing() {
-		err = s.writeOffsets(g, &CommitRequest{RetentionMs: -1, Partitions: offsets}, func(each []error, err error) { done(cmp.Or(err, cmp.Or(each...))) })
+		req := &CommitRequest{RetentionMs: -1, Partitions: offsets}
+		err = s.writeOffsets(g, req, func(each []error, err error) { done(cmp.Or(err, cmp.Or(each...))) })
 	}
 	if err != nil {
 		s.Reply(func() { done(err) })
@@ -108,20 +139,37 @@ func Advance(c *Coordinator, index int32, gaps []Gap, done func(error)) {
 	for _, gap := range gaps {
 		byPartition[Gap{Topic: gap.Topic, Partition: gap.Partition}] = gap
 	}
-	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
-		s, all := st.(*shard), &outcomes{left: 1, done: func(err error) { done(struct{}{}, err) }}
+
+	answer := func(_ struct{}, err error) { done(err) }
+	coord.AskPartition(c.Runtime, index, answer, func(st coord.State, done func(struct{}, error)) {
+		s := st.(*shard)
+		all := newOutcomes(func(err error) { done(struct{}{}, err) })
 		for _, g := range s.sorted() {
-			var moved []CommitPartition
-			for _, tp := range sortedPartitions(g.offsets) {
-				o := g.offsets[tp]
-				if gap := byPartition[Gap{Topic: o.topic, Partition: tp.Partition}]; gap.From <= o.offset && o.offset < gap.To && !g.pending.has(tp) {
-					moved = append(moved, CommitPartition{Topic: tp.Topic, TopicID: o.topic, Partition: tp.Partition, Offset: gap.To, Metadata: o.metadata})
-				}
-			}
-			if len(moved) > 0 {
-				g.commitForLink(s, moved, all.add())
+			if advanced := g.offsetsPastGaps(byPartition); len(advanced) > 0 {
+				g.commitForLink(s, advanced, all.add())
 			}
 		}
 		s.Reply(func() { all.ended(nil) })
 	})
+}
+
+// offsetsPastGaps returns the commits that move the group's offsets to the ends of the gaps in which they lie. The keys
+// of gaps have only Topic and Partition set. Partitions with a pending offset are skipped.
+func (g *group) offsetsPastGaps(gaps map[Gap]Gap) (advanced []CommitPartition) {
+	for _, tp := range sortedPartitions(g.offsets) {
+		o := g.offsets[tp]
+		gap := gaps[Gap{Topic: o.topic, Partition: tp.Partition}]
+
+		inGap := gap.From <= o.offset && o.offset < gap.To
+		if inGap && !g.pending.has(tp) {
+			advanced = append(advanced, CommitPartition{
+				Topic:     tp.Topic,
+				TopicID:   o.topic,
+				Partition: tp.Partition,
+				Offset:    gap.To,
+				Metadata:  o.metadata,
+			})
+		}
+	}
+	return advanced
 }

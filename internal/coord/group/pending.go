@@ -25,6 +25,7 @@ type pendingOffset struct {
 // replaces another one of the same transaction.
 func (p *pendingOffsets) put(tp record.TopicPartition, producer int64, o *offset) (added bool) {
 	added = p.take(tp, producer) == nil
+
 	if p.byPartition == nil {
 		p.byPartition = map[record.TopicPartition][]pendingOffset{}
 	}
@@ -57,6 +58,7 @@ func (p *pendingOffsets) remove(tp record.TopicPartition, gone func(pendingOffse
 		p.bytes -= pendingSize(tp, o.offset)
 		return true
 	})
+
 	if len(left) > 0 {
 		p.byPartition[tp] = left
 	} else {
@@ -77,13 +79,16 @@ type transaction struct {
 	// number is the transaction's number, or 0 if its records were written before the shard was loaded.
 	number     int64
 	unanswered int // commits that wait for the transaction's coordinator or for the log
-	// The producer's commits are numbered in order of arrival. lastReceived is the latest sequence number, written is
-	// that of the last commit passed to the log, and marked is that of the last commit received before the producer's
-	// latest transaction marker.
-	lastReceived, written, marked int64
+
+	// The producer's commits get sequence numbers in order of arrival.
+	lastReceived     int64 // the latest sequence number
+	lastWritten      int64 // that of the last commit that was passed to the log
+	lastBeforeMarker int64 // that of the last commit that arrived before the producer's latest transaction marker
+
 	// epoch is the producer epoch of the last transaction marker, or 0 if no commit was waiting when a marker was
 	// written.
 	epoch int16
+
 	// offsets says which pending offsets the transaction has had. Tombstones may have removed some
 	// of them since.
 	offsets []pendingAt
@@ -110,11 +115,12 @@ func (s *shard) transaction(producer int64) *transaction {
 // beginCommit returns the sequence number of a newly received commit. When the commit completes, the
 // caller calls answered with the shard's lock held. answered calls idle if no other commit is in
 // flight.
-func (t *transaction) beginCommit(idle func()) (turn int64, answered func()) {
+func (t *transaction) beginCommit(idle func()) (sequence int64, answered func()) {
 	t.lastReceived++
 	t.unanswered++
 	return t.lastReceived, func() {
-		if t.unanswered--; t.unanswered == 0 {
+		t.unanswered--
+		if t.unanswered == 0 {
 			idle()
 		}
 	}
@@ -129,17 +135,22 @@ func (s *shard) forgetUnused(producer int64) {
 
 // putPending adds an offset to a producer's open transaction.
 func (s *shard) putPending(producer int64, g *group, tp record.TopicPartition, o *offset) {
-	if g.pending.put(tp, producer, o) {
-		t := s.transaction(producer)
-		id, n := g.id, pendingAtBytes+len(tp.Topic)
-		if last := len(t.offsets) - 1; last >= 0 && t.offsets[last].group == id {
-			id = t.offsets[last].group // Share the string: a recreated group has another copy of its id.
-		} else {
-			n += len(id)
-		}
-		t.offsets, t.bytes = append(t.offsets, pendingAt{id, tp}), t.bytes+n
-		s.addMemory(n)
+	if added := g.pending.put(tp, producer, o); !added {
+		return
 	}
+
+	t := s.transaction(producer)
+	id := g.id
+	size := pendingAtBytes + len(tp.Topic)
+	if last := len(t.offsets) - 1; last >= 0 && t.offsets[last].group == id {
+		id = t.offsets[last].group // Share the string: a recreated group has another copy of its id.
+	} else {
+		size += len(id)
+	}
+
+	t.offsets = append(t.offsets, pendingAt{id, tp})
+	t.bytes += size
+	s.addMemory(size)
 }
 
 // endTransaction turns the pending offsets of a producer's transaction into committed offsets, or drops them if the
@@ -149,26 +160,34 @@ func (s *shard) endTransaction(producer int64, commit bool) {
 	if t == nil {
 		return
 	}
+
 	ended := t.offsets
 	s.addMemory(-t.bytes)
-	t.offsets, t.bytes, t.marked = nil, 0, t.lastReceived
+	t.offsets = nil
+	t.bytes = 0
+	t.lastBeforeMarker = t.lastReceived
 	s.forgetUnused(producer)
-	nameOnly := false
+
+	// writeTopicIDs skips an offset while a transaction may replace it, so it is called again now.
+	needsTopicIDs := false
 	for i, p := range ended {
 		g := s.groups[p.group]
 		if g == nil {
 			continue
 		}
+
 		if o := g.pending.take(p.tp, producer); o != nil && commit {
 			g.put(p.tp, o)
 		}
 		if o := g.offsets[p.tp]; o != nil && o.nameOnly {
-			nameOnly = s.identified
+			needsTopicIDs = s.identified
 		}
-		if i == len(ended)-1 || ended[i+1].group != p.group {
-			if nameOnly {
+
+		lastOfGroup := i == len(ended)-1 || ended[i+1].group != p.group
+		if lastOfGroup {
+			if needsTopicIDs {
 				s.writeTopicIDs(g)
-				nameOnly = false
+				needsTopicIDs = false
 			}
 			s.discardUnused(g)
 		}

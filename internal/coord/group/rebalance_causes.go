@@ -41,8 +41,8 @@ func (s *shard) recordClassic(g *group, e rebalances.Event) {
 	}
 }
 
-// runObserved runs an operation, and notes in w what it has done to its member. One change may have many causes. Its
-// first departure is the most telling one, then its first join.
+// runObserved runs an operation, and records in w.cause what the operation has done to its member. One change may have
+// many causes. The first departure is reported if there is one, and otherwise the first join.
 func (m *membership) runObserved(w *changeWrite, op operation) error {
 	cause := op.cause
 	cause.Member = cmp.Or(cause.Member, op.member)
@@ -58,7 +58,7 @@ func (m *membership) runObserved(w *changeWrite, op operation) error {
 	switch {
 	case after == absent:
 		cause.Reason = cmp.Or(cause.Reason, adminapi.MemberLeft)
-	case w.cause.Reason == adminapi.MemberJoined:
+	case w.cause.Reason == adminapi.MemberJoined: // An earlier operation's join stays the cause.
 		return nil
 	case before == absent:
 		cause.Reason = adminapi.MemberJoined
@@ -70,8 +70,8 @@ func (m *membership) runObserved(w *changeWrite, op operation) error {
 	cause.Client = known.ClientID
 	cause.Host = known.ClientHost
 	w.cause = rebalances.Event{Rebalance: cause}
-	if se := m.sessions[cause.Member]; se != nil {
-		w.cause.Joined = se.began
+	if sess := m.sessions[cause.Member]; sess != nil {
+		w.cause.Joined = sess.began
 	}
 	return nil
 }
@@ -83,7 +83,7 @@ func (m *membership) recordChange(w *changeWrite) {
 	concernsMembers := e.Reason != "" || m.protocol.size() > 0
 	if e.Epoch > w.epochBefore && concernsMembers {
 		e.Reason = cmp.Or(e.Reason, adminapi.MetadataChanged)
-		m.s.recordRebalance(m.g, e)
+		m.shard.recordRebalance(m.group, e)
 	}
 }
 

@@ -19,8 +19,8 @@ const (
 	kindGroupMetadata   = 2
 )
 
-// Versions of the record values that are written. Like Kafka, these are the highest versions
-// without tagged fields, and the one with the topic's id.
+// Versions of the record values that are written. As in Kafka, they are the highest versions without tagged fields,
+// unless an offset needs a field that only another version has.
 const (
 	offsetCommitVersion  = 3
 	offsetTopicVersion   = 4 // has the topic's id
@@ -28,29 +28,42 @@ const (
 	groupMetadataVersion = 3
 )
 
+// offsetLeaderEpochVersion is the first version of an offset's value that has a leader epoch.
+const offsetLeaderEpochVersion = 3
+
 func offsetKey(group string, tp record.TopicPartition) []byte {
 	k := kmsg.OffsetCommitKey{Version: kindOffsetCommit, Group: group, Topic: tp.Topic, Partition: tp.Partition}
 	return k.AppendTo(nil)
 }
 
+// offsetRecord returns the record that stores a committed offset. parseOffset decodes its value.
 func offsetRecord(group string, tp record.TopicPartition, o *offset) coord.Record {
-	v := kmsg.OffsetCommitValue{Version: offsetCommitVersion, Offset: o.offset, LeaderEpoch: o.leaderEpoch, Metadata: o.metadata,
-		CommitTimestamp: o.committed}
+	v := kmsg.OffsetCommitValue{
+		Version:         offsetCommitVersion,
+		Offset:          o.offset,
+		LeaderEpoch:     o.leaderEpoch,
+		Metadata:        o.metadata,
+		CommitTimestamp: o.committed,
+	}
+
 	var id []byte
 	switch {
 	case o.expires >= 0:
 		// Version 1 has no field for the topic's id. So the id follows the value, where Kafka and
 		// earlier releases read no further.
-		v.Version, v.ExpireTimestamp = offsetExpiresVersion, o.expires
+		v.Version = offsetExpiresVersion
+		v.ExpireTimestamp = o.expires
 		if o.topic != (uuid.UUID{}) {
 			id = o.topic[:]
 		}
 	case o.topic != (uuid.UUID{}):
-		v.Version, v.TopicID = offsetTopicVersion, o.topic
+		v.Version = offsetTopicVersion
+		v.TopicID = o.topic
 		if o.round != 0 {
 			v.UnknownTags.Set(tagRound, binary.BigEndian.AppendUint32(nil, uint32(o.round)))
 		}
 	}
+
 	return coord.Record{Key: offsetKey(group, tp), Value: append(v.AppendTo(nil), id...)}
 }
 

@@ -25,14 +25,18 @@ type End struct {
 func Lower(c *Coordinator, index int32, ends []End, done func(error)) {
 	answer := func(_ struct{}, err error) { done(err) }
 	coord.AskPartition(c.Runtime, index, answer, func(st coord.State, done func(struct{}, error)) {
-		s, limits := st.(*shard), make(map[record.TopicPartition]int64, len(ends))
+		s := st.(*shard)
+		limits := make(map[record.TopicPartition]int64, len(ends))
 		for _, e := range ends {
 			limits[record.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = e.Offset
 		}
-		all := &outcomes{left: 1, done: func(err error) { done(struct{}{}, err) }}
+
+		all := newOutcomes(func(err error) { done(struct{}{}, err) })
 		for _, g := range s.sorted() {
 			ended := all.add()
-			s.afterWrites(g, func() { g.lower(s, limits, func(err error) { s.Reply(func() { ended(err) }) }) })
+			s.afterWrites(g, func() {
+				g.lower(s, limits, func(err error) { s.Reply(func() { ended(err) }) })
+			})
 			if g.share != nil && !s.unloaded {
 				g.share.recreate(limits, all.add())
 			}
@@ -41,14 +45,19 @@ func Lower(c *Coordinator, index int32, ends []End, done func(error)) {
 	})
 }
 
-// outcomes calls done with the first error of several operations, once all have ended.
+// outcomes calls done with the first error of several operations, once all have ended. It is safe for concurrent use.
 type outcomes struct {
 	mu   sync.Mutex
-	left int
+	left int // the number of operations that have not ended
 	err  error
 	done func(error)
 }
 
+// newOutcomes counts the caller as the first operation, so that done is not called while operations are still being
+// added. The caller must call ended after the last add.
+func newOutcomes(done func(error)) *outcomes { return &outcomes{left: 1, done: done} }
+
+// add counts another operation, which must call the returned function once.
 func (o *outcomes) add() (ended func(error)) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -58,9 +67,11 @@ func (o *outcomes) add() (ended func(error)) {
 
 func (o *outcomes) ended(err error) {
 	o.mu.Lock()
-	o.left, o.err = o.left-1, cmp.Or(o.err, err)
+	o.left--
+	o.err = cmp.Or(o.err, err)
 	last := o.left == 0
 	o.mu.Unlock()
+
 	if last {
 		o.done(o.err)
 	}
@@ -68,10 +79,11 @@ func (o *outcomes) ended(err error) {
 
 // lower rewrites the offsets that exceed their limits. done is called with the lock held.
 func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done func(error)) {
-	if s.unloaded || s.groups[g.id] != g || g.deleting {
+	if !s.canWrite(g) {
 		done(ErrNotAvailable)
 		return
 	}
+
 	var partitions []record.TopicPartition
 	var lowered []*offset
 	var records []coord.Record
@@ -80,14 +92,20 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 		if !limited {
 			continue
 		}
-		if slices.ContainsFunc(g.pending.byPartition[tp], func(p pendingOffset) bool { return p.offset.offset > end }) {
+
+		beyondEnd := func(p pendingOffset) bool { return p.offset.offset > end }
+		if slices.ContainsFunc(g.pending.byPartition[tp], beyondEnd) {
 			done(fmt.Errorf("an open transaction commits an offset of the group %q", g.id))
 			return
 		}
+
 		if old := g.offsets[tp]; old != nil && old.offset > end {
 			o := *old
-			o.offset, o.leaderEpoch = end, -1
-			partitions, lowered, records = append(partitions, tp), append(lowered, &o), append(records, offsetRecord(g.id, tp, &o))
+			o.offset = end
+			o.leaderEpoch = -1
+			partitions = append(partitions, tp)
+			lowered = append(lowered, &o)
+			records = append(records, offsetRecord(g.id, tp, &o))
 			s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of",
 				fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", end)
 		}
@@ -96,14 +114,15 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 		done(nil)
 		return
 	}
-	under := g.beginWrite(partitions)
+
+	inFlight := g.beginWrite(partitions)
 	s.AppendAll(coord.Split(records), func(first, count int, base int64) {
 		for i, o := range lowered[first : first+count] {
-			o.at = base + int64(i)
+			o.logOffset = base + int64(i)
 			g.put(partitions[first+i], o)
 		}
 	}, func(err error) {
-		g.endWrite(under)
+		g.endWrite(inFlight)
 		done(err)
 		s.writeEnded(g)
 	}, done)
@@ -111,21 +130,23 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 
 // recreate creates the group's state in each of the given partitions that should have the state but lacks it. done is
 // called without the lock.
-func (sg *shareGroup) recreate(in map[record.TopicPartition]int64, done func(error)) {
+func (sg *shareGroup) recreate(partitions map[record.TopicPartition]int64, done func(error)) {
 	var changes []ShareChange
 	for _, t := range sg.state.Topics() {
 		for p := range t.Ready {
-			if _, ok := in[record.TopicPartition{Topic: t.Name, Partition: p}]; ok && sg.env().Topics.WithID(t.ID) != nil {
+			_, recovered := partitions[record.TopicPartition{Topic: t.Name, Partition: p}]
+			if recovered && sg.env().Topics.WithID(t.ID) != nil {
 				changes = append(changes, creation(t, p))
 			}
 		}
 	}
 	if len(changes) == 0 {
-		sg.s.Reply(func() { done(nil) })
+		sg.shard.Reply(func() { done(nil) })
 		return
 	}
+
 	sg.call(changes, func(each []error) {
-		sg.s.Reply(func() { done(cmp.Or(each...)) })
+		sg.shard.Reply(func() { done(cmp.Or(each...)) })
 		sg.runQueue()
 	}, done)
 }
@@ -147,6 +168,7 @@ func (s *shard) recoveredAt(now int64) int64 {
 	if t == nil || int(s.Partition()) >= len(t.Partitions) {
 		return 0
 	}
+
 	r := t.Partitions[s.Partition()].Recovery
 	// A restored topic is created before its partitions are marked as Restoring.
 	if r.Unsettled() || r.Number == 0 && t.Origin != nil {

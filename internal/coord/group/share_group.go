@@ -22,11 +22,11 @@ type shareGroup struct {
 	changed int64
 
 	calls []*leaderCall // the calls to partition leaders that are in flight
-	// altered counts the administrative changes of the group. The result of a call that began before such a change is
-	// ignored.
-	altered int
-	retry   coord.Timer   // while this timer is set, idle starts no call
-	pause   time.Duration // the current backoff of retry, 0 after a success
+	// adminChanges counts the administrative changes of the group. The result of a call that began before such a change
+	// is ignored.
+	adminChanges int
+	retry        coord.Timer   // while this timer is set, idle starts no call
+	backoff      time.Duration // the current delay of retry, 0 after a success
 }
 
 // errIsShareGroup rejects requests about committed offsets, which a share group does not have.
@@ -48,6 +48,7 @@ func (s *shard) findShareGroup(id string, create bool) (*shareGroup, error) {
 			g.share = newShareGroup(s, g)
 		}
 	}
+
 	switch {
 	case err != nil:
 		return nil, err
@@ -66,21 +67,27 @@ func askShare[T any](c *Coordinator, id string, create bool, age time.Duration, 
 		done(none, ErrInvalidGroupID)
 		return
 	}
+
 	askRecent(c, id, age, done, func(s *shard, done func(T, error)) {
-		if sg, err := s.findShareGroup(id, create); err != nil {
+		sg, err := s.findShareGroup(id, create)
+		if err != nil {
 			s.Reply(func() { done(none, err) })
-		} else {
-			handle(sg, done)
+			return
 		}
+		handle(sg, done)
 	})
 }
 
 // replayShare replays a record of a share group.
 func (s *shard) replayShare(key, value []byte) error {
 	id, k, err := share.ParseKey(key)
-	g := s.groups[id]
-	if err != nil || g == nil && value == nil {
+	if err != nil {
 		return err
+	}
+
+	g := s.groups[id]
+	if g == nil && value == nil {
+		return nil // The tombstone has nothing to delete.
 	}
 	if g == nil {
 		g = s.create(id)
@@ -88,31 +95,33 @@ func (s *shard) replayShare(key, value []byte) error {
 	if g.share == nil {
 		g.share = newShareGroup(s, g)
 	}
-	if err = g.share.state.Replay(k, value); !g.share.state.Written() {
+
+	err = g.share.state.Replay(k, value)
+	if !g.share.state.Written() {
 		g.share = nil
 	}
 	return err
 }
 
 func (sg *shareGroup) env() *share.Env {
-	c := sg.s.coordinator
+	c := sg.shard.coordinator
 	return &share.Env{
 		Topics:    c.topics(),
 		Round:     c.cfg.mirrorRound,
 		Keeps:     sg.keeps,
 		MaxSize:   c.cfg.Settings.ShareMaxSize,
 		MaxBytes:  c.cfg.Limits.GroupBytes,
-		FreeBytes: c.room().forMembers(sg.g),
+		FreeBytes: c.headroom().forMembers(sg.group),
 	}
 }
 
 // keeps implements share.Env.Keeps.
 func (sg *shareGroup) keeps(topic string) bool {
-	image := sg.s.coordinator.cfg.Image
+	image := sg.shard.coordinator.cfg.Image
 	if image == nil {
 		return false
 	}
-	kept, _ := config.ParseKept(image().GroupConfigs.At(sg.g.id)[config.ShareKeep])
+	kept, _ := config.ParseKept(image().GroupConfigs.At(sg.group.id)[config.ShareKeep])
 	return kept[topic] > 0
 }
 
@@ -126,19 +135,24 @@ func (c *Coordinator) ShareHeartbeat(hb share.Heartbeat, done func(ConsumerAnswe
 		done(ConsumerAnswer{}, err)
 		return
 	}
-	askShare(c, hb.Group, hb.Epoch == 0, c.heartbeatAge(), done, func(sg *shareGroup, done func(ConsumerAnswer, error)) {
+
+	joins := hb.Epoch == 0
+	askShare(c, hb.Group, joins, c.heartbeatAge(), done, func(sg *shareGroup, done func(ConsumerAnswer, error)) {
 		var answer ConsumerAnswer
 		sg.enqueue(operation{
 			member: hb.ID,
 			run:    func(ch *consumer.Change) error { return sg.state.Begin(ch, sg.env(), &hb) },
 			assigned: func(ch *consumer.Change) error {
-				if answer.Answer = sg.state.Answer(ch, &hb); hb.Epoch < 0 {
-					return nil
+				answer.Answer = sg.state.Answer(ch, &hb)
+				if hb.Epoch < 0 {
+					return nil // The member has left.
 				}
+
 				timeout, interval := c.cfg.Share(hb.Group)
 				sg.renew(hb.ID, timeout)
-				if answer.Interval = interval; len(sg.state.Pending(sg.env())) > 0 {
-					answer.Interval = min(interval, max(eagerInterval, sg.pause))
+				answer.Interval = interval
+				if len(sg.state.Pending(sg.env())) > 0 {
+					answer.Interval = min(interval, max(eagerInterval, sg.backoff))
 				}
 				return nil
 			},
@@ -151,23 +165,29 @@ func (c *Coordinator) ShareHeartbeat(hb share.Heartbeat, done func(ConsumerAnswe
 func (c *Coordinator) DescribeShare(id string, done func(share.Description, error)) {
 	askShare(c, id, false, 0, done, func(sg *shareGroup, done func(share.Description, error)) {
 		var d share.Description
-		sg.enqueue(operation{run: func(*consumer.Change) error {
-			d = sg.state.Describe()
-			return nil
-		}, done: func(err error) { done(d, err) }})
+		sg.enqueue(operation{
+			run: func(*consumer.Change) error {
+				d = sg.state.Describe()
+				return nil
+			},
+			done: func(err error) { done(d, err) },
+		})
 	})
 }
 
 // The methods of protocol. Members have no rebalance timer.
 
-func (sg *shareGroup) active() bool          { return sg.g.share == sg && sg.s.groups[sg.g.id] == sg.g }
-func (sg *shareGroup) size() int             { return sg.state.Size() }
-func (sg *shareGroup) has(id string) bool    { return sg.state.Has(id) }
-func (sg *shareGroup) epoch(id string) int32 { return sg.state.Epoch(id) }
-func (sg *shareGroup) late(*session) bool    { return false }
+func (sg *shareGroup) active() bool {
+	return sg.group.share == sg && sg.shard.groups[sg.group.id] == sg.group
+}
+
+func (sg *shareGroup) size() int                { return sg.state.Size() }
+func (sg *shareGroup) has(id string) bool       { return sg.state.Has(id) }
+func (sg *shareGroup) epoch(id string) int32    { return sg.state.Epoch(id) }
+func (sg *shareGroup) missedStep(*session) bool { return false }
 
 func (sg *shareGroup) ended(_ error, proceed func()) {
-	sg.changed = sg.s.coordinator.WallTime()
+	sg.changed = sg.shard.coordinator.WallTime()
 	proceed()
 }
 
@@ -179,20 +199,27 @@ func (sg *shareGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
 }
 
 func (sg *shareGroup) idle() {
-	switch {
-	case sg.writing || len(sg.calls) > 0:
-	case !sg.state.Written():
-		sg.g.share = nil // Every attempt to join was rejected.
-	case !sg.retry.IsSet():
-		if pending := sg.state.Pending(sg.env()); len(pending) > 0 {
-			sg.prepare(pending, func(error) {})
-		}
+	if sg.writing || len(sg.calls) > 0 {
+		return
+	}
+	if !sg.state.Written() {
+		sg.group.share = nil // Every attempt to join was rejected.
+		return
+	}
+	if sg.retry.IsSet() {
+		return
+	}
+
+	if pending := sg.state.Pending(sg.env()); len(pending) > 0 {
+		sg.prepare(pending, func(error) {})
 	}
 }
 
 // The methods of kind. A share group has no committed offsets.
 
-func (sg *shareGroup) listed() Listed { return Listed{sg.g.id, TypeShare, sg.state.State(), TypeShare} }
+func (sg *shareGroup) listed() Listed {
+	return Listed{sg.group.id, TypeShare, sg.state.State(), TypeShare}
+}
 
 func (sg *shareGroup) deletable() bool {
 	return !sg.inUse() && len(sg.calls) == 0 && len(sg.state.Topics()) == 0
@@ -206,7 +233,7 @@ const sharePartitionBytes = 256
 func (sg *shareGroup) memory() int {
 	n := sg.state.Bytes() + memberBytes*sg.size()
 	for _, t := range sg.state.Topics() {
-		n += int(t.Ready) * (sharePartitionBytes + len(sg.g.id))
+		n += int(t.Ready) * (sharePartitionBytes + len(sg.group.id))
 	}
 	return n
 }
@@ -224,7 +251,7 @@ func (sg *shareGroup) checkDeleteOffsets() error                          { retu
 func (sg *shareGroup) subscriptions() func(string) bool { return func(string) bool { return false } }
 
 func (sg *shareGroup) loaded(s *shard) {
-	timeout, _ := s.coordinator.cfg.Share(sg.g.id)
+	timeout, _ := s.coordinator.cfg.Share(sg.group.id)
 	for _, id := range sg.state.Members() {
 		sg.renew(id, timeout)
 	}
@@ -240,23 +267,31 @@ func (sg *shareGroup) unloaded(s *shard) {
 
 // retention forgets deleted topics, and finds new partitions of the topics in share.keep.unfinished. A share group
 // expires only when it has no topics left.
-func (sg *shareGroup) retention(s *shard) func(string, *offset) (int64, bool) {
+func (sg *shareGroup) retention(s *shard) unusedSinceFunc {
 	gone := func(t share.Topic) bool { return s.coordinator.topics().WithID(t.ID) == nil }
-	if listed := sg.state.Topics(); slices.ContainsFunc(listed, gone) {
+	if tracked := sg.state.Topics(); slices.ContainsFunc(tracked, gone) {
 		s.afterRead(func() {
-			sg.enqueue(operation{run: func(ch *consumer.Change) error {
-				sg.state.Delete(ch, gone)
-				return nil
-			}, done: func(error) {}})
+			sg.enqueue(operation{
+				run: func(ch *consumer.Change) error {
+					sg.state.Delete(ch, gone)
+					return nil
+				},
+				done: func(error) {},
+			})
 		})
 	}
+
 	if len(sg.state.Unkept(sg.env())) > 0 {
 		s.afterRead(func() {
-			sg.enqueue(operation{run: func(ch *consumer.Change) error {
-				sg.state.Keep(ch, sg.env())
-				return nil
-			}, done: func(error) {}})
+			sg.enqueue(operation{
+				run: func(ch *consumer.Change) error {
+					sg.state.Keep(ch, sg.env())
+					return nil
+				},
+				done: func(error) {},
+			})
 		})
 	}
+
 	return func(string, *offset) (int64, bool) { return 0, false }
 }

@@ -43,6 +43,7 @@ func CopyStarts(c *Coordinator, id string, topics []CopiedStarts, done func(kept
 		done(nil, ErrInvalidGroupID)
 		return
 	}
+
 	answer := func(kept []string, err error) {
 		if !errors.Is(err, errWrongType) {
 			done(kept, err)
@@ -53,16 +54,18 @@ func CopyStarts(c *Coordinator, id string, topics []CopiedStarts, done func(kept
 		}
 		done(kept, nil)
 	}
+
 	askShare(c, id, true, 0, answer, func(sg *shareGroup, done func([]string, error)) {
 		var kept []string
 		var changes []ShareChange
 		failed := func(err error) { done(nil, err) }
+
 		sg.changeAlone(func(ch *consumer.Change) (err error) {
 			changes, kept, err = sg.follow(ch, topics)
 			return err
 		}, func() {
 			sg.call(changes, func(each []error) {
-				sg.s.Reply(func() { done(kept, cmp.Or(each...)) })
+				sg.shard.Reply(func() { done(kept, cmp.Or(each...)) })
 				sg.runQueue()
 			}, failed)
 		}, failed)
@@ -75,16 +78,20 @@ func (sg *shareGroup) follow(ch *consumer.Change, topics []CopiedStarts) (change
 	env := sg.env()
 	for _, copied := range topics {
 		t := env.Topics.WithID(copied.TopicID)
-		m := sg.s.coordinator.cfg.mirror(copied.Topic)
-		deleting := slices.ContainsFunc(sg.state.Topics(), func(t share.Topic) bool { return t.Deleting && t.ID == copied.TopicID })
+		m := sg.shard.coordinator.cfg.mirror(copied.Topic)
+		deleting := slices.ContainsFunc(sg.state.Topics(), func(tracked share.Topic) bool {
+			return tracked.Deleting && tracked.ID == copied.TopicID
+		})
 		if t == nil || m == nil || m.Version != copied.Version || deleting {
 			return nil, nil, ErrNotAvailable
 		}
+
 		if sg.state.Uses(env, t.Name) {
 			kept = append(kept, t.Name)
 			continue
 		}
-		sg.altered++
+
+		sg.adminChanges++
 		if err := sg.state.Follow(ch, env, *t, copied.Older); err != nil {
 			return nil, nil, err
 		}

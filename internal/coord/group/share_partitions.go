@@ -35,23 +35,28 @@ type leaderCall struct {
 	dropped func(error) // is called without the lock if the shard is unloaded first
 }
 
-// leastPause and mostPause bound the backoff after a failed call, which doubles each time.
-const leastPause, mostPause = 100 * time.Millisecond, 5 * time.Second
+// minBackoff and maxBackoff bound the backoff after a failed call, which doubles each time.
+const (
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 5 * time.Second
+)
 
 // call sends changes to the leaders of their partitions. The callback then gets the outcome of each change, with the
 // shard's lock held. If the shard is unloaded first, dropped is called instead.
 func (sg *shareGroup) call(changes []ShareChange, then func([]error), dropped func(error)) {
-	s, c := sg.s, &leaderCall{dropped}
+	s := sg.shard
+	c := &leaderCall{dropped}
 	sg.calls = append(sg.calls, c)
-	call := ShareCall{sg.g.id, s.Term(), s.coordinator.shareCalls.Add(1), changes}
-	var outcomes []error
+	call := ShareCall{Group: sg.group.id, Term: s.Term(), Sequence: s.coordinator.shareCalls.Add(1), Changes: changes}
+
+	var results []error
 	ended := s.Callback(func() {
 		sg.calls = slices.DeleteFunc(sg.calls, func(x *leaderCall) bool { return x == c })
-		then(outcomes)
+		then(results)
 	})
 	s.Reply(func() {
 		s.coordinator.cfg.ChangeShares(call, func(each []error) {
-			outcomes = each
+			results = each
 			ended()
 		})
 	})
@@ -66,8 +71,8 @@ func creation(t share.Topic, index int32) ShareChange {
 	return c
 }
 
-// prepare creates or removes the state in the partitions of pending topics, and writes which of
-// them are finished. The others are tried again. done is called without the lock.
+// prepare creates or removes the group's state in the partitions of pending topics. It then records in the log which
+// topics are finished. The others are retried after a backoff. done is called without the lock.
 func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 	var changes []ShareChange
 	for _, t := range topics {
@@ -79,35 +84,51 @@ func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 			changes = append(changes, c)
 		}
 	}
-	s, altered := sg.s, sg.altered
+
+	s := sg.shard
+	adminChanges := sg.adminChanges
 	sg.call(changes, func(each []error) {
-		var finished []share.Topic
-		var failure error
-		for _, t := range topics {
-			n := t.Partitions - t.Ready
-			if err := cmp.Or(each[:n]...); err != nil {
-				failure = fmt.Errorf("%w: topic %s: %v", ErrNotAvailable, t.Name, err)
-			} else {
-				finished = append(finished, t)
-			}
-			each = each[n:]
+		finished, failure := finishedTopics(topics, each)
+
+		// A failure is logged only once, when the backoff reaches its maximum.
+		if failure != nil && sg.backoff < maxBackoff && 2*sg.backoff >= maxBackoff {
+			s.log.Warn("failed to create or remove share group state; retrying", "group", sg.group.id, "error", failure)
 		}
-		if failure != nil && sg.pause < mostPause && 2*sg.pause >= mostPause {
-			s.log.Warn("failed to create or remove share group state; retrying", "group", sg.g.id, "error", failure)
-		}
-		sg.pause = min(max(2*sg.pause, leastPause), mostPause)
-		s.SetTimer(&sg.retry, s.coordinator.Now()+sg.pause) // The write may fail too.
-		sg.enqueue(operation{run: func(ch *consumer.Change) error {
-			if sg.altered != altered {
-				return ErrNotAvailable
-			}
-			sg.state.Finish(ch, finished)
-			return failure
-		}, then: func() {
-			sg.pause = 0
-			s.StopTimer(&sg.retry)
-		}, done: done})
+
+		// The timer is set even after a successful call, because the write may fail too.
+		sg.backoff = min(max(2*sg.backoff, minBackoff), maxBackoff)
+		s.SetTimer(&sg.retry, s.coordinator.Now()+sg.backoff)
+
+		sg.enqueue(operation{
+			run: func(ch *consumer.Change) error {
+				if sg.adminChanges != adminChanges {
+					return ErrNotAvailable
+				}
+				sg.state.Finish(ch, finished)
+				return failure
+			},
+			then: func() {
+				sg.backoff = 0
+				s.StopTimer(&sg.retry)
+			},
+			done: done,
+		})
 	}, done)
+}
+
+// finishedTopics returns the topics whose changes have all succeeded, and the error of the last topic that has failed.
+// each has the outcome for every partition that was not ready, in the order of topics.
+func finishedTopics(topics []share.Topic, each []error) (finished []share.Topic, failure error) {
+	for _, t := range topics {
+		n := t.Partitions - t.Ready
+		if err := cmp.Or(each[:n]...); err != nil {
+			failure = fmt.Errorf("%w: topic %s: %v", ErrNotAvailable, t.Name, err)
+		} else {
+			finished = append(finished, t)
+		}
+		each = each[n:]
+	}
+	return finished, failure
 }
 
 // administer is changeAlone for a change that needs a group without members.
@@ -116,7 +137,7 @@ func (sg *shareGroup) administer(change func(*consumer.Change) error, then func(
 		if sg.size() > 0 {
 			return consumer.Errorf(ErrNonEmptyGroup, "The group is not empty.")
 		}
-		sg.altered++
+		sg.adminChanges++
 		return change(ch)
 	}, then, failed)
 }
@@ -125,14 +146,19 @@ func (sg *shareGroup) administer(change func(*consumer.Change) error, then func(
 // called with the shard's lock held, and must answer the request. Otherwise failed is called without the lock.
 func (sg *shareGroup) changeAlone(change func(*consumer.Change) error, then func(), failed func(error)) {
 	called := false
-	sg.enqueue(operation{alone: true, run: change, then: func() {
-		called = true
-		then()
-	}, done: func(err error) {
-		if !called {
-			failed(cmp.Or(err, ErrNotCoordinator))
-		}
-	}})
+	sg.enqueue(operation{
+		alone: true,
+		run:   change,
+		then: func() {
+			called = true
+			then()
+		},
+		done: func(err error) {
+			if !called {
+				failed(cmp.Or(err, ErrNotCoordinator))
+			}
+		},
+	})
 }
 
 // dropTopics removes the state in some of the group's topics, and passes these topics to done.
@@ -145,18 +171,21 @@ func (sg *shareGroup) dropTopics(which func(share.Topic) bool, done func([]share
 	}, func() { sg.prepare(marked, answer) }, answer)
 }
 
-// delete is the first step of Coordinator.Delete for a group that is not deletable as it is.
+// delete is the first step of Coordinator.Delete for a group that is not deletable yet. It removes the group's state
+// from all partitions, and then calls Coordinator.Delete again.
 func (sg *shareGroup) delete(done func(error)) {
-	if sg.queueFull() || sg.size() == 0 && len(sg.state.Topics()) == 0 {
-		sg.s.Reply(func() { done(ErrNotAvailable) })
+	onlyBusy := sg.size() == 0 && len(sg.state.Topics()) == 0 // Only a write or a call in flight prevents the deletion.
+	if sg.queueFull() || onlyBusy {
+		sg.shard.Reply(func() { done(ErrNotAvailable) })
 		return
 	}
+
 	sg.dropTopics(func(share.Topic) bool { return true }, func(_ []share.Topic, err error) {
 		if err != nil {
 			done(err)
 			return
 		}
-		sg.s.coordinator.Delete(sg.g.id, done)
+		sg.shard.coordinator.Delete(sg.group.id, done)
 	})
 }
 
@@ -174,19 +203,22 @@ func (c *Coordinator) AlterShareOffsets(id string, changes []ShareChange, done f
 	askShare(c, id, true, 0, done, func(sg *shareGroup, done func([]error, error)) {
 		failed := func(err error) { done(nil, err) }
 		sg.administer(func(ch *consumer.Change) error {
-			env, names := sg.env(), map[string]bool{}
+			env := sg.env()
+			names := map[string]bool{}
 			for _, c := range changes {
 				if t := env.Topics.WithID(c.Topic); t != nil {
 					names[t.Name] = true
 				}
 			}
-			if slices.ContainsFunc(sg.state.Topics(), func(t share.Topic) bool { return t.Deleting && names[t.Name] }) {
+
+			isBeingDeleted := func(t share.Topic) bool { return t.Deleting && names[t.Name] }
+			if slices.ContainsFunc(sg.state.Topics(), isBeingDeleted) {
 				return ErrNotAvailable
 			}
 			return sg.state.Alter(ch, env, slices.Sorted(maps.Keys(names)))
 		}, func() {
 			sg.call(changes, func(each []error) {
-				sg.s.Reply(func() { done(each, nil) })
+				sg.shard.Reply(func() { done(each, nil) })
 				sg.runQueue()
 			}, failed)
 		}, failed)

@@ -34,19 +34,24 @@ func (s *shard) findStreamsGroup(id string, joins bool) (*streamsGroup, error) {
 		find = s.findOrCreate
 	}
 	g, err := find(id)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case g.streams != nil && g.streams.queueFull():
-		return nil, ErrNotAvailable
-	case g.streams != nil:
-	case !joins || !g.isClassic() || len(g.classic.members) > 0:
-		return nil, wrongType(id, TypeStreams)
-	case !g.classic.deletable() || !g.deleteLeftovers(s):
-		return nil, ErrNotAvailable
-	default:
-		g.streams = newStreamsGroup(s, g)
 	}
+
+	if g.streams != nil {
+		if g.streams.queueFull() {
+			return nil, ErrNotAvailable
+		}
+		return g.streams, nil
+	}
+
+	if !joins || !g.isClassic() || len(g.classic.members) > 0 {
+		return nil, wrongType(id, TypeStreams)
+	}
+	if !g.classic.deletable() || !g.deleteLeftovers(s) {
+		return nil, ErrNotAvailable
+	}
+	g.streams = newStreamsGroup(s, g)
 	return g.streams, nil
 }
 
@@ -56,6 +61,7 @@ func (s *shard) replayStreams(key, value []byte) error {
 	if err != nil {
 		return err
 	}
+
 	g := s.groups[id]
 	if g == nil {
 		g = s.create(id) // Loaded discards it if it has only tombstones.
@@ -63,7 +69,9 @@ func (s *shard) replayStreams(key, value []byte) error {
 	if g.streams == nil {
 		g.streams = newStreamsGroup(s, g)
 	}
-	if err = g.streams.state.Replay(k, value); !g.streams.state.Written() {
+
+	err = g.streams.state.Replay(k, value)
+	if !g.streams.state.Written() {
 		g.streams = nil
 	}
 	return err
@@ -72,29 +80,34 @@ func (s *shard) replayStreams(key, value []byte) error {
 // StreamsHeartbeat handles the heartbeat of a streams group's member, with which it also joins and
 // leaves. The caller must handle streams.ErrUnconfirmed.
 func (c *Coordinator) StreamsHeartbeat(hb streams.Heartbeat, done func(streams.Answer, error)) {
-	var a streams.Answer
+	var answer streams.Answer
 	if err := hb.Check(); err != nil {
-		done(a, err)
+		done(answer, err)
 		return
 	}
+
 	askRecent(c, hb.Group, c.heartbeatAge(), done, func(s *shard, done func(streams.Answer, error)) {
 		sg, err := s.findStreamsGroup(hb.Group, hb.MemberEpoch == 0)
 		if err != nil {
-			s.Reply(func() { done(a, err) })
+			s.Reply(func() { done(answer, err) })
 			return
 		}
+
 		op := operation{
 			member: hb.MemberID,
 			run:    func(ch *consumer.Change) error { return sg.state.Begin(ch, sg.env, &hb) },
-			done:   func(err error) { done(a, err) },
+			done:   func(err error) { done(answer, err) },
 		}
-		if hb.MemberEpoch < 0 {
-			a.Default()
-			a.MemberID, a.MemberEpoch, a.Status = hb.MemberID, hb.MemberEpoch, []streams.Status{}
+		if hb.MemberEpoch < 0 { // The member leaves, and gets no assignment.
+			answer.Default()
+			answer.MemberID = hb.MemberID
+			answer.MemberEpoch = hb.MemberEpoch
+			answer.Status = []streams.Status{}
 		} else {
 			op.assigned = func(ch *consumer.Change) (err error) {
-				if a, err = sg.state.Answer(ch, sg.env, &hb); err == nil {
-					sg.watch(hb.MemberID, sg.env.SessionTimeout, a.Stepped)
+				answer, err = sg.state.Answer(ch, sg.env, &hb)
+				if err == nil {
+					sg.renewSession(hb.MemberID, sg.env.SessionTimeout, answer.Stepped)
 				}
 				return err
 			}
@@ -114,15 +127,19 @@ func (c *Coordinator) StreamsMeasured(id, member string, ends []kmsg.TaskOffset)
 	})
 }
 
-// watch renews a member's session, and starts or stops the timer within which the member must revoke tasks. anew
-// restarts a timer that is already running.
-func (sg *streamsGroup) watch(id string, session time.Duration, anew bool) {
-	se := sg.renew(id, session)
-	if timeout, must := sg.state.Revoking(id); !must {
-		sg.s.StopTimer(&se.rebalance)
-	} else if anew || !se.rebalance.IsSet() {
-		se.waitEnd = sg.s.coordinator.Now() + timeout
-		sg.s.SetTimer(&se.rebalance, se.waitEnd)
+// renewSession renews a member's session, and starts or stops the timer within which the member must revoke tasks. If
+// restart is set, a timer that is already running begins again.
+func (sg *streamsGroup) renewSession(id string, sessionTimeout time.Duration, restart bool) {
+	sess := sg.renew(id, sessionTimeout)
+
+	timeout, mustRevoke := sg.state.Revoking(id)
+	if !mustRevoke {
+		sg.shard.StopTimer(&sess.rebalance)
+		return
+	}
+	if restart || !sess.rebalance.IsSet() {
+		sess.stepDeadline = sg.shard.coordinator.Now() + timeout
+		sg.shard.SetTimer(&sess.rebalance, sess.stepDeadline)
 	}
 }
 
@@ -134,18 +151,24 @@ func (c *Coordinator) DescribeStreams(id string, done func(streams.Description, 
 		done(d, ErrInvalidGroupID)
 		return
 	}
+
 	ask(c, id, done, func(s *shard, done func(streams.Description, error)) {
 		sg, err := s.findStreamsGroup(id, false)
 		if err != nil {
 			s.Reply(func() { done(d, err) })
 			return
 		}
-		sg.enqueue(operation{run: func(*consumer.Change) error {
-			if d = sg.state.Describe(sg.env); !sg.state.Written() {
-				return NotFound(id)
-			}
-			return nil
-		}, done: func(err error) { done(d, err) }})
+
+		sg.enqueue(operation{
+			run: func(*consumer.Change) error {
+				d = sg.state.Describe(sg.env)
+				if !sg.state.Written() {
+					return NotFound(id)
+				}
+				return nil
+			},
+			done: func(err error) { done(d, err) },
+		})
 	})
 }
 
@@ -155,36 +178,47 @@ func (sg *streamsGroup) joinClassic(req *JoinRequest, done func(JoinResult, erro
 	if sg.queueFull() {
 		return ErrNotAvailable
 	}
-	s, g := sg.s, sg.g
+
+	s := sg.shard
+	g := sg.group
 	var classic *classicGroup
-	sg.enqueue(operation{alone: true, run: func(ch *consumer.Change) error {
-		switch {
-		case sg.size() > 0:
-			return ErrInconsistentProtocol
-		case req.Member != "":
-			return ErrUnknownMember
-		}
-		sg.settle(ch, false)
-		left := sg.state.EmptySince()
-		if sg.state.Clear(ch); left > 0 && g.hasOffsets() { // as in makeEmptyClassic
-			classic = s.newClassicGroup(g, left)
-			classic.consumersLeft = left
-			ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
-		}
-		return nil
-	}, then: func() { g.classic = cmp.Or(classic, g.classic) }, done: func(err error) {
-		if err != nil {
-			done(JoinResult{Member: req.Member}, err)
-			return
-		}
-		s.coordinator.Join(*req, done)
-	}})
+	sg.enqueue(operation{
+		alone: true,
+		run: func(ch *consumer.Change) error {
+			switch {
+			case sg.size() > 0:
+				return ErrInconsistentProtocol
+			case req.Member != "":
+				return ErrUnknownMember
+			}
+
+			sg.settle(ch, false)
+			emptySince := sg.state.EmptySince()
+			sg.state.Clear(ch)
+
+			// As in makeEmptyClassic, offset retention counts from when the last member left.
+			if emptySince > 0 && g.hasOffsets() {
+				classic = s.newClassicGroup(g, emptySince)
+				classic.consumersLeft = emptySince
+				ch.Records = append(ch.Records, consumer.Record(classic.record(g.id)))
+			}
+			return nil
+		},
+		then: func() { g.classic = cmp.Or(classic, g.classic) },
+		done: func(err error) {
+			if err != nil {
+				done(JoinResult{Member: req.Member}, err)
+				return
+			}
+			s.coordinator.Join(*req, done)
+		},
+	})
 	return nil
 }
 
 // The methods of protocol.
 
-func (sg *streamsGroup) active() bool          { return sg.g.streams == sg }
+func (sg *streamsGroup) active() bool          { return sg.group.streams == sg }
 func (sg *streamsGroup) size() int             { return sg.state.Size() }
 func (sg *streamsGroup) has(id string) bool    { return sg.state.Has(id) }
 func (sg *streamsGroup) epoch(id string) int32 { return sg.state.Epoch(id) }
@@ -194,39 +228,52 @@ func (sg *streamsGroup) settle(ch *consumer.Change, assigns bool) {
 	sg.state.Settle(ch, sg.env, assigns)
 }
 
-func (sg *streamsGroup) late(se *session) bool {
-	_, must := sg.state.Revoking(se.id)
-	if must {
-		sg.s.log.Info("a member did not revoke its tasks within the rebalance timeout", "group", sg.g.id, "member", se.id, "epoch", sg.epoch(se.id))
+func (sg *streamsGroup) missedStep(sess *session) bool {
+	_, mustRevoke := sg.state.Revoking(sess.id)
+	if mustRevoke {
+		sg.shard.log.Info("a member did not revoke its tasks within the rebalance timeout",
+			"group", sg.group.id, "member", sess.id, "epoch", sg.epoch(sess.id))
 	}
-	return must
+	return mustRevoke
 }
 
 func (sg *streamsGroup) begin() func(*consumer.Change) ([]coord.Record, error) {
-	c, before, planned := sg.s.coordinator, sg.state.Bytes(), sg.state.Planned()
-	sg.env = &streams.Env{Settings: c.cfg.Streams(sg.g.id), Topics: c.topics(), Now: c.Now(), WallTime: c.WallTime(),
-		MaxDescribed: c.cfg.Limits.GroupBytes, MaxBytes: before + min(c.room().forMembers(sg.g), math.MaxInt-before)}
+	c := sg.shard.coordinator
+	before := sg.state.Bytes()
+	planned := sg.state.Planned()
+	sg.env = &streams.Env{
+		Settings:     c.cfg.Streams(sg.group.id),
+		Topics:       c.topics(),
+		Now:          c.Now(),
+		WallTime:     c.WallTime(),
+		MaxDescribed: c.cfg.Limits.GroupBytes,
+		MaxBytes:     before + min(c.headroom().forMembers(sg.group), math.MaxInt-before),
+	}
+
 	return func(ch *consumer.Change) (records []coord.Record, err error) {
-		budget := c.room().reserve()
+		// A change may use the reserve, unless it more than doubles the number of tasks in the target.
+		budget := c.headroom().reserve()
 		if sg.state.Planned() > 2*planned {
-			budget = c.room().free()
-			if len(sg.g.offsets) > 0 || sg.g.returned { // The reserve is for applications that have run before.
-				budget = c.room().forMembers(sg.g)
+			budget = c.headroom().free()
+			if len(sg.group.offsets) > 0 || sg.group.returned { // The reserve is for applications that have run before.
+				budget = c.headroom().forMembers(sg.group)
 			}
 		}
 		if sg.state.Bytes()-before > budget {
 			return nil, errNoMemory
 		}
+
+		// Once the streams group is in the log, it replaces the record of the classic group that it was before.
 		if sg.state.Written() {
-			records = classicKind{sg.g}.tombstones()
+			records = classicKind{sg.group}.tombstones()
 		}
 		return append(records, logRecords(ch.Records)...), nil
 	}
 }
 
 func (sg *streamsGroup) ended(err error, proceed func()) {
-	if err == nil && sg.state.Written() && sg.g.classic.hasRecord() {
-		sg.g.classic = sg.s.newClassicGroup(sg.g, sg.s.coordinator.WallTime())
+	if err == nil && sg.state.Written() && sg.group.classic.hasRecord() {
+		sg.group.classic = sg.shard.newClassicGroup(sg.group, sg.shard.coordinator.WallTime())
 	}
 	if errors.Is(err, errNoMemory) {
 		sg.state.Shrink()
@@ -237,14 +284,14 @@ func (sg *streamsGroup) ended(err error, proceed func()) {
 func (sg *streamsGroup) idle() {
 	sg.env = nil // It would keep old topics in memory.
 	if !sg.inUse() && !sg.state.Written() {
-		sg.g.streams = nil
+		sg.group.streams = nil
 	}
 }
 
 // The methods of kind.
 
 func (sg *streamsGroup) listed() Listed {
-	return Listed{sg.g.id, TypeStreams, sg.state.State(sg.s.coordinator.topics()), TypeStreams}
+	return Listed{sg.group.id, TypeStreams, sg.state.State(sg.shard.coordinator.topics()), TypeStreams}
 }
 
 func (sg *streamsGroup) hasOnlyOffsets() bool             { return false }
@@ -257,9 +304,9 @@ func (sg *streamsGroup) checkDeleteOffsets() error        { return nil }
 func (sg *streamsGroup) subscriptions() func(string) bool { return sg.state.Reads }
 
 func (sg *streamsGroup) loaded(s *shard) {
-	timeout := s.coordinator.cfg.Streams(sg.g.id).SessionTimeout
+	timeout := s.coordinator.cfg.Streams(sg.group.id).SessionTimeout
 	for _, id := range sg.state.Members() {
-		sg.watch(id, timeout, true)
+		sg.renewSession(id, timeout, true)
 	}
 }
 
@@ -272,15 +319,15 @@ func (sg *streamsGroup) resume(*shard) {
 }
 
 func (sg *streamsGroup) checkCommit(_ *shard, req *CommitRequest) error {
-	const withEpochs = 9 // the version of OffsetCommit
 	switch {
 	case req.Generation < 0 && sg.size() == 0:
 		return nil // The sender is an administrator.
 	case !sg.has(req.Member):
 		return ErrUnknownMember
-	case req.Version < withEpochs:
+	case req.Version < commitWithEpochsVersion:
 		return consumer.ErrUnsupportedVersion
 	}
+
 	for _, p := range req.Partitions {
 		if err := sg.state.CheckCommit(req.Member, req.Generation, p.Topic, p.Partition); err != nil {
 			return err
@@ -296,6 +343,7 @@ func (sg *streamsGroup) checkTransactional(s *shard, req *TxnCommitRequest) erro
 func (sg *streamsGroup) checkFetch(req *FetchRequest) error {
 	switch {
 	case req.Member == nil && req.Epoch < 0:
+		return nil // The sender does not claim to be a member.
 	case req.Member == nil || !sg.has(*req.Member):
 		return ErrUnknownMember
 	case req.Epoch != sg.epoch(*req.Member):
@@ -304,7 +352,7 @@ func (sg *streamsGroup) checkFetch(req *FetchRequest) error {
 	return nil
 }
 
-func (sg *streamsGroup) retention(*shard) func(string, *offset) (int64, bool) {
+func (sg *streamsGroup) retention(*shard) unusedSinceFunc {
 	if sg.writing {
 		return nil
 	}

@@ -36,13 +36,15 @@ type TxnCommitRequest struct {
 	Replaced ReplacedFunc
 }
 
-// CommitTransactional commits offsets which become the group's when the producer's transaction is
-// committed. done gets an error for the request, or one for each partition, which is nil if its
-// offset is in the log.
+// CommitTransactional commits offsets that take effect when the producer's transaction commits. done gets an error for
+// the request, or one for each partition, which is nil if its offset is in the log. A commit has three steps:
 //
-// Errors are also those of Config.Join, partition.ErrTransaction and
-// partition.ErrInvalidProducerEpoch. ErrLoading may also mean that the transaction's coordinator
-// can't be asked at the moment.
+//  1. The shard checks that the sender may commit, and gives the commit a sequence number.
+//  2. Config.Join asks the transaction coordinator to which transaction the commit belongs. No lock is held meanwhile.
+//  3. The shard checks the sender again, and writes the offsets (writePending).
+//
+// The errors include those of Config.Join, partition.ErrTransaction and partition.ErrInvalidProducerEpoch. ErrLoading
+// may also mean that the transaction coordinator can't be asked at the moment.
 func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each []error, err error)) {
 	switch {
 	case req.Group == "":
@@ -52,27 +54,39 @@ func (c *Coordinator) CommitTransactional(req TxnCommitRequest, done func(each [
 		done(nil, ErrNotAvailable)
 		return
 	}
+
 	c.checkedTransactional(&req, done, func(asked *shard, done func([]error, error)) error {
-		join := partition.JoinRequest{ID: req.TransactionalID, ProducerID: req.ProducerID, Epoch: req.Epoch,
-			Topic: Topic, TopicID: topicID(c.topics(), Topic), Partition: asked.Partition(), Add: req.Version >= txnCommitJoins}
-		turn, answered := asked.transaction(req.ProducerID).beginCommit(func() { asked.forgetUnused(req.ProducerID) })
+		join := partition.JoinRequest{
+			ID:         req.TransactionalID,
+			ProducerID: req.ProducerID,
+			Epoch:      req.Epoch,
+			Topic:      Topic,
+			TopicID:    topicID(c.topics(), Topic),
+			Partition:  asked.Partition(),
+			Add:        req.Version >= txnCommitJoins,
+		}
+
+		sequence, answered := asked.transaction(req.ProducerID).beginCommit(func() { asked.forgetUnused(req.ProducerID) })
 		answered = asked.Callback(answered)
 		answer := func(each []error, err error) {
 			answered()
 			done(each, err)
 		}
+
 		asked.Reply(func() {
 			c.cfg.Join(join, func(number int64, err error) {
 				if err != nil {
 					answer(nil, joinError(err))
 					return
 				}
+
 				// The member may have lost its partitions meanwhile.
 				c.checkedTransactional(&req, answer, func(s *shard, done func([]error, error)) error {
 					if s != asked {
-						return ErrNotCoordinator // A shard that was loaded since does not know which transactions have begun before. See writePending.
+						// A shard that was loaded since then does not know which transactions began earlier. See writePending.
+						return ErrNotCoordinator
 					}
-					return s.writePending(&req, number, turn, done)
+					return s.writePending(&req, number, sequence, done)
 				})
 			})
 		})
@@ -95,23 +109,26 @@ func (c *Coordinator) checkedTransactional(req *TxnCommitRequest, done func([]er
 		g, err := s.find(req.Group)
 		switch {
 		case errors.Is(err, ErrGroupNotFound) && req.Generation < 0:
-			err = nil
+			err = nil // The sender is not a member, so writePending may create the group.
 		case errors.Is(err, ErrGroupNotFound) && req.Version < txnCommitErrors:
 			err = ErrIllegalGeneration
 		case err != nil:
+		// The error is the answer.
 		case g.kind().changing():
-			if err = s.afterDowngrade(g, func(err error) {
+			err = s.afterDowngrade(g, func(err error) {
 				if err != nil {
 					done(nil, err)
 					return
 				}
 				c.checkedTransactional(req, done, f)
-			}); err == nil {
-				return
+			})
+			if err == nil {
+				return // The callback checks the commit again.
 			}
 		default:
 			err = s.checkTransactional(g, req)
 		}
+
 		if err == nil {
 			err = f(s, done)
 		}
@@ -131,10 +148,13 @@ func (s *shard) checkTransactional(g *group, req *TxnCommitRequest) error {
 	return g.kind().checkTransactional(s, req)
 }
 
+// checkTransactional returns nil if the sender is a member of the current generation, or if it sends no generation and
+// the group is empty.
 func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 	if req.Generation < 0 && c.state == Empty {
 		return nil
 	}
+
 	m, err := c.find(req.Member, req.Instance)
 	if err == nil && !c.isCurrent(m, req.Generation) {
 		err = ErrIllegalGeneration
@@ -143,57 +163,82 @@ func (c *classicGroup) checkTransactional(req *TxnCommitRequest) error {
 }
 
 // writePending writes the offsets of a commit that is allowed. It returns an error, or answers with done. number
-// identifies the transaction to which the transaction coordinator has assigned the commit. turn is the commit's
+// identifies the transaction to which the transaction coordinator has assigned the commit. sequence is the commit's
 // sequence number from beginCommit.
-func (s *shard) writePending(req *TxnCommitRequest, number, turn int64, done func([]error, error)) error {
-	// The transaction coordinator's response may have been delayed. The partition rejects a commit
-	// whose transaction has ended, unless the next one has begun there with the same epoch.
+func (s *shard) writePending(req *TxnCommitRequest, number, sequence int64, done func([]error, error)) error {
 	t := s.transaction(req.ProducerID)
-	if req.Epoch < t.epoch {
-		return partition.ErrInvalidProducerEpoch // Clients recover from this error, unlike from the one below.
+	if err := t.checkOrder(req, number, sequence); err != nil {
+		return err
 	}
-	// An older client adds the group to a transaction only after the markers of the previous transaction. So its commit
-	// from before a marker belongs to an ended transaction, whatever its number is. The error is final, because a
-	// second attempt would join the next transaction.
-	if number < t.number || turn <= t.marked && req.Version < txnCommitJoins {
-		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended", partition.ErrTransaction, req.ProducerID)
-	}
-	if turn < t.written {
-		// The producer has probably retried this commit and moved on, so writing it now would rewind
-		// the offsets. A client that still waits for it retries.
-		return ErrLoading
-	}
+
 	g, err := s.findOrCreate(req.Group)
 	if err != nil {
 		return err
 	}
-	if most := s.coordinator.cfg.Limits.PendingOffsets; max(len(t.offsets), g.pending.count)+len(req.Partitions) > most {
-		s.log.Warn("a commit in a transaction is refused: too many offsets wait for the ends of transactions", "group", g.id, "producer", req.ProducerID,
-			"transaction", len(t.offsets), "group_total", g.pending.count, "limit", most)
+
+	limit := s.coordinator.cfg.Limits.PendingOffsets
+	if max(len(t.offsets), g.pending.count)+len(req.Partitions) > limit {
+		s.log.Warn("a commit in a transaction is refused: too many offsets wait for the ends of transactions",
+			"group", g.id, "producer", req.ProducerID,
+			"transaction", len(t.offsets), "group_total", g.pending.count, "limit", limit)
 		s.discardUnused(g)
 		return ErrNotAvailable
 	}
+
 	w := s.newCommitWrite(req.Partitions, -1, done)
 	w.replaced = req.Replaced
 	for i, tp := range w.partitions {
 		w.bytes += pendingSize(tp, w.offsets[i]) + g.keyBytes()
 	}
+
 	w.append = func(records []coord.Record, then func(int64, error), dropped func(error)) {
-		t.number, t.written = number, turn
-		in := coord.Transaction{Transaction: partition.Transaction{ID: req.TransactionalID, Number: number}, ProducerID: req.ProducerID, Epoch: req.Epoch}
-		s.AppendTransactional(in, records, then, dropped)
+		t.number = number
+		t.lastWritten = sequence
+		txn := coord.Transaction{
+			Transaction: partition.Transaction{ID: req.TransactionalID, Number: number},
+			ProducerID:  req.ProducerID,
+			Epoch:       req.Epoch,
+		}
+		s.AppendTransactional(txn, records, then, dropped)
 	}
 	w.put = func(tp record.TopicPartition, o *offset) { s.putPending(req.ProducerID, g, tp, o) }
 	return s.writeCommit(g, w)
+}
+
+// checkOrder returns an error for a commit that is too late, because the transaction coordinator's response was
+// delayed. The partition itself rejects a commit whose transaction has ended, but not if the next transaction has
+// begun there with the same epoch. number and sequence are as in writePending.
+func (t *transaction) checkOrder(req *TxnCommitRequest, number, sequence int64) error {
+	if req.Epoch < t.epoch {
+		return partition.ErrInvalidProducerEpoch // Clients recover from this error, unlike from the next one.
+	}
+
+	// An older client adds the group to a transaction only after the markers of the previous transaction. So its commit
+	// from before a marker belongs to an ended transaction, whatever its number is. The error is final, because a
+	// second attempt would join the next transaction.
+	oldClientBeforeMarker := sequence <= t.lastBeforeMarker && req.Version < txnCommitJoins
+	if number < t.number || oldClientBeforeMarker {
+		return fmt.Errorf("%w: the transaction of producer %d to which the commit belongs has ended",
+			partition.ErrTransaction, req.ProducerID)
+	}
+
+	// A later commit has been written. The producer has probably retried this commit and moved on, so writing it now
+	// would rewind the offsets. A client that still waits for it retries.
+	if sequence < t.lastWritten {
+		return ErrLoading
+	}
+	return nil
 }
 
 // EndTransaction ends a producer's transaction in a partition of __consumer_offsets. Its pending offsets become the
 // groups' committed offsets, or are dropped. done gets nil once offset fetches see the result. Otherwise it gets
 // ErrLoading, ErrNotCoordinator, or an error of partition.EndTransaction. After an error the caller asks again.
 func (c *Coordinator) EndTransaction(index int32, e partition.Ending, done func(error)) {
-	coord.AskPartition(c.Runtime, index, func(_ struct{}, err error) { done(err) }, func(st coord.State, done func(struct{}, error)) {
+	reply := func(_ struct{}, err error) { done(err) }
+	coord.AskPartition(c.Runtime, index, reply, func(st coord.State, done func(struct{}, error)) {
 		s := st.(*shard)
 		answer := func(err error) { s.Reply(func() { done(struct{}{}, err) }) }
+
 		s.EndTransaction(e, func(at int64, err error) {
 			if err == nil && at >= 0 {
 				s.transaction(e.ProducerID).epoch = e.Epoch

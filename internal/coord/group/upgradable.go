@@ -18,13 +18,13 @@ func notUpgradable(id, why string) error {
 }
 
 // checkUpgrade returns nil if the group, which has members, may become a consumer group.
-func (c *classicGroup) checkUpgrade(id string, set *Settings) error {
+func (c *classicGroup) checkUpgrade(id string, settings *Settings) error {
 	switch {
-	case !set.ConsumerUpgrade:
+	case !settings.ConsumerUpgrade:
 		return notUpgradable(id, "online upgrade is disabled. See group.consumer.migration.policy.")
 	case c.protocolType != consumerProtocol:
 		return notUpgradable(id, "the group does not use the consumer embedded protocol.")
-	case len(c.members) > set.ConsumerMaxSize:
+	case len(c.members) > settings.ConsumerMaxSize:
 		return notUpgradable(id, "the group size exceeds the consumer group maximum size. See group.consumer.max.size.")
 	}
 	return c.checkUserData(id)
@@ -44,7 +44,7 @@ func (c *classicGroup) checkUserData(id string) error {
 			continue
 		}
 
-		if consumer.AssignmentHasUserData(m.assignment) || consumer.AssignmentHasUserData(m.last) {
+		if consumer.AssignmentHasUserData(m.assignment) || consumer.AssignmentHasUserData(m.previousAssignment) {
 			return notUpgradable(id, "an unsupported custom assignor is in use. Please refer to the documentation or "+
 				"switch to a default assignor before re-attempting the upgrade.")
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// write is a write of a group whose outcome is not known yet: a commit, a deletion of offsets, or a
-// change of a consumer group.
+// write is a write of a group whose outcome is not known yet: an offset commit, a deletion of offsets, or a change of
+// a consumer, share or streams group.
 type write struct {
 	partitions []record.TopicPartition // the partitions whose offsets the write sets or deletes
 	waiting    []func()                // given to afterWrites while this was the last write
@@ -22,11 +22,12 @@ func (g *group) beginWrite(partitions []record.TopicPartition) *write {
 	return w
 }
 
-// endWrite removes a write. Callbacks that wait for it also wait for the writes that began before
-// it.
+// endWrite removes a write. A callback that waits for it must also wait for the writes that began before it, so the
+// callback moves to the preceding write if there is one.
 func (g *group) endWrite(w *write) {
 	i := slices.Index(g.writes, w)
 	g.writes = coord.Trim(slices.Delete(g.writes, i, i+1))
+
 	if i > 0 {
 		before := g.writes[i-1]
 		before.waiting = append(before.waiting, w.waiting...)
@@ -45,6 +46,12 @@ func (s *shard) afterWrites(g *group, f func()) {
 		return
 	}
 	f()
+}
+
+// canWrite reports whether records may still be written for a group. A callback of afterWrites may find that the
+// partition has been unloaded, or that the group is gone or being deleted.
+func (s *shard) canWrite(g *group) bool {
+	return !s.unloaded && s.groups[g.id] == g && !g.deleting
 }
 
 // writeEnded calls the functions that have waited for the writes which have ended.

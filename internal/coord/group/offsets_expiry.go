@@ -1,0 +1,90 @@
+package group
+
+import (
+	"time"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// expirePause returns the time until the next call of expire, which also repeats identifyTopics.
+func (s *Settings) expirePause(identified bool) time.Duration {
+	if identified {
+		return s.RetentionInterval
+	}
+	return min(s.RetentionInterval, identifyPause)
+}
+
+// expire deletes offsets that no member has needed for the retention time (KIP-211), and groups
+// without members and offsets. Offsets and groups do not expire while an open transaction may still
+// commit an offset for them.
+func (s *shard) expire() {
+	if !s.identified {
+		s.identifyTopics()
+	}
+	s.dropUnknownTopics()
+
+	now := s.coordinator.ExpiryTime()
+	recoveredAt := s.recoveredAt(now)
+
+	var expired []*group
+	for _, g := range s.sorted() {
+		if g.deleting {
+			continue
+		}
+		unusedSince := g.kind().retention(s)
+		if unusedSince == nil {
+			continue // A write postpones the group's check until the next call of expire.
+		}
+		s.writeTopicIDs(g)
+
+		var gone []record.TopicPartition
+		partitions := g.partitions()
+		written := g.beingWritten()
+		for _, tp := range partitions {
+			if g.pending.has(tp) || written[tp] {
+				continue
+			}
+			until, unused := s.expiryTime(tp.Topic, g.offsets[tp], unusedSince, recoveredAt)
+			if unused && now >= until {
+				gone = append(gone, tp)
+			}
+		}
+
+		switch {
+		case len(gone) == len(partitions) && len(g.writes) == 0 && g.kind().deletable():
+			expired = append(expired, g)
+		case len(gone) > 0:
+			s.removeOffsets(g, gone, nil)
+		}
+	}
+
+	s.deleteExpired(expired, now)
+}
+
+// unusedSinceFunc returns since when no member has needed an offset, in ms since 1970. ok is false while a member
+// needs the offset.
+type unusedSinceFunc func(topic string, o *offset) (since int64, ok bool)
+
+// expiryTime returns until when an offset is retained, in ms since 1970. If unused is false, the offset is needed and
+// does not expire. recoveredAt is the result of shard.recoveredAt.
+func (s *shard) expiryTime(topic string, o *offset, unusedSince unusedSinceFunc, recoveredAt int64) (until int64, unused bool) {
+	since, unused := unusedSince(topic, o)
+
+	// Until a mirror is promoted, the group's members may be at the source cluster.
+	if m := s.coordinator.cfg.mirror(topic); m != nil {
+		since = max(since, m.PromotedAt)
+		unused = unused && !m.ReadOnly()
+	}
+
+	retention := s.coordinator.cfg.Settings.OffsetsRetention.Milliseconds()
+	until = since + retention
+	if o.expires >= 0 {
+		until = o.expires
+	}
+
+	// A recovery or restore may have lost later commits of this offset.
+	if recoveredAt > o.committed {
+		until = max(until, recoveredAt+retention)
+	}
+	return until, unused
+}
