@@ -55,8 +55,8 @@ func (o *Owner) Do(class Class, bytes int64, do func() error) error {
 	return do()
 }
 
-// Transfer calls do once, with the number of bytes that it may read or write. That is want or less, and 128 KiB or a
-// multiple of it if it is less. do must return when the disk has finished, and must not wait for other scheduled I/O.
+// Transfer calls do once, with the number of bytes that it may read or write. That is either want, or a smaller multiple
+// of 128 KiB. do must return when the disk has finished, and must not wait for other scheduled I/O.
 func (o *Owner) Transfer(class Class, want int64, do func(bytes int64)) {
 	if o == nil {
 		do(want)
@@ -94,5 +94,5 @@ func pieceEnd(from, bytes, to int64) int64 {
 	if from+bytes >= to {
 		return to
 	}
-	return (from + bytes) / leastPiece * leastPiece
+	return (from + bytes) / minPiece * minPiece
 }

@@ -10,7 +10,7 @@ import (
 // normally request their own pages, piece by piece. But only the read-ahead fills the page cache with large folios, which
 // takes a quarter of the CPU time. A local SSD therefore keeps it while its reads stay quick (window.fast).
 
-// ReadAhead is about how far Stream reads beyond the bytes that were asked for, at most.
+// ReadAhead is the approximate limit on how far Stream reads beyond the bytes that were asked for.
 const ReadAhead = 8 << 20
 
 // Load brings f's bytes [from, to) into the page cache, so that reading them needs no disk. It reports whether it has
@@ -40,21 +40,21 @@ func (o *Owner) Stream(class Class, f vfs.File, from, to, size int64, read func(
 		return false, read()
 	}
 
+	// On most disks the scheduler does the read-ahead, piece by piece.
 	s := o.scheduler
-	length := to - from
 	if !s.fast() {
-		// Staying one read ahead also ends a read-ahead that the kernel has begun, because it finds its pages cached.
-		end := (to + min(length, ReadAhead/2) + fullPiece) / fullPiece * fullPiece
-		cold = o.Load(class, f, from, min(end, size))
+		end := min(scheduledReadAheadEnd(from, to), size)
+		cold = o.Load(class, f, from, end)
 		return cold, read()
 	}
 
-	end := min(to+min(3*length+mostPiece, ReadAhead), size)
+	// On a fast disk the kernel does it. The read skips the queue only if the read-ahead will not need the disk either.
+	end := min(kernelReadAheadEnd(from, to), size)
 	if vfs.Resident(f, from, end-from) {
 		return false, read()
 	}
 
-	op := &operation{owner: o, class: class, bytes: length, streams: true}
+	op := &operation{owner: o, class: class, bytes: to - from, streams: true}
 	s.begin(op)
 	defer s.end(op)
 
@@ -62,6 +62,27 @@ func (o *Owner) Stream(class Class, f vfs.File, from, to, size int64, read func(
 	return true, read()
 }
 
+// scheduledReadAheadEnd returns up to where Stream loads a file for a read of [from, to).
+//
+// Stream stays one read ahead of the reader, and assumes that the next read is as long as this one. That also ends a
+// read-ahead that the kernel has begun, because the kernel finds its pages cached. The result is the next multiple of
+// fullPiece after that, so that small reads do not cause small transfers.
+func scheduledReadAheadEnd(from, to int64) int64 {
+	nextRead := min(to-from, ReadAhead/2)
+	wholePieces := (to + nextRead) / fullPiece
+	return (wholePieces + 1) * fullPiece
+}
+
+// kernelReadAheadEnd estimates up to where the kernel may read ahead for a read of [from, to). The estimate is three
+// more reads of that length plus the largest piece, and at most ReadAhead.
+func kernelReadAheadEnd(from, to int64) int64 {
+	const readsAhead = 3
+
+	ahead := readsAhead*(to-from) + maxPiece
+	return to + min(ahead, ReadAhead)
+}
+
+// fast reports whether reads may use the kernel's read-ahead now.
 func (s *Scheduler) fast() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +96,7 @@ func firstMissing(f vfs.File, from, to int64) int64 {
 	}
 
 	for from < to {
-		end := pieceEnd(from, leastPiece, to)
+		end := pieceEnd(from, minPiece, to)
 		if !vfs.Resident(f, from, end-from) {
 			break
 		}

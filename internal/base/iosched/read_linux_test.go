@@ -29,7 +29,7 @@ func TestOnlyReadsFromTheDiskAreScheduled(t *testing.T) {
 	}
 
 	o.Writeback(Flush, f, 0, size)
-	if got := s.Stats()[Flush]; got.Bytes != size || got.Operations < size/mostPiece {
+	if got := s.Stats()[Flush]; got.Bytes != size || got.Operations < size/maxPiece {
 		t.Errorf("the writeback took %+v", got)
 	}
 	if !vfs.Evict(f, size) {
@@ -40,7 +40,7 @@ func TestOnlyReadsFromTheDiskAreScheduled(t *testing.T) {
 	if !cold || !vfs.Resident(f, from, to-from) {
 		t.Error("the bytes were not loaded")
 	}
-	if vfs.Resident(f, to+leastPiece, 1) {
+	if vfs.Resident(f, to+minPiece, 1) {
 		t.Error("the kernel has read ahead")
 	}
 }

@@ -8,7 +8,7 @@
 //   - Waiting classes take turns in proportion to their weights (class.go).
 //   - A disk divides its throughput in proportion to the bytes in flight. So the window grows by the size of recent
 //     commits, which slows a bulk load down in favour of the work that must keep up with it.
-//   - Whoever needs a lock that waiting work may hold lends that work a commit's priority (Owner.Boost).
+//   - A caller that needs a lock which waiting work may hold gives that work a commit's priority (Owner.Boost).
 //
 // A transfer is a read or a writeback of one piece. Syncs and deletions queue too, but their latencies are not measured.
 //
@@ -24,12 +24,14 @@ import (
 )
 
 const (
-	// leastCost is what an operation counts for at least, in bytes.
-	leastCost = 32 << 10
+	// minCost is the fewest bytes that an operation counts for in the window.
+	minCost = 32 << 10
 	// commitMemory is how long the size of the commits still counts after the last one.
 	commitMemory = time.Second
-	// leastLatency is the time below which a transfer can't have reached a disk.
-	leastLatency = 50 * time.Microsecond
+	// minDiskLatency is the time below which a transfer can't have reached a disk.
+	minDiskLatency = 50 * time.Microsecond
+	// averageOver is the weight of a moving average: each sample moves it by 1/averageOver of their difference.
+	averageOver = 8
 )
 
 // Stats counts the work of one class since the start.
@@ -41,7 +43,7 @@ type Stats struct {
 
 // Scheduler schedules the I/O of one node. The zero value is ready for use.
 type Scheduler struct {
-	// ColdReadWaits learns how long clients' reads queue. It may be nil, and must be set before the first use.
+	// ColdReadWaits records how long clients' reads queue. It may be nil, and must be set before the first use.
 	ColdReadWaits *waits.Queue
 
 	mu        sync.Mutex
@@ -67,16 +69,16 @@ type operation struct {
 	owner    *Owner
 	class    Class
 	bytes    int64 // a transfer may be granted fewer than it has asked for
-	transfer bool
-	streams  bool // it is a read with the kernel's read-ahead
+	transfer bool  // it may be cut into pieces, and its latency is measured
+	streams  bool  // it is a read with the kernel's read-ahead
 
 	queuedAt time.Time
 	granted  chan struct{} // closed when the operation may run
 	began    time.Time
-	probe    bool
+	probe    bool // it is a transfer that measures the latency of a lone operation
 }
 
-func (op *operation) cost() int64 { return max(op.bytes, leastCost) }
+func (op *operation) cost() int64 { return max(op.bytes, minCost) }
 
 // Stats returns the counters of all classes.
 func (s *Scheduler) Stats() (all [Classes]Stats) {
@@ -101,7 +103,7 @@ func (s *Scheduler) Committed(c Stats, catchUp int64) {
 	s.count(Commit, Stats{Bytes: c.Bytes - catchUp, Operations: c.Operations, Waited: c.Waited})
 	s.count(CatchUp, Stats{Bytes: catchUp})
 
-	s.commitBytes += (c.Bytes - s.commitBytes) / 8
+	s.commitBytes += (c.Bytes - s.commitBytes) / averageOver
 	s.committedAt = time.Now()
 }
 
@@ -165,14 +167,15 @@ func (s *Scheduler) end(op *operation) {
 		s.transfers--
 	}
 
-	reachedDisk := op.transfer && now.Sub(op.began) >= leastLatency
+	reachedDisk := op.transfer && now.Sub(op.began) >= minDiskLatency
 	switch {
 	case op.streams:
 		s.window.observeStream(op.began, now, op.bytes)
 	case !reachedDisk:
+		// Its latency says nothing about the disk's queue.
 	case op.probe:
 		s.window.observeProbe(op.began, now)
-	case len(s.window.probes) > 0:
+	case len(s.window.probes) > 0: // Without a probe there is no latency to compare with.
 		s.window.observe(op.began, now)
 	}
 
@@ -190,7 +193,8 @@ func (s *Scheduler) dispatch(now time.Time) {
 		s.waiting[op.class] = slices.Delete(s.waiting[op.class], 0, 1)
 		s.grant(op, now)
 
-		s.lastTag = max(s.tags[op.class], s.lastTag) // An idle class saves nothing up.
+		// A class that was idle continues from the current tag, so it gets no credit for the time in which it was idle.
+		s.lastTag = max(s.tags[op.class], s.lastTag)
 		s.tags[op.class] = s.lastTag + op.cost()/op.class.weight()
 	}
 }
@@ -210,7 +214,10 @@ func (s *Scheduler) limit(class Class, now time.Time) int64 {
 	if now.Sub(s.committedAt) > commitMemory {
 		return s.window.limit()
 	}
-	return max(s.window.limit(), s.commitBytes*class.weight()/commitWeight)
+
+	// While commits run, a class may have as many bytes in flight as a commit, scaled by the ratio of their weights.
+	share := s.commitBytes * class.weight() / commitWeight
+	return max(s.window.limit(), share)
 }
 
 // piece returns how many bytes of op may run at a time.
@@ -219,27 +226,36 @@ func (s *Scheduler) piece(op *operation, now time.Time) int64 {
 	case !op.transfer:
 		return op.bytes
 	case s.window.probeDue(now):
-		return min(op.bytes, leastPiece)
+		return min(op.bytes, minPiece)
 	}
 	return min(op.bytes, pieceFor(s.limit(op.class, now)))
 }
 
-// fits reports whether the window has room for most of op's next piece.
+// fits reports whether op may begin now. As a rule, the window must have room for three quarters of its next piece.
 func (s *Scheduler) fits(op *operation, now time.Time) bool {
-	if s.inFlight == 0 || op.streams && s.inFlight < streamWindow {
+	if s.inFlight == 0 {
+		return true
+	}
+	if op.streams && s.inFlight < streamWindow {
 		return true
 	}
 
-	drainsForProbe := op.transfer && s.transfers > 0 && s.window.probeDue(now)
-	cost := max(s.piece(op, now), leastCost)
-	return !drainsForProbe && s.inFlight+cost*3/4 <= s.limit(op.class, now)
+	// A probe must be the only transfer, so it waits for the others to end.
+	if op.transfer && s.transfers > 0 && s.window.probeDue(now) {
+		return false
+	}
+
+	cost := max(s.piece(op, now), minCost)
+	return s.inFlight+cost*3/4 <= s.limit(op.class, now)
 }
 
 // grant lets op run.
 func (s *Scheduler) grant(op *operation, now time.Time) {
 	if piece := s.piece(op, now); piece < op.bytes {
 		op.bytes = piece
-		s.window.full = s.window.full || piece < mostPiece
+		if piece < maxPiece { // A larger window would have allowed a larger piece.
+			s.window.full = true
+		}
 	}
 	if op.transfer {
 		op.probe = s.window.probeDue(now)

@@ -6,12 +6,13 @@ import (
 )
 
 const (
-	// leastPiece is the smallest transfer, and the smallest window, in bytes.
-	leastPiece = 128 << 10
+	// minPiece is the smallest transfer, and the smallest window, in bytes.
+	minPiece = 128 << 10
 	// fullPiece is the most that cloud volumes count as one operation. Smaller transfers waste IOPS.
-	fullPiece  = 256 << 10
-	mostPiece  = 1 << 20
-	mostWindow = 32 << 20
+	fullPiece = 256 << 10
+	// maxPiece is the largest transfer, and maxWindow the largest window, in bytes.
+	maxPiece  = 1 << 20
+	maxWindow = 32 << 20
 
 	// queueingDelay is how much longer than a lone operation the disk's queue may be. With less, the disk would idle
 	// between two operations.
@@ -22,8 +23,8 @@ const (
 	probeMemory = 5 * time.Second
 
 	// A disk is fast if a probe takes less than fastProbe, which no network volume does. It then gets reads with
-	// read-ahead, streamWindow bytes at a time. If those average more than slowStream, they pause for streamPause times as
-	// long.
+	// read-ahead, streamWindow bytes at a time. If the average latency of those reads exceeds slowStream, the read-ahead
+	// is off for streamPause times the last latency.
 	fastProbe    = 900 * time.Microsecond
 	streamWindow = 4 << 20
 	slowStream   = 20 * time.Millisecond
@@ -35,26 +36,27 @@ const (
 // Under constant load no operation finds the disk idle. So the window closes now and then for one transfer, a probe, as
 // in BBR's ProbeRTT.
 type window struct {
-	size int64 // in bytes; 0 stands for leastPiece
+	size int64 // in bytes; 0 stands for minPiece
 
 	probes  []time.Duration // the latencies of the last probes
 	probeAt time.Time       // when the next probe is due
 
-	streamLatency time.Duration // a moving average, for mostPiece bytes at most
-	streamFrom    time.Time     // the end of their pause
+	streamLatency   time.Duration // a moving average for reads with read-ahead, per maxPiece bytes
+	streamsResumeAt time.Time     // when such reads are allowed again after a pause
 
+	// The window is resized once in each round.
 	roundBegan time.Time     // the round ends with the first transfer that began after this time
 	least      time.Duration // the least latency of the round; 0 before the first
 	full       bool          // the window has delayed or shortened a transfer in this round
 }
 
-func (w *window) limit() int64 { return max(w.size, leastPiece) }
+func (w *window) limit() int64 { return max(w.size, minPiece) }
 
 func (w *window) probeDue(now time.Time) bool { return !now.Before(w.probeAt) }
 
-// observeProbe takes the latency of a transfer that ran alone.
+// observeProbe records the latency of a transfer that ran alone.
 func (w *window) observeProbe(began, now time.Time) {
-	const kept = 4
+	const kept = 4 // how many of the latest probes count
 
 	if now.Sub(w.probeAt) > probeMemory {
 		w.probes = nil
@@ -62,6 +64,7 @@ func (w *window) observeProbe(began, now time.Time) {
 	w.probes = append(w.probes, now.Sub(began))
 	w.probes = w.probes[max(len(w.probes)-kept, 0):]
 
+	// Every transfer is a probe until there are enough of them.
 	w.probeAt = now
 	if len(w.probes) == kept {
 		w.probeAt = now.Add(probeInterval)
@@ -70,21 +73,22 @@ func (w *window) observeProbe(began, now time.Time) {
 
 // fast reports whether reads may use the kernel's read-ahead.
 func (w *window) fast(now time.Time) bool {
-	return !w.probeDue(now) && slices.Min(w.probes) < fastProbe && now.After(w.streamFrom)
+	return !w.probeDue(now) && slices.Min(w.probes) < fastProbe && now.After(w.streamsResumeAt)
 }
 
-// observeStream takes the latency of such a read.
+// observeStream records the latency of a read with the kernel's read-ahead.
 func (w *window) observeStream(began, now time.Time, bytes int64) {
-	latency := now.Sub(began) / time.Duration(max(bytes/mostPiece, 1))
-	w.streamLatency += (latency - w.streamLatency) / 8
+	pieces := max(bytes/maxPiece, 1)
+	latency := now.Sub(began) / time.Duration(pieces)
+	w.streamLatency += (latency - w.streamLatency) / averageOver
 
 	if w.streamLatency > slowStream {
-		w.streamFrom = now.Add(streamPause * min(latency, time.Second))
+		w.streamsResumeAt = now.Add(streamPause * min(latency, time.Second))
 		w.streamLatency = 0
 	}
 }
 
-// observe takes the latency of any other transfer. A probe must have come before.
+// observe records the latency of any other transfer. A probe must have come before.
 func (w *window) observe(began, now time.Time) {
 	if latency := now.Sub(began); w.least == 0 || latency < w.least {
 		w.least = latency
@@ -93,7 +97,8 @@ func (w *window) observe(began, now time.Time) {
 		return
 	}
 
-	w.size = resize(w.limit(), w.least, slices.Min(w.probes)+queueingDelay, w.full)
+	target := slices.Min(w.probes) + queueingDelay
+	w.size = resize(w.limit(), w.least, target, w.full)
 	w.roundBegan = now
 	w.least = 0
 	w.full = false
@@ -106,16 +111,19 @@ func resize(size int64, latency, target time.Duration, full bool) int64 {
 		return size
 	}
 
+	// The window moves halfway to the size that would meet the target, and grows by at most a quarter.
 	proportional := size * target.Microseconds() / latency.Microseconds()
 	next := min((size+proportional)/2, size+size/4)
-	return min(max(next, leastPiece), mostWindow)
+	return min(max(next, minPiece), maxWindow)
 }
 
 // pieceFor returns the size of the transfers in a window of limit bytes. A large window holds at least two, so that
 // the disk has work while the next one is issued.
 func pieceFor(limit int64) int64 {
 	if limit < fullPiece {
-		return leastPiece
+		return minPiece
 	}
-	return min(max(limit/2/fullPiece, 1)*fullPiece, mostPiece)
+
+	half := limit / 2 / fullPiece * fullPiece // rounded down to full pieces
+	return min(max(half, fullPiece), maxPiece)
 }
