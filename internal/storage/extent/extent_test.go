@@ -204,7 +204,7 @@ func TestOnlyAFileOfNobodyIsWrittenOver(t *testing.T) {
 		}
 		f := x.take()
 		x.write(f, "new")
-		if s := x.content(f.Name()); len(s) != 30_000 || s[:3+zerosBehind] != "new"+string(make([]byte, zerosBehind)) || s[29_999] != 0xAB {
+		if s := x.content(f.Name()); len(s) != 30_000 || s[:3+minZeroGap] != "new"+string(make([]byte, minZeroGap)) || s[29_999] != 0xAB {
 			t.Errorf("%s: not written over the old file, with zeros behind", c.name)
 		}
 		if err := f.End(); err != nil || x.content(f.Name()) != "new" {

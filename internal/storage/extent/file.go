@@ -19,10 +19,13 @@ var ErrState = errors.New("extent: not allowed in this state")
 type state uint8
 
 const (
-	writing state = iota
-	ended
-	taken // ended, and a segment appends to the file
+	writing state = iota // the log appends to the file
+	ended                // the log writes nothing more to the file
+	taken                // ended, and a segment appends to the file
 )
+
+// stateNames has the states as error messages name them.
+var stateNames = [...]string{writing: "being written", ended: "ended", taken: "a segment's"}
 
 // Location is where an entry's data is stored. The zero value means that it is not in an extent.
 type Location struct {
@@ -31,30 +34,36 @@ type Location struct {
 }
 
 // Cached says whether the data has gone through the page cache.
-func (p Location) Cached() bool { return p.File == nil || p.Off >= p.File.direct.Load() }
+func (p Location) Cached() bool { return p.File == nil || p.Off >= p.File.directEnd.Load() }
 
 // File is an extent. Its methods are safe for concurrent use, except that only the log's writer
 // calls Size, Stage, Write, End and Cut.
 type File struct {
-	number uint32
-	name   string
-	fs     vfs.FS
-	f      vfs.File
-	reads  atomic.Int32 // reads under way; until they end, the name in the log's directory stays
-	over   bool         // the extent overwrites the file of a deleted segment
-	named  bool         // the name is durable; Pool.mu guards it, while the file waits to be written over
+	number     uint32
+	name       string
+	fs         vfs.FS
+	f          vfs.File
+	overwrites bool // the extent overwrites the file of a deleted segment
+	// nameDurable says that the directory was synced after the old file got its name. Pool.mu guards it while the file
+	// waits to be written over.
+	nameDurable bool
 
-	direct atomic.Int64 // where the last Direct write has ended
+	reads     atomic.Int32 // reads under way; until they end, the name in the log's directory stays
+	directEnd atomic.Int64 // where the last Direct write has ended
 
-	staged [][]byte
-	tail   []byte // the written part of the last page
-	next   int64  // where the next data to be staged goes
-	behind int64  // up to here the file may hold old data, zeros or parts of a failed write
+	// Only the log's writer changes these.
+	staged    [][]byte // the data for the next Write
+	stagedEnd int64    // where the next data to be staged goes
+	lastPage  []byte   // the valid bytes in the last page, which a Direct write writes again
+	// fileSize is the size of the file, or an upper bound after a failed write. Between validEnd and fileSize the file
+	// may hold old data, zeros or parts of a failed write.
+	fileSize int64
 
-	mu    sync.Mutex
-	state state
-	size  int64 // end of the valid entries
-	free  bool  // the log has released the extent
+	// mu guards the fields below.
+	mu       sync.Mutex
+	state    state
+	validEnd int64 // where the entries end that were written successfully
+	released bool  // the log needs nothing in the extent any more
 }
 
 // Number returns the extent's number, which is never 0 and never used twice.
@@ -64,14 +73,14 @@ func (f *File) Number() uint32 { return f.number }
 func (f *File) Name() string { return f.name }
 
 // Size returns how many bytes the extent has, with those that are staged.
-func (f *File) Size() int64 { return f.next }
+func (f *File) Size() int64 { return f.stagedEnd }
 
 // Stage queues data for the next Write, and returns the offset that the data will have. The extent
 // keeps the slice until then.
 func (f *File) Stage(data []byte) (off int64) {
-	off = f.next
+	off = f.stagedEnd
 	f.staged = append(f.staged, data)
-	f.next += int64(len(data))
+	f.stagedEnd += int64(len(data))
 	return off
 }
 
@@ -92,63 +101,80 @@ const (
 
 // Write appends the staged data (rule 1), and returns its size in bytes. Nothing is synced. After
 // an error the extent has the entries that it had before, and nothing is staged.
-func (f *File) Write(way WriteMode) (n int64, err error) {
+func (f *File) Write(mode WriteMode) (n int64, err error) {
 	f.mu.Lock()
-	from, st := f.size, f.state
+	from := f.validEnd
+	current := f.state
 	f.mu.Unlock()
-	if st != writing {
-		return 0, f.refuse("written to", st)
+	if current != writing {
+		return 0, f.stateError("written to", current)
 	}
-	n = f.next - from
-	err = f.writeStaged(way, from)
-	if err != nil {
-		f.next = from
+
+	n = f.stagedEnd - from
+	if err := f.writeStaged(mode, from); err != nil {
+		f.stagedEnd = from
 		return 0, fmt.Errorf("write %s at %d: %w", f.name, from, err)
 	}
-	if way == Early {
-		_ = f.f.StartWriteback(from, n) // a hint; the sync returns any error
+	if mode == Early {
+		_ = f.f.StartWriteback(from, n) // This is a hint. The sync returns any error.
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.size = f.next
+	f.validEnd = f.stagedEnd
 	return n, nil
 }
 
 // writeStaged writes the staged data at from, and forgets it.
-func (f *File) writeStaged(way WriteMode, from int64) error {
-	vec, to, write := slices.Concat([][]byte{f.tail}, f.staged), f.next, vfs.File.WriteVecAt
-	tail := lastBytes(vec, int(f.next%vfs.PageBytes))
+func (f *File) writeStaged(mode WriteMode, from int64) error {
+	buffers := slices.Concat([][]byte{f.lastPage}, f.staged)
+	newLastPage := lastBytes(buffers, int(f.stagedEnd%pageBytes))
 	clear(f.staged)
 	f.staged = f.staged[:0]
-	if way == Direct {
-		from, to, write = from-int64(len(f.tail)), alignUp(to), vfs.WriteDirect
-		f.direct.Store(f.next)
+
+	// The write covers [from, to). A Direct write consists of whole pages, so it begins with the last page's old content.
+	write := vfs.File.WriteVecAt
+	to := f.stagedEnd
+	if mode == Direct {
+		write = vfs.WriteDirect
+		from -= int64(len(f.lastPage))
+		to = alignUp(to)
+		f.directEnd.Store(f.stagedEnd)
 	} else {
-		vec = vec[1:]
+		buffers = buffers[1:]
 	}
-	if f.over && f.behind > f.next { // old data follows
-		to = alignUp(f.next + zerosBehind)
+
+	// Zeros fill the rest of the range, and separate the entries from old data.
+	oldDataFollows := f.overwrites && f.fileSize > f.stagedEnd
+	if oldDataFollows {
+		to = alignUp(f.stagedEnd + minZeroGap)
 	}
-	if to > f.next {
-		vec = append(vec, zeros[:to-f.next])
+	if to > f.stagedEnd {
+		buffers = append(buffers, zeros[:to-f.stagedEnd])
 	}
-	f.behind = max(f.behind, to)
-	got, err := write(f.f, vec, from)
-	if err == nil && int64(got) != to-from {
-		err = io.ErrShortWrite
+
+	f.fileSize = max(f.fileSize, to) // Even a failed write may extend the file.
+	written, err := write(f.f, buffers, from)
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		f.tail = tail
+	if int64(written) != to-from {
+		return io.ErrShortWrite
 	}
-	return err
+	f.lastPage = newLastPage
+	return nil
 }
 
-// lastBytes returns a copy of the last n bytes of bufs.
-func lastBytes(bufs [][]byte, n int) []byte {
+// lastBytes returns a copy of the last n bytes of the buffers, which must have that many.
+func lastBytes(buffers [][]byte, n int) []byte {
 	out := make([]byte, n)
-	for i := len(bufs) - 1; n > 0; i-- {
-		b := bufs[i][max(len(bufs[i])-n, 0):]
-		n -= copy(out[n-len(b):], b)
+
+	// out is filled from its end, and its first n bytes are still missing.
+	for i := len(buffers) - 1; n > 0; i-- {
+		buffer := buffers[i]
+		take := min(len(buffer), n)
+		copy(out[n-take:], buffer[len(buffer)-take:])
+		n -= take
 	}
 	return out
 }
@@ -163,10 +189,11 @@ func (f *File) End() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.state != writing || len(f.staged) > 0 {
-		return f.refuse("ended", f.state)
+		return f.stateError("ended", f.state)
 	}
+
 	f.state = ended
-	return f.cutLocked(f.size)
+	return f.cutLocked(f.validEnd)
 }
 
 // Cut truncates an extent that has ended to size bytes, because a new leader has replaced the
@@ -177,29 +204,32 @@ func (f *File) End() error {
 func (f *File) Cut(size int64) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == taken && size == f.size {
+	if f.state == taken && size == f.validEnd {
 		return nil
 	}
-	if f.state != ended || size > f.size {
-		return f.refuse(fmt.Sprintf("cut from %d to %d bytes", f.size, size), f.state)
+	if f.state != ended || size > f.validEnd {
+		return f.stateError(fmt.Sprintf("cut from %d to %d bytes", f.validEnd, size), f.state)
 	}
 	return f.cutLocked(size)
 }
 
+// cutLocked makes size the end of the valid entries, and truncates the file if it may be longer. mu must be held.
 func (f *File) cutLocked(size int64) error {
-	if f.behind <= size {
-		f.size = size
+	if f.fileSize <= size {
+		f.validEnd = size
 		return nil
 	}
+
 	if err := f.f.Truncate(size); err != nil {
 		return fmt.Errorf("truncate %s to %d: %w", f.name, size, err)
 	}
-	f.size, f.next, f.behind = size, size, size
+	f.validEnd = size
+	f.stagedEnd = size
+	f.fileSize = size
 	return nil
 }
 
-// Link creates a hard link to the file in the directory of a log of segments. The error is that of
-// vfs.FS.Link.
+// Link creates a hard link to the file in a partition's directory. The error is that of vfs.FS.Link.
 func (f *File) Link(name string) error { return f.fs.Link(f.name, name) }
 
 // TakeOver hands the file over to a segment that has its first size bytes, so that the segment may
@@ -209,9 +239,10 @@ func (f *File) Link(name string) error { return f.fs.Link(f.name, name) }
 func (f *File) TakeOver(size int64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.state == writing || f.size != size {
+	if f.state == writing || f.validEnd != size {
 		return false
 	}
+
 	f.state = taken
 	return true
 }
@@ -221,12 +252,12 @@ func (f *File) TakeOver(size int64) bool {
 func (f *File) Released() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.free && f.reads.Load() == 0 // a follower may still be sent entries
+	return f.released && f.reads.Load() == 0 // a follower may still be sent entries
 }
 
 // OverOld says whether the extent was written over an old file. Until the extent ends, old records
 // may follow its own.
-func (f *File) OverOld() bool { return f.over }
+func (f *File) OverOld() bool { return f.overwrites }
 
 // BeginRead keeps the file until EndRead, so that entries can be read (rule 5).
 func (f *File) BeginRead() { f.reads.Add(1) }
@@ -237,16 +268,17 @@ func (f *File) EndRead() { f.reads.Add(-1) }
 // ReadAt implements io.ReaderAt.
 func (f *File) ReadAt(b []byte, off int64) (int, error) { return f.f.ReadAt(b, off) }
 
-func (f *File) refuse(what string, st state) error {
-	return fmt.Errorf("%w: %s, which is %s, was to be %s", ErrState, f.name, [...]string{"being written", "ended", "a segment's"}[st], what)
+// stateError returns the error for an action that the state does not allow.
+func (f *File) stateError(action string, current state) error {
+	return fmt.Errorf("%w: %s, which is %s, was to be %s", ErrState, f.name, stateNames[current], action)
 }
 
 const (
 	pageBytes = vfs.PageBytes
-	// zerosBehind is the least number of zeros between the last entry and old data. So no complete
+	// minZeroGap is the least number of zeros between the last entry and old data. So no complete
 	// header of an old batch can follow the last entry directly, and old data never looks like a
 	// continuation.
-	zerosBehind = 64
+	minZeroGap = 64
 )
 
 var zeros [2 * pageBytes]byte

@@ -1,11 +1,9 @@
 package extent
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -24,19 +22,22 @@ var (
 )
 
 const (
-	suffix = ".lane"
-	// maxReady bounds how many extents are made at a time.
-	maxReady = 32
-	// beginWindow is the period over which Take counts new extents, to decide how many files to create at once.
-	beginWindow = time.Second
+	// An extent's name is its number with nameDigits digits, and suffix.
+	nameDigits = 10
+	suffix     = ".lane"
+
+	// maxBatch is the most files that Take creates at once.
+	maxBatch = 32
+	// takeWindow is the period over which Take counts new extents, to decide how many files to create at once.
+	takeWindow = time.Second
 
 	// reuseFor is how long old files are kept after the log last needed an extent. A node without
 	// busy partitions keeps none.
 	reuseFor = 5 * time.Minute
-	// reuseCheck is the interval at which the pool looks whether old files are still of use.
+	// reuseCheck is the interval at which the pool checks whether old files are still of use.
 	reuseCheck = 30 * time.Second
 
-	// readCheck is the interval at which the pool looks whether released extents are still being
+	// readCheck is the interval at which the pool checks whether released extents are still being
 	// read.
 	readCheck = time.Second
 
@@ -72,15 +73,17 @@ type Pool struct {
 
 	tidying sync.Mutex // held by Tidy and Reuse; taken before mu
 
+	// mu guards the fields below.
 	mu       sync.Mutex
 	closed   bool
-	ready    []*File // made ahead: empty, with durable names
+	ready    []*File // created in advance: empty, with durable names
 	used     int     // extents that the log uses, or has released but that are not removed yet
-	released []*File
-	old      []*File   // closed files to write over, in the order in which they were added
-	takenAt  time.Time // when the log last needed an extent
-	begun    int       // extents since begunAt
-	begunAt  time.Time
+	released []*File // not removed yet
+	old      []*File // closed files to write over, in the order in which they were added
+
+	takenAt       time.Time // when the log last needed an extent
+	windowStart   time.Time // of the current takeWindow
+	takenInWindow int
 }
 
 // NewPool returns a pool without files. The log itself deals with the extents of an earlier
@@ -89,7 +92,7 @@ func NewPool(cfg Config) *Pool { return &Pool{cfg: cfg} }
 
 // Path returns the path of the extent with a number.
 func Path(dir string, number uint32) string {
-	return filepath.Join(dir, fmt.Sprintf("%010d%s", number, suffix))
+	return filepath.Join(dir, fmt.Sprintf("%0*d%s", nameDigits, number, suffix))
 }
 
 // ParseName returns the number of the extent that has a name in the log's directory. ok is false if
@@ -97,122 +100,166 @@ func Path(dir string, number uint32) string {
 func ParseName(name string) (number uint32, ok bool) {
 	digits, found := strings.CutSuffix(name, suffix)
 	n, err := strconv.ParseUint(digits, 10, 32)
-	return uint32(n), found && len(digits) == 10 && err == nil && n > 0
+	return uint32(n), found && len(digits) == nameDigits && err == nil && n > 0
 }
 
-// Take returns an empty extent with a durable name. If none is ready, Take creates as many extents at once as were
-// taken within the last second, because each round of creation costs a sync of the directory, for which all writes
-// wait.
+// Take returns an empty extent with a durable name. It prefers an old file, and then an extent that is ready. Otherwise
+// it creates a batch of extents, because each round of creation costs a sync of the directory, for which all writes
+// wait. The error is ErrAllTaken, or that of the file system.
 func (p *Pool) Take() (*File, error) {
-	now := p.cfg.Clock.Now()
-	p.mu.Lock()
-	p.takenAt = now
-	if now.Sub(p.begunAt) >= beginWindow {
-		p.begunAt, p.begun = now, 0
-	}
-	n := min(p.begun+1, maxReady, cmp.Or(p.cfg.MostOpen, math.MaxInt)-p.used-len(p.ready)) // the files that may be opened
-	if n <= 0 && len(p.ready) == 0 {
-		p.mu.Unlock()
-		return nil, ErrAllTaken
-	}
-	p.begun++
-	p.mu.Unlock()
-	var f *File
-	var err error
-	if n > 0 {
-		f, err = p.takeOld()
-	}
-	if f == nil && err == nil {
-		f = p.takeReady()
-	}
-	if f == nil && err == nil {
-		f, err = p.make(max(n, 1)) // Tidy may have removed the one that was ready
-	}
+	mayOpen, err := p.countTake(p.cfg.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
+	f, err := p.obtain(mayOpen)
+	if err != nil {
+		return nil, err
+	}
+
 	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.used++
-	p.mu.Unlock()
 	return f, nil
 }
 
-// make makes n extents, and returns the first.
-func (p *Pool) make(n int) (*File, error) {
-	var made []*File
-	var err error
-	for len(made) < n && err == nil {
-		number := p.cfg.Number()
-		name := Path(p.cfg.Dir, number)
-		var f vfs.File
-		if f, err = p.cfg.FS.Create(name); err == nil {
-			made = append(made, &File{number: number, name: name, fs: p.cfg.FS, f: f})
+// countTake records a call of Take, and returns how many files that call may open. If that is 0, an extent is ready, or
+// the error is ErrAllTaken.
+func (p *Pool) countTake(now time.Time) (mayOpen int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+
+	p.takenAt = now
+	if now.Sub(p.windowStart) >= takeWindow {
+		p.windowStart = now
+		p.takenInWindow = 0
+	}
+
+	// The batch follows the demand: it has this extent, and as many as were taken earlier in the window.
+	mayOpen = min(p.takenInWindow+1, maxBatch)
+
+	// It must also fit within the limit on open files.
+	if p.cfg.MostOpen != 0 {
+		open := p.used + len(p.ready)
+		mayOpen = min(mayOpen, max(p.cfg.MostOpen-open, 0))
+	}
+
+	if mayOpen == 0 && len(p.ready) == 0 {
+		return 0, ErrAllTaken
+	}
+	p.takenInWindow++
+	return mayOpen, nil
+}
+
+// obtain returns an extent for Take. mayOpen is the result of countTake.
+func (p *Pool) obtain(mayOpen int) (*File, error) {
+	if mayOpen > 0 {
+		f, err := p.takeOld()
+		if f != nil || err != nil {
+			return f, err
 		}
 	}
+	if f := p.takeReady(); f != nil {
+		return f, nil
+	}
+
+	// mayOpen is 0 here only if Tidy has just removed the extent that was ready.
+	return p.createBatch(max(mayOpen, 1))
+}
+
+// createBatch creates n extents with durable names. It returns the first, and adds the others to ready. After an error
+// it removes all of them.
+func (p *Pool) createBatch(n int) (*File, error) {
+	created, err := p.createFiles(n)
 	if err == nil {
 		err = p.cfg.FS.SyncDir(p.cfg.Dir)
 	}
 	if err != nil {
-		for _, f := range made {
+		for _, f := range created {
 			err = errors.Join(err, p.remove(f))
 		}
 		return nil, err
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.ready = append(p.ready, made[1:]...)
-	return made[0], nil
+	p.ready = append(p.ready, created[1:]...)
+	return created[0], nil
 }
 
-func (p *Pool) takeReady() (f *File) {
+// createFiles creates n empty extents. With an error it returns those that it has created so far.
+func (p *Pool) createFiles(n int) (created []*File, err error) {
+	for range n {
+		number := p.cfg.Number()
+		name := Path(p.cfg.Dir, number)
+		f, err := p.cfg.FS.Create(name)
+		if err != nil {
+			return created, err
+		}
+		created = append(created, &File{number: number, name: name, fs: p.cfg.FS, f: f})
+	}
+	return created, nil
+}
+
+// takeReady removes the first extent from ready, and returns it. It returns nil if there is none.
+func (p *Pool) takeReady() *File {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.ready) > 0 {
-		f, p.ready[0] = p.ready[0], nil
-		p.ready = p.ready[1:]
+	if len(p.ready) == 0 {
+		return nil
 	}
+
+	f := p.ready[0]
+	p.ready[0] = nil
+	p.ready = p.ready[1:]
 	return f
 }
 
 // takeOld opens the old file that was added last, and makes its name durable. It returns nil if
-// there is none.
+// there is none, or if it can't be opened.
 func (p *Pool) takeOld() (*File, error) {
+	// The sync of the directory below also covers the names of the other files that are in the list by now.
 	p.mu.Lock()
-	all := slices.Clone(p.old)
+	covered := slices.Clone(p.old)
 	p.mu.Unlock()
+
 	f := p.popOld()
 	if f == nil {
 		return nil, nil
 	}
 	probeReused.Reached()
+
 	var err error
-	if f.f, err = p.cfg.FS.OpenReadWrite(f.name); err != nil {
-		_ = p.remove(f) // otherwise the next start removes it
-		return nil, nil // a new file takes its place
+	f.f, err = p.cfg.FS.OpenReadWrite(f.name)
+	if err != nil {
+		_ = p.remove(f) // If this fails, the next startup removes it.
+		return nil, nil // A new file takes its place.
 	}
-	if f.named { // needs no lock: only takeOld changes it, and only the log's writer calls that
+	if f.nameDurable { // This needs no lock: only takeOld changes it, and only the log's writer calls that.
 		return f, nil
 	}
+
 	if err := p.cfg.FS.SyncDir(p.cfg.Dir); err != nil {
 		return nil, errors.Join(err, p.remove(f))
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, x := range all {
-		x.named = true
+	for _, old := range covered {
+		old.nameDurable = true
 	}
 	return f, nil
 }
 
-// popOld removes the old file that was added last from the list, and returns it; nil if there is
-// none.
-func (p *Pool) popOld() (f *File) {
+// popOld removes the old file that was added last from the list, and returns it. It returns nil if there is none.
+func (p *Pool) popOld() *File {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if n := len(p.old) - 1; n >= 0 {
-		f = p.old[n]
-		p.old = slices.Delete(p.old, n, n+1)
+	if len(p.old) == 0 {
+		return nil
 	}
+
+	last := len(p.old) - 1
+	f := p.old[last]
+	p.old = slices.Delete(p.old, last, last+1)
 	return f
 }
 
@@ -221,9 +268,10 @@ func (p *Pool) popOld() (f *File) {
 func (p *Pool) Release(files []*File) {
 	for _, f := range files {
 		f.mu.Lock()
-		f.free = true
+		f.released = true
 		f.mu.Unlock()
 	}
+
 	p.mu.Lock()
 	p.released = append(p.released, files...)
 	p.mu.Unlock()
@@ -244,31 +292,35 @@ func (p *Pool) Reuse(name string, sent time.Time) bool {
 		probeSent.Reached()
 		return false
 	}
+
 	p.tidying.Lock()
 	defer p.tidying.Unlock()
-	if !p.wanted(now) {
+	if !p.recentlyNeeded(now) {
 		return false
 	}
-	for { // the log may still have a name for the file
-		if done, err := p.removeReleased(); !done || err != nil {
-			break
-		}
-	}
+
+	// The file must have no other name. The log's directory may still have one, of an extent that it has released.
+	p.removeAllReleased()
 	info, err := p.cfg.FS.Stat(name)
-	if err != nil || info.Links != 1 || info.Size < p.cfg.LeastReuse || !p.hasCapacity(info.Size) {
+	if err != nil || info.Links != 1 {
+		return false
+	}
+	if info.Size < p.cfg.LeastReuse || !p.hasCapacity(info.Size) {
 		return false
 	}
 	if !sent.IsZero() && !p.evicted(name, info.Size) {
 		probeSent.Reached()
 		return false
 	}
+
 	number := p.cfg.Number()
 	path := Path(p.cfg.Dir, number)
 	if err := p.cfg.FS.Rename(name, path); err != nil {
-		return false // it is on another file system, for example
+		return false // It is on another file system, for example.
 	}
+
 	p.mu.Lock()
-	p.old = append(p.old, &File{number: number, name: path, fs: p.cfg.FS, over: true, behind: info.Size})
+	p.old = append(p.old, &File{number: number, name: path, fs: p.cfg.FS, overwrites: true, fileSize: info.Size})
 	p.mu.Unlock()
 	p.cfg.TidyAfter(reuseCheck)
 	return true
@@ -285,8 +337,8 @@ func (p *Pool) evicted(name string, size int64) bool {
 	return vfs.Evict(f, size)
 }
 
-// wanted says whether the log has needed an extent recently.
-func (p *Pool) wanted(now time.Time) bool {
+// recentlyNeeded says whether the log has needed an extent recently.
+func (p *Pool) recentlyNeeded(now time.Time) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return !p.closed && !p.takenAt.IsZero() && now.Sub(p.takenAt) < reuseFor
@@ -294,30 +346,40 @@ func (p *Pool) wanted(now time.Time) bool {
 
 // hasCapacity reports whether the pool may keep another old file of size bytes.
 func (p *Pool) hasCapacity(size int64) bool {
+	total := size
 	p.mu.Lock()
 	for _, f := range p.old {
-		size += f.behind
+		total += f.fileSize
 	}
 	p.mu.Unlock()
+
 	free, err := p.cfg.FS.FreeSpace(p.cfg.Dir)
-	return size <= p.cfg.MostReuse && err == nil && free >= uint64(p.cfg.FreeSpace)
+	if err != nil {
+		return false
+	}
+	return total <= p.cfg.MostReuse && free >= uint64(p.cfg.FreeSpace)
 }
 
 // Tidy removes one file that is not needed any more. It returns false if there is none. After a
-// power cut a removed name may be back; the next start removes it.
+// power cut a removed name may be back. The next startup removes it.
 func (p *Pool) Tidy() (done bool, err error) {
 	p.tidying.Lock()
 	defer p.tidying.Unlock()
-	if done, err := p.removeReleased(); done {
+
+	done, err = p.removeReleased()
+	if done {
 		return true, err
 	}
+
 	p.mu.Lock()
-	waiting := len(p.old) > 0
+	hasOld := len(p.old) > 0
 	p.mu.Unlock()
-	if !waiting {
+	if !hasOld {
 		return false, nil
 	}
-	if p.wanted(p.cfg.Clock.Now()) && p.hasCapacity(0) {
+
+	// Old files stay while the log may use them, and while the pool and the disk are within their limits.
+	if p.recentlyNeeded(p.cfg.Clock.Now()) && p.hasCapacity(0) {
 		p.cfg.TidyAfter(reuseCheck)
 		return false, nil
 	}
@@ -327,22 +389,31 @@ func (p *Pool) Tidy() (done bool, err error) {
 	return false, nil
 }
 
-// removeReleased removes a released extent that is not being read, or one that was made ahead if
-// the log has no extents.
-func (p *Pool) removeReleased() (done bool, err error) {
-	p.mu.Lock()
-	var f *File
-	for i, x := range p.released {
-		if x.reads.Load() == 0 {
-			f = x
-			p.released = slices.Delete(p.released, i, i+1)
-			p.used--
-			break
+// removeAllReleased calls removeReleased until nothing is left to remove, or a removal fails.
+func (p *Pool) removeAllReleased() {
+	for {
+		done, err := p.removeReleased()
+		if !done || err != nil {
+			return
 		}
 	}
-	idle, reading := p.used == 0, f == nil && len(p.released) > 0
+}
+
+// removeReleased removes a released extent that is not being read. If the log has no extents at all, it removes one that
+// was created in advance instead. done is false if there was nothing to remove.
+func (p *Pool) removeReleased() (done bool, err error) {
+	var f *File
+	p.mu.Lock()
+	if i := slices.IndexFunc(p.released, func(f *File) bool { return f.reads.Load() == 0 }); i >= 0 {
+		f = p.released[i]
+		p.released = slices.Delete(p.released, i, i+1)
+		p.used--
+	}
+	allBeingRead := f == nil && len(p.released) > 0
+	idle := p.used == 0
 	p.mu.Unlock()
-	if reading {
+
+	if allBeingRead {
 		p.cfg.TidyAfter(readCheck)
 	}
 	if f == nil && idle {
@@ -354,25 +425,29 @@ func (p *Pool) removeReleased() (done bool, err error) {
 	return true, p.remove(f)
 }
 
-func (p *Pool) remove(f *File) (err error) {
+// remove closes an extent if it is open, and removes its name from the log's directory.
+func (p *Pool) remove(f *File) error {
+	var closeErr error
 	if f.f != nil {
-		err = f.f.Close() // everything in it was synced or is not needed
+		closeErr = f.f.Close() // Everything in it was synced or is not needed.
 	}
-	if rerr := p.cfg.FS.Remove(f.name); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
-		err = errors.Join(err, rerr)
+
+	if err := p.cfg.FS.Remove(f.name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(closeErr, err)
 	}
-	return err
+	return closeErr
 }
 
-// Close closes the files of the pool and those in use, and leaves their names to the next start.
+// Close closes the files of the pool and those in use. The next startup removes their names.
 func (p *Pool) Close(used []*File) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.closed = true
-	for _, l := range [][]*File{used, p.released, p.ready} {
-		for _, f := range l {
-			_ = f.f.Close() // nothing was written since the last sync
-		}
+
+	for _, f := range slices.Concat(used, p.released, p.ready) {
+		_ = f.f.Close() // Nothing was written since the last sync.
 	}
-	p.released, p.ready, p.old = nil, nil, nil
+	p.released = nil
+	p.ready = nil
+	p.old = nil
 }
