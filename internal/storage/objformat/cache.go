@@ -190,7 +190,7 @@ func (c *Cache) download(r request, now time.Time) error {
 	c.parts[p.partKey], c.bytes, c.running = p, c.bytes+p.cost, c.running+1
 	c.trim()
 	c.downloads.Go(func() {
-		value, err := get(c.ctx, c.store, r.folder.Key(r.object.Name()), r)
+		value, err := get(c.ctx, c.store, r.folder.Key(r.object.Name()), r.from, r.size, r.decode)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if now := c.clock.Now(); err != nil {

@@ -91,18 +91,24 @@ func (d *decoder) objects() (all []Object) {
 // corrupted in transit.
 const rereads = 3
 
-// get reads bytes, and returns what decode makes of them.
-func get(ctx context.Context, s objstore.Store, key string, r request) (v any, err error) {
+// get reads size bytes of an object from a position on, and returns what decode makes of them. It reads them again if
+// decode fails.
+func get[T any](ctx context.Context, s objstore.Store, key string, from, size int64, decode func([]byte) (T, error)) (T, error) {
+	var none T
+	var decodeErr error
 	for range rereads {
-		var b []byte
-		if b, err = s.Get(ctx, key, r.from, r.size); err != nil {
-			return nil, err
+		b, err := s.Get(ctx, key, from, size)
+		if err != nil {
+			return none, err
 		}
-		if v, err = r.decode(b); err == nil {
-			return v, nil
+
+		value, err := decode(b)
+		if err == nil {
+			return value, nil
 		}
+		decodeErr = err
 	}
-	return nil, fmt.Errorf("reading %s: %w", key, err)
+	return none, fmt.Errorf("reading %s: %w", key, decodeErr)
 }
 
 // Put stores a document: a line of JSON, and a line with its CRC-32C.
@@ -118,13 +124,13 @@ func crcLine(b []byte) string { return fmt.Sprintln(crc32.Checksum(b, castagnoli
 
 // Get reads a document that Put has stored.
 func Get[T any](ctx context.Context, s objstore.Store, key string) (document T, err error) {
-	_, err = get(ctx, s, key, request{size: objstore.Whole, decode: func(b []byte) (any, error) {
+	_, err = get(ctx, s, key, 0, objstore.Whole, func(b []byte) (any, error) {
 		text, sum, _ := bytes.Cut(b, []byte("\n"))
 		if string(sum) != crcLine(text) {
 			return nil, ErrDamaged
 		}
 		return nil, json.Unmarshal(text, &document)
-	}})
+	})
 	return document, err
 }
 

@@ -46,12 +46,23 @@ func (v View) get(r request) (any, error) {
 	}
 }
 
-func (v View) page(o Object) ([]Object, error) {
-	return as[[]Object](v.get(request{partKey: partKey{v.Folder, o, 0}, size: o.TailBytes, decode: o.decodeTail}))
+// as gives a result of View.get the type that the request's decode function returns. The cache holds chunks, indexes and
+// pages together, so it does not know their types.
+func as[T any](value any, err error) (T, error) {
+	typed, _ := value.(T) // With an error the value is nil.
+	return typed, err
 }
 
+// page returns the entries of the page o.
+func (v View) page(o Object) ([]Object, error) {
+	decode := func(b []byte) (any, error) { return o.decodePage(b) }
+	return as[[]Object](v.get(request{partKey: partKey{v.Folder, o, 0}, size: o.TailBytes, decode: decode}))
+}
+
+// index returns the index of an object with records.
 func (v View) index(o Object) (*objectIndex, error) {
-	return as[*objectIndex](v.get(request{partKey: partKey{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: o.decodeTail}))
+	decode := func(b []byte) (any, error) { return o.decodeIndex(b) }
+	return as[*objectIndex](v.get(request{partKey: partKey{v.Folder, o, o.Bytes}, size: o.TailBytes, decode: decode}))
 }
 
 // find returns the first object with records that wanted accepts. It calls wanted for the entries in order, and
