@@ -3,7 +3,6 @@ package wal
 import (
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -24,6 +23,7 @@ const (
 	anchorName  = "DURABLE"
 	anchorMagic = "CHRONANC"
 	anchorSize  = 32
+	anchorPosAt = 16 // offset of the position
 )
 
 type anchor struct {
@@ -32,12 +32,12 @@ type anchor struct {
 	warned bool     // a failed write has been logged; the failure may recur with every commit
 }
 
-func encodeAnchor(x pos) []byte {
+func encodeAnchor(durable pos) []byte {
 	b := make([]byte, anchorSize)
 	copy(b, anchorMagic)
-	le.PutUint32(b[8:], formatVersion)
-	le.PutUint64(b[16:], uint64(x))
-	le.PutUint32(b[12:], crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:]))
+	le.PutUint32(b[headerVersionAt:], formatVersion)
+	le.PutUint64(b[anchorPosAt:], uint64(durable))
+	le.PutUint32(b[headerChecksumAt:], headerChecksum(b))
 	return b
 }
 
@@ -52,20 +52,23 @@ func readAnchor(fsys vfs.FS, dir string) (durable pos, intact bool, err error) {
 		return 0, false, fmt.Errorf("wal: %w", err)
 	}
 	defer func() { _ = f.Close() }() // read only
+
 	b := make([]byte, anchorSize)
-	if n, err := f.ReadAt(b, 0); n < anchorSize {
+	n, err := f.ReadAt(b, 0)
+	if n < anchorSize {
 		if err != nil && !errors.Is(err, io.EOF) {
 			return 0, false, fmt.Errorf("wal: read %s: %w", f.Name(), err)
 		}
 		return 0, false, nil
 	}
-	if string(b[:8]) != anchorMagic || le.Uint32(b[12:]) != crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:]) {
+
+	if string(b[:len(anchorMagic)]) != anchorMagic || le.Uint32(b[headerChecksumAt:]) != headerChecksum(b) {
 		return 0, false, nil
 	}
-	if v := le.Uint32(b[8:]); v > formatVersion {
-		return 0, false, fmt.Errorf("%s: %w: version %d, this server knows %d", f.Name(), ErrNewerFormat, v, formatVersion)
+	if version := le.Uint32(b[headerVersionAt:]); version > formatVersion {
+		return 0, false, fmt.Errorf("%s: %w: version %d, this server knows %d", f.Name(), ErrNewerFormat, version, formatVersion)
 	}
-	return pos(le.Uint64(b[16:])), true, nil
+	return pos(le.Uint64(b[anchorPosAt:])), true, nil
 }
 
 // openAnchor opens the anchor for writing. It creates it, durably, if it is missing.
@@ -73,7 +76,8 @@ func (l *Log) openAnchor() error {
 	name := filepath.Join(l.opt.Dir, anchorName)
 	f, err := l.opt.FS.OpenReadWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if f, err = l.opt.FS.Create(name); err == nil {
+		f, err = l.opt.FS.Create(name)
+		if err == nil {
 			err = l.initAnchor(f)
 		}
 	}
@@ -83,6 +87,7 @@ func (l *Log) openAnchor() error {
 		}
 		return fmt.Errorf("wal: anchor: %w", err)
 	}
+
 	l.wr.anchor = anchor{f: f}
 	return nil
 }
@@ -106,10 +111,12 @@ func (l *Log) putAnchor() {
 	if a.f == nil || a.stated == l.wr.durable {
 		return
 	}
+
 	a.stated = l.wr.durable
 	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil && !a.warned {
 		a.warned = true
-		l.opt.Logger.Warn("cannot record the durable position of the write-ahead log", slog.String("file", a.f.Name()), slog.Any("error", err))
+		l.opt.Logger.Warn("cannot record the durable position of the write-ahead log",
+			slog.String("file", a.f.Name()), slog.Any("error", err))
 	}
 }
 

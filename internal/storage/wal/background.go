@@ -14,22 +14,25 @@ import (
 type background struct {
 	stepMu sync.Mutex // one step at a time
 
-	mu         sync.Mutex
-	wake       *sync.Cond
-	due        bool   // there may be work other than reads
-	flushDue   bool   // cached writes are to be synced
-	endBoost   func() // set with flushDue
-	stopped    bool
-	reads      []*prefetch
-	reserveErr error // why the next file can't be prepared; see Stats.SpaceErr
-	stuck      bool  // a freed file could not be recycled
-	retry      clock.Timer
+	mu       sync.Mutex
+	wake     *sync.Cond
+	due      bool   // there may be work other than reads
+	flushDue bool   // cached writes are to be synced
+	endBoost func() // ends the I/O priority that wakeForFlush has raised; set with flushDue
+	stopped  bool
+	reads    []*prefetch // the requests of Prefetch, oldest first
+
+	reserveErr error       // why the next file can't be prepared; see Stats.SpaceErr
+	stuck      bool        // a freed file could not be recycled
+	retry      clock.Timer // wakes StepBackground after a failure
 	tidy       clock.Timer // wakes StepBackground to remove unneeded extents
 }
 
 const (
 	zeroWindow    = 8 << 20 // bytes of zeros that are kept ahead of the active file's blocks
 	retryInterval = time.Second
+	// newFileShare is the part of the active file that must be filled before the next file is created: a sixteenth.
+	newFileShare = 16
 )
 
 func (b *background) spaceErr() error {
@@ -58,7 +61,8 @@ func (l *Log) wakeBackground() {
 	b.mu.Unlock()
 }
 
-// wakeForFlush has the cached writes synced. The step under way must not wait in the I/O scheduler meanwhile.
+// wakeForFlush asks StepBackground to sync the cached writes. The sync waits for the step under way, so that step's I/O
+// gets the priority of a commit meanwhile.
 func (l *Log) wakeForFlush() {
 	b := &l.back
 	b.mu.Lock()
@@ -72,6 +76,7 @@ func (l *Log) wakeForFlush() {
 	b.wake.Signal()
 }
 
+// takeFlush says whether StepBackground is to sync the cached writes, and clears that request.
 func (b *background) takeFlush() (due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -84,6 +89,7 @@ func (b *background) takeFlush() (due bool) {
 	return !b.stopped
 }
 
+// runBackground calls StepBackground whenever there is work, until Close stops it.
 func (l *Log) runBackground() {
 	defer l.wg.Done()
 	b := &l.back
@@ -98,6 +104,7 @@ func (l *Log) runBackground() {
 			l.dropReads()
 			return
 		}
+
 		for l.StepBackground() {
 			if b.isStopped() {
 				break
@@ -127,6 +134,7 @@ func (l *Log) StepBackground() (more bool) {
 	b := &l.back
 	b.stepMu.Lock()
 	defer b.stepMu.Unlock()
+
 	if b.takeFlush() {
 		l.wr.flusher.flush(l)
 		return true
@@ -135,77 +143,99 @@ func (l *Log) StepBackground() (more bool) {
 		p.run(l)
 		return true
 	}
+
 	b.mu.Lock()
 	b.due = false
 	b.mu.Unlock()
 	if b.isStopped() || l.failure() != nil {
 		return false
 	}
-	l.files.prep.Lock()
-	defer l.files.prep.Unlock()
+
+	l.files.prepareMu.Lock()
+	defer l.files.prepareMu.Unlock()
 	more, err := l.prepare()
 	l.noteSpace(err)
 	return more && err == nil
 }
 
-// prepare recycles a freed file, or writes zeros ahead in the active file, or prepares the next
-// file: the first of these that is needed. It returns true if there is more to do. prep must be
-// held.
+// prepare does the first of these that is needed:
+//
+//  1. It removes an extent that is not needed any more.
+//  2. It recycles a freed file.
+//  3. It writes zeros ahead of the blocks in the active file.
+//  4. It prepares the next file.
+//
+// It returns true if there is more to do. prepareMu must be held.
 func (l *Log) prepare() (more bool, err error) {
 	s := &l.files
-	if done, err := l.extents.Tidy(); done {
+	removed, err := l.extents.Tidy()
+	if removed {
 		l.noteUnremoved(err)
 		return true, nil
 	}
-	done, reused, err := s.reclaimOne(l.mostSpares())
+
+	reclaimed, reused, err := s.reclaimOne(l.mostSpares())
 	if reused {
 		l.stats.recycled.Add(1)
 	}
-	if l.noteStuck(err); done {
+	l.noteStuck(err)
+	if reclaimed {
 		return true, nil
 	}
+
 	active := s.active()
 	used := l.usedOf(active)
-	if ready := active.ready.Load(); ready < s.max && ready < used+zeroWindow {
-		if _, err := s.zeroAhead(active); err != nil {
-			var se *syncError
-			if errors.As(err, &se) {
-				l.fail(err)
-			}
-			return false, err
+	if active.allocated.Load() < min(s.fileBytes, used+zeroWindow) {
+		_, err := s.zeroAhead(active)
+		if isSyncError(err) {
+			l.fail(err)
 		}
-		return true, nil
+		return err == nil, err
 	}
-	// The next file is filled with zeros twice as fast as the active file is filled with blocks.
+
+	return l.prepareNext(used)
+}
+
+// prepareNext creates the next file, or writes a chunk of zeros to it. used is how far the active file is filled. It
+// returns true if there is more to do. prepareMu must be held.
+func (l *Log) prepareNext(used int64) (more bool, err error) {
+	s := &l.files
 	s.mu.Lock()
-	next, spare := s.next, len(s.spares) > 0
+	next := s.next
+	hasSpare := len(s.spares) > 0
 	s.mu.Unlock()
+
 	if next == nil {
-		if !spare && used*16 < s.max {
-			return false, nil // a new file takes space, so it is made only once the active one is in use
+		if !hasSpare && used*newFileShare < s.fileBytes {
+			return false, nil // A new file takes space, so it is made only once the active one is in use.
 		}
 		f, err := s.makeFile()
 		if err != nil {
 			return false, err
 		}
+
 		s.mu.Lock()
 		s.next = f
 		s.mu.Unlock()
 		return true, nil
 	}
-	if ready := next.ready.Load(); ready < s.max && ready < 2*used {
-		more, err := s.zeroAhead(next)
-		var se *syncError
-		if errors.As(err, &se) { // the content on the disk is unknown now: replace the file, which is empty
-			ok, derr := s.dropNext(next)
-			if !ok {
-				l.fail(err)
-			}
-			err = errors.Join(err, derr)
-		}
-		return more && err == nil, err
+
+	// The next file is filled with zeros twice as fast as the active file is filled with blocks.
+	if next.allocated.Load() >= min(s.fileBytes, 2*used) {
+		return false, nil
 	}
-	return false, nil
+	more, err = s.zeroAhead(next)
+
+	// After a failed sync the file's content on the disk is unknown. An empty file is simply replaced. If the writer has
+	// begun to use it meanwhile, blocks may be lost.
+	if isSyncError(err) {
+		dropped, dropErr := s.dropNext(next)
+		if !dropped {
+			l.fail(err)
+		}
+		err = errors.Join(err, dropErr)
+	}
+	return more && err == nil, err
 }
 
 // mostSpares returns the maximum number of freed files to keep for reuse. The log grows while it waits for the
@@ -232,10 +262,12 @@ func (l *Log) noteStuck(err error) {
 	b := &l.back
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if err != nil && !b.stuck {
 		l.opt.Logger.Warn("cannot recycle a log file", slog.String("dir", l.opt.Dir), slog.Any("error", err))
 	}
-	if b.stuck = err != nil; b.stuck {
+	b.stuck = err != nil
+	if b.stuck {
 		b.retryLater(l)
 	}
 }
@@ -254,14 +286,16 @@ func (l *Log) tidyAfter(d time.Duration) {
 // retryLater wakes the background after retryInterval. mu must be held.
 func (b *background) retryLater(l *Log) { b.wakeAfter(l, &b.retry, retryInterval) }
 
-// wakeAfter wakes the background after d, with the timer t. mu must be held.
-func (b *background) wakeAfter(l *Log, t *clock.Timer, d time.Duration) {
-	switch {
-	case b.stopped:
-	case *t == nil:
-		*t = l.opt.Clock.AfterFunc(d, l.wakeBackground)
-	default:
-		(*t).Reset(d)
+// wakeAfter wakes the background after d. It resets the timer, or creates it on first use. mu must be held.
+func (b *background) wakeAfter(l *Log, timer *clock.Timer, d time.Duration) {
+	if b.stopped {
+		return
+	}
+
+	if *timer == nil {
+		*timer = l.opt.Clock.AfterFunc(d, l.wakeBackground)
+	} else {
+		(*timer).Reset(d)
 	}
 }
 
@@ -271,6 +305,7 @@ func (l *Log) noteSpace(err error) {
 	b := &l.back
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	if err == nil {
 		if b.reserveErr != nil {
 			l.opt.Logger.Info("the write-ahead log has space again", slog.String("dir", l.opt.Dir))
@@ -278,8 +313,10 @@ func (l *Log) noteSpace(err error) {
 		b.reserveErr = nil
 		return
 	}
+
 	if b.reserveErr == nil {
-		l.opt.Logger.Error("cannot prepare the next log file; free space on the disk", slog.String("dir", l.opt.Dir), slog.Any("error", err))
+		l.opt.Logger.Error("cannot prepare the next log file; free space on the disk",
+			slog.String("dir", l.opt.Dir), slog.Any("error", err))
 	}
 	b.reserveErr = fmt.Errorf("%w: %w", ErrNoReserve, err)
 	b.retryLater(l)

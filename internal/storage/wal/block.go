@@ -71,7 +71,7 @@ func (b *builder) addSummed(r record, body []byte, checksum uint32) (off int64) 
 
 	switch {
 	case len(body) == 0:
-	// The record is only in the directory.
+		// The record is only in the directory.
 	case len(body) > b.limits.SmallBody:
 		b.bodies = append(b.bodies, body)
 		b.openPart = noOpenPart
@@ -329,7 +329,7 @@ func (l *Log) writeEmpty() error {
 // writeIndex writes an index block, which lists the latest sequence number of each group in list.
 func (l *Log) writeIndex(list []*counter, flag uint8) error {
 	sort.Slice(list, func(i, j int) bool { return list[i].id < list[j].id })
-	body := make([]byte, 0, 16*len(list))
+	body := make([]byte, 0, indexEntrySize*len(list))
 	for _, c := range list {
 		body = le.AppendUint64(body, c.id)
 		body = le.AppendUint64(body, c.done)

@@ -20,8 +20,8 @@ const (
 // which they were added, by a queue of tickets. A ticket whose entries are not all applied and
 // written goes to the end of the queue again.
 //
-// A cache fills whatever it is given. So it goes beyond limit, up to maxLimit, only while readers miss it, and only for the
-// entries of the last keepTime. A log that writes less than limit in that time never does.
+// A cache uses all memory that its limit allows. So it may grow beyond limit, up to maxLimit, only while readers miss it,
+// and only for the entries of the last keepTime. A log that writes less than limit in that time never exceeds it.
 //
 // Lock order: push and trim lock groups, so they must not be called with a group's lock held. mu is
 // not held while they do.
@@ -58,19 +58,33 @@ type ticket struct {
 // push adds a ticket for entries that are in memory now, and evicts others if there are too many.
 func (c *cache) push(t ticket) {
 	c.mu.Lock()
-	if n := len(c.queue); t.window == 0 && n > c.head {
-		if l := &c.queue[n-1]; l.g == t.g && l.window == 0 && l.bytes+t.bytes <= c.lim.CacheTicket {
-			l.index = max(l.index, t.index)
-			l.bytes += t.bytes
-			c.mu.Unlock()
-			return
-		}
+	merged := c.mergeIntoNewest(t)
+	if merged {
+		c.mu.Unlock()
+		return
 	}
 	t.keepUntil = c.keepUntil()
 	c.queue = append(c.queue, t)
 	c.mu.Unlock()
+
 	c.dropStale()
 	c.trim()
+}
+
+// mergeIntoNewest extends the queue's newest ticket by t, if both are for the tail of the same group and together do not
+// exceed Limits.CacheTicket. It says whether it has done so. mu must be held.
+func (c *cache) mergeIntoNewest(t ticket) bool {
+	if t.window != 0 || len(c.queue) <= c.head {
+		return false
+	}
+
+	newest := &c.queue[len(c.queue)-1]
+	if newest.g != t.g || newest.window != 0 || newest.bytes+t.bytes > c.lim.CacheTicket {
+		return false
+	}
+	newest.index = max(newest.index, t.index)
+	newest.bytes += t.bytes
+	return true
 }
 
 // missed notes that a reader has had to read entries from a file.
@@ -214,6 +228,7 @@ func (c *cache) evict(tickets int) {
 		}
 		t := c.pop()
 		c.mu.Unlock()
+
 		if t.window != 0 {
 			t.g.evictWindow(t.window)
 			continue

@@ -57,7 +57,7 @@ func (g *Group) Forgot() (term uint64) {
 
 // stage decides whether a staged write of g is cached, and sets or clears the mark.
 func (m *mark) stage(g *Group, it *item) {
-	was := m.term
+	termBefore := m.term
 	switch {
 	case m.forgot:
 		// This write keeps the mark: its hard state may survive a power cut without its entries.
@@ -66,22 +66,32 @@ func (m *mark) stage(g *Group, it *item) {
 	case it.sync:
 		m.term = 0
 	case it.within > 0:
+		// The first cached write of a term is synced, to make the mark durable.
 		it.sync = m.term != g.hs.Term
 		m.term = g.hs.Term
 		m.used = true
 	}
-	if it.hasHS || m.term != was {
+
+	if it.hasHS || m.term != termBefore {
 		it.addHardState(g)
 	}
 }
 
 // addHardState has the item write a group's hard state and mark. Group.mu must be held.
-func (it *item) addHardState(g *Group) { it.hs, it.mark, it.hasHS = g.hs, g.mark.term, true }
+func (it *item) addHardState(g *Group) {
+	it.hs = g.hs
+	it.mark = g.mark.term
+	it.hasHS = true
+}
 
 // recover applies step 4 of the list at the top of this file to a group that Open has rebuilt.
 func (m *mark) recover(g *Group) {
-	if m.forgot = m.term != 0 && g.runTerm(g.last) <= m.term; m.forgot && g.hs.Term <= m.term {
-		g.hs.Term, g.hs.Vote = m.term+1, 0 // each Open does the same, until a write has the new term
+	m.forgot = m.term != 0 && g.runTerm(g.last) <= m.term
+
+	// The new term is not written here. Each Open sets it again, until a write has stored it.
+	if m.forgot && g.hs.Term <= m.term {
+		g.hs.Term = m.term + 1
+		g.hs.Vote = 0
 	}
 }
 
@@ -95,22 +105,24 @@ type marked struct {
 func (s *marked) add(l *Log, g *Group) {
 	if len(s.groups) == 0 {
 		s.groups = map[uint64]*Group{}
-		s.await(l)
+		s.scheduleSweep(l)
 	}
 	s.groups[g.id] = g
 }
 
-func (s *marked) await(l *Log) {
+// scheduleSweep starts the timer for the next sweep.
+func (s *marked) scheduleSweep(l *Log) {
 	if s.timer != nil {
 		s.timer.Reset(markFor)
 		return
 	}
+
 	s.timer = l.opt.Clock.AfterFunc(markFor, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		s.sweep(l, false)
 		if len(s.groups) > 0 && !l.closed {
-			s.await(l)
+			s.scheduleSweep(l)
 		}
 	})
 }
@@ -120,13 +132,16 @@ func (s *marked) sweep(l *Log, all bool) {
 	if l.closed {
 		return
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(s.groups)) {
 		g := s.groups[id]
 		g.mu.Lock()
-		switch m := &g.mark; {
+		m := &g.mark
+		switch {
 		case m.term == 0 || g.gone || g.damage != nil:
 			delete(s.groups, id)
 		case m.forgot:
+			// The group keeps its mark until it has an entry of a later term.
 		case m.used && !all:
 			m.used = false
 		default:
@@ -165,15 +180,17 @@ type flusher struct {
 // the switch to a new file syncs the old one and so clears due. It returns true if earlier writes
 // are overdue, so that the writer must sync.
 func (f *flusher) cached(l *Log, items []*item) (overdue bool) {
-	var within time.Duration
+	var within time.Duration // the shortest of the items
 	for _, it := range items {
-		if it.err == nil && it.within > 0 && (within == 0 || it.within < within) {
+		isCached := it.err == nil && it.within > 0
+		if isCached && (within == 0 || it.within < within) {
 			within = it.within
 		}
 	}
 	if within == 0 {
 		return false
 	}
+
 	now := l.opt.Clock.Now()
 	if due := now.Add(within); f.due.IsZero() || due.Before(f.due) {
 		f.due = due
@@ -206,6 +223,7 @@ func (f *flusher) flush(l *Log) {
 		l.stepMu.Unlock()
 		return
 	}
+
 	active := l.files.active()
 	files := append(slices.Clone(w.unsynced), active.f)
 	end := w.end
@@ -228,6 +246,6 @@ func (f *flusher) flush(l *Log) {
 	f.overdue = time.Time{}
 	if err == nil && end > w.durable {
 		w.synced(l, end, first)
-		l.armSeal()
+		l.scheduleConfirm()
 	}
 }

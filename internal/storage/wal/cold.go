@@ -16,7 +16,12 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
+// This file reads entries that are no longer in memory ("cold") from the log's files and from extents.
+
 const (
+	// encodingOverhead estimates how many bytes Entry.Size counts in addition to an entry's data.
+	encodingOverhead = 24
+
 	coldGap = 4 << 10 // entries with at most this many bytes between them are read together
 	// coldWindows limits the ranges of prefetched entries (windows) that one group keeps in memory. This number of
 	// followers can catch up without evicting each other's entries.
@@ -42,24 +47,18 @@ type prefetch struct {
 func (g *Group) Prefetch(class iosched.Class, lo, maxBytes uint64, done func()) {
 	l := g.log
 	p := &prefetch{g: g, class: class, lo: lo, maxBytes: maxBytes, done: done}
+
 	g.mu.Lock()
-	if q := g.prefetch; q != nil {
-		first := q.done
-		q.done = func() {
-			if first != nil {
-				first()
-			}
-			if done != nil {
-				done()
-			}
-		}
+	if running := g.prefetch; running != nil {
+		running.addDone(done)
 		g.mu.Unlock()
 		return
 	}
 	g.prefetch = p
 	g.mu.Unlock()
 
-	if class == iosched.Commit { // The step under way must not wait in the I/O scheduler.
+	// A quorum waits for such a read, so the background step before it must not wait in the I/O scheduler.
+	if class == iosched.Commit {
 		p.endBoost = l.files.io.Boost()
 	}
 
@@ -70,6 +69,19 @@ func (g *Group) Prefetch(class iosched.Class, lo, maxBytes uint64, done func()) 
 	b.mu.Unlock()
 }
 
+// addDone has the read call done as well, after its earlier callbacks. done may be nil. Group.mu must be held.
+func (p *prefetch) addDone(done func()) {
+	earlier := p.done
+	p.done = func() {
+		if earlier != nil {
+			earlier()
+		}
+		if done != nil {
+			done()
+		}
+	}
+}
+
 // takeRead returns the oldest read that a quorum waits for, or else the oldest one, or nil.
 func (b *background) takeRead() *prefetch {
 	b.mu.Lock()
@@ -78,9 +90,13 @@ func (b *background) takeRead() *prefetch {
 		return nil
 	}
 
-	first := max(slices.IndexFunc(b.reads, func(p *prefetch) bool { return p.class == iosched.Commit }), 0)
-	p := b.reads[first]
-	b.reads = slices.Delete(b.reads, first, first+1)
+	next := slices.IndexFunc(b.reads, func(p *prefetch) bool { return p.class == iosched.Commit })
+	if next < 0 {
+		next = 0
+	}
+	p := b.reads[next]
+	b.reads = slices.Delete(b.reads, next, next+1)
+
 	if p.endBoost != nil {
 		p.endBoost()
 	}
@@ -105,193 +121,271 @@ func (p *prefetch) end() {
 	}
 }
 
+// run reads the requested entries, and keeps them in memory as a window of their group.
 func (p *prefetch) run(l *Log) {
 	defer p.end()
 	g := p.g
+
 	g.mu.Lock()
-	lo, hi := p.lo, g.tailFirst()
-	have := lo < g.first || g.cachedLocked(lo) != nil
+	hi := g.tailFirst()
+	onDisk := p.lo >= g.first && p.lo < hi && g.cachedLocked(p.lo) == nil
 	g.mu.Unlock()
-	if have || lo >= hi {
+	if !onDisk {
 		return
 	}
-	es, err := g.readFile(p.class, lo, hi, p.maxBytes, true)
+
+	entries, err := g.readFile(p.class, p.lo, hi, p.maxBytes, true)
 	if errors.Is(err, syscall.EIO) {
 		// The unreadable entries are live. Once a checkpoint covers them, the next read treats them as compacted.
-		l.opt.OnPinned(g.id, lo)
+		l.opt.OnPinned(g.id, p.lo)
 	}
-	if err != nil || len(es) == 0 {
+	if err != nil || len(entries) == 0 {
 		return
 	}
-	w := window{id: l.cache.windowID()}
+
+	t, added := g.addWindow(l.cache.windowID(), entries)
+	if added {
+		l.cache.missed()
+		l.cache.push(t)
+	}
+}
+
+// addWindow keeps entries that were read from the files in memory, and returns the ticket for their eviction. added is
+// false if the entries have been replaced or compacted during the read.
+func (g *Group) addWindow(id uint64, entries []raftpb.Entry) (t ticket, added bool) {
 	g.mu.Lock()
+	defer g.mu.Unlock()
+
 	// Entries that were replaced during the read must not become visible again.
-	for len(es) > 0 && (es[len(es)-1].Index > g.stable || g.runTerm(es[len(es)-1].Index) != es[len(es)-1].Term) {
-		es = es[:len(es)-1]
+	for len(entries) > 0 {
+		last := &entries[len(entries)-1]
+		if last.Index <= g.stable && g.runTerm(last.Index) == last.Term {
+			break
+		}
+		entries = entries[:len(entries)-1]
 	}
-	if len(es) == 0 || es[0].Index < g.first || g.gone {
-		g.mu.Unlock()
-		return
+	if len(entries) == 0 || entries[0].Index < g.first || g.gone {
+		return ticket{}, false
 	}
-	for i := range es {
-		w.bytes += entryBytes(&es[i])
+
+	w := window{id: id, entries: entries}
+	for i := range entries {
+		w.bytes += entryBytes(&entries[i])
 	}
-	w.entries = es
 	if len(g.cold) == coldWindows {
-		l.cache.bytes.Add(-g.cold[0].bytes)
+		g.log.cache.bytes.Add(-g.cold[0].bytes)
 		g.cold = slices.Delete(g.cold, 0, 1)
 	}
 	g.cold = append(g.cold, w)
-	l.cache.bytes.Add(w.bytes)
-	g.mu.Unlock()
-	l.cache.missed()
-	l.cache.push(ticket{g: g, index: es[len(es)-1].Index, window: w.id, bytes: w.bytes})
+	g.log.cache.bytes.Add(w.bytes)
+	return ticket{g: g, index: entries[len(entries)-1].Index, window: w.id, bytes: w.bytes}, true
 }
 
-// span is a range of one file with consecutive entries.
+// span is a range of one file with consecutive entries, which one read fetches.
 type span struct {
-	from     vfs.File
-	name     string // path
-	release  func() // lets the file be reused
-	seq      uint32 // of a log file
-	extent   *placed
+	file    vfs.File
+	name    string // path
+	release func() // lets the file be reused
+
+	// extent is the span's file. If it is nil, that is the log file seq.
+	extent *placed
+	seq    uint32
+
 	off, end int64
 	locs     []loc
 }
 
-// readFile reads entries of [lo, hi) from the files. Errors are those of Entries. If mark is false, a corrupt live
+// continuesWith says whether the entry at where may be added to the span. x is the entry's extent, or nil. The entry
+// must begin within maxBytes of the span's start.
+func (s *span) continuesWith(where loc, x *placed, maxBytes int64) bool {
+	sameFile := s.extent == x && (x != nil || s.seq == where.seq)
+	off := int64(where.off)
+	gap := off - s.end
+	return sameFile && gap >= 0 && gap <= coldGap && off-s.off < maxBytes
+}
+
+// readFile reads entries of [lo, hi) from the files. Errors are those of Entries. If markCorrupt is false, a corrupt live
 // entry does not make the group corrupt.
-func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, mark bool) ([]raftpb.Entry, error) {
-	g.mu.Lock()
-	if lo < g.first || lo < g.locFirst {
-		g.mu.Unlock()
-		return nil, raft.ErrCompacted
+func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, markCorrupt bool) ([]raftpb.Entry, error) {
+	spans, terms, err := g.planRead(lo, hi, maxBytes)
+	if err != nil {
+		return nil, err
 	}
-	hi = min(hi, g.stable+1, g.locFirst+uint64(len(g.locs)))
-	if lo >= hi {
-		g.mu.Unlock()
-		return nil, raft.ErrUnavailable
-	}
-	var locs []loc
-	var terms []uint64
-	var size uint64
-	for i := lo; i < hi; i++ {
-		c := g.locs[i-g.locFirst]
-		if size += uint64(c.bytes()) + 24; size > maxBytes && i > lo {
-			break
-		}
-		locs = append(locs, c)
-		terms = append(terms, g.runTerm(i))
-	}
-	spans := g.spans(lo, locs)
-	g.mu.Unlock()
 	defer func() {
 		for _, s := range spans {
 			s.release()
 		}
 	}()
 	g.log.stats.coldReads.Add(1)
-	out := make([]raftpb.Entry, 0, len(locs))
+
+	entries := make([]raftpb.Entry, 0, len(terms))
 	for _, s := range spans {
-		if class != iosched.Commit { // The replay after a restart needs the kernel's read-ahead.
-			g.log.files.io.Load(class, s.from, s.off, s.end)
+		buf, err := g.readSpan(class, &s, lo+uint64(len(entries)))
+		if err != nil {
+			return nil, err
 		}
-		buf := make([]byte, s.end-s.off)
-		if _, err := s.from.ReadAt(buf, s.off); err != nil && err != io.EOF {
-			first := lo + uint64(len(out))
-			if errors.Is(err, syscall.EIO) && g.giveUp(s.name, first, first+uint64(len(s.locs))-1) {
-				return nil, raft.ErrCompacted
+
+		for _, where := range s.locs {
+			index := lo + uint64(len(entries))
+			from := int64(where.off) - s.off
+			to := from + where.bytes()
+			data := buf[from:to:to]
+			if where.bad() || crc32.Checksum(data, castagnoli) != where.crc {
+				return nil, g.entryDamaged(s.name, int64(where.off), index, markCorrupt)
 			}
-			return nil, fmt.Errorf("wal: read %s at %d: %w", s.name, s.off, err)
-		}
-		for _, c := range s.locs {
-			i := len(out)
-			from := int64(c.off) - s.off
-			data := buf[from : from+c.bytes() : from+c.bytes()]
-			if c.typ() == locBad || crc32.Checksum(data, castagnoli) != c.crc {
-				return nil, g.entryDamaged(s.name, int64(c.off), lo+uint64(i), mark)
+
+			entry := raftpb.Entry{Term: terms[index-lo], Index: index, Type: raftpb.EntryType(where.typ())}
+			if len(data) > 0 {
+				entry.Data = data
 			}
-			if len(data) == 0 {
-				data = nil
-			}
-			out = append(out, raftpb.Entry{Term: terms[i], Index: lo + uint64(i), Type: raftpb.EntryType(c.typ()), Data: data})
+			entries = append(entries, entry)
 		}
 	}
-	if len(out) == 0 {
+
+	if len(entries) == 0 {
 		return nil, raft.ErrUnavailable
 	}
-	return out, nil
+	return entries, nil
+}
+
+// planRead chooses the entries that readFile reads, and returns their spans and their terms. The caller must release
+// the spans.
+func (g *Group) planRead(lo, hi, maxBytes uint64) (spans []span, terms []uint64, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if lo < g.first || lo < g.locFirst {
+		return nil, nil, raft.ErrCompacted
+	}
+	hi = min(hi, g.stable+1, g.locEnd())
+	if lo >= hi {
+		return nil, nil, raft.ErrUnavailable
+	}
+
+	var locs []loc
+	var size uint64
+	for index := lo; index < hi; index++ {
+		where := g.locs[index-g.locFirst]
+		size += uint64(where.bytes()) + encodingOverhead
+		if size > maxBytes && index > lo {
+			break
+		}
+		locs = append(locs, where)
+		terms = append(terms, g.runTerm(index))
+	}
+	return g.spans(lo, locs), terms, nil
 }
 
 // spans joins the locations of the entries from lo on that are close together, and holds their
 // files, which the caller must release. It stops at a file that is not part of the log any more.
 // g.mu must be held.
 func (g *Group) spans(lo uint64, locs []loc) []span {
-	var out []span
-	for i, c := range locs {
+	var spans []span
+	for i, where := range locs {
 		var x *placed
-		if c.placed() {
-			if x = g.extentOf(lo + uint64(i)); x == nil {
+		if where.placed() {
+			x = g.extentOf(lo + uint64(i))
+			if x == nil {
 				break
 			}
 		}
-		if n := len(out); n > 0 {
-			s := &out[n-1]
-			same := s.extent == x && (x != nil || s.seq == c.seq)
-			if same && int64(c.off) >= s.end && int64(c.off)-s.end <= coldGap && int64(c.off)-s.off < g.log.opt.Limits.BlockBytes {
-				s.end = int64(c.off) + c.bytes()
-				s.locs = append(s.locs, c)
+
+		if len(spans) > 0 {
+			last := &spans[len(spans)-1]
+			if last.continuesWith(where, x, g.log.opt.Limits.BlockBytes) {
+				last.end = where.end()
+				last.locs = append(last.locs, where)
 				continue
 			}
 		}
-		s := span{seq: c.seq, extent: x, off: int64(c.off), end: int64(c.off) + c.bytes(), locs: []loc{c}}
-		if x != nil {
-			x.BeginRead()
-			s.from, s.name, s.release = x.Unsynced(), x.Name(), x.EndRead
-		} else if f := g.log.files.hold(c.seq); f != nil {
-			s.from, s.name, s.release = f.f, f.name, f.release
-		} else {
+
+		s, ok := g.beginSpan(where, x)
+		if !ok {
 			break
 		}
-		out = append(out, s)
+		spans = append(spans, s)
 	}
-	return out
+	return spans
 }
 
-// giveUp is called when the disk has failed to read the entries from first to last. It treats the entries that a
-// checkpoint covers as compacted, so that a follower gets a snapshot instead. It returns false if a checkpoint covers
-// none of them. Live entries stay, because the next read may succeed.
-func (g *Group) giveUp(file string, first, last uint64) bool {
-	g.mu.Lock()
-	last = min(last, g.cp.Index, g.written.cpIndex)
-	if first <= last {
-		g.trimLocs(last + 1)
+// beginSpan returns a span with the entry at where, and holds its file. x is the entry's extent, or nil. ok is false if
+// the file is not part of the log any more.
+func (g *Group) beginSpan(where loc, x *placed) (s span, ok bool) {
+	s = span{seq: where.seq, extent: x, off: int64(where.off), end: where.end(), locs: []loc{where}}
+	if x != nil {
+		x.BeginRead()
+		s.file = x.Unsynced()
+		s.name = x.Name()
+		s.release = x.EndRead
+		return s, true
 	}
-	g.mu.Unlock()
-	if first > last {
+
+	f := g.log.files.hold(where.seq)
+	if f == nil {
+		return span{}, false
+	}
+	s.file = f.f
+	s.name = f.name
+	s.release = f.release
+	return s, true
+}
+
+// readSpan reads the bytes of a span whose first entry has the index first.
+func (g *Group) readSpan(class iosched.Class, s *span, first uint64) ([]byte, error) {
+	if class != iosched.Commit { // The replay after a restart needs the kernel's read-ahead.
+		g.log.files.io.Load(class, s.file, s.off, s.end)
+	}
+
+	buf := make([]byte, s.end-s.off)
+	_, err := s.file.ReadAt(buf, s.off)
+	if err == nil || err == io.EOF { // The checksums reveal a file that is too short.
+		return buf, nil
+	}
+
+	if errors.Is(err, syscall.EIO) {
+		last := first + uint64(len(s.locs)) - 1
+		compacted := g.compactUnreadable(s.name, first, last)
+		if compacted {
+			return nil, raft.ErrCompacted
+		}
+	}
+	return nil, fmt.Errorf("wal: read %s at %d: %w", s.name, s.off, err)
+}
+
+// compactUnreadable is called when the disk has failed to read the entries from first to last. It treats the entries that
+// a checkpoint covers as compacted, so that a follower gets a snapshot instead. It returns false if a checkpoint covers
+// none of them. Live entries stay, because the next read may succeed.
+func (g *Group) compactUnreadable(file string, first, last uint64) bool {
+	g.mu.Lock()
+	lastCovered := min(last, g.cp.Index, g.written.cpIndex)
+	if lastCovered < first {
+		g.mu.Unlock()
 		return false
 	}
+	g.trimLocs(lastCovered + 1)
+	g.mu.Unlock()
+
 	g.log.opt.Logger.Error("a write-ahead log file is corrupt", slog.Uint64("group", g.id), slog.String("file", file),
 		slog.String("reason", fmt.Sprintf("the disk can't read the entries from %d on", first)))
 	return true
 }
 
 // entryDamaged records that the data of an entry is corrupt, and returns the error for its reader.
-// If the entry is live and mark is set, the group becomes corrupt. If it is below the checkpoint,
+// If the entry is live and markCorrupt is set, the group becomes corrupt. If it is below the checkpoint,
 // it merely can't be read any more, nor can those before it.
-func (g *Group) entryDamaged(file string, off int64, index uint64, mark bool) error {
+func (g *Group) entryDamaged(file string, off int64, index uint64, markCorrupt bool) error {
 	reason := fmt.Sprintf("entry %d does not have the checksum it was written with", index)
 	g.log.opt.Logger.Error("a write-ahead log file is corrupt", slog.Uint64("group", g.id), slog.String("file", file),
 		slog.Int64("offset", off), slog.String("reason", reason))
+
 	g.mu.Lock()
+	defer g.mu.Unlock()
 	if index <= min(g.cp.Index, g.written.cpIndex) {
 		g.trimLocs(index + 1)
-		g.mu.Unlock()
 		return raft.ErrCompacted
 	}
-	if mark && g.damage == nil {
+
+	if markCorrupt && g.damage == nil {
 		g.damage = &Damage{File: file, Offset: off, Reason: reason}
 	}
-	g.mu.Unlock()
 	return &CorruptionError{File: file, Offset: off, Reason: reason, Groups: []uint64{g.id}}
 }

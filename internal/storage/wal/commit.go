@@ -8,9 +8,9 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
-// sealAfter is how long after the last write the log writes a block which states that this write is
+// confirmAfter is how long after the last write the log writes a block which states that this write is
 // durable.
-const sealAfter = 250 * time.Millisecond
+const confirmAfter = 250 * time.Millisecond
 
 // carryFactor is how many bytes of carryCredit each byte of other writes earns.
 const carryFactor = 4
@@ -66,8 +66,8 @@ type writer struct {
 // filesAwaitRelease says whether some files are not needed any more, and no durable block states that yet.
 func (w *writer) filesAwaitRelease() bool { return w.firstNeeded > w.firstDurable }
 
-// needsSeal says whether more of the log is durable than its latest block states.
-func (w *writer) needsSeal() bool { return w.durable > w.stated }
+// needsConfirm says whether more of the log is durable than its latest block states.
+func (w *writer) needsConfirm() bool { return w.durable > w.stated }
 
 // Step carries out one group commit: it takes the queued writes (turns.go), writes them, makes them durable
 // with one fdatasync if any of them asks for that, and then calls each Done in order. It returns
@@ -79,14 +79,14 @@ func (l *Log) Step() (more bool) {
 	// 1. Choose what to write.
 	l.wr.discardUnreadable(l)
 	carry := l.planCarry()
-	items, sealDue, idleDue := l.take(carry)
+	items, confirmDue, idleDue := l.take(carry)
 
 	// 2. Write it, unless the log has failed before.
 	err := l.failure()
 	blockBytesBefore := l.stats.bytes.Load()
 	allBytesBefore := l.Written()
 	if err == nil {
-		err = l.writeItems(items, sealDue)
+		err = l.writeItems(items, confirmDue)
 	}
 
 	blockBytes := int64(l.stats.bytes.Load() - blockBytesBefore)
@@ -125,7 +125,7 @@ func (l *Log) Step() (more bool) {
 		l.fatal.Do(func() { l.opt.OnFatal(err) })
 	} else {
 		more = l.reclaim()
-		l.armSeal()
+		l.scheduleConfirm()
 	}
 
 	l.mu.Lock()
@@ -134,7 +134,7 @@ func (l *Log) Step() (more bool) {
 }
 
 // writeItems commits the items. If they have nothing to write, it still writes a block if one is due.
-func (l *Log) writeItems(items []*item, sealDue bool) error {
+func (l *Log) writeItems(items []*item, confirmDue bool) error {
 	probing := onlyProbe(items)
 	hasWrites := len(items) > 0 && !probing
 
@@ -142,7 +142,7 @@ func (l *Log) writeItems(items []*item, sealDue bool) error {
 	switch {
 	case hasWrites || l.wr.filesAwaitRelease():
 		err = l.commit(items)
-	case sealDue && l.wr.needsSeal():
+	case confirmDue && l.wr.needsConfirm():
 		err = l.writeEmpty()
 	}
 	if err != nil {
@@ -168,14 +168,14 @@ func finishItems(items []*item, commitErr error) {
 
 // take takes items from the queue, and appends an item for each group that is to be carried
 // forward. Such an item has the group's state after all writes that were queued.
-func (l *Log) take(carry []carried) (items []*item, sealDue, idleDue bool) {
+func (l *Log) take(carry []carried) (items []*item, confirmDue, idleDue bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	items = l.takeQueued(carry)
 
-	sealDue = l.sealDue
+	confirmDue = l.confirmDue
 	idleDue = l.idleDue
-	l.sealDue = false
+	l.confirmDue = false
 	l.idleDue = false
 	l.stepDue = false
 
@@ -185,7 +185,7 @@ func (l *Log) take(carry []carried) (items []*item, sealDue, idleDue bool) {
 			items = append(items, it)
 		}
 	}
-	return items, sealDue, idleDue
+	return items, confirmDue, idleDue
 }
 
 // commit writes the items, in one block if they fit, and syncs if one of them asks for it.
@@ -340,22 +340,22 @@ func (l *Log) publish(items []*item) {
 	l.askForCheckpoints()
 }
 
-// armSeal ensures that a block will soon state that the last writes are durable. Usually that is
-// the next block with writes. So armSeal starts a timer, and Step writes an empty block if there
+// scheduleConfirm ensures that a block will soon confirm that the last writes are durable. Usually that is
+// the next block with writes. So scheduleConfirm starts a timer, and Step writes an empty block if there
 // has been no other when the timer ends. Without such a block recovery would take corruption of the
 // last writes for an unfinished write.
-func (l *Log) armSeal() {
-	if !l.wr.needsSeal() {
+func (l *Log) scheduleConfirm() {
+	if !l.wr.needsConfirm() {
 		return
 	}
-	if l.sealer != nil {
-		l.sealer.Reset(sealAfter)
+	if l.confirmTimer != nil {
+		l.confirmTimer.Reset(confirmAfter)
 		return
 	}
 
-	l.sealer = l.opt.Clock.AfterFunc(sealAfter, func() {
+	l.confirmTimer = l.opt.Clock.AfterFunc(confirmAfter, func() {
 		l.mu.Lock()
-		l.sealDue = true
+		l.confirmDue = true
 		l.wake.Signal()
 		l.mu.Unlock()
 	})

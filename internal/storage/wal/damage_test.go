@@ -142,7 +142,7 @@ func settledLogWith(t testing.TB, seed uint64, closed bool, adjust func(*model, 
 			s := m.cur(i)
 			m.l.Remove(uint64(i+1), m.push(i, groupState{removed: s.exists || s.removed}))
 			drain(l)
-			sim.Advance(2 * sealAfter)
+			sim.Advance(2 * confirmAfter)
 			drain(l)
 			disk.Kill()
 		} else if err := l.Close(); err != nil {

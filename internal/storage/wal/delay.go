@@ -24,7 +24,9 @@ func (l *Log) Probe() time.Duration {
 	defer l.mu.Unlock()
 	noted := l.delays
 	l.delays = delays{}
-	if !noted.written && unfinished == 0 && len(l.queue) == 0 && !l.closed {
+
+	idle := !noted.written && unfinished == 0 && len(l.queue) == 0
+	if idle && !l.closed {
 		l.enqueue(&item{probe: true}, 0)
 	}
 	return max(noted.longest, unfinished)
@@ -79,6 +81,7 @@ func (l *Log) probeDisk() error {
 	if a.f == nil || a.stated == 0 {
 		return nil
 	}
+
 	if _, err := a.f.WriteAt(encodeAnchor(a.stated), 0); err != nil {
 		return nil
 	}

@@ -20,27 +20,30 @@ type file struct {
 	name string
 	f    vfs.File
 	pins int // groups for which this is the oldest file needed; fileSet.mu guards it
-	// zeroer is the file opened once more, to write and sync the zeros ahead of the blocks. Nil:
-	// not opened yet. The kernel reports lost writes once to each descriptor. With a shared one the
+
+	// zeroer is a second descriptor of the file, which writes and syncs the zeros ahead of the blocks. It is nil until
+	// it is first needed. The kernel reports lost writes once to each descriptor. With a shared one the
 	// sync of the zeros could get that report, the writer's next sync would succeed, and lost
 	// blocks would be acknowledged.
 	zeroer vfs.File
 
 	// zeroMu is held while zeros are written, and by claim. So zeros never overwrite a block.
-	zeroMu sync.Mutex
-	ready  atomic.Int64 // zeros or blocks have been written up to here
-	refs   atomic.Int32 // readers; the file is not reused while there are any
-	end    atomic.Int64 // where the log ends in this file, once it has continued in another
+	zeroMu    sync.Mutex
+	allocated atomic.Int64 // zeros or blocks have been written up to here
+
+	readers atomic.Int32 // the file is not reused while there are any
+	end     atomic.Int64 // where the log ends in this file, once it has continued in another
 }
 
 // claim ensures that no zeros will be written below end, where a block is about to be written.
 func (f *file) claim(end int64) {
-	if end <= f.ready.Load() {
+	if end <= f.allocated.Load() {
 		return
 	}
+
 	f.zeroMu.Lock()
-	if end > f.ready.Load() {
-		f.ready.Store(end)
+	if end > f.allocated.Load() {
+		f.allocated.Store(end)
 	}
 	f.zeroMu.Unlock()
 }
@@ -58,11 +61,11 @@ func (f *file) close() error {
 // fileSet has the files of the log's directory. A file goes through these fields in order: next, list, unneeded, freed,
 // spares, and next again under a new name.
 type fileSet struct {
-	fs  vfs.FS
-	io  *iosched.Owner // of the work of StepBackground
-	dir string
-	max int64  // FileBytes
-	tag uint64 // of new files
+	fs        vfs.FS
+	io        *iosched.Owner // of the work of StepBackground
+	dir       string
+	fileBytes int64  // Options.FileBytes
+	tag       uint64 // of new files
 
 	mu       sync.Mutex
 	next     *file            // prepared: empty, with a header and a durable name
@@ -73,11 +76,11 @@ type fileSet struct {
 	spares   []string         // names of files that are to be reused
 	nextSeq  uint32           // also numbers extents
 
-	prep sync.Mutex // held while a file is prepared, by Step or StepBackground
+	prepareMu sync.Mutex // held while a file is prepared, by Step or StepBackground
 }
 
-// number returns a number that no file and no extent has had.
-func (s *fileSet) number() uint32 {
+// takeNumber returns a number that no file and no extent has had.
+func (s *fileSet) takeNumber() uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.nextSeq++
@@ -90,6 +93,7 @@ func (s *fileSet) active() *file {
 	return s.list[len(s.list)-1]
 }
 
+// activate appends a file to the log, and so makes it the active one.
 func (s *fileSet) activate(f *file) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,40 +117,47 @@ func (s *fileSet) unpin(seq uint32) {
 	}
 }
 
-// hold returns file seq, which is not reused until release is called. Nil: the file is not part of
+// hold returns file seq, which is not reused until release is called. It returns nil if the file is not part of
 // the log any more.
 func (s *fileSet) hold(seq uint32) *file {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f := s.bySeq[seq]
 	if f != nil {
-		f.refs.Add(1)
+		f.readers.Add(1)
 	}
 	return f
 }
 
-func (f *file) release() { f.refs.Add(-1) }
+func (f *file) release() { f.readers.Add(-1) }
 
+// stats fills in the fields of st that describe the files.
 func (s *fileSet) stats(st *Stats) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st.Files, st.Reserve, st.Bytes = len(s.list), s.next != nil, s.bytesLocked()
+
+	st.Files = len(s.list)
+	st.Reserve = s.next != nil
+	st.Bytes = s.bytesLocked()
 	if len(s.list) > 0 {
 		st.OldestPins = s.list[0].pins
 	}
 }
 
+// bytesLocked returns the size of all files on disk. mu must be held.
 func (s *fileSet) bytesLocked() int64 {
-	var n int64
-	for _, l := range [][]*file{s.list, s.unneeded, s.freed} {
-		for _, f := range l {
-			n += f.ready.Load()
-		}
-	}
+	bytes := allocatedBytes(s.list) + allocatedBytes(s.unneeded) + allocatedBytes(s.freed)
 	if s.next != nil {
-		n += s.next.ready.Load()
+		bytes += s.next.allocated.Load()
 	}
-	return n + int64(len(s.spares))*s.max
+	return bytes + int64(len(s.spares))*s.fileBytes
+}
+
+func allocatedBytes(files []*file) (bytes int64) {
+	for _, f := range files {
+		bytes += f.allocated.Load()
+	}
+	return bytes
 }
 
 // takeNext returns the prepared file, nil if there is none.
@@ -166,9 +177,10 @@ func (l *Log) nextFile() (*file, error) {
 		return f, nil
 	}
 
+	// StepBackground may hold prepareMu while it waits in the I/O scheduler.
 	endBoost := s.io.Boost()
-	s.prep.Lock()
-	defer s.prep.Unlock()
+	s.prepareMu.Lock()
+	defer s.prepareMu.Unlock()
 	endBoost()
 
 	if f := s.takeNext(); f != nil {
@@ -179,42 +191,49 @@ func (l *Log) nextFile() (*file, error) {
 
 // makeFile makes an empty log file with the next sequence number, from a spare file if there is
 // one, and makes its name durable. The header is written before the file is renamed, so that no
-// file has the name of one log file and the header of another. prep must be held.
+// file has the name of one log file and the header of another. prepareMu must be held.
 func (s *fileSet) makeFile() (*file, error) {
-	s.mu.Lock()
-	spare := filepath.Join(s.dir, newSpare)
-	reuse := len(s.spares) > 0
-	if reuse {
-		spare = s.spares[len(s.spares)-1]
-		s.spares = s.spares[:len(s.spares)-1]
-	}
-	s.mu.Unlock()
-	seq := s.number()
+	spare, exists := s.takeSpare()
+	seq := s.takeNumber()
 
 	open := s.fs.Create
-	if reuse {
+	if exists {
 		open = s.fs.OpenReadWrite
 	}
-	f, err := open(spare)
+	opened, err := open(spare)
 	if err != nil {
 		return nil, errors.Join(err, s.discard(spare))
 	}
-	nf := &file{seq: seq, tag: s.tag, name: fileName(s.dir, seq), f: f}
-	if err := s.initFile(nf, spare); err != nil {
-		return nil, errors.Join(err, f.Close(), s.discard(spare), s.discard(nf.name))
+
+	f := &file{seq: seq, tag: s.tag, name: fileName(s.dir, seq), f: opened}
+	if err := s.initFile(f, spare); err != nil {
+		return nil, errors.Join(err, opened.Close(), s.discard(spare), s.discard(f.name))
 	}
+
 	// The file was opened under its old name. It is opened again, so that errors have the name that
 	// an operator finds.
-	g, err := s.fs.OpenReadWrite(nf.name)
+	reopened, err := s.fs.OpenReadWrite(f.name)
 	if err != nil {
-		return nil, errors.Join(err, f.Close(), s.discard(nf.name))
+		return nil, errors.Join(err, opened.Close(), s.discard(f.name))
 	}
-	nf.f = g
-	return nf, f.Close()
+	f.f = reopened
+	return f, opened.Close()
 }
 
-// discard removes a file that could not be completed. It is not an error if there is no file of
-// this name.
+// takeSpare returns the path of a spare file. If there is none, it returns the path under which to create one.
+func (s *fileSet) takeSpare() (path string, exists bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.spares) == 0 {
+		return filepath.Join(s.dir, newSpare), false
+	}
+
+	path = s.spares[len(s.spares)-1]
+	s.spares = s.spares[:len(s.spares)-1]
+	return path, true
+}
+
+// discard removes a file. It is not an error if there is no file of this name.
 func (s *fileSet) discard(name string) error {
 	if err := s.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -223,67 +242,74 @@ func (s *fileSet) discard(name string) error {
 }
 
 // initFile writes the header of a new log file, and renames the file from spare.
-func (s *fileSet) initFile(nf *file, spare string) error {
-	size, err := nf.f.Size()
+func (s *fileSet) initFile(f *file, spare string) error {
+	size, err := f.f.Size()
 	if err != nil {
 		return err
 	}
-	if size > s.max {
-		if err := nf.f.Truncate(s.max); err != nil {
+	if size > s.fileBytes {
+		if err := f.f.Truncate(s.fileBytes); err != nil {
 			return err
 		}
-		size = s.max
+		size = s.fileBytes
 	}
-	if _, err := nf.f.WriteAt(encodeHeader(nf.seq, nf.tag), 0); err != nil {
+
+	if _, err := f.f.WriteAt(encodeHeader(f.seq, f.tag), 0); err != nil {
 		return err
 	}
-	if err := nf.f.Sync(); err != nil {
+	if err := f.f.Sync(); err != nil {
 		return err
 	}
-	if err := s.fs.Rename(spare, nf.name); err != nil {
+
+	if err := s.fs.Rename(spare, f.name); err != nil {
 		return err
 	}
-	nf.ready.Store(max(size, headerSize))
+	f.allocated.Store(max(size, headerSize))
 	return s.fs.SyncDir(s.dir)
 }
 
+// zeroChunk is the most zeros that one step writes, in bytes.
 const zeroChunk = 1 << 20
 
 var zeros = make([]byte, zeroChunk)
 
 // zeroAhead writes and syncs one chunk of zeros ahead of f's blocks, and says whether there is more
 // to write. Blocks then overwrite allocated bytes, so that their fdatasync needs no write of the
-// file's metadata. prep must be held.
+// file's metadata. prepareMu must be held.
 func (s *fileSet) zeroAhead(f *file) (more bool, err error) {
 	s.io.Transfer(iosched.Housekeeping, zeroChunk, func(bytes int64) { more, err = s.writeZeros(f, bytes) })
 	return more, err
 }
 
+// writeZeros is zeroAhead for the number of bytes that the I/O scheduler has granted.
 func (s *fileSet) writeZeros(f *file, bytes int64) (more bool, err error) {
 	if f.zeroer == nil {
-		if f.zeroer, err = s.fs.OpenReadWrite(f.name); err != nil {
+		f.zeroer, err = s.fs.OpenReadWrite(f.name)
+		if err != nil {
 			return false, fmt.Errorf("pre-write: %w", err)
 		}
 	}
+
 	f.zeroMu.Lock()
-	from := f.ready.Load()
-	n := min(bytes, s.max-from)
+	from := f.allocated.Load()
+	n := min(bytes, s.fileBytes-from)
 	if n <= 0 {
 		f.zeroMu.Unlock()
 		return false, nil
 	}
 	_, err = f.zeroer.WriteAt(zeros[:n], from)
 	if err == nil {
-		f.ready.Store(from + n)
+		f.allocated.Store(from + n)
 	}
 	f.zeroMu.Unlock()
 	if err != nil {
 		return false, fmt.Errorf("pre-write %s: %w", f.name, err)
 	}
+
 	if err := f.zeroer.SyncData(); err != nil {
 		return false, &syncError{fmt.Errorf("fdatasync %s: %w", f.name, err)}
 	}
-	return from+n < s.max, nil
+	return from+n < s.fileBytes, nil
 }
 
 // syncError is a failed fdatasync of zeros. For the active file it is fatal, because blocks may
@@ -292,42 +318,51 @@ type syncError struct{ error }
 
 func (e *syncError) Unwrap() error { return e.error }
 
-// reclaimOne makes one freed file a spare, or deletes it if there are keep spares already. done is
-// false if there is no freed file, if a reader has it, or if it can be neither renamed nor removed
-// now. It stays freed then. prep must be held.
-func (s *fileSet) reclaimOne(keep int) (done, reused bool, err error) {
+func isSyncError(err error) bool {
+	_, ok := errors.AsType[*syncError](err)
+	return ok
+}
+
+// reclaimOne makes one freed file a spare. It deletes the file instead if there are maxSpares already, or if the rename
+// fails. done is false if there is no freed file, if a reader has it, or if it can be neither renamed nor removed
+// now. It stays freed then. prepareMu must be held.
+func (s *fileSet) reclaimOne(maxSpares int) (done, reused bool, err error) {
 	s.mu.Lock()
-	if len(s.freed) == 0 || s.freed[0].refs.Load() > 0 {
+	if len(s.freed) == 0 || s.freed[0].readers.Load() > 0 {
 		s.mu.Unlock()
 		return false, false, nil
 	}
 	f := s.freed[0]
-	reused = len(s.spares) < keep
+	wantsSpare := len(s.spares) < maxSpares
 	s.mu.Unlock()
-	spare := filepath.Join(s.dir, fmt.Sprintf("%010d%s", f.seq, spareSuffix))
-	if reused {
-		if err = s.fs.Rename(f.name, spare); err != nil {
-			reused = false
-		}
+
+	spare := spareName(s.dir, f.seq)
+	var renameErr error
+	if wantsSpare {
+		renameErr = s.fs.Rename(f.name, spare)
+		reused = renameErr == nil
 	}
 	if !reused {
-		if rerr := s.fs.Remove(f.name); rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
-			return false, false, errors.Join(err, rerr)
+		if err := s.discard(f.name); err != nil {
+			return false, false, errors.Join(renameErr, err)
 		}
 	}
+
 	s.mu.Lock()
-	if s.freed = slices.Delete(s.freed, 0, 1); reused {
+	s.freed = slices.Delete(s.freed, 0, 1)
+	if reused {
 		s.spares = append(s.spares, spare)
 	}
 	s.mu.Unlock()
+
 	// After a power cut the file may have its old name again. Recovery ignores it, since a durable
 	// block states that it is not needed.
-	return true, reused, errors.Join(err, f.close(), s.fs.SyncDir(s.dir))
+	return true, reused, errors.Join(renameErr, f.close(), s.fs.SyncDir(s.dir))
 }
 
-// dropNext deletes the prepared file, which is empty. ok is false if the log has continued in it
+// dropNext deletes the prepared file, which is empty. dropped is false if the log has continued in it
 // meanwhile.
-func (s *fileSet) dropNext(f *file) (ok bool, err error) {
+func (s *fileSet) dropNext(f *file) (dropped bool, err error) {
 	s.mu.Lock()
 	if s.next != f {
 		s.mu.Unlock()
@@ -335,20 +370,25 @@ func (s *fileSet) dropNext(f *file) (ok bool, err error) {
 	}
 	s.next = nil
 	s.mu.Unlock()
+
 	return true, errors.Join(f.close(), s.fs.Remove(f.name))
 }
 
+// close closes all files. It ignores errors, because nothing was written since the last sync.
 func (s *fileSet) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, l := range [][]*file{s.list, s.unneeded, s.freed} {
-		for _, f := range l {
-			_ = f.close() // nothing was written since the last sync
-		}
+
+	for _, f := range slices.Concat(s.list, s.unneeded, s.freed) {
+		_ = f.close()
 	}
 	if s.next != nil {
 		_ = s.next.close()
 	}
-	s.list, s.unneeded, s.freed, s.next = nil, nil, nil, nil
+
+	s.next = nil
+	s.list = nil
+	s.unneeded = nil
+	s.freed = nil
 	clear(s.bySeq)
 }

@@ -90,8 +90,11 @@ type loc struct {
 	crc      uint32
 }
 
-// locTypeShift is the position of the entry's type in loc.size.
-const locTypeShift = 30
+// locTypeShift is the position of the entry's type in loc.size, and locTypeMask has the bits of that type.
+const (
+	locTypeShift = 30
+	locTypeMask  = 3
+)
 
 // locBad stands in place of an entry's type if its data is corrupt.
 const locBad = 3
@@ -104,6 +107,11 @@ func (c loc) placed() bool  { return c.size&locPlaced != 0 }
 func (c loc) bytes() int64  { return int64(c.size & maxEntrySize) }
 func (c loc) typ() uint32   { return c.size >> locTypeShift }
 func (c loc) position() pos { return mkPos(c.seq, int64(c.off)) }
+func (c loc) end() int64    { return int64(c.off) + c.bytes() }
+func (c loc) bad() bool     { return c.typ() == locBad }
+
+// markBad records that the entry's data is corrupt. Its type is lost.
+func (c *loc) markBad() { c.size |= locBad << locTypeShift }
 
 // written is the part of writtenView that locates the group's checkpoint and hard state in the files.
 type written struct {

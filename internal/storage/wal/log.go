@@ -41,31 +41,33 @@ type Log struct {
 	back    background
 	cache   cache
 
-	committingSince atomic.Pointer[time.Time] // when the oldest write of the group commit under way was queued; nil: there is none
-	endHint         atomic.Uint64             // writer.end, for StepBackground
-	durableHint     atomic.Uint64             // writer.durable, for the Scrubber
-	stats           counters
+	// committingSince is when the oldest write of the group commit under way was queued. It is nil between commits.
+	committingSince atomic.Pointer[time.Time]
 
-	started  bool // Start has been called; mu guards it
-	wg       sync.WaitGroup
-	sealer   clock.Timer // sets sealDue; see armSeal; stepMu guards it
-	idler    clock.Timer // sets idleDue; see awaitIdle; stepMu guards it
-	fatal    sync.Once   // calls OnFatal
-	closing  sync.Once
-	closeErr error
+	endHint     atomic.Uint64 // writer.end, for StepBackground
+	durableHint atomic.Uint64 // writer.durable, for the Scrubber
+	stats       counters
+
+	started      bool // Start has been called; mu guards it
+	wg           sync.WaitGroup
+	confirmTimer clock.Timer // sets confirmDue; see scheduleConfirm; stepMu guards it
+	idleTimer    clock.Timer // sets idleDue; see awaitIdle; stepMu guards it
+	fatal        sync.Once   // calls OnFatal
+	closing      sync.Once
+	closeErr     error
 }
 
 // pending is the work for the next Step. Log.mu guards it.
 type pending struct {
-	queue     []*item
-	queued    int64 // payload bytes in queue
-	delays    delays
-	catchUpAt time.Time // when a write of a catch-up was last postponed
-	idleDue   bool      // Step is to end the extents of groups that write nothing (endIdleExtents)
-	sealDue   bool      // Step is to write a block which states that the last writes are durable (armSeal)
-	stepDue   bool      // the log has failed, and Step is to pass that on although the queue may be empty
-	discard   uint32    // Step is to free the files up to this one (noteUnreadable); 0 means none
-	marked    marked
+	queue       []*item
+	queued      int64 // payload bytes in queue
+	delays      delays
+	catchUpAt   time.Time // when a write of a catch-up was last postponed
+	idleDue     bool      // Step is to end the extents of groups that write nothing (endIdleExtents)
+	confirmDue  bool      // Step is to write a block which states that the last writes are durable (scheduleConfirm)
+	stepDue     bool      // the log has failed, and Step is to pass that on although the queue may be empty
+	discardUpTo uint32    // Step is to free the files up to this one (noteUnreadable); 0 means none
+	marked      marked
 }
 
 // tombstone stands for a removed group until no file has records of it any more. That is when the
@@ -111,8 +113,19 @@ type item struct {
 	locTo        int
 }
 
+// counters are the running totals that Stats reports.
 type counters struct {
-	commits, writes, syncs, bytes, placed, switches, recycled, carried, carriedBytes, coldReads, lastSync atomic.Uint64
+	commits      atomic.Uint64
+	writes       atomic.Uint64
+	syncs        atomic.Uint64
+	bytes        atomic.Uint64 // written to log files
+	placed       atomic.Uint64 // bytes written to extents
+	switches     atomic.Uint64
+	recycled     atomic.Uint64
+	carried      atomic.Uint64
+	carriedBytes atomic.Uint64
+	coldReads    atomic.Uint64
+	lastSync     atomic.Uint64 // not a total, but the duration of the latest sync in nanoseconds
 }
 
 // Groups returns the ids of all groups, ascending.
@@ -122,6 +135,7 @@ func (l *Log) Groups() []uint64 {
 	return l.groupIDs()
 }
 
+// groupIDs is Groups for a caller that holds mu.
 func (l *Log) groupIDs() []uint64 {
 	ids := make([]uint64, 0, len(l.groups))
 	for id := range l.groups {
@@ -159,16 +173,20 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 	if l.groups[id] != nil {
 		return nil, fmt.Errorf("%w: group %d", ErrGroupExists, id)
 	}
+
 	count := &counter{id: id}
 	if t := l.removed[id]; t != nil {
 		count = t.count
 		delete(l.removed, id)
 	}
+
 	g := &Group{id: id, log: l, count: count, hs: raftpb.HardState{Term: cp.Term, Commit: cp.Index}}
 	g.resetTo(cp)
 	g.locFirst = cp.Index + 1
 	l.groups[id] = g
-	l.enqueue(&item{kind: KindCreate, groupID: id, group: g, hs: g.hs, hasHS: true, cp: &cp, sync: true, done: done}, int64(cp.size()))
+
+	it := &item{kind: KindCreate, groupID: id, group: g, hs: g.hs, hasHS: true, cp: &cp, sync: true, done: done}
+	l.enqueue(it, int64(cp.size()))
 	return g, nil
 }
 
@@ -276,7 +294,8 @@ func (l *Log) Checkpoint(group uint64, cp Checkpoint, done func(error)) {
 // detect. From then on the group accepts only Remove, also after a restart. done, if set, is called
 // by Step once that is durable. If the group is corrupt already, its Damage stays the same.
 func (l *Log) MarkDamaged(group uint64, d Damage, done func(error)) {
-	it := &item{kind: KindFullBegin, groupID: group, sync: true, done: done} // the same records as for a group that is carried forward
+	// The records are the same as for a group that is carried forward.
+	it := &item{kind: KindFullBegin, groupID: group, sync: true, done: done}
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
@@ -311,12 +330,7 @@ func (l *Log) Remove(group uint64, done func(error)) {
 		delete(l.groups, group)
 		it.tomb = &tombstone{count: it.group.count}
 		l.removed[group] = it.tomb
-		it.group.mu.Lock()
-		it.group.gone = true
-		it.group.placer = nil // queued items still refer to the group, and through the placer to the partition
-		it.group.dropMemory()
-		it.group.first = it.group.last + 1
-		it.group.mu.Unlock()
+		it.group.stageRemoval()
 		l.cache.forget(it.group)
 	}
 	l.enqueue(it, 0)
@@ -353,14 +367,28 @@ func (l *Log) Stalled() time.Duration {
 
 // Stats returns the log's current statistics.
 func (l *Log) Stats() Stats {
-	s := Stats{MaxBytes: l.opt.MaxBytes, CacheBytes: l.cache.bytes.Load(),
-		Commits: l.stats.commits.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(),
-		BytesWritten: l.stats.bytes.Load(), ExtentBytes: l.stats.placed.Load(), Switches: l.stats.switches.Load(), Recycled: l.stats.recycled.Load(),
-		Carried: l.stats.carried.Load(), CarriedBytes: l.stats.carriedBytes.Load(),
-		ColdReads: l.stats.coldReads.Load(), LastSync: time.Duration(l.stats.lastSync.Load())}
+	s := Stats{
+		MaxBytes:     l.opt.MaxBytes,
+		CacheBytes:   l.cache.bytes.Load(),
+		Commits:      l.stats.commits.Load(),
+		Writes:       l.stats.writes.Load(),
+		Syncs:        l.stats.syncs.Load(),
+		BytesWritten: l.stats.bytes.Load(),
+		ExtentBytes:  l.stats.placed.Load(),
+		Switches:     l.stats.switches.Load(),
+		Recycled:     l.stats.recycled.Load(),
+		Carried:      l.stats.carried.Load(),
+		CarriedBytes: l.stats.carriedBytes.Load(),
+		ColdReads:    l.stats.coldReads.Load(),
+		LastSync:     time.Duration(l.stats.lastSync.Load()),
+	}
+
 	l.mu.Lock()
-	s.Groups, s.QueuedBytes, s.Err = len(l.groups), l.queued, l.err
+	s.Groups = len(l.groups)
+	s.QueuedBytes = l.queued
+	s.Err = l.err
 	l.mu.Unlock()
+
 	l.files.stats(&s)
 	s.SpaceErr = l.back.spaceErr()
 	return s
@@ -381,7 +409,7 @@ func (l *Log) Start() {
 
 // due says whether Step has something to do. Log.mu must be held.
 func (p *pending) due() bool {
-	return len(p.queue) > 0 || p.stepDue || p.sealDue || p.idleDue || p.discard != 0
+	return len(p.queue) > 0 || p.stepDue || p.confirmDue || p.idleDue || p.discardUpTo != 0
 }
 
 // Ready says whether Step has something to do.
@@ -392,11 +420,12 @@ func (l *Log) Ready() bool {
 	return ready
 }
 
+// runWriter calls Step whenever there is work, until the log is closed and its queue is empty.
 func (l *Log) runWriter() {
 	defer l.wg.Done()
 	for {
-		for l.Step() {
-		}
+		l.stepUntilIdle()
+
 		l.mu.Lock()
 		for !l.closed && !l.due() {
 			l.wake.Wait()
@@ -409,6 +438,11 @@ func (l *Log) runWriter() {
 	}
 }
 
+func (l *Log) stepUntilIdle() {
+	for l.Step() {
+	}
+}
+
 // Close writes and syncs the queued writes, and unlocks the directory. Later writes get ErrClosed.
 // If a failure has stopped the log, Close returns it. Close may be called again.
 func (l *Log) Close() error {
@@ -418,13 +452,14 @@ func (l *Log) Close() error {
 		l.closed = true
 		l.wake.Broadcast()
 		l.mu.Unlock()
+
 		l.back.stop()
 		l.wg.Wait()
-		for l.Step() {
-		}
+		l.stepUntilIdle() // The queue may still have writes if Start was never called.
+
 		l.stepMu.Lock()
 		defer l.stepMu.Unlock()
-		for _, t := range []clock.Timer{l.sealer, l.idler, l.wr.flusher.timer} {
+		for _, t := range []clock.Timer{l.confirmTimer, l.idleTimer, l.wr.flusher.timer} {
 			if t != nil {
 				t.Stop()
 			}
@@ -435,28 +470,44 @@ func (l *Log) Close() error {
 	return l.closeErr
 }
 
-// finishFiles syncs the log, and appends a block which states that everything before it is durable.
-// Then it closes the files.
+// finishFiles makes the log durable, unless it has failed, and closes its files. It returns the first error.
 func (l *Log) finishFiles() error {
 	err := l.failure()
 	if err == nil {
-		if err = l.endExtents(); err == nil {
-			err = l.stateDurable()
-		}
-		if err == nil && l.wr.anchor.f != nil {
-			l.putAnchor()
-			err = l.wr.anchor.f.Sync()
-		}
+		err = l.syncForClose()
 	}
-	if cerr := l.closeAnchor(); err == nil && cerr != nil {
-		err = fmt.Errorf("wal: close anchor: %w", cerr)
-	}
+
+	anchorErr := l.closeAnchor()
 	l.extents.Close(l.usedExtents())
 	l.files.close()
-	if cerr := l.lock.Close(); err == nil && cerr != nil {
-		err = fmt.Errorf("wal: unlock: %w", cerr)
+	unlockErr := l.lock.Close()
+
+	switch {
+	case err != nil:
+		return err
+	case anchorErr != nil:
+		return fmt.Errorf("wal: close anchor: %w", anchorErr)
+	case unlockErr != nil:
+		return fmt.Errorf("wal: unlock: %w", unlockErr)
 	}
-	return err
+	return nil
+}
+
+// syncForClose ends the extents, syncs the log, and appends a block which states that everything before it is durable.
+// Then it syncs the anchor.
+func (l *Log) syncForClose() error {
+	if err := l.endExtents(); err != nil {
+		return err
+	}
+	if err := l.stateDurable(); err != nil {
+		return err
+	}
+
+	if l.wr.anchor.f == nil {
+		return nil
+	}
+	l.putAnchor()
+	return l.wr.anchor.f.Sync()
 }
 
 // Reuse takes over the file of a deleted segment, to write the data of busy groups over it: see
@@ -465,6 +516,7 @@ func (l *Log) Reuse(name string, sent time.Time) bool {
 	return l.failure() == nil && l.extents.Reuse(name, sent)
 }
 
+// failure returns the error that has stopped the log, or nil.
 func (l *Log) failure() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -476,7 +528,8 @@ func (l *Log) fail(err error) {
 	l.mu.Lock()
 	if l.err == nil {
 		l.err = fmt.Errorf("wal: stopped: %w", err)
-		l.opt.Logger.Error("the write-ahead log has stopped; the node cannot go on", slog.String("dir", l.opt.Dir), slog.Any("error", err))
+		l.opt.Logger.Error("the write-ahead log has stopped; the node cannot go on",
+			slog.String("dir", l.opt.Dir), slog.Any("error", err))
 		l.stepDue = true
 		l.wake.Signal()
 	}

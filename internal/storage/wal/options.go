@@ -20,6 +20,7 @@ const (
 	defaultCacheBytes  = 48 << 20
 	defaultExtentBytes = 4 << 20
 
+	minFiles     = 4 // MaxBytes has room for at least this many files
 	minFileBytes = 64 << 10
 	maxFileBytes = 1 << 30 // a pos has 32 bits for the offset, and a block that is larger than a file makes the file longer
 )
@@ -77,16 +78,19 @@ type Options struct {
 	OnPinned func(group, index uint64)
 }
 
+// fill checks the options, and sets those that are unset to their defaults.
 func (o *Options) fill() error {
 	if o.FS == nil || o.Dir == "" {
 		return errors.New("wal: options need FS and Dir")
 	}
+
 	if o.Clock == nil {
 		o.Clock = clock.System{}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+
 	if o.FileBytes == 0 {
 		o.FileBytes = defaultFileBytes
 	}
@@ -94,21 +98,23 @@ func (o *Options) fill() error {
 		return fmt.Errorf("wal: FileBytes %d is outside %d..%d", o.FileBytes, minFileBytes, maxFileBytes)
 	}
 	if o.MaxBytes == 0 {
-		o.MaxBytes = max(defaultMaxBytes, 4*o.FileBytes)
+		o.MaxBytes = defaultMaxBytes
 	}
-	o.MaxBytes = max(o.MaxBytes, 4*o.FileBytes)
+	o.MaxBytes = max(o.MaxBytes, minFiles*o.FileBytes)
 	if o.CacheBytes == 0 {
 		o.CacheBytes = defaultCacheBytes
 	}
 	if o.ExtentBytes == 0 {
 		o.ExtentBytes = defaultExtentBytes
 	}
+
 	if o.Tag == 0 {
 		var b [8]byte
 		_, _ = rand.Read(b[:]) // never fails
 		o.Tag = le.Uint64(b[:])
 	}
 	o.Limits = o.Limits.withDefaults()
+
 	if o.Checksum == nil {
 		o.Checksum = func(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 	}

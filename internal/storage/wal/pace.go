@@ -20,6 +20,8 @@ const (
 	// leastCommit is the smallest budget of a group commit, and firstCommit that of a new log, in bytes.
 	leastCommit = 512 << 10
 	firstCommit = 2 << 20
+	// quickSync is the sync latency for each multiple of which a commit may write to Limits.CommitExtents more extents.
+	quickSync = 2 * time.Millisecond
 	// paceMemory is how long a backlog and a small write are remembered.
 	paceMemory = time.Second
 )
@@ -97,8 +99,10 @@ func nextBudget(budget, bytes int64, took, target time.Duration) int64 {
 		return budget
 	}
 
+	// The budget moves halfway to the size that would have taken the target time.
 	proportional := bytes * target.Microseconds() / max(took.Microseconds(), 1)
 	if took < target {
+		// A quick commit justifies at most four times its size, and never lowers the budget.
 		proportional = max(min(proportional, 4*bytes), budget)
 	}
 	return max((budget+proportional)/2, leastCommit)
@@ -147,9 +151,10 @@ func (l *Log) commitLimit(now time.Time) commitLimit {
 		p.budget = firstCommit
 	}
 
+	extentsFactor := 1 + int(l.SyncLatency()/quickSync)
 	limit := commitLimit{
 		bytes:      min(p.budget, l.opt.Limits.CommitBytes),
-		extents:    l.opt.Limits.CommitExtents * (1 + int(l.SyncLatency()/(2*time.Millisecond))),
+		extents:    l.opt.Limits.CommitExtents * extentsFactor,
 		smallFirst: p.slow,
 		stretch:    1,
 	}

@@ -373,11 +373,11 @@ func (l *Log) awaitIdle() {
 	}
 	l.wr.extents.waiting = true
 
-	if l.idler != nil {
-		l.idler.Reset(idleAfter)
+	if l.idleTimer != nil {
+		l.idleTimer.Reset(idleAfter)
 		return
 	}
-	l.idler = l.opt.Clock.AfterFunc(idleAfter, func() {
+	l.idleTimer = l.opt.Clock.AfterFunc(idleAfter, func() {
 		l.mu.Lock()
 		l.idleDue = true
 		l.wake.Signal()

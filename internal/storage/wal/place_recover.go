@@ -24,26 +24,32 @@ var (
 // At a restart the log copies the live entries from the extents into its own files, and removes the extents' hard links
 // from its directory. From then on only the state machines use those files.
 
-// placed applies a KindPlaced record. c is the location of the record.
-func (g *replayed) placed(name string, at pos, rec *record, c loc) {
-	number, where, ok := decodePlace(rec.inline, c)
-	g.apply(name, at, rec, where, nil, !ok)
+// applyPlaced applies a KindPlaced record. recordLoc is the location of the record itself.
+func (g *replayedGroup) applyPlaced(file string, at pos, rec *record, recordLoc loc) {
+	number, where, ok := decodePlace(rec.inline, recordLoc)
+	g.apply(file, at, rec, where, nil, !ok)
 	if !ok {
-		g.markDamaged(name, at.off(), "placed record is too short")
+		g.markDamaged(file, at.off(), "placed record is too short")
 		return
 	}
+
 	if n := len(g.extents); n > 0 && g.extents[n-1].Number() == number {
 		g.extents[n-1].last = rec.index
 		return
 	}
-	g.extents = append(g.extents, &placed{File: extent.Left(g.log.opt.FS, g.log.opt.Dir, number), first: rec.index, last: rec.index})
+	left := extent.Left(g.log.opt.FS, g.log.opt.Dir, number)
+	g.extents = append(g.extents, &placed{File: left, first: rec.index, last: rec.index})
 }
 
 // forgetPlaced forgets that extents hold the entries from index on, which are replaced.
 func (g *Group) forgetPlaced(index uint64) {
-	for n := len(g.extents); n > 0 && g.extents[n-1].last >= index; n-- {
-		if g.extents[n-1].first < index {
-			g.extents[n-1].last = index - 1
+	for n := len(g.extents); n > 0; n-- {
+		x := g.extents[n-1]
+		if x.last < index {
+			return
+		}
+		if x.first < index {
+			x.last = index - 1
 			return
 		}
 		g.extents = slices.Delete(g.extents, n-1, n)
@@ -54,31 +60,33 @@ func (g *Group) forgetPlaced(index uint64) {
 func (g *Group) hasPlaced() bool { return slices.ContainsFunc(g.locs[g.firstLive():], loc.placed) }
 
 // unwritten says whether an extent lacks data to which the block refers. Then the block was not
-// durable, and is an unfinished write. Two kinds of missing data do not count: data of entries that
-// the block itself replaces, because release e197422 may have cut it off, and data in an extent
-// that is gone, because a durable record says that nothing in it is needed.
+// durable, and is an unfinished write. Two kinds of missing data do not count:
+//   - The block itself replaces the entry. Release e197422 may have cut off the data of such an entry.
+//   - The extent is gone, because a durable record says that nothing in it is needed.
 func (r *replay) unwritten(b *block) (bool, error) {
-	replacedFrom := map[uint64]uint64{} // for each group: the first entry that later records of the block replace
-	complete := map[uint64]bool{}       // the group's KindFullEnd follows, without which its KindFullBegin counts for nothing
+	// The records are examined from last to first, so these maps describe a group's later records in the block.
+	replacedFrom := map[uint64]uint64{} // the first entry that they replace
+	hasFullEnd := map[uint64]bool{}     // one is a KindFullEnd, without which a KindFullBegin has no effect
+
 	for i := range slices.Backward(b.recs) {
 		rec := &b.recs[i]
-		from, replaced := replacedFrom[rec.group]
 		switch rec.kind {
-		case KindPlaced:
-			if !replaced || rec.index < from {
-				if lacks, err := r.lacks(rec); lacks || err != nil {
-					return lacks, err
+		case KindEntry, KindPlaced:
+			from, replaces := replacedFrom[rec.group]
+			if replaces && rec.index >= from {
+				continue
+			}
+			if rec.kind == KindPlaced {
+				missing, err := r.dataMissing(rec)
+				if missing || err != nil {
+					return missing, err
 				}
 			}
-			fallthrough
-		case KindEntry:
-			if !replaced || rec.index < from {
-				replacedFrom[rec.group] = rec.index
-			}
+			replacedFrom[rec.group] = rec.index
 		case KindFullEnd:
-			complete[rec.group] = true
+			hasFullEnd[rec.group] = true
 		case KindFullBegin:
-			if complete[rec.group] {
+			if hasFullEnd[rec.group] {
 				replacedFrom[rec.group] = 0
 			}
 		case KindInstall, KindCreate, KindRemove:
@@ -88,12 +96,14 @@ func (r *replay) unwritten(b *block) (bool, error) {
 	return false, nil
 }
 
-// lacks says whether the data of a KindPlaced record is missing.
-func (r *replay) lacks(rec *record) (bool, error) {
-	number, c, ok := decodePlace(rec.inline, loc{})
+// dataMissing says whether the extent of a KindPlaced record exists, and lacks the record's data. It adds data that is
+// there to r.unsynced.
+func (r *replay) dataMissing(rec *record) (bool, error) {
+	number, where, ok := decodePlace(rec.inline, loc{})
 	if !ok {
-		return false, nil
+		return false, nil // applyPlaced marks the group as corrupt.
 	}
+
 	name := extent.Path(r.log.opt.Dir, number)
 	f, err := r.log.opt.FS.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,49 +112,54 @@ func (r *replay) lacks(rec *record) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("wal: %w", err)
 	}
-	intact, err := c.intact(f, name)
-	_ = f.Close() // it was only read
+	intact, err := where.intact(f, name)
+	_ = f.Close() // It was only read.
+
 	if err != nil || !intact {
 		probeUnwritten.Reached()
-		r.lacking = name
+		r.incompleteExtent = name
 		return !intact, err
 	}
-	r.unsynced = append(r.unsynced, unsyncedData{name, c})
+	r.unsynced = append(r.unsynced, unsyncedData{name: name, where: where})
 	return false, nil
 }
 
 // unsyncedData is data in an extent that may be in the page cache only.
 type unsyncedData struct {
-	name string // path
-	at   loc
+	name  string // path of the extent
+	where loc
 }
 
 // makePlacedDurable is makeDurable for extents. It says whether all data still matches its
 // checksum.
-func (l *Log) makePlacedDurable(data []unsyncedData) (bool, error) {
-	all := true
-	for _, d := range data {
-		f, err := l.opt.FS.OpenReadWrite(d.name)
+func (l *Log) makePlacedDurable(unsynced []unsyncedData) (bool, error) {
+	allIntact := true
+	for _, data := range unsynced {
+		f, err := l.opt.FS.OpenReadWrite(data.name)
 		if err != nil {
 			return false, fmt.Errorf("wal: %w", err)
 		}
-		r := reader{lim: &l.opt.Limits, f: f, name: d.name}
-		if err = r.rewrite(int64(d.at.off), int64(d.at.off)+d.at.bytes()); err == nil {
+
+		r := reader{limits: &l.opt.Limits, f: f, name: data.name}
+		err = r.rewrite(int64(data.where.off), data.where.end())
+		if err == nil {
 			err = f.SyncData()
 		}
-		if err == nil && all {
-			all, err = d.at.intact(f, d.name)
+		if err == nil && allIntact {
+			allIntact, err = data.where.intact(f, data.name)
 		}
-		if err = errors.Join(err, f.Close()); err != nil {
-			return false, fmt.Errorf("wal: fdatasync %s: %w", d.name, err)
+
+		err = errors.Join(err, f.Close())
+		if err != nil {
+			return false, fmt.Errorf("wal: fdatasync %s: %w", data.name, err)
 		}
 	}
-	return all, nil
+	return allIntact, nil
 }
 
 // intact reports whether the data at c, in the extent f, matches its checksum.
 func (c loc) intact(f vfs.File, name string) (bool, error) {
-	r := reader{lim: &defaultLimits, f: f, name: name, size: int64(c.off) + c.bytes()}
+	r := reader{limits: &defaultLimits, f: f, name: name, size: c.end()}
 	crc, err := r.checksum(int64(c.off), c.bytes(), nil)
 	return crc == c.crc, err
 }
@@ -156,6 +171,7 @@ func (r *replay) checkPlaced() error {
 		if !g.hasPlaced() {
 			continue
 		}
+
 		if err := g.openExtents(); err != nil {
 			return err
 		}
@@ -185,22 +201,27 @@ func (g *Group) closeExtents() {
 	}
 }
 
-// checkPlaced marks the live entries whose data in an extent does not match its checksum.
+// checkPlaced marks the live entries whose extent is missing, or whose data in it does not match its checksum. The
+// extents must be open.
 func (g *Group) checkPlaced() error {
 	for i := g.firstLive(); i < len(g.locs); i++ {
-		c := &g.locs[i]
-		if !c.placed() || c.typ() == locBad {
+		where := &g.locs[i]
+		if !where.placed() || where.bad() {
 			continue
 		}
-		x, intact := g.extentOf(g.locFirst+uint64(i)), false
-		if x != nil && x.Unsynced() != nil {
-			var err error
-			if intact, err = c.intact(x.Unsynced(), x.Name()); err != nil {
-				return err
-			}
+
+		x := g.extentOf(g.locFirst + uint64(i))
+		if x == nil || x.Unsynced() == nil {
+			where.markBad()
+			continue
+		}
+
+		intact, err := where.intact(x.Unsynced(), x.Name())
+		if err != nil {
+			return err
 		}
 		if !intact {
-			c.size |= locBad << locTypeShift
+			where.markBad()
 		}
 	}
 	return nil
@@ -214,6 +235,7 @@ func (r *replay) leftExtents() (live []string, unneeded []leftover, err error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("wal: %w", err)
 	}
+
 	needed := map[uint32]bool{}
 	for _, g := range l.groups {
 		for _, x := range g.extents {
@@ -222,12 +244,18 @@ func (r *replay) leftExtents() (live []string, unneeded []leftover, err error) {
 			}
 		}
 	}
+
 	for _, name := range names {
+		number, ok := extent.ParseName(name)
+		if !ok {
+			continue
+		}
+
 		path := filepath.Join(l.opt.Dir, name)
-		if number, ok := extent.ParseName(name); ok && needed[number] {
+		if needed[number] {
 			live = append(live, path)
-		} else if ok {
-			unneeded = append(unneeded, leftover{path, path != r.lacking})
+		} else {
+			unneeded = append(unneeded, leftover{path: path, early: path != r.incompleteExtent})
 		}
 	}
 	return live, unneeded, nil
@@ -241,46 +269,24 @@ type leftover struct {
 	early bool
 }
 
-// boundCopies keeps the bytes that a restart would copy near twice MaxBytes, however many groups
-// have extents. Above that, it requests a checkpoint from each group whose live bytes are at least
-// the average. The writer calls it.
-func (l *Log) boundCopies() {
-	type share struct {
-		group, last uint64
-		bytes       int64
-	}
-	var shares []share
-	var total int64
-	for _, id := range l.Groups() {
-		if g := l.Group(id); g != nil && len(g.extents) > 0 {
-			g.mu.Lock()
-			s := share{id, g.locFirst + uint64(len(g.locs)) - 1, g.liveBytes(l.opt.MaxBytes / 2)}
-			g.mu.Unlock()
-			shares, total = append(shares, s), total+s.bytes
-		}
-	}
-	for _, s := range shares {
-		if total > 2*l.opt.MaxBytes && s.bytes >= total/int64(len(shares)) {
-			l.opt.OnPinned(s.group, s.last)
-		}
-	}
-}
-
 // beginBytes is the space that startup needs for the new log file and its first zeros.
 const beginBytes = 2 * zeroChunk
 
 // startupSpace returns how many bytes startup needs, and how many the disk and the spare files
 // have.
 func (l *Log) startupSpace() (need, free int64) {
+	var copies int64
 	for _, g := range l.groups {
 		if g.hasPlaced() {
-			need += g.liveBytes(math.MaxInt64)
+			copies += g.liveBytes(math.MaxInt64)
 		}
 	}
-	need += need/8 + beginBytes // the eighth is for the log's own overhead
+	overhead := copies / 8 // an allowance for the log's own bytes
+	need = copies + overhead + beginBytes
+
 	space, err := l.opt.FS.FreeSpace(l.opt.Dir)
 	if err != nil {
-		return need, need // if space is short, the writes will fail
+		return need, need // If space is short, the writes will fail.
 	}
 	free = int64(space)
 	for _, spare := range l.files.spares {
@@ -291,28 +297,36 @@ func (l *Log) startupSpace() (need, free int64) {
 	return need, free
 }
 
-// freeForStartup is for a disk with less free space than the start needs. It removes early
+// freeForStartup is for a disk with less free space than startup needs. It removes early
 // leftovers until the new log file has space. emptyExtents removes the others before it copies
-// entries. freeForStartup returns an error if the copies would still not fit. Without this check
-// the start would fail while it copies, and each attempt would use up more of the space that is
+// entries.
+//
+// freeForStartup returns an error if the copies would still not fit. Without this check
+// startup would fail while it copies, and each attempt would use up more of the space that is
 // left.
-func (s *fileSet) freeForStartup(left []leftover, need, free int64) error {
-	var later int64
-	for _, x := range left {
-		info, err := s.fs.Stat(x.path)
+func (s *fileSet) freeForStartup(leftovers []leftover, need, free int64) error {
+	var freedLater int64 // by emptyExtents
+	for _, left := range leftovers {
+		info, err := s.fs.Stat(left.path)
 		if err != nil || info.Links != 1 {
-			continue
+			continue // Removing one of several hard links frees no space.
 		}
-		if x.early && free < beginBytes && s.discard(x.path) == nil {
-			free += info.Allocated
-		} else {
-			later += info.Allocated
+
+		if left.early && free < beginBytes {
+			if err := s.discard(left.path); err == nil {
+				free += info.Allocated
+				continue
+			}
 		}
+		freedLater += info.Allocated
 	}
+
+	// emptyExtents runs only once the new log file exists.
 	if free >= beginBytes {
-		free += later
+		free += freedLater
 	}
-	if free >= need || need == beginBytes { // with nothing to copy, let Log.begin try: it may need less space
+	nothingToCopy := need == beginBytes // Then Log.begin may try, because it may need less space.
+	if free >= need || nothingToCopy {
 		return nil
 	}
 	return fmt.Errorf("wal: %d MiB of records that were being written when the node stopped must be copied, "+
@@ -323,12 +337,14 @@ func (s *fileSet) freeForStartup(left []leftover, need, free int64) error {
 // emptyExtents removes the leftovers, copies the live entries that are in extents into the log, and
 // removes the log's names for those extents. The new log file must be durable by then: otherwise a
 // block whose extent is gone would not count as an unfinished write.
-func (l *Log) emptyExtents(live []string, unneeded []leftover) error {
+func (l *Log) emptyExtents(live []string, leftovers []leftover) error {
 	l.stepMu.Lock()
 	defer l.stepMu.Unlock()
-	for _, x := range unneeded {
-		l.noteUnremoved(l.files.discard(x.path))
+
+	for _, left := range leftovers {
+		l.noteUnremoved(l.files.discard(left.path))
 	}
+
 	for _, id := range l.Groups() {
 		g := l.groups[id]
 		if g.hasPlaced() {
@@ -341,6 +357,7 @@ func (l *Log) emptyExtents(live []string, unneeded []leftover) error {
 	if err := l.syncActive(); err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
+
 	for _, path := range live {
 		l.noteUnremoved(l.files.discard(path))
 	}
@@ -355,6 +372,7 @@ func (l *Log) copyPlaced(g *Group) error {
 	if err != nil {
 		return err
 	}
+
 	live, ok := l.readLive(g, true)
 	if !ok {
 		return errors.New("they can't be read")
@@ -366,9 +384,12 @@ func (l *Log) copyPlaced(g *Group) error {
 		return errors.New("they have changed meanwhile")
 	}
 	it.sync = false
-	left := g.extents
-	g.extents = nil // hides the extents from the commit, which would end them
-	defer func() { g.extents = left }()
+
+	// The commit would end the extents, so they are hidden from it. They are put back for closeExtents.
+	extents := g.extents
+	g.extents = nil
+	defer func() { g.extents = extents }()
+
 	items := []*item{it}
 	if err := l.commit(items); err != nil {
 		return err
@@ -377,13 +398,17 @@ func (l *Log) copyPlaced(g *Group) error {
 	return nil
 }
 
+// noteUnremoved logs the error of a removal, unless it is nil.
 func (l *Log) noteUnremoved(err error) {
-	if err != nil {
-		file := ""
-		if at := (*fs.PathError)(nil); errors.As(err, &at) {
-			file = at.Path
-		}
-		l.opt.Logger.Warn("cannot remove an extent file; it will be removed at the next startup",
-			slog.String("dir", l.opt.Dir), slog.String("file", file), slog.Any("error", err))
+	if err == nil {
+		return
 	}
+
+	var file string
+	var pathErr *fs.PathError
+	if errors.As(err, &pathErr) {
+		file = pathErr.Path
+	}
+	l.opt.Logger.Warn("cannot remove an extent file; it will be removed at the next startup",
+		slog.String("dir", l.opt.Dir), slog.String("file", file), slog.Any("error", err))
 }

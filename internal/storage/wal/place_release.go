@@ -21,7 +21,8 @@ func (g *Group) unneededExtents(history int64) (free []*extent.File) {
 		// it, for followers that are a little behind.
 		old := g.extent == nil || later >= history
 		switch {
-		case x == g.extent: // it is being written
+		case x == g.extent:
+			// It is being written, so it stays.
 		case x.obsolete || x.last < g.locFirst || x.last < x.first:
 			free = append(free, x.File)
 			continue
@@ -113,4 +114,40 @@ func (l *Log) usedExtents() (used []*extent.File) {
 		}
 	}
 	return used
+}
+
+// boundCopies keeps the bytes that a restart would copy near twice MaxBytes, however many groups
+// have extents. Above that, it requests a checkpoint from each group whose live bytes are at least
+// the average. The writer calls it.
+func (l *Log) boundCopies() {
+	type share struct {
+		group     uint64
+		lastIndex uint64
+		liveBytes int64
+	}
+
+	var shares []share
+	var total int64
+	for _, id := range l.Groups() {
+		g := l.Group(id)
+		if g == nil || len(g.extents) == 0 {
+			continue
+		}
+
+		g.mu.Lock()
+		s := share{group: id, lastIndex: g.locEnd() - 1, liveBytes: g.liveBytes(l.opt.MaxBytes / 2)}
+		g.mu.Unlock()
+		shares = append(shares, s)
+		total += s.liveBytes
+	}
+	if total <= 2*l.opt.MaxBytes {
+		return
+	}
+
+	average := total / int64(len(shares))
+	for _, s := range shares {
+		if s.liveBytes >= average {
+			l.opt.OnPinned(s.group, s.lastIndex)
+		}
+	}
 }

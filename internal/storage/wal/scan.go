@@ -35,6 +35,7 @@ func Scan(fsys vfs.FS, dir string, fn func(Record) error) error {
 	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
+
 	for _, name := range names {
 		seq, ok := parseName(name)
 		if !ok {
@@ -53,75 +54,104 @@ func IsFile(name string) bool {
 	return ok
 }
 
-func scanFile(fsys vfs.FS, name string, seq uint32, fn func(Record) error) (err error) {
+// scanFile is Scan for one file.
+func scanFile(fsys vfs.FS, name string, seq uint32, fn func(Record) error) error {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
 	defer func() { _ = f.Close() }() // read only
-	r := reader{lim: &defaultLimits, f: f, name: name, seq: seq}
-	if r.size, err = f.Size(); err != nil {
+
+	size, err := f.Size()
+	if err != nil {
 		return fmt.Errorf("wal: %w", err)
 	}
+	r := reader{limits: &defaultLimits, f: f, name: name, seq: seq, size: size}
 	if _, err := r.readHeader(); err != nil {
 		return err
 	}
-	for off := int64(headerSize); off < r.size; {
-		b, ok, err := r.blockAt(off, r.size, false)
+
+	for off := int64(headerSize); off < size; {
+		b, ok, err := r.blockAt(off, size, false)
 		if err != nil {
 			return err
 		}
-		if !ok {
-			_, next, more, err := r.nextFrame(off+blockAlign, r.size)
-			if err != nil || !more {
+		if ok {
+			if err := scanBlock(name, b, fn); err != nil {
 				return err
 			}
-			if err := fn(Record{File: name, Block: off, Offset: off, Bad: fmt.Sprintf("no valid block before %d", next)}); err != nil {
-				return err
-			}
-			off = next
+			off = b.end()
 			continue
 		}
-		if err := scanBlock(name, b, fn); err != nil {
+
+		// Invalid bytes are reported only if a valid block follows. Otherwise they are the unused rest of the file.
+		next, err := r.skipInvalid(off, size)
+		if err != nil || next == size {
 			return err
 		}
-		off = b.end()
+		gap := Record{File: name, Block: off, Offset: off, Bad: fmt.Sprintf("no valid block before %d", next)}
+		if err := fn(gap); err != nil {
+			return err
+		}
+		off = next
 	}
 	return nil
 }
 
+// scanBlock calls fn for each record of a block in the file name.
 func scanBlock(name string, b *block, fn func(Record) error) error {
-	at := b.off + frameSize + int64(b.dirLen)
+	bodyOff := b.bodiesOff()
 	for i := range b.recs {
 		rec := &b.recs[i]
-		r := Record{File: name, Block: b.off, Offset: at, Bytes: int(rec.bodyLen), Kind: rec.kind, Group: rec.group, Seq: rec.seq, Index: rec.index, Term: rec.term}
-		r.Head.Durable, r.Head.Prev, r.Head.First = uint64(b.durable), uint64(b.prev), uint64(b.first)
-		at += int64(rec.bodyLen)
+		r := Record{
+			File:   name,
+			Block:  b.off,
+			Offset: bodyOff,
+			Bytes:  int(rec.bodyLen),
+			Kind:   rec.kind,
+			Group:  rec.group,
+			Seq:    rec.seq,
+			Index:  rec.index,
+			Term:   rec.term,
+		}
+		r.Head.Durable = uint64(b.durable)
+		r.Head.Prev = uint64(b.prev)
+		r.Head.First = uint64(b.first)
 		if b.bad[i] {
 			r.Bad = "the body does not have the checksum it was written with"
 		}
-		switch rec.kind {
-		case KindEntry, KindFullEntry:
-			r.Type = raftpb.EntryType(rec.flag)
-		case KindPlaced:
-			_, c, _ := decodePlace(rec.inline, loc{})
-			r.Bytes = int(c.bytes())
-		case KindCheckpoint, KindInstall, KindCreate, KindFullBegin:
-			if cp, _, err := decodeBase(b.body[i], rec.index, rec.term); err == nil {
-				r.Check = &cp
-			}
-		case KindIndex:
-			r.Latest = map[uint64]uint64{}
-			for p := b.body[i]; len(p) >= 16; p = p[16:] {
-				r.Latest[le.Uint64(p)] = le.Uint64(p[8:])
-			}
-		}
-		if hs, ok := decodeHardState(rec.inline); ok && rec.kind != KindPlaced {
-			r.Hard = &hs
-		}
+		r.decodeContent(rec, b.body[i])
+
 		if err := fn(r); err != nil {
 			return err
 		}
+		bodyOff += int64(rec.bodyLen)
 	}
 	return nil
+}
+
+// decodeContent fills in the fields that depend on the record's kind.
+func (r *Record) decodeContent(rec *record, body []byte) {
+	switch rec.kind {
+	case KindEntry, KindFullEntry:
+		r.Type = raftpb.EntryType(rec.flag)
+	case KindPlaced:
+		_, where, _ := decodePlace(rec.inline, loc{})
+		r.Bytes = int(where.bytes())
+		return // Its inline part is no hard state.
+	case KindCheckpoint, KindInstall, KindCreate, KindFullBegin:
+		if cp, _, err := decodeBase(body, rec.index, rec.term); err == nil {
+			r.Check = &cp
+		}
+	case KindIndex:
+		r.Latest = map[uint64]uint64{}
+		for ; len(body) >= indexEntrySize; body = body[indexEntrySize:] {
+			group, latest := decodeIndexEntry(body)
+			r.Latest[group] = latest
+		}
+	}
+
+	if hs, ok := decodeHardState(rec.inline); ok {
+		r.Hard = &hs
+	}
 }

@@ -11,10 +11,12 @@ import (
 // the writer for that, because durable bytes are not written again, and a file is not reused while
 // it is read. Only one goroutine may use a Scrubber.
 type Scrubber struct {
-	log  *Log
-	last uint32 // the last file of the pass
-	seq  uint32 // the file being read
-	off  int64
+	log      *Log
+	lastFile uint32 // the last file of the pass
+
+	// The next Step begins at the offset off of the file seq, or in the next file after it.
+	seq uint32
+	off int64
 }
 
 // Hit describes corruption that a Scrubber has found. Group is the group that needs the corrupt
@@ -33,54 +35,67 @@ type Scrubbed struct {
 
 // Scrub begins a pass over the log. Files that are begun later are left to the next pass, because
 // the log may grow faster than it is read.
-func (l *Log) Scrub() *Scrubber { return &Scrubber{log: l, last: pos(l.durableHint.Load()).seq()} }
+func (l *Log) Scrub() *Scrubber {
+	durable := pos(l.durableHint.Load())
+	return &Scrubber{log: l, lastFile: durable.seq()}
+}
 
-// Step reads about max bytes more, at least one block. Errors are those of the file system.
-func (c *Scrubber) Step(max int64) (out Scrubbed, err error) {
-	f, limit := c.file()
+// Step reads about maxBytes more, at least one block. Errors are those of the file system.
+func (c *Scrubber) Step(maxBytes int64) (out Scrubbed, err error) {
+	f, limit := c.holdFile()
 	if f == nil {
 		return Scrubbed{Done: true}, nil
 	}
 	defer f.release()
 	if f.seq != c.seq {
-		c.seq, c.off = f.seq, headerSize
+		c.seq = f.seq
+		c.off = headerSize
 	}
-	r := &reader{lim: &c.log.opt.Limits, f: f.f, name: f.name, seq: f.seq, size: limit, wantTag: &f.tag}
+
+	// The bytes are dropped from the page cache first, so that they come from the disk.
 	begin := c.off
-	vfs.DropCache(f.f, begin, min(max, limit-begin)) // so that the disk is read, not the page cache
-	end := begin + min(max, limit-begin)
-	c.log.files.io.Load(iosched.Scrub, f.f, begin, end)
-	for c.off < limit && out.Bytes < max {
-		b, ok, err := r.blockAt(c.off, limit, false)
+	length := min(maxBytes, limit-begin)
+	vfs.DropCache(f.f, begin, length)
+	c.log.files.io.Load(iosched.Scrub, f.f, begin, begin+length)
+
+	r := &reader{limits: &c.log.opt.Limits, f: f.f, name: f.name, seq: f.seq, size: limit, wantTag: &f.tag}
+	for c.off < limit && out.Bytes < maxBytes {
+		hits, next, err := c.checkBlock(f, r)
 		if err != nil {
 			return out, err
 		}
-		switch {
-		case !ok:
-			_, next, found, err := r.nextFrame(c.off+blockAlign, limit)
-			if err != nil {
-				return out, err
-			}
-			if !found {
-				next = limit
-			}
-			out.Hits = append(out.Hits, c.log.hits(c.log.Groups(), f, c.off, next, c.off, "a block is damaged that had been made durable")...)
-			c.noteUnreadable(f.seq)
-			out.Bytes += next - c.off
-			c.off = next
-			continue
-		case b.anyBad:
-			out.Hits = append(out.Hits, c.log.badRecords(f, b)...)
-		}
-		out.Bytes += b.end() - c.off
-		c.off = b.end()
+		out.Hits = append(out.Hits, hits...)
+		out.Bytes += next - c.off
+		c.off = next
 	}
 	vfs.DropCache(f.f, begin, c.off-begin)
+
 	if c.off >= limit {
 		c.seq++
 		c.off = headerSize
 	}
 	return out, nil
+}
+
+// checkBlock verifies the block at c.off of f, which r reads. It returns the corruption in the block, and where the next
+// block begins.
+func (c *Scrubber) checkBlock(f *file, r *reader) (hits []Hit, next int64, err error) {
+	b, ok, err := r.blockAt(c.off, r.size, false)
+	if err != nil {
+		return nil, 0, err
+	}
+	if ok {
+		return c.log.badRecords(f, b), b.end(), nil
+	}
+
+	// Without a directory, any group may have had records in the range.
+	next, err = r.skipInvalid(c.off, r.size)
+	if err != nil {
+		return nil, 0, err
+	}
+	hits = c.log.hits(c.log.Groups(), f, c.off, next, c.off, reasonInvalidBlock)
+	c.noteUnreadable(f.seq)
+	return hits, next, nil
 }
 
 // noteUnreadable has the log free its files up to seq, which has an unreadable block. A restart
@@ -91,93 +106,123 @@ func (c *Scrubber) noteUnreadable(seq uint32) {
 	if !l.hasAmpleSpace() {
 		return
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.discard = max(l.discard, seq)
+	l.discardUpTo = max(l.discardUpTo, seq)
 	l.wake.Signal()
 }
 
-// file returns the file to read next, which the caller must release, and up to where it is durable.
+// holdFile returns the file to read next, which the caller must release, and up to where it is durable.
 // It returns nil at the end of the pass.
-func (c *Scrubber) file() (f *file, limit int64) {
+func (c *Scrubber) holdFile() (*file, int64) {
 	s := &c.log.files
 	durable := pos(c.log.durableHint.Load())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, x := range s.list {
-		if x.seq < c.seq {
+
+	for _, f := range s.list {
+		if f.seq < c.seq || f.seq > c.lastFile {
 			continue
 		}
-		limit = x.end.Load()
-		if x.seq == durable.seq() {
+
+		limit := f.end.Load()
+		if f.seq == durable.seq() {
 			limit = durable.off()
 		}
 		off := int64(headerSize)
-		if x.seq == c.seq {
+		if f.seq == c.seq {
 			off = max(off, c.off)
 		}
-		if limit > off && x.seq <= c.last {
-			x.refs.Add(1)
-			return x, limit
+
+		if off < limit {
+			f.readers.Add(1)
+			return f, limit
 		}
 	}
 	return nil, 0
 }
 
 // badRecords returns a Hit for each record of b whose body is corrupt.
-func (l *Log) badRecords(f *file, b *block) (out []Hit) {
-	at := b.off + frameSize + int64(b.dirLen)
+func (l *Log) badRecords(f *file, b *block) (hits []Hit) {
+	end := b.bodiesOff()
 	for i := range b.recs {
-		n := int64(b.recs[i].bodyLen)
-		if b.bad[i] {
-			reason := fmt.Sprintf("the %s record at index %d does not have the checksum it was written with", b.recs[i].kind, b.recs[i].index)
-			block := at
-			if k := b.recs[i].kind; k != KindEntry && k != KindFullEntry {
-				block = b.off // a group knows its checkpoint by the position of the block
-			}
-			// Only the record's own group is affected. Other groups may have an intact checkpoint
-			// in the same block.
-			out = append(out, l.hits([]uint64{b.recs[i].group}, f, at, at+n, block, reason)...)
+		rec := &b.recs[i]
+		off := end
+		end += int64(rec.bodyLen)
+		if !b.bad[i] {
+			continue
 		}
-		at += n
+
+		// A group knows its checkpoint by the position of the block. No block begins at the offset of an entry's body.
+		blockOff := b.off
+		if rec.kind.hasEntryBody() {
+			blockOff = off
+		}
+
+		// Only the record's own group is affected. Other groups may have an intact checkpoint
+		// in the same block.
+		reason := fmt.Sprintf("the %s record at index %d does not have the checksum it was written with", rec.kind, rec.index)
+		hits = append(hits, l.hits([]uint64{rec.group}, f, off, end, blockOff, reason)...)
 	}
-	return out
+	return hits
 }
 
 // hits returns a Hit for each of the given groups that needs bytes of [off, end) of a file, or
-// whose checkpoint or hard state is in the block at offset block. If there is none, it returns one
+// whose checkpoint or hard state is in the block at blockOff. If there is none, it returns one
 // without a group, unless corruption in this file has caused one of the groups to be quarantined:
 // that group has forgotten its records, and may have needed these bytes.
-func (l *Log) hits(groups []uint64, f *file, off, end, block int64, reason string) (out []Hit) {
-	d := Damage{File: f.name, Offset: off, Reason: reason}
-	known := false
+func (l *Log) hits(groups []uint64, f *file, off, end, blockOff int64, reason string) (hits []Hit) {
+	damage := Damage{File: f.name, Offset: off, Reason: reason}
+	quarantined := false
 	for _, id := range groups {
-		switch g := l.Group(id); {
-		case g == nil:
-		case g.needsBytes(f.seq, off, end, block):
-			out = append(out, Hit{Group: id, Damage: d})
-		default:
-			x := g.Damage()
-			known = known || x != nil && x.File == f.name
+		g := l.Group(id)
+		if g == nil {
+			continue
+		}
+
+		if g.needsBytes(f.seq, off, end, blockOff) {
+			hits = append(hits, Hit{Group: id, Damage: damage})
+		} else if earlier := g.Damage(); earlier != nil && earlier.File == f.name {
+			quarantined = true
 		}
 	}
-	if len(out) == 0 && !known {
-		out = append(out, Hit{Damage: d})
+
+	if len(hits) == 0 && !quarantined {
+		hits = append(hits, Hit{Damage: damage})
 	}
-	return out
+	return hits
 }
 
 // needsBytes says whether a restart would need bytes of [off, end) of file seq, or the block at
-// offset block.
-func (g *Group) needsBytes(seq uint32, off, end, block int64) bool {
+// blockOff.
+func (g *Group) needsBytes(seq uint32, off, end, blockOff int64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	in := func(p pos) bool { return p.seq() == seq && (p.off() == block || p.off() >= off && p.off() < end) }
-	if in(g.written.cpPos) || off == block && in(g.written.hsPos) {
+
+	affected := func(block pos) bool {
+		inRange := block.off() >= off && block.off() < end
+		return block.seq() == seq && (block.off() == blockOff || inRange)
+	}
+	if affected(g.written.cpPos) {
 		return true
 	}
-	for i, c := range g.locs {
-		if g.locFirst+uint64(i) > g.written.cpIndex && !c.placed() && c.seq == seq && int64(c.off) < end && int64(c.off)+max(c.bytes(), 1) > off {
+
+	// The hard state is in its block's directory, so a corrupt body does not affect it.
+	wholeBlock := off == blockOff
+	if wholeBlock && affected(g.written.hsPos) {
+		return true
+	}
+
+	for i, where := range g.locs {
+		live := g.locFirst+uint64(i) > g.written.cpIndex
+		if !live || where.placed() || where.seq != seq {
+			continue
+		}
+
+		entryOff := int64(where.off)
+		entryEnd := entryOff + max(where.bytes(), 1) // An entry without data needs its record, too.
+		if entryOff < end && entryEnd > off {
 			return true
 		}
 	}

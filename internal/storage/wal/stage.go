@@ -113,6 +113,17 @@ func (g *Group) stageDamage(it *item, d Damage) {
 	g.truncatedBy = it.writeNo
 }
 
+// stageRemoval marks the group as removed, and frees its entries in memory.
+func (g *Group) stageRemoval() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+
+	g.gone = true
+	g.placer = nil // Queued items still refer to the group, and would keep the partition in memory through its placer.
+	g.dropMemory()
+	g.first = g.last + 1
+}
+
 // resetTo replaces the readers' view by a checkpoint without entries.
 func (g *Group) resetTo(cp Checkpoint) {
 	g.dropMemory()

@@ -11,8 +11,8 @@ const smallSync = 64 << 10
 
 // syncLatency measures the fixed cost of a sync. Only the writer changes it.
 type syncLatency struct {
-	least   atomic.Int64 // of samples
-	alone   atomic.Int64 // like least, but it does not rise beside background I/O
+	least   atomic.Int64 // the shortest of samples, in nanoseconds
+	alone   atomic.Int64 // the same, but a sample that was taken during background I/O never raises it
 	samples [3]time.Duration
 	due     time.Time // when the writer must take a sample, because all syncs since the last one were large
 }

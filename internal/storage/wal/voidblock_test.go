@@ -30,7 +30,7 @@ func TestAVoidBlockFreesNoFile(t *testing.T) {
 		l.Append(Write{Group: 2, Entries: entries(i, i, 1, 10), Sync: true})
 		l.Checkpoint(2, Checkpoint{Index: i, Term: 1}, nil)
 		drain(l)
-		if l.pressure().most > 0 && l.wr.end.off() == o.FileBytes {
+		if l.pressure().carryLimit > 0 && l.wr.end.off() == o.FileBytes {
 			break
 		}
 	}

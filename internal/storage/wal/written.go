@@ -113,7 +113,7 @@ func (g *Group) needs() uint32 {
 // liveBytes returns how many bytes it takes to carry the group forward. It stops counting above
 // limit.
 func (g *Group) liveBytes(limit int64) int64 {
-	n := int64(g.written.cpBytes) + 3*recordSize
+	n := int64(g.written.cpBytes) + carryOverhead
 	for _, c := range g.locs[g.firstLive():] {
 		n += c.bytes() + recordSize
 		if n > limit {
