@@ -12,30 +12,32 @@ import (
 // Requests therefore reach a State only through Ask, which holds each response until a quorum has
 // confirmed this node's leadership after the request arrived:
 //
-//   - A committed write of the shard confirms that. An answer that follows from a write of its own
-//     waits for nothing more.
-//   - Another answer waits for a round of messages to the other replicas (Log.Barrier), which
-//     writes nothing. All answers of a partition that wait share the next round.
+//   - A committed write of the shard is such a confirmation. So a response to a request that has written
+//     something needs no further wait.
+//   - Any other response waits for a leadership check, which is a round of messages to the other replicas
+//     (Log.Barrier) and writes nothing. All waiting responses of a partition share the next check.
 
 // confirmations tracks quorum confirmations of this node's leadership of a partition. The atomic
 // fields may be read without the shard's lock, which guards the rest.
 type confirmations struct {
-	begun   uint64        // how many writes and leadership checks have begun; this count numbers them
-	last    atomic.Uint64 // the number of the latest write or check that a quorum has confirmed
-	lastAt  atomic.Int64  // when that write or check began, on the runtime's clock, in ns
-	waiting []func(error) // responses that wait for the next leadership check
-	asking  bool          // a leadership check is in flight
+	begun    uint64        // how many writes and leadership checks have begun; this count numbers them
+	last     atomic.Uint64 // the number of the latest write or check that a quorum has confirmed
+	lastAt   atomic.Int64  // when that write or check began, on the runtime's clock, in ns
+	waiting  []func(error) // responses that wait for the next leadership check
+	checking bool          // a leadership check is in flight
 }
 
 // begin numbers a write or a leadership check that is starting. The caller calls confirm if a quorum confirms it.
 func (s *Shard) begin() (confirm func()) {
 	c := &s.run.confirmed
 	c.begun++
-	n, now := c.begun, s.runtime.Now()
+	number := c.begun
+	beganAt := s.runtime.Now()
+
 	return func() {
-		if n > c.last.Load() {
-			c.lastAt.Store(int64(now))
-			c.last.Store(n)
+		if number > c.last.Load() {
+			c.lastAt.Store(int64(beganAt))
+			c.last.Store(number)
 		}
 	}
 }
@@ -82,6 +84,7 @@ func askShard[T any](s *Shard, age time.Duration, done func(T, error), handle fu
 		done(none, ErrNotCoordinator)
 		return
 	}
+
 	s.do(func() {
 		if err := s.ready(); err != nil {
 			s.Reply(func() { done(none, err) })
@@ -96,33 +99,40 @@ func askShard[T any](s *Shard, age time.Duration, done func(T, error), handle fu
 // ErrLoading if some States are not loaded yet, and ErrNotAvailable without a quorum.
 func (r *Runtime) AskAll(each func(State), done func(error)) {
 	r.Observe()
-	all := r.all()
-	var mu sync.Mutex
-	left, first := len(all)+1, error(nil)
+	shards := r.all()
+
+	var mu sync.Mutex // guards pending and firstErr
+	var firstErr error
+	pending := len(shards) + 1 // the shards, and this function
 	ended := func(_ struct{}, err error) {
 		mu.Lock()
 		if errors.Is(err, ErrNotCoordinator) {
 			err = ErrNotAvailable // Another node may coordinate the partition's ids by now.
 		}
-		if left--; first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
-		last, err := left == 0, first
+		pending--
+		isLast := pending == 0
+		result := firstErr
 		mu.Unlock()
-		if last {
-			done(err)
+
+		if isLast {
+			done(result)
 		}
 	}
-	for _, s := range all {
+
+	for _, s := range shards {
 		s.do(func() {
 			err := s.ready()
 			if err != nil {
 				if errors.Is(err, ErrNotCoordinator) {
-					err = nil
+					err = nil // The partitions that this node does not lead are not part of the result.
 				}
 				s.Reply(func() { ended(struct{}{}, err) })
 				return
 			}
+
 			answer := confirmed(s, 0, ended)
 			each(s.run.state)
 			s.Reply(func() { answer(struct{}{}, nil) })
@@ -136,18 +146,23 @@ func (r *Runtime) AskAll(each func(State), done func(error)) {
 func confirmed[T any](s *Shard, age time.Duration, done func(T, error)) func(T, error) {
 	run := s.run
 	c := &run.confirmed
-	came := c.begun
+	begunAtArrival := c.begun
+
 	return func(v T, err error) {
-		saysNothing := errors.Is(err, ErrNotCoordinator) || errors.Is(err, ErrLoading) || errors.Is(err, ErrNotAvailable)
-		if saysNothing || c.last.Load() > came || err == nil && c.recently(s.runtime.Now(), age) {
+		// These errors only make the client retry. They reveal no state, and so need no confirmation.
+		retriable := errors.Is(err, ErrNotCoordinator) || errors.Is(err, ErrLoading) || errors.Is(err, ErrNotAvailable)
+		confirmedSinceArrival := c.last.Load() > begunAtArrival
+		if retriable || confirmedSinceArrival || (err == nil && c.recently(s.runtime.Now(), age)) {
 			done(v, err)
 			return
 		}
+
 		s.post(func() {
-			s.awaitConfirmation(run, func(lost error) {
-				if lost != nil {
+			s.awaitConfirmation(run, func(checkErr error) {
+				if checkErr != nil {
 					var none T
-					v, err = none, lost
+					v = none
+					err = checkErr
 				}
 				done(v, err)
 			})
@@ -162,36 +177,43 @@ func (s *Shard) awaitConfirmation(run *run, answer func(error)) {
 		s.Reply(func() { answer(ErrNotCoordinator) })
 		return
 	}
+
 	run.confirmed.waiting = append(run.confirmed.waiting, answer)
-	if !run.confirmed.asking {
-		s.askQuorum()
+	if !run.confirmed.checking {
+		s.checkQuorum()
 	}
 }
 
-// askQuorum starts one leadership check for all pending responses.
-func (s *Shard) askQuorum() {
+// checkQuorum starts one leadership check for all pending responses.
+func (s *Shard) checkQuorum() {
 	c := &s.run.confirmed
-	asked := c.waiting
-	c.asking, c.waiting = true, nil
+	covered := c.waiting // Responses that arrive from now on wait for the next check.
+	c.waiting = nil
+	c.checking = true
 	confirm := s.begin()
-	answer := func(all []func(error), err error) {
-		for _, f := range all {
-			s.Reply(func() { f(err) })
+
+	answer := func(responses []func(error), err error) {
+		for _, respond := range responses {
+			s.Reply(func() { respond(err) })
 		}
 	}
-	s.Barrier(func(err error) {
-		if c.asking = false; err == nil {
+	checked := func(err error) {
+		c.checking = false
+		if err == nil {
 			confirm()
 		} else {
 			err = ClientError(err, ErrNotAvailable)
 		}
-		answer(asked, err)
+
+		answer(covered, err)
 		if len(c.waiting) > 0 {
-			s.askQuorum()
+			s.checkQuorum()
 		}
-	}, func() {
-		answer(asked, ErrNotCoordinator)
+	}
+	dropped := func() {
+		answer(covered, ErrNotCoordinator)
 		answer(c.waiting, ErrNotCoordinator)
 		c.waiting = nil
-	})
+	}
+	s.Barrier(checked, dropped)
 }

@@ -13,8 +13,11 @@ import (
 // Record is a record to be written. A nil value is a tombstone.
 type Record struct{ Key, Value []byte }
 
+// recordOverhead is an estimate of the bytes that a record takes in a batch besides its key and value.
+const recordOverhead = 32
+
 // size is the approximate size of the record in a batch, in bytes.
-func (r Record) size() int { return len(r.Key) + len(r.Value) + 32 }
+func (r Record) size() int { return len(r.Key) + len(r.Value) + recordOverhead }
 
 // compressedBytes is the size from which a batch is compressed. Large batches compress well: the
 // members of a consumer group, for example, all list the same thousands of topics.
@@ -23,19 +26,26 @@ const compressedBytes = 64 << 10
 // encodeBatch makes one batch of records, with a timestamp in ms since 1970. t is the transaction
 // to which they belong, or nil.
 func encodeBatch(now int64, records []Record, t *Transaction) ([]byte, error) {
-	b, size := record.NewBuilder(), 0
+	b := record.NewBuilder()
 	if t != nil {
-		b.ProducerID, b.ProducerEpoch, b.Transactional = t.ProducerID, t.Epoch, true
+		b.ProducerID = t.ProducerID
+		b.ProducerEpoch = t.Epoch
+		b.Transactional = true
 	}
+
+	size := 0
 	for _, r := range records {
 		size += r.size()
 	}
-	switch {
-	case size > maxRecordBytes/2: // A load could not read this batch. Half is a margin, as size is an estimate.
-		return nil, fmt.Errorf("%w: %d bytes of records, at most %d", partition.ErrRecordTooLarge, size, maxRecordBytes/2)
-	case size >= compressedBytes:
+	// A load can't read more than maxRecordBytes. Half of that is a safety margin, because size is an estimate.
+	const maxSize = maxRecordBytes / 2
+	if size > maxSize {
+		return nil, fmt.Errorf("%w: %d bytes of records, at most %d", partition.ErrRecordTooLarge, size, maxSize)
+	}
+	if size >= compressedBytes {
 		b.Codec = record.Zstd
 	}
+
 	for _, r := range records {
 		b.Add(now, r.Key, r.Value)
 	}
@@ -58,12 +68,15 @@ const BatchBytes = 256 << 10
 // Split divides records into batches of about BatchBytes. A larger record has a batch of its own.
 func Split(records []Record) (batches [][]Record) {
 	for len(records) > 0 {
-		n, size := 0, 0
-		for n < len(records) && (n == 0 || size+records[n].size() <= BatchBytes) {
-			size += records[n].size()
-			n++
+		count := 1
+		size := records[0].size()
+		for count < len(records) && size+records[count].size() <= BatchBytes {
+			size += records[count].size()
+			count++
 		}
-		batches, records = append(batches, records[:n]), records[n:]
+
+		batches = append(batches, records[:count])
+		records = records[count:]
 	}
 	return batches
 }
@@ -84,6 +97,7 @@ func (s *Shard) Append(records []Record, then func(base int64, err error), dropp
 		then(-1, err)
 		return
 	}
+
 	done := s.beginWrite(then, dropped)
 	s.run.log.Append(s.run.term, batch, done)
 }
@@ -91,8 +105,10 @@ func (s *Shard) Append(records []Record, then func(base int64, err error), dropp
 // beginWrite returns the function that the log must call with the outcome of a write. The returned function calls then
 // or dropped, as described at Append.
 func (s *Shard) beginWrite(then func(at int64, err error), dropped func(err error)) (done func(at int64, err error)) {
-	run, confirm := s.run, s.begin()
+	run := s.run
+	confirm := s.begin()
 	s.appending++
+
 	return func(at int64, err error) {
 		s.post(func() {
 			if err == nil && at >= 0 {
@@ -106,24 +122,33 @@ func (s *Shard) beginWrite(then func(at int64, err error), dropped func(err erro
 // appended is called with the outcome of an append. began is the run in which the State requested
 // it.
 func (s *Shard) appended(began *run, base int64, err error, then func(base int64, err error), dropped func(err error)) {
-	if s.appending--; s.appending == 0 && s.run != nil && s.run.load != nil {
+	s.appending--
+	if s.appending == 0 && s.isLoading() {
 		s.runtime.scheduleLoad(s) // A load begins only after the last append of earlier runs. See loadChunk.
 	}
+
 	switch {
 	case s.run != began:
 		dropped(droppedError(err))
 	case errors.Is(err, multiraft.ErrUnknownOutcome):
-		s.logger.Warn("loading a coordinator's partition again: the outcome of a write is unknown", "error", err)
-		noProgress := began.confirmed.last.Load() == 0
-		if noProgress && s.noProgress { // A State may write as soon as it is loaded, so reloads need a backoff.
-			s.loadAfter = s.runtime.Now() + loadPause
-		}
-		s.noProgress = noProgress
-		s.Reload()
+		s.reloadAfterUnknownOutcome(err)
 		dropped(droppedError(err))
 	default:
 		then(base, err)
 	}
+}
+
+// reloadAfterUnknownOutcome replays the log into a new State, to learn whether a write took place. A State may write
+// as soon as it is loaded, so the load backs off if two runs in a row have ended like this without any confirmation.
+func (s *Shard) reloadAfterUnknownOutcome(err error) {
+	s.logger.Warn("loading a coordinator's partition again: the outcome of a write is unknown", "error", err)
+
+	noProgress := s.run.confirmed.last.Load() == 0
+	if noProgress && s.noProgress {
+		s.loadAfter = s.runtime.Now() + loadPause
+	}
+	s.noProgress = noProgress
+	s.Reload()
 }
 
 // droppedError returns the client's error for an append whose State has been dropped.
@@ -149,6 +174,7 @@ func (s *Shard) AppendInOrder(records []Record, then func(partly bool, err error
 			return
 		}
 	}
+
 	batches := Split(records)
 	var write func(i int)
 	write = func(i int) {
@@ -156,6 +182,7 @@ func (s *Shard) AppendInOrder(records []Record, then func(partly bool, err error
 			then(false, nil)
 			return
 		}
+
 		s.Append(batches[i], func(_ int64, err error) {
 			if err != nil {
 				then(i > 0, err)
@@ -164,7 +191,7 @@ func (s *Shard) AppendInOrder(records []Record, then func(partly bool, err error
 			write(i + 1)
 		}, func(err error) {
 			if i < len(batches)-1 {
-				err = ErrNotCoordinator
+				err = ErrNotCoordinator // The remaining batches are never written.
 			}
 			dropped(err)
 		})
@@ -172,28 +199,38 @@ func (s *Shard) AppendInOrder(records []Record, then func(partly bool, err error
 	write(0)
 }
 
-// AppendAll writes several batches (see Split) at once. The log may refuse one and take the next,
+// AppendAll writes several batches (see Split) at once. The log may reject one and accept the next,
 // so no record may depend on another. All functions are called with the shard's lock held:
 //   - each, for every batch that is committed while the State is in use. The batch has count
-//     records. Among the records of all batches, the first one is at position first. It has the
-//     offset base.
+//     records and the base offset base. first is the position of its first record among the records
+//     of all batches.
 //   - then or dropped, as by Append, when the outcome of all batches is known. err is the first
 //     error. It is nil only if all batches are committed.
 func (s *Shard) AppendAll(batches [][]Record, each func(first, count int, base int64), then func(err error), dropped func(err error)) {
-	left, stateDropped := len(batches), false
+	if len(batches) == 0 {
+		then(nil)
+		return
+	}
+
+	pending := len(batches)
+	stateDropped := false
 	var firstErr error
 	batchDone := func(err error) {
-		if left--; err != nil && firstErr == nil {
+		if firstErr == nil {
 			firstErr = err
 		}
-		switch {
-		case left > 0:
-		case stateDropped:
+		pending--
+		if pending > 0 {
+			return
+		}
+
+		if stateDropped {
 			dropped(droppedError(firstErr))
-		default:
+		} else {
 			then(firstErr)
 		}
 	}
+
 	next := 0
 	for _, b := range batches {
 		first := next
@@ -207,8 +244,5 @@ func (s *Shard) AppendAll(batches [][]Record, each func(first, count int, base i
 			stateDropped = true
 			batchDone(err)
 		})
-	}
-	if len(batches) == 0 {
-		then(nil)
 	}
 }

@@ -30,22 +30,26 @@ const maxRecordBytes = 64 << 20
 // loadChunk reads and replays one chunk. It returns whether the load can continue at once.
 func (s *Shard) loadChunk() (more bool) {
 	s.checkLeadership()
-	if s.run == nil || s.run.load == nil {
+	if !s.isLoading() {
 		return false
 	}
+
 	l := s.run.load
 	if l.next < 0 {
 		if s.appending > 0 {
-			return false // An append of an earlier run may still be committed. After the last one, appended schedules the load again.
+			// An append of an earlier run may still be committed. After the last one, appended schedules the load again.
+			return false
 		}
 		if s.runtime.Now() < s.loadAfter {
 			s.SetTimer(&s.retryLoad, s.loadAfter)
 			return false
 		}
+
 		// The records that earlier leaders committed are below the high watermark by the time this
 		// replica leads, and nothing else is written until the load is done.
 		l.next, l.end = s.run.log.Bounds()
 	}
+
 	if l.next < l.end {
 		if err := s.replayFrom(l); err != nil {
 			return s.loadFailed(err)
@@ -54,12 +58,16 @@ func (s *Shard) loadChunk() (more bool) {
 	if l.next < l.end {
 		return true
 	}
+
 	s.dropUnmarked(l)
 	s.run.load = nil
 	l.resume()
 	s.run.state.Loaded(l.end)
 	return false
 }
+
+// isLoading reports whether the shard has a State into which the log is still being replayed.
+func (s *Shard) isLoading() bool { return s.run != nil && s.run.load != nil }
 
 // replayFrom replays the next chunk of the log.
 func (s *Shard) replayFrom(l *load) error {
@@ -70,22 +78,31 @@ func (s *Shard) replayFrom(l *load) error {
 	if len(batches) == 0 {
 		return fmt.Errorf("nothing at offset %d, below the high watermark %d", l.next, l.end)
 	}
-	if err := record.Each(batches, func(h record.Header, b []byte) error { s.replayBatch(l, h, b); return nil }); err != nil {
+
+	err = record.Each(batches, func(h record.Header, batch []byte) error {
+		s.replayBatch(l, h, batch)
+		return nil
+	})
+	if err != nil {
 		return err
 	}
+
 	s.runtime.keepBuffer(batches)
 	return nil
 }
 
+// replayBatch replays one batch, and skips the records that can't be read.
 func (s *Shard) replayBatch(l *load, h record.Header, batch []byte) {
 	if h.LastOffset() < l.next {
 		return // It was replayed before.
 	}
+
 	l.next = h.LastOffset() + 1
 	if h.IsControl() {
 		s.replayMarker(&h, batch)
 		return
 	}
+
 	replay := s.replayTo(&h)
 	err := record.Records(batch, maxRecordBytes, func(r record.Record) error {
 		at := h.BaseOffset + int64(r.OffsetDelta)
@@ -109,17 +126,21 @@ func (s *Shard) loadFailed(err error) (more bool) {
 	if errors.Is(err, multiraft.ErrNotLeader) || errors.Is(err, multiraft.ErrStopped) {
 		s.checkLeadership() // It normally drops the run.
 		if s.run == run {
-			s.SetTimer(&s.retryLoad, s.runtime.Now()+loadPause) // Log.Leading does not say yet that the leadership has ended.
+			// Log.Leading does not report the end of the leadership yet.
+			s.SetTimer(&s.retryLoad, s.runtime.Now()+loadPause)
 		}
 		return false
 	}
+
 	l := run.load
-	var out *partition.OffsetOutOfRangeError
-	if errors.As(err, &out) && out.Start > l.next {
-		l.next = out.Start // The beginning of the log was deleted since the load began.
+	var outOfRange *partition.OffsetOutOfRangeError
+	if errors.As(err, &outOfRange) && outOfRange.Start > l.next {
+		l.next = outOfRange.Start // The beginning of the log was deleted since the load began.
 		return true
 	}
-	s.logger.Error("a coordinator's partition can't be loaded yet; clients are told to try again", "offset", l.next, "end", l.end, "error", err)
+
+	s.logger.Error("a coordinator's partition can't be loaded yet; clients are told to try again",
+		"offset", l.next, "end", l.end, "error", err)
 	s.SetTimer(&s.retryLoad, s.runtime.Now()+loadPause)
 	return false
 }

@@ -40,8 +40,8 @@ type Config struct {
 	Topic string
 	// Partitions returns how many partitions the topic has, 0 while it does not exist.
 	Partitions func() int32
-	// PartitionOf returns which of n partitions an id belongs to; default PartitionOf. It must be
-	// the same on all nodes of a cluster.
+	// PartitionOf returns which of n partitions an id belongs to. The default is this package's
+	// PartitionOf. It must be the same on all nodes of a cluster.
 	PartitionOf func(id string, n int32) int32
 	// Log returns this node's replica of a partition; false if there is none.
 	Log func(partition int32) (Log, bool)
@@ -74,6 +74,7 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 	if cfg.Clock == nil || cfg.Partitions == nil || cfg.Log == nil || cfg.New == nil {
 		return nil, errors.New("coord: Clock, Partitions, Log and New are required")
 	}
+
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -81,6 +82,7 @@ func NewRuntime(cfg Config) (*Runtime, error) {
 		cfg.PartitionOf = PartitionOf
 	}
 	defaults.Set(&cfg.LoadBytes, 1<<20)
+
 	return &Runtime{cfg: cfg, base: cfg.Clock.Now(), wake: make(chan struct{}, 1), shards: map[int32]*Shard{}}, nil
 }
 
@@ -142,7 +144,10 @@ func (r *Runtime) Run(ctx context.Context) {
 // Close drops all states. Requests that wait get ErrNotCoordinator.
 func (r *Runtime) Close() {
 	for _, s := range r.all() {
-		s.do(func() { s.unload(); s.closed = true })
+		s.do(func() {
+			s.unload()
+			s.closed = true
+		})
 	}
 }
 
@@ -210,11 +215,13 @@ func (r *Runtime) scheduleLoad(s *Shard) {
 func (r *Runtime) shard(partition int32) *Shard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	s := r.shards[partition]
 	log, ok := r.cfg.Log(partition)
 	if !ok {
 		return s // The replica no longer leads, so checkLeadership drops the shard's State, if any.
 	}
+
 	if s == nil {
 		s = newShard(r, partition)
 		r.shards[partition] = s
@@ -230,6 +237,7 @@ func (r *Runtime) shard(partition int32) *Shard {
 func (r *Runtime) all() []*Shard {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	out := make([]*Shard, 0, len(r.shards))
 	for _, s := range r.shards {
 		out = append(out, s)

@@ -53,7 +53,7 @@ type run struct {
 func newShard(r *Runtime, partition int32) *Shard {
 	s := &Shard{runtime: r, partition: partition, logger: r.cfg.Logger.With("topic", r.cfg.Topic, "partition", partition)}
 	s.retryLoad = NewTimer(func(_ time.Duration) {
-		if s.run != nil && s.run.load != nil {
+		if s.isLoading() {
 			r.scheduleLoad(s)
 		}
 	})
@@ -83,12 +83,13 @@ func (s *Shard) do(f func()) {
 	s.unlock()
 }
 
-// post calls f with mu held: at once if mu is free, otherwise the goroutine that holds mu does so.
-// It does not block, and may be called with mu held.
+// post has f called with mu held. If mu is free, post calls f at once. Otherwise the goroutine that holds mu
+// calls f. post does not block, and may be called with mu held.
 func (s *Shard) post(f func()) {
 	s.inboxMu.Lock()
 	s.inbox = append(s.inbox, f)
 	s.inboxMu.Unlock()
+
 	if s.mu.TryLock() {
 		s.unlock()
 	}
@@ -114,12 +115,14 @@ func (s *Shard) unlock() {
 			}
 		}
 		s.setAlarm()
+
 		replies := s.replies
 		s.replies = nil
 		s.mu.Unlock()
 		for _, f := range replies {
 			f()
 		}
+
 		s.inboxMu.Lock()
 		more := len(s.inbox) > 0
 		s.inboxMu.Unlock()
@@ -137,17 +140,25 @@ func (s *Shard) Reply(f func()) { s.replies = append(s.replies, f) }
 func (s *Shard) checkLeadership() {
 	log := *s.replica.Load()
 	term := log.Leading()
-	unchanged := s.run == nil && term == 0 || s.run != nil && s.run.term == term && s.run.log == log
-	if s.closed || unchanged {
+	stillFollower := s.run == nil && term == 0
+	stillLeader := s.run != nil && s.run.term == term && s.run.log == log
+	if s.closed || stillFollower || stillLeader {
 		return
 	}
+
 	s.unload()
-	if term != 0 {
-		s.run = &run{term: term, log: log, load: &load{next: -1, pending: map[int64]bool{}, resume: log.PauseCompaction()}}
-		s.runtime.leading.Add(1)
-		s.run.state = s.runtime.cfg.New(s)
-		s.runtime.scheduleLoad(s)
+	if term == 0 {
+		return
 	}
+
+	s.run = &run{
+		term: term,
+		log:  log,
+		load: &load{next: -1, pending: map[int64]bool{}, resume: log.PauseCompaction()},
+	}
+	s.runtime.leading.Add(1)
+	s.run.state = s.runtime.cfg.New(s)
+	s.runtime.scheduleLoad(s)
 }
 
 // ready returns nil if the State serves requests, else ErrNotCoordinator or ErrLoading.
@@ -175,6 +186,7 @@ func (s *Shard) unload() {
 	if old == nil {
 		return
 	}
+
 	if old.load != nil {
 		old.load.resume()
 	}
@@ -183,6 +195,7 @@ func (s *Shard) unload() {
 		r.Dropped()
 	}
 	old.reads = nil
+
 	s.run = nil
 	s.runtime.leading.Add(-1)
 	s.timers.clear()

@@ -46,7 +46,9 @@ type timers struct {
 
 func (ts *timers) set(t *Timer, at time.Duration) {
 	ts.seq++
-	t.at, t.seq = at, ts.seq
+	t.at = at
+	t.seq = ts.seq
+
 	if t.pos > 0 {
 		heap.Fix(&ts.heap, int(t.pos-1))
 		return
@@ -84,21 +86,30 @@ func (ts *timers) takeDue(now time.Duration) *Timer {
 	return heap.Pop(&ts.heap).(*Timer)
 }
 
+// timerHeap implements heap.Interface. It keeps each Timer's pos up to date.
 type timerHeap []*Timer
 
 func (h timerHeap) Len() int { return len(h) }
+
 func (h timerHeap) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].seq < h[j].seq
+	if h[i].at != h[j].at {
+		return h[i].at < h[j].at
+	}
+	return h[i].seq < h[j].seq
 }
+
 func (h timerHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].pos, h[j].pos = int32(i+1), int32(j+1)
+	h[i].pos = int32(i + 1)
+	h[j].pos = int32(j + 1)
 }
+
 func (h *timerHeap) Push(x any) {
 	t := x.(*Timer)
 	*h = append(*h, t)
 	t.pos = int32(len(*h))
 }
+
 func (h *timerHeap) Pop() any {
 	old := *h
 	t := old[len(old)-1]
@@ -108,8 +119,8 @@ func (h *timerHeap) Pop() any {
 	return t
 }
 
-// alarm is the one timer of the clock that a shard uses for all its Timers. It is due with the
-// earliest of them, or before.
+// alarm is the single clock timer that a shard uses for all its Timers. It fires no later than the
+// earliest of their deadlines.
 type alarm struct {
 	timer clock.Timer // nil until it is first needed
 	at    time.Duration
@@ -118,24 +129,27 @@ type alarm struct {
 
 // setAlarm sets the alarm for the next deadline.
 func (s *Shard) setAlarm() {
-	at, ok := s.timers.next()
-	switch {
-	case !ok:
+	at, hasDeadline := s.timers.next()
+	if !hasDeadline {
 		if s.alarm.set {
 			s.alarm.timer.Stop()
 			s.alarm.set = false
 		}
 		return
-	case s.alarm.set && s.alarm.at <= at:
-		return // An alarm that comes too early finds nothing due and is set again. That is cheaper than moving it each time.
 	}
-	d := max(at-s.runtime.Now(), 0)
+	if s.alarm.set && s.alarm.at <= at {
+		// An alarm that fires too early finds nothing due and is set again. That is cheaper than moving it each time.
+		return
+	}
+
+	delay := max(at-s.runtime.Now(), 0)
 	if s.alarm.timer == nil {
-		s.alarm.timer = s.runtime.cfg.Clock.AfterFunc(d, func() { s.post(s.runTimers) })
+		s.alarm.timer = s.runtime.cfg.Clock.AfterFunc(delay, func() { s.post(s.runTimers) })
 	} else {
-		s.alarm.timer.Reset(d)
+		s.alarm.timer.Reset(delay)
 	}
-	s.alarm.at, s.alarm.set = at, true
+	s.alarm.at = at
+	s.alarm.set = true
 }
 
 // runTimers calls the timers that are due. It is called by the alarm.

@@ -29,14 +29,15 @@ type Transactional interface {
 	ReplayMarker(m record.Marker)
 }
 
-// AppendTransactional is Append for records that are pending until the transaction ends. Errors are
-// also those of partition.Partition.Write.
+// AppendTransactional is Append for records that are pending until the transaction ends. It can also
+// fail with the errors of partition.Partition.Write.
 func (s *Shard) AppendTransactional(t Transaction, records []Record, then func(base int64, err error), dropped func(err error)) {
 	batch, err := encodeBatch(s.runtime.WallTime(), records, &t)
 	if err != nil {
 		then(-1, err)
 		return
 	}
+
 	done := s.beginWrite(then, dropped)
 	s.run.log.AppendTransactional(s.run.term, t.Transaction, batch, done)
 }
@@ -50,6 +51,7 @@ func (s *Shard) EndTransaction(e partition.Ending, then func(offset int64, err e
 			then(offset, err)
 			return
 		}
+
 		// An earlier write of this marker is committed, but that write's callback may not have run yet.
 		s.Barrier(func(err error) { then(-1, err) }, func() { dropped(ErrNotCoordinator) })
 	}, dropped)
@@ -64,10 +66,12 @@ func (s *Shard) replayTo(h *record.Header) func(offset int64, key, value []byte)
 	if !h.IsTransactional() {
 		return s.run.state.Replay
 	}
+
 	t, ok := s.run.state.(Transactional)
 	if !ok {
 		return func(int64, []byte, []byte) error { return errTransactional }
 	}
+
 	s.run.load.pending[h.ProducerID] = true
 	return func(offset int64, key, value []byte) error { return t.ReplayPending(h.ProducerID, offset, key, value) }
 }
@@ -78,11 +82,13 @@ func (s *Shard) replayMarker(h *record.Header, batch []byte) {
 	if !ok {
 		return
 	}
+
 	m, err := record.ParseMarker(batch)
 	if err != nil {
 		s.logger.Error("a transaction marker can't be read and is skipped", "offset", h.BaseOffset, "error", err)
 		return
 	}
+
 	delete(s.run.load.pending, m.ProducerID)
 	t.ReplayMarker(m)
 }

@@ -19,12 +19,18 @@ type Description struct {
 	Partitions []Partition
 }
 
-func (f *txnMetadata) describe(id string) Description {
+func (m *txnMetadata) describe(id string) Description {
 	d := Description{
-		ID: id, State: f.state, ProducerID: f.producer, Epoch: f.epoch, TimeoutMs: f.timeout, Started: -1, Partitions: f.partitions,
+		ID:         id,
+		State:      m.state,
+		ProducerID: m.producer,
+		Epoch:      m.epoch,
+		TimeoutMs:  m.timeout,
+		Started:    -1,
+		Partitions: m.partitions,
 	}
-	if f.state != Empty {
-		d.Started = f.started
+	if m.state != Empty {
+		d.Started = m.started
 	}
 	return d
 }
@@ -74,9 +80,12 @@ func (c *Coordinator) List(onlyOpen bool, done func([]Cursor, error)) {
 	})
 }
 
+// listedIDBytes is the part of Config.IDBytes for which a list may have one id.
+const listedIDBytes = 256
+
 // MaxListed returns how many ids a caller should collect in one list. A listed id takes several times the memory of
 // an index entry, so a list of a full index would not fit into the node.
-func (c *Coordinator) MaxListed() int { return int(min(c.cfg.IDBytes/256, math.MaxInt32)) }
+func (c *Coordinator) MaxListed() int { return int(min(c.cfg.IDBytes/listedIDBytes, math.MaxInt32)) }
 
 // Page is a part of a list. It may be empty although more pages follow.
 type Page struct {

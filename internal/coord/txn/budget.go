@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// These estimate memory in bytes, without names.
+// These constants estimate memory in bytes. They do not include the names of ids and topics.
 const (
 	idBytes        = 512 // an id in memory
 	partitionBytes = 48  // a partition in the transaction of such an id
@@ -52,7 +52,7 @@ func (a *account) fill() int64 {
 	return int64(min(ofShare, ofFloor) * float64(a.pool.limit))
 }
 
-// budgets bound the coordinator's memory. Only stored fills up with what clients leave behind.
+// budgets bound the coordinator's memory. Unused ids and abandoned transactions can fill only the pool stored.
 type budgets struct {
 	stored  pool // the index and the open transactions; when it is full, new ids are rejected
 	idle    pool // idle ids in memory; when it is full, they are evicted
@@ -152,14 +152,14 @@ func (c *Coordinator) IDUsage() budget.Usage {
 
 // OpenUsage describes the memory for busy ids or that for markers, whichever is fuller.
 func (c *Coordinator) OpenUsage() budget.Usage {
-	u := budget.Usage{Limit: c.budgets.busy.limit, Largest: c.largestAtWork}
+	u := budget.Usage{Limit: c.budgets.busy.limit, Largest: c.largestBusyHolder}
 	u.Used = c.fullest(func(s *shard) int64 { return max(s.memory.busy.fill(), s.memory.markers.fill()) })
 	return c.budgets.busy.rejections.Describe(u, c.Now())
 }
 
 // CountUsage describes the budget Config.IDsPerShard in the shard with the most busy ids.
 func (c *Coordinator) CountUsage() budget.Usage {
-	u := budget.Usage{Limit: int64(c.cfg.IDsPerShard), Largest: c.largestAtWork}
+	u := budget.Usage{Limit: int64(c.cfg.IDsPerShard), Largest: c.largestBusyHolder}
 	u.Used = c.fullest(func(s *shard) int64 { return int64(s.busyIDs()) })
 	return c.budgets.countRejections.Describe(u, c.Now())
 }

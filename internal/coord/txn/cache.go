@@ -11,7 +11,7 @@ import (
 )
 
 // cache has the transactional ids of a shard that are in memory. An id is busy while something refers to it: a request,
-// or a write in flight. Otherwise it is idle, its latest record says all about it, and it may be evicted.
+// or a write in flight. Otherwise it is idle. An idle id may be evicted, because its latest record has its whole state.
 type cache struct {
 	ids  map[digest]*transaction
 	idle list.List // of *transaction, the least recently used first
@@ -152,7 +152,7 @@ func (s *shard) adopt(stored *storedID) *transaction {
 
 // add puts an id into memory, without a producer. The caller must release it.
 func (s *shard) add(id string) *transaction {
-	t := &transaction{id: id, digest: digestOf(id), txnMetadata: newFacts(-1)}
+	t := &transaction{id: id, digest: digestOf(id), txnMetadata: newMetadata(-1)}
 	t.holdTimer = coord.NewTimer(func(now time.Duration) { s.answerHeld(t, now) })
 	t.saveTimer = coord.NewTimer(func(time.Duration) { s.saveAgain(t) })
 	s.ids[t.digest] = t

@@ -11,12 +11,15 @@ type Commits map[string]int64
 
 // Replay applies the next record of the log. Like a coordinator, it skips a record that it can't read.
 func (c Commits) Replay(key, value []byte) {
-	f, err := parseFacts(value)
-	switch {
-	case value != nil && err != nil:
-	case f.state == PrepareCommit:
-		c[string(key)] = f.producer
-	default:
+	m, err := parseMetadata(value)
+	if err != nil && value != nil {
+		return
+	}
+
+	// The metadata of a tombstone is zero.
+	if m.state == PrepareCommit {
+		c[string(key)] = m.producer
+	} else {
 		delete(c, string(key))
 	}
 }

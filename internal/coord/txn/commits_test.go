@@ -8,7 +8,7 @@ import (
 func TestCommitsAreThoseBetweenDecisionAndCompletion(t *testing.T) {
 	commits := Commits{}
 	write := func(id string, producer int64, state State) {
-		f := newFacts(producer)
+		f := newMetadata(producer)
 		f.state = state
 		r := f.record(id)
 		commits.Replay(r.Key, r.Value)

@@ -76,15 +76,22 @@ func New(cfg Config) (*Coordinator, error) {
 	if cfg.End == nil {
 		return nil, errors.New("txn: End is required")
 	}
+
 	defaults.Set(&cfg.IDsPerShard, 100_000)
 	defaults.Set(&cfg.IDBytes, 1<<30)
 	defaults.Set(&cfg.OpenBytes, 128<<20)
+
 	c := &Coordinator{cfg: cfg}
 	c.budgets.setLimits(cfg.IDBytes, cfg.OpenBytes)
+
 	var err error
 	c.Runtime, err = coord.NewRuntime(coord.Config{
-		Clock: cfg.Clock, Logger: cfg.Logger, Topic: Topic, Partitions: cfg.Partitions, Log: cfg.Log,
-		New: func(sh *coord.Shard) coord.State { return newShard(c, sh) },
+		Clock:      cfg.Clock,
+		Logger:     cfg.Logger,
+		Topic:      Topic,
+		Partitions: cfg.Partitions,
+		Log:        cfg.Log,
+		New:        func(sh *coord.Shard) coord.State { return newShard(c, sh) },
 	})
 	if err != nil {
 		return nil, err

@@ -27,19 +27,23 @@ func (c *Coordinator) End(req EndRequest, done func(producer int64, epoch int16,
 				s.Reply(func() { fail(ErrUnknownProducer) })
 				return
 			}
-			s.enqueue(t, &request{run: func() { s.end(t, &req, done) }, fail: fail, anytime: true})
+			s.enqueue(t, &request{run: func() { s.end(t, &req, done) }, fail: fail, runsWhileEnding: true})
 		})
 	})
 }
 
+// end handles an EndRequest that has reached the head of the id's queue.
 func (s *shard) end(t *transaction, req *EndRequest, done func(identity, error)) {
-	next, repeated, err := t.endedBy(req, s.coordinator.WallTime())
-	if errors.Is(err, ErrConcurrent) { // The request must wait for the previous transaction to complete.
-		t.queue = append([]*request{{
-			run: func() { s.end(t, req, done) }, fail: func(err error) { done(identity{}, err) }, until: s.coordinator.Now() + holdTime,
-		}}, t.queue...)
+	next, repeated, err := t.afterEnd(req, s.coordinator.WallTime())
+	if errors.Is(err, ErrConcurrent) {
+		// The request must wait for the previous transaction to complete.
+		s.requeue(t, &request{
+			run:  func() { s.end(t, req, done) },
+			fail: func(err error) { done(identity{}, err) },
+		})
 		return
 	}
+
 	answer := func(err error) { done(next.identity(), err) }
 	if err != nil || repeated {
 		s.Reply(func() { answer(err) })
@@ -48,60 +52,83 @@ func (s *shard) end(t *transaction, req *EndRequest, done func(identity, error))
 	s.write(t, next, answer)
 }
 
-// endedBy returns the metadata after an EndRequest. repeated means that the request is a retry and the
+// afterEnd returns the metadata after an EndRequest. repeated means that the request is a retry and the
 // metadata is unchanged. The error is ErrConcurrent if the request must wait for the previous
 // transaction to complete.
-func (f *txnMetadata) endedBy(req *EndRequest, now int64) (next txnMetadata, repeated bool, err error) {
-	if f.state.ends() && f.next >= 0 && req.ProducerID == f.next {
-		return *f, false, ErrConcurrent // The producer has its new id already, and the metadata does not.
+func (m *txnMetadata) afterEnd(req *EndRequest, now int64) (next txnMetadata, repeated bool, err error) {
+	if m.state.isEnding() && m.nextProducer >= 0 && req.ProducerID == m.nextProducer {
+		return *m, false, ErrConcurrent // The producer has its new id already, and the metadata does not.
 	}
-	if req.Raises && f.epoch >= 0 && f.state != Ongoing && f.state != Empty && f.follows(req.ProducerID, req.Epoch) {
+
+	decided := m.state != Ongoing && m.state != Empty
+	if req.Raises && m.epoch >= 0 && decided && m.follows(req.ProducerID, req.Epoch) {
+		return m.afterEndWithPreviousEpoch(req, now)
+	}
+	if err := m.checkProducer(req.ProducerID, req.Epoch); err != nil {
+		return *m, false, err
+	}
+
+	// Without an ongoing transaction, two requests are valid: the retry of a request that has not bumped the epoch,
+	// and an abort that bumps it (see EndRequest.Raises).
+	if m.state != Ongoing {
 		switch {
-		case f.committed() != req.Commit:
-			return *f, false, ErrState
-		case f.epoch <= lastEpoch:
-			return *f, true, nil
-		case f.state.ends():
-			return *f, false, ErrConcurrent
-		case req.NewProducerID < 0:
-			return *f, false, ErrNeedsProducerID
-		}
-		return f.rotated(req.NewProducerID, now), false, nil // The timeout of the transaction has used up the epochs.
-	}
-	if err := f.checkProducer(req.ProducerID, req.Epoch); err != nil {
-		return *f, false, err
-	}
-	if f.state != Ongoing {
-		switch {
-		case !req.Raises && f.state != Empty && f.committed() == req.Commit:
-			return *f, true, nil
+		case !req.Raises && decided && m.committed() == req.Commit:
+			return *m, true, nil
 		case !req.Raises || req.Commit:
-			return *f, false, ErrState
-		case f.state.ends():
-			return *f, false, ErrConcurrent
+			return *m, false, ErrState
+		case m.state.isEnding():
+			return *m, false, ErrConcurrent
 		}
 	}
-	epoch, before := f.epoch, f.before
+
+	epoch := m.epoch
+	previousEpoch := m.previousEpoch
 	if req.Raises {
-		epoch, before = f.epoch+1, f.epoch
+		epoch = m.epoch + 1
+		previousEpoch = m.epoch
 	}
-	next = f.ending(req.Commit, epoch, before, now)
-	if f.state != Ongoing {
-		next.partitions, next.origin = nil, origin{f.epoch, onlyOfEpoch}
-	} else if req.Raises && f.origin.after == firstOfEpoch {
+	next = m.ending(req.Commit, epoch, previousEpoch, now)
+
+	if m.state != Ongoing {
+		next.partitions = nil
+		next.origin = origin{epoch: m.epoch, after: onlyOfEpoch}
+	} else if req.Raises && m.origin.after == firstOfEpoch {
 		next.origin.after = onlyOfEpoch
 	}
-	if req.Raises && f.epoch >= lastEpoch {
+
+	if req.Raises && m.epoch >= maxEpoch {
 		if req.NewProducerID < 0 {
-			return *f, false, ErrNeedsProducerID
+			return *m, false, ErrNeedsProducerID
 		}
-		next.next = req.NewProducerID
+		next.nextProducer = req.NewProducerID
 	}
 	return next, false, nil
 }
 
+// afterEndWithPreviousEpoch is afterEnd for a producer that does not know yet that the end of its transaction has
+// bumped the epoch. It is retrying its request, or its transaction has timed out.
+func (m *txnMetadata) afterEndWithPreviousEpoch(req *EndRequest, now int64) (next txnMetadata, repeated bool, err error) {
+	if m.committed() != req.Commit {
+		return *m, false, ErrState
+	}
+	if m.epoch <= maxEpoch {
+		return *m, true, nil
+	}
+
+	// The bump has exhausted the epochs, so the producer needs another producer id.
+	if m.state.isEnding() {
+		return *m, false, ErrConcurrent
+	}
+	if req.NewProducerID < 0 {
+		return *m, false, ErrNeedsProducerID
+	}
+	return m.rotated(req.NewProducerID, now), false, nil
+}
+
 // follows reports whether the current producer id and epoch resulted from ending a transaction that had the given
 // producer id and epoch.
-func (f *txnMetadata) follows(producer int64, epoch int16) bool {
-	return epoch == f.before && (producer == f.producer && epoch == f.epoch-1 || producer == f.previous && f.epoch == 0)
+func (m *txnMetadata) follows(producer int64, epoch int16) bool {
+	bumped := producer == m.producer && epoch == m.epoch-1
+	rotated := producer == m.previousProducer && m.epoch == 0
+	return epoch == m.previousEpoch && (bumped || rotated)
 }

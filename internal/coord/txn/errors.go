@@ -23,7 +23,7 @@ var (
 	// ErrFenced: another instance uses the transactional id, or the transaction has timed out and
 	// the producer has not asked for its new epoch yet (PRODUCER_FENCED).
 	ErrFenced = errors.New("the producer was fenced by a newer one with its transactional id, or by the timeout of its transaction")
-	// ErrState: there is no transaction that could end like this (INVALID_TXN_STATE).
+	// ErrState: the transaction's state does not allow this commit or abort (INVALID_TXN_STATE).
 	ErrState = errors.New("the transaction's state does not allow this commit or abort")
 	// ErrNotInTransaction: the partition does not belong to the ongoing transaction
 	// (TRANSACTION_ABORTABLE, or INVALID_TXN_STATE for clients that do not know that).
@@ -36,6 +36,6 @@ var (
 	ErrTooManyPartitions = errors.New("the transaction has too many partitions")
 	// ErrNotFound: there is no such transactional id (TRANSACTIONAL_ID_NOT_FOUND).
 	ErrNotFound = errors.New("there is no such transactional id")
-	// ErrNeedsProducerID: the epochs of the producer id are used up. Ask again with a new one.
+	// ErrNeedsProducerID: the producer id has exhausted its epochs. The caller repeats the request with a new one.
 	ErrNeedsProducerID = errors.New("a new producer id is needed")
 )

@@ -71,7 +71,7 @@ func newEvictionModel(t *testing.T, seed uint64, seen map[string]int) *evictionM
 		log: randomLog{term: 1}, faulty: true, history: map[string][]txnMetadata{}, told: map[string]int{}, marked: map[marker]bool{},
 	}
 	for i := range modelIDs {
-		m.history[sinkID(i)] = []txnMetadata{newFacts(-1)}
+		m.history[sinkID(i)] = []txnMetadata{newMetadata(-1)}
 	}
 
 	for node := range 2 {
@@ -228,7 +228,7 @@ func (m *evictionModel) request(id string) {
 // describes returns whether a description is that of a record. A transaction may be complete before the log says so.
 func describes(d Description) func(txnMetadata) bool {
 	return func(f txnMetadata) bool {
-		sameState := f.state == d.State || f.state.ends() && f.complete(0).state == d.State
+		sameState := f.state == d.State || f.state.isEnding() && f.complete(0).state == d.State
 		return sameState && f.identity() == identity{d.ProducerID, d.Epoch}
 	}
 }
@@ -295,9 +295,9 @@ func (m *evictionModel) end(p Partition, e partition.Ending, done func(error)) {
 func (m *evictionModel) committed(id string, value []byte) {
 	h := m.history[id]
 	last := h[len(h)-1]
-	next := newFacts(-1)
+	next := newMetadata(-1)
 	if value != nil {
-		next, _ = parseFacts(value)
+		next, _ = parseMetadata(value)
 	}
 	m.history[id] = append(h, next)
 
@@ -311,7 +311,7 @@ func (m *evictionModel) committed(id string, value []byte) {
 		valid = false
 	case last.state == Ongoing:
 		valid = next.state.IsOpen() && next.started == last.started && len(next.partitions) >= len(last.partitions)
-	case last.state.ends():
+	case last.state.isEnding():
 		m.seen[map[bool]string{true: "committed", false: "aborted"}[last.committed()]]++
 		e := partition.Ending{ProducerID: last.producer, Number: last.started, Commit: last.committed()}
 		valid = !slices.ContainsFunc(last.partitions, func(p Partition) bool { return !m.marked[marker{p, e}] })

@@ -47,7 +47,7 @@ func (s *shard) expireRange(first, last, before int64) {
 
 func (s *shard) hasExpired(stored *storedID, before int64) bool {
 	t := s.ids[stored.digest]
-	inUse := stored.state.IsOpen() || t != nil && t.isBusy() || len(s.reading[stored.digest]) > 0
+	inUse := stored.state.IsOpen() || (t != nil && t.isBusy()) || len(s.reading[stored.digest]) > 0
 	return !inUse && stored.updated <= before
 }
 
@@ -60,16 +60,18 @@ func (s *shard) deleteIDs(gone []*transaction, then func(error)) {
 		records = append(records, coord.Record{Key: keyOf(t.id)})
 	}
 
-	s.AppendAll(coord.Split(records), func(first, count int, base int64) {
+	batchCommitted := func(first, count int, base int64) {
 		for i, t := range gone[first : first+count] {
-			t.txnMetadata = newFacts(-1)
+			t.txnMetadata = newMetadata(-1)
 			s.deleted(t.id, t.digest, base+int64(i))
 		}
-	}, func(err error) {
+	}
+	allEnded := func(err error) {
 		for _, t := range gone {
 			t.writing = false
 			s.run(t)
 		}
 		then(err)
-	}, func(error) {})
+	}
+	s.AppendAll(coord.Split(records), batchCommitted, allEnded, func(error) {})
 }

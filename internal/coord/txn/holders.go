@@ -8,7 +8,7 @@ import (
 )
 
 // A sample has about sampleIDs names when its partition is full, of up to sampleNameBytes each. It never has more than
-// maxSampleIDs, however the digests fall.
+// maxSampleIDs, even if the digests are unevenly distributed.
 const (
 	sampleIDs       = 128
 	maxSampleIDs    = 4 * sampleIDs
@@ -16,13 +16,13 @@ const (
 )
 
 // sample has the names of some of a shard's ids, chosen by their digests. It lets the status name the application that
-// fills the index without reading the log. Nothing is decided by it.
+// fills the index without reading the log. No decision depends on it.
 type sample struct {
 	oneIn uint64
 	names map[digest]string
 }
 
-// newSample returns the sample of a shard that has room for so many ids.
+// newSample returns the sample of a shard that has room for the given number of ids.
 func newSample(ids int64) sample {
 	return sample{oneIn: uint64(max(ids/sampleIDs, 1)), names: map[digest]string{}}
 }
@@ -61,8 +61,8 @@ func (c *Coordinator) mainHolder(used int64) budget.Holder {
 	return budget.Holder{Name: h.Name, Items: int(part * float64(ids)), Size: int64(part * float64(used))}
 }
 
-// largestAtWork returns the application whose busy ids and markers take the most memory.
-func (c *Coordinator) largestAtWork() budget.Holder {
+// largestBusyHolder returns the application whose busy ids and markers take the most memory.
+func (c *Coordinator) largestBusyHolder() budget.Holder {
 	var holders budget.Holders
 	c.Each(func(st coord.State) {
 		s := st.(*shard)

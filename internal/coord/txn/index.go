@@ -107,7 +107,10 @@ func (x *index) remove(d digest) (removed bool) {
 
 	*bucket = slices.Delete(*bucket, at, at+1)
 	x.len--
-	if spare := cap(*bucket) - len(*bucket); spare > len(*bucket)/6+4 {
+
+	spare := cap(*bucket) - len(*bucket)
+	maxSpare := len(*bucket)/6 + 4
+	if spare > maxSpare {
 		*bucket = refit(*bucket)
 	}
 	return true
@@ -115,7 +118,8 @@ func (x *index) remove(d digest) (removed bool) {
 
 // refit copies a bucket into memory with a little spare capacity. append would double the capacity.
 func refit(bucket []entry) []entry {
-	return append(slices.Grow([]entry(nil), len(bucket)+len(bucket)/32+1), bucket...)
+	spare := len(bucket)/32 + 1
+	return append(slices.Grow([]entry(nil), len(bucket)+spare), bucket...)
 }
 
 // split doubles the number of buckets. It frees each old bucket as it goes, so the index never exists twice.

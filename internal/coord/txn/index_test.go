@@ -95,7 +95,7 @@ func TestCountedMemoryCoversIDsAndOpenTransactions(t *testing.T) {
 func BenchmarkLoad(b *testing.B) {
 	const ids = 100_000
 	log := &randomLog{term: 1}
-	f := newFacts(1)
+	f := newMetadata(1)
 	f.epoch = 0
 	for i := range ids {
 		r := f.record(fmt.Sprintf("orders-sink-%d-%d", i%40, i/40))

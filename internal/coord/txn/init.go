@@ -21,10 +21,12 @@ type InitRequest struct {
 // Init fences all earlier producers with the transactional id, aborts their open transaction, and
 // returns a producer id and an epoch.
 func (c *Coordinator) Init(req InitRequest, done func(producer int64, epoch int16, err error)) {
-	if most := min(c.cfg.Settings.MaxTimeout.Milliseconds(), math.MaxInt32); req.TimeoutMs <= 0 || int64(req.TimeoutMs) > most {
+	maxTimeoutMs := min(c.cfg.Settings.MaxTimeout.Milliseconds(), math.MaxInt32)
+	if req.TimeoutMs <= 0 || int64(req.TimeoutMs) > maxTimeoutMs {
 		done(-1, -1, ErrTimeout)
 		return
 	}
+
 	ask(c, req.ID, identify(done), func(s *shard, done func(identity, error)) {
 		fail := func(err error) { done(identity{}, err) }
 		s.find(req.ID, fail, func(t *transaction) {
@@ -40,54 +42,68 @@ func (c *Coordinator) Init(req InitRequest, done func(producer int64, epoch int1
 	})
 }
 
-// init handles an InitRequest. fenced is set on the second pass, after the request has tried to abort the previous
-// producer's transaction.
-func (s *shard) init(t *transaction, req *InitRequest, fenced bool, done func(identity, error)) {
+// init handles an InitRequest that has reached the head of the id's queue. If a transaction is ongoing, init aborts it
+// and queues the request again. secondPass is set when the request runs for the second time.
+func (s *shard) init(t *transaction, req *InitRequest, secondPass bool, done func(identity, error)) {
 	now := s.coordinator.WallTime()
-	next, retry, err := t.initiated(req, now)
+	next, retry, err := t.afterInit(req, now)
 	answer := func(err error) { done(identity{next.producer, next.epoch}, err) }
-	if fenced && t.state == Ongoing {
+	if secondPass && t.state == Ongoing {
 		err = ErrNotAvailable // The abort could not be written.
 	}
-	switch {
-	case err != nil || retry:
+	if err != nil || retry {
 		s.Reply(func() { answer(err) })
-	case t.state == Ongoing:
-		// The transaction is aborted first. If another producer began it, that producer is fenced.
-		if req.ProducerID < 0 && req.Aborting != nil {
-			req.Aborting()
-		}
-		s.write(t, t.aborted(req.ProducerID >= 0, now), func(error) {})
-		t.queue = append([]*request{{
-			run:  func() { s.init(t, req, true, done) },
-			fail: func(err error) { done(identity{}, err) }, until: s.coordinator.Now() + holdTime,
-		}}, t.queue...)
-	default:
-		s.write(t, next, answer)
+		return
 	}
+	if t.state != Ongoing {
+		s.write(t, next, answer)
+		return
+	}
+
+	// The transaction is aborted first. If another producer began it, that producer is fenced.
+	sameProducer := req.ProducerID >= 0
+	if !sameProducer && req.Aborting != nil {
+		req.Aborting()
+	}
+	s.write(t, t.aborted(sameProducer, now), func(error) {})
+	s.requeue(t, &request{
+		run:  func() { s.init(t, req, true, done) },
+		fail: func(err error) { done(identity{}, err) },
+	})
 }
 
-// initiated returns the metadata after an InitRequest. retry means that the request is a duplicate and
+// afterInit returns the metadata after an InitRequest. retry means that the request is a duplicate and
 // the metadata is unchanged.
-func (f *txnMetadata) initiated(req *InitRequest, now int64) (next txnMetadata, retry bool, err error) {
-	next = *f
-	next.state, next.partitions, next.timeout, next.updated, next.before = Empty, nil, req.TimeoutMs, now, -1
-	if f.epoch < 0 {
-		next.producer, next.epoch = req.NewProducerID, 0
+func (m *txnMetadata) afterInit(req *InitRequest, now int64) (next txnMetadata, retry bool, err error) {
+	next = *m
+	next.state = Empty
+	next.partitions = nil
+	next.timeout = req.TimeoutMs
+	next.updated = now
+	next.previousEpoch = -1
+
+	if m.epoch < 0 { // The transactional id is new.
+		next.producer = req.NewProducerID
+		next.epoch = 0
 		return next, false, nil
 	}
+
+	// A producer may resume (KIP-360) with its current epoch, or with the one before the last bump.
 	if req.ProducerID >= 0 {
-		repeated := f.state != Ongoing && req.Epoch == f.before && (req.ProducerID == f.producer || req.ProducerID == f.previous && f.epoch == 0)
-		switch {
-		case repeated && f.epoch <= lastEpoch:
-			return *f, true, nil
-		case repeated, req.ProducerID == f.producer && req.Epoch == f.epoch:
-			next.before = req.Epoch
-		default:
+		sameProducer := req.ProducerID == m.producer
+		rotated := req.ProducerID == m.previousProducer && m.epoch == 0
+		hasPreviousEpoch := m.state != Ongoing && req.Epoch == m.previousEpoch && (sameProducer || rotated)
+		hasCurrentEpoch := sameProducer && req.Epoch == m.epoch
+		if hasPreviousEpoch && m.epoch <= maxEpoch {
+			return *m, true, nil
+		}
+		if !hasPreviousEpoch && !hasCurrentEpoch {
 			return next, false, ErrFenced
 		}
+		next.previousEpoch = req.Epoch
 	}
-	if f.epoch >= lastEpoch {
+
+	if m.epoch >= maxEpoch {
 		return next.rotated(req.NewProducerID, now), false, nil
 	}
 	next.epoch++

@@ -23,6 +23,7 @@ type JoinRequest struct {
 	Verify bool
 }
 
+// joinRequest is a queued JoinRequest with its callback.
 type joinRequest struct {
 	JoinRequest
 	done func(number int64, err error)
@@ -38,6 +39,7 @@ func (c *Coordinator) Join(req JoinRequest, done func(number int64, err error)) 
 		done(0, ErrLoading)
 		return
 	}
+
 	coord.AskRecent(c.Runtime, req.ID, joinAge, done, func(st coord.State, done func(int64, error)) {
 		s := st.(*shard)
 		fail := func(err error) { done(0, err) }
@@ -58,23 +60,27 @@ func (s *shard) runJoins(t *transaction) {
 	n := 0
 	for ; n < len(t.queue) && t.queue[n].join != nil; n++ {
 		j := t.queue[n].join
-		switch err := t.checkProducer(j.ProducerID, j.Epoch); {
+		err := t.checkProducer(j.ProducerID, j.Epoch)
+		switch {
 		case err != nil:
 			s.Reply(func() { j.done(0, err) })
 		case t.has(j.Partitions):
 			number := t.started
 			s.Reply(func() { j.done(number, nil) })
-		case j.Verify && !t.names(j.Partitions):
+		case j.Verify && !t.hasByName(j.Partitions):
 			s.Reply(func() { j.done(0, ErrNotInTransaction) })
 		default:
-			adding, partitions = append(adding, j), append(partitions, j.Partitions...)
+			adding = append(adding, j)
+			partitions = append(partitions, j.Partitions...)
 		}
 	}
+
 	t.queue = slices.Delete(t.queue, 0, n)
 	if len(adding) == 0 {
 		return
 	}
-	next := t.with(partitions, s.coordinator.WallTime())
+
+	next := t.withPartitions(partitions, s.coordinator.WallTime())
 	answer := func(err error) {
 		for _, j := range adding {
 			if err != nil {
@@ -89,11 +95,11 @@ func (s *shard) runJoins(t *transaction) {
 
 // checkProducer returns an error if the transactional id does not belong to the producer, or not
 // any more.
-func (f *txnMetadata) checkProducer(producer int64, epoch int16) error {
+func (m *txnMetadata) checkProducer(producer int64, epoch int16) error {
 	switch {
-	case f.epoch < 0 || producer != f.producer:
+	case m.epoch < 0 || producer != m.producer:
 		return ErrUnknownProducer
-	case epoch != f.epoch, epoch > lastEpoch: // The highest epoch is reserved for fencing.
+	case epoch != m.epoch, epoch > maxEpoch: // The highest epoch is reserved for fencing.
 		return ErrFenced
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 func TestAProducerWithTheLastEpochIsFencedByItsSuccessor(t *testing.T) {
 	w := newWorld(t, 1)
 	old := w.init("x", anew).ok()
-	for old.epoch < lastEpoch {
+	for old.epoch < maxEpoch {
 		old = w.init("x", old).ok()
 	}
 	next := w.init("x", anew).ok()
@@ -33,7 +33,7 @@ func TestAProducerWithTheLastEpochIsFencedByItsSuccessor(t *testing.T) {
 func TestAnAbortedTransactionOfTheLastEpochIsNotConfirmed(t *testing.T) {
 	w := newWorld(t, 1)
 	old := w.init("x", anew).ok()
-	for old.epoch < lastEpoch {
+	for old.epoch < maxEpoch {
 		old = w.init("x", old).ok()
 	}
 	w.join("x", old, false, 1).ok()
@@ -50,7 +50,7 @@ func TestAnAbortedTransactionOfTheLastEpochIsNotConfirmed(t *testing.T) {
 func TestTheEpochThatFencesCannotBeUsed(t *testing.T) {
 	w := newWorld(t, 1)
 	old := w.init("x", anew).ok()
-	for old.epoch < lastEpoch {
+	for old.epoch < maxEpoch {
 		old = w.init("x", old).ok()
 	}
 	w.join("x", old, false, 1).ok()
@@ -76,11 +76,11 @@ func TestTheEpochThatFencesCannotBeUsed(t *testing.T) {
 // and no partition would take its markers. So that release must not find the tag beside this epoch,
 // unless a new producer id follows.
 func TestThePreviousReleaseCannotHandOutTheEpochThatFences(t *testing.T) {
-	last := &transaction{txnMetadata: newFacts(7)}
-	last.epoch, last.state = lastEpoch, Ongoing
+	last := &transaction{txnMetadata: newMetadata(7)}
+	last.epoch, last.state = maxEpoch, Ongoing
 	aborted := last.aborted(true, 1)
-	committed, _, _ := last.endedBy(&EndRequest{
-		ProducerID: 7, Epoch: lastEpoch, Commit: true, Raises: true, NewProducerID: 8,
+	committed, _, _ := last.afterEnd(&EndRequest{
+		ProducerID: 7, Epoch: maxEpoch, Commit: true, Raises: true, NewProducerID: 8,
 	}, 1)
 	for name, c := range map[string]struct {
 		txnMetadata
@@ -100,8 +100,8 @@ func TestThePreviousReleaseCannotHandOutTheEpochThatFences(t *testing.T) {
 		if visible != c.visible {
 			t.Errorf("%s: the previous release finds the earlier epoch: %v", name, visible)
 		}
-		if loaded, err := parseFacts(value); err != nil || loaded.before != lastEpoch {
-			t.Errorf("%s: this release loads the earlier epoch %d, %v", name, loaded.before, err)
+		if loaded, err := parseMetadata(value); err != nil || loaded.previousEpoch != maxEpoch {
+			t.Errorf("%s: this release loads the earlier epoch %d, %v", name, loaded.previousEpoch, err)
 		}
 	}
 }
@@ -111,8 +111,8 @@ func TestThePreviousReleaseCannotHandOutTheEpochThatFences(t *testing.T) {
 // id is unknown, because clients do not recover from that.
 func TestAnAbortWithTheNextProducerIDWaitsForTheMarkers(t *testing.T) {
 	w := newWorld(t, 1)
-	f := newFacts(7)
-	f.epoch, f.timeout = lastEpoch, 60_000
+	f := newMetadata(7)
+	f.epoch, f.timeout = maxEpoch, 60_000
 	r, b := f.record("x"), record.NewBuilder()
 	b.Add(0, r.Key, r.Value)
 	batch, err := b.Build()
@@ -121,15 +121,15 @@ func TestAnAbortWithTheNextProducerIDWaitsForTheMarkers(t *testing.T) {
 	}
 	w.log.data, w.log.end = [][]byte{batch}, 1
 	w.lead(0)
-	w.join("x", who{7, lastEpoch}, false, 1).ok()
+	w.join("x", who{7, maxEpoch}, false, 1).ok()
 	w.away = true
 	next := &answered[who]{t: t}
-	w.nodes[0].End(EndRequest{ID: "x", ProducerID: 7, Epoch: lastEpoch, Commit: true, Raises: true, NewProducerID: 8},
+	w.nodes[0].End(EndRequest{ID: "x", ProducerID: 7, Epoch: maxEpoch, Commit: true, Raises: true, NewProducerID: 8},
 		func(id int64, epoch int16, err error) { next.set(who{id, epoch}, err) })
 	abort := w.finish("x", next.ok(), false, true)
 	abort.waits()
 	w.away = false
-	w.clock.Advance(firstPause)
+	w.clock.Advance(minBackoff)
 	if got := abort.ok(); got != (who{8, 1}) {
 		t.Errorf("the producer goes on as %v", got)
 	}

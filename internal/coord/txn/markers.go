@@ -7,10 +7,10 @@ import (
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// firstPause and lastPause bound the backoff between attempts to send markers that partitions have failed to write.
+// minBackoff and maxBackoff bound the backoff between attempts to send markers that partitions have failed to write.
 const (
-	firstPause = 20 * time.Millisecond
-	lastPause  = time.Second
+	minBackoff = 20 * time.Millisecond
+	maxBackoff = time.Second
 )
 
 // fewPartitions is the size up to which a transaction never waits for memory for its markers. Otherwise wide
@@ -22,23 +22,28 @@ type marking struct {
 	id       string
 	ending   partition.Ending
 	inFlight int
-	failed   []Partition // their markers wait for the next attempt
-	pause    time.Duration
+	failed   []Partition   // their markers wait for the next attempt
+	backoff  time.Duration // the latest delay between two attempts
 }
 
 func (m *marking) isDone() bool { return m.inFlight == 0 && len(m.failed) == 0 }
 
-// sendMarkers sends the markers of a decided transaction, as soon as there is memory for them. Markers that are on their
-// way need nothing else to finish, so the wait can't deadlock.
+// sendMarkers sends the markers of a decided transaction, as soon as there is memory for them. Markers that are in
+// flight need nothing else to finish, so the wait can't deadlock.
 func (s *shard) sendMarkers(t *transaction, o *openTransaction) {
 	if len(t.partitions) > fewPartitions && s.memory.markers.isFull() {
-		s.postpone(&s.agenda.unmarked, o)
+		s.postpone(&s.backlog.unmarked, o)
 		return
 	}
 
 	o.marking = &marking{id: t.id, ending: partition.Ending{
-		ProducerID: t.producer, Epoch: t.epoch, Commit: t.state == PrepareCommit, CoordinatorEpoch: int32(s.Term()), Number: t.started,
+		ProducerID:       t.producer,
+		Epoch:            t.epoch,
+		Commit:           t.state == PrepareCommit,
+		CoordinatorEpoch: int32(s.Term()),
+		Number:           t.started,
 	}}
+
 	s.memory.markers.add(int64(len(t.partitions)) * markerBytes)
 	s.send(o, t.partitions)
 	if o.marking.isDone() {
@@ -58,10 +63,10 @@ func (s *shard) send(o *openTransaction, partitions []Partition) {
 	m.inFlight += len(partitions)
 	for _, p := range partitions {
 		var outcome error
-		back := s.Callback(func() { s.marked(o, m, p, outcome) })
+		report := s.Callback(func() { s.marked(o, m, p, outcome) })
 		s.coordinator.cfg.End(p, m.ending, func(err error) {
 			outcome = err
-			back()
+			report()
 		})
 	}
 }
@@ -77,9 +82,9 @@ func (s *shard) marked(o *openTransaction, m *marking, p Partition, err error) {
 	}
 
 	if !stopped && m.isDone() {
-		s.attend(o)
+		s.process(o)
 	}
-	s.work()
+	s.processBacklog()
 }
 
 func (s *shard) markerFailed(o *openTransaction, p Partition, err error) {
@@ -87,8 +92,8 @@ func (s *shard) markerFailed(o *openTransaction, p Partition, err error) {
 	m.failed = append(m.failed, p)
 	s.log.Debug("a transaction marker was not written; it is sent again", "id", m.id, "topic", p.Topic, "partition", p.Index, "error", err)
 	if !o.timer.IsSet() {
-		m.pause = min(max(2*m.pause, firstPause), lastPause)
-		s.SetTimer(&o.timer, s.coordinator.Now()+m.pause)
+		m.backoff = min(max(2*m.backoff, minBackoff), maxBackoff)
+		s.SetTimer(&o.timer, s.coordinator.Now()+m.backoff)
 	}
 }
 
@@ -105,7 +110,7 @@ func (s *shard) stopMarking(o *openTransaction) {
 // new coordinator only sends the markers again.
 func (s *shard) complete(t *transaction, o *openTransaction) {
 	if t.writing { // Settle is fencing the producer. If that succeeds, the markers are sent again.
-		s.SetTimer(&o.timer, s.coordinator.Now()+retryPause)
+		s.SetTimer(&o.timer, s.coordinator.Now()+retryDelay)
 		return
 	}
 
@@ -124,7 +129,7 @@ func (s *shard) save(t *transaction) {
 	s.Append([]coord.Record{t.record(t.id)}, func(offset int64, err error) {
 		if err != nil {
 			s.log.Debug("failed to write a transaction's completion record", "id", t.id, "error", err)
-			s.SetTimer(&t.saveTimer, s.coordinator.Now()+lastPause)
+			s.SetTimer(&t.saveTimer, s.coordinator.Now()+maxBackoff)
 			return
 		}
 		s.written(t, offset, updated)
@@ -134,11 +139,12 @@ func (s *shard) save(t *transaction) {
 
 // saveAgain repeats a failed save, unless a later record has made that unnecessary.
 func (s *shard) saveAgain(t *transaction) {
-	switch {
-	case !t.unsaved:
-	case t.writing: // The older metadata must not follow that write in the log.
-		s.SetTimer(&t.saveTimer, s.coordinator.Now()+lastPause)
-	default:
-		s.save(t)
+	if !t.unsaved {
+		return
 	}
+	if t.writing { // The older metadata must not follow that write in the log.
+		s.SetTimer(&t.saveTimer, s.coordinator.Now()+maxBackoff)
+		return
+	}
+	s.save(t)
 }

@@ -19,8 +19,8 @@ type openTransaction struct {
 	marking *marking // nil until its markers are sent
 }
 
-// agenda has the open transactions that wait for the coordinator to act.
-type agenda struct {
+// backlog has the open transactions that wait for the coordinator to act.
+type backlog struct {
 	// evicted has those whose ids must be read back. Only one is read at a time, so that thousands of timeouts do not
 	// delay the reads for clients.
 	evicted []*openTransaction
@@ -29,13 +29,13 @@ type agenda struct {
 	working  bool // one of them is being read back
 }
 
-// retryPause is the delay before the coordinator tries again to abort or complete a transaction, because a read or a
+// retryDelay is the delay before the coordinator tries again to abort or complete a transaction, because a read or a
 // write has failed, or another write was in flight.
-const retryPause = 100 * time.Millisecond
+const retryDelay = 100 * time.Millisecond
 
 // track brings the shard's open transactions up to date with an id's metadata. It returns nil if the id has none.
-func (s *shard) track(d digest, f *txnMetadata) *openTransaction {
-	if !f.state.IsOpen() {
+func (s *shard) track(d digest, m *txnMetadata) *openTransaction {
+	if !m.state.IsOpen() {
 		s.untrack(d)
 		return nil
 	}
@@ -43,13 +43,13 @@ func (s *shard) track(d digest, f *txnMetadata) *openTransaction {
 	o := s.open[d]
 	if o == nil {
 		o = &openTransaction{digest: d}
-		o.timer = coord.NewTimer(func(time.Duration) { s.attend(o) })
+		o.timer = coord.NewTimer(func(time.Duration) { s.process(o) })
 		s.open[d] = o
 		s.memory.stored.add(openBytes)
 	}
-	o.ending = f.state.ends()
-	o.timeout = f.timeout
-	o.started = f.started
+	o.ending = m.state.isEnding()
+	o.timeout = m.timeout
+	o.started = m.started
 	return o
 }
 
@@ -69,13 +69,15 @@ func (s *shard) untrack(d digest) {
 // setTimeout makes sure that an ongoing transaction is aborted when its time is up.
 func (s *shard) setTimeout(o *openTransaction) {
 	// The start time comes from the clock of the node that was the coordinator then, which may have been ahead of this
-	// node's clock.
-	left := min(max(o.started+int64(o.timeout)-s.coordinator.EarliestTime(), 0), int64(o.timeout))
-	s.SetTimerNoLater(&o.timer, s.coordinator.Now()+time.Duration(left)*time.Millisecond)
+	// node's clock. So the wait is limited to the whole timeout.
+	timeoutMs := int64(o.timeout)
+	leftMs := o.started + timeoutMs - s.coordinator.EarliestTime()
+	leftMs = min(max(leftMs, 0), timeoutMs)
+	s.SetTimerNoLater(&o.timer, s.coordinator.Now()+time.Duration(leftMs)*time.Millisecond)
 }
 
-// attend takes the next step of a transaction that has timed out or is ending.
-func (s *shard) attend(o *openTransaction) {
+// process takes the next step of a transaction that has timed out or is ending.
+func (s *shard) process(o *openTransaction) {
 	t := s.ids[o.digest]
 	switch {
 	case o.marking != nil && !o.marking.isDone():
@@ -83,11 +85,11 @@ func (s *shard) attend(o *openTransaction) {
 	case t != nil:
 		s.advance(t, o)
 	default:
-		s.postpone(&s.agenda.evicted, o)
+		s.postpone(&s.backlog.evicted, o)
 	}
 }
 
-// advance is attend for the steps that need the id in memory.
+// advance takes those steps of process that need the id in memory.
 func (s *shard) advance(t *transaction, o *openTransaction) {
 	switch {
 	case !o.ending:
@@ -99,23 +101,23 @@ func (s *shard) advance(t *transaction, o *openTransaction) {
 	}
 }
 
-// postpone adds a transaction to a queue of the agenda.
+// postpone adds a transaction to a queue of the backlog.
 func (s *shard) postpone(queue *[]*openTransaction, o *openTransaction) {
 	if !o.queued {
 		o.queued = true
 		*queue = append(*queue, o)
 	}
-	s.later(s.work)
+	s.later(s.processBacklog)
 }
 
-// work advances the next transaction of the agenda, and then calls itself again.
-func (s *shard) work() {
-	a := &s.agenda
-	queue := &a.evicted
+// processBacklog advances the next transaction of the backlog, and then schedules itself again.
+func (s *shard) processBacklog() {
+	b := &s.backlog
+	queue := &b.evicted
 	if len(*queue) == 0 && !s.memory.markers.isFull() {
-		queue = &a.unmarked
+		queue = &b.unmarked
 	}
-	if a.working || len(*queue) == 0 {
+	if b.working || len(*queue) == 0 {
 		return
 	}
 
@@ -123,23 +125,24 @@ func (s *shard) work() {
 	(*queue)[0] = nil
 	*queue = (*queue)[1:]
 	o.queued = false
-	if s.open[o.digest] != o {
-		s.later(s.work)
+	if s.open[o.digest] != o { // The transaction has ended while it was queued.
+		s.later(s.processBacklog)
 		return
 	}
 
-	a.working = true
+	b.working = true
 	s.lookUp(o.digest, func(t *transaction, err error) {
-		a.working = false
+		b.working = false
 		switch {
 		case s.unloaded:
 			return
 		case s.open[o.digest] != o:
+			// The transaction has ended during the read.
 		case err != nil:
-			s.SetTimer(&o.timer, s.coordinator.Now()+lastPause)
+			s.SetTimer(&o.timer, s.coordinator.Now()+maxBackoff)
 		default:
 			s.advance(t, o)
 		}
-		s.later(s.work)
+		s.later(s.processBacklog)
 	})
 }

@@ -103,19 +103,19 @@ func (m *randomModel) errorf(format string, args ...any) {
 
 // randomClient is a producer.
 type randomClient struct {
-	name   string
-	id     string
-	v2     bool
-	p      who
-	init   int // the number of its own init
-	busy   bool
-	seq    int // of the request whose answer counts
-	tag    int // of its transaction, 0 if there is none
-	writes int // under way
-	failed bool
-	goesOn bool   // its transaction has timed out, and it asks for its new epoch
-	ending int    // 1 commits, 2 aborts
-	added  [3]int // by partition: the transaction to which the client of the first version has added it
+	name      string
+	id        string
+	v2        bool
+	p         who
+	init      int // the number of its own init
+	busy      bool
+	seq       int // of the request whose answer counts
+	tag       int // of its transaction, 0 if there is none
+	writes    int // under way
+	failed    bool
+	mayResume bool   // its transaction has timed out, and it asks for its new epoch
+	ending    int    // 1 commits, 2 aborts
+	added     [3]int // by partition: the transaction to which the client of the first version has added it
 }
 
 func (m *randomModel) lead() *Coordinator { return m.nodes[m.log.leader] }
@@ -151,8 +151,8 @@ func runRandom(t *testing.T, seed uint64, seen map[string]int) {
 		m.nodes = append(m.nodes, c)
 	}
 	// One id has nearly used up its epochs.
-	f := newFacts(50)
-	f.epoch, f.timeout, f.updated = lastEpoch-int16(m.rnd.IntN(6)), 20_000, m.clock.Now().UnixMilli()
+	f := newMetadata(50)
+	f.epoch, f.timeout, f.updated = maxEpoch-int16(m.rnd.IntN(6)), 20_000, m.clock.Now().UnixMilli()
 	b := record.NewBuilder()
 	r := f.record("x")
 	b.Add(0, r.Key, r.Value)
@@ -372,7 +372,7 @@ func (m *randomModel) fenced(c *randomClient, what string, err error) {
 		if c.tag != 0 && m.told[c.tag] == "" {
 			m.told[c.tag] = "unknown"
 		}
-		c.goesOn, c.tag, c.ending, c.failed = true, 0, 0, false
+		c.mayResume, c.tag, c.ending, c.failed = true, 0, 0, false
 		return
 	}
 	if m.inits[c.id] == c.init && !expired {
@@ -381,7 +381,7 @@ func (m *randomModel) fenced(c *randomClient, what string, err error) {
 	if c.tag != 0 && m.told[c.tag] == "" {
 		m.told[c.tag] = "unknown"
 	}
-	c.p, c.tag, c.ending, c.failed, c.goesOn = anew, 0, 0, false, false
+	c.p, c.tag, c.ending, c.failed, c.mayResume = anew, 0, 0, false, false
 }
 
 func (m *randomModel) act(c *randomClient) {
@@ -393,7 +393,7 @@ func (m *randomModel) act(c *randomClient) {
 		return
 	}
 	switch {
-	case c.goesOn:
+	case c.mayResume:
 		m.nextID++
 		m.note("%s: goes on after %v", c.name, c.p)
 		m.lead().Init(InitRequest{ID: c.id, TimeoutMs: 20_000, ProducerID: c.p.id, Epoch: c.p.epoch,
@@ -402,7 +402,7 @@ func (m *randomModel) act(c *randomClient) {
 			switch {
 			case err == nil:
 				m.seen["goes on"]++
-				c.p, c.goesOn = p, false
+				c.p, c.mayResume = p, false
 			case errors.Is(err, ErrFenced), errors.Is(err, ErrUnknownProducer):
 				m.fenced(c, "init", err)
 			case !retriable(err):
@@ -570,7 +570,7 @@ func (m *randomModel) check() {
 					continue
 				}
 				f := t.txnMetadata
-				if f.state.ends() {
+				if f.state.isEnding() {
 					f = f.complete(0) // The completed state is not always written.
 				}
 				f.updated = 0
@@ -594,12 +594,12 @@ func (m *randomModel) check() {
 		})
 	}
 	for id, f := range have {
-		g, err := parseFacts(logged[string(keyOf(id))])
+		g, err := parseMetadata(logged[string(keyOf(id))])
 		if err != nil {
 			m.errorf("%s is %+v, and the log does not have it", id, f)
 			continue
 		}
-		if g.state.ends() {
+		if g.state.isEnding() {
 			g = g.complete(0)
 		}
 		g.updated = 0

@@ -40,7 +40,9 @@ const (
 	// Torn aborts the transaction, because no decision of the coordinator has its number. The transaction may be
 	// committed in other partitions.
 	Torn RecoveryAction = iota
+	// Abort aborts the transaction, as its coordinator has decided.
 	Abort
+	// Commit commits the transaction, as its coordinator has decided.
 	Commit
 	// Leave leaves the transaction open for its coordinator to end.
 	Leave
@@ -57,25 +59,25 @@ var ErrSettling = errors.New("transactions are being aborted")
 // done receives an action for each transaction in open. The action is Torn if this partition does not
 // know the producer.
 func (c *Coordinator) Settle(index int32, open []Open, done func([]RecoveryAction, error)) {
-	coord.AskPartition(c.Runtime, index, done, func(st coord.State, done func([]RecoveryAction, error)) {
-		s := st.(*shard)
+	coord.AskPartition(c.Runtime, index, done, func(state coord.State, done func([]RecoveryAction, error)) {
+		s := state.(*shard)
 		if s.settling {
 			s.Reply(func() { done(nil, ErrSettling) })
 			return
 		}
 
-		z := &settlement{shard: s, outdated: c.cfg.Recovering(Topic, index), open: open, done: done}
-		z.actions = make([]RecoveryAction, len(open))
-		z.byProducer = map[int64][]int{}
+		st := &settlement{shard: s, outdated: c.cfg.Recovering(Topic, index), open: open, done: done}
+		st.actions = make([]RecoveryAction, len(open))
+		st.byProducer = map[int64][]int{}
 		for i, o := range open {
-			z.byProducer[o.Producer] = append(z.byProducer[o.Producer], i)
+			st.byProducer[o.Producer] = append(st.byProducer[o.Producer], i)
 		}
 
 		s.settling = true
-		if z.outdated || len(open) > 0 {
-			z.scan(0)
+		if st.outdated || len(open) > 0 {
+			st.scan(0)
 		} else {
-			z.scan(s.firstOpen())
+			st.scan(s.firstOpen())
 		}
 	})
 }
@@ -92,61 +94,66 @@ type settlement struct {
 }
 
 // scan settles the ids from an offset on. It reads the next page only after the writes for the previous one have ended.
-func (z *settlement) scan(from int64) {
-	s := z.shard
+func (st *settlement) scan(from int64) {
+	s := st.shard
 	s.page(from, func(ids []*storedID, next int64, err error) {
 		if err != nil {
-			z.finish(err)
+			st.finish(err)
 			return
 		}
 
 		pending := 1 // the writes, and this function
 		ended := func() {
 			pending--
+			if pending > 0 {
+				return
+			}
+
 			switch {
-			case pending > 0:
 			case s.unloaded:
-				z.finish(ErrNotCoordinator)
+				st.finish(ErrNotCoordinator)
 			case next != endOfScan:
-				z.scan(next)
-			case z.unsettled:
-				z.finish(ErrSettling)
+				st.scan(next)
+			case st.unsettled:
+				st.finish(ErrSettling)
 			default:
-				z.finish(nil)
+				st.finish(nil)
 			}
 		}
 		for _, stored := range ids {
 			pending++
-			z.settle(stored, ended)
+			st.settle(stored, ended)
 		}
 		ended()
 	})
 }
 
-func (z *settlement) finish(err error) {
-	z.shard.settling = false
-	z.shard.Reply(func() { z.done(z.actions, err) })
+func (st *settlement) finish(err error) {
+	st.shard.settling = false
+	st.shard.Reply(func() { st.done(st.actions, err) })
 }
 
-func (z *settlement) recovering(p Partition) bool {
-	return z.shard.coordinator.cfg.Recovering(p.Topic, p.Index)
+func (st *settlement) recovering(p Partition) bool {
+	return st.shard.coordinator.cfg.Recovering(p.Topic, p.Index)
 }
 
 // settle decides about the open transactions of an id's producer, and aborts or fences the id if necessary. It calls
 // ended with the lock held.
-func (z *settlement) settle(stored *storedID, ended func()) {
-	for _, i := range z.byProducer[stored.producer] {
-		z.actions[i] = stored.recoveryAction(z.open[i], z.recovering(z.open[i].Partition), z.outdated)
+func (st *settlement) settle(stored *storedID, ended func()) {
+	for _, i := range st.byProducer[stored.producer] {
+		st.actions[i] = stored.recoveryAction(st.open[i], st.recovering(st.open[i].Partition), st.outdated)
 	}
 
-	abort := stored.state == Ongoing && (z.outdated || slices.ContainsFunc(stored.partitions, z.recovering))
-	fence := z.outdated && stored.epoch >= 0 && (stored.epoch <= lastEpoch || stored.before >= 0)
+	abort := stored.state == Ongoing && (st.outdated || slices.ContainsFunc(stored.partitions, st.recovering))
+	producerMayContinue := stored.epoch >= 0 && (stored.epoch <= maxEpoch || stored.previousEpoch >= 0)
+	fence := st.outdated && producerMayContinue
 	if !abort && !fence {
 		ended()
 		return
 	}
-	z.unsettled = true
-	z.shard.abandon(z.shard.adopt(stored), fence, ended)
+
+	st.unsettled = true
+	st.shard.abandon(st.shard.adopt(stored), fence, ended)
 }
 
 // abandon aborts the transaction if it is ongoing. If fence is set, it also exhausts the producer's epochs, which
@@ -156,6 +163,7 @@ func (s *shard) abandon(t *transaction, fence bool, ended func()) {
 		ended()
 		return
 	}
+
 	next := t.txnMetadata
 	if t.state == Ongoing {
 		next = t.aborted(true, s.coordinator.WallTime())
@@ -165,26 +173,37 @@ func (s *shard) abandon(t *transaction, fence bool, ended func()) {
 		}
 	}
 	if fence {
-		next.epoch, next.before, next.next = lastEpoch+1, -1, -1
+		next.epoch = maxEpoch + 1
+		next.previousEpoch = -1
+		next.nextProducer = -1
 	}
+
 	s.writeThen(t, next, func(error) { ended() })
 }
 
 // recoveryAction decides how to resolve the producer's open transaction. shortened means that its
-// partition may have lost markers, and outdated that f may lack later transactions.
-func (f *txnMetadata) recoveryAction(o Open, shortened, outdated bool) RecoveryAction {
-	marking := f.state.ends() && hasNamed(f.partitions, o.Partition.Topic, o.Partition.Index) && o.LastEnded < f.started
-	if !shortened && (!outdated || marking && f.committed()) {
+// partition may have lost markers, and outdated means that m may lack later transactions.
+func (m *txnMetadata) recoveryAction(o Open, shortened, outdated bool) RecoveryAction {
+	// The coordinator is sending markers, and the partition does not have its marker yet.
+	markerPending := m.state.isEnding() &&
+		hasNamed(m.partitions, o.Partition.Topic, o.Partition.Index) &&
+		o.LastEnded < m.started
+	commitPending := markerPending && m.committed()
+	if !shortened && (!outdated || commitPending) {
 		return Leave
 	}
-	after := f.origin.after
-	notEarlier := after == firstOfEpoch || after > 0 && after == o.LastEnded
-	notLater := marking || !outdated
-	same := f.origin.epoch == o.Epoch && (after == onlyOfEpoch || notEarlier && notLater)
+
+	// The last decision applies only if the open transaction is provably the one that it is about. That is so if their
+	// epoch has only one transaction, or if the open one can be neither an earlier nor a later one of the epoch.
+	after := m.origin.after
+	notEarlier := after == firstOfEpoch || (after > 0 && after == o.LastEnded)
+	notLater := markerPending || !outdated
+	same := m.origin.epoch == o.Epoch && (after == onlyOfEpoch || (notEarlier && notLater))
+
 	switch {
-	case !same || f.state == Empty || f.state == Ongoing:
+	case !same || m.state == Empty || m.state == Ongoing:
 		return Torn
-	case f.committed():
+	case m.committed():
 		return Commit
 	}
 	return Abort

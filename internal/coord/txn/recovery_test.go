@@ -8,18 +8,18 @@ func TestARecoveryCommitsOnlyWhatADecisionIsAbout(t *testing.T) {
 	here := Partition{Topic: "t"}
 	// run returns the stored decision about the next transaction, which has a number.
 	run := func(f txnMetadata, number int64, commit, raises bool) txnMetadata {
-		if f.state.ends() {
+		if f.state.isEnding() {
 			f = f.complete(number)
 		}
-		f = f.with([]Partition{here}, number)
-		f, _, err := f.endedBy(&EndRequest{ProducerID: 7, Epoch: f.epoch, Commit: commit, Raises: raises}, number)
-		stored, bad := parseFacts(f.record("id").Value)
+		f = f.withPartitions([]Partition{here}, number)
+		f, _, err := f.afterEnd(&EndRequest{ProducerID: 7, Epoch: f.epoch, Commit: commit, Raises: raises}, number)
+		stored, bad := parseMetadata(f.record("id").Value)
 		if err != nil || bad != nil {
 			t.Fatal(err, bad)
 		}
 		return stored
 	}
-	fresh := newFacts(7)
+	fresh := newMetadata(7)
 	fresh.epoch = 0
 	first := run(fresh, 10, false, false)
 	second, raised := run(first, 20, true, false), run(run(fresh, 10, false, true), 20, true, true)

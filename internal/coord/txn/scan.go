@@ -12,8 +12,8 @@ import (
 
 // A scan visits a shard's ids in the order of their latest records, one page at a time. Its only state is an offset.
 //
-// It visits every id that exists all the while. A write moves an id to the end of the log, where the scan still finds it,
-// so an id may be visited more than once. The scan ends when only ids in memory are left, which it visits at once.
+// It visits every id that exists throughout the scan. A write moves an id to the end of the log, where the scan still finds
+// it, so an id may be visited more than once. The scan ends when only ids in memory are left, which it visits at once.
 
 // A page has up to pageIDs ids, from about pageBytes of the log.
 const (
@@ -45,11 +45,11 @@ func (s *shard) parseLatest(offset int64, key, value []byte) *storedID {
 	if t := s.ids[d]; t != nil {
 		return &storedID{t.id, d, t.txnMetadata}
 	}
-	f, err := parseFacts(value)
+	m, err := parseMetadata(value)
 	if err != nil {
 		return nil
 	}
-	return &storedID{id, d, f}
+	return &storedID{id, d, m}
 }
 
 // page calls then with the next ids of a scan, and with the offset at which the scan continues. The ids are up to date

@@ -21,9 +21,9 @@ type shard struct {
 	logEnd int64 // the offset after the last record that the index knows of
 	sample sample
 	cache
-	open   map[digest]*openTransaction
-	agenda agenda
-	memory accounts
+	open    map[digest]*openTransaction
+	backlog backlog
+	memory  accounts
 
 	expiry   coord.Timer
 	expiring bool // the scan of expire is under way
@@ -55,12 +55,12 @@ func (s *shard) Replay(offset int64, key, value []byte) error {
 		return nil
 	}
 
-	f, err := parseFacts(value)
+	m, err := parseMetadata(value)
 	if err != nil {
 		return err
 	}
-	s.stored(id, d, offset, f.updated)
-	s.track(d, &f)
+	s.stored(id, d, offset, m.updated)
+	s.track(d, &m)
 	return nil
 }
 
@@ -70,7 +70,7 @@ func (s *shard) Loaded(end int64) {
 	s.evictedEnd = end
 	for _, d := range slices.SortedFunc(maps.Keys(s.open), compareDigests) { // in order, so that simulations repeat exactly
 		if o := s.open[d]; o.ending {
-			s.attend(o)
+			s.process(o)
 		} else {
 			s.setTimeout(o)
 		}
@@ -97,7 +97,7 @@ func (s *shard) Unloaded() {
 	s.memory.close()
 }
 
-// stored notes a committed record of an id. updated is that of the record's metadata.
+// stored adds a committed record of an id to the index. updated is the record's txnMetadata.updated.
 func (s *shard) stored(id string, d digest, offset, updated int64) {
 	s.logEnd = offset + 1
 	added := s.index.put(d, offset, updated)
@@ -108,13 +108,13 @@ func (s *shard) stored(id string, d digest, offset, updated int64) {
 	}
 }
 
-// written is stored for an id in memory, whose metadata is that of the record.
+// written notes that the log has the current metadata of an id in memory.
 func (s *shard) written(t *transaction, offset, updated int64) {
 	t.unsaved = false
 	s.stored(t.id, t.digest, offset, updated)
 }
 
-// deleted notes a committed tombstone.
+// deleted removes an id from the index after its tombstone is committed.
 func (s *shard) deleted(id string, d digest, offset int64) {
 	s.logEnd = offset + 1
 	s.untrack(d)

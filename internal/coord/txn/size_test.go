@@ -25,7 +25,7 @@ func TestATransactionLeavesRoomForItsDecision(t *testing.T) {
 
 // A request may name one partition 250,000 times, and the transaction stays open long after it.
 func TestATransactionKeepsNoRoomForRepeatedPartitions(t *testing.T) {
-	got := new(txnMetadata).with(slices.Repeat([]Partition{{Topic: "t"}}, 1000), 1).partitions
+	got := new(txnMetadata).withPartitions(slices.Repeat([]Partition{{Topic: "t"}}, 1000), 1).partitions
 	if len(got) != 1 || cap(got) > 2 {
 		t.Errorf("%d partitions, and room for %d", len(got), cap(got))
 	}

@@ -26,7 +26,13 @@ type Stats struct {
 // Stats returns the current statistics.
 func (c *Coordinator) Stats() Stats {
 	n := &c.counters
-	s := Stats{Committed: n.committed.Load(), Aborted: n.aborted.Load(), TimedOut: n.timedOut.Load(), Lasted: time.Duration(n.lasted.Load()) * time.Millisecond}
+	s := Stats{
+		Committed: n.committed.Load(),
+		Aborted:   n.aborted.Load(),
+		TimedOut:  n.timedOut.Load(),
+		Lasted:    time.Duration(n.lasted.Load()) * time.Millisecond,
+	}
+
 	now := c.WallTime()
 	c.Each(func(st coord.State) {
 		for _, o := range st.(*shard).open {
@@ -38,14 +44,15 @@ func (c *Coordinator) Stats() Stats {
 }
 
 // ended counts a transaction of which every partition has its marker.
-func (n *counters) ended(f *txnMetadata, now int64) {
-	if len(f.partitions) == 0 {
-		return // there was nothing to end
+func (n *counters) ended(m *txnMetadata, now int64) {
+	if len(m.partitions) == 0 {
+		return // There was nothing to end.
 	}
-	if f.committed() {
+
+	if m.committed() {
 		n.committed.Add(1)
 	} else {
 		n.aborted.Add(1)
 	}
-	n.lasted.Add(max(now-f.started, 0))
+	n.lasted.Add(max(now-m.started, 0))
 }

@@ -34,9 +34,9 @@ func TestATopicThatIsCreatedAgainJoinsTheTransactionUnderItsName(t *testing.T) {
 // Kafka's tools and earlier releases read the names of topics, and skip the ids. Records that
 // earlier releases wrote have no ids.
 func TestOthersReadTheTopicsOfATransactionByName(t *testing.T) {
-	f := newFacts(7)
+	f := newMetadata(7)
 	f.epoch, f.state = 1, Ongoing
-	f = f.with([]Partition{{"t", uuid.UUID{2}, 0}, {"t", uuid.UUID{1}, 0}, {"t", uuid.UUID{1}, 3}, {"u", uuid.UUID{}, 1}}, 1)
+	f = f.withPartitions([]Partition{{"t", uuid.UUID{2}, 0}, {"t", uuid.UUID{1}, 0}, {"t", uuid.UUID{1}, 3}, {"u", uuid.UUID{}, 1}}, 1)
 	v := kmsg.NewTxnMetadataValue()
 	if err := v.ReadFrom(f.record("a").Value); err != nil {
 		t.Fatal(err)
@@ -48,10 +48,10 @@ func TestOthersReadTheTopicsOfATransactionByName(t *testing.T) {
 		}
 		v.Topics[i].UnknownTags = kmsg.Tags{}
 	}
-	if got, err := parseFacts(f.record("a").Value); err != nil || !slices.Equal(got.partitions, f.partitions) {
+	if got, err := parseMetadata(f.record("a").Value); err != nil || !slices.Equal(got.partitions, f.partitions) {
 		t.Errorf("written as %v, read as %v, %v", f.partitions, got.partitions, err)
 	}
-	if got, err := parseFacts(v.AppendTo(nil)); err != nil || !slices.Equal(got.partitions, []Partition{{Topic: "t"},
+	if got, err := parseMetadata(v.AppendTo(nil)); err != nil || !slices.Equal(got.partitions, []Partition{{Topic: "t"},
 		{Topic: "t"}, {Topic: "t", Index: 3}, {Topic: "u", Index: 1}}) {
 		t.Errorf("read from an earlier release's record: %v, %v", got.partitions, err)
 	}

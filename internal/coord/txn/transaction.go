@@ -36,8 +36,8 @@ type request struct {
 	// join is set for requests that need partitions in the transaction. Consecutive requests of this kind in the queue
 	// share one write.
 	join *joinRequest
-	// anytime: run does not need to wait for the end of the transaction.
-	anytime bool
+	// runsWhileEnding says that the request need not wait until the transaction's markers are written.
+	runsWhileEnding bool
 
 	until time.Duration // when the request fails with ErrConcurrent if it is still queued
 }
@@ -51,16 +51,23 @@ func (s *shard) enqueue(t *transaction, r *request) {
 		s.Reply(func() { r.fail(ErrConcurrent) })
 		return
 	}
+
 	r.until = s.coordinator.Now() + holdTime
 	t.queue = append(t.queue, r)
 	s.run(t)
+}
+
+// requeue puts a request that must wait back at the head of the queue, for another holdTime.
+func (s *shard) requeue(t *transaction, r *request) {
+	r.until = s.coordinator.Now() + holdTime
+	t.queue = append([]*request{r}, t.queue...)
 }
 
 // run runs the requests that need not wait.
 func (s *shard) run(t *transaction) {
 	for !t.writing && len(t.queue) > 0 && !s.unloaded {
 		r := t.queue[0]
-		if t.state.ends() && !r.anytime {
+		if t.state.isEnding() && !r.runsWhileEnding {
 			break
 		}
 		if r.join != nil {
@@ -70,6 +77,7 @@ func (s *shard) run(t *transaction) {
 		t.queue = slices.Delete(t.queue, 0, 1)
 		r.run()
 	}
+
 	t.queue = coord.Trim(t.queue)
 	if len(t.queue) > 0 {
 		s.SetTimerNoLater(&t.holdTimer, t.queue[0].until)
@@ -79,7 +87,7 @@ func (s *shard) run(t *transaction) {
 	s.release(t)
 }
 
-// answerHeld answers the requests that have waited for too long.
+// answerHeld fails the requests that have waited for holdTime with ErrConcurrent.
 func (s *shard) answerHeld(t *transaction, now time.Duration) {
 	t.queue = slices.DeleteFunc(t.queue, func(r *request) bool {
 		late := r.until <= now
@@ -88,6 +96,7 @@ func (s *shard) answerHeld(t *transaction, now time.Duration) {
 		}
 		return late
 	})
+
 	t.queue = coord.Trim(t.queue)
 	if len(t.queue) > 0 {
 		s.SetTimer(&t.holdTimer, t.queue[0].until)
@@ -105,6 +114,7 @@ func (s *shard) write(t *transaction, next txnMetadata, answer func(error)) {
 func (s *shard) writeThen(t *transaction, next txnMetadata, then func(error)) {
 	t.writing = true
 	s.release(t)
+
 	ended := func(offset int64, err error) {
 		t.writing = false
 		if err == nil {
@@ -117,6 +127,7 @@ func (s *shard) writeThen(t *transaction, next txnMetadata, then func(error)) {
 		then(err)
 		s.run(t)
 	}
+
 	r := next.record(t.id)
 	if next.state == Ongoing && !s.mayGrowTo(r) {
 		ended(-1, partition.ErrRecordTooLarge)
@@ -142,7 +153,7 @@ func (s *shard) entered(t *transaction) {
 	switch {
 	case t.state == Ongoing:
 		s.setTimeout(o)
-	case t.state.ends():
+	case t.state.isEnding():
 		s.StopTimer(&o.timer)
 		s.stopMarking(o)
 		s.sendMarkers(t, o)
@@ -151,11 +162,16 @@ func (s *shard) entered(t *transaction) {
 
 // timedOut aborts a transaction that was ongoing for too long. Its producer can only continue with a new epoch.
 func (s *shard) timedOut(t *transaction, o *openTransaction) {
-	s.SetTimer(&o.timer, s.coordinator.Now()+retryPause) // Retry until the abort is written.
+	s.SetTimer(&o.timer, s.coordinator.Now()+retryDelay) // Retry until the abort is written.
 	if t.writing || s.coordinator.recovering(t.id) {
 		return
 	}
-	id, producer, epoch, timeout := t.id, t.producer, t.epoch, t.timeout
+
+	// The callback runs without the lock, so it must not read t.
+	id := t.id
+	producer := t.producer
+	epoch := t.epoch
+	timeout := t.timeout
 	s.write(t, t.aborted(true, s.coordinator.WallTime()), func(err error) {
 		if err != nil && !errors.Is(err, ErrNotCoordinator) { // After ErrNotCoordinator the abort may still have been written.
 			return
@@ -166,12 +182,14 @@ func (s *shard) timedOut(t *transaction, o *openTransaction) {
 }
 
 // aborted returns the metadata with the transaction aborted, and with a new epoch, so that late requests of the
-// transaction are refused. goesOn says whether the producer that began the transaction may ask for the new epoch and
+// transaction are rejected. mayResume says whether the producer that began the transaction may ask for the new epoch and
 // continue. Otherwise the producer is fenced.
-func (t *transaction) aborted(goesOn bool, now int64) txnMetadata {
-	before := int16(-1)
-	if goesOn {
-		before = t.epoch
+func (t *transaction) aborted(mayResume bool, now int64) txnMetadata {
+	previousEpoch := int16(-1)
+	if mayResume {
+		previousEpoch = t.epoch
 	}
-	return t.ending(false, min(t.epoch, lastEpoch)+1, before, now) // The log may have any epoch.
+
+	epoch := min(t.epoch, maxEpoch) + 1 // The log may have any epoch, and the bump must not overflow.
+	return t.ending(false, epoch, previousEpoch, now)
 }

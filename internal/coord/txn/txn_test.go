@@ -147,7 +147,7 @@ func TestAProducerGoesOnAfterATimeout(t *testing.T) {
 func TestAnInitDuringATransactionCanBeRepeated(t *testing.T) {
 	w := newWorld(t, 1)
 	old := w.init("a", anew).ok()
-	for _, epoch := range []int16{0, lastEpoch - 1, lastEpoch} {
+	for _, epoch := range []int16{0, maxEpoch - 1, maxEpoch} {
 		for old.epoch < epoch {
 			old = w.init("a", old).ok()
 		}
@@ -191,7 +191,7 @@ func TestAnEndSurvivesItsCoordinator(t *testing.T) {
 	waiting := w.join("a", p, false, 1)
 	waiting.waits()
 	w.away = false
-	w.clock.Advance(lastPause)
+	w.clock.Advance(maxBackoff)
 	if len(w.markers) != 2 || !w.markers[0].Commit || w.markers[0].Number != number || w.markers[0].CoordinatorEpoch != 2 {
 		t.Errorf("markers %+v", w.markers)
 	}
@@ -245,7 +245,7 @@ func TestATimeoutIsTriedAgain(t *testing.T) {
 	w.clock.Advance(time.Minute)
 	w.log.release(multiraft.ErrOverloaded)
 	w.stateIs("a", Ongoing)
-	w.clock.Advance(retryPause)
+	w.clock.Advance(retryDelay)
 	w.stateIs("a", CompleteAbort)
 	if s := w.nodes[0].Stats(); s.TimedOut != 1 {
 		t.Errorf("%d transactions have timed out", s.TimedOut)
@@ -271,7 +271,7 @@ func TestAFailedWriteChangesNothing(t *testing.T) {
 func TestUsedUpEpochsLeadToANewProducerID(t *testing.T) {
 	w := newWorld(t, 1)
 	p := w.init("a", anew).ok()
-	for p.epoch < lastEpoch {
+	for p.epoch < maxEpoch {
 		p = w.init("a", p).ok()
 	}
 	w.join("a", p, false, 1).ok()
