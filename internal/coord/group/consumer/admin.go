@@ -31,43 +31,55 @@ func (g *Group) Describe(assignors []string) Description {
 	return d
 }
 
-// flexibleCommit is the first version of OffsetCommit that members of the consumer protocol may use.
-const flexibleCommit = 9
+// minCommitVersion is the first version of OffsetCommit that members of the consumer protocol may use.
+const minCommitVersion = 9
 
-// CheckCommit returns nil if the sender of a commit may commit offsets of the partitions at. epoch
-// is the sender's member epoch, below 0 if it is not a member. An earlier epoch of the member is
+// CheckCommit returns nil if the sender of a commit may commit the offsets of the given partitions. epoch
+// is the sender's member epoch, or negative if it is not a member. An earlier epoch of the member is
 // accepted for partitions that the member has had since then, even if it is revoking them (KIP-1251).
-func (g *Group) CheckCommit(id string, epoch int32, version int16, at []Partition) error {
+func (g *Group) CheckCommit(id string, epoch int32, version int16, partitions []Partition) error {
 	if epoch < 0 && len(g.members) == 0 {
 		return nil // The sender is an administrator, or a consumer that does not use membership.
 	}
+
 	m := g.members[id]
 	if m == nil {
 		return fmt.Errorf("%w: %s", ErrUnknownMember, id)
 	}
-	if m.Classic == nil && version < flexibleCommit {
+	if m.Classic == nil && version < minCommitVersion {
 		return ErrUnsupportedVersion
 	}
+
 	c := g.Current(id)
 	if epoch == c.Epoch {
 		return nil
 	}
-	stale := ErrStaleMemberEpoch
-	if m.Classic != nil {
-		stale = ErrIllegalGeneration
+	notOwnedInEpoch := func(p Partition) bool {
+		since := c.since(p)
+		return since < 0 || epoch < since
 	}
-	if epoch > c.Epoch || slices.ContainsFunc(at, func(p Partition) bool { since := c.since(p); return since < 0 || epoch < since }) {
-		return fmt.Errorf("%w: expected %d, got %d", stale, c.Epoch, epoch)
+	if epoch > c.Epoch || slices.ContainsFunc(partitions, notOwnedInEpoch) {
+		return m.wrongEpoch(c.Epoch, epoch)
 	}
 	return nil
 }
 
+// wrongEpoch returns the error of the member's protocol for a commit or fetch with a wrong epoch.
+func (m *Member) wrongEpoch(expected, got int32) error {
+	kind := ErrStaleMemberEpoch
+	if m.Classic != nil {
+		kind = ErrIllegalGeneration
+	}
+	return fmt.Errorf("%w: expected %d, got %d", kind, expected, got)
+}
+
 // CheckFetch returns nil if the sender of a request may fetch offsets. id and epoch identify the
-// sender as a member. They are nil and below 0 if it does not say that it is one.
+// sender as a member. If it does not claim to be one, id is nil and epoch is negative.
 func (g *Group) CheckFetch(id *string, epoch int32) error {
 	if id == nil && epoch < 0 {
 		return nil
 	}
+
 	var m *Member
 	if id != nil {
 		m = g.members[*id]
@@ -76,10 +88,7 @@ func (g *Group) CheckFetch(id *string, epoch int32) error {
 		return ErrUnknownMember
 	}
 	if c := g.Current(m.ID); epoch != c.Epoch {
-		if m.Classic != nil {
-			return fmt.Errorf("%w: expected %d, got %d", ErrIllegalGeneration, c.Epoch, epoch)
-		}
-		return fmt.Errorf("%w: expected %d, got %d", ErrStaleMemberEpoch, c.Epoch, epoch)
+		return m.wrongEpoch(c.Epoch, epoch)
 	}
 	return nil
 }

@@ -41,7 +41,8 @@ func (a Assignment) filter(b Assignment, in bool) (out Assignment) {
 		for len(b) > 0 && comparePartitions(b[0], p) < 0 {
 			b = b[1:]
 		}
-		if (len(b) > 0 && b[0] == p) == in {
+		inB := len(b) > 0 && b[0] == p
+		if inB == in {
 			out = append(out, p)
 		}
 	}
@@ -64,6 +65,7 @@ func (a Assignment) EachTopic(f func(topic TopicID, partitions []int32)) {
 		for n < len(a) && a[n].Topic == a[0].Topic {
 			n++
 		}
+
 		parts := make([]int32, n)
 		for i := range parts {
 			parts[i] = a[i].Index

@@ -33,28 +33,33 @@ type subscriber struct {
 // problem returns the group's problem, with the members in order of ids.
 func (g *Group) problem(topics *Topics) *problem {
 	p := &problem{members: make([]subscriber, len(g.ids))}
-	at := map[string]int{}
+	topicIndex := map[string]int{}
 	for _, name := range g.subscribed() {
 		if t := topics.Named(name); t != nil {
-			at[name] = len(p.topics)
+			topicIndex[name] = len(p.topics)
 			p.topics = append(p.topics, *t)
 		}
 	}
+
 	for i, id := range g.ids {
-		r, s := &g.rows[i], &p.members[i]
-		s.id, s.had, s.has = id, r.target, r.target
+		r := &g.rows[i]
+		s := &p.members[i]
+		s.id = id
+		s.had = r.target
+		s.has = r.target
 		if !r.target.Equal(r.assigned) {
 			s.has = r.target.intersect(r.assigned)
 		}
 		if r.member.Instance != nil {
 			s.instance = *r.member.Instance
 		}
+
 		if subscribesAsPrevious(g.rows, i) {
 			s.topics = p.members[i-1].topics
 			continue
 		}
 		for _, name := range g.topicsOf(r.member) {
-			if t, ok := at[name]; ok {
+			if t, ok := topicIndex[name]; ok {
 				s.topics = append(s.topics, t)
 			}
 		}
@@ -80,22 +85,9 @@ func assign(assignor string, p *problem) []Assignment {
 // with equal keys are consumed by one member. Static members come first, in order of their instance
 // ids.
 func assignRange(p *problem) []Assignment {
-	order := make([]int, len(p.members))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortFunc(order, func(a, b int) int {
-		x, y := &p.members[a], &p.members[b]
-		switch {
-		case (x.instance == "") != (y.instance == ""):
-			if x.instance != "" {
-				return -1
-			}
-			return 1
-		default:
-			return cmp.Or(cmp.Compare(x.instance, y.instance), cmp.Compare(x.id, y.id))
-		}
-	})
+	order := indexesBelow(len(p.members))
+	slices.SortFunc(order, func(a, b int) int { return compareForRange(&p.members[a], &p.members[b]) })
+
 	subscribers := make([][]int, len(p.topics))
 	for _, m := range order {
 		for _, t := range p.members[m].topics {
@@ -104,25 +96,47 @@ func assignRange(p *problem) []Assignment {
 			}
 		}
 	}
+
 	out := make([]Assignment, len(p.members))
 	for t, members := range subscribers {
 		total := int(p.topics[t].Partitions)
 		next := 0
 		for i, m := range members {
-			n := total / len(members)
+			quota := total / len(members)
 			if i < total%len(members) {
-				n++
+				quota++
 			}
-			for ; n > 0; n-- {
+			for range quota {
 				out[m] = append(out[m], Partition{p.topics[t].ID, int32(next)})
 				next++
 			}
 		}
 	}
+
 	for i := range out {
 		out[i] = NewAssignment(out[i])
 	}
 	return out
+}
+
+// compareForRange orders static members by their instance ids, and then the others by their member ids.
+func compareForRange(a, b *subscriber) int {
+	switch {
+	case a.instance != "" && b.instance == "":
+		return -1
+	case a.instance == "" && b.instance != "":
+		return 1
+	}
+	return cmp.Or(cmp.Compare(a.instance, b.instance), cmp.Compare(a.id, b.id))
+}
+
+// indexesBelow returns the numbers from 0 to n-1.
+func indexesBelow(n int) []int {
+	list := make([]int, n)
+	for i := range list {
+		list[i] = i
+	}
+	return list
 }
 
 // assignEqual is the uniform assignor for members that all subscribe to the same topics. The
@@ -133,50 +147,51 @@ func assignEqual(p *problem) []Assignment {
 	if len(p.members) == 0 {
 		return out
 	}
+
+	// Each member gets quota partitions. extra is the number of members that may still get one more.
 	all := numberPartitions(p.topics, p.members[0].topics)
-	// Each member gets the least number of partitions, and some members get one more.
-	least, more := all.total/len(out), all.total%len(out)
-	budget := make(Assignment, len(out)*(least+1))
+	quota := all.total / len(out)
+	extra := all.total % len(out)
 	taken := make([]bool, all.total)
-	for i := range p.members {
-		out[i], budget = budget[:0:least+1], budget[least+1:]
-		for _, previous := range [...]Assignment{p.members[i].has, p.members[i].had} {
-			for _, q := range previous {
-				n, exists := all.number(q)
-				if !exists || taken[n] {
-					continue
+	hasCapacity := func(m int) bool { return len(out[m]) < quota || (len(out[m]) == quota && extra > 0) }
+	give := func(m int, partition Partition) {
+		if len(out[m]) == quota {
+			extra--
+		}
+		out[m] = append(out[m], partition)
+	}
+
+	// Members keep their previous partitions, first those that they own already. All targets share one array.
+	array := make(Assignment, len(out)*(quota+1))
+	for m := range p.members {
+		out[m] = array[: 0 : quota+1]
+		array = array[quota+1:]
+		for _, previous := range [...]Assignment{p.members[m].has, p.members[m].had} {
+			for _, partition := range previous {
+				n, exists := all.number(partition)
+				if exists && !taken[n] && hasCapacity(m) {
+					taken[n] = true
+					give(m, partition)
 				}
-				switch {
-				case len(out[i]) < least:
-				case len(out[i]) == least && more > 0:
-					more--
-				default:
-					continue
-				}
-				taken[n] = true
-				out[i] = append(out[i], q)
 			}
 		}
 	}
-	// The other partitions are given to one member after the other, so that each topic is spread
-	// over the members.
-	hasCapacity := func(i int) bool { return len(out[i]) < least || len(out[i]) == least && more > 0 }
-	at := 0
+
+	// The other partitions are assigned round-robin, so that each topic is spread over the members.
+	next := 0
 	for _, t := range all.topics {
 		for i := range t.Partitions {
 			if taken[t.first+int(i)] {
 				continue
 			}
-			for !hasCapacity(at) {
-				at = (at + 1) % len(out)
+			for !hasCapacity(next) {
+				next = (next + 1) % len(out)
 			}
-			if len(out[at]) == least {
-				more--
-			}
-			out[at] = append(out[at], Partition{t.ID, i})
-			at = (at + 1) % len(out)
+			give(next, Partition{t.ID, i})
+			next = (next + 1) % len(out)
 		}
 	}
+
 	for i := range out {
 		out[i] = NewAssignment(out[i])
 	}
@@ -201,6 +216,7 @@ func numberPartitions(topics []Topic, indexes []int) (n numbering) {
 		n.topics = append(n.topics, numberedTopic{Topic: &topics[t]})
 	}
 	slices.SortFunc(n.topics, func(a, b numberedTopic) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+
 	for i := range n.topics {
 		n.topics[i].first = n.total
 		n.total += int(n.topics[i].Partitions)
@@ -216,6 +232,8 @@ func (n *numbering) number(p Partition) (int, bool) {
 	if at == len(n.topics) {
 		return 0, false
 	}
+
 	t := n.topics[at]
-	return t.first + int(p.Index), t.ID == p.Topic && p.Index >= 0 && p.Index < t.Partitions
+	exists := t.ID == p.Topic && p.Index >= 0 && p.Index < t.Partitions
+	return t.first + int(p.Index), exists
 }

@@ -23,6 +23,7 @@ func assignUnequal(p *problem) []Assignment {
 	u.keepPrevious()
 	u.assignRest()
 	u.balance()
+
 	out := make([]Assignment, len(p.members))
 	for m := range out {
 		for t, parts := range u.has[m] {
@@ -42,10 +43,11 @@ type unequal struct {
 	owner       [][]int           // the owning member, by topic and partition; -1: none
 	has         []map[int][]int32 // the assigned partitions, by member and topic
 	load        []int             // the number of assigned partitions, by member
-	steps       int
+	steps       int               // the work so far; see maxSteps
 
-	via       []link // used by unload; by member
-	topicSeen []bool
+	// These fields are the state of one search (findChain).
+	via       []link // how the search has reached each member; from is -1 if it has not
+	topicSeen []bool // by topic
 }
 
 // link is the last step of a chain of members: the member before, and the topic of which it gives a
@@ -53,8 +55,16 @@ type unequal struct {
 type link struct{ from, topic int }
 
 func newUnequal(p *problem) *unequal {
-	u := &unequal{p: p, subscribers: make([][]int, len(p.topics)), owner: make([][]int, len(p.topics)), has: make([]map[int][]int32, len(p.members)),
-		load: make([]int, len(p.members)), via: make([]link, len(p.members)), topicSeen: make([]bool, len(p.topics))}
+	u := &unequal{
+		p:           p,
+		subscribers: make([][]int, len(p.topics)),
+		owner:       make([][]int, len(p.topics)),
+		has:         make([]map[int][]int32, len(p.members)),
+		load:        make([]int, len(p.members)),
+		via:         make([]link, len(p.members)),
+		topicSeen:   make([]bool, len(p.topics)),
+	}
+
 	for t := range p.topics {
 		u.owner[t] = slices.Repeat([]int{-1}, int(p.topics[t].Partitions))
 	}
@@ -82,9 +92,12 @@ func (u *unequal) keepPrevious() {
 		for _, t := range s.topics {
 			byID[u.p.topics[t].ID] = t
 		}
-		for _, q := range slices.Concat(s.has, s.had) { // Owned partitions come first, as balance moves the last ones first.
-			t, ok := byID[q.Topic]
-			if ok && q.Index >= 0 && int(q.Index) < len(u.owner[t]) && u.owner[t][q.Index] < 0 {
+
+		// Owned partitions come first, because balance moves the last ones first.
+		for _, q := range slices.Concat(s.has, s.had) {
+			t, subscribed := byID[q.Topic]
+			valid := subscribed && q.Index >= 0 && int(q.Index) < len(u.owner[t])
+			if valid && u.owner[t][q.Index] < 0 {
 				u.give(m, t, q.Index)
 			}
 		}
@@ -94,16 +107,15 @@ func (u *unequal) keepPrevious() {
 // assignRest gives each other partition to the subscriber with the fewest partitions. It begins
 // with the topics that have the fewest subscribers.
 func (u *unequal) assignRest() {
-	order := make([]int, len(u.p.topics))
-	for i := range order {
-		order[i] = i
-	}
+	order := indexesBelow(len(u.p.topics))
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(len(u.subscribers[a]), len(u.subscribers[b])) })
+
 	for _, t := range order {
 		for i, owner := range u.owner[t] {
 			if owner >= 0 || len(u.subscribers[t]) == 0 {
 				continue
 			}
+
 			best := u.subscribers[t][0]
 			for _, m := range u.subscribers[t] {
 				if u.load[m] < u.load[best] {
@@ -117,10 +129,7 @@ func (u *unequal) assignRest() {
 
 // balance moves partitions as long as that makes the loads more equal.
 func (u *unequal) balance() {
-	order := make([]int, len(u.p.members))
-	for i := range order {
-		order[i] = i
-	}
+	order := indexesBelow(len(u.p.members))
 	for moved := true; moved && u.steps < maxSteps; {
 		moved = false
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(u.load[b], u.load[a]) })
@@ -132,20 +141,43 @@ func (u *unequal) balance() {
 	}
 }
 
-// unload moves a partition away from m, if that makes the loads more equal. It looks for a chain of
-// members that begins with m, in which each member subscribes to a topic of which the one before
-// has a partition. The last member must have at least two partitions fewer than m. Of all such
-// members it is the one with the fewest. Then one partition moves along each link of the chain.
+// unload moves a partition away from m, if that makes the loads more equal. That requires a chain (findChain) to
+// a member with at least two partitions fewer than m. One partition then moves along each link of the chain.
 func (u *unequal) unload(m int) bool {
 	if u.load[m] < 2 {
 		return false
 	}
-	via, topicSeen := u.via, u.topicSeen
+	end := u.findChain(m)
+	if u.load[m]-u.load[end] < 2 {
+		return false
+	}
+
+	for to := end; to != m; to = u.via[to].from {
+		from := u.via[to].from
+		t := u.via[to].topic
+
+		parts := u.has[from][t]
+		last := parts[len(parts)-1]
+		u.has[from][t] = parts[:len(parts)-1]
+		u.load[from]--
+		u.give(to, t, last)
+	}
+	return true
+}
+
+// findChain searches breadth-first for chains of members that begin with m. Each member of a chain subscribes to a
+// topic of which the one before has a partition. findChain returns the reachable member with the fewest partitions,
+// which may be m itself, and leaves the chain to it in u.via.
+func (u *unequal) findChain(m int) (end int) {
+	via := u.via
+	topicSeen := u.topicSeen
 	for i := range via {
 		via[i].from = -1
 	}
 	clear(topicSeen)
-	queue, best := []int{m}, m
+
+	end = m
+	queue := []int{m}
 	for len(queue) > 0 {
 		from := queue[0]
 		queue = queue[1:]
@@ -155,6 +187,7 @@ func (u *unequal) unload(m int) bool {
 				continue
 			}
 			topicSeen[t] = true
+
 			for _, to := range u.subscribers[t] {
 				u.steps++
 				if to == m || via[to].from >= 0 {
@@ -162,22 +195,11 @@ func (u *unequal) unload(m int) bool {
 				}
 				via[to] = link{from, t}
 				queue = append(queue, to)
-				if u.load[to] < u.load[best] {
-					best = to
+				if u.load[to] < u.load[end] {
+					end = to
 				}
 			}
 		}
 	}
-	if u.load[m]-u.load[best] < 2 {
-		return false
-	}
-	for to := best; to != m; to = via[to].from {
-		from, t := via[to].from, via[to].topic
-		parts := u.has[from][t]
-		last := parts[len(parts)-1]
-		u.has[from][t] = parts[:len(parts)-1]
-		u.load[from]--
-		u.give(to, t, last)
-	}
-	return true
+	return end
 }

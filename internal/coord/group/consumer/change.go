@@ -8,8 +8,11 @@ import (
 // Record is a record to write. A nil value is a tombstone.
 type Record struct{ Key, Value []byte }
 
+// recordOverhead is an estimate of the bytes that a record takes in a batch besides its key and value.
+const recordOverhead = 32
+
 // Size returns about how many bytes the record takes in a batch.
-func (r Record) Size() int { return len(r.Key) + len(r.Value) + 32 }
+func (r Record) Size() int { return len(r.Key) + len(r.Value) + recordOverhead }
 
 // Change has the records for a change of a group. The group is changed in memory first, and Undo
 // reverts it if the records can't be written.
@@ -51,12 +54,15 @@ func (ch *Change) undoTo(records, undo int) {
 	for i := len(ch.undo) - 1; i >= undo; i-- {
 		ch.undo[i]()
 	}
-	ch.Records, ch.undo = slices.Delete(ch.Records, records, len(ch.Records)), slices.Delete(ch.undo, undo, len(ch.undo))
+	ch.Records = slices.Delete(ch.Records, records, len(ch.Records))
+	ch.undo = slices.Delete(ch.undo, undo, len(ch.undo))
 }
 
 // Try calls f, and undoes the changes of f if it returns an error.
 func (ch *Change) Try(f func() error) error {
-	records, undo := len(ch.Records), len(ch.undo)
+	records := len(ch.Records)
+	undo := len(ch.undo)
+
 	err := f()
 	if err != nil {
 		ch.undoTo(records, undo)
@@ -77,6 +83,7 @@ func (ch *Change) member(g *Group, id string, m *Member) {
 		return
 	}
 	g.setMember(id, m)
+
 	var value []byte
 	if m != nil {
 		value = m.encode()
@@ -86,10 +93,21 @@ func (ch *Change) member(g *Group, id string, m *Member) {
 
 // epoch sets the group epoch, and the hash of the topics to which members subscribe.
 func (ch *Change) epoch(g *Group, epoch int32, hash int64) {
-	oldEpoch, oldHash, written, needsEpoch := g.epoch, g.hash, g.written, g.needsEpoch
-	g.epoch, g.hash, g.written, g.needsEpoch = epoch, hash, true, false
+	oldEpoch := g.epoch
+	oldHash := g.hash
+	wasWritten := g.written
+	neededEpoch := g.needsEpoch
+
+	g.epoch = epoch
+	g.hash = hash
+	g.written = true
+	g.needsEpoch = false
+
 	ch.Write(key(kindGroup, g.ID, ""), EncodeEpoch(epoch, hash), func() {
-		g.epoch, g.hash, g.written, g.needsEpoch = oldEpoch, oldHash, written, needsEpoch
+		g.epoch = oldEpoch
+		g.hash = oldHash
+		g.written = wasWritten
+		g.needsEpoch = neededEpoch
 	})
 }
 
@@ -107,6 +125,7 @@ func (ch *Change) target(g *Group, id string, a Assignment, known bool) {
 		return
 	}
 	g.setTarget(id, a, known)
+
 	var value []byte
 	if known {
 		value = EncodeTarget(a)
@@ -114,12 +133,20 @@ func (ch *Change) target(g *Group, id string, a Assignment, known bool) {
 	ch.Write(key(kindTarget, g.ID, id), value, func() { g.setTarget(id, old, was) })
 }
 
+// targetEpoch completes the target assignment of an epoch. now is in ms since 1970.
 func (ch *Change) targetEpoch(g *Group, epoch int32, now int64) {
-	oldEpoch, oldTime, planned := g.targetEpoch, g.targetTime, g.planned
-	g.targetEpoch, g.targetTime = epoch, now
+	oldEpoch := g.targetEpoch
+	oldTime := g.targetTime
+	oldPlanned := g.planned
+
+	g.targetEpoch = epoch
+	g.targetTime = now
 	g.planned = plannedBytes(g.rows)
+
 	ch.Write(key(kindTargetEpoch, g.ID, ""), EncodeEpoch(epoch, now), func() {
-		g.targetEpoch, g.targetTime, g.planned = oldEpoch, oldTime, planned
+		g.targetEpoch = oldEpoch
+		g.targetTime = oldTime
+		g.planned = oldPlanned
 	})
 }
 
@@ -130,6 +157,7 @@ func (ch *Change) current(g *Group, id string, c *Current) {
 		return
 	}
 	g.setCurrent(id, c)
+
 	var value []byte
 	if c != nil {
 		value = c.encode()
@@ -141,6 +169,7 @@ func (ch *Change) current(g *Group, id string, c *Current) {
 func (ch *Change) resolve(g *Group, expression string, r *Resolved) {
 	old := g.resolved[expression]
 	g.setResolved(expression, r)
+
 	var value []byte
 	if r != nil {
 		r.Topics = slices.Clone(r.Topics) // Drop the spare capacity, which memory accounting would miss.
@@ -149,7 +178,7 @@ func (ch *Change) resolve(g *Group, expression string, r *Resolved) {
 	ch.Write(key(kindRegex, g.ID, expression), value, func() { g.setResolved(expression, old) })
 }
 
-// remove removes a member and everything that is known of it.
+// remove removes a member with its target and its current assignment.
 func (ch *Change) remove(g *Group, id string) {
 	ch.current(g, id, nil)
 	ch.target(g, id, nil, false)
@@ -168,6 +197,7 @@ func (g *Group) Tombstones(ch *Change) {
 	for _, expression := range sortedKeys(g.resolved) {
 		ch.Write(key(kindRegex, g.ID, expression), nil, nothing)
 	}
+
 	if g.targetEpoch > 0 {
 		ch.Write(key(kindTargetEpoch, g.ID, ""), nil, nothing)
 	}

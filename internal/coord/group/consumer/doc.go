@@ -17,6 +17,6 @@
 //
 // Every change of a Group is made with a Change. It collects the records to write, in Kafka's
 // formats (records*.go), and can be undone if they can't be written. Replay restores the Group from
-// these records. The package uses no clock, no goroutines and no order of maps: everything that a
-// decision depends on besides the arguments (time, topics, settings) is in Env.
+// these records. The package has no clock and no goroutines, and does not depend on the iteration order
+// of maps. The time, the topics and the settings come from Env.
 package consumer

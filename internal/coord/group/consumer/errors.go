@@ -20,7 +20,7 @@ var (
 	// ErrStaleMemberEpoch: a commit or fetch has another epoch than the member
 	// (STALE_MEMBER_EPOCH).
 	ErrStaleMemberEpoch = errors.New("the member epoch is stale")
-	// ErrIllegalGeneration is ErrStaleMemberEpoch for a member by the classic protocol
+	// ErrIllegalGeneration is ErrStaleMemberEpoch for a member that uses the classic protocol
 	// (ILLEGAL_GENERATION).
 	ErrIllegalGeneration = errors.New("the generation does not match the group's current generation")
 	// ErrUnreleasedInstance: another member has the group.instance.id and has not left

@@ -66,15 +66,18 @@ type Answer struct {
 	// because otherwise the member knows it.
 	Assignment Assignment
 	Changed    bool
-	// Left: the member has left the group.
+	// Left says that the member has left the group.
 	Left bool
 }
 
 // Check returns an error if a heartbeat is invalid for every group.
 func (hb *Heartbeat) Check(env *Env) error {
 	empty := func(s *string) bool { return s != nil && *s == "" }
+	leaves := hb.Epoch == leaveEpoch || hb.Epoch == staticLeaveEpoch
+	needsID := hb.Version >= 1 || hb.Epoch > 0 || leaves // In version 0 the coordinator chooses a new member's id.
+
 	switch {
-	case (hb.Version >= 1 || hb.Epoch > 0 || hb.Epoch == leaves || hb.Epoch == leavesTemporarily) && hb.Member == "":
+	case needsID && hb.Member == "":
 		return EmptyField("MemberId")
 	case hb.Group == "":
 		return EmptyField("GroupId")
@@ -82,9 +85,9 @@ func (hb *Heartbeat) Check(env *Env) error {
 		return EmptyField("InstanceId")
 	case empty(hb.Rack):
 		return EmptyField("RackId")
-	case hb.Epoch < leavesTemporarily:
+	case hb.Epoch < staticLeaveEpoch:
 		return Invalid("MemberEpoch is invalid.")
-	case hb.Epoch == leavesTemporarily && hb.Instance == nil:
+	case hb.Epoch == staticLeaveEpoch && hb.Instance == nil:
 		return Invalid("InstanceId can't be null.")
 	case hb.Epoch == 0 && hb.RebalanceTimeout == -1:
 		return Invalid("RebalanceTimeoutMs must be provided in first request.")
@@ -128,28 +131,34 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		a, err := g.leave(ch, hb)
 		return func(*Change) (Answer, error) { return a, nil }, err
 	}
+
 	id := hb.Member
 	if id == "" {
 		id = env.NewID()
 	}
-	bytes, members := g.Bytes(), g.Size()
-	m, cur, err := g.admit(ch, hb, id)
+
+	bytesBefore := g.Bytes()
+	sizeBefore := g.Size()
+	old, cur, err := g.admit(ch, hb, id)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.update(ch, env, hb, m); err != nil {
+	if err := g.update(ch, env, hb, old); err != nil {
 		return nil, err
 	}
-	if err := g.checkGrowth(env, bytes, members); err != nil {
+	if err := g.checkGrowth(env, bytesBefore, sizeBefore); err != nil {
 		return nil, err
 	}
+
 	ch.match(g, env, g.members[id].Regex)
 	ch.review(g, env, id)
-	resubscribed := !g.members[id].sameSubscription(m)
+	resubscribed := !g.members[id].sameSubscription(old)
+
 	return func(ch *Change) (Answer, error) {
 		if g.members[id] == nil { // Another request has removed it since.
 			return Answer{}, UnknownMember(g.ID, id)
 		}
+
 		next, err := g.reconcile(id, hb.Owned, hb.HasOwned)
 		if err != nil {
 			return Answer{}, err
@@ -160,23 +169,17 @@ func (g *Group) Begin(ch *Change, env *Env, hb *Heartbeat) (finish func(ch *Chan
 		if next != g.Current(id) {
 			ch.current(g, id, next)
 		}
-		// A member that joins, or that repeats everything after an error, may not know its
-		// assignment.
-		full := hb.Epoch == 0 || hb.RebalanceTimeout != -1 && (hb.Topics != nil || hb.Regex != nil) && hb.HasOwned
-		return Answer{Member: id, Epoch: next.Epoch, Assignment: next.Assigned, Changed: full || !next.Assigned.Equal(cur.Assigned)}, nil
+
+		// A member that joins, or that repeats all fields after an error, may not know its assignment.
+		changed := hb.Epoch == 0 || hb.hasAllFields() || !next.Assigned.Equal(cur.Assigned)
+		return Answer{Member: id, Epoch: next.Epoch, Assignment: next.Assigned, Changed: changed}, nil
 	}, nil
 }
 
-// Settle begins a new epoch if the group needs one. If assigns is set, it also computes the target assignment of the
-// epoch. It must be called before a change is written.
-func (g *Group) Settle(ch *Change, env *Env, assigns bool) {
-	emptied := g.needsEpoch && len(g.members) == 0 // The target's time is needed (EmptySince).
-	if assigns || g.needsEpoch {
-		g.updateEpoch(ch, env)
-	}
-	if assigns || emptied {
-		g.updateTarget(ch, env)
-	}
+// hasAllFields reports whether the heartbeat has the member's rebalance timeout, subscription and partitions.
+func (hb *Heartbeat) hasAllFields() bool {
+	hasSubscription := hb.Topics != nil || hb.Regex != nil
+	return hb.RebalanceTimeout != -1 && hasSubscription && hb.HasOwned
 }
 
 // admit returns the member of a heartbeat, or a new one that is not in the group yet. cur is the
@@ -186,12 +189,14 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 	if hb.Instance != nil {
 		old := g.statics[*hb.Instance]
 		switch {
-		case joins && old == "": // It is a new member.
-		case joins && old == id && g.Current(old).Epoch != leavesTemporarily: // The member repeats its join, because the answer was lost.
+		case joins && old == "":
+			// It is a new member.
+		case joins && old == id && g.Current(old).Epoch != staticLeaveEpoch:
+			// The member repeats its join, because the response was lost.
 		case joins:
-			// The static member was restarted. The new incarnation has everything that the old one
-			// had.
-			if had := g.Current(old); had.Epoch != leavesTemporarily && g.members[old].Classic == nil {
+			// The static member was restarted. The new incarnation inherits the state of the old one.
+			hasLeft := g.Current(old).Epoch == staticLeaveEpoch
+			if !hasLeft && g.members[old].Classic == nil {
 				return nil, nil, UnreleasedInstance(id, *hb.Instance, old)
 			}
 			return g.replace(ch, old, id), justJoined, nil
@@ -201,6 +206,7 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 			return nil, nil, FencedInstance(id, *hb.Instance, old)
 		}
 	}
+
 	m = g.members[id]
 	if m == nil {
 		if !joins {
@@ -208,12 +214,14 @@ func (g *Group) admit(ch *Change, hb *Heartbeat, id string) (m *Member, cur *Cur
 		}
 		return &Member{ID: id, RebalanceTimeout: -1}, justJoined, nil
 	}
+
 	cur = g.Current(id)
 	if joins && m.Classic == nil {
 		// The member has lost its connection or the answer, and joins again without any partitions
 		// (Check). This answer gives it its assigned partitions again.
 		return m, cur, nil
 	}
+
 	// If the answer with the present epoch was lost, the member still sends the epoch before. That
 	// is accepted if the member has no other partitions than those that it may use.
 	missedAnswer := hb.Epoch == cur.Previous && hb.Epoch < cur.Epoch && hb.HasOwned && len(hb.Owned.minus(cur.Assigned)) == 0
@@ -230,9 +238,12 @@ const largeSubscription = 64 << 10
 // replace replaces a static member's old incarnation by the new one, which has another id.
 func (g *Group) replace(ch *Change, old, id string) *Member {
 	m := *g.members[old]
-	cur, target := *g.Current(old), g.target[old]
 	m.ID = id
-	cur.Epoch, cur.Previous = 0, 0
+	target := g.target[old]
+	cur := *g.Current(old)
+	cur.Epoch = 0
+	cur.Previous = 0
+
 	if id != old && g.members[id] != nil {
 		ch.needEpoch(g) // The client chose the id of another member, whose target is replaced.
 	}
@@ -241,6 +252,7 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 		// would then seem to have been empty since its last target (EmptySince).
 		ch.needEpoch(g)
 	}
+
 	ch.remove(g, old)
 	ch.member(g, id, &m)
 	ch.target(g, id, target, true)
@@ -251,45 +263,23 @@ func (g *Group) replace(ch *Change, old, id string) *Member {
 // update updates a member from its heartbeat. A change of its subscription, or of the group's assignor, begins a new
 // epoch.
 func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
-	m := *old
-	m.ClientID, m.ClientHost, m.Classic = hb.ClientID, hb.ClientHost, hb.Classic
-	if hb.Epoch == 0 { // A join has all fields that the client uses.
-		m.Topics, m.Regex, m.Assignor, m.Rack = nil, "", nil, nil
-	}
-	if hb.Instance != nil {
-		m.Instance = hb.Instance
-	}
-	if hb.Rack != nil {
-		m.Rack = hb.Rack
-	}
-	if hb.RebalanceTimeout != -1 {
-		m.RebalanceTimeout = hb.RebalanceTimeout
-	}
-	if hb.Assignor != nil {
-		m.Assignor = hb.Assignor
-	}
-	if hb.Topics != nil {
-		m.Topics = slices.Clone(hb.Topics)
-		slices.Sort(m.Topics)
-		m.Topics = slices.Clone(slices.Compact(m.Topics)) // Drop the spare capacity, which memory accounting would miss.
-	}
-	if hb.Regex != nil {
-		m.Regex = *hb.Regex
-	}
+	m := old.updated(hb)
 	if m.Regex != "" && g.resolved[m.Regex] == nil {
 		if _, err := CompileRegex(m.Regex); err != nil {
 			return err
 		}
 	}
+
 	known := g.members[m.ID] != nil
 	if known && m.same(old) {
 		return nil
 	}
-	more := m.size()
+
+	growth := m.size()
 	if known {
-		more -= old.size()
+		growth -= old.size()
 	}
-	if more > 0 && more > env.MaxBytes-g.bytes {
+	if growth > 0 && growth > env.MaxBytes-g.subscriptionBytes {
 		return fmt.Errorf("%w: its members' subscriptions are too large", ErrGroupFull)
 	}
 
@@ -307,6 +297,42 @@ func (g *Group) update(ch *Change, env *Env, hb *Heartbeat, old *Member) error {
 	return nil
 }
 
+// updated returns a copy of the member with the fields that a heartbeat has.
+func (m *Member) updated(hb *Heartbeat) Member {
+	next := *m
+	next.ClientID = hb.ClientID
+	next.ClientHost = hb.ClientHost
+	next.Classic = hb.Classic
+	if hb.Epoch == 0 { // A join has all fields that the client uses.
+		next.Topics = nil
+		next.Regex = ""
+		next.Assignor = nil
+		next.Rack = nil
+	}
+
+	if hb.Instance != nil {
+		next.Instance = hb.Instance
+	}
+	if hb.Rack != nil {
+		next.Rack = hb.Rack
+	}
+	if hb.RebalanceTimeout != -1 {
+		next.RebalanceTimeout = hb.RebalanceTimeout
+	}
+	if hb.Assignor != nil {
+		next.Assignor = hb.Assignor
+	}
+	if hb.Topics != nil {
+		topics := slices.Clone(hb.Topics)
+		slices.Sort(topics)
+		next.Topics = slices.Clone(slices.Compact(topics)) // Drop the spare capacity, which memory accounting would miss.
+	}
+	if hb.Regex != nil {
+		next.Regex = *hb.Regex
+	}
+	return next
+}
+
 // Remove removes a member. The group needs a new epoch then (Settle).
 func (g *Group) Remove(ch *Change, id string) {
 	ch.remove(g, id)
@@ -317,7 +343,8 @@ func (g *Group) Remove(ch *Change, id string) {
 func (g *Group) leave(ch *Change, hb *Heartbeat) (Answer, error) {
 	id := hb.Member
 	if hb.Instance != nil {
-		switch old := g.statics[*hb.Instance]; {
+		old := g.statics[*hb.Instance]
+		switch {
 		case old == "":
 			return Answer{}, UnknownInstance(*hb.Instance)
 		case old != id:
@@ -327,122 +354,17 @@ func (g *Group) leave(ch *Change, hb *Heartbeat) (Answer, error) {
 	if g.members[id] == nil {
 		return Answer{}, UnknownMember(g.ID, id)
 	}
-	if hb.Epoch == leavesTemporarily {
+
+	if hb.Epoch == staticLeaveEpoch {
 		// The member keeps its partitions until its session ends.
 		c := *g.Current(id)
-		c.Epoch = leavesTemporarily
-		c.Revoking, c.RevokingSince = nil, nil
+		c.Epoch = staticLeaveEpoch
+		c.Revoking = nil
+		c.RevokingSince = nil
 		ch.current(g, id, &c)
-		return Answer{Member: id, Epoch: leavesTemporarily}, nil
+		return Answer{Member: id, Epoch: staticLeaveEpoch}, nil
 	}
+
 	g.Remove(ch, id)
-	return Answer{Member: id, Epoch: leaves, Left: true}, nil
-}
-
-// updateEpoch begins a new epoch if members or subscriptions have changed (needsEpoch), or if the
-// topics to which members subscribe have changed since the last epoch began.
-func (g *Group) updateEpoch(ch *Change, env *Env) {
-	if !g.needsEpoch && g.topicsVersion == env.Topics.Version {
-		return
-	}
-	g.resolve(ch, env)
-	subscribed := g.subscribed()
-	hash := env.Topics.hash(subscribed)
-	if seen := g.topicsVersion; seen != env.Topics.Version && !env.NoNewTopics {
-		g.topicsVersion = env.Topics.Version
-		ch.undo = append(ch.undo, func() { g.topicsVersion = seen })
-	}
-	if g.needsEpoch || hash != g.hash || g.targetHasGaps(env.Topics, subscribed) {
-		ch.epoch(g, max(g.epoch, g.targetEpoch)+1, hash)
-	} else if !g.written {
-		ch.epoch(g, g.epoch, hash)
-	}
-}
-
-// targetHasGaps reports whether the present target leaves out partitions of the subscribed topics.
-// A group can be loaded like that if only the first batches of a change are in the log.
-func (g *Group) targetHasGaps(topics *Topics, subscribed []string) bool {
-	left := 0
-	for _, name := range subscribed {
-		if t := topics.Named(name); t != nil {
-			left += int(t.Partitions)
-		}
-	}
-	for _, id := range g.ids {
-		left -= len(g.target[id])
-	}
-	return left > 0 && g.targetEpoch >= g.epoch
-}
-
-// resolve determines the topics that the members' regular expressions match, and removes
-// expressions that no member uses any more.
-func (g *Group) resolve(ch *Change, env *Env) {
-	used := expressionsOf(g.rows)
-	for _, expression := range sortedKeys(used) {
-		old := g.resolved[expression]
-		v := env.Topics.Version
-		if old != nil && (g.topicsVersion == v || g.matched[expression].version == v) {
-			continue
-		}
-		re, err := CompileRegex(expression)
-		if err != nil {
-			continue // It was checked when the member sent it, so this does not happen.
-		}
-		if names := env.visible(env.Topics.matching(re), old); old == nil || !slices.Equal(names, old.Topics) {
-			ch.resolve(g, expression, &Resolved{Topics: names, Version: int64(env.Topics.Version), Time: env.Now})
-		}
-	}
-	for _, expression := range sortedKeys(g.resolved) {
-		if !used[expression] {
-			ch.resolve(g, expression, nil)
-		}
-	}
-}
-
-// visible removes the newly matched topics from names if ACLs may hide topics. old has the topics that the expression
-// matched before. The new topics are added by a heartbeat of a member with that expression (Change.match).
-func (env *Env) visible(names []string, old *Resolved) []string {
-	if env.Sees == nil && !env.NoNewTopics {
-		return names
-	}
-	return slices.DeleteFunc(names, func(name string) bool {
-		if old == nil {
-			return true
-		}
-		_, had := slices.BinarySearch(old.Topics, name)
-		return !had
-	})
-}
-
-// updateTarget computes the target assignment of the group epoch, if there is none yet.
-func (g *Group) updateTarget(ch *Change, env *Env) {
-	if g.epoch <= g.targetEpoch {
-		return
-	}
-	target := assign(g.Assignor(env.Assignors), g.problem(env.Topics))
-	for i, id := range g.ids {
-		if r := &g.rows[i]; !r.hasTarget || !r.target.Equal(target[i]) {
-			// The copy does not keep the array of all targets in memory.
-			ch.target(g, id, append(Assignment(nil), target[i]...), true)
-		}
-	}
-	ch.targetEpoch(g, g.epoch, env.Now)
-}
-
-// Assignor returns the assignor that most members request. Between two with equally many votes it
-// returns the one that comes first in assignors. The first is also the default.
-func (g *Group) Assignor(assignors []string) string {
-	votes := map[string]int{}
-	for i := range g.rows {
-		if a := g.rows[i].member.Assignor; a != nil {
-			votes[*a]++
-		}
-	}
-	best := assignors[0]
-	for _, name := range assignors {
-		if votes[name] > votes[best] {
-			best = name
-		}
-	}
-	return best
+	return Answer{Member: id, Epoch: leaveEpoch, Left: true}, nil
 }

@@ -85,7 +85,7 @@ func (ch *Change) review(g *Group, env *Env, id string) {
 	r := &m.review
 	if r.asked == nil {
 		expired := env.RegexRefresh > 0 && env.passed(r.began, env.RegexRefresh)
-		if env.Sees == nil || r.version == env.Topics.Version && !expired {
+		if env.Sees == nil || (r.version == env.Topics.Version && !expired) {
 			return
 		}
 		*r = review{version: env.Topics.Version, began: env.Now, denied: old.Topics, asked: map[string]bool{}}

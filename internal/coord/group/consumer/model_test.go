@@ -120,9 +120,9 @@ func (m *model) disturb() {
 		}
 	case 2:
 		if c.alive {
-			hb := &Heartbeat{Version: 1, Group: "g", Member: c.id, Epoch: leaves, Instance: c.instance}
+			hb := &Heartbeat{Version: 1, Group: "g", Member: c.id, Epoch: leaveEpoch, Instance: c.instance}
 			if c.instance != nil && m.rnd.IntN(2) == 0 {
-				hb.Epoch = leavesTemporarily
+				hb.Epoch = staticLeaveEpoch
 			}
 			_, _ = m.heartbeat(hb)
 			c.alive, c.owns, c.target = false, nil, nil
@@ -165,7 +165,7 @@ func (m *model) subscribe(c *client) {
 
 // state returns the part of the group's state that the log must have.
 func (m *model) state() string {
-	out := fmt.Sprint(m.g.epoch, m.g.hash, m.g.targetEpoch, m.g.bytes, m.g.statics, sortedKeys(m.g.resolved), m.g.ids)
+	out := fmt.Sprint(m.g.epoch, m.g.hash, m.g.targetEpoch, m.g.subscriptionBytes, m.g.statics, sortedKeys(m.g.resolved), m.g.ids)
 	for i, id := range m.g.ids {
 		cur, r := m.g.Current(id), m.g.rows[i]
 		if target, has := m.g.target[id]; r.member != m.g.members[id] || r.hasTarget != has ||

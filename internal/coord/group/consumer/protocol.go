@@ -55,7 +55,8 @@ func ReadTopics(b []byte, topic func(name string)) error {
 func readTopics(r *kbin.Reader, topic func(name string)) (version int16, userData []byte) {
 	version = r.Int16()
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
-		if name := r.UnsafeString(); r.Ok() && topic != nil {
+		name := r.UnsafeString()
+		if r.Ok() && topic != nil {
 			topic(name)
 		}
 	}
@@ -96,12 +97,14 @@ func Revokes(subscription, assignment []byte) bool {
 		topic string
 		index int32
 	}
+
 	lost := map[named]bool{} // Its names point into subscription.
 	_, err := ReadSubscription(subscription, nil, func(name string, p int32) {
 		if len(lost) < maxOwned {
 			lost[named{name, p}] = true
 		}
 	})
+
 	if err == nil && len(assignment) > 0 {
 		err = readAssignment(assignment, func(name string, p int32) { delete(lost, named{name, p}) })
 	}
@@ -113,8 +116,9 @@ func readNamed(r *kbin.Reader, each func(name string, partition int32)) {
 	for n := r.ArrayLen(); n > 0 && r.Ok(); n-- {
 		name := r.UnsafeString()
 		for m := r.ArrayLen(); m > 0 && r.Ok(); m-- {
-			if p := r.Int32(); r.Ok() && each != nil && len(name) <= MaxName {
-				each(name, p)
+			partition := r.Int32()
+			if r.Ok() && each != nil && len(name) <= MaxName {
+				each(name, partition)
 			}
 		}
 	}
@@ -126,12 +130,17 @@ func classicSubscription(t *Topics, protocols []Protocol) (topics []string, owne
 	if len(protocols) == 0 {
 		return nil, nil, nil, fmt.Errorf("%w: it has none", ErrInconsistentProtocol)
 	}
-	names, has := map[string]bool{}, partitionSet{}
-	rack, err = ReadSubscription(protocols[0].Metadata, func(name string) {
+
+	names := map[string]bool{}
+	addTopic := func(name string) {
 		if len(names) <= MaxTopics && !names[name] {
 			names[strings.Clone(name)] = true
 		}
-	}, func(name string, p int32) { has.add(t, name, p) })
+	}
+	var has partitionSet
+	addOwned := func(name string, p int32) { has.add(t, name, p) }
+
+	rack, err = ReadSubscription(protocols[0].Metadata, addTopic, addOwned)
 	switch {
 	case err != nil:
 		return nil, nil, nil, fmt.Errorf("%w: its subscription can't be read: %w", ErrInconsistentProtocol, err)
@@ -140,6 +149,21 @@ func classicSubscription(t *Topics, protocols []Protocol) (topics []string, owne
 			ErrInconsistentProtocol, MaxTopics, maxOwned)
 	}
 	return append([]string{}, sortedKeys(names)...), has.list, rack, nil
+}
+
+// classicAssignment returns the partitions of existing topics that a classic group's leader has assigned to a member.
+// encoded is empty if the member has no assignment.
+func classicAssignment(t *Topics, encoded []byte) ([]Partition, error) {
+	if len(encoded) == 0 {
+		return nil, nil
+	}
+
+	var assigned partitionSet
+	err := readAssignment(encoded, func(name string, p int32) { assigned.add(t, name, p) })
+	if err != nil {
+		return nil, fmt.Errorf("%w: its assignment can't be read: %w", ErrInconsistentProtocol, err)
+	}
+	return assigned.list, nil
 }
 
 // partitionSet collects partitions of existing topics without duplicates, and not many more than

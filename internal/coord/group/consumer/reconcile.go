@@ -9,17 +9,19 @@ func (g *Group) reconcile(id string, owned Assignment, hasOwned bool) (*Current,
 	c := g.Current(id)
 	// holds reports whether the member may still use some of the partitions.
 	holds := func(a Assignment) bool { return !hasOwned || len(owned.intersect(a)) > 0 }
+
 	switch {
 	case c.State == Stable && c.Epoch == g.targetEpoch, c.State == Unrevoked && holds(c.Revoking):
 		return c, nil
 	case c.State == Stable, c.State == Unrevoked, c.State == Unreleased:
-		return g.next(id, c, c.Epoch, holds), nil
+		return g.nextStep(id, c, c.Epoch, holds), nil
 	}
-	// The state is from a later version. The member must join again.
+
+	// The state is unknown, because a later version has written it. The member must join again.
 	if !hasOwned || len(owned) > 0 {
 		return nil, ErrFencedMemberEpoch
 	}
-	return g.next(id, c, g.targetEpoch, holds), nil
+	return g.nextStep(id, c, g.targetEpoch, holds), nil
 }
 
 // revokeUnsubscribed adjusts the result of reconcile for a member that has just changed its subscription. If the member is
@@ -33,28 +35,25 @@ func (g *Group) revokeUnsubscribed(topics *Topics, id string, c *Current) *Curre
 	subscribed := g.topicsOf(g.members[id])
 	kept := slices.DeleteFunc(slices.Clone(c.Assigned), func(p Partition) bool {
 		t := topics.WithID(p.Topic)
-		if t == nil {
-			return true
-		}
-		_, found := slices.BinarySearch(subscribed, t.Name)
-		return !found
+		return t == nil || !contains(subscribed, t.Name)
 	})
 	kept = slices.Clone(kept) // Drop the spare capacity, which memory accounting would miss.
 	return c.advance(Unrevoked, c.Epoch, kept, c.held().minus(kept), c.Epoch)
 }
 
-// next returns a member's next step:
+// nextStep returns a member's next step:
 //   - If the member still uses partitions that are not in its target, it must give them up first.
 //     It gets the given epoch.
 //   - Otherwise it gets the epoch of the target, and all partitions of the target that no other
 //     member has.
-func (g *Group) next(id string, c *Current, epoch int32, holds func(Assignment) bool) *Current {
+func (g *Group) nextStep(id string, c *Current, epoch int32, holds func(Assignment) bool) *Current {
 	target := g.target[id]
 	kept := c.Assigned.intersect(target)
 	revoking := c.Assigned.minus(target)
 	if len(revoking) > 0 && holds(revoking) {
 		return c.advance(Unrevoked, epoch, kept, revoking, epoch)
 	}
+
 	var got Assignment
 	state := Stable
 	for _, p := range target.minus(kept) {
@@ -65,7 +64,10 @@ func (g *Group) next(id string, c *Current, epoch int32, holds func(Assignment) 
 		}
 		got = append(got, p)
 	}
-	return c.advance(state, g.targetEpoch, NewAssignment(append(append(Assignment{}, kept...), got...)), nil, g.targetEpoch)
+
+	assigned := append(Assignment{}, kept...)
+	assigned = NewAssignment(append(assigned, got...))
+	return c.advance(state, g.targetEpoch, assigned, nil, g.targetEpoch)
 }
 
 // advance returns a copy of c with another state, epoch and partitions. since is the epoch in which

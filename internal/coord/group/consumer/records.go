@@ -30,18 +30,21 @@ type Key struct {
 }
 
 // IsKind reports whether records of a kind belong to consumer groups.
-func IsKind(kind int16) bool { return kind >= kindGroup && kind <= kindCurrent || kind == kindRegex }
+func IsKind(kind int16) bool { return (kind >= kindGroup && kind <= kindCurrent) || kind == kindRegex }
 
 // EndsGroup reports whether a tombstone with this key is the last record of a group that was
 // deleted.
 func (k Key) EndsGroup() bool { return k.Kind == kindGroup }
 
+// hasName reports whether the keys of a kind end with a member id or a regular expression.
 func hasName(kind int16) bool {
 	return kind == kindMember || kind == kindTarget || kind == kindCurrent || kind == kindRegex
 }
 
+// key encodes a key. It ignores name for the kinds that have none.
 func key(kind int16, group, name string) []byte {
-	b := kbin.AppendString(binary.BigEndian.AppendUint16(nil, uint16(kind)), group)
+	b := binary.BigEndian.AppendUint16(nil, uint16(kind))
+	b = kbin.AppendString(b, group)
 	if hasName(kind) {
 		b = kbin.AppendString(b, name)
 	}
@@ -78,9 +81,14 @@ func noTags(b []byte) []byte { return append(b, 0) }
 
 // tag appends the end of a structure that has one tagged field.
 func tag(b []byte, number uint32, value []byte) []byte {
-	b = kbin.AppendUvarint(append(b, 1), number)
-	return append(kbin.AppendUvarint(b, uint32(len(value))), value...)
+	b = append(b, 1) // the number of tagged fields
+	b = kbin.AppendUvarint(b, number)
+	b = kbin.AppendUvarint(b, uint32(len(value)))
+	return append(b, value...)
 }
+
+// newValue begins the value of a record with its version, 0.
+func newValue() []byte { return []byte{0, 0} }
 
 // ReadTags calls f with each tagged field.
 func ReadTags(r *kbin.Reader, f func(number uint32, v *kbin.Reader) error) error {
@@ -125,7 +133,7 @@ func count(r *kbin.Reader, size int) int {
 // tag 0 unless that is 0: the hash of the topics, or the time of the target. Earlier versions of
 // Kafka do not write the tag.
 func EncodeEpoch(epoch int32, tagged int64) []byte {
-	b := kbin.AppendInt32([]byte{0, 0}, epoch)
+	b := kbin.AppendInt32(newValue(), epoch)
 	if tagged == 0 {
 		return noTags(b)
 	}
@@ -138,6 +146,7 @@ func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
 	if err != nil {
 		return 0, 0, err
 	}
+
 	epoch = r.Int32()
 	err = ReadTags(r, func(number uint32, v *kbin.Reader) error {
 		if number != 0 {
@@ -151,22 +160,25 @@ func decodeEpoch(b []byte) (epoch int32, tagged int64, err error) {
 
 // EncodeTarget encodes the record of a member's target.
 func EncodeTarget(a Assignment) []byte {
-	return noTags(AppendPartitions([]byte{0, 0}, a, nil))
+	return noTags(AppendPartitions(newValue(), a, nil))
 }
 
 // AppendPartitions encodes partitions by topic, with the epochs in since unless that is nil.
 func AppendPartitions(b []byte, a Assignment, since []int32) []byte {
-	topics, at := 0, 0
+	topics := 0
 	a.EachTopic(func(TopicID, []int32) { topics++ })
 	b = kbin.AppendCompactArrayLen(b, topics)
+
+	first := 0 // the position in a of the topic's first partition
 	a.EachTopic(func(topic TopicID, partitions []int32) {
-		b = appendInts(append(b, topic[:]...), partitions)
+		b = append(b, topic[:]...)
+		b = appendInts(b, partitions)
 		if since == nil {
 			b = noTags(b)
 		} else {
-			b = tag(b, 0, appendInts(nil, since[at:at+len(partitions)]))
+			b = tag(b, 0, appendInts(nil, since[first:first+len(partitions)]))
 		}
-		at += len(partitions)
+		first += len(partitions)
 	})
 	return b
 }
@@ -206,9 +218,11 @@ func ReadPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 		Partition
 		since int32
 	}
+	const minTopicBytes = 18 // its id, and one byte each for an empty list of partitions and for no tags
+
 	var all []owned
 	known := true
-	for n := count(r, 18); n > 0 && r.Ok(); n-- {
+	for n := count(r, minTopicBytes); n > 0 && r.Ok(); n-- {
 		topic := r.Uuid()
 		partitions := ReadInts(r)
 		var epochs []int32
@@ -222,17 +236,21 @@ func ReadPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 		if err != nil {
 			return nil, nil, err
 		}
+
 		if len(epochs) != len(partitions) {
-			known, epochs = false, make([]int32, len(partitions))
+			known = false
+			epochs = make([]int32, len(partitions))
 		}
 		for i, p := range partitions {
 			all = append(all, owned{Partition{topic, p}, epochs[i]})
 		}
 	}
+
 	slices.SortStableFunc(all, func(x, y owned) int { return comparePartitions(x.Partition, y.Partition) })
 	all = slices.CompactFunc(all, func(x, y owned) bool { return x.Partition == y.Partition })
 	for _, o := range all {
-		a, since = append(a, o.Partition), append(since, o.since)
+		a = append(a, o.Partition)
+		since = append(since, o.since)
 	}
 	if !known {
 		since = nil
@@ -241,9 +259,12 @@ func ReadPartitions(r *kbin.Reader) (a Assignment, since []int32, err error) {
 }
 
 func (c *Current) encode() []byte {
-	b := kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, c.Epoch), c.Previous)
-	b = AppendPartitions(append(b, byte(c.State)), c.Assigned, c.Since)
-	return noTags(AppendPartitions(b, c.Revoking, c.RevokingSince))
+	b := kbin.AppendInt32(newValue(), c.Epoch)
+	b = kbin.AppendInt32(b, c.Previous)
+	b = append(b, byte(c.State))
+	b = AppendPartitions(b, c.Assigned, c.Since)
+	b = AppendPartitions(b, c.Revoking, c.RevokingSince)
+	return noTags(b)
 }
 
 func decodeCurrent(b []byte) (*Current, error) {
@@ -251,19 +272,22 @@ func decodeCurrent(b []byte) (*Current, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Current{Epoch: r.Int32(), Previous: r.Int32(), State: MemberState(r.Int8())}
-	var err2 error
-	c.Assigned, c.Since, err = ReadPartitions(r)
-	c.Revoking, c.RevokingSince, err2 = ReadPartitions(r)
-	if err := errors.Join(err, err2, ReadTags(r, nil), complete(r)); err != nil {
+	var assignedErr, revokingErr error
+	c.Assigned, c.Since, assignedErr = ReadPartitions(r)
+	c.Revoking, c.RevokingSince, revokingErr = ReadPartitions(r)
+	if err := errors.Join(assignedErr, revokingErr, ReadTags(r, nil), complete(r)); err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
 func (r *Resolved) encode() []byte {
-	b := AppendStrings([]byte{0, 0}, r.Topics)
-	return noTags(kbin.AppendInt64(kbin.AppendInt64(b, r.Version), r.Time))
+	b := AppendStrings(newValue(), r.Topics)
+	b = kbin.AppendInt64(b, r.Version)
+	b = kbin.AppendInt64(b, r.Time)
+	return noTags(b)
 }
 
 func decodeResolved(b []byte) (*Resolved, error) {
@@ -271,6 +295,7 @@ func decodeResolved(b []byte) (*Resolved, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	x := &Resolved{Topics: ReadStrings(r), Version: r.Int64(), Time: r.Int64()}
 	if err := errors.Join(ReadTags(r, nil), complete(r)); err != nil {
 		return nil, err

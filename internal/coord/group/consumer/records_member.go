@@ -6,27 +6,32 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 )
 
+// encode returns the value of the member's record. The fields of a classic member are in tag 0.
 func (m *Member) encode() []byte {
-	b := kbin.AppendCompactNullableString([]byte{0, 0}, m.Instance)
+	b := kbin.AppendCompactNullableString(newValue(), m.Instance)
 	b = kbin.AppendCompactNullableString(b, m.Rack)
-	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.ClientID), m.ClientHost)
+	b = kbin.AppendCompactString(b, m.ClientID)
+	b = kbin.AppendCompactString(b, m.ClientHost)
 	b = AppendStrings(b, m.Topics)
 	b = kbin.AppendCompactString(b, m.Regex)
 	b = kbin.AppendInt32(b, m.RebalanceTimeout)
 	b = kbin.AppendCompactNullableString(b, m.Assignor)
+
 	if m.Classic == nil {
 		return noTags(b)
 	}
 	return tag(b, 0, m.Classic.append(nil))
 }
 
-// append encodes the fields of a classic member, as a structure after a byte that says that it is
-// present.
+// append encodes the fields of a classic member as a nullable structure.
 func (c *Classic) append(b []byte) []byte {
-	b = kbin.AppendInt32(append(b, 1), c.SessionTimeout)
+	b = append(b, 1) // The structure is not null.
+	b = kbin.AppendInt32(b, c.SessionTimeout)
 	b = kbin.AppendCompactArrayLen(b, len(c.Protocols))
 	for _, p := range c.Protocols {
-		b = noTags(kbin.AppendCompactBytes(kbin.AppendCompactString(b, p.Name), p.Metadata))
+		b = kbin.AppendCompactString(b, p.Name)
+		b = kbin.AppendCompactBytes(b, p.Metadata)
+		b = noTags(b)
 	}
 	return noTags(b)
 }
@@ -36,12 +41,19 @@ func decodeMember(id string, b []byte) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Member{ID: id, Instance: r.CompactNullableString(), Rack: r.CompactNullableString(), ClientID: r.CompactString(), ClientHost: r.CompactString(),
-		Topics: ReadStrings(r)}
+
+	m := &Member{ID: id}
+	m.Instance = r.CompactNullableString()
+	m.Rack = r.CompactNullableString()
+	m.ClientID = r.CompactString()
+	m.ClientHost = r.CompactString()
+	m.Topics = ReadStrings(r)
 	if expression := r.CompactNullableString(); expression != nil {
 		m.Regex = *expression
 	}
-	m.RebalanceTimeout, m.Assignor = r.Int32(), r.CompactNullableString()
+	m.RebalanceTimeout = r.Int32()
+	m.Assignor = r.CompactNullableString()
+
 	err = ReadTags(r, func(number uint32, v *kbin.Reader) (err error) {
 		if number == 0 {
 			m.Classic, err = readClassic(v)
@@ -54,12 +66,15 @@ func decodeMember(id string, b []byte) (*Member, error) {
 	return m, nil
 }
 
+// readClassic decodes the output of Classic.append. It returns nil for a null structure.
 func readClassic(r *kbin.Reader) (*Classic, error) {
 	if r.Int8() < 0 {
 		return nil, complete(r)
 	}
+
+	const minProtocolBytes = 3 // one byte each for an empty name, empty metadata and no tags
 	c := &Classic{SessionTimeout: r.Int32()}
-	for n := count(r, 3); n > 0 && r.Ok(); n-- {
+	for n := count(r, minProtocolBytes); n > 0 && r.Ok(); n-- {
 		p := Protocol{Name: r.CompactString(), Metadata: append([]byte{}, r.CompactBytes()...)}
 		if err := ReadTags(r, nil); err != nil {
 			return nil, err

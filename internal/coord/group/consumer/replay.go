@@ -9,20 +9,28 @@ func (g *Group) Replay(k Key, value []byte) error {
 			return nil
 		}
 		epoch, hash, err := decodeEpoch(value)
-		if err == nil {
-			g.epoch, g.hash, g.written = epoch, hash, true
+		if err != nil {
+			return err
 		}
-		return err
+		g.epoch = epoch
+		g.hash = hash
+		g.written = true
+		return nil
+
 	case kindTargetEpoch:
 		if value == nil {
-			g.targetEpoch, g.targetTime = 0, 0
+			g.targetEpoch = 0
+			g.targetTime = 0
 			return nil
 		}
 		epoch, time, err := decodeEpoch(value)
-		if err == nil {
-			g.targetEpoch, g.targetTime = epoch, time
+		if err != nil {
+			return err
 		}
-		return err
+		g.targetEpoch = epoch
+		g.targetTime = time
+		return nil
+
 	case kindMember:
 		decode := func(b []byte) (*Member, error) { return decodeMember(k.Name, b) }
 		return replay(value, decode, func(m *Member, _ bool) { g.setMember(k.Name, m) })
@@ -66,6 +74,7 @@ func (g *Group) Loaded() (orphans []Record) {
 			g.needsEpoch = true
 		}
 	}
+
 	for _, id := range sortedKeys(g.current) {
 		if g.members[id] == nil {
 			ch.current(g, id, nil) // There is no member that could give the partitions up.
@@ -76,6 +85,7 @@ func (g *Group) Loaded() (orphans []Record) {
 			ch.target(g, id, nil, false)
 		}
 	}
+
 	g.planned = plannedBytes(g.rows)
 	if !g.Written() {
 		g.Tombstones(ch)

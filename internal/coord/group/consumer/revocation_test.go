@@ -45,7 +45,7 @@ func TestDelayedCommitIsAcceptedWhileItsPartitionIsRevoked(t *testing.T) {
 
 	check := func(when string, at Assignment, want error) {
 		t.Helper()
-		if err := w.g.CheckCommit("a", first.Epoch, flexibleCommit, at); !errors.Is(err, want) {
+		if err := w.g.CheckCommit("a", first.Epoch, minCommitVersion, at); !errors.Is(err, want) {
 			t.Errorf("%s, a commit of %v gets %v, want %v", when, at, err, want)
 		}
 	}

@@ -31,9 +31,17 @@ type Topics struct {
 // the slice.
 func NewTopics(version uint64, topics []Topic) *Topics {
 	slices.SortFunc(topics, func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
-	t := &Topics{Version: version, sorted: topics, byName: make(map[string]*Topic, len(topics)), byID: make(map[TopicID]*Topic, len(topics))}
+
+	t := &Topics{
+		Version: version,
+		sorted:  topics,
+		byName:  make(map[string]*Topic, len(topics)),
+		byID:    make(map[TopicID]*Topic, len(topics)),
+	}
 	for i := range topics {
-		t.byName[topics[i].Name], t.byID[topics[i].ID] = &topics[i], &topics[i]
+		topic := &topics[i]
+		t.byName[topic.Name] = topic
+		t.byID[topic.ID] = topic
 	}
 	return t
 }
@@ -61,6 +69,7 @@ func CompileRegex(expression string) (*regexp.Regexp, error) {
 	if len(wideClass.FindAllStringIndex(expression, maxWideClasses+1)) > maxWideClasses {
 		return nil, fmt.Errorf("%w: it has more than %d Unicode classes or ranges", ErrInvalidRegularExpression, maxWideClasses)
 	}
+
 	// The expression is parsed on its own first. "a)(b" is invalid, but would be valid between the
 	// parentheses added below.
 	parsed, err := syntax.Parse(expression, syntax.Perl)
@@ -70,6 +79,7 @@ func CompileRegex(expression string) (*regexp.Regexp, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRegularExpression, err)
 	}
+
 	// The group around \A keeps regexp from building its one-pass matcher, which copies a class for
 	// each step.
 	re, err := regexp.Compile(`(\A)(?:` + expression + `)\z`)
@@ -109,19 +119,23 @@ func (t *Topics) matching(re *regexp.Regexp) []string {
 // names must be sorted. The hash is 0 if none exists.
 func (t *Topics) hash(names []string) int64 {
 	h := fnv.New64a()
-	some := false
+	anyExists := false
 	var b []byte
 	for _, name := range names {
 		topic := t.byName[name]
 		if topic == nil {
 			continue
 		}
-		some = true
-		b = append(append(b[:0], name...), 0)
-		b = binary.BigEndian.AppendUint32(append(b, topic.ID[:]...), uint32(topic.Partitions))
+		anyExists = true
+
+		b = append(b[:0], name...)
+		b = append(b, 0)
+		b = append(b, topic.ID[:]...)
+		b = binary.BigEndian.AppendUint32(b, uint32(topic.Partitions))
 		h.Write(b)
 	}
-	if !some {
+
+	if !anyExists {
 		return 0
 	}
 	return int64(h.Sum64())

@@ -10,7 +10,7 @@ func TestGroupIsAssignedAnewWhenItsAssignorChanges(t *testing.T) {
 		w.ok(hb)
 	}
 	restart := func(old, id, instance, assignor string) {
-		w.ok(static(heartbeatOf(old, leavesTemporarily, nil), instance))
+		w.ok(static(heartbeatOf(old, staticLeaveEpoch, nil), instance))
 		join(id, instance, assignor)
 	}
 	join("a1", "a", Uniform)
