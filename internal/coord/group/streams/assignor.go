@@ -2,92 +2,8 @@ package streams
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 )
-
-// plan is a target assignment that is being computed.
-type plan struct {
-	g       *Group
-	env     *Env
-	members []*plannedMember // the first member of each process, then the second of each, and so on
-	subs    [][]*plannedTask // the tasks by subtopology and partition, stateful subtopologies first
-	tasks   []*plannedTask   // the tasks of subs in one list
-}
-
-// plannedMember is a member's state in a plan.
-type plannedMember struct {
-	id       string
-	host     *process
-	thread   int      // the member's index within its process
-	tags     []string // its values of Settings.Tags
-	load     int      // the number of its active tasks
-	quota    int      // its fair number of active tasks
-	standbys int
-	target   tasks
-}
-
-func (s *plannedMember) spareCapacity() int { return s.quota - s.load }
-
-type process struct {
-	threads int
-	share   int // its active tasks of the subtopology that spread is placing
-}
-
-// plannedTask is a task's state in a plan.
-type plannedTask struct {
-	task
-	stateful bool
-	siblings int            // the number of tasks in its subtopology
-	claims   []claim        // in the order of plan.members
-	home     *plannedMember // the member that runs it or could start it soonest; nil if none has its state
-	warming  *plannedMember // the member that warms it up in the previous target
-	owner    *plannedMember
-	copies   []*plannedMember // the members that have it in the new target, in any role
-}
-
-// claim says how much of a task's state a member has.
-type claim struct {
-	*plannedMember
-	rank   int
-	offset int64
-}
-
-// Ranks of claims, from the weakest to the strongest. The member only has state on disk (onDisk), has been given the
-// task but has not caught up (copying), is a standby or has caught up (following), or has the active task (running).
-const (
-	onDisk = iota + 1
-	copying
-	following
-	running
-)
-
-// best returns the strongest claim of an eligible member, and the zero claim if there is none.
-func (t *plannedTask) best(eligible func(*plannedMember) bool) (best claim) {
-	for _, c := range t.claims {
-		if eligible(c.plannedMember) && (best.plannedMember == nil || cmp.Or(c.rank-best.rank, cmp.Compare(c.offset, best.offset), best.load-c.load) > 0) {
-			best = c
-		}
-	}
-	return best
-}
-
-func hasCapacity(s *plannedMember) bool { return s.spareCapacity() > 0 }
-
-// move changes the planned owner. s may be nil.
-func (t *plannedTask) move(s *plannedMember) {
-	if t.owner != nil {
-		t.owner.load--
-	}
-	if t.owner = s; s != nil {
-		s.load++
-	}
-}
-
-// give adds the task to a member's target.
-func (t *plannedTask) give(s *plannedMember, r role) {
-	s.target[t.task], t.copies = r, append(t.copies, s)
-}
 
 // assign returns the members with their new targets:
 //
@@ -100,24 +16,53 @@ func assign(g *Group, env *Env) []*plannedMember {
 	if len(g.members) == 0 {
 		return nil
 	}
+
 	p := newPlan(g, env)
+	p.findHomes()
+	p.setQuotas()
+	p.balance()
+	p.warmUp()
+	p.addStandbys()
+	return p.members
+}
+
+// findHomes gives each task without an owner to the member with the strongest claim. A static member that is away gets
+// it only if no other member has a claim.
+func (p *plan) findHomes() {
+	isPresent := func(m *plannedMember) bool { return p.g.current[m.id].epoch != away }
+	anyMember := func(*plannedMember) bool { return true }
+
 	for _, t := range p.tasks {
 		if t.owner == nil {
-			present := t.best(func(s *plannedMember) bool { return g.current[s.id].epoch != away })
-			t.move(cmp.Or(present.plannedMember, t.best(func(*plannedMember) bool { return true }).plannedMember))
+			t.move(cmp.Or(t.best(isPresent).plannedMember, t.best(anyMember).plannedMember))
 		}
 		t.home = t.owner
 	}
+}
+
+// setQuotas divides the number of tasks evenly. The remainder goes to the members that have the most tasks already.
+func (p *plan) setQuotas() {
 	byLoad := slices.SortedStableFunc(slices.Values(p.members), func(a, b *plannedMember) int { return b.load - a.load })
-	for i, s := range byLoad {
-		s.quota = (len(p.tasks) + len(p.members) - 1 - i) / len(p.members)
+	remainder := len(p.tasks) % len(p.members)
+	for i, m := range byLoad {
+		m.quota = len(p.tasks) / len(p.members)
+		if i < remainder {
+			m.quota++
+		}
 	}
+}
+
+// balance gives every task an owner, and every member its quota.
+func (p *plan) balance() {
+	// The moves for which a warm-up has begun come first.
 	for _, t := range p.tasks {
 		if t.warming != nil && t.owner.spareCapacity() < 0 && hasCapacity(t.warming) {
 			t.move(t.warming)
 		}
 	}
 	p.release()
+
+	// A task without an owner goes to a member that has some of its state, if one has capacity.
 	for _, t := range p.tasks {
 		if t.owner == nil {
 			t.move(t.best(hasCapacity).plannedMember)
@@ -126,105 +71,63 @@ func assign(g *Group, env *Env) []*plannedMember {
 	for _, sub := range p.subs {
 		p.spread(sub)
 	}
-	p.warmUp()
-	p.addStandbys()
-	return p.members
 }
 
-func newPlan(g *Group, env *Env) *plan {
-	p, hosts, bySub := &plan{g: g, env: env}, map[string]*process{}, map[string][]*plannedTask{}
-	for _, id := range g.Members() {
-		m := g.members[id]
-		host := cmp.Or(hosts[m.process], &process{})
-		s := &plannedMember{id: id, host: host, thread: host.threads, target: tasks{}}
-		for _, key := range env.Tags {
-			s.tags = append(s.tags, m.tags[key])
-		}
-		host.threads++
-		hosts[m.process], p.members = host, append(p.members, s)
-	}
-	slices.SortStableFunc(p.members, func(a, b *plannedMember) int { return a.thread - b.thread })
-	for _, stateful := range []bool{true, false} {
-		for _, id := range sortedKeys(g.layout.tasks) {
-			if n := g.layout.tasks[id]; stateful == (len(g.subs[id].StateChangelogTopics) > 0) {
-				for i := range n {
-					bySub[id] = append(bySub[id], &plannedTask{task: task{id, i}, stateful: stateful, siblings: int(n)})
-				}
-				p.subs, p.tasks = append(p.subs, bySub[id]), append(p.tasks, bySub[id]...)
-			}
-		}
-	}
-	for _, s := range p.members {
-		for id, rank := range p.ranks(s.id) {
-			t := bySub[id.sub][id.partition]
-			offset, _ := known(g.reports[s.id].offsets, id)
-			t.claims = append(t.claims, claim{s, rank, offset})
-			switch g.target[s.id][id] {
-			case active:
-				t.move(s)
-			case warmup:
-				t.warming = s
-			}
-		}
-	}
-	return p
-}
-
-// ranks returns the ranks of a member's claims.
-func (p *plan) ranks(id string) map[task]int {
-	g, ranks := p.g, map[task]int{}
-	for t := range g.reports[id].offsets {
-		if offset, _ := known(g.reports[id].offsets, t); offset > 0 {
-			ranks[t] = onDisk
-		}
-	}
-	c := g.current[id]
-	for _, some := range []tasks{g.target[id], c.assigned, c.revoking} {
-		for t := range some {
-			switch r := c.role(t); {
-			case r == active:
-				ranks[t] = running
-			case r == standby || g.caughtUp(id, t, p.env):
-				ranks[t] = following
-			default:
-				ranks[t] = copying
-			}
-		}
-	}
-	maps.DeleteFunc(ranks, func(t task, _ int) bool { return !g.layout.has(t) })
-	return ranks
+// releaseCandidate is a task whose owner is above its quota.
+type releaseCandidate struct {
+	*plannedTask
+	takerRank int // the rank of the strongest claim of a member with spare capacity
+	ownerRank int // the rank of the owner's claim
+	// surplus is the number of tasks of this subtopology that the owner's process has above its fair share, when the
+	// candidates before this one are gone. It is multiplied by the number of members, to avoid a division.
+	surplus int
 }
 
 // release takes tasks from members above their quota. It picks the subtopologies that are most
 // overrepresented in their process, and prefers tasks whose state is on a member with spare capacity.
 func (p *plan) release() {
-	type part struct {
-		host *process
-		sub  string
+	type shareKey struct {
+		process *process
+		sub     string
 	}
-	type offer struct {
-		*plannedTask
-		taker, own, surplus int
-	}
-	shares, offers := map[part]int{}, map[*plannedMember][]offer{}
+	shares := map[shareKey]int{} // the number of active tasks that a process has of a subtopology
+	candidates := map[*plannedMember][]releaseCandidate{}
 	for _, t := range p.tasks {
-		if s := t.owner; s != nil {
-			if shares[part{s.host, t.sub}]++; s.spareCapacity() < 0 {
-				offers[s] = append(offers[s], offer{plannedTask: t, taker: t.best(hasCapacity).rank, own: t.best(func(o *plannedMember) bool { return o == s }).rank})
-			}
+		owner := t.owner
+		if owner == nil {
+			continue
+		}
+
+		shares[shareKey{owner.process, t.sub}]++
+		if owner.spareCapacity() < 0 {
+			candidates[owner] = append(candidates[owner], releaseCandidate{
+				plannedTask: t,
+				takerRank:   t.best(hasCapacity).rank,
+				ownerRank:   t.best(func(m *plannedMember) bool { return m == owner }).rank,
+			})
 		}
 	}
-	for _, s := range p.members {
-		list, before := offers[s], map[string]int{}
-		slices.SortStableFunc(list, func(a, b offer) int { return cmp.Or(b.taker-a.taker, a.own-b.own, int(b.partition-a.partition)) })
-		for i, o := range list {
-			list[i].surplus = (shares[part{s.host, o.sub}]-before[o.sub])*len(p.members) - o.siblings*s.host.threads
-			before[o.sub]++
+
+	for _, m := range p.members {
+		// A task comes early if another member has much of its state, and the owner has little.
+		list := candidates[m]
+		slices.SortStableFunc(list, func(a, b releaseCandidate) int {
+			return cmp.Or(b.takerRank-a.takerRank, a.ownerRank-b.ownerRank, int(b.partition-a.partition))
+		})
+
+		// The surplus takes precedence over that order.
+		earlier := map[string]int{} // the number of candidates so far, by subtopology
+		for i, c := range list {
+			share := shares[shareKey{m.process, c.sub}] - earlier[c.sub]
+			list[i].surplus = share*len(p.members) - c.siblings*m.process.threads
+			earlier[c.sub]++
 		}
-		slices.SortStableFunc(list, func(a, b offer) int { return b.surplus - a.surplus })
-		for _, o := range list[:max(-s.spareCapacity(), 0)] {
-			shares[part{s.host, o.sub}]--
-			o.move(nil)
+		slices.SortStableFunc(list, func(a, b releaseCandidate) int { return b.surplus - a.surplus })
+
+		excess := max(-m.spareCapacity(), 0)
+		for _, c := range list[:excess] {
+			shares[shareKey{m.process, c.sub}]--
+			c.move(nil)
 		}
 	}
 }
@@ -234,25 +137,36 @@ func (p *plan) release() {
 func (p *plan) spread(sub []*plannedTask) {
 	for _, t := range sub {
 		if t.owner != nil {
-			t.owner.host.share++
+			t.owner.process.share++
 		}
 	}
+
 	for _, t := range sub {
 		if t.owner != nil {
 			continue
 		}
+
 		var to *plannedMember
-		for _, s := range p.members {
-			if hasCapacity(s) && (to == nil || cmp.Or(s.host.share*to.host.threads-to.host.share*s.host.threads, to.spareCapacity()-s.spareCapacity()) < 0) {
-				to = s
+		for _, m := range p.members {
+			if hasCapacity(m) && (to == nil || m.spreadsBetterThan(to)) {
+				to = m
 			}
 		}
 		t.move(to)
-		to.host.share++
+		to.process.share++
 	}
+
 	for _, t := range sub {
-		t.owner.host.share = 0
+		t.owner.process.share = 0
 	}
+}
+
+// spreadsBetterThan reports whether m's process has a smaller share per thread than other's. On a tie, the member with
+// more spare capacity is better.
+func (m *plannedMember) spreadsBetterThan(other *plannedMember) bool {
+	// The two fractions are cross-multiplied.
+	byShare := m.process.share*other.process.threads - other.process.share*m.process.threads
+	return cmp.Or(byShare, other.spareCapacity()-m.spareCapacity()) < 0
 }
 
 // warmUp adds the active tasks to the target assignments. A task whose new owner would have to restore
@@ -261,9 +175,8 @@ func (p *plan) spread(sub []*plannedTask) {
 func (p *plan) warmUp() {
 	var begun, others []*plannedTask
 	for _, t := range p.tasks {
-		leaves := t.stateful && t.home != nil && t.home.host != t.owner.host
 		switch {
-		case !leaves || p.env.Warmups == 0 || !p.g.members[t.owner.id].warmsUp || p.g.caughtUp(t.owner.id, t.task, p.env):
+		case !p.needsWarmUp(t):
 			t.give(t.owner, active)
 		case t.warming == t.owner:
 			begun = append(begun, t)
@@ -271,28 +184,54 @@ func (p *plan) warmUp() {
 			others = append(others, t)
 		}
 	}
+
 	for i, t := range append(begun, others...) {
-		if t.give(t.home, active); i < p.env.Warmups {
+		t.give(t.home, active)
+		if i < p.env.Warmups {
 			t.give(t.owner, warmup)
 		}
 	}
+}
+
+// needsWarmUp reports whether the move of a task must wait until its new owner has caught up.
+func (p *plan) needsWarmUp(t *plannedTask) bool {
+	stateChangesProcess := t.stateful && t.home != nil && t.home.process != t.owner.process
+	if !stateChangesProcess {
+		return false
+	}
+
+	canWarmUp := p.env.Warmups != 0 && p.g.members[t.owner.id].warmsUp
+	return canWarmUp && !p.g.caughtUp(t.owner.id, t.task, p.env)
 }
 
 // addStandbys keeps the well-placed standby replicas, and then adds the missing ones. A warm-up never
 // displaces an existing standby, but makes a new one unnecessary.
 func (p *plan) addStandbys() {
 	stateful := slices.DeleteFunc(slices.Clone(p.tasks), func(t *plannedTask) bool { return !t.stateful })
-	fair := (len(stateful)*p.env.Standbys + len(p.members) - 1) / len(p.members)
-	for _, keeping := range []bool{true, false} {
-		for _, t := range stateful {
-			for n := 0; n < p.env.Standbys && (keeping || len(t.copies) <= p.env.Standbys); n++ {
-				s, rank := p.nextStandby(t, fair)
-				if s == nil || keeping && (rank < copying || s.standbys >= fair) {
-					break
-				}
-				t.give(s, standby)
-				s.standbys++
+	total := len(stateful) * p.env.Standbys
+	fair := (total + len(p.members) - 1) / len(p.members) // the standbys per member, rounded up
+
+	// A standby is well-placed if its member has the task already, and is below its fair number.
+	for _, t := range stateful {
+		for range p.env.Standbys {
+			m, rank := p.nextStandby(t, fair)
+			if m == nil || rank < copying || m.standbys >= fair {
+				break
 			}
+			t.give(m, standby)
+			m.standbys++
+		}
+	}
+
+	for _, t := range stateful {
+		// The copies include the active task and any warm-up.
+		for added := 0; added < p.env.Standbys && len(t.copies) <= p.env.Standbys; added++ {
+			m, _ := p.nextStandby(t, fair)
+			if m == nil {
+				break
+			}
+			t.give(m, standby)
+			m.standbys++
 		}
 	}
 }
@@ -300,24 +239,36 @@ func (p *plan) addStandbys() {
 // nextStandby returns the best member for another copy of a task, with the rank of its claim. It
 // returns nil if every process has a copy. Tags matter most, then a fair load, then state.
 func (p *plan) nextStandby(t *plannedTask, fair int) (best *plannedMember, bestRank int) {
-	var least [5]int
-	claims := t.claims
-	for _, s := range p.members {
-		rank, alike := 0, 0
-		if len(claims) > 0 && claims[0].plannedMember == s {
-			rank, claims = claims[0].rank, claims[1:]
+	var bestCost [5]int
+	claims := t.claims // They are in the order of p.members, so each one is found at the head of the list.
+	for _, m := range p.members {
+		rank := 0
+		if len(claims) > 0 && claims[0].plannedMember == m {
+			rank = claims[0].rank
+			claims = claims[1:]
 		}
-		if slices.ContainsFunc(t.copies, func(o *plannedMember) bool { return o.host == s.host }) {
+		if slices.ContainsFunc(t.copies, func(other *plannedMember) bool { return other.process == m.process }) {
 			continue
 		}
-		for i, value := range s.tags {
-			if value == "" || slices.ContainsFunc(t.copies, func(o *plannedMember) bool { return o.tags[i] == value }) {
-				alike++
-			}
-		}
-		if cost := [...]int{alike, s.standbys / fair, -rank, s.standbys, s.load}; best == nil || slices.Compare(cost[:], least[:]) < 0 {
-			best, bestRank, least = s, rank, cost
+
+		// Costs are compared lexicographically.
+		cost := [...]int{t.sharedTags(m), m.standbys / fair, -rank, m.standbys, m.load}
+		if best == nil || slices.Compare(cost[:], bestCost[:]) < 0 {
+			best = m
+			bestRank = rank
+			bestCost = cost
 		}
 	}
 	return best, bestRank
+}
+
+// sharedTags returns the number of tags for which a member has no value, or the same value as a member with a copy of
+// the task.
+func (t *plannedTask) sharedTags(m *plannedMember) (shared int) {
+	for i, value := range m.tags {
+		if value == "" || slices.ContainsFunc(t.copies, func(other *plannedMember) bool { return other.tags[i] == value }) {
+			shared++
+		}
+	}
+	return shared
 }

@@ -2,7 +2,6 @@ package streams
 
 import (
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +19,7 @@ func (g *Group) State(topics *consumer.Topics) string {
 	case g.epoch != g.targetEpoch:
 		return "Assigning"
 	}
+
 	for id := range g.members {
 		if c := g.current[id]; c.state != stable || c.epoch != g.targetEpoch {
 			return "Reconciling"
@@ -38,50 +38,84 @@ type Description struct {
 // Describe describes the group.
 func (g *Group) Describe(env *Env) (d Description) {
 	l := g.refresh(env.Topics)
-	d.State, d.Epoch, d.AssignmentEpoch, d.AssignorName = g.State(env.Topics), g.epoch, max(g.targetEpoch, firstEpoch), kmsg.StringPtr("sticky")
-	counted := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
-		if topics = slices.Clone(topics); l.problem == nil {
+	d.State = g.State(env.Topics)
+	d.Epoch = g.epoch
+	d.AssignmentEpoch = max(g.targetEpoch, firstEpoch)
+	d.AssignorName = kmsg.StringPtr("sticky")
+	d.Topology = g.describeTopology(l)
+	if len(g.members) > 0 {
+		d.Statuses = g.statuses(env)
+	}
+
+	reportedTags := false // Only the first member with missing tags is reported.
+	for _, id := range g.Members() {
+		d.Members = append(d.Members, g.describeMember(id))
+		if s := g.members[id].missingTags(env); s != nil && !reportedTags {
+			d.Statuses = append(d.Statuses, *s)
+			reportedTags = true
+		}
+	}
+	return d
+}
+
+// describeTopology describes the group's topology. Its internal topics have the partition counts of the layout, unless
+// the layout has a problem.
+func (g *Group) describeTopology(l *layout) *kmsg.StreamsGroupDescribeResponseGroupTopology {
+	withCounts := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
+		topics = slices.Clone(topics)
+		if l.problem == nil {
 			for i := range topics {
 				topics[i].NumPartitions = l.counts[topics[i].Topic]
 			}
 		}
 		return topics
 	}
+
 	subs := []kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{}
 	for _, id := range sortedKeys(g.subs) {
 		s := g.subs[id]
 		subs = append(subs, kmsg.StreamsGroupDescribeResponseGroupTopologySubtopology{
-			SubtopologyID: id, SourceTopics: sortedSet(s.SourceTopics), RepartitionSinkTopics: sortedSet(s.RepartitionSinkTopics),
-			StateChangelogTopics: counted(s.StateChangelogTopics), RepartitionSourceTopics: counted(s.RepartitionSourceTopics),
+			SubtopologyID:           id,
+			SourceTopics:            sortedSet(s.SourceTopics),
+			RepartitionSinkTopics:   sortedSet(s.RepartitionSinkTopics),
+			StateChangelogTopics:    withCounts(s.StateChangelogTopics),
+			RepartitionSourceTopics: withCounts(s.RepartitionSourceTopics),
 		})
 	}
-	d.Topology = &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: g.topology.Epoch, Subtopologies: subs}
-	if len(g.members) > 0 {
-		d.Statuses = g.statuses(env)
+	return &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: g.topology.Epoch, Subtopologies: subs}
+}
+
+// describeMember describes a member. The end offsets that the coordinator has looked up replace those that the member
+// does not know.
+func (g *Group) describeMember(id string) kmsg.StreamsGroupDescribeResponseGroupMember {
+	ends := maps.Clone(g.reports[id].ends)
+	for t, end := range g.reports[id].found {
+		if ends[t] == unknownOffset {
+			ends[t] = end
+		}
 	}
-	untagged := false // Only the first member with missing tags is reported.
-	for _, id := range g.Members() {
-		m, ends := g.members[id], maps.Clone(g.reports[id].ends)
-		for t, end := range g.reports[id].found {
-			if ends[t] == math.MaxInt64 {
-				ends[t] = end
-			}
-		}
-		out := kmsg.StreamsGroupDescribeResponseGroupMember{
-			MemberID: id, MemberEpoch: g.current[id].epoch, InstanceID: m.instance, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost,
-			TopologyEpoch: m.topologyEpoch, ProcessID: m.process, UserEndpoint: (*kmsg.StreamsGroupDescribeResponseGroupMemberUserEndpoint)(m.endpoint),
-			TaskOffsets: listOffsets(g.reports[id].offsets), TaskEndOffsets: listOffsets(ends),
-			Assignment: g.current[id].assigned.lists(), TargetAssignment: g.target[id].lists(),
-		}
-		for _, key := range sortedKeys(m.tags) {
-			out.ClientTags = append(out.ClientTags, kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: key, Value: m.tags[key]})
-		}
-		if s := m.missingTags(env); s != nil && !untagged {
-			d.Statuses, untagged = append(d.Statuses, *s), true
-		}
-		d.Members = append(d.Members, out)
+
+	m := g.members[id]
+	out := kmsg.StreamsGroupDescribeResponseGroupMember{
+		MemberID:         id,
+		MemberEpoch:      g.current[id].epoch,
+		InstanceID:       m.instance,
+		RackID:           m.rack,
+		ClientID:         m.clientID,
+		ClientHost:       m.clientHost,
+		TopologyEpoch:    m.topologyEpoch,
+		ProcessID:        m.process,
+		UserEndpoint:     (*kmsg.StreamsGroupDescribeResponseGroupMemberUserEndpoint)(m.endpoint),
+		TaskOffsets:      listOffsets(g.reports[id].offsets),
+		TaskEndOffsets:   listOffsets(ends),
+		Assignment:       g.current[id].assigned.lists(),
+		TargetAssignment: g.target[id].lists(),
 	}
-	return d
+	for _, key := range sortedKeys(m.tags) {
+		tag := kmsg.StreamsGroupDescribeResponseGroupMemberClientTag{Key: key, Value: m.tags[key]}
+		out.ClientTags = append(out.ClientTags, tag)
+	}
+	return out
 }
 
 func listOffsets(offsets map[task]int64) (list []kmsg.TaskOffset) {

@@ -81,8 +81,8 @@ type stored struct {
 	statics   map[string]string       // members by instance id
 	holders   map[task][]string       // the members that have or are revoking a task, sorted
 	values    map[Key][]byte          // the encoded value of each of the group's records
-	bytes     int
-	described int // see Env.MaxDescribed
+	bytes     int                     // about how much memory the records take, encoded and decoded
+	described int                     // see Env.MaxDescribed
 }
 
 // Group is a streams group.
@@ -97,19 +97,27 @@ type Group struct {
 	shutdownBy  string        // the member that asked the application to shut down, or ""
 
 	// These fields are caches, which Replay resets.
-	layout    *layout
-	endpoints *endpoints
-	settled   bool   // the target fits the members, the layout and settings
-	settings  string // the values of the settings that the target depends on
-	several   bool   // there is more than one process
+	layout       *layout
+	endpoints    *endpoints
+	settled      bool   // the target fits the members, the layout and settings
+	settings     string // the values of the settings that the target depends on
+	multiProcess bool   // there is more than one process
 }
 
 // New returns a group without records.
 func New(id string) *Group {
-	return &Group{id: id, reports: map[string]report{}, stored: stored{
-		members: map[string]member{}, target: map[string]tasks{}, current: map[string]current{},
-		statics: map[string]string{}, holders: map[task][]string{}, values: map[Key][]byte{},
-	}}
+	return &Group{
+		id:      id,
+		reports: map[string]report{},
+		stored: stored{
+			members: map[string]member{},
+			target:  map[string]tasks{},
+			current: map[string]current{},
+			statics: map[string]string{},
+			holders: map[task][]string{},
+			values:  map[Key][]byte{},
+		},
+	}
 }
 
 // Written reports whether the group has records.
@@ -146,9 +154,13 @@ func (g *Group) Planned() (n int) {
 
 // Shrink releases the memory that maps keep for deleted entries.
 func (g *Group) Shrink() {
-	g.members, g.target, g.current = consumer.Shrunk(g.members), consumer.Shrunk(g.target), consumer.Shrunk(g.current)
-	g.statics, g.holders = consumer.Shrunk(g.statics), consumer.Shrunk(g.holders)
-	g.values, g.reports = consumer.Shrunk(g.values), consumer.Shrunk(g.reports)
+	g.members = consumer.Shrunk(g.members)
+	g.target = consumer.Shrunk(g.target)
+	g.current = consumer.Shrunk(g.current)
+	g.statics = consumer.Shrunk(g.statics)
+	g.holders = consumer.Shrunk(g.holders)
+	g.values = consumer.Shrunk(g.values)
+	g.reports = consumer.Shrunk(g.reports)
 }
 
 // Reads reports whether the group has members, and a topic is one of their inputs.
@@ -175,48 +187,69 @@ func (g *Group) Remove(ch *consumer.Change, id string) {
 // Settle begins a new epoch if the target's inputs have changed, or a warm-up has ended. It
 // computes the target if assigns is set, which says that a heartbeat has passed Begin.
 func (g *Group) Settle(ch *consumer.Change, env *Env, assigns bool) {
-	l, settings := g.refresh(env.Topics), fmt.Sprint(env.Standbys, env.Warmups, env.AcceptableLag, env.Tags)
+	l := g.refresh(env.Topics)
+	settings := fmt.Sprint(env.Standbys, env.Warmups, env.AcceptableLag, env.Tags)
 	if g.endpoints != nil {
 		g.endpoints.recent = false
 	}
-	if !g.Written() || g.settled && g.settings == settings {
+	if !g.Written() || (g.settled && g.settings == settings) {
 		return
 	}
-	var hash uint64 // stays 0 in an empty group, so that nothing changes EmptySince
-	outdated, processes := false, map[string]bool{}
+
+	// The hash covers the target's inputs. It is a sum, so the order of the members does not matter. It stays 0 in an
+	// empty group, so that nothing changes EmptySince.
+	var hash uint64
+	outdated := false // a member has no target, or one of its warm-ups has caught up
+	processes := map[string]bool{}
 	for id, m := range g.members {
-		hash += hashOf("%q%q%q%q%t", *cmp.Or(m.instance, &id), m.process, *cmp.Or(m.rack, new(string)), m.tags, m.warmsUp)
+		name := *cmp.Or(m.instance, &id)
+		hash += hashOf("%q%q%q%q%t", name, m.process, orEmpty(m.rack), m.tags, m.warmsUp)
 		outdated = outdated || g.target[id] == nil || g.warmedUp(id, env)
 		processes[m.process] = true
 	}
-	if g.several = len(processes) > 1; len(g.members) > 0 {
+	g.multiProcess = len(processes) > 1
+	if len(g.members) > 0 {
 		hash += hashOf("%v%s", l.tasks, settings)
 	}
-	if int64(hash) != g.hash || outdated && g.targetEpoch == g.epoch {
+
+	if int64(hash) != g.hash || (outdated && g.targetEpoch == g.epoch) {
 		g.put(ch, kindGroup, "", encodeGroup(max(g.epoch, firstEpoch)+1, int64(hash)))
 	}
+
 	if g.targetEpoch != g.epoch {
 		if len(g.members) > 0 && (!assigns || env.Now < g.delayUntil) {
 			return
 		}
-		for _, s := range assign(g, env) {
-			g.put(ch, kindTarget, s.id, encodeTarget(s.target))
+		for _, m := range assign(g, env) {
+			g.put(ch, kindTarget, m.id, encodeTarget(m.target))
 		}
 		g.put(ch, kindTargetEpoch, "", consumer.EncodeEpoch(g.epoch, env.WallTime))
 	}
-	g.settled, g.settings = true, settings
+
+	g.settled = true
+	g.settings = settings
 }
 
 // firstEpoch is the epoch of members that wait for the group's first target.
 const firstEpoch = 1
 
+// hashOf returns the first 64 bits of the SHA-256 of a formatted text.
 func hashOf(format string, args ...any) uint64 {
 	sum := sha256.Sum256(fmt.Appendf(nil, format, args...))
 	return binary.BigEndian.Uint64(sum[:])
 }
 
+// orEmpty returns the value of a nullable string, or "" for null.
+func orEmpty(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}
+
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
+// sortedSet returns a sorted copy of a list, without duplicates.
 func sortedSet[T cmp.Ordered](list []T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(list)))
 }

@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -45,11 +43,13 @@ func (hb *Heartbeat) Check() error {
 		return err
 	}
 
-	joins := hb.MemberEpoch == 0
-	if hb.owned = ownedBy(hb); !joins {
-		return nil
+	hb.owned = ownedBy(hb)
+	if hb.MemberEpoch != 0 {
+		return nil // Only a join has a topology.
 	}
-	if hb.topology = encodeTopology(hb.Topology); len(hb.topology) > maxTopology {
+
+	hb.topology = encodeTopology(hb.Topology)
+	if len(hb.topology) > maxTopology {
 		return fmt.Errorf("%w: it has %d bytes, and %d are allowed", ErrInvalidTopology, len(hb.topology), maxTopology)
 	}
 	if err := checkTopology(hb.Topology); err != nil {
@@ -125,14 +125,19 @@ func (hb *Heartbeat) checkSizes() error {
 // oversized reports whether the process id, endpoint and tags are too large. The limit bounds the member's record,
 // which is encoded again for each of its heartbeats.
 func (hb *Heartbeat) oversized() bool {
-	n := len(*cmp.Or(hb.ProcessID, new(string)))
+	const (
+		maxBytes    = 4 << 10
+		tagOverhead = 32 // the bytes that a tag counts besides its key and value
+	)
+
+	n := len(orEmpty(hb.ProcessID))
 	if hb.UserEndpoint != nil {
 		n += len(hb.UserEndpoint.Host)
 	}
 	for _, t := range hb.ClientTags {
-		n += 32 + len(t.Key) + len(t.Value)
+		n += tagOverhead + len(t.Key) + len(t.Value)
 	}
-	return n > 4<<10
+	return n > maxBytes
 }
 
 // maxTopology is the largest record of a topology, in bytes.
@@ -141,34 +146,42 @@ const maxTopology = 4 << 20
 // Begin handles a heartbeat that has passed Check. Unless it fails, Settle follows, and then
 // Answer if the member stays.
 func (g *Group) Begin(ch *consumer.Change, env *Env, hb *Heartbeat) error {
-	id, joins := hb.MemberID, hb.MemberEpoch == 0
 	if err := g.identify(hb); err != nil {
 		return err
 	}
-	wasEmpty, first := len(g.members) == 0, joins && g.allAway("")
+
+	wasEmpty := len(g.members) == 0
+	restartsApplication := hb.MemberEpoch == 0 && g.allAway("")
 	if hb.MemberEpoch < 0 {
 		g.leave(ch, hb)
-	} else if err := ch.Try(func() error { return g.admit(ch, env, hb) }); err != nil {
-		return err
-	} else if g.note(env, hb); g.mustAsk(id) || g.mustRepeat(hb) {
-		return ErrOffsetsWanted
+	} else {
+		err := ch.Try(func() error { return g.admit(ch, env, hb) })
+		if err != nil {
+			return err
+		}
+
+		g.storeOffsets(env, hb)
+		if g.mustResendOffsets(hb.MemberID) || g.mustResendTasks(hb) {
+			return ErrOffsetsWanted
+		}
 	}
+
 	if wasEmpty {
 		g.delayUntil = env.Now + env.InitialDelay
 	}
-	if first {
+	if restartsApplication {
 		g.shutdownBy = ""
 	}
 	if hb.ShutdownApplication {
-		g.shutdownBy = cmp.Or(g.shutdownBy, id)
+		g.shutdownBy = cmp.Or(g.shutdownBy, hb.MemberID)
 	}
 	return nil
 }
 
-// allAway reports whether all members, except the one whose id is but, are static members that have left temporarily.
-func (g *Group) allAway(but string) bool {
+// allAway reports whether all members but the one with the id except are static members that have left temporarily.
+func (g *Group) allAway(except string) bool {
 	for id := range g.members {
-		if id != but && g.current[id].epoch != away {
+		if id != except && g.current[id].epoch != away {
 			return false
 		}
 	}
@@ -177,10 +190,15 @@ func (g *Group) allAway(but string) bool {
 
 // identify checks the ids and the epoch of a heartbeat.
 func (g *Group) identify(hb *Heartbeat) error {
-	id, joins := hb.MemberID, hb.MemberEpoch == 0
+	id := hb.MemberID
+	joins := hb.MemberEpoch == 0
 	if hb.InstanceID != nil {
-		switch holder := g.statics[*hb.InstanceID]; {
-		case holder == id, joins && (holder == "" || g.current[holder].epoch == away):
+		holder := g.statics[*hb.InstanceID]
+		switch {
+		case holder == id:
+			// The member has the instance id already.
+		case joins && (holder == "" || g.current[holder].epoch == away):
+			// The instance id is free, or its holder has left temporarily.
 		case joins:
 			return consumer.UnreleasedInstance(id, *hb.InstanceID, holder)
 		case holder == "":
@@ -192,32 +210,44 @@ func (g *Group) identify(hb *Heartbeat) error {
 	if !joins && !g.Has(id) {
 		return consumer.UnknownMember(g.id, id)
 	}
+
 	c := g.current[id]
 	if hb.MemberEpoch <= 0 || hb.MemberEpoch == c.epoch {
 		return nil
 	}
-	// The member may have missed the answer with its epoch.
-	beyond := func(t task, r role) bool { return c.role(t) == none || r == active && c.role(t) != active }
-	if hb.MemberEpoch != c.previous || c.epoch == away || hb.owned == nil || hb.owned.some(beyond) {
+
+	// A member that has missed the response with its epoch still sends the previous one. That is accepted if the member
+	// lists its tasks, and may run all of them.
+	notAllowed := func(t task, r role) bool { return c.role(t) == none || (r == active && c.role(t) != active) }
+	if hb.MemberEpoch != c.previous || c.epoch == away || hb.owned == nil || hb.owned.some(notAllowed) {
 		return consumer.FencedEpoch("streams", hb.MemberEpoch, c.epoch)
 	}
 	return nil
 }
 
+// leave handles a member's last heartbeat. A static member that leaves temporarily keeps its assigned tasks.
 func (g *Group) leave(ch *consumer.Change, hb *Heartbeat) {
 	if hb.MemberEpoch != away {
 		g.Remove(ch, hb.MemberID)
 		return
 	}
+
 	c := g.current[hb.MemberID]
-	c.epoch, c.state, c.revoking = away, stable, nil
+	c.epoch = away
+	c.state = stable
+	c.revoking = nil
 	g.put(ch, kindCurrent, hb.MemberID, c.encode())
 }
 
 // admit adds or updates a member, and checks its tasks against the layout.
 func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
-	id, size, bytes, described := hb.MemberID, len(g.members), g.Bytes(), g.described
-	switch m := g.members[id]; {
+	id := hb.MemberID
+	sizeBefore := len(g.members)
+	bytesBefore := g.Bytes()
+	describedBefore := g.described
+
+	m := g.members[id]
+	switch {
 	case hb.MemberEpoch == 0:
 		if err := g.adopt(ch, hb); err != nil {
 			return err
@@ -229,23 +259,31 @@ func (g *Group) admit(ch *consumer.Change, env *Env, hb *Heartbeat) error {
 		g.put(ch, kindMember, id, m.updated(hb).encode())
 	}
 	l := g.refresh(env.Topics)
-	if g.described > described && g.described > env.MaxDescribed {
+
+	// The limits reject only growth, so a group that is above one keeps its members.
+	grew := g.described > describedBefore
+	if grew && g.described > env.MaxDescribed {
 		return fmt.Errorf("%w: its topology and members are too large", consumer.ErrGroupFull)
 	}
-	if g.described > described && g.Bytes() > max(bytes, env.MaxBytes) {
+	if grew && g.Bytes() > max(bytesBefore, env.MaxBytes) {
 		return consumer.ErrNoMemory
 	}
-	if len(g.members) > max(size, env.MaxSize) {
+	if len(g.members) > max(sizeBefore, env.MaxSize) {
 		return consumer.GroupFull("streams", env.MaxSize)
 	}
-	if most := maxPairs / max(l.total, 1); len(g.members) > max(size, most) {
-		return fmt.Errorf("%w: with %d tasks it takes %d members", consumer.ErrGroupFull, l.total, most)
+	maxMembers := maxPairs / max(l.total, 1)
+	if len(g.members) > max(sizeBefore, maxMembers) {
+		return fmt.Errorf("%w: with %d tasks it takes %d members", consumer.ErrGroupFull, l.total, maxMembers)
 	}
+
 	if (l.problem != nil || l.shrunk) && !hb.Confirmed {
 		return ErrUnconfirmed
 	}
 	l.shrunk = false
-	if c := g.current[id]; l.problem == nil && hb.owned.some(func(t task, _ role) bool { return !l.has(t) && c.role(t) == none }) {
+
+	c := g.current[id]
+	unknownTask := func(t task, _ role) bool { return !l.has(t) && c.role(t) == none }
+	if l.problem == nil && hb.owned.some(unknownTask) {
 		return fmt.Errorf("%w: the member owns a task that the topology does not have", consumer.ErrInvalidRequest)
 	}
 	return nil
@@ -265,6 +303,7 @@ func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
 			return consumer.Invalid("Topology updates are not supported yet. " +
 				"The group's members run another topology; stop them all first.")
 		}
+
 		for _, id := range g.Members() {
 			g.Remove(ch, id)
 		}
@@ -276,17 +315,23 @@ func (g *Group) adopt(ch *consumer.Change, hb *Heartbeat) error {
 // join adds a member. It inherits the tasks of its predecessor in the same process, which is the
 // member itself or the static member with its instance id.
 func (g *Group) join(ch *consumer.Change, hb *Heartbeat) {
-	id, old := hb.MemberID, hb.MemberID
+	id := hb.MemberID
+	predecessor := id
 	if hb.InstanceID != nil {
-		old = cmp.Or(g.statics[*hb.InstanceID], id)
+		predecessor = cmp.Or(g.statics[*hb.InstanceID], id)
 	}
-	m := member{instance: hb.InstanceID, process: *cmp.Or(hb.ProcessID, new(string)), topologyEpoch: hb.Topology.Epoch}.updated(hb)
-	target, assigned := g.values[Key{kindTarget, old}], g.values[Key{kindCurrent, old}]
-	if g.members[old].process != m.process {
-		target, assigned = nil, nil
+
+	m := member{instance: hb.InstanceID, process: orEmpty(hb.ProcessID), topologyEpoch: hb.Topology.Epoch}
+	m = m.updated(hb)
+
+	var target, assigned []byte // the values of the records that the member inherits
+	if g.members[predecessor].process == m.process {
+		target = g.values[Key{kindTarget, predecessor}]
+		assigned = g.values[Key{kindCurrent, predecessor}]
 	}
-	if old != id {
-		g.Remove(ch, old)
+
+	if predecessor != id {
+		g.Remove(ch, predecessor)
 	}
 	g.put(ch, kindMember, id, m.encode())
 	g.put(ch, kindTarget, id, target)
@@ -295,8 +340,12 @@ func (g *Group) join(ch *consumer.Change, hb *Heartbeat) {
 
 // updated returns the member with the fields that a heartbeat has.
 func (m member) updated(hb *Heartbeat) member {
-	m.clientID, m.clientHost, m.warmsUp = hb.ClientID, hb.ClientHost, hb.Version >= 1
-	m.rack, m.endpoint = cmp.Or(hb.RackID, m.rack), cmp.Or((*kmsg.Endpoint)(hb.UserEndpoint), m.endpoint)
+	m.clientID = hb.ClientID
+	m.clientHost = hb.ClientHost
+	m.warmsUp = hb.Version >= 1
+	m.rack = cmp.Or(hb.RackID, m.rack)
+	m.endpoint = cmp.Or((*kmsg.Endpoint)(hb.UserEndpoint), m.endpoint)
+
 	if hb.RebalanceTimeoutMillis >= 0 {
 		m.rebalanceTimeout = hb.RebalanceTimeoutMillis
 	}
@@ -307,108 +356,4 @@ func (m member) updated(hb *Heartbeat) member {
 		}
 	}
 	return m
-}
-
-// Answer is the outcome of a heartbeat. Apart from Status, its lists must not be changed.
-type Answer struct {
-	kmsg.StreamsGroupHeartbeatResponse
-	// Create has the missing internal topics, which the caller creates if the member is authorized to create them.
-	Create []kmsg.TopicInfo
-	// Measure has warm-ups whose end offsets the caller looks up for Group.Measured.
-	Measure []Changelogs
-	// Stepped says that the member has made a reconciliation step, so any earlier revocation has ended.
-	Stepped bool
-}
-
-// Answer moves the sender of a heartbeat towards its target, and returns the heartbeat's response.
-func (g *Group) Answer(ch *consumer.Change, env *Env, hb *Heartbeat) (a Answer, err error) {
-	id := hb.MemberID
-	if !g.Has(id) { // Another heartbeat of the change has replaced it.
-		return a, consumer.UnknownMember(g.id, id)
-	}
-	old := g.current[id]
-	a.Create, a.Stepped = g.layout.create, g.reconcile(ch, hb)
-	c := g.current[id]
-	a.MemberID, a.MemberEpoch, a.Status = id, c.epoch, g.statuses(env)
-	if s := g.members[id].staleTopology(g.topology.Epoch); s != nil {
-		a.Status = slices.Insert(a.Status, 0, *s)
-	}
-	a.HeartbeatIntervalMillis = int32(g.interval(env, c).Milliseconds())
-	a.TaskOffsetIntervalMillis, a.AcceptableRecoveryLag = int32(env.OffsetInterval.Milliseconds()), env.AcceptableLag
-	if c.warming {
-		a.Measure, a.TaskOffsetIntervalMillis = g.unmeasured(id), min(a.TaskOffsetIntervalMillis, a.HeartbeatIntervalMillis)
-	}
-	// A member that owns other tasks than it should may have missed an answer.
-	if hb.MemberEpoch == 0 || a.Stepped && !maps.Equal(old.assigned, c.assigned) || hb.owned != nil && !maps.Equal(hb.owned, c.assigned) {
-		a.ActiveTasks, a.StandbyTasks, a.WarmupTasks = c.assigned.list(active), c.assigned.list(standby), c.assigned.list(warmup)
-	}
-	if s := g.members[id].missingTags(env); s != nil && hb.Version >= 1 {
-		a.Status = append(a.Status, *s)
-	}
-	if e := g.endpoints; e == nil || e.stale && !e.recent {
-		g.endpoints = listEndpoints(g)
-	}
-	if a.EndpointInformationEpoch = g.endpoints.epoch; a.EndpointInformationEpoch != hb.EndpointInformationEpoch {
-		a.PartitionsByUserEndpoint = g.endpoints.list
-	}
-	return a, nil
-}
-
-// statuses returns the statuses that apply to all members. The result is never nil, because the Java client would then
-// keep its old statuses.
-func (g *Group) statuses(env *Env) []Status {
-	all := []Status{}
-	if env.Now < g.delayUntil {
-		all = append(all, *status(StatusDelayed, "Assignment delayed due to the configured initial rebalance delay."))
-	}
-	if g.layout.problem != nil {
-		all = append(all, *g.layout.problem)
-	}
-	if g.shutdownBy != "" {
-		all = append(all, *status(StatusShutdown,
-			"Streams group member %s encountered a fatal error and requested a shutdown for the entire application.", g.shutdownBy))
-	}
-	return all
-}
-
-// staleTopology returns the status of a member whose topology is older than the group's, or nil.
-func (m member) staleTopology(groupEpoch int32) *Status {
-	if m.topologyEpoch >= groupEpoch {
-		return nil
-	}
-	return status(StatusStaleTopology, "The member's topology epoch %d is behind the group's topology epoch %d.",
-		m.topologyEpoch, groupEpoch)
-}
-
-func (m member) missingTags(env *Env) *Status {
-	missing := slices.DeleteFunc(slices.Clone(env.Tags), func(key string) bool { _, has := m.tags[key]; return has })
-	if len(missing) == 0 {
-		return nil
-	}
-	return status(StatusMissingTags, "Client %.200q lacks tags of streams.rack.aware.assignment.tags: %s.", m.clientID, few(missing))
-}
-
-// interval returns the time until a member's next heartbeat. A reassigned task is stalled until its
-// new owner's next heartbeat, so the full configured interval applies only to members that expect no
-// assignment change.
-func (g *Group) interval(env *Env, c current) time.Duration {
-	const (
-		urgent    = 100 * time.Millisecond
-		eager     = 500 * time.Millisecond
-		perMember = 10 * time.Millisecond // limits a stable group to 100 heartbeats a second
-	)
-	wait := env.HeartbeatInterval
-	paced := perMember * time.Duration(len(g.members))
-	switch {
-	case g.layout.problem != nil: // The Java client waits two intervals for source topics to appear.
-	case env.Now < g.delayUntil:
-		wait = min(eager, g.delayUntil-env.Now+time.Millisecond)
-	case c.state == unreleased: // Its task may be stalled already.
-		wait = min(max(urgent, paced), eager)
-	case c.warming:
-		wait = eager
-	case g.several: // Another process may leave.
-		wait = max(wait/5, eager, paced)
-	}
-	return min(wait, env.HeartbeatInterval)
 }

@@ -35,6 +35,8 @@ const (
 	maxTasks  = 100_000
 	maxInputs = 1_000_000  // the input topics of all tasks together; a long name counts several times
 	maxPairs  = 10_000_000 // tasks times members
+
+	inputNameBytes = 16 // An input topic counts once more for every so many bytes of its name.
 )
 
 // layout has the tasks and partition counts that are derived from a topology and the cluster's topics.
@@ -45,7 +47,7 @@ type layout struct {
 	create  []kmsg.TopicInfo // the internal topics to create, if problem is StatusMissingInternal
 	tasks   map[string]int32 // the number of tasks, by subtopology
 	total   int              // the number of all tasks, even if problem prevents their assignment
-	// shrunk: members have tasks that the layout lacks, and the topics may be out of date.
+	// shrunk says that members have tasks that the layout lacks. The topics may then be out of date.
 	shrunk bool
 }
 
@@ -54,6 +56,8 @@ func (l *layout) has(t task) bool { return t.partition >= 0 && t.partition < l.t
 // derive returns the layout of a topology that has passed checkTopology.
 func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 	l := &layout{version: topics.Version}
+
+	// 1. The source topics must exist.
 	var missing []string
 	given := givenCounts(t, func(name string) int32 {
 		if topic := topics.Named(name); topic != nil {
@@ -63,39 +67,55 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 		return 0
 	})
 	if len(missing) > 0 {
-		l.problem = status(StatusMissingSources, "Source topics %s are missing.", few(sortedSet(missing)))
+		l.problem = status(StatusMissingSources, "Source topics %s are missing.", abbreviate(sortedSet(missing)))
 		return l
 	}
+
+	// 2. The partition counts of the repartition topics follow from those upstream, and from the copartition groups.
 	l.counts = propagate(t, maps.Clone(given))
 	for _, s := range t.Subtopologies {
 		for _, c := range s.CopartitionGroups {
-			if l.problem = l.equalize(joined(&s, c), given, topics); l.problem != nil {
+			l.problem = l.equalize(copartitioned(&s, c), given, topics)
+			if l.problem != nil {
 				return l
 			}
 		}
 	}
-	sizes, internal := map[string]int32{}, map[string]kmsg.TopicInfo{}
-	var total, read int64
+
+	// 3. A subtopology has one task for each partition of its largest input, and its changelogs have as many partitions.
+	taskCounts := map[string]int32{}
+	internal := map[string]kmsg.TopicInfo{}
+	var totalTasks, totalInputs int64
 	for _, s := range t.Subtopologies {
-		n, in := int32(0), inputs(&s)
-		for _, name := range in {
-			n = max(n, l.counts[name])
+		inputTopics := inputs(&s)
+		var count int32
+		for _, name := range inputTopics {
+			count = max(count, l.counts[name])
 		}
-		for _, name := range in {
-			read += int64(n) * int64(1+len(name)/16)
+		taskCounts[s.SubtopologyID] = count
+		totalTasks += int64(count)
+		for _, name := range inputTopics {
+			totalInputs += int64(count) * int64(1+len(name)/inputNameBytes)
 		}
-		sizes[s.SubtopologyID], total = n, total+int64(n)
+
 		for _, topic := range slices.Concat(s.RepartitionSourceTopics, s.StateChangelogTopics) {
-			topic.NumPartitions = cmp.Or(l.counts[topic.Topic], n) // A source topic may serve as a changelog.
-			l.counts[topic.Topic], internal[topic.Topic] = topic.NumPartitions, topic
+			topic.NumPartitions = cmp.Or(l.counts[topic.Topic], count) // A source topic may serve as a changelog.
+			l.counts[topic.Topic] = topic.NumPartitions
+			internal[topic.Topic] = topic
 		}
 	}
-	l.total = int(min(total, maxTasks))
-	if total > maxTasks || read > maxInputs || total*int64(members) > maxPairs {
+	l.total = int(min(totalTasks, maxTasks))
+
+	// 4. The tasks must be within the limits, and the internal topics must exist with the right partition counts.
+	if totalTasks > maxTasks || totalInputs > maxInputs || totalTasks*int64(members) > maxPairs {
 		l.problem = status(StatusWrongPartitions, "There are too many partitions: %d tasks with %d inputs for %d members. "+
-			"The limits are %d tasks, %d inputs, and %d for tasks times members.", total, read, members, maxTasks, maxInputs, maxPairs)
-	} else if l.problem = l.compare(internal, topics); l.problem == nil {
-		l.tasks = sizes
+			"The limits are %d tasks, %d inputs, and %d for tasks times members.",
+			totalTasks, totalInputs, members, maxTasks, maxInputs, maxPairs)
+		return l
+	}
+	l.problem = l.compare(internal, topics)
+	if l.problem == nil {
+		l.tasks = taskCounts
 	}
 	return l
 }
@@ -105,7 +125,7 @@ func derive(t *Topology, topics *consumer.Topics, members int) *layout {
 // so a join of repartition topics survives the growth of a source topic.
 func (l *layout) equalize(topics []string, given map[string]int32, existing *consumer.Topics) *Status {
 	var fixed, largest int32
-	var by string
+	var fixedBy string
 	for _, name := range topics {
 		count := l.counts[name]
 		if topic := existing.Named(name); topic != nil {
@@ -113,25 +133,30 @@ func (l *layout) equalize(topics []string, given map[string]int32, existing *con
 		}
 		largest = max(largest, count)
 
-		switch n := given[name]; {
+		n := given[name]
+		switch {
 		case fixed == 0:
-			fixed, by = n, name
+			fixed = n
+			fixedBy = name
 		case n != 0 && n != fixed:
 			return status(StatusWrongPartitions, "Following topics do not have the same number of partitions: [{%s=%d, %s=%d}]",
-				by, fixed, name, n)
+				fixedBy, fixed, name, n)
 		}
 	}
+
 	for _, name := range topics {
 		l.counts[name] = cmp.Or(fixed, largest)
 	}
 	return nil
 }
 
-// compare checks the internal topics against those of the cluster.
+// compare checks the internal topics against those of the cluster. It lists the missing ones in l.create.
 func (l *layout) compare(internal map[string]kmsg.TopicInfo, topics *consumer.Topics) *Status {
 	var create []kmsg.TopicInfo
 	for _, name := range sortedKeys(internal) {
-		if have, want := topics.Named(name), internal[name]; have == nil {
+		have := topics.Named(name)
+		want := internal[name]
+		if have == nil {
 			create = append(create, want)
 		} else if have.Partitions != want.NumPartitions {
 			return status(StatusWrongPartitions,
@@ -139,20 +164,27 @@ func (l *layout) compare(internal map[string]kmsg.TopicInfo, topics *consumer.To
 				name, want.NumPartitions, have.Partitions)
 		}
 	}
-	if l.create = create; create != nil {
-		return status(StatusMissingInternal, "Internal topics are missing: %s", few(names(create)))
+
+	l.create = create
+	if create != nil {
+		return status(StatusMissingInternal, "Internal topics are missing: %s", abbreviate(names(create)))
 	}
 	return nil
 }
 
 // refresh derives g.layout again if the topics have changed, and returns it.
 func (g *Group) refresh(topics *consumer.Topics) *layout {
-	if g.layout == nil || g.layout.version != topics.Version {
-		l := derive(&g.topology, topics, len(g.members))
-		for t := range g.holders {
-			l.shrunk = l.shrunk || !l.has(t)
-		}
-		g.layout, g.endpoints, g.settled = l, nil, false
+	if g.layout != nil && g.layout.version == topics.Version {
+		return g.layout
 	}
-	return g.layout
+
+	l := derive(&g.topology, topics, len(g.members))
+	for t := range g.holders {
+		l.shrunk = l.shrunk || !l.has(t)
+	}
+
+	g.layout = l
+	g.endpoints = nil
+	g.settled = false
+	return l
 }

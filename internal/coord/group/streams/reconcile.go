@@ -32,24 +32,31 @@ func (c current) role(t task) role { return cmp.Or(c.revoking[t], c.assigned[t])
 // revoked reports whether a member's owned tasks show that it has completed its revocation. owned is
 // nil if the member has not reported them.
 func (c current) revoked(owned tasks) bool {
-	return !c.revoking.some(func(t task, _ role) bool {
-		return owned == nil || owned[t] == active || owned[t] != none && c.assigned[t] == none
-	})
+	stillOwned := func(t task, _ role) bool {
+		// A task that changes from active to standby is revoked when the member has it in any role but active.
+		return owned == nil || owned[t] == active || (owned[t] != none && c.assigned[t] == none)
+	}
+	return !c.revoking.some(stillOwned)
 }
 
 // reconcile moves the sender of a heartbeat towards its target. The member gets the target's epoch at once, unlike in
 // Kafka. Then it revokes tasks, and gets its new tasks as they become free. The result is false if the member has
 // nothing to do, or has yet to revoke tasks.
 func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
-	id, epoch := hb.MemberID, max(g.targetEpoch, firstEpoch)
-	c, target := g.current[id], g.target[id]
-	if c.state == stable && c.epoch == epoch || !g.released(c, hb) {
+	id := hb.MemberID
+	epoch := max(g.targetEpoch, firstEpoch)
+	c := g.current[id]
+	target := g.target[id]
+	atTarget := c.state == stable && c.epoch == epoch
+	if atTarget || !g.released(c, hb) {
 		return false
 	}
+
+	// The member revokes the tasks that are not in its target, and the active ones that get another role.
 	next := current{epoch: epoch, previous: hb.MemberEpoch, state: unrevoked, assigned: tasks{}, revoking: tasks{}, since: c.since}
 	for t, has := range c.assigned {
 		wants := target[t]
-		if wants == none || has == active && wants != active {
+		if wants == none || (has == active && wants != active) {
 			next.revoking[t] = has
 		}
 		if wants == active {
@@ -58,19 +65,25 @@ func (g *Group) reconcile(ch *consumer.Change, hb *Heartbeat) bool {
 			next.assigned[t] = wants
 		}
 	}
+
+	// If it has nothing left to revoke, it gets those of its new tasks that are available.
 	if g.released(next, hb) {
-		next.state, next.revoking, next.since = stable, nil, map[task]int32{}
+		next.state = stable
+		next.revoking = nil
+		next.since = map[task]int32{}
 		for t, wants := range target {
 			switch {
 			case next.assigned[t] == wants:
 				next.since[t] = c.since[t]
-			case g.free(id, t, wants):
-				next.assigned[t], next.since[t] = wants, epoch
+			case g.isAvailable(id, t, wants):
+				next.assigned[t] = wants
+				next.since[t] = epoch
 			default:
 				next.state = unreleased
 			}
 		}
 	}
+
 	g.put(ch, kindCurrent, id, next.encode())
 	return true
 }
@@ -82,29 +95,32 @@ func (g *Group) released(c current, hb *Heartbeat) bool {
 	if !c.revoked(hb.owned) {
 		return false
 	}
+
 	r := g.reports[hb.MemberID]
 	r.early = len(c.revoking) > 0 && hb.MemberEpoch != c.epoch && g.current[hb.MemberID].epoch != away
 	g.reports[hb.MemberID] = r
 	return !r.early
 }
 
-// mustRepeat reports, once, that a member must list its tasks again, because it listed them before it knew of a
-// revocation. The Java client repeats unchanged lists only after an error.
-func (g *Group) mustRepeat(hb *Heartbeat) bool {
+// mustResendTasks reports whether a member must list its tasks again, because it listed them before it knew of a
+// revocation. It returns true only once for such a list. The Java client repeats unchanged lists only after an error.
+func (g *Group) mustResendTasks(hb *Heartbeat) bool {
 	r := g.reports[hb.MemberID]
 	if !r.early || hb.owned != nil {
 		return false
 	}
+
 	r.early = false
 	g.reports[hb.MemberID] = r
 	return true
 }
 
-// free reports whether a member can have a task in a role.
-func (g *Group) free(id string, t task, r role) bool {
+// isAvailable reports whether a member can have a task in a role. A task is active at one member at most, and a process
+// has at most one copy of it.
+func (g *Group) isAvailable(id string, t task, r role) bool {
 	return !slices.ContainsFunc(g.holders[t], func(other string) bool {
-		twice := r == active && g.current[other].role(t) == active
-		return other != id && (twice || g.members[other].process == g.members[id].process)
+		bothActive := r == active && g.current[other].role(t) == active
+		return other != id && (bothActive || g.members[other].process == g.members[id].process)
 	})
 }
 
@@ -117,10 +133,12 @@ func (g *Group) Revoking(id string) (timeout time.Duration, must bool) {
 // partition's task since the given epoch. A topic that belongs to no task needs the present epoch.
 func (g *Group) CheckCommit(id string, epoch int32, topic string, partition int32) error {
 	c := g.current[id]
-	since, has := c.epoch, true
+	since := c.epoch
+	has := true
 	if sub, ok := g.readers[topic]; ok {
 		since, has = c.since[task{sub, partition}]
 	}
+
 	if !has || epoch < since || epoch > c.epoch {
 		return fmt.Errorf("%w: it has not had the task of %s-%d since epoch %d", consumer.ErrStaleMemberEpoch, topic, partition, epoch)
 	}

@@ -13,6 +13,13 @@ import (
 // tagWarmsUp is a tagged field of a member that Kafka does not have, and skips.
 const tagWarmsUp = 10_000
 
+// newValue begins the value of a record with its version, 0.
+func newValue() []byte { return []byte{0, 0} }
+
+// noTags ends a structure that has no tagged fields.
+func noTags(b []byte) []byte { return append(b, 0) }
+
+// appendList encodes an array, each of whose elements is encoded by item.
 func appendList[T any](b []byte, list []T, item func([]byte, T) []byte) []byte {
 	b = kbin.AppendCompactArrayLen(b, len(list))
 	for _, x := range list {
@@ -28,21 +35,28 @@ func readList[T any](r *kbin.Reader, item func() T) (list []T) {
 	return list
 }
 
-// readStructs is readList for structures without known tags.
+// readStructs is readList for structures. It skips their tagged fields.
 func readStructs[T any](r *kbin.Reader, fields func() T) []T {
 	return readList(r, func() T {
-		defer tagged(r, 0)
-		return fields()
+		item := fields()
+		skipTags(r)
+		return item
 	})
 }
 
+// skipTags reads the end of a structure, and ignores its tagged fields.
+func skipTags(r *kbin.Reader) { readTag(r, 0) }
+
 // appendTag ends a structure with one tagged field.
 func appendTag(b []byte, number uint32, value []byte) []byte {
-	return append(kbin.AppendUvarint(kbin.AppendUvarint(append(b, 1), number), uint32(len(value))), value...)
+	b = append(b, 1) // the number of tagged fields
+	b = kbin.AppendUvarint(b, number)
+	b = kbin.AppendUvarint(b, uint32(len(value)))
+	return append(b, value...)
 }
 
-// tagged reads the end of a structure, and returns one of its fields. A missing one reads as zeros.
-func tagged(r *kbin.Reader, number uint32) *kbin.Reader {
+// readTag reads the end of a structure, and returns a reader of one of its tagged fields. A missing field reads as zeros.
+func readTag(r *kbin.Reader, number uint32) *kbin.Reader {
 	field := &kbin.Reader{}
 	_ = consumer.ReadTags(r, func(n uint32, v *kbin.Reader) error { // r keeps the error.
 		if n == number {
@@ -53,8 +67,11 @@ func tagged(r *kbin.Reader, number uint32) *kbin.Reader {
 	return field
 }
 
+// appendPair encodes a client tag or a topic config.
 func appendPair(b []byte, key, value string) []byte {
-	return append(kbin.AppendCompactString(kbin.AppendCompactString(b, key), value), 0)
+	b = kbin.AppendCompactString(b, key)
+	b = kbin.AppendCompactString(b, value)
+	return noTags(b)
 }
 
 func readPairs(r *kbin.Reader) []kmsg.TopicInfoConfig {
@@ -64,60 +81,89 @@ func readPairs(r *kbin.Reader) []kmsg.TopicInfoConfig {
 }
 
 func encodeGroup(epoch int32, hash int64) []byte {
-	return append(kbin.AppendInt64(kbin.AppendInt32([]byte{0, 0}, epoch), hash), 0)
+	b := kbin.AppendInt32(newValue(), epoch)
+	b = kbin.AppendInt64(b, hash)
+	return noTags(b)
 }
 
 func (m member) encode() []byte {
-	b := kbin.AppendCompactNullableString(kbin.AppendCompactNullableString([]byte{0, 0}, m.instance), m.rack)
-	b = kbin.AppendCompactString(kbin.AppendCompactString(b, m.clientID), m.clientHost)
-	b = kbin.AppendCompactString(kbin.AppendInt32(kbin.AppendInt32(b, m.rebalanceTimeout), m.topologyEpoch), m.process)
-	if e := m.endpoint; e == nil {
+	b := kbin.AppendCompactNullableString(newValue(), m.instance)
+	b = kbin.AppendCompactNullableString(b, m.rack)
+	b = kbin.AppendCompactString(b, m.clientID)
+	b = kbin.AppendCompactString(b, m.clientHost)
+	b = kbin.AppendInt32(b, m.rebalanceTimeout)
+	b = kbin.AppendInt32(b, m.topologyEpoch)
+	b = kbin.AppendCompactString(b, m.process)
+
+	// A nullable structure begins with -1 if it is null, and otherwise with 1.
+	if m.endpoint == nil {
 		b = kbin.AppendInt8(b, -1)
 	} else {
-		b = append(kbin.AppendUint16(kbin.AppendCompactString(append(b, 1), e.Host), e.Port), 0)
+		b = kbin.AppendInt8(b, 1)
+		b = kbin.AppendCompactString(b, m.endpoint.Host)
+		b = kbin.AppendUint16(b, m.endpoint.Port)
+		b = noTags(b)
 	}
+
 	b = appendList(b, sortedKeys(m.tags), func(b []byte, key string) []byte { return appendPair(b, key, m.tags[key]) })
 	return appendTag(b, tagWarmsUp, kbin.AppendBool(nil, m.warmsUp))
 }
 
 func readMember(r *kbin.Reader) member {
-	m := member{instance: r.CompactNullableString(), rack: r.CompactNullableString(), clientID: r.CompactString(), clientHost: r.CompactString(),
-		rebalanceTimeout: r.Int32(), topologyEpoch: r.Int32(), process: r.CompactString(), tags: map[string]string{}}
+	m := member{tags: map[string]string{}}
+	m.instance = r.CompactNullableString()
+	m.rack = r.CompactNullableString()
+	m.clientID = r.CompactString()
+	m.clientHost = r.CompactString()
+	m.rebalanceTimeout = r.Int32()
+	m.topologyEpoch = r.Int32()
+	m.process = r.CompactString()
+
 	if r.Int8() > 0 {
 		m.endpoint = &kmsg.Endpoint{Host: r.CompactString(), Port: r.Uint16()}
-		tagged(r, 0)
+		skipTags(r)
 	}
+
 	for _, pair := range readPairs(r) {
 		m.tags[pair.Key] = pair.Value
 	}
-	m.warmsUp = tagged(r, tagWarmsUp).Bool()
+	m.warmsUp = readTag(r, tagWarmsUp).Bool()
 	return m
 }
 
-// appendTasks appends a list for each role. Active tasks get their epochs, unless since is nil.
+// appendTasks appends a list for each role. Active tasks have their epochs in tag 0, unless since is nil.
 func appendTasks(b []byte, all tasks, since map[task]int32) []byte {
 	for _, r := range roles {
 		b = appendList(b, all.list(r), func(b []byte, ids kmsg.TaskIDs) []byte {
-			b = appendList(kbin.AppendCompactString(b, ids.SubtopologyID), ids.Partitions, kbin.AppendInt32)
+			b = kbin.AppendCompactString(b, ids.SubtopologyID)
+			b = appendList(b, ids.Partitions, kbin.AppendInt32)
 			if r != active || since == nil {
-				return append(b, 0)
+				return noTags(b)
 			}
-			return appendTag(b, 0, appendList(nil, ids.Partitions, func(b []byte, p int32) []byte {
+
+			epochs := appendList(nil, ids.Partitions, func(b []byte, p int32) []byte {
 				return kbin.AppendInt32(b, since[task{ids.SubtopologyID, p}])
-			}))
+			})
+			return appendTag(b, 0, epochs)
 		})
 	}
 	return b
 }
 
+// readTasks decodes the output of appendTasks. It adds the tasks' epochs to since, unless that is nil.
 func readTasks(r *kbin.Reader, since map[task]int32) tasks {
 	all := tasks{}
-	for _, as := range roles {
+	for _, listRole := range roles {
 		for n := r.CompactArrayLen(); n > 0 && r.Ok(); n-- {
-			sub, partitions, epochs := r.CompactString(), consumer.ReadInts(r), consumer.ReadInts(tagged(r, 0))
+			sub := r.CompactString()
+			partitions := consumer.ReadInts(r)
+			epochs := consumer.ReadInts(readTag(r, 0))
+
 			for i, p := range partitions {
-				if all[task{sub, p}] = as; since != nil && i < len(epochs) {
-					since[task{sub, p}] = epochs[i]
+				t := task{sub, p}
+				all[t] = listRole
+				if since != nil && i < len(epochs) {
+					since[t] = epochs[i]
 				}
 			}
 		}
@@ -125,50 +171,90 @@ func readTasks(r *kbin.Reader, since map[task]int32) tasks {
 	return all
 }
 
-func encodeTarget(target tasks) []byte { return append(appendTasks([]byte{0, 0}, target, nil), 0) }
+func encodeTarget(target tasks) []byte { return noTags(appendTasks(newValue(), target, nil)) }
 
 func (c current) encode() []byte {
-	b := kbin.AppendInt8(kbin.AppendInt32(kbin.AppendInt32([]byte{0, 0}, c.epoch), c.previous), c.state)
-	return append(appendTasks(appendTasks(b, c.assigned, c.since), c.revoking, c.since), 0)
+	b := kbin.AppendInt32(newValue(), c.epoch)
+	b = kbin.AppendInt32(b, c.previous)
+	b = kbin.AppendInt8(b, c.state)
+	b = appendTasks(b, c.assigned, c.since)
+	b = appendTasks(b, c.revoking, c.since)
+	return noTags(b)
 }
 
 func readCurrent(r *kbin.Reader) current {
-	c := current{epoch: r.Int32(), previous: r.Int32(), state: r.Int8(), since: map[task]int32{}}
-	c.assigned, c.revoking = readTasks(r, c.since), readTasks(r, c.since)
+	c := current{since: map[task]int32{}}
+	c.epoch = r.Int32()
+	c.previous = r.Int32()
+	c.state = r.Int8()
+	c.assigned = readTasks(r, c.since)
+	c.revoking = readTasks(r, c.since)
 	c.warming = c.assigned.some(func(_ task, r role) bool { return r == warmup })
 	return c
 }
 
 func encodeTopology(t *Topology) []byte {
-	topic := func(b []byte, t kmsg.TopicInfo) []byte {
-		b = kbin.AppendInt16(kbin.AppendInt32(kbin.AppendCompactString(b, t.Topic), t.NumPartitions), t.ReplicationFactor)
-		return append(appendList(b, t.Configs, func(b []byte, c kmsg.TopicInfoConfig) []byte { return appendPair(b, c.Key, c.Value) }), 0)
-	}
-	group := func(b []byte, c copartition) []byte {
-		for _, list := range [][]int16{c.SourceTopics, c.SourceTopicRegex, c.RepartitionSourceTopics} {
-			b = appendList(b, list, kbin.AppendInt16)
-		}
-		return append(b, 0)
-	}
-	return append(appendList(kbin.AppendInt32([]byte{0, 0}, t.Epoch), t.Subtopologies, func(b []byte, s Subtopology) []byte {
-		b = consumer.AppendStrings(consumer.AppendStrings(kbin.AppendCompactString(b, s.SubtopologyID), s.SourceTopics), s.SourceTopicRegex)
-		b = consumer.AppendStrings(appendList(b, s.StateChangelogTopics, topic), s.RepartitionSinkTopics)
-		return append(appendList(appendList(b, s.RepartitionSourceTopics, topic), s.CopartitionGroups, group), 0)
-	}), 0)
+	b := kbin.AppendInt32(newValue(), t.Epoch)
+	b = appendList(b, t.Subtopologies, appendSubtopology)
+	return noTags(b)
 }
 
-func readTopology(r *kbin.Reader) Topology {
-	topic := func() kmsg.TopicInfo {
-		return kmsg.TopicInfo{Topic: r.CompactString(), NumPartitions: r.Int32(), ReplicationFactor: r.Int16(), Configs: readPairs(r)}
-	}
-	group := func() copartition {
-		return copartition{SourceTopics: readList(r, r.Int16), SourceTopicRegex: readList(r, r.Int16), RepartitionSourceTopics: readList(r, r.Int16)}
-	}
-	return Topology{Epoch: r.Int32(), Subtopologies: readStructs(r, func() Subtopology {
-		return Subtopology{
-			SubtopologyID: r.CompactString(), SourceTopics: readList(r, r.CompactString), SourceTopicRegex: readList(r, r.CompactString),
-			StateChangelogTopics: readStructs(r, topic), RepartitionSinkTopics: readList(r, r.CompactString),
-			RepartitionSourceTopics: readStructs(r, topic), CopartitionGroups: readStructs(r, group),
-		}
-	})}
+func appendSubtopology(b []byte, s Subtopology) []byte {
+	b = kbin.AppendCompactString(b, s.SubtopologyID)
+	b = consumer.AppendStrings(b, s.SourceTopics)
+	b = consumer.AppendStrings(b, s.SourceTopicRegex)
+	b = appendList(b, s.StateChangelogTopics, appendTopic)
+	b = consumer.AppendStrings(b, s.RepartitionSinkTopics)
+	b = appendList(b, s.RepartitionSourceTopics, appendTopic)
+	b = appendList(b, s.CopartitionGroups, appendCopartition)
+	return noTags(b)
+}
+
+func appendTopic(b []byte, t kmsg.TopicInfo) []byte {
+	b = kbin.AppendCompactString(b, t.Topic)
+	b = kbin.AppendInt32(b, t.NumPartitions)
+	b = kbin.AppendInt16(b, t.ReplicationFactor)
+	b = appendList(b, t.Configs, func(b []byte, c kmsg.TopicInfoConfig) []byte { return appendPair(b, c.Key, c.Value) })
+	return noTags(b)
+}
+
+func appendCopartition(b []byte, c copartition) []byte {
+	b = appendList(b, c.SourceTopics, kbin.AppendInt16)
+	b = appendList(b, c.SourceTopicRegex, kbin.AppendInt16)
+	b = appendList(b, c.RepartitionSourceTopics, kbin.AppendInt16)
+	return noTags(b)
+}
+
+func readTopology(r *kbin.Reader) (t Topology) {
+	t.Epoch = r.Int32()
+	t.Subtopologies = readStructs(r, func() Subtopology { return readSubtopology(r) })
+	return t
+}
+
+func readSubtopology(r *kbin.Reader) (s Subtopology) {
+	topic := func() kmsg.TopicInfo { return readTopic(r) }
+
+	s.SubtopologyID = r.CompactString()
+	s.SourceTopics = readList(r, r.CompactString)
+	s.SourceTopicRegex = readList(r, r.CompactString)
+	s.StateChangelogTopics = readStructs(r, topic)
+	s.RepartitionSinkTopics = readList(r, r.CompactString)
+	s.RepartitionSourceTopics = readStructs(r, topic)
+	s.CopartitionGroups = readStructs(r, func() copartition { return readCopartition(r) })
+	return s
+}
+
+func readTopic(r *kbin.Reader) (t kmsg.TopicInfo) {
+	t.Topic = r.CompactString()
+	t.NumPartitions = r.Int32()
+	t.ReplicationFactor = r.Int16()
+	t.Configs = readPairs(r)
+	return t
+}
+
+func readCopartition(r *kbin.Reader) (c copartition) {
+	c.SourceTopics = readList(r, r.Int16)
+	c.SourceTopicRegex = readList(r, r.Int16)
+	c.RepartitionSourceTopics = readList(r, r.Int16)
+	return c
 }

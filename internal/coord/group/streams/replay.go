@@ -22,7 +22,9 @@ const (
 )
 
 // IsKind reports whether records of a kind belong to streams groups.
-func IsKind(kind int16) bool { return kind == kindGroup || kind >= kindMember && kind <= kindTopology }
+func IsKind(kind int16) bool {
+	return kind == kindGroup || (kind >= kindMember && kind <= kindTopology)
+}
 
 // Key names a record within its group.
 type Key struct {
@@ -41,20 +43,26 @@ func (k Key) encode(group string) []byte {
 // ParseKey decodes a key whose kind has passed IsKind.
 func ParseKey(b []byte) (group string, k Key, err error) {
 	r := kbin.Reader{Src: b}
-	switch k.kind, group = r.Int16(), r.String(); k.kind {
+	k.kind = r.Int16()
+	group = r.String()
+	switch k.kind {
 	case kindMember, kindTarget, kindCurrent:
 		k.member = r.String()
 	}
 	return group, k, r.Complete()
 }
 
-// put adds a record to a change and replays it, unless it changes nothing. nil is a tombstone.
+// put adds a record to a change and replays it, unless it changes nothing. A nil value is a tombstone.
 func (g *Group) put(ch *consumer.Change, kind int16, member string, value []byte) {
 	k := Key{kind, member}
-	if old := g.values[k]; !bytes.Equal(old, value) {
-		_ = g.Replay(k, value) // Both values come from this package, or have been replayed before.
-		ch.Write(k.encode(g.id), value, func() { _ = g.Replay(k, old) })
+	old := g.values[k]
+	if bytes.Equal(old, value) {
+		return
 	}
+
+	// Replay can't fail, because both values come from this package or have been replayed before.
+	_ = g.Replay(k, value)
+	ch.Write(k.encode(g.id), value, func() { _ = g.Replay(k, old) })
 }
 
 // Clear deletes all records of the group.
@@ -72,8 +80,11 @@ func (g *Group) Tombstones() (records []consumer.Record) {
 	return records
 }
 
+// keys returns the keys of the group's records by descending kind, so the group's own record comes last.
 func (g *Group) keys() []Key {
-	return slices.SortedFunc(maps.Keys(g.values), func(a, b Key) int { return cmp.Or(int(b.kind-a.kind), cmp.Compare(a.member, b.member)) })
+	return slices.SortedFunc(maps.Keys(g.values), func(a, b Key) int {
+		return cmp.Or(int(b.kind-a.kind), cmp.Compare(a.member, b.member))
+	})
 }
 
 // Replay applies a record of the log. Records may come in any order. A nil value is a tombstone.
@@ -83,15 +94,26 @@ func (g *Group) Replay(k Key, value []byte) error {
 	if err != nil {
 		return err
 	}
-	id, exists := k.member, value != nil
+
+	// The value is decoded first. apply changes the group only after the whole value has proved valid.
+	id := k.member
+	exists := value != nil
 	var apply func()
 	switch k.kind {
 	case kindGroup:
-		epoch, hash := r.Int32(), r.Int64()
-		apply = func() { g.epoch, g.hash = epoch, hash }
+		epoch := r.Int32()
+		hash := r.Int64()
+		apply = func() {
+			g.epoch = epoch
+			g.hash = hash
+		}
 	case kindTargetEpoch:
-		epoch, at := r.Int32(), tagged(r, 0).Int64()
-		apply = func() { g.targetEpoch, g.targetTime = epoch, at }
+		epoch := r.Int32()
+		computedAt := readTag(r, 0).Int64()
+		apply = func() {
+			g.targetEpoch = epoch
+			g.targetTime = computedAt
+		}
 	case kindMember:
 		m := readMember(r)
 		apply = func() { g.setMember(id, m, exists) }
@@ -103,19 +125,26 @@ func (g *Group) Replay(k Key, value []byte) error {
 		apply = func() { g.setCurrent(id, c, exists) }
 	case kindTopology:
 		t := readTopology(r)
-		err, apply = checkTopology(&t), func() { g.setTopology(t) }
+		err = checkTopology(&t)
+		apply = func() { g.setTopology(t) }
 	}
-	if err = cmp.Or(r.Complete(), err); err != nil && exists {
+	err = cmp.Or(r.Complete(), err)
+	if err != nil && exists {
 		return err
 	}
-	g.count(k, -1)
+
+	g.account(k, -1)
 	apply()
 	set(g.values, k, bytes.Clone(value), exists)
-	g.count(k, 1)
-	g.settled = g.settled && k.kind == kindCurrent
+	g.account(k, 1)
+
+	if k.kind != kindCurrent {
+		g.settled = false
+	}
 	return nil
 }
 
+// set stores an entry of a map, or deletes it if exists is false.
 func set[K comparable, V any](m map[K]V, k K, v V, exists bool) {
 	if exists {
 		m[k] = v
@@ -124,6 +153,7 @@ func set[K comparable, V any](m map[K]V, k K, v V, exists bool) {
 	}
 }
 
+// setMember sets a member, or removes it if exists is false.
 func (g *Group) setMember(id string, m member, exists bool) {
 	if g.endpoints != nil {
 		g.endpoints.stale = true
@@ -131,30 +161,38 @@ func (g *Group) setMember(id string, m member, exists bool) {
 	if len(g.members) == 1 && !exists {
 		g.endpoints = nil
 	}
+
 	if old := g.members[id].instance; old != nil && g.statics[*old] == id {
 		delete(g.statics, *old)
 	}
-	if set(g.members, id, m, exists); !exists {
+	set(g.members, id, m, exists)
+	if !exists {
 		g.reportBytes -= g.reports[id].bytes()
 		delete(g.reports, id)
 	} else if m.instance != nil {
 		g.statics[*m.instance] = id
 	}
-	if len(g.members) == 0 || !exists && g.layout != nil && g.layout.problem != nil {
-		g.layout = nil // Its problem may have been the number of members.
+
+	// The layout's problem may have been the number of members.
+	mayBeSolved := !exists && g.layout != nil && g.layout.problem != nil
+	if len(g.members) == 0 || mayBeSolved {
+		g.layout = nil
 	}
 }
 
+// setCurrent sets a member's current assignment, or removes it if exists is false.
 func (g *Group) setCurrent(id string, c current, exists bool) {
 	if g.endpoints != nil && !maps.Equal(g.current[id].assigned, c.assigned) {
 		g.endpoints.stale = true
 	}
+
 	for _, old := range []tasks{g.current[id].assigned, g.current[id].revoking} {
 		for t := range old {
 			others := slices.DeleteFunc(g.holders[t], func(m string) bool { return m == id })
 			set(g.holders, t, others, len(others) > 0)
 		}
 	}
+
 	set(g.current, id, c, exists)
 	for _, held := range []tasks{c.assigned, c.revoking} {
 		for t := range held {
@@ -166,8 +204,12 @@ func (g *Group) setCurrent(id string, c current, exists bool) {
 }
 
 func (g *Group) setTopology(t Topology) {
-	g.topology, g.layout, g.subs, g.readers = t, nil, map[string]*Subtopology{}, map[string]string{}
+	g.topology = t
 	g.shape = shape(&t)
+	g.layout = nil
+
+	g.subs = map[string]*Subtopology{}
+	g.readers = map[string]string{}
 	for i := range t.Subtopologies {
 		s := &t.Subtopologies[i]
 		g.subs[s.SubtopologyID] = s
@@ -177,16 +219,20 @@ func (g *Group) setTopology(t Topology) {
 	}
 }
 
-// count adds a record to the group's sizes, or subtracts it if sign is -1.
-func (g *Group) count(k Key, sign int) {
-	const entry = 400 // bytes for each record
+// account adds a record to the group's sizes, or subtracts it if sign is -1.
+func (g *Group) account(k Key, sign int) {
+	const (
+		recordBytes = 400 // the overhead of each record
+		expansion   = 24  // the memory for each byte of a value; a task has 4 or 8 bytes, and is in up to three maps
+	)
+
 	value := g.values[k]
 	if value == nil {
 		return
 	}
-	const decoded = 24 // bytes for each byte of a value; a task has 4 or 8, and is in up to three maps
-	g.bytes += sign * (entry + len(g.id) + len(k.member) + decoded*len(value))
+
+	g.bytes += sign * (recordBytes + len(g.id) + len(k.member) + expansion*len(value))
 	if k.kind == kindMember || k.kind == kindTopology {
-		g.described += sign * (entry + len(value))
+		g.described += sign * (recordBytes + len(value))
 	}
 }

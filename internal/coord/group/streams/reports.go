@@ -17,50 +17,73 @@ type report struct {
 	early         bool           // the member reported none of the tasks to revoke, but before it knew of the revocation
 }
 
-func (r report) bytes() int { return 80 * (len(r.offsets) + len(r.ends)) }
+// unknownOffset is what the Java client sends for an offset that it does not know.
+const unknownOffset = math.MaxInt64
 
-// note keeps the offsets of a heartbeat, as far as there is memory for them.
-func (g *Group) note(env *Env, hb *Heartbeat) {
-	read := func(list []kmsg.TaskOffset, old map[task]int64) map[task]int64 {
-		if list == nil {
-			return old
-		}
-		offsets, full := map[task]int64{}, g.Bytes() >= env.MaxBytes
-		for _, o := range list {
-			if s := g.subs[o.SubtopologyID]; s != nil {
-				if t := (task{s.SubtopologyID, o.Partition}); !full || g.current[hb.MemberID].assigned[t] != none {
-					offsets[t] = o.Offset
-				}
-			}
-		}
-		return offsets
+// offsetBytes is about how much memory a reported offset takes.
+const offsetBytes = 80
+
+func (r report) bytes() int { return offsetBytes * (len(r.offsets) + len(r.ends)) }
+
+// storeOffsets keeps the offsets of a heartbeat, as far as there is memory for them.
+func (g *Group) storeOffsets(env *Env, hb *Heartbeat) {
+	id := hb.MemberID
+	old := g.reports[id]
+
+	r := old
+	if hb.TaskOffsets != nil {
+		r.offsets = g.readOffsets(env, id, hb.TaskOffsets)
 	}
-	old := g.reports[hb.MemberID]
-	r := report{read(hb.TaskOffsets, old.offsets), read(hb.TaskEndOffsets, old.ends), old.found, old.asked || hb.MemberEpoch == 0, old.early}
-	maps.DeleteFunc(r.found, func(t task, _ int64) bool { return g.current[hb.MemberID].assigned[t] != warmup })
-	g.reports[hb.MemberID] = r
+	if hb.TaskEndOffsets != nil {
+		r.ends = g.readOffsets(env, id, hb.TaskEndOffsets)
+	}
+	r.asked = old.asked || hb.MemberEpoch == 0
+	maps.DeleteFunc(r.found, func(t task, _ int64) bool { return g.current[id].assigned[t] != warmup })
+
+	g.reports[id] = r
 	g.reportBytes += r.bytes() - old.bytes()
-	if g.current[hb.MemberID].warming && g.warmedUp(hb.MemberID, env) {
+	if g.current[id].warming && g.warmedUp(id, env) {
 		g.settled = false
 	}
 }
 
-// mustAsk reports, once, that a member with warm-ups has sent its offsets to an earlier coordinator only. The Java
-// client repeats unchanged offsets only after an error.
-func (g *Group) mustAsk(id string) bool {
+// readOffsets returns a member's offsets by task, without those of unknown subtopologies. If the group has reached
+// Env.MaxBytes, it keeps only the offsets of the member's assigned tasks.
+func (g *Group) readOffsets(env *Env, id string, list []kmsg.TaskOffset) map[task]int64 {
+	offsets := map[task]int64{}
+	full := g.Bytes() >= env.MaxBytes
+	for _, o := range list {
+		s := g.subs[o.SubtopologyID]
+		if s == nil {
+			continue
+		}
+
+		t := task{s.SubtopologyID, o.Partition}
+		if !full || g.current[id].assigned[t] != none {
+			offsets[t] = o.Offset
+		}
+	}
+	return offsets
+}
+
+// mustResendOffsets reports whether a member with warm-ups has sent its offsets only to an earlier coordinator. It
+// returns true only once for a member. The Java client repeats unchanged offsets only after an error.
+func (g *Group) mustResendOffsets(id string) bool {
 	r := g.reports[id]
-	if r.asked || r.offsets != nil && r.ends != nil || !g.current[id].warming {
+	received := r.offsets != nil && r.ends != nil
+	if r.asked || received || !g.current[id].warming {
 		return false
 	}
+
 	r.asked = true
 	g.reports[id] = r
 	return true
 }
 
-// known returns a task's offset, and whether it is known. The Java client sends math.MaxInt64 for an unknown offset.
-func known(offsets map[task]int64, t task) (int64, bool) {
+// knownOffset returns a task's offset, and whether it is known.
+func knownOffset(offsets map[task]int64, t task) (int64, bool) {
 	n, ok := offsets[t]
-	if !ok || n < 0 || n == math.MaxInt64 {
+	if !ok || n < 0 || n == unknownOffset {
 		return 0, false
 	}
 	return n, true
@@ -78,10 +101,14 @@ type Changelogs struct {
 func (g *Group) unmeasured(id string) (list []Changelogs) {
 	for _, ids := range g.current[id].assigned.list(warmup) {
 		for _, p := range ids.Partitions {
-			if t := (task{ids.SubtopologyID, p}); g.reports[id].ends[t] == math.MaxInt64 && g.layout.has(t) {
-				topics := slices.DeleteFunc(names(g.subs[t.sub].StateChangelogTopics), func(name string) bool { return p >= g.layout.counts[name] })
-				list = append(list, Changelogs{t.sub, p, topics})
+			t := task{ids.SubtopologyID, p}
+			if g.reports[id].ends[t] != unknownOffset || !g.layout.has(t) {
+				continue
 			}
+
+			lacksPartition := func(topic string) bool { return p >= g.layout.counts[topic] }
+			topics := slices.DeleteFunc(names(g.subs[t.sub].StateChangelogTopics), lacksPartition)
+			list = append(list, Changelogs{t.sub, p, topics})
 		}
 	}
 	return list
@@ -101,13 +128,15 @@ func (g *Group) Measured(id string, ends []kmsg.TaskOffset) {
 
 // caughtUp reports whether a member could run a task without restoring much.
 func (g *Group) caughtUp(id string, t task, env *Env) bool {
-	offset, hasOffset := known(g.reports[id].offsets, t)
-	end, hasEnd := known(g.reports[id].ends, t)
+	offset, hasOffset := knownOffset(g.reports[id].offsets, t)
+	end, hasEnd := knownOffset(g.reports[id].ends, t)
 	if !hasEnd {
 		end, hasEnd = g.reports[id].found[t]
 	}
+	withinLag := hasOffset && hasEnd && end-offset <= env.AcceptableLag
+
 	r := g.current[id].assigned[t]
-	return r == active || r != none && hasOffset && hasEnd && end-offset <= env.AcceptableLag
+	return r == active || (r != none && withinLag)
 }
 
 // warmedUp reports whether a warm-up in a member's target has caught up.

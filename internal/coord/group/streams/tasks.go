@@ -39,6 +39,7 @@ func ownedBy(hb *Heartbeat) tasks {
 	if hb.ActiveTasks == nil {
 		return nil
 	}
+
 	all := tasks{}
 	for i, list := range [][]kmsg.TaskIDs{hb.ActiveTasks, hb.StandbyTasks, hb.WarmupTasks} {
 		for _, ids := range list {
@@ -59,6 +60,7 @@ func (ts tasks) list(r role) []kmsg.TaskIDs {
 			by[t.sub] = append(by[t.sub], t.partition)
 		}
 	}
+
 	list := make([]kmsg.TaskIDs, 0, len(by))
 	for _, sub := range sortedKeys(by) {
 		slices.Sort(by[sub])
@@ -67,6 +69,7 @@ func (ts tasks) list(r role) []kmsg.TaskIDs {
 	return list
 }
 
+// lists returns the tasks of each role.
 func (ts tasks) lists() kmsg.StreamsAssignment {
 	return kmsg.StreamsAssignment{ActiveTasks: ts.list(active), StandbyTasks: ts.list(standby), WarmupTasks: ts.list(warmup)}
 }
