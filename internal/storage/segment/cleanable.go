@@ -38,21 +38,30 @@ var noStall = stall{unread: math.MaxInt64}
 func (l *Log) Cleanable(limit int64, now time.Time, minLag time.Duration) Cleanable {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	able, _ := l.cleanableLocked(limit, now, minLag)
-	return able
+	cleanable, _ := l.cleanableLocked(limit, now, minLag)
+	return cleanable
 }
 
 // cleanableLocked implements Cleanable, and also returns the current stall. Once the batch that caused a stall has been
 // deleted, compaction begins again at Cleaning.Clean.
 func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) (Cleanable, stall) {
-	c, base, held := l.head.Cleaning, l.head.Start, noStall
+	progress := l.head.Cleaning
+	base := l.head.Start
 	if len(l.segs) > 0 {
 		base = l.segs[0].row.Base
 	}
-	if l.stall.passed > c.Clean && l.stall.unread >= base {
-		held = l.stall
+
+	stalled := noStall
+	if l.stall.passed > progress.Clean && l.stall.unread >= base {
+		stalled = l.stall
 	}
-	able := Cleanable{From: max(c.Clean, base, held.passed), To: base, DeleteAt: c.DeleteAt, Oldest: record.NoTimestamp}
+
+	c := Cleanable{
+		From:     max(progress.Clean, base, stalled.passed),
+		To:       base,
+		DeleteAt: progress.DeleteAt,
+		Oldest:   record.NoTimestamp,
+	}
 	present := l.env.Clock.Now()
 	for _, s := range l.segs {
 		row := &s.row
@@ -61,23 +70,29 @@ func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) 
 		if !row.Closed || s.legacy != nil || row.End.Offset > limit || young {
 			break
 		}
-		if able.To = row.End.Offset; able.To <= able.From {
-			able.Clean += row.End.Pos
+
+		c.To = row.End.Offset
+		if c.To <= c.From {
+			c.Clean += row.End.Pos
 			continue
 		}
-		if able.Dirty == 0 && row.End.Pos > 0 {
+
+		if firstDirty := c.Dirty == 0 && row.End.Pos > 0; firstDirty {
 			age := ages.age(row.First)
 			if row.First < 0 || age < 0 {
 				age = ages.age(row.Written)
 			}
-			able.Oldest = now.UnixMilli() - age
+			c.Oldest = now.UnixMilli() - age
 		}
-		able.Dirty += row.End.Pos
+		c.Dirty += row.End.Pos
 	}
-	if able.To < able.From {
-		able.From, able.DeleteAt = able.To, -1
+
+	// The pass would not reach the end of the clean part: see Cleanable.DeleteAt.
+	if c.To < c.From {
+		c.From = c.To
+		c.DeleteAt = -1
 	}
-	return able, held
+	return c, stalled
 }
 
 // ForgetHorizon resets Cleaning.Horizon unless it is above cleaned, the offset below which all

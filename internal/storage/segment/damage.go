@@ -1,7 +1,6 @@
 package segment
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -27,7 +26,7 @@ func (l *Log) Damage() (list []Damage) {
 	defer l.mu.RUnlock()
 	for _, s := range l.segs {
 		if s.damage != nil {
-			list = append(list, Damage{max(s.row.Base, l.head.Start), s.row.End.Offset, s.damage})
+			list = append(list, Damage{From: max(s.row.Base, l.head.Start), To: s.row.End.Offset, Cause: s.damage})
 		}
 	}
 	return list
@@ -35,15 +34,18 @@ func (l *Log) Damage() (list []Damage) {
 
 // flag reports whether err indicates corruption, and flags the segment if so.
 func (l *Log) flag(s *segment, err error) bool {
-	d := files.DamageOf(err)
-	if d == nil {
+	damage := files.DamageOf(err)
+	if damage == nil {
 		return false
 	}
 	s.checked.forget()
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.findings++; s.damage == nil && s.omittedBy == 0 {
-		s.damage = d
+
+	s.findings++
+	if s.damage == nil && s.omittedBy == 0 {
+		s.damage = damage
 		l.env.Changed()
 	}
 	return true
@@ -60,23 +62,30 @@ func isDamage(err error) bool {
 // disk can't read the page there. If it were treated as a failed write, it would stop the node
 // again after every restart.
 func badTail(f *files.Slot, pos int64, err error) error {
-	if pos > 0 && errors.Is(err, syscall.EIO) && errors.Is(f.ReadFull(make([]byte, 1), pos-1), syscall.EIO) {
-		return &files.DamageError{File: f.Path(), Offset: pos - 1, Reason: "the disk can't read it", Err: err}
+	if pos <= 0 || !errors.Is(err, syscall.EIO) {
+		return err
 	}
-	return err
+
+	readErr := f.ReadFull(make([]byte, 1), pos-1)
+	if !errors.Is(readErr, syscall.EIO) {
+		return err
+	}
+	return &files.DamageError{File: f.Path(), Offset: pos - 1, Reason: "the disk can't read it", Err: err}
 }
 
 // classifyError converts a failed read or verification into one of the reader's errors, and flags
 // the segment if it is corrupt.
 func (r *reader) classifyError(err error) error {
-	switch {
-	case files.DamageOf(err) != nil:
-	case isDamage(err):
-		err = &files.DamageError{File: r.seg.log.Path(), Offset: r.at.Pos, Reason: fmt.Sprintf("the block at offset %d", r.at.Offset), Err: err}
-	case errors.Is(err, fs.ErrNotExist):
-		return ErrReplaced
-	default:
+	if !isDamage(err) {
+		if errors.Is(err, fs.ErrNotExist) {
+			return ErrReplaced
+		}
 		return files.WrapIO("read", r.seg.log.Path(), err)
+	}
+
+	if files.DamageOf(err) == nil {
+		reason := fmt.Sprintf("the block at offset %d", r.at.Offset)
+		err = &files.DamageError{File: r.seg.log.Path(), Offset: r.at.Pos, Reason: reason, Err: err}
 	}
 	r.log.flag(r.seg, err)
 	return err
@@ -88,8 +97,9 @@ func (r *reader) withIndex(lookup func() error) error {
 	if err := r.ensureIndex(); err != nil {
 		return err
 	}
+
 	err := lookup()
-	for err != nil && int64(len(r.index.Recent)) < r.index.Tail.Number {
+	for err != nil && r.needsIndexFile() {
 		if err := r.renewIndex(err); err != nil {
 			return r.classifyError(err)
 		}
@@ -101,44 +111,65 @@ func (r *reader) withIndex(lookup func() error) error {
 	return nil
 }
 
-// renewIndex replaces the reader's segment index, which has failed with the error why, with a rebuilt index.
-func (r *reader) renewIndex(why error) error {
-	l, s := r.log, r.seg
+// needsIndexFile reports whether some finished pages of the reader's index are not in memory.
+func (r *reader) needsIndexFile() bool { return int64(len(r.index.Recent)) < r.index.Tail.Number }
+
+// renewIndex replaces the reader's segment index, which has failed with the error cause, with a rebuilt index.
+func (r *reader) renewIndex(cause error) error {
+	l := r.log
+	s := r.seg
 	s.rebuildMu.Lock()
 	defer s.rebuildMu.Unlock()
-	if r.index.File == s.indexFile { // else another reader has rebuilt it meanwhile
-		var refused *files.IOError
-		if errors.As(why, &refused) && !isDamage(why) {
-			return why
-		}
-		if s.rebuildErr != nil {
-			return s.rebuildErr
-		}
-		l.env.Logger.Warn("rebuilding a segment index", "file", s.indexFile.Path(), "reason", why)
-		err := s.rebuildIndex(l)
-		if isDamage(err) {
-			s.rebuildErr = &files.DamageError{File: s.log.Path(), Reason: "its segment index is unusable, and can't be rebuilt", Err: err}
-		}
-		if err != nil {
-			return cmp.Or(s.rebuildErr, err)
+
+	rebuiltMeanwhile := r.index.File != s.indexFile
+	if !rebuiltMeanwhile {
+		if err := s.tryRebuild(l, cause); err != nil {
+			return err
 		}
 	}
+
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	later := int(s.row.Tail.Number - r.index.Tail.Number) // pages that the reader does not know
-	r.index.File, r.index.Recent, r.index.Hint = s.indexFile, s.recent[:max(len(s.recent)-later, 0)], nil
+
+	// The reader keeps its snapshot, so it gets no page that was finished after it was made.
+	laterPages := int(s.row.Tail.Number - r.index.Tail.Number)
+	r.index.File = s.indexFile
+	r.index.Recent = s.recent[:max(len(s.recent)-laterPages, 0)]
+	r.index.Hint = nil
 	return nil
+}
+
+// tryRebuild rebuilds the segment index after a lookup has failed with the error cause. It does not try if cause says
+// nothing about the file's content, or if corruption has made an earlier rebuild fail. rebuildMu is held.
+func (s *segment) tryRebuild(l *Log, cause error) error {
+	var ioErr *files.IOError
+	if errors.As(cause, &ioErr) && !isDamage(cause) {
+		return cause
+	}
+	if s.rebuildErr != nil {
+		return s.rebuildErr
+	}
+
+	l.env.Logger.Warn("rebuilding a segment index", "file", s.indexFile.Path(), "reason", cause)
+	err := s.rebuildIndex(l)
+	if isDamage(err) {
+		s.rebuildErr = &files.DamageError{File: s.log.Path(), Reason: "its segment index is unusable, and can't be rebuilt", Err: err}
+		return s.rebuildErr
+	}
+	return err
 }
 
 // rebuildIndex makes all pages again, in memory. The next flush writes them to a new file, so a read
 // never writes. Appends and flushes go on meanwhile. rebuildMu is held.
 func (s *segment) rebuildIndex(l *Log) error {
+	// From here on the pages in s.recent stay there. The rebuild supplies those before them.
 	l.mu.Lock()
-	row, missing := s.row, s.row.Tail.Number-int64(len(s.recent))
+	row := s.row
+	missingPages := s.row.Tail.Number - int64(len(s.recent))
 	s.rebuilding = true
 	l.mu.Unlock()
 
-	s.checked.forget() // the rebuild brings unchecked bytes into the page cache
+	s.checked.forget() // The rebuild brings unverified bytes into the page cache.
 	pages, err := index.Rebuild(l.head.Geometry, row.State, &s.log)
 
 	l.flushMu.Lock()
@@ -146,11 +177,17 @@ func (s *segment) rebuildIndex(l *Log) error {
 	if err == nil {
 		s.indexFile.Forget()
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.rebuilding = false; err == nil {
-		s.indexFile, s.stored, s.recent = indexSlot(l, &row), 0, slices.Concat(pages[:missing], s.recent)
-		l.env.Changed()
+	s.rebuilding = false
+	if err != nil {
+		return err
 	}
-	return err
+
+	s.indexFile = indexSlot(l, &row)
+	s.stored = 0
+	s.recent = slices.Concat(pages[:missingPages], s.recent)
+	l.env.Changed()
+	return nil
 }

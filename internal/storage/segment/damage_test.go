@@ -174,7 +174,10 @@ func (f *fixture) survives(r *replica, lost []run, peer *replica) error {
 	return m.sound(r.append(next).checkpoint().afterPowerCut())
 }
 
-// sampled says whether case i runs. With CHRONIK_EVERY_FAULT=1 all do, which takes ten minutes.
+// sampled says whether case i runs: one in oneOf does. With CHRONIK_EVERY_FAULT=1 all do, which takes ten minutes.
+//
+// oneOf only sets a test's duration. It should be a prime, because the cases repeat a short pattern, such as three kinds
+// of fault for each byte. A stride that shares a factor with that period would keep picking the same kind.
 func sampled(i, oneOf int) bool { return i%oneOf == 0 || os.Getenv("CHRONIK_EVERY_FAULT") != "" }
 
 func TestEveryByteSectorAndFileMayBeDamaged(t *testing.T) {

@@ -20,6 +20,8 @@
 //     and running checksum at a boundary between batches.
 //   - A legacy segment was written by an older release, and has no stored index yet.
 //   - A row is a segment's entry in the manifest.
+//   - A survey is the full scan that builds the first index of a legacy segment (upgrade.Survey).
+//   - An opaque batch is intact, but its records can't be decoded.
 //   - A retired segment is no longer part of the log, but its files stay until a durable manifest omits it.
 //   - A flagged segment is one in which corruption has been found (see Damage).
 //   - An extent is a file that the write-ahead log fills with a busy partition's batches, and that this log hard-links
@@ -30,10 +32,11 @@
 // The files:
 //
 //   - log.go: the Log and its locks; segment.go: one segment and its files; open.go: startup
-//   - append.go: appends and extents; roll.go: when a segment ends; flush.go: checkpoints
-//   - reader.go: the one reader of batches; damage.go: its reaction to a bad block or page
-//   - read.go: fetches; span.go: records that stay in their file; measure.go: what a waiting fetch asks
-//   - cursors.go: what fetches remember; recent.go: the new batches that they share; lookup.go: timestamps and aborts
+//   - append.go: appends and extents; roll.go: segment rolling; flush.go: checkpoints
+//   - reader.go: verified reads of batches; damage.go: the handling of a corrupt block or page
+//   - read.go: fetches; span.go: zero-copy fetches; measure.go: the bytes available to a waiting fetch
+//   - cursors.go: the positions of recent fetches; checked.go: the verified byte ranges; recent.go: shared tail reads
+//   - lookup.go: lookups of timestamps and aborted transactions
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair
 //   - legacy.go: the segments of older releases, until they have segment indexes

@@ -17,8 +17,8 @@ import (
 // Checkpoint is the result of a flush. The caller must not change it.
 type Checkpoint struct {
 	manifest.Manifest
-	flush   int64 // Log.flushes
-	repairs int   // Log.repairs
+	flush   int64 // the number of the flush, from Log.flushes
+	repairs int   // Log.repairs at that flush
 }
 
 // Flush makes everything durable that was appended before the call, and returns a manifest that
@@ -36,6 +36,7 @@ type Checkpoint struct {
 func (l *Log) Flush() (*Checkpoint, error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
+
 	f := flush{log: l}
 	err := f.ownExtents()
 	if err == nil {
@@ -51,15 +52,15 @@ func (l *Log) Flush() (*Checkpoint, error) {
 type flush struct {
 	log      *Log
 	result   *Checkpoint
-	dirty    []*segment
+	dirty    []*segment // the segments whose .log files must be synced
 	indexes  []newPages
-	newNames bool
+	newNames bool // the directory must be synced
 }
 
-// newPages are the pages that a segment's index lacks on the disk.
+// newPages are the finished pages of a segment index that are not on the disk yet.
 type newPages struct {
-	s     *segment
-	id    uint64
+	seg   *segment
+	id    uint64 // the segment's index.State.ID
 	pages []*index.Page
 }
 
@@ -68,39 +69,61 @@ func (f *flush) ownExtents() error {
 	l := f.log
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
-	l.mu.RLock()
-	segs, err := l.segs, l.writableLocked()
-	l.mu.RUnlock()
-	for i := 0; i < len(segs) && err == nil; i++ {
-		err = l.fail(segs[i].own(l))
-	}
-	return err
-}
 
-// own ends the sharing of the segment's file, if the write-ahead log allows it. Log.appendMu is
-// held.
-func (s *segment) own(l *Log) error {
-	switch x := s.extent; {
-	case x == nil:
-	case x.TakeOver(s.row.End.Pos):
-		s.unshare(l)
-	case x.Released(): // the rest was never committed, or the write-ahead log has copied it
-		err := s.log.Truncate(s.row.End.Pos)
-		if err == nil || l.flag(s, badTail(&s.log, s.row.End.Pos, err)) {
-			s.unshare(l)
-		} else if !files.DiskFull(err) {
-			return err
+	l.mu.RLock()
+	segs := l.segs
+	err := l.writableLocked()
+	l.mu.RUnlock()
+	if err != nil {
+		return err
+	}
+
+	for _, s := range segs {
+		if err := s.own(l); err != nil {
+			return l.fail(err)
 		}
 	}
 	return nil
 }
 
-// unshare notes that the file is the segment's own. It may have become shorter since its last sync.
-// Log.appendMu is held.
+// own ends the sharing of the segment's file, if the write-ahead log allows it. Log.appendMu is
+// held.
+func (s *segment) own(l *Log) error {
+	shared := s.extent
+	if shared == nil {
+		return nil
+	}
+
+	owned := shared.TakeOver(s.row.End.Pos)
+	if owned {
+		s.unshare(l)
+		return nil
+	}
+	if !shared.Released() {
+		return nil
+	}
+
+	// The bytes after the segment's end were never committed, or the write-ahead log has copied them.
+	err := s.log.Truncate(s.row.End.Pos)
+	corrupt := err != nil && l.flag(s, badTail(&s.log, s.row.End.Pos, err))
+	switch {
+	case err == nil || corrupt:
+		s.unshare(l)
+		return nil
+	case files.DiskFull(err):
+		return nil // The file stays shared, and the next flush tries again.
+	}
+	return err
+}
+
+// unshare notes that the write-ahead log no longer uses the segment's file. The file becomes dirty, because it may
+// have been truncated since its last sync. Log.appendMu is held.
 func (s *segment) unshare(l *Log) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	s.extent, s.dirty = nil, true
+
+	s.extent = nil
+	s.dirty = true
 	s.writtenBack = s.row.End.Pos
 }
 
@@ -110,55 +133,81 @@ func (f *flush) collect() {
 	l := f.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	l.flushes++
 	f.result = &Checkpoint{Manifest: l.head, flush: l.flushes, repairs: l.repairs}
 	f.result.Rows = make([]manifest.Row, len(l.segs))
-	f.newNames, l.newNames = l.newNames, false
+	f.newNames = l.newNames
+	l.newNames = false
+
 	for i, s := range l.segs {
 		row := s.row
 		if s.legacy != nil {
 			row = s.legacy.row
 		}
-		row.Shared, row.Damaged = s.extent != nil, s.damage != nil
+		row.Shared = s.extent != nil
+		row.Damaged = s.damage != nil
 		f.result.Rows[i] = row
+
 		if s.dirty {
-			f.dirty, s.dirty = append(f.dirty, s), false
+			f.dirty = append(f.dirty, s)
+			s.dirty = false
 		}
-		if n := int(row.Tail.Number - s.stored); n > 0 {
-			f.indexes = append(f.indexes, newPages{s, row.ID, s.recent[len(s.recent)-n:]})
+		if unstored := int(row.Tail.Number - s.stored); unstored > 0 {
+			f.indexes = append(f.indexes, newPages{seg: s, id: row.ID, pages: s.recent[len(s.recent)-unstored:]})
 		}
 	}
 }
 
+// run takes the manifest, and syncs what it lists: first the .log files, then the segment indexes, and last the names
+// of new files.
 func (f *flush) run() error {
 	l := f.log
 	f.collect()
+
 	for _, s := range f.dirty {
-		if err := s.flushLog(l); err != nil && !l.flag(s, err) {
+		err := s.flushLog(l)
+		if err == nil {
+			continue
+		}
+		corrupt := l.flag(s, err)
+		if !corrupt {
 			return l.fail(files.WrapSync(s.log.Path(), err))
 		}
 	}
+
+	// After a full disk or corruption the pages stay in memory, and the flush succeeds.
 	for _, p := range f.indexes {
-		if err := f.store(p); err != nil && !files.DiskFull(err) && files.DamageOf(err) == nil {
+		err := f.store(p)
+		if err != nil && !files.DiskFull(err) && files.DamageOf(err) == nil {
 			return l.fail(err)
 		}
 	}
+
 	if !f.newNames {
 		return nil
 	}
+	return l.syncNames()
+}
+
+// syncNames makes the names of the log's files durable, and the first time also the name of its directory. flushMu is
+// held.
+func (l *Log) syncNames() error {
 	err := l.syncDir(l.dir)
 	if err == nil && !l.parentSynced {
 		err = l.syncDir(filepath.Dir(l.dir))
 	}
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
+
+	if errors.Is(err, fs.ErrNotExist) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.newNames = true
+		l.newNames = true // The next flush tries again.
 		return &files.DamageError{File: l.dir, Reason: "directory is missing"}
-	case err != nil:
+	}
+	if err != nil {
 		return l.fail(files.WrapSync(l.dir, err))
 	}
+
 	l.parentSynced = true
 	return nil
 }
@@ -170,32 +219,45 @@ func (l *Log) syncDir(dir string) error {
 // store writes and syncs pages. If the segment index file is lost, store writes the pages to a new file, and the first
 // reader of an earlier page rebuilds the rest.
 func (f *flush) store(p newPages) error {
-	l, s, g := f.log, p.s, f.result.Geometry
-	first := p.pages[0].Number
-	f.newNames = f.newNames || first == 0
-	if first == 0 && !s.discardIndex() { // an old file may have bad sectors
-		return nil
+	l := f.log
+	s := p.seg
+	geometry := f.result.Geometry
+
+	// The first page always goes into a new file, because an old one may have bad sectors.
+	firstPage := p.pages[0].Number
+	newFile := firstPage == 0
+	if newFile {
+		f.newNames = true
+		gone := s.discardIndex()
+		if !gone {
+			return nil
+		}
 	}
-	_, err := s.indexFile.Acquire(first == 0)
+
+	// The file stays acquired, because the write and the sync must use the same descriptor.
+	_, err := s.indexFile.Acquire(newFile)
 	if files.DamageOf(err) != nil {
 		f.newNames = true
 		_, err = s.indexFile.Acquire(true)
 	}
-	if errors.Is(err, syscall.EIO) { // the pages stay in memory, and the next flush tries a new file
-		s.discardIndex()
+	if errors.Is(err, syscall.EIO) {
+		s.discardIndex() // The pages stay in memory, and the next flush tries a new file.
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	defer s.indexFile.Release() // the write and the sync must use one descriptor
-	b := make([]byte, 0, int64(len(p.pages))*g.PageBytes())
+	defer s.indexFile.Release()
+
+	b := make([]byte, 0, int64(len(p.pages))*geometry.PageBytes())
 	for _, page := range p.pages {
-		b = g.AppendPage(b, p.id, page)
+		b = geometry.AppendPage(b, p.id, page)
 	}
-	if err := s.indexFile.Write(false, b, first*g.PageBytes()); err != nil {
-		if files.DamageOf(badTail(s.indexFile, first*g.PageBytes(), err)) != nil {
-			s.discardIndex() // the next flush finds the file missing, and creates a new one
+
+	pos := firstPage * geometry.PageBytes()
+	if err := s.indexFile.Write(false, b, pos); err != nil {
+		if files.DamageOf(badTail(s.indexFile, pos, err)) != nil {
+			s.discardIndex() // The next flush finds the file missing, and creates a new one.
 			return nil
 		}
 		return err
@@ -203,13 +265,22 @@ func (f *flush) store(p newPages) error {
 	if err := l.env.IO.Do(iosched.Flush, int64(len(b)), s.indexFile.Sync); err != nil {
 		return err
 	}
+
+	s.notePagesStored(l, len(p.pages))
+	return nil
+}
+
+// notePagesStored records that n more pages are durable. It drops the stored pages from memory, unless a rebuild needs
+// them.
+func (s *segment) notePagesStored(l *Log, n int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.stored += int64(len(p.pages)); !s.rebuilding {
-		waiting := int(s.row.Tail.Number - s.stored)
-		s.recent = append([]*index.Page(nil), s.recent[len(s.recent)-waiting:]...)
+
+	s.stored += int64(n)
+	if !s.rebuilding {
+		unstored := int(s.row.Tail.Number - s.stored)
+		s.recent = append([]*index.Page(nil), s.recent[len(s.recent)-unstored:]...)
 	}
-	return nil
 }
 
 // discardIndex removes the segment index file, and reports whether it is gone. If the disk refuses
@@ -224,40 +295,64 @@ func (s *segment) discardIndex() bool {
 func (l *Log) Durable(c *Checkpoint) error {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
+
 	l.mu.Lock()
 	if l.closed {
 		l.mu.Unlock()
 		return ErrClosed
 	}
-	if c.repairs == l.repairs { // a later repair may have brought deleted records back
+	// The checkpoint's compaction progress is void after a repair, which may have brought deleted records back.
+	if c.repairs == l.repairs {
 		l.clean = max(l.clean, c.Cleaning.Clean)
 	}
-	due := slices.DeleteFunc(slices.Clone(l.retired), func(s *segment) bool { return s.omittedBy > c.flush })
+	stillListed := func(s *segment) bool { return s.omittedBy > c.flush }
+	obsolete := slices.DeleteFunc(slices.Clone(l.retired), stillListed)
 	l.mu.Unlock()
-	failed := removeSideFiles(l)
-	if !slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged }) {
-		failed = cmp.Or(failed, removeLeftovers(l))
+
+	firstErr := removeSideFiles(l)
+	damaged := slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged })
+	if !damaged {
+		err := removeLeftovers(l)
+		firstErr = cmp.Or(firstErr, err)
 	}
+
+	err := l.removeRetired(obsolete)
+	return cmp.Or(firstErr, err)
+}
+
+// removeRetired deletes the files of retired segments, or offers them for reuse. It tries all segments, and returns the
+// first error. Those that failed stay in the list of retired segments. flushMu is held.
+func (l *Log) removeRetired(obsolete []*segment) (firstErr error) {
 	removed := map[*segment]bool{}
-	for _, s := range due {
-		if free := s.forget(); s.damage == nil { // damage does not change in a retired segment
+	for _, s := range obsolete {
+		free := s.forget()
+		if s.damage == nil { // This needs no lock, because the field does not change in a retired segment.
 			l.env.Files.Reuse(free)
 		}
 		l.cursors.drop(s)
+
 		err := l.env.IO.Do(iosched.Housekeeping, 0, s.remove)
-		removed[s], failed = err == nil, cmp.Or(failed, err)
+		removed[s] = err == nil
+		firstErr = cmp.Or(firstErr, err)
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.retired = slices.DeleteFunc(l.retired, func(s *segment) bool { return removed[s] })
-	return failed
+	return firstErr
 }
 
-// exchangeLocked puts other segments in the place of segs[from:to], whose files stay until Durable.
-func (l *Log) exchangeLocked(from, to int, by []*segment) {
+// replaceLocked replaces segs[from:to] with other segments, or with none. It retires the old segments, whose files
+// stay until Durable.
+func (l *Log) replaceLocked(from, to int, replacements []*segment) {
 	for _, s := range l.segs[from:to] {
-		s.omittedBy, l.retired = l.flushes+1, append(l.retired, s)
+		s.omittedBy = l.flushes + 1
+		l.retired = append(l.retired, s)
 	}
-	l.segs, l.newNames = slices.Concat(l.segs[:from], by, l.segs[to:]), l.newNames || len(by) > 0
+
+	l.segs = slices.Concat(l.segs[:from], replacements, l.segs[to:])
+	if len(replacements) > 0 {
+		l.newNames = true
+	}
 	l.env.Changed()
 }

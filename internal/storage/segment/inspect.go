@@ -26,49 +26,64 @@ type Inspected struct {
 // names. Errors are *files.IOError.
 func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]string) ([]Inspected, error) {
 	disk := readOnly{fsys: fsys, renames: renames}
-	env := Env{Files: files.NewCache(disk, 0), Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Changed: func() {}}
-	env.NewID = func() uint64 { return 0 }  // no segment index is stored
-	env.Alone = func() bool { return true } // makes a survey report the corrupt offsets, not the whole file
+	env := Env{
+		Files:   files.NewCache(disk, 0),
+		Clock:   clock.System{},
+		Logger:  slog.New(slog.DiscardHandler),
+		Changed: func() {},
+		NewID:   func() uint64 { return 0 },  // Any id will do, because no segment index is stored.
+		Alone:   func() bool { return true }, // A survey then reports the corrupt offsets, not the whole file.
+	}
+
 	l := &Log{env: env, dir: filepath.Clean(dir), head: *m}
 	defer l.Close()
-	var list []Inspected
 	for _, row := range m.Rows {
 		l.segs = append(l.segs, newSegment(l, row))
 	}
+
+	var list []Inspected
 	for i, s := range l.segs {
-		x, stored := Inspected{Row: m.Rows[i], File: disk.present(s.log.Path())}, s.indexFile
-		if err := x.scrub(l); err != nil {
+		result := Inspected{Row: m.Rows[i], File: disk.present(s.log.Path())}
+		storedIndex := s.indexFile
+		if err := result.scrub(l); err != nil {
 			return nil, err
 		}
+
 		if size, err := statLog(s, 0); err == nil {
-			x.Surplus = max(size-s.row.End.Pos, 0)
+			result.Surplus = max(size-s.row.End.Pos, 0)
 		}
-		if s.indexFile != stored {
-			x.BadSeal = stored.Path()
+		if rebuilt := s.indexFile != storedIndex; rebuilt {
+			result.BadSeal = storedIndex.Path()
 		}
-		list = append(list, x)
+		list = append(list, result)
 	}
 	return list, nil
 }
 
+// scrub fills in Batches and Damage.
 func (x *Inspected) scrub(l *Log) error {
-	var whole *files.DamageError // corruption of the file as a whole, not of a block
+	var fileDamage *files.DamageError // corruption of the file as a whole, not of a block
 	end := x.Row.End.Offset
-	for c := l.Scrub(x.Row.Base, end); ; {
-		step, err := c.Step(chunkBytes)
+
+	scrubber := l.Scrub(x.Row.Base, end)
+	for {
+		step, err := scrubber.Step(chunkBytes)
 		if err != nil {
 			return err
 		}
 		if step.Done {
 			break
 		}
-		if x.Batches += step.Batches; step.From < step.To {
+
+		x.Batches += step.Batches
+		if step.From < step.To {
 			x.add(step.From, step.To, step.Damage)
 		} else {
-			whole = cmp.Or(whole, step.Damage)
+			fileDamage = cmp.Or(fileDamage, step.Damage)
 		}
 	}
-	x.add(end, end, whole)
+
+	x.add(end, end, fileDamage)
 	return nil
 }
 
@@ -78,11 +93,13 @@ func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 		return
 	}
 	cause.File = x.File
-	switch last := len(x.Damage) - 1; {
+
+	last := len(x.Damage) - 1
+	switch {
 	case last < 0 || x.Damage[last].To != from:
-		x.Damage = append(x.Damage, Damage{from, to, cause})
-	case from == to: // a short file explains the loss of its last blocks best
-		x.Damage[last].Cause = cause
+		x.Damage = append(x.Damage, Damage{From: from, To: to, Cause: cause})
+	case from == to:
+		x.Damage[last].Cause = cause // A short file is the best explanation for the loss of its last blocks.
 	default:
 		x.Damage[last].To = to
 	}
@@ -99,6 +116,7 @@ func (r readOnly) OpenReadWrite(path string) (vfs.File, error) { return r.fsys.O
 
 func (r readOnly) Stat(path string) (vfs.FileInfo, error) { return r.fsys.Stat(r.present(path)) }
 
+// present returns the current path of a file that the manifest lists.
 func (r readOnly) present(path string) string {
 	dir, name := filepath.Split(path)
 	return dir + cmp.Or(r.renames[name], name)

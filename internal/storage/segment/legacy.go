@@ -27,29 +27,30 @@ type legacy struct {
 	refuted       atomic.Bool     // a repair that reused local blocks did not match the row's checksum
 }
 
-// surveyBytes is read by one step of a survey.
+// surveyBytes is how much one step of a survey reads.
 const surveyBytes = 1 << 20
 
 // lacksIndex reports whether the segment has no segment index at all. Log.mu is held.
 func (s *segment) lacksIndex() bool { return s.row.Unindexed != nil }
 
-// survey advances the scan that builds the segment's index by about most bytes. If again is true, it also rescans a
+// survey advances the scan that builds the segment's index by about maxBytes. If again is true, it also rescans a
 // segment in which an earlier scan found corruption. Errors are *files.IOError and ErrReplaced.
-func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool, err error) {
+func (s *segment) survey(l *Log, maxBytes int64, again bool) (read int64, done bool, err error) {
 	s.rebuildMu.Lock()
 	defer s.rebuildMu.Unlock()
+
 	l.mu.RLock()
-	u := s.legacy
+	old := s.legacy
 	head := l.head
 	wanted := again || s.lacksIndex()
 	l.mu.RUnlock()
-	if u == nil || !wanted {
+	if old == nil || !wanted {
 		return 0, true, nil
 	}
 
-	if u.survey == nil {
+	if old.survey == nil {
 		if _, err := statLog(s, 0); err == nil {
-			s.log.CloseIdle() // the name may lead to a restored file
+			s.log.CloseIdle() // The name may lead to a restored file.
 		}
 		size, err := s.log.Size()
 		if isDamage(err) {
@@ -57,13 +58,14 @@ func (s *segment) survey(l *Log, most int64, again bool) (read int64, done bool,
 		} else if err != nil {
 			return 0, false, s.surveyError(err)
 		}
-		u.survey = upgrade.NewSurvey(head, u.row, &s.log, size, l.env.Alone != nil && l.env.Alone())
+		alone := l.env.Alone != nil && l.env.Alone()
+		old.survey = upgrade.NewSurvey(head, old.row, &s.log, size, alone)
 	}
 
-	s.checked.forget() // the survey brings corrupt bytes into the page cache too
-	read, result, err := u.survey.Step(most)
+	s.checked.forget() // The survey brings corrupt bytes into the page cache too.
+	read, result, err := old.survey.Step(maxBytes)
 	if result != nil || err != nil {
-		u.survey = nil
+		old.survey = nil
 	}
 	if result != nil {
 		s.installIndex(l, result)
@@ -141,6 +143,7 @@ func (x Indexer) Pending() bool {
 func (x Indexer) Step() (busy, indexed bool, err error) {
 	now := x.Log.env.Clock.Now()
 	return x.step(func(segs []*segment) *segment {
+		// Retention waits for a segment that has expired, or whose age is unknown.
 		age := x.Log.cfg.RetentionAge
 		for _, s := range segs {
 			newest := s.time()
@@ -153,6 +156,7 @@ func (x Indexer) Step() (busy, indexed bool, err error) {
 				return s
 			}
 		}
+
 		for _, s := range slices.Backward(segs) {
 			if s.lacksIndex() {
 				return s
@@ -165,17 +169,29 @@ func (x Indexer) Step() (busy, indexed bool, err error) {
 // StepForTime works on a segment index that Log.OffsetForTimestamp needs or, if ts is negative, Log.MaxTimestamp. Those
 // lookups may need many indexes, and can't be interrupted.
 func (x Indexer) StepForTime(ts int64) (busy bool, err error) {
-	busy, _, err = x.step(func(segs []*segment) (newest *segment) {
+	busy, _, err = x.step(func(segs []*segment) *segment {
+		if ts < 0 {
+			return withLargestTimestamp(segs)
+		}
 		for _, s := range segs {
-			if ts >= 0 && s.row.End.Time >= ts {
+			if s.row.End.Time >= ts {
 				return s
-			} else if ts < 0 && (newest == nil || s.row.End.Time > newest.row.End.Time) {
-				newest = s
 			}
 		}
-		return newest
+		return nil
 	})
 	return busy, err
+}
+
+// withLargestTimestamp returns the first segment with the largest timestamp, or nil if there is no segment. Log.mu is
+// held.
+func withLargestTimestamp(segs []*segment) (found *segment) {
+	for _, s := range segs {
+		if found == nil || s.row.End.Time > found.row.End.Time {
+			found = s
+		}
+	}
+	return found
 }
 
 // step advances the survey of the segment that choose returns under Log.mu, if it lacks a segment
@@ -187,6 +203,7 @@ func (x Indexer) step(choose func([]*segment) *segment) (busy, indexed bool, err
 		s := choose(v.segs)
 		busy = s != nil && s.lacksIndex()
 		l.mu.RUnlock()
+
 		if busy {
 			_, indexed, err = s.survey(l, surveyBytes, false)
 		}
@@ -201,6 +218,7 @@ func removeSideFiles(l *Log) error {
 	if !l.sideFiles.Load() {
 		return nil
 	}
+
 	fsys := l.env.Files.FS()
 	names, err := fsys.List(l.dir)
 	for _, name := range names {
@@ -208,6 +226,7 @@ func removeSideFiles(l *Log) error {
 			err = errors.Join(err, removeFile(fsys, filepath.Join(l.dir, name)))
 		}
 	}
+
 	l.sideFiles.Store(err != nil)
 	return files.WrapIO("list", l.dir, err)
 }

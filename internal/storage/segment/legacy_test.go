@@ -195,9 +195,13 @@ func TestEveryByteSectorAndFileOfAnOlderReleaseMayBeDamaged(t *testing.T) {
 		if !o.summed {
 			return
 		}
+
+		// There are three faults for each byte of each file, and each needs a whole upgrade, so only a sample runs. The
+		// stride is a prime, so that the sample has every kind of fault: see sampled.
+		const stride = 307
 		peer, faults := firstStart(o.copy(), o.model), o.singleFaults()
 		for i, x := range faults {
-			if !sampled(i, 307) {
+			if !sampled(i, stride) {
 				continue
 			}
 			d, f := o.copy(), o.fixture

@@ -42,16 +42,17 @@ type Log struct {
 	env     Env
 	dir     string
 	cursors cursors
-	opaque  struct{ next, count atomic.Int64 } // see noteOpaque
+	opaque  struct{ next, count atomic.Int64 } // limits the warnings of noteOpaque
 
 	sideFiles atomic.Bool // the directory has side files of an older release (upgrade.IsSideFile)
 
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable
-	appendMu     sync.Mutex // held while the active segment grows or ends
-	linkWarned   bool
 
-	mu        sync.RWMutex
+	appendMu   sync.Mutex // held while the active segment grows or ends
+	linkWarned bool       // a failure to hard-link an extent has been logged
+
+	mu        sync.RWMutex // guards the remaining fields
 	cfg       Config
 	head      manifest.Manifest // without Rows; its Geometry never changes
 	segs      []*segment        // copied when a segment is removed, so that readers may keep the slice
@@ -61,9 +62,9 @@ type Log struct {
 	flushes   int64             // number of flushes that have begun
 	repairs   int               // number of repairs that were installed
 	clean     int64             // see State.DurableClean
-	stall     stall
-	appended  manifest.Epochs // leader epochs appended since the last RepairAll began; nil before that
-	failed    error
+	stall     stall             // where an undecodable batch holds up compaction
+	appended  manifest.Epochs   // leader epochs appended since the last RepairAll began; nil before that
+	failed    error             // the write or sync error after which the log accepts no more writes
 	closed    bool
 }
 
@@ -85,10 +86,17 @@ type State struct {
 func (l *Log) State() State {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
+
 	st := State{
-		Start: l.head.Start, End: l.endLocked(), Cleaning: l.head.Cleaning,
-		DurableClean: l.clean, Repairs: l.repairs, Diverged: l.head.Diverged, Failure: l.failed,
+		Start:        l.head.Start,
+		End:          l.endLocked(),
+		Cleaning:     l.head.Cleaning,
+		DurableClean: l.clean,
+		Repairs:      l.repairs,
+		Diverged:     l.head.Diverged,
+		Failure:      l.failed,
 	}
+
 	st.ClosedEnd = st.End
 	if s := active(l.segs); s != nil {
 		st.ClosedEnd = s.row.Base
@@ -99,6 +107,7 @@ func (l *Log) State() State {
 	return st
 }
 
+// endLocked returns the log end offset.
 func (l *Log) endLocked() int64 {
 	if n := len(l.segs); n > 0 {
 		return l.segs[n-1].row.End.Offset
@@ -147,10 +156,12 @@ func (l *Log) fail(err error) error {
 	if err == nil || files.DiskFull(err) || files.DamageOf(err) != nil {
 		return err
 	}
+
 	l.mu.Lock()
 	first := l.failed == nil
 	l.failed = cmp.Or(l.failed, err)
 	l.mu.Unlock()
+
 	if first {
 		l.env.Logger.Error("segment log failed", "dir", l.dir, "error", err)
 	}
@@ -165,10 +176,12 @@ func (l *Log) Close() (free []files.OldFile) {
 	defer l.flushMu.Unlock()
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
+
 	l.mu.Lock()
 	all := slices.Concat(l.segs, l.retired)
 	l.closed = true
 	l.mu.Unlock()
+
 	for _, s := range all {
 		free = append(free, s.forget()...)
 	}
@@ -181,9 +194,15 @@ const maxOpaque = 100
 // noteOpaque logs that the records of a batch can't be read although it is intact. It logs only a batch with a higher
 // offset than all batches logged before, because every compaction pass reads the same batches again.
 func (l *Log) noteOpaque(h record.Header, err error) {
-	if err != nil && h.BaseOffset >= l.opaque.next.Load() && l.opaque.count.Add(1) <= maxOpaque {
-		l.opaque.next.Store(h.BaseOffset + 1)
-		l.env.Logger.Warn("a batch holds records that can't be read, as its producer sent them; it is kept and served as it is",
-			"offset", h.BaseOffset, "last", h.LastOffset(), "compression", h.Codec().String(), "reason", err)
+	if err == nil || h.BaseOffset < l.opaque.next.Load() {
+		return
 	}
+	count := l.opaque.count.Add(1)
+	if count > maxOpaque {
+		return
+	}
+
+	l.opaque.next.Store(h.BaseOffset + 1)
+	l.env.Logger.Warn("a batch holds records that can't be read, as its producer sent them; it is kept and served as it is",
+		"offset", h.BaseOffset, "last", h.LastOffset(), "compression", h.Codec().String(), "reason", err)
 }

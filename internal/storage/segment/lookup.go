@@ -13,47 +13,68 @@ import (
 // if compaction has removed records and their marker. Errors are those of Read.
 func (l *Log) Aborted(from, to int64) (list []index.Aborted, err error) {
 	err = l.withView(func(v view) (err error) {
-		if err = v.holds(from); err == nil {
-			list, err = v.aborted(from, to)
+		if err := v.holds(from); err != nil {
+			return err
 		}
+		list, err = v.aborted(from, to)
 		return err
 	})
 	return list, err
 }
 
+// aborted implements Log.Aborted. It goes through the abort markers from the offset from on, one index page at a time,
+// until a marker shows that no later transaction has records below to.
 func (v view) aborted(from, to int64) (list []index.Aborted, err error) {
+	if from >= to {
+		return nil, nil
+	}
+
 	var r reader
-	for at := from; at < v.end && from < to; {
+	for at := from; at < v.end; {
 		if at >= r.index.End.Offset {
 			r = v.reader(at)
 		}
+
+		// A legacy segment that certainly has no abort markers needs no survey.
 		if r.lacksIndex && !r.legacy.row.Unindexed.MayAbort {
 			at = r.index.End.Offset
 			continue
 		}
-		var next []index.Aborted
-		if err := r.withIndex(func() (err error) { next, err = r.index.AbortedFrom(at); return err }); err != nil {
+
+		page, err := r.abortedFrom(at)
+		if err != nil {
 			return nil, err
 		}
-		at = r.index.End.Offset
+		at = r.index.End.Offset // If the segment has no more markers, the next one follows.
+
+		// The lookup fails if it would have to pass offsets at which corruption may have hidden a marker.
 		mayMissAborts := from < r.unknownAborts.To
-		if mayMissAborts && len(next) == 0 {
+		if mayMissAborts && len(page) == 0 {
 			return nil, r.seg.damageAt(r.unknownAborts)
 		}
-		for _, x := range next {
-			if mayMissAborts && x.Last >= r.unknownAborts.From {
+		for _, txn := range page {
+			if mayMissAborts && txn.Last >= r.unknownAborts.From {
 				return nil, r.seg.damageAt(r.unknownAborts)
 			}
-			if x.First < to {
-				list = append(list, x)
+			if txn.First < to {
+				list = append(list, txn)
 			}
-			if x.Stable >= to {
+			if txn.Stable >= to {
 				return list, nil
 			}
-			at = x.Last + 1
+			at = txn.Last + 1
 		}
 	}
 	return list, nil
+}
+
+// abortedFrom is index.Index.AbortedFrom. It rebuilds the segment index if that is necessary.
+func (r *reader) abortedFrom(offset int64) (list []index.Aborted, err error) {
+	err = r.withIndex(func() (err error) {
+		list, err = r.index.AbortedFrom(offset)
+		return err
+	})
+	return list, err
 }
 
 // Found is the record that a lookup by time has found. All fields are -1 if there is none.
@@ -63,19 +84,22 @@ type Found struct {
 	Epoch     int32 // the leader epoch of the record
 }
 
-var notFound = Found{-1, record.NoTimestamp, -1}
+var notFound = Found{Offset: -1, Timestamp: record.NoTimestamp, Epoch: -1}
 
 // OffsetForTimestamp returns the first record from the log start to below limit whose timestamp is
 // ts or later. Errors are *files.DamageError, *files.IOError and ErrClosed.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (found Found, err error) {
 	err = l.withView(func(v view) (err error) {
 		found = notFound
-		for at := v.start; at < min(limit, v.end) && found == notFound && err == nil; {
+		for at := v.start; at < min(limit, v.end); {
 			r := v.reader(at)
 			found, err = r.firstSince(max(ts, 0), at, limit)
+			if err != nil || found != notFound {
+				return err
+			}
 			at = r.index.End.Offset
 		}
-		return err
+		return nil
 	})
 	return found, err
 }
@@ -85,7 +109,9 @@ func (l *Log) OffsetForTimestamp(ts, limit int64) (found Found, err error) {
 func (l *Log) MaxTimestamp(limit int64) (best Found, err error) {
 	err = l.withView(func(v view) error {
 		best = notFound
-		for end := min(limit, v.end); end > v.start; { // the newest first, so that most others are skipped
+
+		// The newest segment comes first, so that most of the others can be skipped.
+		for end := min(limit, v.end); end > v.start; {
 			r := v.reader(end - 1)
 			if r.index.End.Time >= max(best.Timestamp, 0) {
 				found, err := r.newest(v.start, end)
@@ -111,26 +137,35 @@ func (r *reader) firstSince(ts, from, limit int64) (Found, error) {
 	if err := r.ensureIndex(); err != nil {
 		return notFound, err
 	}
+
 	r.at = r.index.Before(ts)
 	return r.scan(ts, from, limit, false)
 }
 
 // newest is MaxTimestamp for the offsets [from, limit) of the reader's segment. The segment index
-// knows the largest timestamp before the last block. Only if the record with that timestamp is
-// deleted must all blocks be read.
+// knows the largest timestamp before each block, so there are three steps:
+//
+//  1. It scans the last block. A record there wins if it is newer than all earlier blocks.
+//  2. Otherwise it looks up the first record with the largest timestamp of the earlier blocks.
+//  3. If that record lies below the offset from, it scans all blocks.
 func (r *reader) newest(from, limit int64) (Found, error) {
-	last, _, err := r.block(limit - 1)
+	lastBlock, _, err := r.block(limit - 1)
 	if err != nil {
 		return notFound, err
 	}
-	r.at = last
-	found, err := r.scan(max(last.Time, 0), from, limit, true)
-	if err != nil || found.Timestamp > last.Time || last.Time < 0 {
+	earlierMax := lastBlock.Time
+
+	r.at = lastBlock
+	found, err := r.scan(max(earlierMax, 0), from, limit, true)
+	if err != nil || found.Timestamp > earlierMax || earlierMax < 0 {
 		return found, err
 	}
-	if found, err = r.firstSince(last.Time, from, limit); err != nil || found != notFound {
+
+	found, err = r.firstSince(earlierMax, from, limit)
+	if err != nil || found != notFound {
 		return found, err
 	}
+
 	r.at = r.index.Start()
 	return r.scan(0, from, limit, true)
 }
@@ -140,13 +175,17 @@ func (r *reader) newest(from, limit int64) (Found, error) {
 // of a batch can't be decoded, the first of them is given the timestamp in the batch's header.
 func (r *reader) scan(ts, from, limit int64, largest bool) (found Found, err error) {
 	found = notFound
-	err = r.each(from, limit, func(h record.Header, b []byte) bool {
-		if h.Count == 0 || h.MaxTimestamp < max(ts, found.Timestamp) && !r.index.WrongTimes {
+	err = r.each(from, limit, func(h record.Header, b []byte) (more bool) {
+		tooOld := !r.index.WrongTimes && h.MaxTimestamp < max(ts, found.Timestamp)
+		if h.Count == 0 || tooOld {
 			return true
 		}
-		err := index.EachTime(h, b, from, func(offset, t int64) {
-			if offset < limit && t >= ts && (found == notFound || largest && t > found.Timestamp) {
-				found = Found{offset, t, h.LeaderEpoch}
+
+		err := index.EachTime(h, b, from, func(offset, timestamp int64) {
+			matches := offset < limit && timestamp >= ts
+			better := found == notFound || (largest && timestamp > found.Timestamp)
+			if matches && better {
+				found = Found{Offset: offset, Timestamp: timestamp, Epoch: h.LeaderEpoch}
 			}
 		})
 		if err != nil {

@@ -20,7 +20,7 @@ import (
 //  2. It truncates the bytes that were written after the manifest's end.
 //  3. It deletes the files of segments that m does not list.
 //
-// A corrupt log skips step 2, because its files may only have been mixed up. If one is missing or
+// A corrupt log skips step 2, because its files may only have been mixed up. If a file is missing or
 // empty, step 3 waits until the log is healthy again.
 //
 // m must be durable or come from package upgrade. Otherwise a power cut may bring back a manifest
@@ -28,7 +28,9 @@ import (
 // any more. Errors are *files.IOError. Corruption is not an error: see Log.Damage.
 func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	l := &Log{env: env, dir: filepath.Clean(dir), cfg: cfg.WithDefaults(), head: *m, clean: m.Cleaning.Clean}
-	l.head.Rows, l.head.Epochs = nil, slices.Clip(m.Epochs)
+	l.head.Rows = nil
+	l.head.Epochs = slices.Clip(m.Epochs)
+
 	fsys := env.Files.FS()
 	names, err := fsys.List(l.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -37,37 +39,30 @@ func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	if err != nil {
 		return nil, files.WrapIO("list", l.dir, err)
 	}
+
 	l.sideFiles.Store(slices.ContainsFunc(names, upgrade.IsSideFile))
-	if l.sideFiles.Load() && len(m.Rows) > 0 { // the older release may have been killed after a rename
-		l.newNames, l.parentSynced = true, true
+	if l.sideFiles.Load() && len(m.Rows) > 0 {
+		// The older release may have been killed after a rename, so the first flush syncs the directory.
+		l.newNames = true
+		l.parentSynced = true
 	}
-	var long []*segment
-	complete := true
-	for _, row := range m.Rows {
-		row.Tail.Blocks, row.Tail.Aborts = slices.Clip(row.Tail.Blocks), slices.Clip(row.Tail.Aborts)
-		s := newSegment(l, row)
-		s.log.NoteSent(s.created) // an earlier process may have sent parts of it just before it ended
-		size, err := statLog(s, row.End.Pos)
-		if s.damage = files.DamageOf(err); s.damage == nil && err != nil {
-			return nil, err
-		}
-		complete, s.resumed = complete && (s.damage == nil || size > 0), !row.Closed
-		if s.damage == nil && row.Damaged {
-			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was marked as corrupt before the restart"}
-		}
-		if row.Shared || size > row.End.Pos && !row.Closed { // an extent's truncation may not be durable yet
-			long = append(long, s)
-		}
-		l.segs = append(l.segs, s)
+
+	tooLong, allPresent, err := loadSegments(l, m.Rows)
+	if err != nil {
+		return nil, err
 	}
+
 	damaged := len(l.Damage()) > 0
-	if damaged || m.Cleaning.Holes > m.End() { // for the second case see AllowHoles
+	expectsHoles := m.Cleaning.Holes > m.End() // AllowHoles explains why the segment must not stay active then.
+	if damaged || expectsHoles {
 		active(l.segs).close(m.Geometry)
 	}
-	if l.leftovers = unlisted(l, names); !damaged {
-		err = cutTails(long)
+
+	l.leftovers = unlisted(l, names)
+	if !damaged {
+		err = truncateTails(tooLong)
 	}
-	if err == nil && complete {
+	if err == nil && allPresent {
 		err = removeLeftovers(l)
 	}
 	if err != nil {
@@ -75,6 +70,41 @@ func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// loadSegments is step 1 of Open: it adds a segment to the log for each row. tooLong has the segments whose files may
+// have bytes after the row's end. allPresent is false if a corrupt segment's file is missing or empty.
+func loadSegments(l *Log, rows []manifest.Row) (tooLong []*segment, allPresent bool, err error) {
+	allPresent = true
+	for _, row := range rows {
+		// Appends must not write to the arrays of the caller's manifest.
+		row.Tail.Blocks = slices.Clip(row.Tail.Blocks)
+		row.Tail.Aborts = slices.Clip(row.Tail.Aborts)
+
+		s := newSegment(l, row)
+		s.resumed = !row.Closed
+		s.log.NoteSent(s.created) // An earlier process may have sent parts of the file just before it ended.
+
+		size, err := statLog(s, row.End.Pos)
+		s.damage = files.DamageOf(err)
+		if err != nil && s.damage == nil {
+			return nil, false, err
+		}
+		if s.damage != nil && size <= 0 {
+			allPresent = false
+		}
+		if s.damage == nil && row.Damaged {
+			s.damage = &files.DamageError{File: s.log.Path(), Reason: "it was marked as corrupt before the restart"}
+		}
+
+		// An extent counts whatever its size, because its truncation may not be durable yet.
+		hasLaterAppends := !row.Closed && size > row.End.Pos
+		if row.Shared || hasLaterAppends {
+			tooLong = append(tooLong, s)
+		}
+		l.segs = append(l.segs, s)
+	}
+	return tooLong, allPresent, nil
 }
 
 // statLog returns the length of the file that has the segment's name. It reports corruption if
@@ -93,11 +123,14 @@ func statLog(s *segment, size int64) (int64, error) {
 	return info.Size, files.WrapIO("stat", path, err)
 }
 
-// cutTails is step 2 of Open. If a power cut undoes it, the next start repeats it.
-func cutTails(long []*segment) error {
-	for _, s := range long {
-		err := badTail(&s.log, s.row.End.Pos, s.log.TruncateAtStart(s.row.End.Pos))
-		s.dirty, s.damage = err == nil, files.DamageOf(err)
+// truncateTails is step 2 of Open. If a power cut undoes it, the next start repeats it.
+func truncateTails(tooLong []*segment) error {
+	for _, s := range tooLong {
+		err := s.log.TruncateAtStart(s.row.End.Pos)
+		err = badTail(&s.log, s.row.End.Pos, err)
+
+		s.dirty = err == nil
+		s.damage = files.DamageOf(err)
 		if err != nil && s.damage == nil {
 			return err
 		}
@@ -109,10 +142,13 @@ func cutTails(long []*segment) error {
 func unlisted(l *Log, names []string) (rest []string) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
+
 	listed := make(map[string]bool, 2*len(l.segs))
 	for _, s := range slices.Concat(l.segs, l.retired) {
-		listed[s.log.Name()], listed[s.indexFile.Name()] = true, s.stored > 0
+		listed[s.log.Name()] = true
+		listed[s.indexFile.Name()] = s.stored > 0
 	}
+
 	for _, name := range names {
 		if !listed[name] && manifest.IsSegmentFile(name) {
 			rest = append(rest, name)
@@ -121,25 +157,30 @@ func unlisted(l *Log, names []string) (rest []string) {
 	return rest
 }
 
-// removeLeftovers is step 3 of Open. Later callers hold Log.flushMu. A file that can't be removed
-// harms nothing, and stays in the list. The only error is a full disk, which a replay would meet
-// too.
+// removeLeftovers is step 3 of Open. Later callers hold Log.flushMu. A file that can't be removed does no harm, and
+// stays in the list. Only a full disk is returned as an error, because a replay would fail on it too.
 func removeLeftovers(l *Log) error {
 	if len(l.leftovers) == 0 {
 		return nil
 	}
+
+	// The names are checked again, because a listed segment may have written an index file with one of them since Open.
 	var kept []string
 	end := l.State().End
-	for _, name := range unlisted(l, l.leftovers) { // a listed segment may have written an index file of this name since
-		if err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name)); files.DiskFull(err) {
+	for _, name := range unlisted(l, l.leftovers) {
+		err := removeFile(l.env.Files.FS(), filepath.Join(l.dir, name))
+		switch {
+		case files.DiskFull(err):
 			return err
-		} else if err != nil {
+		case err != nil:
 			l.env.Logger.Error("removing old segments", "error", err)
 			kept = append(kept, name)
-		} else if filepath.Ext(name) == manifest.Log && name < files.Name(end, "") { // replay restores later segments
+		case filepath.Ext(name) == manifest.Log && name < files.Name(end, ""):
+			// Segments from the log end on are not worth a message, because the replay restores them.
 			l.env.Logger.Info("removed a segment that the checkpoint does not list", "dir", l.dir, "file", name, "checkpoint", end)
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.leftovers = kept

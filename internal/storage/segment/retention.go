@@ -31,28 +31,47 @@ func (u Uploads) RecentStart(now time.Time, cfg Config) int64 {
 // kept because that time is in the future, retentionStart also returns the segment and its timestamp, but only once per
 // segment.
 func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (start int64, future *segment, until int64) {
-	reading := l.env.Clock.Now()
-	present := max(now, reading.UnixMilli()) // now lags while deletion is postponed.
+	clockTime := l.env.Clock.Now()
+	present := max(now, clockTime.UnixMilli()) // now lags while deletion is postponed.
+	limitsSize := cfg.RetentionBytes >= 0
+	limitsAge := cfg.RetentionAge >= 0
+	allowedLead := max(index.PlausibleSpread, cfg.Scheduled.Milliseconds())
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	start, rest := l.head.Start, int64(0)
+
+	var bytesAfter int64 // the size of the segments after s
 	for _, s := range l.segs {
-		rest += s.row.End.Pos
+		bytesAfter += s.row.End.Pos
 	}
+
+	start = l.head.Start
 	for _, s := range l.segs {
-		rest -= s.row.End.Pos
-		switch age := s.aging(l, now, reading).age(since(s)); {
-		case s.lacksIndex() && (cfg.RetentionBytes < 0 || rest < cfg.RetentionBytes):
-			return start, nil, 0 // its timestamp is unverified until its segment index is built
-		case s.row.End.Pos == 0 && s.legacy == nil:
-		case cfg.RetentionBytes >= 0 && rest >= cfg.RetentionBytes, cfg.RetentionAge >= 0 && age > cfg.RetentionAge.Milliseconds():
+		bytesAfter -= s.row.End.Pos
+		age := s.aging(l, now, clockTime).age(since(s))
+		overSize := limitsSize && bytesAfter >= cfg.RetentionBytes
+		overAge := limitsAge && age > cfg.RetentionAge.Milliseconds()
+
+		// A legacy segment's timestamp is unverified until its index is built, so only the size limit can delete it.
+		if s.lacksIndex() && !overSize {
+			break
+		}
+		// An empty segment neither moves the log start nor protects the segments after it.
+		if s.row.End.Pos == 0 && s.legacy == nil {
+			continue
+		}
+		if overSize || overAge {
 			start = s.row.End.Offset
-		case cfg.RetentionAge >= 0 && since(s)-present > max(index.PlausibleSpread, cfg.Scheduled.Milliseconds()) && !s.warned:
+			continue
+		}
+
+		// This segment stays, and so do all after it.
+		inFuture := limitsAge && since(s)-present > allowedLead
+		if inFuture && !s.warned {
 			s.warned = true
 			return start, s, s.time()
-		default:
-			return start, nil, 0
 		}
+		break
 	}
 	return start, nil, 0
 }
@@ -64,8 +83,11 @@ func (l *Log) SetStart(offset int64) {
 	defer l.appendMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if offset = min(offset, l.endLocked()); offset > l.head.Start {
-		l.head.Start, l.head.Epochs = offset, l.head.Epochs.From(offset)
+
+	offset = min(offset, l.endLocked())
+	if offset > l.head.Start {
+		l.head.Start = offset
+		l.head.Epochs = l.head.Epochs.From(offset)
 		l.trimLocked()
 	}
 }
@@ -73,6 +95,6 @@ func (l *Log) SetStart(offset int64) {
 // trimLocked retires the segments below the log start.
 func (l *Log) trimLocked() {
 	if n := segmentAt(l.segs, l.head.Start); n > 0 {
-		l.exchangeLocked(0, n, nil)
+		l.replaceLocked(0, n, nil)
 	}
 }

@@ -9,16 +9,19 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 )
 
-// Scrubber checks segments: their names, their pages, and their blocks from the log start on. It
-// flags a corrupt segment, and clears the flag of one that passes. So a restored file, or one whose
-// corruption lies below the log start, needs no repair. It is not safe for concurrent use.
+// Scrubber verifies segments: that their files exist, the pages of their indexes, and their blocks
+// from the log start on. It flags a corrupt segment, and clears the flag of one that passes. So a
+// restored file, or one whose corruption lies below the log start, needs no repair. It is not safe
+// for concurrent use.
 type Scrubber struct {
 	log      *Log
-	next, to int64  // the segments with offsets in [next, to) remain to be checked
-	r        reader // reads the current segment; zero between segments
-	findings int    // segment.findings when the check of the current segment began
-	uncached bool   // the segment is closed, so its bytes are dropped from the page cache before and after each read
+	next, to int64 // the segments with offsets in [next, to) remain to be checked
 	buf      []byte
+
+	// These fields describe the current segment.
+	reader   reader // zero between segments
+	findings int    // segment.findings when the check of the segment began
+	uncached bool   // the segment is closed, so its bytes are dropped from the page cache before and after each read
 }
 
 // Scrubbed is the result of one step.
@@ -36,50 +39,74 @@ func (l *Log) Scrub(from, to int64) *Scrubber {
 	return &Scrubber{log: l, next: from, to: min(to, l.State().End)}
 }
 
-// Step reads about most bytes. Errors are ErrClosed and *files.IOError. After the latter the pass
+// Step reads about maxBytes. Errors are ErrClosed and *files.IOError. After the latter the pass
 // goes on with the next segment.
-func (c *Scrubber) Step(most int64) (out Scrubbed, err error) {
-	err = c.log.withView(func(v view) (err error) {
-		out, c.next = Scrubbed{}, max(c.next, v.start)
-		switch {
-		case c.r.seg != nil && c.next < c.r.index.End.Offset:
-			err = c.read(min(most, chunkBytes), &out)
-		case c.r.seg != nil:
-			c.leave()
-		case c.next < c.to:
-			err = c.enter(v, most, &out)
-		default:
-			out.Done = true
-		}
-		if out.Damage = files.DamageOf(err); out.Damage != nil || err == nil {
-			return nil
-		}
-		if !errors.Is(err, ErrReplaced) {
-			c.next = c.r.index.End.Offset
-		}
-		c.r = reader{}
-		return err
+func (c *Scrubber) Step(maxBytes int64) (out Scrubbed, err error) {
+	err = c.log.withView(func(v view) error {
+		out = Scrubbed{}
+		return c.step(v, maxBytes, &out)
 	})
 	return out, err
 }
 
-// enter begins to check the next segment. It reopens the segment's files, because they may have been replaced on the
-// disk. A file that has been deleted stays open, so that a repair can still copy from it.
-func (c *Scrubber) enter(v view, most int64, out *Scrubbed) (err error) {
-	if c.r = v.reader(c.next); c.r.legacy != nil {
-		var done bool
-		if out.Bytes, done, err = c.r.seg.survey(c.log, most, true); err != nil {
+// step is one attempt of Step.
+func (c *Scrubber) step(v view, maxBytes int64, out *Scrubbed) (err error) {
+	c.next = max(c.next, v.start)
+	inSegment := c.reader.seg != nil
+	switch {
+	case inSegment && c.next < c.reader.index.End.Offset:
+		err = c.readBlocks(min(maxBytes, chunkBytes), out)
+	case inSegment:
+		c.endSegment()
+	case c.next < c.to:
+		err = c.beginSegment(v, maxBytes, out)
+	default:
+		out.Done = true
+	}
+
+	// Corruption is a result of the step, not an error.
+	out.Damage = files.DamageOf(err)
+	if err == nil || out.Damage != nil {
+		return nil
+	}
+
+	// If the segment was replaced, the next attempt checks its replacement. After other errors the segment is skipped.
+	if !errors.Is(err, ErrReplaced) {
+		c.next = c.reader.index.End.Offset
+	}
+	c.reader = reader{}
+	return err
+}
+
+// beginSegment begins to check the next segment, with its file's length and its index. It reopens the segment's files,
+// because they may have been replaced on the disk. A file that has been deleted stays open, so that a repair can still
+// copy from it.
+func (c *Scrubber) beginSegment(v view, maxBytes int64, out *Scrubbed) error {
+	l := c.log
+	c.reader = v.reader(c.next)
+
+	// A legacy segment is surveyed first, which may take many steps.
+	if c.reader.legacy != nil {
+		read, done, err := c.reader.seg.survey(l, maxBytes, true)
+		out.Bytes = read
+		if err != nil {
 			return err
-		} else if !done {
-			c.r = reader{}
+		}
+		if !done {
+			c.reader = reader{}
 			return nil
 		}
-		c.r = v.reader(c.next)
+		c.reader = v.reader(c.next)
 	}
-	l, r, s := c.log, &c.r, c.r.seg
+
+	r := &c.reader
+	s := r.seg
 	l.mu.RLock()
-	c.next, c.findings, c.uncached = r.index.Base, s.findings, s.row.Closed
+	c.next = r.index.Base
+	c.findings = s.findings
+	c.uncached = s.row.Closed
 	l.mu.RUnlock()
+
 	size, err := statLog(s, r.index.End.Pos)
 	if err == nil || size > 0 {
 		s.log.CloseIdle()
@@ -87,52 +114,75 @@ func (c *Scrubber) enter(v view, most int64, out *Scrubbed) (err error) {
 	if err != nil {
 		return r.classifyError(err)
 	}
+
+	// The files may have been restored, so a rebuild that has failed is worth another attempt.
 	s.rebuildMu.Lock()
 	s.rebuildErr = nil
 	s.indexFile.CloseIdle()
 	s.rebuildMu.Unlock()
+
 	return r.withIndex(r.index.Verify)
 }
 
-func (c *Scrubber) read(most int64, out *Scrubbed) error {
-	r := &c.r
+// readBlocks verifies about maxBytes of the current segment. If the first block is corrupt, it reports that block's
+// offsets, and moves past them.
+func (c *Scrubber) readBlocks(maxBytes int64, out *Scrubbed) error {
+	r := &c.reader
 	r.class = iosched.Scrub
+
 	from, to, err := r.block(c.next)
 	if err == nil {
-		if r.at = from; c.uncached {
-			n := max(most, to.Pos-from.Pos)
-			r.seg.dropCache(from.Pos, n)
-			defer r.seg.dropCache(from.Pos, n)
+		r.at = from
+		if c.uncached {
+			size := max(maxBytes, to.Pos-from.Pos)
+			r.seg.dropCache(from.Pos, size)
+			defer r.seg.dropCache(from.Pos, size)
 		}
-		c.buf, err = r.read(c.buf[:0], most, math.MaxInt64)
+		c.buf, err = r.read(c.buf[:0], maxBytes, math.MaxInt64)
 	}
+
 	out.From = c.next
 	if err == nil {
 		to = r.at
 		for h := range batchesOf(c.buf) {
 			if h.LastOffset() >= c.next {
-				out.From, out.Sum = min(out.From, h.BaseOffset), out.Sum+record.Sum(h)
+				out.From = min(out.From, h.BaseOffset)
+				out.Sum += record.Sum(h)
 				out.Batches++
 			}
 		}
 	}
+
 	if !errors.Is(err, ErrReplaced) {
-		out.Bytes, out.To, c.next = to.Pos-from.Pos, to.Offset, to.Offset
+		out.Bytes = to.Pos - from.Pos
+		out.To = to.Offset
+		c.next = to.Offset
 	}
 	return err
 }
 
-// leave clears the segment's flag, unless corruption was found since enter.
-func (c *Scrubber) leave() {
-	l, s := c.log, c.r.seg
+// endSegment clears the current segment's flag, unless corruption was found since beginSegment.
+func (c *Scrubber) endSegment() {
+	l := c.log
+	s := c.reader.seg
 	l.appendMu.Lock()
 	defer l.appendMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s.damage != nil && s.findings == c.findings && s.omittedBy == 0 {
-		s.damage, s.dirty, l.newNames = nil, true, true // a restored file may not be durable yet
-		s.close(l.head.Geometry)                        // and it may not be the extent that gets the next batches
+
+	passed := s.findings == c.findings
+	if s.damage != nil && passed && s.omittedBy == 0 {
+		s.damage = nil
+
+		// A restored file and its name may not be durable yet.
+		s.dirty = true
+		l.newNames = true
+
+		// A restored file may not be the extent that gets the next batches.
+		s.close(l.head.Geometry)
 		l.env.Changed()
 	}
-	c.next, c.r = max(c.next, s.row.End.Offset), reader{}
+
+	c.next = max(c.next, s.row.End.Offset)
+	c.reader = reader{}
 }

@@ -20,9 +20,9 @@ import (
 
 // segment is a row of the manifest and its files. The bytes below row.End.Pos never change.
 type segment struct {
-	log     files.Slot
-	created time.Time // when this process made or found it
-	checked checked
+	log     files.Slot // the .log file
+	created time.Time  // when this process made or found it
+	checked checked    // has its own lock
 
 	resumed bool // an earlier process has begun its open block; guarded by Log.appendMu
 
@@ -38,23 +38,32 @@ type segment struct {
 	findings    int                // how often corruption was found
 	dirty       bool               // the next flush must sync the .log file
 	indexFile   *files.Slot        // the index file; a rebuild replaces it, under rebuildMu and Log.flushMu too
-	stored      int64              // pages that are durable in that file
+	stored      int64              // the number of pages that are durable in that file
 	recent      []*index.Page      // the last finished pages; at least those that are not stored
-	rebuilding  bool               // no page may leave recent
+	rebuilding  bool               // the index is being rebuilt, so no page may leave recent
 	omittedBy   int64              // the first flush whose manifest lacks the segment; 0 while it is listed
 	warned      bool               // a warning about timestamps in the future has been logged
 	writtenBack int64              // bytes that need no writeback any more
 }
 
+// newSegment returns the segment that a row describes. It opens no file.
 func newSegment(l *Log, row manifest.Row) *segment {
-	row.Shared, row.Damaged = false, false
+	// In memory, the fields extent and damage stand for these two flags.
+	row.Shared = false
+	row.Damaged = false
+
 	s := &segment{
-		row: row, created: l.env.Clock.Now(), stored: row.Tail.Number, writtenBack: row.End.Pos,
-		log: l.env.Files.Slot(&l.dir, row.Base, row.Ext(manifest.Log)), indexFile: indexSlot(l, &row),
+		row:         row,
+		created:     l.env.Clock.Now(),
+		stored:      row.Tail.Number,
+		writtenBack: row.End.Pos,
+		log:         l.env.Files.Slot(&l.dir, row.Base, row.Ext(manifest.Log)),
+		indexFile:   indexSlot(l, &row),
 	}
 	s.appended = s.created
+
 	if row.Unindexed != nil {
-		s.row.Written = cmp.Or(row.Written, s.created.UnixMilli()) // a lost file has no time
+		s.row.Written = cmp.Or(row.Written, s.created.UnixMilli()) // A lost file has no modification time.
 		s.legacy = &legacy{row: s.row}
 	}
 	return s
@@ -71,24 +80,36 @@ func unusedSegment(l *Log, base int64, replacement bool) (*segment, error) {
 	row := manifest.Row{State: index.Empty(l.env.NewID(), base), First: record.NoTimestamp}
 	for numbered := replacement; ; numbered = true {
 		if numbered {
-			l.mu.Lock()
-			l.head.LastNumber++
-			row.Number = l.head.LastNumber
-			l.mu.Unlock()
+			row.Number = l.nextFileNumber()
 		}
 		s := newSegment(l, row)
-		l.mu.RLock()
-		doomed := slices.Contains(l.leftovers, s.log.Name()) || slices.Contains(l.leftovers, s.indexFile.Name())
-		l.mu.RUnlock()
-		if doomed {
+		if l.hasLeftoverName(s) {
 			continue
 		}
-		if _, err := s.log.FS().Stat(s.log.Path()); errors.Is(err, fs.ErrNotExist) {
+
+		_, err := s.log.FS().Stat(s.log.Path())
+		if errors.Is(err, fs.ErrNotExist) {
 			return s, nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return nil, files.WrapIO("stat", s.log.Path(), err)
 		}
 	}
+}
+
+// nextFileNumber allocates a manifest.Row.Number.
+func (l *Log) nextFileNumber() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.head.LastNumber++
+	return l.head.LastNumber
+}
+
+// hasLeftoverName reports whether a file of s has the name of a leftover file that waits for its deletion.
+func (l *Log) hasLeftoverName(s *segment) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return slices.Contains(l.leftovers, s.log.Name()) || slices.Contains(l.leftovers, s.indexFile.Name())
 }
 
 // segmentAt returns the index of the first segment that ends above an offset. Log.mu is held.
@@ -106,18 +127,21 @@ func active(segs []*segment) *segment {
 
 // adopt updates the segment's index from b, a builder that was initialized with the segment's state.
 func (s *segment) adopt(b *index.Builder) {
-	s.row.State, s.recent = b.State, append(s.recent, b.Finished...)
+	s.row.State = b.State
+	s.recent = append(s.recent, b.Finished...)
 }
 
 // close ends the segment, which may be nil. It needs no I/O. For a segment of a log, Log.appendMu
 // and Log.mu are held.
 func (s *segment) close(g index.Geometry) {
-	if s != nil {
-		b := index.Builder{Geometry: g, State: s.row.State}
-		b.Close()
-		s.adopt(&b)
-		s.row.Closed = true
+	if s == nil {
+		return
 	}
+
+	b := index.Builder{Geometry: g, State: s.row.State}
+	b.Close()
+	s.adopt(&b)
+	s.row.Closed = true
 }
 
 // time returns the timestamp by which the segment ages: the largest of its records or, if they have
@@ -132,10 +156,11 @@ func (s *segment) time() int64 {
 // forget closes the files permanently. It returns the .log file if nothing uses it.
 func (s *segment) forget() []files.OldFile {
 	s.indexFile.Forget()
-	if s.log.Forget() {
-		return []files.OldFile{s.log.Old()}
+	unused := s.log.Forget()
+	if !unused {
+		return nil
 	}
-	return nil
+	return []files.OldFile{s.log.Old()}
 }
 
 // remove deletes the files. Readers that have them open can finish.
@@ -144,11 +169,13 @@ func (s *segment) remove() error {
 	return errors.Join(removeFile(s.log.FS(), s.log.Path()), removeFile(s.log.FS(), s.indexFile.Path()))
 }
 
+// removeFile deletes a file. A missing file is not an error.
 func removeFile(fsys vfs.FS, path string) error {
-	if err := fsys.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return files.WrapIO("remove", path, err)
+	err := fsys.Remove(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil
+	return files.WrapIO("remove", path, err)
 }
 
 // batchesOf iterates over whole batches that were checked before.

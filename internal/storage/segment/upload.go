@@ -14,24 +14,28 @@ type Uploads struct{ Log *Log }
 // segment whose segment index is unusable.
 func (u Uploads) BytesFrom(offset int64) (bytes int64) {
 	l := u.Log
-	var first reader
+	var partial reader // of the segment that begins below offset, if there is one
+
 	l.mu.RLock()
 	for _, s := range l.segs[segmentAt(l.segs, offset):] {
 		if s.row.Base >= offset {
 			bytes += s.row.End.Pos
 		} else {
-			first = newReader(l, s)
+			partial = newReader(l, s)
 		}
 	}
 	l.mu.RUnlock()
-	if first.seg != nil && !first.lacksIndex {
-		from, to, _ := first.index.Block(offset) // With an error they are the nearest known boundaries.
-		if from.Offset == offset {
-			to = from
-		}
-		bytes += first.index.End.Pos - to.Pos
+	if partial.seg == nil || partial.lacksIndex {
+		return bytes
 	}
-	return bytes
+
+	// That segment counts from the first block boundary at or above offset.
+	from, to, _ := partial.index.Block(offset) // With an error they are the nearest known boundaries.
+	boundary := to
+	if from.Offset == offset {
+		boundary = from
+	}
+	return bytes + partial.index.End.Pos - boundary.Pos
 }
 
 // WrongTimes reports whether a header among the offsets [from, to) may not state the largest
@@ -40,7 +44,9 @@ func (u Uploads) WrongTimes(from, to int64) bool {
 	l := u.Log
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return slices.ContainsFunc(l.segs[segmentAt(l.segs, from):], func(s *segment) bool { return s.row.Base < to && s.row.WrongTimes })
+
+	rest := l.segs[segmentAt(l.segs, from):]
+	return slices.ContainsFunc(rest, func(s *segment) bool { return s.row.Base < to && s.row.WrongTimes })
 }
 
 // Epochs returns the leader epochs from the log's start on.

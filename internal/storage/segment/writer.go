@@ -10,8 +10,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
 
-// writer writes segments that are to replace others. Their files have unused names, and mean
-// nothing until a manifest lists them. The flush that returns this manifest stores their segment
+// writer writes segments that are to replace others. Their files have unused names, and a restart
+// ignores them until a manifest lists them. The flush that returns this manifest stores their segment
 // indexes, and syncs their names.
 type writer struct {
 	log             *Log
@@ -30,11 +30,16 @@ func (w *writer) begin(base int64) error {
 	if err != nil {
 		return err
 	}
-	w.segs, w.builder = append(w.segs, s), index.Builder{Geometry: w.log.head.Geometry, State: s.row.State}
-	return lostOutput(s.log.Write(true, nil, 0))
+
+	w.segs = append(w.segs, s)
+	w.builder = index.Builder{Geometry: w.log.head.Geometry, State: s.row.State}
+
+	err = s.log.Write(true, nil, 0) // This creates the empty file.
+	return lostOutput(err)
 }
 
-// lostOutput keeps the loss of an unfinished file from counting as corruption of the log.
+// lostOutput converts a corruption error to ErrReplaced, because the loss of an unfinished file is not corruption of
+// the log. It returns other errors unchanged.
 func lostOutput(err error) error {
 	if files.DamageOf(err) != nil {
 		return fmt.Errorf("%w: %v", ErrReplaced, err)
@@ -50,33 +55,40 @@ func (w *writer) add(h record.Header, batch []byte, newest int64) error {
 		w.last().row.First = index.HeaderTime(h)
 	}
 	w.builder.Add(h, batch, newest)
-	if w.buf = append(w.buf, batch...); len(w.buf) < chunkBytes {
+
+	w.buf = append(w.buf, batch...)
+	if len(w.buf) < chunkBytes {
 		return nil
 	}
 	return w.spill()
 }
 
-// spill writes buf as far as the disk. Otherwise the write-ahead log would have to wait
-// behind the sync of a whole segment.
+// spill writes buf to the file, and writes these bytes back to the disk at once. Otherwise the write-ahead log would
+// have to wait behind the sync of a whole segment.
 func (w *writer) spill() error {
-	s, n := w.last(), int64(len(w.buf))
-	pos := w.builder.End.Pos - n
-	var err error
+	s := w.last()
+	size := int64(len(w.buf))
+	pos := w.builder.End.Pos - size
+
 	if !w.capacityChecked {
-		err = w.log.env.Files.CheckCapacity(w.log.dir, n, w.canWait)
+		if err := w.log.env.Files.CheckCapacity(w.log.dir, size, w.canWait); err != nil {
+			return lostOutput(err)
+		}
 	}
-	if err == nil {
-		_, err = statLog(s, pos) // a write past the end would hide that the file was truncated
+
+	// The length is checked first, because a write past the end would hide that the file was truncated.
+	if _, err := statLog(s, pos); err != nil {
+		return lostOutput(err)
 	}
-	if err == nil {
-		err = s.log.Write(false, w.buf, pos)
+	if err := s.log.Write(false, w.buf, pos); err != nil {
+		return lostOutput(err)
 	}
-	if err == nil {
-		s.writeBack(w.log, w.class, pos, pos+n)
-		s.writtenBack = pos + n
-		w.buf, w.written = w.buf[:0], w.written+n
-	}
-	return lostOutput(err)
+
+	s.writeBack(w.log, w.class, pos, pos+size)
+	s.writtenBack = pos + size
+	w.buf = w.buf[:0]
+	w.written += size
+	return nil
 }
 
 // end ends the segment at an offset, and syncs it. After a failed sync the log has failed.
@@ -84,11 +96,14 @@ func (w *writer) end(offset int64) error {
 	if err := w.spill(); err != nil {
 		return err
 	}
+
 	s := w.last()
 	w.builder.End.Offset = offset
 	s.adopt(&w.builder)
 	s.close(w.builder.Geometry)
-	return lostOutput(w.log.fail(w.log.env.IO.Do(w.class, 0, s.log.Sync)))
+
+	err := w.log.env.IO.Do(w.class, 0, s.log.Sync)
+	return lostOutput(w.log.fail(err))
 }
 
 // installLocked replaces the segments in old by the new segments, which must all have ended. The leading segments of
@@ -98,17 +113,22 @@ func (w *writer) installLocked(old []*segment) error {
 	if err := l.writableLocked(); err != nil {
 		return err
 	}
+
 	old = old[segmentAt(old, l.head.Start):]
-	if len(old) == 0 || slices.ContainsFunc(old, func(s *segment) bool { return s.omittedBy != 0 }) {
+	retired := func(s *segment) bool { return s.omittedBy != 0 }
+	if len(old) == 0 || slices.ContainsFunc(old, retired) {
 		return ErrReplaced
 	}
+
+	// A new segment is as old as the segment that had its last offset.
 	for _, s := range w.segs {
 		source := old[segmentAt(old, s.row.End.Offset-1)]
 		s.row.Written = source.row.Written
 		s.appended = source.appended
 	}
-	at := slices.Index(l.segs, old[0])
-	l.exchangeLocked(at, at+len(old), w.segs)
+
+	first := slices.Index(l.segs, old[0])
+	l.replaceLocked(first, first+len(old), w.segs)
 	l.trimLocked()
 	w.segs = nil
 	return nil
@@ -117,7 +137,8 @@ func (w *writer) installLocked(old []*segment) error {
 // drop deletes the files that were not installed.
 func (w *writer) drop() {
 	for _, s := range w.segs {
-		_ = s.remove() // otherwise the next startup removes it
+		_ = s.remove() // If this fails, the next startup removes the file.
 	}
-	w.segs, w.buf = nil, w.buf[:0]
+	w.segs = nil
+	w.buf = w.buf[:0]
 }

@@ -16,8 +16,7 @@
 // (transactions.go).
 //
 // The delete horizon is the time after which a batch's tombstones or transaction marker may be removed. The dirty part
-// is the part of the log that no pass has covered yet. A source is a segment that a new file replaces. In this package
-// a sealed segment is a closed one.
+// is the part of the log that no pass has covered yet. A source is a segment that a new file replaces.
 package compact
 
 import "github.com/chronik-go/chronik/internal/storage/record"

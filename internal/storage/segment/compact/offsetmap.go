@@ -9,6 +9,12 @@ import (
 // EntryBytes is the memory of one entry: 16 bytes of a key's hash, and an offset.
 const EntryBytes = 24
 
+// A map may always use minEntries entries. A table is at most three quarters full, so these hold minKeys keys.
+const (
+	minEntries = 16
+	minKeys    = minEntries * 3 / 4
+)
+
 // OffsetMap holds the latest offset of each key in a part of a log. Its memory is bounded: when it
 // is full Put returns false, and the keys that do not fit have to wait for another pass. It is not
 // safe for concurrent use.
@@ -25,7 +31,7 @@ type OffsetMap struct {
 	n          int // keys in the map
 	fullSize   int // entries to which the table may grow
 	secret     [16]byte
-	buf        []byte
+	buf        []byte // the input of Hash, kept to avoid an allocation for each key
 }
 
 // KeyHash stands for a key in the OffsetMap that made it.
@@ -39,7 +45,7 @@ type offsetEntry struct {
 // NewOffsetMap returns a map that takes the given bytes of memory at most, an eighth more while it
 // grows, and none before Reset.
 func NewOffsetMap(bytes int64) *OffsetMap {
-	m := &OffsetMap{maxEntries: int(max(bytes/EntryBytes, 16))}
+	m := &OffsetMap{maxEntries: int(max(bytes/EntryBytes, minEntries))}
 	_, _ = rand.Read(m.secret[:]) // never fails
 	return m
 }
@@ -50,7 +56,11 @@ const growth = 8
 
 // Reset empties the map, and sizes it for n keys, or for as many as its memory limit allows.
 func (m *OffsetMap) Reset(n int64) {
-	m.n, m.fullSize = 0, int(min(int64(m.maxEntries), max(n, 12)+max(n, 12)/3+1))
+	keys := max(n, minKeys)
+	needed := keys + keys/3 + 1 // A quarter of the table stays free.
+	m.fullSize = int(min(int64(m.maxEntries), needed))
+	m.n = 0
+
 	if m.fullSize <= cap(m.entries) {
 		m.entries = m.entries[:m.fullSize]
 		clear(m.entries)
@@ -60,15 +70,19 @@ func (m *OffsetMap) Reset(n int64) {
 	}
 }
 
-// grow moves the keys to the next larger table, and reports whether there is one.
+// grow moves the keys to the next larger table. It returns false if the table has its full size already.
 func (m *OffsetMap) grow() bool {
-	old, size := m.entries, m.fullSize
-	if len(old) == size {
+	old := m.entries
+	if len(old) == m.fullSize {
 		return false
 	}
+
+	// The sizes are fullSize divided by powers of growth, so that the last step ends exactly at fullSize.
+	size := m.fullSize
 	for size/growth > max(len(old), growth) {
 		size /= growth
 	}
+
 	m.entries = make([]offsetEntry, size)
 	for _, e := range old {
 		if e.at != 0 {
@@ -79,7 +93,11 @@ func (m *OffsetMap) grow() bool {
 }
 
 // Release frees the memory.
-func (m *OffsetMap) Release() { m.entries, m.n, m.fullSize = nil, 0, 0 }
+func (m *OffsetMap) Release() {
+	m.entries = nil
+	m.n = 0
+	m.fullSize = 0
+}
 
 // Bytes returns how much memory the table may take until the next Reset.
 func (m *OffsetMap) Bytes() int64 { return int64(max(cap(m.entries), m.fullSize)) * EntryBytes }
@@ -89,7 +107,8 @@ func (m *OffsetMap) Len() int { return m.n }
 
 // Hash returns the hash under which this map stores a key.
 func (m *OffsetMap) Hash(key []byte) KeyHash {
-	m.buf = append(append(m.buf[:0], m.secret[:]...), key...)
+	m.buf = append(m.buf[:0], m.secret[:]...)
+	m.buf = append(m.buf, key...)
 	sum := sha256.Sum256(m.buf)
 	return KeyHash(sum[:16])
 }
@@ -99,7 +118,7 @@ func (m *OffsetMap) Hash(key []byte) KeyHash {
 func (m *OffsetMap) Put(key KeyHash, offset int64) bool {
 	e := m.find(key)
 	if e.at == 0 {
-		if m.n >= len(m.entries)*3/4 {
+		if full := m.n >= len(m.entries)*3/4; full {
 			return m.grow() && m.Put(key, offset)
 		}
 		m.n++
@@ -121,7 +140,10 @@ func (m *OffsetMap) Get(key []byte) (offset int64, ok bool) {
 // because the table is at most three quarters full.
 func (m *OffsetMap) find(hash KeyHash) *offsetEntry {
 	// Multiplying and shifting replaces a division, because the table's size is no power of two.
-	i := int((binary.LittleEndian.Uint64(hash[:]) >> 32) * uint64(len(m.entries)) >> 32)
+	hash32 := binary.LittleEndian.Uint64(hash[:]) >> 32
+	i := int((hash32 * uint64(len(m.entries))) >> 32)
+
+	// Collisions are resolved by linear probing.
 	for {
 		e := &m.entries[i]
 		if e.at == 0 {
@@ -131,7 +153,9 @@ func (m *OffsetMap) find(hash KeyHash) *offsetEntry {
 		if e.key == hash {
 			return e
 		}
-		if i++; i == len(m.entries) {
+
+		i++
+		if i == len(m.entries) {
 			i = 0
 		}
 	}

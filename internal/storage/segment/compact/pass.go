@@ -15,7 +15,7 @@ const LargeJump = 24 * time.Hour
 
 // Options are the rules and the resources of a pass.
 type Options struct {
-	// Only segments are compacted that end at or below Limit, and hold no record younger than
+	// A segment is compacted only if it ends at or below Limit, and holds no record younger than
 	// MinLag. Limit must not be above the last stable offset.
 	Limit  int64
 	MinLag time.Duration
@@ -34,8 +34,8 @@ type Options struct {
 	// MaxInflated bounds the decompressed size of a batch in bytes. A larger batch stays as it is,
 	// and so does one whose records can't be read.
 	MaxInflated int
-	// KeepBatch reports whether a batch must stay, without records, although none of them survives;
-	// nil keeps none.
+	// KeepBatch reports whether a batch must stay as an empty batch if none of its records survives.
+	// If it is nil, no batch must.
 	KeepBatch func(h record.Header) bool
 }
 
@@ -62,26 +62,31 @@ type Pass struct {
 	log     Log
 	options Options
 
+	nextWork func() error // does the next piece of work: mapKeys, copyBatch, commit or finish
+	done     Progress
+
+	// These fields are the position of the reads, in both phases.
+	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
+	current int       // index of the segment that is being read
+	reading bool      // that segment has been opened
+	txns    transactions
+
+	// The first phase fills the map.
 	from, end int64        // keys of the records in [from, end) are in the map
 	full      bool         // the map is full
-	waiting   []waitingKey // of the batch that is being read, not yet in the map
+	waiting   []waitingKey // the keys of the batch that is being read, which are not in the map yet
 
-	sources []Segment // the segments to rewrite: also clean ones, because newer records may replace theirs
-	holes   int64     // end offset of the last source; after the pass, batches may be missing below it
-	current int       // index of the segment that is being read
-	reading bool      // its first batch has been asked for
-	txns    transactions
-	out     Replacement // nil in the first phase
-	first   int         // index of the first segment that out replaces
-	hurried bool        // retention was faster than a merge of segments, so no more are merged
+	// The second phase rewrites the sources.
+	out      Replacement // nil in the first phase
+	first    int         // index of the first segment that out replaces
+	holes    int64       // end offset of the last source; after the pass, batches may be missing below it
+	noMerges bool        // retention was faster than a merge of segments, so no more are merged
+	deleteAt int64       // for Log.Cleaned
+
 	// unread is the offset of the first batch that could not be read or written again, or MaxInt64.
 	// Consumers may be able to read it, so the later tombstones stay, and get no delete horizon.
 	unread       int64
 	unreadBefore int64 // like unread, but found by earlier passes
-
-	state    func() error // does the next piece of work
-	done     Progress
-	deleteAt int64 // for Log.Cleaned
 }
 
 // maxWaiting is how many keys may wait for the end of their batch: 96 KiB.
@@ -101,48 +106,60 @@ var errDone = errors.New("cleaned")
 // so it might not notice the problem itself.
 func Begin(l Log, from, to, unread int64, o Options) *Pass {
 	c := &Pass{log: l, options: o, from: from, end: to, holes: to, unreadBefore: unread, sources: l.Segments()}
-	c.state = c.mapKeys
-	for c.current < len(c.sources) && c.sources[c.current].End <= c.from { // the first phase reads the dirty part only
+	c.nextWork = c.mapKeys
+
+	// The first phase reads only the dirty part.
+	for c.current < len(c.sources) && c.sources[c.current].End <= c.from {
 		c.current++
 	}
 	return c
 }
 
-// Step reads and writes about max bytes, or puts one file in the place of others, and reports
-// whether the pass is done. Errors are those of the Log. After an error call Abort.
-func (c *Pass) Step(max int64) (done bool, err error) {
-	until := c.done.Read + c.done.Written + max
-	for c.done.Read+c.done.Written < until && err == nil {
-		swaps := c.done.Swaps
-		if err = c.state(); err != nil {
+// Step reads and writes about maxBytes, or installs one new file, and reports whether the pass is
+// done. Errors are those of the Log. After an error call Abort.
+func (c *Pass) Step(maxBytes int64) (done bool, err error) {
+	until := c.done.Read + c.done.Written + maxBytes
+	for c.done.Read+c.done.Written < until {
+		swapsBefore := c.done.Swaps
+		err = c.nextWork()
+		if err != nil {
 			err = c.skipDeleted(err)
 		}
-		if c.done.Read, c.done.Written = c.log.Traffic(); err == nil && c.done.Swaps > swaps {
-			return false, nil
+		c.done.Read, c.done.Written = c.log.Traffic()
+
+		if errors.Is(err, errDone) {
+			return true, nil
+		}
+		if err != nil || c.done.Swaps > swapsBefore {
+			return false, err
 		}
 	}
-	if errors.Is(err, errDone) {
-		return true, nil
-	}
-	return false, err
+	return false, nil
 }
 
 // skipDeleted continues with the first remaining segment if retention has deleted a segment that the pass is working
 // on. Otherwise it returns err. Restarting the pass would not work, because retention may delete segments so often that
 // the first phase would never finish.
 func (c *Pass) skipDeleted(err error) error {
-	left := min(c.log.Deleted(err), len(c.sources))
+	firstLeft := min(c.log.Deleted(err), len(c.sources))
+	mapping := c.out == nil
+
 	switch {
-	case c.out == nil && left > c.current:
-		c.current, c.reading = left, false
+	case mapping && firstLeft > c.current:
+		c.current = firstLeft
+		c.reading = false
 		return nil
-	case c.out != nil && left > c.first:
+
+	case !mapping && firstLeft > c.first:
+		// The unfinished file is given up, so its sources no longer count as processed.
 		c.out.Drop()
 		for _, s := range c.sources[c.first:c.current] {
 			c.done.Before -= s.Size
 		}
-		c.hurried = c.hurried || c.current > c.first
-		c.copyFrom(left)
+		if c.current > c.first {
+			c.noMerges = true
+		}
+		c.copyFrom(firstLeft)
 		return nil
 	}
 	return err
@@ -167,6 +184,7 @@ func (c *Pass) next() (h record.Header, b []byte, err error) {
 		}
 		c.txns.enter(aborted)
 	}
+
 	h, b, err = c.log.Next()
 	c.reading = b != nil
 	return h, b, err
@@ -177,6 +195,7 @@ func (c *Pass) mapKeys() error {
 	if c.current == len(c.sources) || c.full {
 		return c.beginCopy()
 	}
+
 	h, b, err := c.next()
 	if err != nil {
 		return err
@@ -185,6 +204,8 @@ func (c *Pass) mapKeys() error {
 		c.current++
 		return nil
 	}
+
+	// Only committed records of the dirty part replace others.
 	if h.LastOffset() < c.from || h.Count == 0 || h.IsControl() || c.txns.aborted(h) {
 		return nil
 	}
@@ -196,16 +217,20 @@ func (c *Pass) mapKeys() error {
 // keys may replace others. So the keys wait until all records have been read. A batch with more than maxWaiting records
 // is read twice.
 func (c *Pass) mapBatch(h record.Header, b []byte) {
-	if h.Count > maxWaiting && record.Records(b, c.options.MaxInflated, func(record.Record) error { return nil }) != nil {
-		return
+	if h.Count > maxWaiting {
+		ignore := func(record.Record) error { return nil }
+		if err := record.Records(b, c.options.MaxInflated, ignore); err != nil {
+			return
+		}
 	}
+
 	c.waiting = slices.Grow(c.waiting[:0], min(max(int(h.Count), 0), maxWaiting))
 	err := record.Records(b, c.options.MaxInflated, func(r record.Record) error {
 		if len(c.waiting) == maxWaiting {
 			c.putWaiting()
 		}
-		if off := h.BaseOffset + int64(r.OffsetDelta); r.Key != nil && off >= c.from {
-			c.waiting = append(c.waiting, waitingKey{c.options.Map.Hash(r.Key), off})
+		if offset := h.BaseOffset + int64(r.OffsetDelta); r.Key != nil && offset >= c.from {
+			c.waiting = append(c.waiting, waitingKey{hash: c.options.Map.Hash(r.Key), offset: offset})
 		}
 		return nil
 	})
@@ -218,8 +243,13 @@ func (c *Pass) mapBatch(h record.Header, b []byte) {
 // of the table's cache misses at once.
 func (c *Pass) putWaiting() {
 	for _, k := range c.waiting {
-		if !c.full && !c.options.Map.Put(k.hash, k.offset) {
-			c.end, c.full = k.offset, true // the rest waits for the next pass
+		if c.full {
+			break
+		}
+		fits := c.options.Map.Put(k.hash, k.offset)
+		if !fits {
+			c.end = k.offset // The keys from here on wait for the next pass.
+			c.full = true
 		}
 	}
 	c.waiting = c.waiting[:0]
@@ -227,30 +257,43 @@ func (c *Pass) putWaiting() {
 
 // beginCopy ends the first phase and begins the second one.
 func (c *Pass) beginCopy() error {
-	c.done.Keys, c.done.To = c.options.Map.Len(), c.end
+	c.done.Keys = c.options.Map.Len()
+	c.done.To = c.end
+
+	// If the map became full, the segments after the last mapped key stay as they are.
 	for len(c.sources) > 0 && c.sources[len(c.sources)-1].Base >= c.end {
 		c.sources = c.sources[:len(c.sources)-1]
 	}
 	if len(c.sources) > 0 {
 		c.holes = c.sources[len(c.sources)-1].End
 	}
+
 	c.copyFrom(0)
 	return nil
 }
 
-// copyFrom begins the second phase with the log's first segment, whose index is i.
+// copyFrom begins the second phase, or begins it again. i is the index of the first segment that is still in the log.
 func (c *Pass) copyFrom(i int) {
-	c.current, c.reading, c.txns = i, false, transactions{}
-	c.unread, c.deleteAt, c.done.Waits = c.unreadBefore, -1, math.MaxInt64
+	c.current = i
+	c.reading = false
+	c.txns = transactions{}
+
+	c.unread = c.unreadBefore
+	c.deleteAt = -1
+	c.done.Waits = math.MaxInt64
 	c.beginFile()
 }
 
 // beginFile begins the file that replaces the current segment, if one is left.
 func (c *Pass) beginFile() {
-	c.first, c.state = c.current, c.finish
-	if c.current < len(c.sources) {
-		c.out, c.state = c.log.Replace(c.current), c.copyBatch
+	c.first = c.current
+	if c.current >= len(c.sources) {
+		c.nextWork = c.finish
+		return
 	}
+
+	c.out = c.log.Replace(c.current)
+	c.nextWork = c.copyBatch
 }
 
 // copyBatch copies one batch, or its surviving records.
@@ -258,6 +301,7 @@ func (c *Pass) copyBatch() error {
 	if c.out.Behind() {
 		return c.out.CatchUp()
 	}
+
 	h, b, err := c.next()
 	if err != nil {
 		return err
@@ -265,11 +309,13 @@ func (c *Pass) copyBatch() error {
 	if b == nil {
 		return c.endSource()
 	}
-	left, latest, err := c.survivors(h, b)
+
+	kept, newest, err := c.survivors(h, b)
 	if err != nil {
 		return err
 	}
-	return c.out.Add(left, latest, len(left) != len(b) || &left[0] != &b[0])
+	changed := len(kept) != len(b) || &kept[0] != &b[0] // An unchanged batch is the same slice.
+	return c.out.Add(kept, newest, changed)
 }
 
 // endSource continues with the next segment in the same file, if it certainly fits, or ends the
@@ -277,9 +323,15 @@ func (c *Pass) copyBatch() error {
 func (c *Pass) endSource() error {
 	c.done.Segments++
 	c.done.Before += c.sources[c.current].Size
-	if c.current++; c.current == len(c.sources) || c.hurried || !c.out.Extend() {
-		c.state = c.commit
+	c.current++
+
+	if c.current != len(c.sources) && !c.noMerges {
+		extended := c.out.Extend()
+		if extended {
+			return nil
+		}
 	}
+	c.nextWork = c.commit
 	return nil
 }
 
@@ -289,10 +341,12 @@ func (c *Pass) commit() error {
 	if c.out.Behind() {
 		return c.out.CatchUp()
 	}
+
 	size, swapped, err := c.out.Commit(c.holes)
 	if err != nil {
 		return err
 	}
+
 	c.done.After += size
 	if swapped {
 		c.done.Swaps++

@@ -6,52 +6,64 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
-// survivors returns the remainder of a batch: the batch itself, a new one, or nil; and the largest
-// timestamp of the records in it.
+// survivors returns what compaction keeps of a batch: the batch itself, a new one, or nil. newest is
+// the largest timestamp of the records in it.
 func (c *Pass) survivors(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	// The last batch stays even without records, so that no reader waits for an offset before the
 	// pass's end.
-	stays := h.LastOffset()+1 == c.holes || c.options.KeepBatch != nil && c.options.KeepBatch(h)
+	isLast := h.LastOffset()+1 == c.holes
+	stays := isLast || (c.options.KeepBatch != nil && c.options.KeepBatch(h))
+
 	newest = record.NoTimestamp
 	switch {
-	case h.Count == 0 && stays:
-		out, newest = b, c.log.Newest(h, b)
 	case h.Count == 0:
+		if stays {
+			out = b
+			newest = c.log.Newest(h, b)
+		}
 	case h.IsControl():
 		return c.marker(h, b, stays)
 	case c.txns.aborted(h):
 		c.done.Records += int64(h.Count)
 	default:
-		if out, newest, err = c.latestRecords(h, b); err != nil {
+		out, newest, err = c.latestRecords(h, b)
+		if err != nil {
 			return nil, newest, err
 		}
 	}
+
 	if out == nil && stays {
 		newest = h.MaxTimestamp
 		out, err = record.EmptyBatch(b)
 	}
 	if h.IsTransactional() && !h.IsControl() {
-		c.txns.read(h.ProducerID, out != nil)
+		c.txns.noteBatch(h.ProducerID, out != nil)
 	}
 	return out, newest, err
 }
 
-// latestRecords returns a batch without the records that newer ones replace, nil if none is left,
-// and the largest timestamp of the others.
+// latestRecords returns a batch without the records that newer ones replace, or nil if none is left.
+// newest is the largest timestamp of the remaining records. A batch that can't be read stays as it is.
 func (c *Pass) latestRecords(h record.Header, b []byte) (out []byte, newest int64, err error) {
 	f := c.filter(h)
-	left, err := record.Compact(b, record.Compaction{MaxBytes: c.options.MaxInflated, Horizon: c.horizon(h, f.mapped), Renew: c.renews(h), Keep: f.keep})
+	kept, err := record.Compact(b, record.Compaction{
+		MaxBytes: c.options.MaxInflated,
+		Horizon:  c.horizon(h, f.mapped),
+		Renew:    c.renews(h),
+		Keep:     f.keep,
+	})
 	if err != nil {
 		c.done.Opaque++
 		c.unread = min(c.unread, h.BaseOffset)
 		return b, max(f.newest, c.log.Unreadable(h, err)), nil
 	}
+
 	c.done.Records += f.removed
 	c.done.Tombstones += f.tombstones
-	if left.Tombstones > 0 && f.mapped {
-		c.noteHorizon(left.Batch)
+	if kept.Tombstones > 0 && f.mapped {
+		c.noteHorizon(kept.Batch)
 	}
-	return left.Batch, f.newest, nil
+	return kept.Batch, f.newest, nil
 }
 
 // renews reports whether a batch must get a new delete horizon. A horizon in the dirty part may have been set by
@@ -69,12 +81,12 @@ func (c *Pass) noteHorizon(b []byte) {
 	}
 
 	at, set := h.DeleteHorizon()
-	switch {
-	case set:
-	case c.defersHorizons(): // The pass that sets the horizon is due as soon as the jump is accepted.
+	if !set {
+		if !c.defersHorizons() {
+			return
+		}
+		// The pass that sets the horizon is due as soon as the clock jump is accepted.
 		at = c.options.Now.Add(LargeJump).UnixMilli()
-	default:
-		return
 	}
 
 	c.deleteAt = max(c.deleteAt, at)
@@ -94,6 +106,7 @@ type recordFilter struct {
 	removed, tombstones int64 // records removed, and how many of them are expired tombstones
 }
 
+// filter returns the filter for the records of a batch.
 func (c *Pass) filter(h record.Header) *recordFilter {
 	mapped := h.LastOffset() < min(c.end, c.unread)
 	horizon, hasHorizon := h.DeleteHorizon()
@@ -102,19 +115,23 @@ func (c *Pass) filter(h record.Header) *recordFilter {
 }
 
 // keep reports whether the record at an offset stays: the latest one of its key does, unless it is
-// an expired tombstone.
-func (f *recordFilter) keep(off int64, r record.Record) bool {
+// an expired tombstone. A record without a key is removed. All records beyond the mapped offsets stay.
+func (f *recordFilter) keep(offset int64, r record.Record) bool {
 	latest, known := f.c.options.Map.Get(r.Key)
-	keep := off >= f.c.end || r.Key != nil && !(known && off < latest)
-	if keep && r.Value == nil && f.expired && off < f.c.options.KeepTombstones {
-		keep, f.tombstones = false, f.tombstones+1
-	}
-	if keep {
-		f.newest = max(f.newest, r.Timestamp)
-	} else {
+	superseded := known && offset < latest
+	if offset < f.c.end && (r.Key == nil || superseded) {
 		f.removed++
+		return false
 	}
-	return keep
+
+	if r.Value == nil && f.expired && offset < f.c.options.KeepTombstones {
+		f.tombstones++
+		f.removed++
+		return false
+	}
+
+	f.newest = max(f.newest, r.Timestamp)
+	return true
 }
 
 // horizon returns the delete horizon for a batch with tombstones that has none yet, -1 to set none.

@@ -28,17 +28,17 @@ import (
 type Cache struct {
 	fs            vfs.FS
 	maxOpen       int                                    // clean files are closed above this
+	hardMax       int                                    // dirty files are closed, too, above this
 	take          func(path string, sent time.Time) bool // see SetReuse
 	capacityCheck func(bytes int64, canWait bool) error  // see SetCapacityCheck
-	hardMax       int                                    // dirty files are closed, too, above this
 
 	mu     sync.Mutex
-	ready  sync.Cond // a slot is no longer busy
-	open   int
-	pinned int   // the files with pins
-	clean  Slot  // ring of the open, unused files; next is the most recently used, prev the least
-	dirty  Slot  // the same for files that must be synced before they are closed
-	failed error // the error of a sync before closing a file: from then on nothing may be taken for durable
+	ready  sync.Cond // is signalled when a slot is no longer busy
+	open   int       // the number of files that are open, or being opened
+	pinned int       // the number of files with pins
+	clean  Slot      // ring of the open, unused files; next is the most recently used, prev the least
+	dirty  Slot      // the same for files that must be synced before they are closed
+	failed error     // the first failed sync of a file that was being closed; from then on every Slot.Sync fails
 }
 
 // NewCache returns a Cache for the file system fs. A maxOpen below 16 counts as 16.
@@ -46,8 +46,12 @@ func NewCache(fs vfs.FS, maxOpen int) *Cache {
 	maxOpen = max(maxOpen, 16)
 	f := &Cache{fs: fs, maxOpen: maxOpen, hardMax: maxOpen + maxOpen/4}
 	f.ready.L = &f.mu
-	f.clean.next, f.clean.prev = &f.clean, &f.clean
-	f.dirty.next, f.dirty.prev = &f.dirty, &f.dirty
+
+	// The head of an empty ring points to itself.
+	f.clean.next = &f.clean
+	f.clean.prev = &f.clean
+	f.dirty.next = &f.dirty
+	f.dirty.prev = &f.dirty
 	return f
 }
 
@@ -90,14 +94,14 @@ func (f *Cache) Err() error {
 
 // victim is a file that was taken from its slot to be closed, after a sync if it needs one.
 type victim struct {
-	s    *Slot
+	slot *Slot
 	file vfs.File
-	sync bool // the slot is busy until it is done
+	sync bool // the file needs a sync, and the slot is busy until that is done
 }
 
 // takeLocked detaches the open file from an unused slot, so that closeVictims can close it.
 func (s *Slot) takeLocked() victim {
-	v := victim{s, s.file, s.mustSync()}
+	v := victim{slot: s, file: s.file, sync: s.mustSync()}
 	s.unlink()
 	s.file = nil
 	s.busy = v.sync
@@ -124,26 +128,32 @@ func (f *Cache) evictLocked() []victim {
 // waits, so that a Flush can't return before the bytes are on disk or the failure is known.
 func (f *Cache) closeVictims(victims []victim) {
 	for _, v := range victims {
-		var err error
 		if v.sync {
-			if err = v.file.SyncData(); err != nil {
-				err = WrapSync(v.s.Path(), err)
-			}
+			f.syncAndClose(v)
+		} else {
+			_ = v.file.Close() // Everything that was written is synced, or is not wanted.
 		}
-		_ = v.file.Close() // everything written was synced or is not wanted
-		if !v.sync {
-			continue
-		}
-		f.mu.Lock()
-		if err == nil {
-			v.s.dirty.Store(false)
-		} else if f.failed == nil {
-			f.failed = err
-		}
-		v.s.busy = false
-		f.ready.Broadcast()
-		f.mu.Unlock()
 	}
+}
+
+// syncAndClose closes a dirty file, and wakes the callers that wait for its slot.
+func (f *Cache) syncAndClose(v victim) {
+	err := v.file.SyncData()
+	if err != nil {
+		err = WrapSync(v.slot.Path(), err)
+	}
+	_ = v.file.Close() // The sync has reported any failure.
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+
+	if err == nil {
+		v.slot.dirty.Store(false)
+	} else if f.failed == nil {
+		f.failed = err
+	}
+	v.slot.busy = false
+	f.ready.Broadcast()
 }
 
 // link puts a slot whose file is open and unused at the head of its ring.
@@ -152,14 +162,21 @@ func (s *Slot) link() {
 	if s.mustSync() {
 		head = &s.files.dirty
 	}
-	s.next, s.prev = head.next, head
-	head.next.prev, head.next = s, s
+
+	s.next = head.next
+	s.prev = head
+	head.next.prev = s
+	head.next = s
 }
 
+// unlink takes a slot out of its ring. A slot that is in use is in no ring.
 func (s *Slot) unlink() {
 	if s.next == nil {
-		return // in use
+		return
 	}
-	s.prev.next, s.next.prev = s.next, s.prev
-	s.next, s.prev = nil, nil
+
+	s.prev.next = s.next
+	s.next.prev = s.prev
+	s.next = nil
+	s.prev = nil
 }

@@ -79,14 +79,15 @@ func (s *Slot) Name() string {
 }
 
 // Acquire opens the file, if it is not open, and keeps it open until Release. create makes a new,
-// empty file. Errors match fs.ErrNotExist if the file was deleted or replaced, and are also a
-// *DamageError if this log has not done that.
+// empty file. The error matches fs.ErrNotExist if the file was deleted or replaced. It is also a
+// *DamageError if the file is missing although Forget was not called.
 func (s *Slot) Acquire(create bool) (vfs.File, error) {
 	f := s.files
 	f.mu.Lock()
 	for s.busy {
 		f.ready.Wait()
 	}
+
 	if s.file != nil {
 		s.unlink()
 		s.refs++
@@ -98,8 +99,10 @@ func (s *Slot) Acquire(create bool) (vfs.File, error) {
 		f.mu.Unlock()
 		return nil, &IOError{Op: "open", File: s.Path(), Err: fs.ErrNotExist}
 	}
+
+	// The file counts as open from now on, so that the cache makes room for it first. The I/O runs without the lock.
 	s.busy = true
-	f.open++ // now, so that files that are being opened count
+	f.open++
 	victims := f.evictLocked()
 	f.mu.Unlock()
 	f.closeVictims(victims)
@@ -116,6 +119,7 @@ func (s *Slot) Acquire(create bool) (vfs.File, error) {
 	defer f.mu.Unlock()
 	s.busy = false
 	f.ready.Broadcast()
+
 	if err != nil {
 		f.open--
 		if errors.Is(err, fs.ErrNotExist) && !s.gone {
@@ -123,7 +127,9 @@ func (s *Slot) Acquire(create bool) (vfs.File, error) {
 		}
 		return nil, WrapIO("open", s.Path(), s.noteError(err))
 	}
-	s.file, s.refs = file, s.refs+1
+
+	s.file = file
+	s.refs++
 	return file, nil
 }
 
@@ -132,6 +138,7 @@ func (s *Slot) Release() {
 	f := s.files
 	f.mu.Lock()
 	s.refs--
+
 	var victims []victim
 	if s.refs == 0 && s.file != nil {
 		s.link()
@@ -143,6 +150,7 @@ func (s *Slot) Release() {
 		}
 	}
 	f.mu.Unlock()
+
 	f.closeVictims(victims)
 }
 
@@ -157,16 +165,19 @@ func (s *Slot) CloseIdle() {
 	s.close(false)
 }
 
+// close implements Forget and CloseIdle.
 func (s *Slot) close(forget bool) (unused bool) {
 	f := s.files
 	f.mu.Lock()
 	for s.busy {
 		f.ready.Wait()
 	}
+
 	if forget {
 		s.gone = true
-		s.dirty.Store(false) // these bytes need not reach the disk any more
+		s.dirty.Store(false) // These bytes need not reach the disk any more.
 	}
+
 	var victims []victim
 	if s.file != nil && s.refs == 0 {
 		victims = append(victims, s.takeLocked())
@@ -174,6 +185,7 @@ func (s *Slot) close(forget bool) (unused bool) {
 	s.closing = s.refs > 0
 	unused = s.refs == 0
 	f.mu.Unlock()
+
 	f.closeVictims(victims)
 	return unused
 }
@@ -231,10 +243,15 @@ func (s *Slot) truncateWith(cut func(vfs.File, int64) error, n int64) error {
 		return err
 	}
 	defer s.Release()
+
 	size, err := f.Size()
-	if err != nil || size <= n {
+	if err != nil {
 		return WrapIO("stat", s.Path(), err)
 	}
+	if size <= n {
+		return nil
+	}
+
 	err = cut(f, n)
 	s.dirty.Store(true)
 	return WrapIO("truncate", s.Path(), err)
@@ -258,6 +275,8 @@ func (s *Slot) Sync() error {
 		return err
 	}
 	defer s.Release()
+
+	// The flag is cleared first, so that a write during the sync sets it again.
 	s.dirty.Store(false)
 	if err := f.SyncData(); err != nil {
 		s.dirty.Store(true)

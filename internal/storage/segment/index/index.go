@@ -47,7 +47,12 @@ type Mark struct {
 // After returns the mark after the batch that begins at m. newest is the largest timestamp of the
 // batch's records, or a larger one.
 func (m Mark) After(h record.Header, newest int64) Mark {
-	return Mark{Pos: m.Pos + int64(h.Size()), Offset: h.LastOffset() + 1, Time: max(m.Time, newest), Sum: m.Sum + record.Sum(h)}
+	return Mark{
+		Pos:    m.Pos + int64(h.Size()),
+		Offset: h.LastOffset() + 1,
+		Time:   max(m.Time, newest),
+		Sum:    m.Sum + record.Sum(h),
+	}
 }
 
 // State is the part of a segment index that the manifest holds. A copy stays valid while a Builder
@@ -65,7 +70,8 @@ type State struct {
 // Empty returns the state of a segment without batches.
 func Empty(id uint64, base int64) State {
 	s := State{ID: id, Base: base}
-	s.End, s.Tail.From = s.Start(), s.Start()
+	s.End = s.Start()
+	s.Tail.From = s.Start()
 	return s
 }
 
@@ -91,19 +97,23 @@ type Builder struct {
 
 // Add adds the next batch, which must be intact. newest is the largest timestamp of its records.
 func (b *Builder) Add(h record.Header, batch []byte, newest int64) {
-	if x, ok, _ := AbortedBy(h, batch); ok { // a marker that can't be read is never committed
-		b.Tail.Aborts = append(b.Tail.Aborts, x)
+	// The error is ignored, because a marker that can't be read is never committed.
+	if txn, ok, _ := AbortedBy(h, batch); ok {
+		b.Tail.Aborts = append(b.Tail.Aborts, txn)
 		b.Aborts++
-		b.turnAt(b.PageEntries)
+		b.finishPageAt(b.PageEntries)
 	}
-	b.WrongTimes = b.WrongTimes || newest != h.MaxTimestamp
+
+	if newest != h.MaxTimestamp {
+		b.WrongTimes = true
+	}
 	b.reach(b.End.After(h, newest))
 }
 
 // AddDamaged adds a corrupt block that ends at the byte pos and at offset. The block always fails Check. Only the
 // segment's last block may be empty.
 func (b *Builder) AddDamaged(pos, offset, newest int64) {
-	b.endBlockAt(1)
+	b.endBlockAt(1) // The intact batches before it keep a block of their own.
 	b.End = Mark{Pos: pos, Offset: offset, Time: max(b.End.Time, newest), Sum: b.End.Sum + 1}
 	b.endBlockAt(1)
 }
@@ -114,21 +124,22 @@ func (b *Builder) reach(end Mark) {
 	b.endBlockAt(b.BlockBytes)
 }
 
-// endBlockAt ends the block if it has the given number of bytes.
+// endBlockAt ends the open block if it has at least size bytes.
 func (b *Builder) endBlockAt(size int64) {
 	if b.End.Pos-b.Tail.last().Pos >= size {
 		b.Tail.Blocks = append(b.Tail.Blocks, b.End)
-		b.turnAt(b.PageEntries)
+		b.finishPageAt(b.PageEntries)
 	}
 }
 
 // Close finishes the last page, so that the State becomes small. No batch may follow.
-func (b *Builder) Close() { b.turnAt(1) }
+func (b *Builder) Close() { b.finishPageAt(1) }
 
-// turnAt finishes the page if it has the given number of entries.
-func (b *Builder) turnAt(entries int64) {
+// finishPageAt finishes the last page if it has at least the given number of entries.
+func (b *Builder) finishPageAt(entries int64) {
 	if b.Tail.entries() >= entries {
-		p := b.Tail
-		b.Finished, b.Tail = append(b.Finished, &p), p.following()
+		page := b.Tail
+		b.Finished = append(b.Finished, &page)
+		b.Tail = page.following()
 	}
 }

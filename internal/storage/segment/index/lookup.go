@@ -32,13 +32,15 @@ func (x *Index) Block(offset int64) (from, to Mark, err error) {
 	if i < len(p.Blocks) {
 		to = p.Blocks[i]
 	}
-	return p.border(i), to, err
+	return p.boundary(i), to, err
 }
 
 // Before returns the last known boundary before which all records are older than the timestamp ts.
 func (x *Index) Before(ts int64) Mark {
-	p, _, _ := x.search(func(m Mark, _ int64) bool { return m.Time < ts }) // an earlier boundary is right too
-	return p.border(sort.Search(len(p.Blocks), func(i int) bool { return p.Blocks[i].Time >= ts }))
+	// An error is ignored, because an earlier boundary is a correct result too.
+	p, _, _ := x.search(func(m Mark, _ int64) bool { return m.Time < ts })
+	older := sort.Search(len(p.Blocks), func(i int) bool { return p.Blocks[i].Time >= ts })
+	return p.boundary(older)
 }
 
 // AbortedFrom returns the next aborted transactions whose markers lie at or above an offset: at
@@ -46,52 +48,71 @@ func (x *Index) Before(ts int64) Mark {
 // ErrPage.
 func (x *Index) AbortedFrom(offset int64) ([]Aborted, error) {
 	p, _, err := x.search(func(_ Mark, abortsFrom int64) bool { return abortsFrom <= offset })
-	return p.Aborts[sort.Search(len(p.Aborts), func(i int) bool { return p.Aborts[i].Last >= offset }):], err
+	first := sort.Search(len(p.Aborts), func(i int) bool { return p.Aborts[i].Last >= offset })
+	return p.Aborts[first:], err
 }
 
 // search returns the page that begins before a target and ends after it. before says whether the
 // boundary between two pages lies before the target. If that page is unusable, search returns the
 // last usable one before it, and an error. bound is a mark after the target.
+//
+// It is a binary search that steps over unusable pages. p is the last page that is known to begin
+// before the target, and the pages between p and the number end remain to be looked at.
 func (x *Index) search(before func(from Mark, abortsFrom int64) bool) (p *Page, bound Mark, err error) {
-	begins := func(p *Page) bool { return before(p.From, p.AbortsFrom) }
-	passes := func(p *Page) bool { next := p.following(); return !begins(&next) }
-	if begins(&x.Tail) {
+	beginsBefore := func(p *Page) bool { return before(p.From, p.AbortsFrom) }
+	endsBefore := func(p *Page) bool {
+		next := p.following()
+		return beginsBefore(&next)
+	}
+	if beginsBefore(&x.Tail) {
 		return &x.Tail, x.End, nil
 	}
-	bound, end := x.Tail.From, x.Tail.Number
-	try := end / 2
-	if p = x.Hint; p != nil && p.Number < end && begins(p) {
-		try = p.Number + 1 // most readers go forward
+
+	bound = x.Tail.From
+	end := x.Tail.Number
+	probe := end / 2
+	if x.Hint != nil && x.Hint.Number < end && beginsBefore(x.Hint) {
+		p = x.Hint
+		probe = p.Number + 1 // Most readers go forward.
 	} else {
-		p = &Page{Number: -1, From: x.Start()}
+		p = &Page{Number: -1, From: x.Start()} // This empty page stands before the first one.
 	}
-	for ; !passes(p); try = (p.Number + 1 + end) / 2 {
+
+	for endsBefore(p) {
 		if p.Number+1 >= end {
 			return p, bound, cmp.Or(err, errOutdated)
 		}
+
+		// Find the first usable page from probe on.
 		var found *Page
-		for n := try; found == nil && n < end; n++ {
-			var bad error
-			found, bad = x.page(n)
-			err = cmp.Or(bad, err)
+		for n := probe; found == nil && n < end; n++ {
+			var pageErr error
+			found, pageErr = x.page(n)
+			err = cmp.Or(pageErr, err)
 		}
+
 		switch {
 		case found == nil:
-			end = try
-		case begins(found):
-			p, x.Hint = found, found
+			end = probe
+		case beginsBefore(found):
+			p = found
+			x.Hint = found
 		default:
-			end, bound = try, found.From
+			end = probe
+			bound = found.From
 		}
+		probe = (p.Number + 1 + end) / 2
 	}
 	return p, bound, nil
 }
 
-// page returns a finished page.
+// page returns a finished page, from memory or else from the file.
 func (x *Index) page(number int64) (p *Page, err error) {
-	if i := number - x.Tail.Number + int64(len(x.Recent)); i >= 0 {
-		return x.Recent[i], nil
+	firstRecent := x.Tail.Number - int64(len(x.Recent))
+	if number >= firstRecent {
+		return x.Recent[number-firstRecent], nil
 	}
+
 	b := make([]byte, x.PageBytes())
 	n, err := x.File.ReadAt(b, number*x.PageBytes())
 	if n == len(b) {

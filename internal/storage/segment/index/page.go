@@ -18,15 +18,16 @@ type Page struct {
 
 func (p *Page) entries() int64 { return int64(len(p.Blocks) + len(p.Aborts)) }
 
-// border returns the mark after the page's first n blocks.
-func (p *Page) border(n int) Mark {
+// boundary returns the mark after the page's first n blocks.
+func (p *Page) boundary(n int) Mark {
 	if n == 0 {
 		return p.From
 	}
 	return p.Blocks[n-1]
 }
 
-func (p *Page) last() Mark { return p.border(len(p.Blocks)) }
+// last returns the mark after the page's last block.
+func (p *Page) last() Mark { return p.boundary(len(p.Blocks)) }
 
 // following returns the next page, without entries.
 func (p *Page) following() Page {
@@ -39,17 +40,31 @@ func (p *Page) following() Page {
 
 // Within reports whether the page's entries ascend, and lie between two marks.
 func (p *Page) Within(start, end Mark) bool {
-	at, marker := p.From, p.AbortsFrom
-	ok := at.Pos >= start.Pos && at.Offset >= start.Offset && marker >= 0 && marker <= end.Offset
+	at := p.From
+	if at.Pos < start.Pos || at.Offset < start.Offset {
+		return false
+	}
 	for _, m := range p.Blocks {
-		ok = ok && m.Pos > at.Pos && m.Offset > at.Offset
+		if m.Pos <= at.Pos || m.Offset <= at.Offset {
+			return false
+		}
 		at = m
 	}
-	for _, x := range p.Aborts {
-		ok = ok && x.Last >= marker && x.Last < end.Offset
-		marker = x.Last + 1
+	if at.Pos > end.Pos || at.Offset > end.Offset {
+		return false
 	}
-	return ok && at.Pos <= end.Pos && at.Offset <= end.Offset
+
+	markersFrom := p.AbortsFrom
+	if markersFrom < 0 || markersFrom > end.Offset {
+		return false
+	}
+	for _, txn := range p.Aborts {
+		if txn.Last < markersFrom || txn.Last >= end.Offset {
+			return false
+		}
+		markersFrom = txn.Last + 1
+	}
+	return true
 }
 
 const (
@@ -77,20 +92,27 @@ func (g Geometry) PageBytes() int64 { return pageHeader + g.PageEntries*entryByt
 //	        32  for each aborted transaction: ProducerID, First, Last, Stable
 //	            zeros up to PageBytes
 func (g Geometry) AppendPage(b []byte, id uint64, p *Page) []byte {
-	at := len(b)
-	b = be.AppendUint32(b, 0)
-	b = be.AppendUint16(be.AppendUint16(b, uint16(len(p.Blocks))), uint16(len(p.Aborts)))
+	start := len(b)
+	b = be.AppendUint32(b, 0) // The CRC is filled in last.
+	b = be.AppendUint16(b, uint16(len(p.Blocks)))
+	b = be.AppendUint16(b, uint16(len(p.Aborts)))
 	b = appendWords(b, p.AbortsFrom)
-	for i := range len(p.Blocks) + 1 {
-		m := p.border(i)
-		b = appendWords(b, m.Pos, m.Offset, m.Time, int64(m.Sum))
+	b = appendMark(b, p.From)
+
+	for _, m := range p.Blocks {
+		b = appendMark(b, m)
 	}
-	for _, x := range p.Aborts {
-		b = appendWords(b, x.ProducerID, x.First, x.Last, x.Stable)
+	for _, txn := range p.Aborts {
+		b = appendWords(b, txn.ProducerID, txn.First, txn.Last, txn.Stable)
 	}
 	b = append(b, make([]byte, (g.PageEntries-p.entries())*entryBytes)...)
-	be.PutUint32(b[at:], pageCRC(id, p.Number, b[at:]))
+
+	be.PutUint32(b[start:], pageCRC(id, p.Number, b[start:]))
 	return b
+}
+
+func appendMark(b []byte, m Mark) []byte {
+	return appendWords(b, m.Pos, m.Offset, m.Time, int64(m.Sum))
 }
 
 func appendWords(b []byte, words ...int64) []byte {
@@ -100,6 +122,8 @@ func appendWords(b []byte, words ...int64) []byte {
 	return b
 }
 
+// pageCRC returns the CRC of an encoded page. It covers the segment's id and the page's number, so that a page is valid
+// only in its own file and at its own position.
 func pageCRC(id uint64, number int64, page []byte) uint32 {
 	seed := crc32.Checksum(appendWords(make([]byte, 0, 16), int64(id), number), castagnoli)
 	return crc32.Update(seed, castagnoli, page[4:])
@@ -110,21 +134,39 @@ func decodePage(b []byte, s *State, number int64) (*Page, error) {
 	if be.Uint32(b) != pageCRC(s.ID, number, b) {
 		return nil, errors.New("its CRC does not match")
 	}
-	blocks, aborts := int(be.Uint16(b[4:])), int(be.Uint16(b[6:]))
+
+	blocks := int(be.Uint16(b[4:]))
+	aborts := int(be.Uint16(b[6:]))
 	if pageHeader+(blocks+aborts)*entryBytes > len(b) {
 		return nil, errors.New("it has too many entries")
 	}
-	word := func() int64 { b = b[8:]; return int64(be.Uint64(b)) }
-	mark := func() Mark { return Mark{word(), word(), word(), uint64(word())} }
-	p := &Page{Number: number, AbortsFrom: word(), From: mark(), Blocks: make([]Mark, blocks), Aborts: make([]Aborted, aborts)}
+
+	p := &Page{
+		Number:     number,
+		AbortsFrom: word(b, 1),
+		From:       decodeMark(b[16:]),
+		Blocks:     make([]Mark, blocks),
+		Aborts:     make([]Aborted, aborts),
+	}
+	b = b[pageHeader:]
 	for i := range p.Blocks {
-		p.Blocks[i] = mark()
+		p.Blocks[i] = decodeMark(b)
+		b = b[entryBytes:]
 	}
 	for i := range p.Aborts {
-		p.Aborts[i] = Aborted{word(), word(), word(), word()}
+		p.Aborts[i] = Aborted{ProducerID: word(b, 0), First: word(b, 1), Last: word(b, 2), Stable: word(b, 3)}
+		b = b[entryBytes:]
 	}
+
 	if !p.Within(s.Start(), s.End) {
 		return nil, errors.New("its entries do not fit the segment")
 	}
 	return p, nil
 }
+
+func decodeMark(b []byte) Mark {
+	return Mark{Pos: word(b, 0), Offset: word(b, 1), Time: word(b, 2), Sum: uint64(word(b, 3))}
+}
+
+// word returns the i-th 8-byte integer of b.
+func word(b []byte, i int) int64 { return int64(be.Uint64(b[8*i:])) }

@@ -22,43 +22,59 @@ import (
 // The error matches ErrDamaged, or is that of the file. A short file gives io.EOF or
 // io.ErrUnexpectedEOF.
 func Rebuild(g Geometry, s State, file io.ReaderAt) ([]*Page, error) {
-	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, s.End.Pos), int(min(s.End.Pos, 256<<10)))
+	const bufferBytes = 256 << 10
+	r := bufio.NewReaderSize(io.NewSectionReader(file, 0, s.End.Pos), int(min(s.End.Pos, bufferBytes)))
 	if err := checkHeaders(r, s.End); err != nil {
 		return nil, err
 	}
+
 	r.Reset(io.NewSectionReader(file, 0, s.End.Pos))
 	b := Builder{Geometry: g, State: Empty(s.ID, s.Base)}
+	if err := addBatches(&b, r, &s); err != nil {
+		return nil, err
+	}
+	b.Close()
+
+	if b.End.Sum != s.End.Sum {
+		return nil, errSum // The second read has returned different bytes.
+	}
+	if b.Aborts != s.Aborts || int64(len(b.Finished)) < s.Tail.Number {
+		return nil, fmt.Errorf("%w: %d of %d abort markers can be read", ErrDamaged, b.Aborts, s.Aborts)
+	}
+	return b.Finished[:s.Tail.Number], nil
+}
+
+// addBatches is step 2 of Rebuild.
+func addBatches(b *Builder, r *bufio.Reader, s *State) error {
 	var batch []byte
 	for b.End.Pos < s.End.Pos {
 		h, err := peek(r, b.End, s.End)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		batch = slices.Grow(batch[:0], h.Size())[:h.Size()]
 		if _, err := io.ReadFull(r, batch); err != nil {
-			return nil, err
+			return err
 		}
+
 		if _, err := record.Check(batch); err == nil {
 			b.Add(h, batch, s.Newest(h, batch))
 			continue
 		}
+
+		// The batch is corrupt. It gets the segment's largest timestamp, and all offsets up to the next batch.
 		end := b.End.After(h, s.End.Time)
-		if end.Offset = s.End.Offset; end.Pos < s.End.Pos {
-			if h, err = peek(r, end, s.End); err != nil {
-				return nil, err
+		end.Offset = s.End.Offset
+		if end.Pos < s.End.Pos {
+			next, err := peek(r, end, s.End)
+			if err != nil {
+				return err
 			}
-			end.Offset = h.BaseOffset
+			end.Offset = next.BaseOffset
 		}
 		b.reach(end)
 	}
-	b.Close()
-	switch {
-	case b.End.Sum != s.End.Sum: // the second read returned different bytes
-		return nil, errSum
-	case b.Aborts != s.Aborts || int64(len(b.Finished)) < s.Tail.Number:
-		return nil, fmt.Errorf("%w: %d of %d abort markers can be read", ErrDamaged, b.Aborts, s.Aborts)
-	}
-	return b.Finished[:s.Tail.Number], nil
+	return nil
 }
 
 // checkHeaders is step 1 of Rebuild. It comes first, so that a corrupt length allocates no memory.
@@ -80,7 +96,7 @@ func checkHeaders(r *bufio.Reader, end Mark) error {
 	return nil
 }
 
-// peek returns the header at which r stands. It checks only that the batch fits between two marks.
+// peek returns the next header of r, without consuming it. It checks only that the batch fits between two marks.
 func peek(r *bufio.Reader, at, end Mark) (record.Header, error) {
 	b, err := r.Peek(int(min(record.BatchOverhead, end.Pos-at.Pos)))
 	if err != nil {

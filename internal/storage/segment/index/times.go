@@ -22,7 +22,8 @@ func Believable(h record.Header, uncheckedBelow int64) bool {
 		return true
 	}
 	if _, hasHorizon := h.DeleteHorizon(); hasHorizon {
-		return h.MaxTimestamp >= 0 // compaction has read the records; it puts the horizon where the first one's timestamp was
+		// Compaction has read the records, and has replaced the first timestamp with the delete horizon.
+		return h.MaxTimestamp >= 0
 	}
 	if h.BaseOffset < uncheckedBelow {
 		return h.Count == 1 && h.MaxTimestamp == h.BaseTimestamp
@@ -75,13 +76,16 @@ func Newest(h record.Header, batch []byte, doubtful bool) (int64, error) {
 func EachTime(h record.Header, b []byte, from int64, visit func(offset, ts int64)) error {
 	next := h.BaseOffset
 	err := record.Records(b, record.MaxInflated, func(r record.Record) error {
-		if next = h.BaseOffset + int64(r.OffsetDelta) + 1; next > from {
-			visit(next-1, r.Timestamp)
+		offset := h.BaseOffset + int64(r.OffsetDelta)
+		next = offset + 1
+		if next > from {
+			visit(offset, r.Timestamp)
 		}
 		return nil
 	})
 	if err != nil && h.LastOffset() >= from {
-		visit(max(min(next, h.LastOffset()), from), HeaderTime(h))
+		firstUnread := min(next, h.LastOffset())
+		visit(max(firstUnread, from), HeaderTime(h))
 	}
 	return err
 }

@@ -37,13 +37,18 @@ func (m *Manifest) Append(b []byte) []byte {
 
 // Decode decodes the result of Append, and keeps no reference to b.
 func Decode(b []byte) (*Manifest, error) {
-	m, c := new(Manifest), codec{b: b, decoding: true}
-	if v := c.value(0); !c.bad && v != version {
-		return nil, fmt.Errorf("%w: it has version %d; start the release that wrote it", ErrMalformed, v)
+	c := codec{b: b, decoding: true}
+	stored := c.value(0)
+	if !c.bad && stored != version {
+		return nil, fmt.Errorf("%w: it has version %d; start the release that wrote it", ErrMalformed, stored)
 	}
-	if c.manifest(m); c.bad || len(c.b) > 0 {
+
+	m := new(Manifest)
+	c.manifest(m)
+	if c.bad || len(c.b) > 0 {
 		return nil, fmt.Errorf("%w: at byte %d of %d", ErrMalformed, len(b)-len(c.b), len(b))
 	}
+
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 	}
@@ -63,26 +68,23 @@ func (c *codec) manifest(m *Manifest) {
 	c.ints(&m.Geometry.BlockBytes, &m.Geometry.PageEntries, &m.Start, &m.LastNumber)
 	c.flags(&m.Diverged, &m.Doubtful)
 	c.ints(&m.Cleaning.Holes, &m.Cleaning.Horizon, &m.Cleaning.Clean, &m.Cleaning.DeleteAt)
-	list(c, &m.Epochs, func(e *EpochStart) {
-		epoch := c.value(int64(e.Epoch))
-		set(c, &e.Epoch, int32(epoch))
-		c.bad = c.bad || int64(e.Epoch) != epoch
-		c.ints(&e.Start)
-	})
+	list(c, &m.Epochs, c.epoch)
 	list(c, &m.Rows, c.row)
 }
 
-func (c *codec) row(r *Row) {
-	var last index.Mark
-	mark := func(m *index.Mark) {
-		set(c, &m.Pos, last.Pos+c.value(m.Pos-last.Pos))
-		set(c, &m.Offset, last.Offset+c.value(m.Offset-last.Offset))
-		set(c, &m.Time, last.Time+c.value(m.Time-last.Time))
-		c.word(&m.Sum)
-		last = *m
+func (c *codec) epoch(e *EpochStart) {
+	epoch := c.value(int64(e.Epoch))
+	set(c, &e.Epoch, int32(epoch))
+	if int64(e.Epoch) != epoch {
+		c.bad = true // The value does not fit into 32 bits.
 	}
+	c.ints(&e.Start)
+}
+
+func (c *codec) row(r *Row) {
 	c.word(&r.ID)
 	c.ints(&r.Base, &r.Number, &r.First, &r.Written, &r.Aborts)
+
 	unindexed := r.Unindexed != nil
 	c.flags(&r.Closed, &r.Shared, &r.Damaged, &r.WrongTimes, &unindexed)
 	if unindexed {
@@ -90,14 +92,25 @@ func (c *codec) row(r *Row) {
 		c.flags(&r.Unindexed.Summed, &r.Unindexed.MayAbort)
 		c.ints(&r.Unindexed.LostFrom, &r.Unindexed.LostTo)
 	}
+
+	// A mark is stored as its difference from the previous one, which keeps the varints short.
+	var previous index.Mark
+	mark := func(m *index.Mark) {
+		c.delta(&m.Pos, previous.Pos)
+		c.delta(&m.Offset, previous.Offset)
+		c.delta(&m.Time, previous.Time)
+		c.word(&m.Sum)
+		previous = *m
+	}
+
 	mark(&r.End)
 	c.ints(&r.Tail.Number, &r.Tail.AbortsFrom)
 	mark(&r.Tail.From)
 	list(c, &r.Tail.Blocks, mark)
-	list(c, &r.Tail.Aborts, func(x *index.Aborted) { c.ints(&x.ProducerID, &x.First, &x.Last, &x.Stable) })
+	list(c, &r.Tail.Aborts, func(txn *index.Aborted) { c.ints(&txn.ProducerID, &txn.First, &txn.Last, &txn.Stable) })
 }
 
-// set stores a decoded value.
+// set stores a decoded value. When encoding, it does nothing.
 func set[T any](c *codec, field *T, v T) {
 	if c.decoding {
 		*field = v
@@ -110,20 +123,30 @@ func (c *codec) value(v int64) int64 {
 		c.b = binary.AppendVarint(c.b, v)
 		return v
 	}
+
 	v, n := binary.Varint(c.b)
-	if c.bad = c.bad || n <= 0; c.bad {
+	if c.bad || n <= 0 {
+		c.bad = true
 		return 0
 	}
 	c.b = c.b[n:]
 	return v
 }
 
+// delta encodes or decodes a field as its difference from base.
+func (c *codec) delta(field *int64, base int64) {
+	difference := c.value(*field - base)
+	set(c, field, base+difference)
+}
+
+// ints encodes or decodes each field as a varint.
 func (c *codec) ints(fields ...*int64) {
 	for _, f := range fields {
 		set(c, f, c.value(*f))
 	}
 }
 
+// word encodes or decodes a field as 8 big-endian bytes.
 func (c *codec) word(field *uint64) {
 	switch {
 	case !c.decoding:
@@ -131,10 +154,12 @@ func (c *codec) word(field *uint64) {
 	case c.bad || len(c.b) < 8:
 		c.bad = true
 	default:
-		*field, c.b = binary.BigEndian.Uint64(c.b), c.b[8:]
+		*field = binary.BigEndian.Uint64(c.b)
+		c.b = c.b[8:]
 	}
 }
 
+// flags encodes or decodes the fields as the bits of one varint. An unknown bit makes the input malformed.
 func (c *codec) flags(fields ...*bool) {
 	var bits int64
 	for i, f := range fields {
@@ -142,18 +167,25 @@ func (c *codec) flags(fields ...*bool) {
 			bits |= 1 << i
 		}
 	}
+
 	bits = c.value(bits)
+
 	for i, f := range fields {
-		set(c, f, bits>>i&1 == 1)
+		set(c, f, (bits>>i)&1 == 1)
 	}
-	c.bad = c.bad || bits>>len(fields) != 0
+	if bits>>len(fields) != 0 {
+		c.bad = true
+	}
 }
 
 // list encodes or decodes a slice. When decoding, it grows the slice one element at a time, so that a corrupt length
 // can't cause a large allocation.
 func list[S ~[]T, T any](c *codec, field *S, element func(*T)) {
 	n := c.value(int64(len(*field)))
-	c.bad = c.bad || n < 0
+	if n < 0 {
+		c.bad = true
+	}
+
 	for i := int64(0); i < n && !c.bad; i++ {
 		if c.decoding {
 			*field = append(*field, *new(T))

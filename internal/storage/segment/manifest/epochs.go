@@ -17,10 +17,11 @@ type Epochs []EpochStart
 
 // Note adds the leader epoch of the next batch, which begins at offset, if it is a new one.
 func (e Epochs) Note(epoch int32, offset int64) Epochs {
-	if epoch < 0 || len(e) > 0 && e[len(e)-1].Epoch >= epoch {
+	known := len(e) > 0 && e[len(e)-1].Epoch >= epoch
+	if epoch < 0 || known {
 		return e
 	}
-	return append(e, EpochStart{epoch, offset})
+	return append(e, EpochStart{Epoch: epoch, Start: offset})
 }
 
 // With returns e merged with more, the leader epochs of other batches of the same log.
@@ -35,10 +36,16 @@ func (e Epochs) With(more Epochs) (all Epochs) {
 
 // From returns the epochs of a log that starts at the offset start.
 func (e Epochs) From(start int64) Epochs {
-	if i := sort.Search(len(e), func(i int) bool { return e[i].Start > start }); i > 0 {
-		return slices.Concat(Epochs{{e[i-1].Epoch, start}}, e[i:])
+	later := e.firstAfter(start)
+	if later == 0 {
+		return e
 	}
-	return e
+	return slices.Concat(Epochs{{Epoch: e[later-1].Epoch, Start: start}}, e[later:])
+}
+
+// firstAfter returns the index of the first epoch that begins above an offset, or len(e).
+func (e Epochs) firstAfter(offset int64) int {
+	return sort.Search(len(e), func(i int) bool { return e[i].Start > offset })
 }
 
 // At returns the epoch of the record at an offset, or the first epoch if that begins later. Without
@@ -47,7 +54,8 @@ func (e Epochs) At(offset int64) int32 {
 	if len(e) == 0 {
 		return -1
 	}
-	return e[max(sort.Search(len(e), func(i int) bool { return e[i].Start > offset })-1, 0)].Epoch
+	i := max(e.firstAfter(offset)-1, 0)
+	return e[i].Epoch
 }
 
 // End answers OffsetForLeaderEpoch as Kafka does (KIP-101, KIP-279). It returns the largest epoch

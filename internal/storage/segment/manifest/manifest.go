@@ -45,7 +45,7 @@ type Row struct {
 
 // MayContinue reports whether the file may have the log's next batches after the row's end. An
 // upgrade closes the active segment, and marks it as shared.
-func (r *Row) MayContinue() bool { return !r.Closed || r.Unindexed != nil && r.Shared }
+func (r *Row) MayContinue() bool { return !r.Closed || (r.Unindexed != nil && r.Shared) }
 
 // Unindexed describes how reliable the State of a row without a segment index is. End.Time is an
 // upper bound or UnknownTime, Aborts is an upper bound, and WrongTimes says that the records must
@@ -65,7 +65,7 @@ type Cleaning struct {
 	// Holes is the offset below which batches may be missing between others.
 	Holes int64
 	// Horizon is an offset above every tombstone that an earlier release removed too early (rule 13
-	// of Raft's rules), or 0.
+	// in docs/internals/raft.md), or 0.
 	Horizon int64
 	// Clean is Kafka's first dirty offset.
 	Clean int64
@@ -89,7 +89,8 @@ func (m *Manifest) End() int64 {
 
 // check returns an error if the manifest contradicts itself.
 func (m *Manifest) check() error {
-	switch c := m.Cleaning; {
+	c := m.Cleaning
+	switch {
 	case !m.Geometry.Valid():
 		return fmt.Errorf("segment indexes can't have the sizes %+v", m.Geometry)
 	case min(m.Start, m.LastNumber, c.Holes, c.Horizon, c.Clean) < 0:
@@ -99,11 +100,13 @@ func (m *Manifest) check() error {
 	case len(m.Rows) > 0 && (m.Start < m.Rows[0].Base || m.Start >= m.Rows[0].End.Offset):
 		return fmt.Errorf("the first segment does not hold the log start %d", m.Start)
 	}
+
 	for i, r := range m.Rows {
+		tailEntries := int64(len(r.Tail.Blocks) + len(r.Tail.Aborts))
 		switch {
 		case min(r.Base, r.Number, r.Aborts, r.Tail.Number) < 0 || r.End.Offset <= r.Base || r.Number > m.LastNumber:
 			return fmt.Errorf("segment %d has an impossible offset or number", r.Base)
-		case !r.Tail.Within(r.Start(), r.End) || int64(len(r.Tail.Blocks)+len(r.Tail.Aborts)) >= m.Geometry.PageEntries:
+		case !r.Tail.Within(r.Start(), r.End) || tailEntries >= m.Geometry.PageEntries:
 			return fmt.Errorf("segment %d and its last page disagree", r.Base)
 		case r.Unindexed != nil && (!r.Closed || r.Tail.Number > 0):
 			return fmt.Errorf("segment %d has no index, but is active or has pages", r.Base)

@@ -42,18 +42,27 @@ func Named(path string) File {
 // List returns the files with batches among the names in dir, by their offsets. A replacement,
 // which may be unfinished, comes before the files that it replaces.
 func List(dir string, names []string) (list []File) {
-	for _, name := range upgrade.Logs(names) { // those without a number
+	// upgrade.Logs knows the names without a number.
+	for _, name := range upgrade.Logs(names) {
 		list = append(list, Named(filepath.Join(dir, name)))
 	}
 	for _, name := range names {
-		if f := Named(filepath.Join(dir, name)); f.Number > 0 && manifest.IsSegmentFile(name) && filepath.Ext(name) == manifest.Log {
+		f := Named(filepath.Join(dir, name))
+		if f.Number > 0 && manifest.IsSegmentFile(name) && filepath.Ext(name) == manifest.Log {
 			list = append(list, f)
 		}
 	}
-	slices.SortFunc(list, func(a, b File) int { return cmp.Or(cmp.Compare(a.Base, b.Base), cmp.Compare(b.Number, a.Number)) })
+
+	slices.SortFunc(list, func(a, b File) int {
+		return cmp.Or(cmp.Compare(a.Base, b.Base), cmp.Compare(b.Number, a.Number))
+	})
+
+	// Each file ends at the next higher base offset.
 	for i := len(list) - 1; i > 0; i-- {
-		if list[i-1].End = list[i].End; list[i-1].Base < list[i].Base {
+		if list[i-1].Base < list[i].Base {
 			list[i-1].End = list[i].Base
+		} else {
+			list[i-1].End = list[i].End
 		}
 	}
 	return list

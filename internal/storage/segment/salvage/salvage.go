@@ -37,32 +37,41 @@ func (f File) Scan(fsys vfs.FS, visit func(Found) error) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = file.Close() }() // read only
+	defer func() { _ = file.Close() }() // The file was only read.
+
 	size, err := file.Size()
 	if err != nil {
 		return err
 	}
+
 	s := scanner{File: f, file: file, visit: visit, size: size, next: f.Base}
 	if f.Row == nil {
-		s.run(true)
+		s.run(searchPastDamage)
 		return s.err
 	}
+
+	// Scan the bytes that the checkpoint covers, and compare them with its row.
 	end := f.Row.End
 	s.size = min(size, end.Pos)
-	s.run(true)
+	s.run(searchPastDamage)
+
+	hasSum := f.Row.Unindexed == nil || f.Row.Unindexed.Summed
 	switch {
 	case size < end.Pos:
 		s.damage(fmt.Sprintf("offsets %d to %d: file must have %d bytes", s.next, end.Offset-1, end.Pos))
-	case !s.damaged && s.sum != end.Sum && (f.Row.Unindexed == nil || f.Row.Unindexed.Summed):
+	case !s.damaged && hasSum && s.sum != end.Sum:
 		s.damage("the batches before this byte do not match the checkpoint's checksum, so their offsets or records may be wrong")
 	}
+
+	// Scan the batches that were appended after the checkpoint.
 	if f.Row.MayContinue() && !f.Covered {
 		s.size = size
-		s.run(false)
+		s.run(stopAtDamage)
 	}
 	return s.err
 }
 
+// scanner is the state of one Scan.
 type scanner struct {
 	File
 	file  io.ReaderAt
@@ -72,39 +81,57 @@ type scanner struct {
 	pos, size int64  // the bytes [pos, size) remain to be scanned
 	next      int64  // the offset after the last batch
 	sum       uint64 // total of record.Sum
-	damaged   bool
+	damaged   bool   // corruption has been reported
 
 	window []byte // the file's bytes from start on
 	start  int64
 }
+
+// These are the values of run's parameter.
+const (
+	searchPastDamage = true
+	stopAtDamage     = false
+)
 
 // run scans up to s.size. If search is false, it stops at the first corruption instead of searching for the next batch.
 func (s *scanner) run(search bool) {
 	for s.err == nil && s.pos < s.size {
 		h, b, err := s.batch(s.pos)
 		if err == nil {
-			if h.BaseOffset < s.next {
-				s.damage(fmt.Sprintf("batch begins at offset %d, expected %d: its offset or the one before is wrong", h.BaseOffset, s.next))
-			}
-			s.emit(Found{Pos: s.pos, Header: h, Batch: b})
-			s.pos, s.next, s.sum = s.pos+int64(len(b)), h.LastOffset()+1, s.sum+record.Sum(h)
+			s.accept(h, b)
 			continue
 		}
+
+		// The zeros that fill an extent's last page may be fewer than a header.
 		b = s.read(s.pos, record.BatchOverhead)
 		h, _ = record.ParseHeader(b)
-		zeros := slices.Max(b) == 0 // those that fill an extent's last page may be fewer than a header
-		switch {
-		case zeros && !search:
+		zeros := slices.Max(b) == 0
+		if zeros && !search {
 			return
-		case zeros && s.pos > 0 && s.End == Unknown:
+		}
+		if zeros && s.pos > 0 && s.End == Unknown {
 			s.damage(fmt.Sprintf("zeros, as after the last write before a crash: the last %d bytes are left out", s.size-s.pos))
 			return
 		}
-		if s.damage(err.Error()); !search {
+
+		s.damage(err.Error())
+		if !search {
 			return
 		}
 		s.pos = s.search(h)
 	}
+}
+
+// accept visits the intact batch at s.pos, and moves past it.
+func (s *scanner) accept(h record.Header, batch []byte) {
+	if h.BaseOffset < s.next {
+		s.damage(fmt.Sprintf("batch begins at offset %d, expected %d: its offset or the one before is wrong", h.BaseOffset, s.next))
+	}
+	s.emit(Found{Pos: s.pos, Header: h, Batch: batch})
+
+	s.pos += int64(len(batch))
+	s.next = h.LastOffset() + 1
+	s.sum += record.Sum(h)
 }
 
 func (s *scanner) emit(x Found) {
@@ -113,6 +140,7 @@ func (s *scanner) emit(x Found) {
 	}
 }
 
+// damage reports corruption at s.pos.
 func (s *scanner) damage(reason string) {
 	s.damaged = true
 	s.emit(Found{Pos: s.pos, Damage: &files.DamageError{File: s.Path, Offset: s.pos, Reason: reason}})
@@ -121,9 +149,12 @@ func (s *scanner) damage(reason string) {
 // search returns the position of the next batch after a corrupt one, or size. It first tries the
 // end that the corrupt header states, because a record's value may itself be a batch.
 func (s *scanner) search(bad record.Header) int64 {
-	if end := s.pos + int64(bad.Size()); end > s.pos && s.begins(end, bad.LastOffset()+2) {
-		return end
+	statedEnd := s.pos + int64(bad.Size())
+	statedNext := bad.LastOffset() + 1
+	if statedEnd > s.pos && s.begins(statedEnd, statedNext+1) {
+		return statedEnd
 	}
+
 	pos := s.pos + 1
 	for s.err == nil && pos < s.size && !s.begins(pos, s.End) {
 		pos++
@@ -133,7 +164,12 @@ func (s *scanner) search(bad record.Header) int64 {
 
 // begins reports whether an intact batch is at pos, whose base offset lies in [next, below).
 func (s *scanner) begins(pos, below int64) bool {
-	const magicAt, magic = 16, 2
+	const (
+		magicAt = 16 // the position of a batch's magic byte
+		magic   = 2
+	)
+
+	// The cheap checks come first, because a search calls this for every byte.
 	b := s.read(pos, record.BatchOverhead)
 	if len(b) < record.BatchOverhead || b[magicAt] != magic {
 		return false
@@ -141,18 +177,21 @@ func (s *scanner) begins(pos, below int64) bool {
 	if h, _ := record.ParseHeader(b); h.BaseOffset < s.next || h.BaseOffset >= below {
 		return false
 	}
+
 	_, _, err := s.batch(pos)
 	return err == nil
 }
 
+// batch reads and verifies the batch at pos.
 func (s *scanner) batch(pos int64) (record.Header, []byte, error) {
 	h, err := record.CheckHeader(s.read(pos, record.BatchOverhead))
 	if err != nil {
 		return h, nil, err
 	}
-	if most := min(s.size-pos, maxBatch); int64(h.Size()) > most {
-		return h, nil, fmt.Errorf("batch claims %d bytes, and can have %d at most", h.Size(), most)
+	if limit := min(s.size-pos, maxBatch); int64(h.Size()) > limit {
+		return h, nil, fmt.Errorf("batch claims %d bytes, and can have %d at most", h.Size(), limit)
 	}
+
 	b := s.read(pos, int64(h.Size()))
 	h, err = record.Check(b)
 	return h, b, err
@@ -166,12 +205,16 @@ const (
 
 // read returns n bytes at pos, or those up to size. They are valid until the next call.
 func (s *scanner) read(pos, n int64) []byte {
-	if n = min(n, s.size-pos); n <= 0 {
+	n = min(n, s.size-pos)
+	if n <= 0 {
 		return nil
 	}
-	if pos < s.start || pos+n > s.start+int64(len(s.window)) {
+
+	inWindow := pos >= s.start && pos+n <= s.start+int64(len(s.window))
+	if !inWindow {
 		s.start = pos - pos%pageBytes
-		length := int(min(pos+max(n, windowBytes), s.size) - s.start)
+		end := min(pos+max(n, windowBytes), s.size)
+		length := int(end - s.start)
 		s.window = slices.Grow(s.window[:0], length)[:length]
 		if got, _ := s.file.ReadAt(s.window, s.start); got < length {
 			s.readPages()

@@ -10,38 +10,53 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// readEpochs returns the leader epochs below the checkpoint's end. leader-epoch-checkpoint has no checksum of its own.
-// The file is trusted only if it matches the checksum in the recovery point, or else the headers of all batches.
+// readEpochs returns the leader epochs below the checkpoint's end. leader-epoch-checkpoint has no checksum of its own,
+// so it is verified in one of these ways:
+//
+//  1. If the whole file matches the checksum in the recovery point, no batch is read.
+//  2. If its epochs below the recovery point's end match, a later flush has added the others. Only these are compared
+//     with the headers of the batches.
+//  3. If there is no checksum, the file is compared with the headers of all batches.
+//
+// If the file fails, the epochs come from the headers, except for those that the checksum has confirmed.
 func (d *directory) readEpochs(rows []manifest.Row) manifest.Epochs {
 	stated := decodeEpochs(d.content(epochFile))
+	flushed := epochsBelow(stated, d.point.end)
 	confirmed := func(e manifest.Epochs) bool {
-		return int64(crc32.Checksum(encodeEpochs(e), castagnoli)) == d.point.epochSum
+		return len(e) > 0 && int64(crc32.Checksum(encodeEpochs(e), castagnoli)) == d.point.epochSum
 	}
+
 	var found manifest.Epochs
-	var from int64
-	if flushed := epochsBelow(stated, d.point.end); len(stated) > 0 && confirmed(stated) {
-		from = everything
-	} else if len(flushed) > 0 && confirmed(flushed) { // a later flush has added epochs
-		found, from = flushed, d.point.end
+	var confirmedBelow int64
+	switch {
+	case confirmed(stated):
+		confirmedBelow = everything
+	case confirmed(flushed):
+		found = flushed
+		confirmedBelow = d.point.end
 	}
-	agree := from > 0 || d.point.epochSum < 0 // otherwise the checksum has shown the file to be wrong
+
+	noChecksum := d.point.epochSum < 0
+	trusted := confirmedBelow > 0 || noChecksum
 	for _, r := range rows {
-		if r.End.Offset <= from {
+		if r.End.Offset <= confirmedBelow {
 			continue
 		}
-		d.with(logName(r.Base), func(w *window) {
+		d.withFile(logName(r.Base), func(w *window) {
 			for _, h := range d.headers(w, 0, r.Base) {
 				if h.LastOffset() >= r.End.Offset {
 					break
 				}
-				if h.LastOffset() >= max(d.start, from) {
+				if h.LastOffset() >= max(d.start, confirmedBelow) {
 					found = found.Note(h.LeaderEpoch, h.BaseOffset)
-					agree = agree && epochOf(stated, h) == h.LeaderEpoch
+					trusted = trusted && epochOf(stated, h) == h.LeaderEpoch
 				}
 			}
 		})
 	}
-	if agree { // the file also knows the epochs of compacted and lost batches
+
+	// The file is preferred, because it also has the epochs of compacted and lost batches.
+	if trusted {
 		found = stated
 	}
 	return epochsBelow(found, d.end)
@@ -55,6 +70,7 @@ func epochOf(e manifest.Epochs, h record.Header) int32 {
 	return e.At(h.BaseOffset)
 }
 
+// epochsBelow returns the epochs that begin below the offset end. An append to the result does not change e.
 func epochsBelow(e manifest.Epochs, end int64) manifest.Epochs {
 	n := sort.Search(len(e), func(i int) bool { return e[i].Start >= end })
 	return e[:n:n]
@@ -71,13 +87,17 @@ func encodeEpochs(e manifest.Epochs) []byte {
 
 // decodeEpochs returns nil unless b is the encoding of ascending epochs.
 func decodeEpochs(b []byte) (e manifest.Epochs) {
-	var last int64
+	var lastStart int64
 	for line := range bytes.Lines(b) {
-		var x manifest.EpochStart
-		if _, err := fmt.Sscan(string(line), &x.Epoch, &x.Start); err == nil && x.Start >= last {
-			e, last = e.Note(x.Epoch, x.Start), x.Start
+		var entry manifest.EpochStart
+		_, err := fmt.Sscan(string(line), &entry.Epoch, &entry.Start)
+		if err == nil && entry.Start >= lastStart {
+			e = e.Note(entry.Epoch, entry.Start)
+			lastStart = entry.Start
 		}
 	}
+
+	// The loop skips the version, the count and every bad line. Encoding the result again checks all of them.
 	if !bytes.Equal(b, encodeEpochs(e)) {
 		return nil
 	}

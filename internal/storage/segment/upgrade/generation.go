@@ -40,6 +40,8 @@ func Generation(c Checkpoint, self uint64, numbers []uint64) (number uint64, cop
 	case slices.Contains(numbers, c.Index):
 		return c.Index, true, nil
 	}
+
+	// The snapshot's records were fetched as a delta.
 	older := slices.DeleteFunc(slices.Clone(numbers), func(n uint64) bool { return n > c.Index })
 	switch {
 	case len(older) == 1:

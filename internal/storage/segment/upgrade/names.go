@@ -35,17 +35,21 @@ func logName(base int64) string { return files.Name(base, manifest.Log) }
 
 // splitName splits a file name into its leading 20-digit offset and the rest. rest is empty if there is no such offset.
 func splitName(name string) (offset int64, rest string) {
-	if len(name) > 20 {
-		if n, err := strconv.ParseUint(name[:20], 10, 63); err == nil {
-			return int64(n), name[20:]
-		}
+	const digits = 20
+	if len(name) <= digits {
+		return 0, ""
 	}
-	return 0, ""
+
+	n, err := strconv.ParseUint(name[:digits], 10, 63)
+	if err != nil {
+		return 0, ""
+	}
+	return int64(n), name[digits:]
 }
 
 // finalName returns the name that an unfinished file was to get.
 func finalName(name string) (final string, unfinished bool) {
-	if final, unfinished = strings.CutSuffix(name, ".tmp"); unfinished {
+	if final, ok := strings.CutSuffix(name, ".tmp"); ok {
 		return final, true
 	}
 	return strings.CutSuffix(name, ".cleaned")
@@ -55,13 +59,19 @@ func finalName(name string) (final string, unfinished bool) {
 // manifest makes useless.
 func IsSideFile(name string) bool {
 	final, unfinished := finalName(name)
-	switch _, ext := splitName(final); ext {
+	switch final {
+	case pointFile, summaryFile, cleanFile, epochFile, markFile, "uncommitted-tail":
+		return true
+	}
+
+	_, ext := splitName(final)
+	switch ext {
 	case indexExt, timeExt, txnExt, ".snapshot":
 		return true
 	case manifest.Log, ".link", ".copy":
 		return unfinished
 	}
-	return name == nextSummaries || slices.Contains([]string{pointFile, summaryFile, cleanFile, epochFile, markFile, "uncommitted-tail"}, final)
+	return name == nextSummaries
 }
 
 // Logs returns those of a directory's names that hold an older release's batches, by their offsets.
@@ -97,34 +107,46 @@ func newListing(names []string) *listing {
 	for _, name := range names {
 		l.present[name] = name
 	}
+
 	repairs := l.replacements(repairedExt)
 	if len(repairs)+len(l.replacements(swapExt)) > 0 {
-		l.sync() // a killed process may not have made the replacement's name durable
+		l.sync() // A killed process may not have made the replacement's name durable.
 		if l.has(nextSummaries) {
 			l.rename(nextSummaries, summaryFile)
 		}
 	}
+
 	for _, r := range repairs {
-		swapName := func(base int64) string { return files.Name(base, "-"+files.Name(r.end, swapExt)) }
-		l.makeWay(r)
-		for _, name := range l.names() {
-			if base, ext := splitName(name); ext == ".log.tmp" && r.base < base && base < r.end {
-				l.rename(name, swapName(base))
-			}
-		}
-		l.rename(r.name, swapName(r.base))
+		l.turnIntoSwaps(r)
 	}
-	for _, r := range l.replacements(swapExt) { // ascending, so that none removes another one
-		l.notes = append(l.notes, fmt.Sprintf("%s replaces segments from offset %d on: the next start completes that", l.present[r.name], r.base))
-		l.makeWay(r)
+
+	// The order is ascending, so that no swap removes the result of another one.
+	for _, r := range l.replacements(swapExt) {
+		note := fmt.Sprintf("%s replaces segments from offset %d on: the next start completes that", l.present[r.name], r.base)
+		l.notes = append(l.notes, note)
+		l.removeReplaced(r)
 		l.rename(r.name, logName(r.base))
 	}
+
 	for _, name := range l.names() {
 		if _, unfinished := finalName(name); unfinished && IsSideFile(name) {
 			l.notes = append(l.notes, name+" was not finished: the next start removes it")
 		}
 	}
 	return l
+}
+
+// turnIntoSwaps removes the segments that a repair replaces, and renames each of the repair's files to a .swap file.
+func (l *listing) turnIntoSwaps(repair replacement) {
+	swapName := func(base int64) string { return files.Name(base, "-"+files.Name(repair.end, swapExt)) }
+
+	l.removeReplaced(repair)
+	for _, name := range l.names() {
+		if base, ext := splitName(name); ext == ".log.tmp" && repair.base < base && base < repair.end {
+			l.rename(name, swapName(base))
+		}
+	}
+	l.rename(repair.name, swapName(repair.base))
 }
 
 func (l *listing) has(name string) bool { return l.present[name] != "" }
@@ -141,19 +163,21 @@ func (l *listing) bases() (list []int64) {
 	return list
 }
 
+// replacements returns the files named <base>-<end> with the extension kind, ascending.
 func (l *listing) replacements(kind string) (list []replacement) {
 	for _, name := range l.names() {
 		base, rest := splitName(name)
-		rest, ranged := strings.CutPrefix(rest, "-")
-		if end, ext := splitName(rest); ranged && ext == kind && base < end {
-			list = append(list, replacement{name, base, end})
+		rest, hasRange := strings.CutPrefix(rest, "-")
+		end, ext := splitName(rest)
+		if hasRange && ext == kind && base < end {
+			list = append(list, replacement{name: name, base: base, end: end})
 		}
 	}
 	return list
 }
 
-// makeWay removes the segments that r replaces, with their indexes.
-func (l *listing) makeWay(r replacement) {
+// removeReplaced removes the segments that r replaces, with their indexes.
+func (l *listing) removeReplaced(r replacement) {
 	for _, name := range l.names() {
 		if base, ext := splitName(name); slices.Contains(segmentExts, ext) && r.base <= base && base < r.end {
 			l.steps = append(l.steps, step{from: name})
@@ -164,7 +188,8 @@ func (l *listing) makeWay(r replacement) {
 }
 
 func (l *listing) rename(from, to string) {
-	l.steps, l.present[to] = append(l.steps, step{from, to}), l.present[from]
+	l.steps = append(l.steps, step{from: from, to: to})
+	l.present[to] = l.present[from]
 	delete(l.present, from)
 	l.sync()
 }

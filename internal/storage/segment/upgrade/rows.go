@@ -24,51 +24,86 @@ func (d *directory) rows() (rows []manifest.Row) {
 	if d.start >= d.end {
 		return nil
 	}
-	bases := slices.DeleteFunc(d.bases(), func(base int64) bool { return base >= d.end })
-	if p := d.point; p.end == d.end && p.bytes > 0 && p.base < d.end && (len(bases) == 0 || bases[len(bases)-1] < p.base) {
-		bases = append(bases, p.base)
-	}
-	if len(bases) == 0 || bases[0] > d.start {
-		first := d.start
-		if x, ok := d.summaries.around(first); ok {
-			first = x.base
-		}
-		bases = slices.Insert(bases, 0, first)
-	}
+
+	bases := d.segmentBases()
 	for i, next := range append(bases[1:], d.end) {
-		for base := bases[i]; base < next && next > d.start; {
+		if next <= d.start {
+			continue
+		}
+		for base := bases[i]; base < next; {
 			r := d.row(base, next)
-			if base = r.End.Offset; base > d.start {
+			if r.End.Offset > d.start {
 				rows = append(rows, r)
 			}
+			base = r.End.Offset
 		}
 	}
 	return rows
 }
 
+// segmentBases returns the base offsets of the files below the checkpoint's end, ascending. It adds those of the first
+// and the last segment if their files are lost. So the first base is not above the checkpoint's start.
+func (d *directory) segmentBases() []int64 {
+	bases := slices.DeleteFunc(d.bases(), func(base int64) bool { return base >= d.end })
+
+	p := d.point
+	describesLast := p.end == d.end && p.bytes > 0 && p.base < d.end
+	if describesLast && (len(bases) == 0 || bases[len(bases)-1] < p.base) {
+		bases = append(bases, p.base)
+	}
+
+	if len(bases) == 0 || bases[0] > d.start {
+		first := d.start
+		if s, ok := d.summaries.around(first); ok {
+			first = s.base
+		}
+		bases = slices.Insert(bases, 0, first)
+	}
+	return bases
+}
+
 // row describes the segment at base, which ends at the offset next or earlier.
 func (d *directory) row(base, next int64) manifest.Row {
 	r := manifest.Row{State: index.Empty(0, base), First: record.NoTimestamp, Closed: true, Unindexed: &manifest.Unindexed{}}
+	r.End.Offset = next
+
 	info, exists := d.stat(logName(base))
-	if r.End.Offset = next; exists {
-		r.End.Pos, r.Written = info.Size, info.ModTime.UnixMilli()
+	if exists {
+		r.End.Pos = info.Size
+		r.Written = info.ModTime.UnixMilli()
 	}
-	x, ok := d.summaries.around(base)
-	ok = ok && x.base == base && (x.end == next || x.end < next && info.Size <= x.bytes)
-	if p := d.point; !ok && p.base == base && p.end == next {
-		x, ok = p.summary, true
-	}
+
+	s, summarized := d.summaryOf(base, next, info.Size)
 	switch {
-	case ok && x.batches >= 0:
-		r.End.Offset, r.End.Pos, r.End.Sum, r.Unindexed.Summed = x.end, x.bytes, x.sum, true
-		r.Shared = x.end == d.end
-	case ok && info.Size <= x.bytes:
-		r.End.Offset, r.End.Pos = x.end, x.bytes
-	case next == d.end && d.point.base != d.end:
+	case summarized && s.batches >= 0: // The summary has a checksum, so it is exact.
+		r.End.Offset = s.end
+		r.End.Pos = s.bytes
+		r.End.Sum = s.sum
+		r.Unindexed.Summed = true
+		r.Shared = s.end == d.end
+	case summarized && info.Size <= s.bytes:
+		r.End.Offset = s.end
+		r.End.Pos = s.bytes
+	case next == d.end && d.point.base != d.end: // This may be the active segment.
 		d.findEnd(&r)
 	}
+
 	d.estimate(&r)
 	return r
+}
+
+// summaryOf returns the summary of the segment at base, whose file has size bytes, from segment-summaries or else from
+// the recovery point. A summary that ends below the offset next counts only if the file has not grown beyond it.
+func (d *directory) summaryOf(base, next, size int64) (summary, bool) {
+	if s, ok := d.summaries.around(base); ok && s.base == base {
+		if s.end == next || (s.end < next && size <= s.bytes) {
+			return s, true
+		}
+	}
+	if d.point.base == base && d.point.end == next {
+		return d.point.summary, true
+	}
+	return summary{}, false
 }
 
 // findEnd finds the checkpoint's end in the last file. After it there may be uncommitted batches,
@@ -77,16 +112,22 @@ func (d *directory) findEnd(r *manifest.Row) {
 	if p := d.point; p.base == r.Base && p.end >= d.end {
 		r.End.Pos = min(r.End.Pos, p.bytes)
 	}
-	d.with(logName(r.Base), func(w *window) {
+
+	d.withFile(logName(r.Base), func(w *window) {
 		from, next := d.lastIndexed(w, r.Base)
 		for pos, h := range d.headers(w, from, next) {
-			switch {
-			case h.LastOffset()+1 < d.end:
+			batchEnd := h.LastOffset() + 1
+			if batchEnd < d.end {
 				continue
-			case h.LastOffset()+1 == d.end && w.batch(pos, h) != nil:
-				r.End.Pos, r.Shared = pos+int64(h.Size()), true
-			case h.BaseOffset >= d.end && d.end <= d.cleaning.Holes:
-				r.End.Pos, r.Shared = pos, true
+			}
+
+			switch {
+			case batchEnd == d.end && w.batch(pos, h) != nil:
+				r.End.Pos = pos + int64(h.Size())
+				r.Shared = true
+			case h.BaseOffset >= d.end && d.end <= d.cleaning.Holes: // The checkpoint ends in a gap of compaction.
+				r.End.Pos = pos
+				r.Shared = true
 			}
 			return
 		}
@@ -96,15 +137,19 @@ func (d *directory) findEnd(r *manifest.Row) {
 // lastIndexed returns the position and the offset of the last batch below the checkpoint's end that
 // the offset index knows, or those of the segment's start.
 func (d *directory) lastIndexed(w *window, base int64) (pos, offset int64) {
-	last := base - 1
+	lastOffset := base - 1
 	for b := d.content(files.Name(base, indexExt)); len(b) >= indexEntry; b = b[indexEntry:] {
-		entry, at := base+int64(be.Uint32(b)), int64(be.Uint32(b[4:]))
-		if entry >= d.end || entry <= last || at <= pos {
+		entryOffset := base + int64(be.Uint32(b))
+		entryPos := int64(be.Uint32(b[4:]))
+		if entryOffset >= d.end || entryOffset <= lastOffset || entryPos <= pos {
 			break
 		}
-		last, pos = entry, at
+		lastOffset = entryOffset
+		pos = entryPos
 	}
-	if h, ok := w.header(pos); ok && h.LastOffset() == last {
+
+	// The index has no checksum, so the batch must confirm the entry.
+	if h, ok := w.header(pos); ok && h.LastOffset() == lastOffset {
 		return pos, h.BaseOffset
 	}
 	return 0, base
@@ -115,10 +160,17 @@ func (d *directory) headers(w *window, pos, next int64) iter.Seq2[int64, record.
 	return func(yield func(int64, record.Header) bool) {
 		for w.err == nil {
 			h, ok := w.header(pos)
-			if !ok || h.BaseOffset < next || h.BaseOffset > max(next, d.cleaning.Holes, d.start) || !yield(pos, h) {
+			if !ok {
 				return
 			}
-			pos, next = pos+int64(h.Size()), h.LastOffset()+1
+
+			// Batches may be missing where compaction has been, and below the log start.
+			continues := next <= h.BaseOffset && h.BaseOffset <= max(next, d.cleaning.Holes, d.start)
+			if !continues || !yield(pos, h) {
+				return
+			}
+			pos += int64(h.Size())
+			next = h.LastOffset() + 1
 		}
 	}
 }
@@ -126,25 +178,44 @@ func (d *directory) headers(w *window, pos, next int64) iter.Seq2[int64, record.
 // estimate fills in the largest timestamp and whether there are abort markers, so that lookups need
 // not wait for the segment index.
 func (d *directory) estimate(r *manifest.Row) {
-	p, end := d.point, r.End.Offset
-	indexed := end <= p.base && (end < d.end || end == p.base) // its indexes are complete and durable
-	r.End.Time, r.WrongTimes = manifest.UnknownTime, r.Base < p.doubtBelow
-	switch {
-	case r.WrongTimes && end > p.exactBelow:
-	case r.Base == p.base && end <= p.end:
-		r.End.Time = p.newest
-	case indexed:
-		d.with(files.Name(r.Base, timeExt), func(w *window) {
-			if b := w.at(w.size-timeEntry, timeEntry); b != nil && w.size%timeEntry == 0 && int64(be.Uint64(b)) > 0 {
-				r.End.Time = int64(be.Uint64(b))
-			}
-		})
-	}
-	// Only the recovery point can rule markers out, because a transaction index has no checksum.
-	if r.Unindexed.MayAbort = end > p.end || 0 <= p.abortsFrom && p.abortsFrom < end; r.Unindexed.MayAbort {
-		r.Aborts = math.MaxInt32
-		if info, ok := d.stat(files.Name(r.Base, txnExt)); ok && indexed && info.Size%txnEntry == 0 {
-			r.Aborts = info.Size / txnEntry
+	p := d.point
+	end := r.End.Offset
+	indexesComplete := end <= p.base && (end < d.end || end == p.base) // They are durable too.
+
+	r.WrongTimes = r.Base < p.doubtBelow
+	r.End.Time = manifest.UnknownTime
+	if timesExact := !r.WrongTimes || end <= p.exactBelow; timesExact {
+		if r.Base == p.base && end <= p.end {
+			r.End.Time = p.newest
+		} else if indexesComplete {
+			r.End.Time = d.lastIndexedTime(r.Base)
 		}
 	}
+
+	// Only the recovery point can rule markers out, because a transaction index has no checksum.
+	r.Unindexed.MayAbort = end > p.end || (0 <= p.abortsFrom && p.abortsFrom < end)
+	if !r.Unindexed.MayAbort {
+		return
+	}
+
+	r.Aborts = math.MaxInt32 // The number is unknown, and this is an upper bound.
+	info, exists := d.stat(files.Name(r.Base, txnExt))
+	if exists && indexesComplete && info.Size%txnEntry == 0 {
+		r.Aborts = info.Size / txnEntry
+	}
+}
+
+// lastIndexedTime returns the timestamp in the last entry of a segment's time index, or manifest.UnknownTime.
+func (d *directory) lastIndexedTime(base int64) int64 {
+	newest := int64(manifest.UnknownTime)
+	d.withFile(files.Name(base, timeExt), func(w *window) {
+		entry := w.at(w.size-timeEntry, timeEntry)
+		if entry == nil || w.size%timeEntry != 0 {
+			return
+		}
+		if timestamp := int64(be.Uint64(entry)); timestamp > 0 {
+			newest = timestamp
+		}
+	})
+	return newest
 }

@@ -22,11 +22,18 @@ var be = binary.BigEndian
 // checkedText returns the text in b, which must be followed by a separator and the text's CRC-32C in hex. It returns
 // nil if the CRC does not match.
 func checkedText(b []byte) []byte {
+	const crcDigits = 8
 	b = bytes.TrimRight(b, " \n")
-	if n := len(b) - 9; n > 0 && string(b[n+1:]) == fmt.Sprintf("%08x", crc32.Checksum(b[:n], castagnoli)) {
-		return b[:n]
+	separator := len(b) - crcDigits - 1
+	if separator <= 0 {
+		return nil
 	}
-	return nil
+
+	text := b[:separator]
+	if string(b[separator+1:]) != fmt.Sprintf("%08x", crc32.Checksum(text, castagnoli)) {
+		return nil
+	}
+	return text
 }
 
 // summary describes the file of the offsets [base, end).
@@ -52,14 +59,22 @@ type point struct {
 // decodePoint decodes a line of decimal numbers. Release 0.1.0 ends it with epochSum, and 0.2.0
 // with abortsFrom.
 func decodePoint(b []byte) point {
-	none := point{summary: summary{batches: -1}, epochSum: -1, doubtBelow: everything, abortsFrom: -1}
-	p := none
-	var version, x int64 // x receives the fields about the indexes, which are not needed
-	n, _ := fmt.Sscan(string(checkedText(b)), &version, &p.base, &p.bytes, &p.end, &p.newest, &x, &x, &x, &x, &x, &x, &x, &x,
+	const requiredFields = 13 // those before epochSum
+	unknown := point{summary: summary{batches: -1}, epochSum: -1, doubtBelow: everything, abortsFrom: -1}
+
+	// The fields that the line lacks keep their values from unknown.
+	p := unknown
+	var version int64
+	var skip int64 // receives the fields about the indexes, which are not needed
+	fields, _ := fmt.Sscan(string(checkedText(b)),
+		&version, &p.base, &p.bytes, &p.end, &p.newest,
+		&skip, &skip, &skip, &skip, &skip, &skip, &skip, &skip,
 		&p.epochSum, &p.doubtBelow, &p.exactBelow, &p.abortsFrom, &p.batches, &p.sum)
-	if p.known = n >= 13 && version == 0 && min(p.base, p.bytes, p.doubtBelow) >= 0; !p.known {
-		return none
+	if fields < requiredFields || version != 0 || min(p.base, p.bytes, p.doubtBelow) < 0 {
+		return unknown
 	}
+
+	p.known = true
 	return p
 }
 
@@ -74,19 +89,31 @@ type summaries struct {
 // decodeSummaries decodes entries with the five fields of a summary and a CRC-32C. An entry
 // replaces the earlier ones that it overlaps.
 func decodeSummaries(b []byte) (s summaries) {
-	const entryBytes = 44
-	b, ok := bytes.CutPrefix(b, []byte("CSUM\x00\x01\x00\x2c"))
-	s.whole = ok && len(b) > 0 && len(b)%entryBytes == 0
-	for ; ok && len(b) >= entryBytes; b = b[entryBytes:] {
+	const (
+		header     = "CSUM\x00\x01\x00\x2c"
+		fieldBytes = 5 * 8
+		entryBytes = fieldBytes + crc32.Size
+	)
+	b, ok := bytes.CutPrefix(b, []byte(header))
+	if !ok {
+		return s
+	}
+
+	s.whole = len(b) > 0 && len(b)%entryBytes == 0
+	for ; len(b) >= entryBytes; b = b[entryBytes:] {
 		field := func(i int) int64 { return int64(be.Uint64(b[8*i:])) }
-		switch x := (summary{field(0), field(1), field(2), field(3), uint64(field(4))}); {
-		case be.Uint32(b[40:]) != crc32.Checksum(b[:40], castagnoli) || min(x.base, x.bytes) < 0:
+		entry := summary{base: field(0), end: field(1), bytes: field(2), batches: field(3), sum: uint64(field(4))}
+		crcMatches := be.Uint32(b[fieldBytes:]) == crc32.Checksum(b[:fieldBytes], castagnoli)
+
+		switch {
+		case !crcMatches || min(entry.base, entry.bytes) < 0:
 			s.whole = false
-		case x.base == everything:
-			s.holes = x.bytes
-		case x.base < x.end:
-			to := sort.Search(len(s.list), func(i int) bool { return s.list[i].base >= x.end })
-			s.list = slices.Replace(s.list, s.above(x.base), to, x)
+		case entry.base == everything: // This entry describes no segment, and carries the field holes.
+			s.holes = entry.bytes
+		case entry.base < entry.end:
+			from := s.above(entry.base)
+			to := sort.Search(len(s.list), func(i int) bool { return s.list[i].base >= entry.end })
+			s.list = slices.Replace(s.list, from, to, entry)
 		}
 	}
 	return s
@@ -108,13 +135,16 @@ func (s *summaries) around(offset int64) (x summary, ok bool) {
 // readCleaning reads cleaner-checkpoint, which only compacted logs have. If the file is lost, readCleaning assumes that
 // tombstones may be missing wherever compaction may have removed batches.
 func (d *directory) readCleaning() (c manifest.Cleaning) {
-	_, err := fmt.Sscanf(string(checkedText(d.content(cleanFile))), "0 %d %d %d %d", &c.Holes, &c.Horizon, &c.Clean, &c.DeleteAt)
+	text := string(checkedText(d.content(cleanFile)))
+	_, err := fmt.Sscanf(text, "0 %d %d %d %d", &c.Holes, &c.Horizon, &c.Clean, &c.DeleteAt)
 	if err == nil && min(c.Holes, c.Horizon, c.Clean) >= 0 {
-		c.Clean = min(c.Clean, d.end) // the rest comes back from the Raft log
+		c.Clean = min(c.Clean, d.end) // The later records come back from the Raft log.
 		return c
 	}
+
 	holes := d.summaries.holes
-	if !d.summaries.whole && (holes > 0 || d.has(cleanFile)) {
+	compacted := holes > 0 || d.has(cleanFile)
+	if compacted && !d.summaries.whole {
 		holes = d.end
 	}
 	return manifest.Cleaning{Holes: holes, Horizon: holes, DeleteAt: -1}
@@ -135,27 +165,42 @@ func (d *directory) applyMark(m *manifest.Manifest) {
 	if !d.has(markFile) {
 		return
 	}
+
 	var mark struct{ Damage []marked }
-	if json.Unmarshal(checkedText(d.content(markFile)), &mark) != nil {
+	if err := json.Unmarshal(checkedText(d.content(markFile)), &mark); err != nil {
 		mark.Damage = []marked{{To: everything, Rough: true}}
 	}
-	for _, x := range mark.Damage {
-		m.Diverged = m.Diverged || x.Diverged
+
+	for _, damage := range mark.Damage {
+		if damage.Diverged {
+			m.Diverged = true
+			continue
+		}
 		for i := range m.Rows {
-			if r := &m.Rows[i]; !x.Diverged && max(x.From, r.Base, d.start) < min(x.To, r.End.Offset) {
-				x.flag(r)
+			r := &m.Rows[i]
+			overlaps := max(damage.From, r.Base, d.start) < min(damage.To, r.End.Offset)
+			if overlaps {
+				damage.flag(r)
 			}
 		}
 	}
 }
 
-func (x marked) flag(r *manifest.Row) {
+// flag marks a row as corrupt. Unless the row's checksum would reveal the loss, it also records the lost offsets.
+func (m marked) flag(r *manifest.Row) {
 	r.Damaged = true
-	summedAfterLoss := filepath.Base(x.File) == logName(r.Base) && x.Byte >= r.End.Pos
-	if u := r.Unindexed; !x.Rough && (!u.Summed || summedAfterLoss) {
-		if u.LostTo == 0 { // the ranges ascend
-			u.LostFrom = x.From
-		}
-		u.LostTo, u.Summed = x.To, false
+
+	u := r.Unindexed
+	summedAfterLoss := filepath.Base(m.File) == logName(r.Base) && m.Byte >= r.End.Pos
+	sumRevealsLoss := u.Summed && !summedAfterLoss
+	if m.Rough || sumRevealsLoss {
+		return
 	}
+
+	// The ranges ascend, so the first one gives the start and the last one the end.
+	if u.LostTo == 0 {
+		u.LostFrom = m.From
+	}
+	u.LostTo = m.To
+	u.Summed = false
 }

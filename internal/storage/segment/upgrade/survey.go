@@ -53,9 +53,11 @@ type Result struct {
 // Range has the offsets [From, To), which begin at the byte Pos. It is zero if there are none.
 type Range struct{ From, To, Pos int64 }
 
+// extend makes the range include a later block, which begins at the mark from and ends at the offset to.
 func (r *Range) extend(from index.Mark, to int64) {
 	if r.To == 0 {
-		r.From, r.Pos = from.Offset, from.Pos
+		r.From = from.Offset
+		r.Pos = from.Pos
 	}
 	r.To = to
 }
@@ -65,24 +67,33 @@ func (r *Range) extend(from index.Mark, to int64) {
 func NewSurvey(log manifest.Manifest, row manifest.Row, file io.ReaderAt, size int64, alone bool) *Survey {
 	s := &Survey{log: log, row: row, w: window{file: file, size: size}}
 	if row.Unindexed.Summed {
-		s.w.size, s.lenient = min(size, row.End.Pos), alone && (size <= row.End.Pos || row.Shared)
+		s.w.size = min(size, row.End.Pos)
+		s.lenient = alone && (size <= row.End.Pos || row.Shared)
 	}
 	s.begin(log.Cleaning.Holes)
 	return s
 }
 
+// begin starts a pass at the file's first byte. It allows gaps below the offset holes.
 func (s *Survey) begin(holes int64) {
 	b := index.Builder{Geometry: s.log.Geometry, State: index.Empty(s.row.ID, s.row.Base)}
 	s.pass = pass{Result: Result{Builder: b, First: record.NoTimestamp}, holes: holes}
 }
 
-// Step reads about most bytes, and returns how many. The last step has a result. Errors are those
-// of the file that do not indicate corruption, and end the survey.
-func (s *Survey) Step(most int64) (read int64, result *Result, err error) {
+// Step reads about maxBytes, and returns how many bytes it has read. The last step has a result.
+// Errors are those of the file that do not indicate corruption, and end the survey.
+func (s *Survey) Step(maxBytes int64) (read int64, result *Result, err error) {
 	before := s.w.read
-	for result == nil && s.w.err == nil && s.w.read-before <= most {
-		if !s.advance() && s.w.err == nil && s.finish() {
+	for s.w.err == nil && s.w.read-before <= maxBytes {
+		more := s.advance()
+		if more || s.w.err != nil {
+			continue
+		}
+
+		done := s.finish()
+		if done {
 			result = &s.Result
+			break
 		}
 	}
 	return s.w.read - before, result, s.w.err
@@ -93,25 +104,33 @@ func (s *Survey) advance() bool {
 	if s.pos >= s.w.size || s.End.Offset >= s.row.End.Offset {
 		return false
 	}
+
 	h, batch := s.batchAt(s.pos)
 	switch {
 	case batch != nil:
-		if s.pos > s.End.Pos {
-			s.skip(h.BaseOffset)
-		} else if s.pos == 0 {
-			s.First = index.HeaderTime(h)
-		}
-		newest, _ := index.Newest(h, batch, s.row.WrongTimes) // a lookup or a pass reports unreadable records
-		s.Add(h, batch, newest)
-		s.pos, s.sum = s.End.Pos, s.sum+record.Sum(h)
-	case s.pos >= s.row.End.Pos: // only a restored file has further batches
+		s.addIntact(h, batch)
+	case s.pos >= s.row.End.Pos: // Only a restored file has further batches, so there is no search beyond the row's end.
 		return false
-	case s.pos == s.End.Pos:
+	case s.pos == s.End.Pos: // The corruption begins here.
 		s.stepOver()
-	default:
+	default: // The search for the next batch continues.
 		s.pos++
 	}
 	return true
+}
+
+// addIntact indexes the batch at s.pos, after a corrupt block for the bytes that were skipped before it.
+func (s *Survey) addIntact(h record.Header, batch []byte) {
+	if s.pos > s.End.Pos {
+		s.addCorrupt(h.BaseOffset)
+	} else if s.pos == 0 {
+		s.First = index.HeaderTime(h)
+	}
+
+	newest, _ := index.Newest(h, batch, s.row.WrongTimes) // A later lookup or compaction pass reports unreadable records.
+	s.Add(h, batch, newest)
+	s.pos = s.End.Pos
+	s.sum += record.Sum(h)
 }
 
 // batchAt returns the batch at pos if it can be the next intact one, or nil.
@@ -123,27 +142,42 @@ func (s *Survey) batchAt(pos int64) (h record.Header, batch []byte) {
 	if want := epochOf(s.log.Epochs, h); want >= 0 && h.LeaderEpoch != want && h.LeaderEpoch != -1 {
 		return h, nil
 	}
-	if pos > s.End.Pos {
-		ok = h.BaseOffset > s.End.Offset && (h.BaseOffset <= s.holes || s.confirmed(pos, h))
-	} else { // a repair has left out the batches below the log start
-		ok = s.mayFollow(h.BaseOffset) || pos == 0 && h.BaseOffset <= s.log.Start && s.confirmed(pos, h)
-	}
-	if !ok {
+	if !s.plausibleOffset(pos, h) {
 		return h, nil
 	}
 	return h, s.w.batch(pos, h)
 }
 
+// plausibleOffset reports whether the batch at pos may have the base offset in its header, which its CRC does not cover.
+func (s *Survey) plausibleOffset(pos int64, h record.Header) bool {
+	if afterCorruption := pos > s.End.Pos; afterCorruption {
+		return h.BaseOffset > s.End.Offset && (h.BaseOffset <= s.holes || s.confirmed(pos, h))
+	}
+	if s.mayFollow(h.BaseOffset) {
+		return true
+	}
+
+	// A repair may have left out the batches below the log start.
+	return pos == 0 && h.BaseOffset <= s.log.Start && s.confirmed(pos, h)
+}
+
 // mayFollow reports whether the next batch may begin at offset without implying that batches were lost.
 func (s *Survey) mayFollow(offset int64) bool {
+	if offset == s.End.Offset {
+		return true
+	}
+
 	u := s.row.Unindexed
-	return offset == s.End.Offset || offset <= s.holes && (offset <= u.LostFrom || s.End.Offset >= u.LostTo)
+	gapAvoidsLoss := offset <= u.LostFrom || s.End.Offset >= u.LostTo
+	return offset <= s.holes && gapAvoidsLoss
 }
 
 // confirmed reports whether the batch at pos ends where the next batch or segment begins.
 func (s *Survey) confirmed(pos int64, h record.Header) bool {
-	next, end := s.w.at(pos+int64(h.Size()), 8), h.LastOffset()+1
-	return end == s.row.End.Offset || next != nil && int64(be.Uint64(next)) == end
+	const offsetBytes = 8 // A batch begins with its base offset.
+	nextBase := s.w.at(pos+int64(h.Size()), offsetBytes)
+	end := h.LastOffset() + 1
+	return end == s.row.End.Offset || (nextBase != nil && int64(be.Uint64(nextBase)) == end)
 }
 
 // maxMarker is above the size of every transaction marker.
@@ -153,30 +187,43 @@ const maxMarker = 256
 // skips that length, so that the records are not searched for batches. Otherwise it skips one byte.
 func (s *Survey) stepOver() {
 	h, ok := s.w.header(s.pos)
-	behind := s.pos + int64(h.Size())
-	if ok {
-		s.disorder = s.disorder || h.BaseOffset < s.End.Offset && s.w.batch(s.pos, h) != nil
-		_, next := s.batchAt(behind)
-		ok = behind == s.row.End.Pos || behind < s.row.End.Pos && next != nil
+	if !ok {
+		s.pos++
+		return
 	}
-	if s.pos++; ok {
-		s.pos, s.sum = behind, s.sum+record.Sum(h)
-		if !h.IsControl() && (h.ProducerID == -1 || h.Size() > maxMarker) && s.mayFollow(h.BaseOffset) {
-			s.dataEnd = h.LastOffset() + 1
-		}
+	if !s.disorder && h.BaseOffset < s.End.Offset {
+		s.disorder = s.w.batch(s.pos, h) != nil
+	}
+
+	batchEnd := s.pos + int64(h.Size())
+	_, next := s.batchAt(batchEnd)
+	lengthFits := batchEnd == s.row.End.Pos || (batchEnd < s.row.End.Pos && next != nil)
+	if !lengthFits {
+		s.pos++
+		return
+	}
+
+	s.pos = batchEnd
+	s.sum += record.Sum(h)
+
+	noMarker := !h.IsControl() && (h.ProducerID == -1 || h.Size() > maxMarker)
+	if noMarker && s.mayFollow(h.BaseOffset) {
+		s.dataEnd = h.LastOffset() + 1
 	}
 }
 
-// skip makes a corrupt block that ends at pos and at an offset. It gets the latest time that its
+// addCorrupt adds a corrupt block that ends at s.pos and at an offset. It gets the latest time that its
 // records can have had, so that neither lookups nor retention pass over it.
-func (s *Survey) skip(offset int64) {
+func (s *Survey) addCorrupt(offset int64) {
 	newest := s.row.End.Time
 	if offset <= s.log.Start {
 		newest = record.NoTimestamp
 	} else if newest == manifest.UnknownTime {
 		newest = s.row.Written + index.PlausibleSpread
 	}
-	if s.Faults.extend(s.End, offset); offset != s.dataEnd {
+
+	s.Faults.extend(s.End, offset)
+	if offset != s.dataEnd {
 		s.Blind.extend(s.End, offset)
 	}
 	s.AddDamaged(s.pos, offset, newest)
@@ -184,28 +231,40 @@ func (s *Survey) skip(offset int64) {
 
 // finish ends a pass. It returns false if another one follows.
 func (s *Survey) finish() bool {
-	want, u := s.row.End, s.row.Unindexed
-	lostEnd := s.End.Offset < want.Offset && (s.pos > s.End.Pos || s.w.size < want.Pos || !s.mayFollow(want.Offset))
+	want := s.row.End
+	u := s.row.Unindexed
+
+	// Offsets that are missing at the end are lost, unless compaction explains the gap.
+	bytesLost := s.pos > s.End.Pos || s.w.size < want.Pos
+	lostEnd := s.End.Offset < want.Offset && (bytesLost || !s.mayFollow(want.Offset))
+
 	// Without a summary the row may include a lost file, of which its indexes know nothing.
 	lostFile := lostEnd && !u.Summed && s.pos == s.End.Pos
 	if lostFile {
 		s.row.End.Time = manifest.UnknownTime
 	}
 	if lostEnd {
-		s.skip(want.Offset)
+		s.addCorrupt(want.Offset)
 	}
-	switch differs := u.Summed && s.sum != want.Sum; {
-	case differs && (s.Faults.To == 0 || !s.lenient):
+
+	sumDiffers := u.Summed && s.sum != want.Sum
+	excused := s.Faults.To != 0 && s.lenient
+	switch {
+	case sumDiffers && !excused: // Step 3: the whole file becomes one corrupt block.
 		s.begin(0)
 		s.pos = want.Pos
-		s.skip(want.Offset)
-	case (differs || s.disorder) && s.holes > s.row.Base:
+		s.addCorrupt(want.Offset)
+	case (sumDiffers || s.disorder) && s.holes > s.row.Base: // Step 4: the next pass allows no gaps.
 		s.begin(0)
 		return false
 	}
-	if !u.MayAbort || s.Aborts == s.row.Aborts && !lostFile {
+
+	// The corrupt blocks hide no abort marker if the segment has none, or if all of them were found.
+	allAbortsFound := s.Aborts == s.row.Aborts && !lostFile
+	if !u.MayAbort || allAbortsFound {
 		s.Blind = Range{}
 	}
+
 	s.End.Offset = want.Offset
 	s.Close()
 	return true

@@ -38,18 +38,19 @@ type Plan struct {
 	Renames  map[string]string // the current names of files that the manifest lists under other names
 	Notes    []string          // what the next start completes or removes
 
-	dir        *directory
-	frontBegun bool // the first row's file exists, or side files show that it has existed
+	dir          *directory
+	firstExisted bool // the first row's file exists, or side files show that it has existed
 }
 
 // directory is the state of one Read.
 type directory struct {
 	fsys       vfs.FS
 	path       string
-	start, end int64
+	start, end int64 // the checkpoint's offsets
 	*listing
 	err error // the first failure that says nothing about a file's content
 
+	// These fields hold the content of side files.
 	point     point
 	summaries summaries
 	cleaning  manifest.Cleaning
@@ -64,21 +65,27 @@ func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, 
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, files.WrapIO("list", dir, err)
 	}
+
 	d := &directory{fsys: fsys, path: dir, start: start, end: end, listing: newListing(names)}
-	d.point, d.summaries = decodePoint(d.content(pointFile)), decodeSummaries(d.content(summaryFile))
+	d.point = decodePoint(d.content(pointFile))
+	d.summaries = decodeSummaries(d.content(summaryFile))
 	d.cleaning = d.readCleaning()
 
 	m := manifest.New(generation, start)
-	m.Cleaning, m.Doubtful, m.Rows = d.cleaning, d.point.doubtBelow == everything, d.rows()
+	m.Cleaning = d.cleaning
+	m.Doubtful = d.point.doubtBelow == everything
+	m.Rows = d.rows()
 	m.Epochs = d.readEpochs(m.Rows).From(start)
 	d.applyMark(m)
+
 	p := &Plan{Manifest: m, Renames: map[string]string{}, Notes: d.notes, dir: d}
-	p.frontBegun = len(m.Rows) == 0 || d.begun(&m.Rows[0])
+	p.firstExisted = len(m.Rows) == 0 || d.mayHaveExisted(&m.Rows[0])
 	for name, present := range d.present {
 		if name != present {
 			p.Renames[name] = present
 		}
 	}
+
 	if d.err != nil {
 		return nil, d.err
 	}
@@ -89,23 +96,27 @@ func Read(fsys vfs.FS, dir string, generation uint64, start, end int64) (*Plan, 
 // still the latest checkpoint. The leader may have deleted the snapshot's first records before it could send them. So
 // the log starts with its first file, unless there was an earlier one.
 func (p *Plan) AsFullCopy() {
-	if m := p.Manifest; !p.frontBegun {
-		m.Start, p.frontBegun = m.Rows[0].End.Offset, true
-		m.Rows = slices.Delete(m.Rows, 0, 1)
-		m.Epochs = m.Epochs.From(m.Start)
+	if p.firstExisted {
+		return
 	}
+
+	m := p.Manifest
+	m.Start = m.Rows[0].End.Offset
+	m.Rows = slices.Delete(m.Rows, 0, 1)
+	m.Epochs = m.Epochs.From(m.Start)
+	p.firstExisted = true
 }
 
-// begun reports whether the first row may ever have had a file.
-func (d *directory) begun(r *manifest.Row) bool {
-	summed := slices.ContainsFunc(d.summaries.list, func(x summary) bool { return d.start < x.end && x.base < r.End.Offset })
-	if d.has(logName(r.Base)) || r.Damaged || summed {
+// mayHaveExisted reports whether the first row, r, may ever have had a file.
+func (d *directory) mayHaveExisted(r *manifest.Row) bool {
+	overlaps := func(s summary) bool { return d.start < s.end && s.base < r.End.Offset }
+	if d.has(logName(r.Base)) || r.Damaged || slices.ContainsFunc(d.summaries.list, overlaps) {
 		return true
 	}
 	if d.point.known {
-		return d.point.base < r.End.Offset && d.point.end > d.start
+		return overlaps(d.point.summary)
 	}
-	return r.End.Offset == d.end // nothing is left at all
+	return r.End.Offset == d.end // No file is left at all.
 }
 
 // Complete gives the files the names that the manifest uses, durably. Usually there is nothing to
@@ -113,20 +124,27 @@ func (d *directory) begun(r *manifest.Row) bool {
 func (p *Plan) Complete() error {
 	d := p.dir
 	for _, s := range d.steps {
-		var err error
-		switch from := filepath.Join(d.path, s.from); {
-		case s.to != "":
-			err = files.WrapIO("rename", from, d.fsys.Rename(from, filepath.Join(d.path, s.to)))
-		case s.from != "":
-			err = files.WrapIO("remove", from, d.fsys.Remove(from))
-		default:
-			if err = d.fsys.SyncDir(d.path); err != nil {
-				err = files.WrapSync(d.path, err)
-			}
-		}
-		if err != nil {
+		if err := d.perform(s); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// perform carries out one step on the disk.
+func (d *directory) perform(s step) error {
+	from := filepath.Join(d.path, s.from)
+	if s.to != "" {
+		err := d.fsys.Rename(from, filepath.Join(d.path, s.to))
+		return files.WrapIO("rename", from, err)
+	}
+	if s.from != "" {
+		err := d.fsys.Remove(from)
+		return files.WrapIO("remove", from, err)
+	}
+
+	if err := d.fsys.SyncDir(d.path); err != nil {
+		return files.WrapSync(d.path, err)
 	}
 	return nil
 }

@@ -21,6 +21,7 @@ const (
 	// largeBatch is the size above which a batch's CRC is verified before memory is allocated for it.
 	largeBatch = 4 << 20
 
+	magic   = 2  // the version of the batch format
 	magicAt = 16 // the position of a batch's magic byte
 	crcFrom = 21 // the first byte that its CRC covers
 )
@@ -38,6 +39,7 @@ type window struct {
 	err  error // the first error other than corruption; results are invalid after it
 }
 
+// isLoss reports whether err means that bytes of a file are unreadable or missing.
 func isLoss(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, io.EOF) || files.DamageOf(err) != nil
 }
@@ -47,9 +49,13 @@ func (w *window) at(pos, n int64) []byte {
 	if pos < 0 || pos+n > w.size {
 		return nil
 	}
-	if pos < w.pos || pos+n > w.pos+int64(len(w.buf)) {
+
+	buffered := pos >= w.pos && pos+n <= w.pos+int64(len(w.buf))
+	if !buffered {
 		size := min(max(n, windowBytes), w.size-pos)
-		w.pos, w.buf, w.read = pos, slices.Grow(w.buf[:0], int(size))[:size], w.read+size
+		w.pos = pos
+		w.buf = slices.Grow(w.buf[:0], int(size))[:size]
+		w.read += size
 		if got, _ := w.file.ReadAt(w.buf, pos); got < len(w.buf) {
 			w.fillByPages()
 		}
@@ -57,14 +63,20 @@ func (w *window) at(pos, n int64) []byte {
 	return w.buf[pos-w.pos:][:n]
 }
 
+// fillByPages fills the buffer page by page, so that a bad sector loses only the page that contains it.
 func (w *window) fillByPages() {
-	for rest, pos := w.buf, w.pos; len(rest) > 0 && w.err == nil; {
+	rest := w.buf
+	pos := w.pos
+	for len(rest) > 0 && w.err == nil {
 		page := rest[:min(int64(len(rest)), pageBytes-pos%pageBytes)]
 		n, err := w.file.ReadAt(page, pos)
-		if clear(page[n:]); !isLoss(err) {
+		clear(page[n:])
+		if !isLoss(err) {
 			w.err = err
 		}
-		rest, pos = rest[len(page):], pos+int64(len(page))
+
+		rest = rest[len(page):]
+		pos += int64(len(page))
 	}
 }
 
@@ -72,7 +84,7 @@ func (w *window) fillByPages() {
 // into the file.
 func (w *window) header(pos int64) (h record.Header, ok bool) {
 	b := w.at(pos, record.BatchOverhead)
-	if b == nil || b[magicAt] != 2 {
+	if b == nil || b[magicAt] != magic {
 		return h, false
 	}
 	h, err := record.ParseHeader(b)
@@ -91,6 +103,7 @@ func (w *window) batch(pos int64, h record.Header) []byte {
 			return nil
 		}
 	}
+
 	b := w.at(pos, end-pos)
 	if _, err := record.Check(b); err != nil {
 		return nil
@@ -98,14 +111,14 @@ func (w *window) batch(pos int64, h record.Header) []byte {
 	return b
 }
 
-// failed reports whether err is an error, and notes it unless the file is merely lost.
-func (d *directory) failed(op, name string, err error) bool {
+// noteError keeps the first error of a Read in d.err. A missing or unreadable file does not count.
+func (d *directory) noteError(op, name string, err error) {
 	if err != nil && !isLoss(err) && !errors.Is(err, fs.ErrNotExist) {
 		d.err = cmp.Or(d.err, files.WrapIO(op, d.file(name), err))
 	}
-	return err != nil
 }
 
+// file returns the current path of the file with a final name.
 func (d *directory) file(name string) string { return filepath.Join(d.path, d.present[name]) }
 
 func (d *directory) stat(name string) (info vfs.FileInfo, ok bool) {
@@ -113,24 +126,29 @@ func (d *directory) stat(name string) (info vfs.FileInfo, ok bool) {
 		return info, false
 	}
 	info, err := d.fsys.Stat(d.file(name))
-	return info, !d.failed("stat", name, err)
+	d.noteError("stat", name, err)
+	return info, err == nil
 }
 
-// with opens the named file and calls use with a window on it. It does nothing if the file can't be opened.
-func (d *directory) with(name string, use func(w *window)) {
+// withFile opens the named file and calls use with a window on it. It does nothing if the file can't be opened.
+func (d *directory) withFile(name string, use func(w *window)) {
 	if !d.has(name) {
 		return
 	}
+
 	f, err := d.fsys.Open(d.file(name))
-	if d.failed("open", name, err) {
+	if err != nil {
+		d.noteError("open", name, err)
 		return
 	}
 	defer f.Close()
+
 	w := window{file: f}
-	if w.size, w.err = f.Size(); w.err == nil {
+	w.size, w.err = f.Size()
+	if w.err == nil {
 		use(&w)
 	}
-	d.failed("read", name, w.err)
+	d.noteError("read", name, w.err)
 }
 
 // maxSideFile bounds the bytes that are read of a side file.
@@ -138,6 +156,6 @@ const maxSideFile = 256 << 20
 
 // content returns the bytes of a side file, or nil.
 func (d *directory) content(name string) (b []byte) {
-	d.with(name, func(w *window) { b = w.at(0, min(w.size, maxSideFile)) })
+	d.withFile(name, func(w *window) { b = w.at(0, min(w.size, maxSideFile)) })
 	return b
 }

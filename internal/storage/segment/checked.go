@@ -1,0 +1,69 @@
+package segment
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// checked remembers which bytes of a segment this process has appended or fetched. As long as they
+// stay in the page cache they need no second check, and the kernel may send them.
+type checked struct {
+	mu   sync.Mutex
+	runs []run // byte ranges that neither overlap nor adjoin; the most recently extended range is last
+}
+
+// run is the byte range [from, to).
+type run struct{ from, to int64 }
+
+// evictableAfter is the time after an append from which the kernel may have written the page back, and evicted it.
+const evictableAfter = 2 * time.Second
+
+// maxRuns limits the verified byte ranges that a segment remembers. The appender and each independent reader need one.
+const maxRuns = 8
+
+// add marks the bytes [from, to) as verified. If there are too many ranges, it forgets the least recently extended one.
+func (c *checked) add(from, to int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	// The new range absorbs those that it overlaps or adjoins.
+	c.runs = slices.DeleteFunc(c.runs, func(r run) bool {
+		touches := r.from <= to && from <= r.to
+		if touches {
+			from = min(from, r.from)
+			to = max(to, r.to)
+		}
+		return touches
+	})
+
+	if len(c.runs) == maxRuns {
+		c.runs = slices.Delete(c.runs, 0, 1)
+	}
+	c.runs = append(c.runs, run{from, to})
+}
+
+// from returns how many bytes from a position on are checked.
+func (c *checked) from(pos int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, r := range c.runs {
+		if r.from <= pos && pos < r.to {
+			return r.to - pos
+		}
+	}
+	return 0
+}
+
+func (c *checked) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.runs = nil
+}
+
+// forgetWithin forgets the ranges that overlap [from, to), because bytes there have come from the disk.
+func (c *checked) forgetWithin(from, to int64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.runs = slices.DeleteFunc(c.runs, func(r run) bool { return r.from < to && from < r.to })
+}
