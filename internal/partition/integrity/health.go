@@ -18,10 +18,10 @@ const maxOffset = int64(1) << 62
 type Health struct {
 	cfg        *Config
 	ineligible atomic.Bool // the field damage is not empty
-	diverged   atomic.Bool
+	diverged   atomic.Bool // that field lists a divergence
 
 	mu      sync.Mutex
-	log     *segment.Log // the one in use
+	log     *segment.Log // the log in use
 	damage  []Damage     // as of the last Update
 	changes int          // how often the field damage has changed
 }
@@ -70,7 +70,7 @@ func (h *Health) Start() int64 {
 	return h.log.State().Start
 }
 
-// Registered tells Raft the health of a replica whose registration has just ended.
+// Registered is called once the replica is registered with Raft. It reports the changes that Raft has missed until then.
 func (h *Health) Registered() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -90,18 +90,38 @@ func (h *Health) announce() {
 
 // Update reads the log's flags again.
 func (h *Health) Update() {
-	if h.update() {
+	changed := h.update()
+	if changed {
 		h.cfg.Partition.WakeAll()
 	}
 }
 
+// update is the part of Update that needs the lock.
 func (h *Health) update() (changed bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	list := h.flagged()
 	if slices.Equal(list, h.damage) {
 		return false
 	}
+	h.logChanges(list)
+
+	h.damage = list
+	h.changes++
+	h.diverged.Store(len(list) > 0 && list[0].Diverged)
+	h.ineligible.Store(len(list) > 0)
+	h.announce()
+	return true
+}
+
+// logChanges logs and counts the files in list that were not known to be corrupt. mu is held.
+func (h *Health) logChanges(list []Damage) {
+	if len(list) == 0 {
+		h.cfg.Logger.Info("all records of this replica are intact again")
+		return
+	}
+
 	known := make(map[string]bool, len(h.damage))
 	for _, d := range h.damage {
 		known[d.File] = true
@@ -113,14 +133,6 @@ func (h *Health) update() (changed bool) {
 				"from", d.From, "to", d.To, "file", d.File, "byte", d.Byte, "reason", d.Reason, "diverged", d.Diverged)
 		}
 	}
-	if len(list) == 0 {
-		h.cfg.Logger.Info("all records of this replica are intact again")
-	}
-	h.damage, h.changes = list, h.changes+1
-	h.diverged.Store(len(list) > 0 && list[0].Diverged)
-	h.ineligible.Store(len(list) > 0)
-	h.announce()
-	return true
 }
 
 // flagged returns the log's corruption. mu is held.
@@ -128,11 +140,20 @@ func (h *Health) flagged() (list []Damage) {
 	if h.log == nil {
 		return nil
 	}
-	if st := h.log.State(); st.Diverged && h.Diverged() {
-		return h.damage // later appends do not change the report
-	} else if st.Diverged {
-		return []Damage{{From: st.Start, To: st.End, Diverged: true, File: h.cfg.Store.Dir(), Reason: "the records are not those of the group's other replicas"}}
+
+	if st := h.log.State(); st.Diverged {
+		if h.Diverged() {
+			return h.damage // Later appends do not change the report.
+		}
+		return []Damage{{
+			From:     st.Start,
+			To:       st.End,
+			Diverged: true,
+			File:     h.cfg.Store.Dir(),
+			Reason:   "the records are not those of the group's other replicas",
+		}}
 	}
+
 	for _, d := range h.log.Damage() {
 		list = append(list, damageOf(d.From, d.To, d.Cause))
 	}
@@ -148,7 +169,9 @@ func (h *Health) MarkDiverged() {
 	}
 	h.mu.Unlock()
 	h.Update()
-	h.cfg.Partition.Schedule(Flush, 0) // persists the flag, because no read would detect divergence after a restart
+
+	// The flag must become durable, because no read would detect the divergence after a restart.
+	h.cfg.Partition.Schedule(Flush, 0)
 }
 
 // Refusal returns an error if nothing at all may be read here, because some records differ from

@@ -20,7 +20,8 @@
 //     the generation in use.
 //   - A chunk is one message with records from another replica, and a session is the number that pairs chunks with
 //     their requests (package catchup).
-//   - The horizon is the offset below which tombstones may have been removed too early.
+//   - A replica's horizon is the offset below which it may have removed tombstones too early, while another replica
+//     still had the deleted records. It is 0 unless release 0.2.0 has compacted the partition: see horizon.go.
 package integrity
 
 import (
@@ -60,7 +61,7 @@ type Partition interface {
 	Applied(f func(at *Point))
 	// MarkDirty asks for a flush, and a checkpoint after it.
 	MarkDirty()
-	// WakeAll lets the fetches that wait look at the partition again.
+	// WakeAll wakes the waiting fetches, so that they check the partition again.
 	WakeAll()
 	// StorageFailed reports a failure of the disk after which the node must stop, and returns err
 	// wrapped with the operation.
@@ -91,7 +92,7 @@ const (
 	Repair Step = iota
 	// Prove is ConsistencyChecker.Step.
 	Prove
-	// Flush gives the write-ahead log a checkpoint with the present manifest.
+	// Flush writes a checkpoint with the current manifest to the write-ahead log.
 	Flush
 )
 
@@ -102,8 +103,8 @@ type Node struct {
 	ChunkBytes int
 	// SourceTimeout is how long a repair waits for one replica before it asks the next.
 	SourceTimeout time.Duration
-	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
-	// nil: all nodes run this release.
+	// PeerVersion returns the protocol version to use with a node, or 0 while it is not connected.
+	// If PeerVersion is nil, all nodes run this release.
 	PeerVersion func(node int32) uint32
 	// Sessions numbers the fetches of this node, catch-ups included.
 	Sessions *atomic.Uint64

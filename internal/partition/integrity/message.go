@@ -33,17 +33,26 @@ const (
 	// to which all replicas have, To the number of the round, and Sum the leader's term. The
 	// index of its one point is the leader's multiraft.Status.ConfIndex.
 	AskCleaned
-	// CleanedTo answers AskCleaned: From is the offset; see Cleaned. The message has one point, whose Sum field carries
-	// answered.since.
+	// CleanedTo answers AskCleaned. From is the offset that the replica reports (see Cleaned), and To and Sum repeat
+	// those of the request. The message has one point, whose Sum field carries answered.since.
 	CleanedTo
 	// WantCleaned: a follower wants the leader to send AskCleaned.
 	WantCleaned
 )
 
-// Message is a message between replicas about the checksums of their records. Big endian: uint8
-// version, kind, number of points, and 1 if the checksum can't be computed; int64 from, int64 to,
-// uint64 checksum; for each point uint64 index, int64 end, uint64 checksum, int64 origin; uint32
-// CRC-32C of the bytes before.
+// Message is a message between replicas about the checksums of their records, or about their compaction. Its Kind says
+// what the other fields mean. Integers are big-endian:
+//
+//	byte  size
+//	   0     1  version
+//	   1     1  Kind
+//	   2     1  number of points
+//	   3     1  1 if Unable
+//	   4     8  From
+//	  12     8  To
+//	  20     8  Sum
+//	  28    32  for each point: Index, End, Sum, Origin
+//	         4  CRC-32C of the bytes before
 type Message struct {
 	Kind     Kind
 	Unable   bool // with RangeChecksum: the checksum can't be computed
@@ -68,28 +77,55 @@ func (m *Message) Encode() []byte {
 	b = be.AppendUint64(b, uint64(m.From))
 	b = be.AppendUint64(b, uint64(m.To))
 	b = be.AppendUint64(b, m.Sum)
-	for _, x := range m.Points {
-		b = be.AppendUint64(b, x.Index)
-		b = be.AppendUint64(b, uint64(x.End))
-		b = be.AppendUint64(b, x.Sum)
-		b = be.AppendUint64(b, uint64(x.Origin))
+
+	for _, p := range m.Points {
+		b = be.AppendUint64(b, p.Index)
+		b = be.AppendUint64(b, uint64(p.End))
+		b = be.AppendUint64(b, p.Sum)
+		b = be.AppendUint64(b, uint64(p.Origin))
 	}
 	return be.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// DecodeMessage reads and checks a message.
+// DecodeMessage reads and checks a message. The error matches ErrMalformed.
 func DecodeMessage(b []byte) (Message, error) {
-	be := binary.BigEndian
-	if len(b) < messageHeader+4 || b[0] != messageVersion || len(b) != messageHeader+pointSize*int(b[2])+4 ||
-		be.Uint32(b[len(b)-4:]) != crc32.Checksum(b[:len(b)-4], castagnoli) {
+	if !wellFramed(b) {
 		return Message{}, fmt.Errorf("%w: %d bytes", ErrMalformed, len(b))
 	}
-	m := Message{Kind: Kind(b[1]), Unable: b[3] != 0, From: int64(be.Uint64(b[4:])), To: int64(be.Uint64(b[12:])), Sum: be.Uint64(b[20:])}
-	for p := b[messageHeader : len(b)-4]; len(p) > 0; p = p[pointSize:] {
-		m.Points = append(m.Points, Point{be.Uint64(p), int64(be.Uint64(p[8:])), be.Uint64(p[16:]), int64(be.Uint64(p[24:]))})
+
+	be := binary.BigEndian
+	m := Message{
+		Kind:   Kind(b[1]),
+		Unable: b[3] != 0,
+		From:   int64(be.Uint64(b[4:])),
+		To:     int64(be.Uint64(b[12:])),
+		Sum:    be.Uint64(b[20:]),
 	}
+	for p := b[messageHeader : len(b)-crc32.Size]; len(p) > 0; p = p[pointSize:] {
+		m.Points = append(m.Points, Point{
+			Index:  be.Uint64(p),
+			End:    int64(be.Uint64(p[8:])),
+			Sum:    be.Uint64(p[16:]),
+			Origin: int64(be.Uint64(p[24:])),
+		})
+	}
+
 	if m.Kind < LeaderPoints || m.Kind > WantCleaned || m.From < 0 || m.To < 0 {
 		return Message{}, fmt.Errorf("%w: kind %d for [%d, %d)", ErrMalformed, m.Kind, m.From, m.To)
 	}
 	return m, nil
+}
+
+// wellFramed reports whether b has the version, the length and the CRC of a message.
+func wellFramed(b []byte) bool {
+	if len(b) < messageHeader+crc32.Size || b[0] != messageVersion {
+		return false
+	}
+
+	points := int(b[2])
+	crcAt := messageHeader + points*pointSize
+	if len(b) != crcAt+crc32.Size {
+		return false
+	}
+	return binary.BigEndian.Uint32(b[crcAt:]) == crc32.Checksum(b[:crcAt], castagnoli)
 }

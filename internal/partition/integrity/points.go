@@ -18,23 +18,25 @@ var pointSteps = [...]uint64{16, 1024, 65536}
 
 const pointsKept = 8
 
-func (r *recentPoints) add(x Point) {
+// add remembers a point in each ring whose step divides its index.
+func (r *recentPoints) add(p Point) {
 	for i, step := range pointSteps {
-		if x.Index%step != 0 {
+		if p.Index%step != 0 {
 			continue
 		}
 		if len(r.rings[i]) == pointsKept {
 			r.rings[i] = append(r.rings[i][:0], r.rings[i][1:]...)
 		}
-		r.rings[i] = append(r.rings[i], x)
+		r.rings[i] = append(r.rings[i], p)
 	}
 }
 
+// at returns the point at a raft index, if it is still remembered.
 func (r *recentPoints) at(index uint64) (Point, bool) {
-	for i := range r.rings {
-		for _, x := range r.rings[i] {
-			if x.Index == index {
-				return x, true
+	for _, ring := range r.rings {
+		for _, p := range ring {
+			if p.Index == index {
+				return p, true
 			}
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -16,7 +17,7 @@ import (
 // maxQuestions is how many of the leader's checksum requests a follower queues.
 const maxQuestions = 2 * maxRangeChecks
 
-// ConsistencyChecker compares a partition's replicas while they run. The leader leads both
+// ConsistencyChecker compares a partition's replicas while they run. The leader drives two
 // comparisons:
 //
 //   - The applied batches. Each replica adds up record.Sum of every batch that it applies; the
@@ -41,20 +42,24 @@ type ConsistencyChecker struct {
 	expected atomic.Bool // expecting is not empty
 
 	// mu is taken after the lock of the applied state.
-	mu          sync.Mutex
-	recent      recentPoints
-	toldAt      uint64    // applied index at which this leader sent its points last
-	expecting   []Point   // a leader's points at indexes that this follower has yet to apply
-	expectsOf   uint64    // that leader's term
-	questions   []request // a leader's ranges that are to be read
-	adopt       *Message  // a leader's correction of the running checksum
-	rangeChecks []rangeCheck
-	waiting     []scrubbedRange // queued until rangeChecks has a free slot
-	search      *search
+	mu     sync.Mutex
+	recent recentPoints
 
+	// A follower uses these fields.
+	expecting     []Point   // the leader's points at indexes that this follower has yet to apply
+	expectingTerm uint64    // the term in which those points arrived
+	questions     []request // the CompareRange messages that wait for a response
+	adopt         *Message  // the leader's correction of the running checksum, until a step applies it
+
+	// The leader uses these fields.
+	toldAt      uint64                // the applied index at which this leader last sent its points
+	rangeChecks []rangeCheck          // the comparisons that wait for the followers' checksums
+	waiting     []scrubbedRange       // queued until rangeChecks has a free slot
+	search      *search               // the search under way, or nil
 	unexplained map[int32]unexplained // by node
 }
 
+// request is a message from the leader that waits for this replica's response.
 type request struct {
 	m    Message
 	from multiraft.Peer
@@ -69,7 +74,8 @@ func NewConsistencyChecker(cfg *Config, health *Health) *ConsistencyChecker {
 // checksums to the followers. It takes no lock, because that could deadlock: the manager calls it with the manager's
 // lock held, and other goroutines take that lock while they hold the checker's.
 func (x *ConsistencyChecker) TellFollowers() bool {
-	if !x.applied.Swap(false) {
+	applied := x.applied.Swap(false)
+	if !applied {
 		return false
 	}
 	x.tellDue.Store(true)
@@ -83,6 +89,7 @@ func (x *ConsistencyChecker) NoteApplied(at Point) {
 	if !keep && !x.expected.Load() {
 		return
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if keep {
@@ -98,36 +105,42 @@ func (x *ConsistencyChecker) compareExpected(at Point) {
 	if i < 0 {
 		return
 	}
-	leaders := x.expecting[i]
+
+	leaderPoint := x.expecting[i]
 	x.expecting = slices.Delete(x.expecting, i, i+1)
 	x.expected.Store(len(x.expecting) > 0)
-	if x.expectsOf == x.cfg.Partition.Raft().Status().Term { // a later leader may have lost cached entries
-		x.compare(leaders, at)
+
+	// A point of an earlier term does not count, because a later leader may have lost cached entries.
+	if x.expectingTerm == x.cfg.Partition.Raft().Status().Term {
+		x.compare(leaderPoint, at)
 	}
 }
 
 // compare is a follower's comparison of the leader's point with its own. mu is held, and the
 // applied state may be locked.
-func (x *ConsistencyChecker) compare(leaders, own Point) {
+func (x *ConsistencyChecker) compare(leader, own Point) {
 	// Checksums that were counted from different origins can't be compared. The search that the
 	// leader starts then compares the records themselves, and has this replica take over the
 	// leader's checksum.
-	if leaders.Origin == own.Origin {
+	if leader.Origin == own.Origin {
 		x.cfg.Node.Compared.Add(1)
-		if leaders.Sum == own.Sum {
+		if leader.Sum == own.Sum {
 			return
 		}
 		x.cfg.Node.Unequal.Add(1)
 		x.cfg.Logger.Error("checksum of applied batches differs from the leader's; the leader will compare the records", "index", own.Index, "end", own.End)
 	}
-	x.cfg.tellLeader(Message{Kind: PointDiffers, From: leaders.Origin, To: own.End, Sum: leaders.Sum - own.Sum})
+
+	x.cfg.tellLeader(Message{Kind: PointDiffers, From: leader.Origin, To: own.End, Sum: leader.Sum - own.Sum})
 }
 
+// tellLeader sends a message to the leader, if another replica is known to lead.
 func (c *Config) tellLeader(m Message) {
 	r := c.Partition.Raft()
 	if r == nil {
 		return
 	}
+
 	leader := r.Status().Leader
 	for _, peer := range r.Peers() {
 		if peer.Replica == leader {
@@ -142,6 +155,7 @@ func (x *ConsistencyChecker) tellAll(m Message) (told []uint64) {
 	if r == nil {
 		return nil
 	}
+
 	body := m.Encode()
 	for _, peer := range r.Peers() {
 		peer.Send(transport.KindProof, body)
@@ -157,16 +171,32 @@ func (x *ConsistencyChecker) Receive(body []byte, from multiraft.Peer) {
 		x.cfg.Logger.Warn("dropping a malformed consistency check message", "from", from.Node, "error", err)
 		return
 	}
-	leads, r := x.cfg.Partition.Leading() != 0, x.cfg.Partition.Raft()
-	fromLeader := r != nil && r.Status().Leader == from.Replica // not the leader of an earlier term
+
+	leads := x.cfg.Partition.Leading() != 0
+	raft := x.cfg.Partition.Raft()
+	fromLeader := raft != nil && raft.Status().Leader == from.Replica
+	if !accepts(m.Kind, leads, fromLeader) {
+		return
+	}
+
 	switch {
-	case m.Kind >= AskCleaned && leads == (m.Kind != AskCleaned) && (leads || fromLeader):
+	case m.Kind >= AskCleaned:
 		x.Cleaned.receive(m, from)
 	case leads:
 		x.receiveAsLeader(m, from)
-	case fromLeader:
+	default:
 		x.receiveAsFollower(m, from)
 	}
+}
+
+// accepts reports whether a replica handles a message of a kind. A leader handles only the kinds that followers send. A
+// follower handles only the other kinds, and only from its current leader, not from the leader of an earlier term.
+func accepts(kind Kind, leads, fromLeader bool) bool {
+	switch kind {
+	case PointDiffers, RangeChecksum, CleanedTo, WantCleaned:
+		return leads
+	}
+	return !leads && fromLeader
 }
 
 func (x *ConsistencyChecker) receiveAsLeader(m Message, from multiraft.Peer) {
@@ -188,7 +218,7 @@ func (x *ConsistencyChecker) receiveAsFollower(m Message, from multiraft.Peer) {
 		x.takePoints(m.Points)
 	case CompareRange:
 		if len(x.questions) < maxQuestions {
-			x.questions = append(x.questions, request{m, from})
+			x.questions = append(x.questions, request{m: m, from: from})
 			x.cfg.Partition.Schedule(Prove, 0)
 		}
 	case RangeDiffers:
@@ -199,7 +229,8 @@ func (x *ConsistencyChecker) receiveAsFollower(m Message, from multiraft.Peer) {
 	}
 }
 
-// reportDiverged reports that some records below the offset to are not those of the Raft group.
+// reportDiverged reports that some records below the offset to are not those of the Raft group. That no longer matters
+// if retention has deleted them meanwhile.
 func (x *ConsistencyChecker) reportDiverged(to int64) {
 	if to > x.cfg.Partition.LogStart() {
 		x.health.MarkDiverged()
@@ -209,15 +240,17 @@ func (x *ConsistencyChecker) reportDiverged(to int64) {
 // takePoints compares a leader's points with this replica's, and keeps those that it has yet to
 // reach. mu is held.
 func (x *ConsistencyChecker) takePoints(points []Point) {
-	x.expecting, x.expectsOf = x.expecting[:0], x.cfg.Partition.Raft().Status().Term
-	for _, leaders := range points {
-		if own, ok := x.recent.at(leaders.Index); ok {
-			x.compare(leaders, own)
-			continue
+	x.expecting = x.expecting[:0]
+	x.expectingTerm = x.cfg.Partition.Raft().Status().Term
+	for _, leaderPoint := range points {
+		if own, ok := x.recent.at(leaderPoint.Index); ok {
+			x.compare(leaderPoint, own)
+		} else {
+			x.expecting = append(x.expecting, leaderPoint)
 		}
-		x.expecting = append(x.expecting, leaders)
 	}
 	x.expected.Store(len(x.expecting) > 0)
+
 	// One of the points may be at the index that is applied now, for which NoteApplied is not called again. Step
 	// compares that point.
 	x.cfg.Partition.Schedule(Prove, 0)
@@ -229,46 +262,71 @@ func (x *ConsistencyChecker) Step() (more bool) {
 	now := x.cfg.Node.Clock.Now()
 	x.adoptChecksum()
 	x.Cleaned.step()
+
+	// A follower compares its current point, and responds to one checksum request.
 	var at Point
 	var question *request
 	x.cfg.Partition.Applied(func(applied *Point) {
 		at = *applied
 		x.mu.Lock()
 		defer x.mu.Unlock()
+
 		x.compareExpected(at)
 		if len(x.questions) > 0 {
-			q := x.questions[0]
+			first := x.questions[0]
+			question = &first
 			x.questions = slices.Delete(x.questions, 0, 1)
-			question = &q
 		}
 		more = len(x.questions) > 0
 	})
 	if question != nil {
 		x.answer(question)
 	}
-	if x.cfg.Partition.Leading() != 0 {
-		x.expireRangeChecks(now)
-		x.tellPoints(at)
-		more = x.advanceSearch(now) || more
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		x.compareWaiting(now)
+
+	if x.cfg.Partition.Leading() == 0 {
+		x.dropLeaderState()
 		return more
 	}
+	searching := x.stepAsLeader(at, now)
+	return more || searching
+}
+
+// stepAsLeader is the leader's part of Step. at is the applied state.
+func (x *ConsistencyChecker) stepAsLeader(at Point, now time.Time) (more bool) {
+	x.expireRangeChecks(now)
+	x.tellPoints(at)
+	more = x.advanceSearch(now)
+
 	x.mu.Lock()
-	x.rangeChecks, x.waiting, x.search, x.unexplained = nil, nil, nil, nil
-	x.mu.Unlock()
+	defer x.mu.Unlock()
+	x.compareWaiting(now)
 	return more
+}
+
+// dropLeaderState abandons the comparisons that this replica has begun while it was the leader.
+func (x *ConsistencyChecker) dropLeaderState() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+
+	x.rangeChecks = nil
+	x.waiting = nil
+	x.search = nil
+	x.unexplained = nil
 }
 
 // answer reads the records that a leader asks for, and sends it their checksum. It can't compute
 // the checksum if a record is unreadable, or if compaction may have changed the range here.
 func (x *ConsistencyChecker) answer(q *request) {
-	sum, to, err := x.checksumOnDisk(q.m.From, q.m.To, maxOffset)
-	if errors.Is(err, errOtherEnd) { // the leader's last batch ends there, so the records differ
-		sum, to, err = sum+1, q.m.To, nil
+	sum, reached, err := x.checksumOnDisk(q.m.From, q.m.To, maxOffset)
+	complete := err == nil && reached == q.m.To
+
+	// The leader's last batch ends where the range does. If none does here, the records differ, and so must the checksum.
+	if errors.Is(err, errOtherEnd) {
+		sum++
+		complete = true
 	}
-	unable := err != nil || to != q.m.To || q.m.From < x.compactedBelow()
+
+	unable := !complete || q.m.From < x.compactedBelow()
 	m := Message{Kind: RangeChecksum, From: q.m.From, To: q.m.To, Sum: sum, Unable: unable}
 	q.from.Send(transport.KindProof, m.Encode())
 }
@@ -278,25 +336,28 @@ var (
 	errOtherEnd = errors.New("partition: no batch ends where the range does")
 )
 
-// checksumOnDisk adds up the checksums of the batches of [from, to), about most bytes of them. next
-// is the offset up to which it got. Corruption is reported, and returned as an error.
-func (x *ConsistencyChecker) checksumOnDisk(from, to, most int64) (sum uint64, next int64, err error) {
-	next = from
+// checksumOnDisk adds up the checksums of the batches of [from, to), and stops after about maxBytes.
+// next is the offset that it has reached. Corruption is reported, and returned as an error.
+func (x *ConsistencyChecker) checksumOnDisk(from, to, maxBytes int64) (sum uint64, next int64, err error) {
 	if to > x.cfg.Partition.HighWatermark() || from < x.cfg.Partition.LogStart() {
 		return 0, from, errRange
 	}
-	for next < to && most > 0 {
-		b, _, err := x.health.Read(segment.Request{Class: iosched.Scrub, Offset: next, Limit: to, MaxBytes: int(min(most, int64(x.cfg.Node.ChunkBytes)))})
+
+	next = from
+	for next < to && maxBytes > 0 {
+		readBytes := int(min(maxBytes, int64(x.cfg.Node.ChunkBytes)))
+		b, _, err := x.health.Read(segment.Request{Class: iosched.Scrub, Offset: next, Limit: to, MaxBytes: readBytes})
 		if err != nil {
 			return sum, next, errors.Join(errRange, err)
 		}
 		if len(b) == 0 {
 			return sum, next, errOtherEnd
 		}
-		most -= int64(len(b))
+		maxBytes -= int64(len(b))
+
 		err = record.Each(b, func(h record.Header, _ []byte) error {
 			if h.BaseOffset != next {
-				sum++ // batches that do not begin where they should must not add up to the same
+				sum++ // A batch that begins at another offset than expected must change the checksum.
 			}
 			sum += record.Sum(h)
 			next = h.LastOffset() + 1
@@ -312,7 +373,7 @@ func (x *ConsistencyChecker) checksumOnDisk(from, to, most int64) (sum uint64, n
 // compactedBelow returns the offset below which this replica's batches may differ from the applied
 // ones. The caller must not have acquired the store's generation.
 func (x *ConsistencyChecker) compactedBelow() (below int64) {
-	below = maxOffset // if the store is closed
+	below = maxOffset // This is the result if the store is closed.
 	_ = x.cfg.Store.With(func(l *segment.Log) error {
 		below = l.State().Holes
 		return nil
@@ -330,6 +391,7 @@ func (x *ConsistencyChecker) tellPoints(at Point) {
 	}
 	x.tellDue.Store(false)
 	x.toldAt = at.Index
+
 	m := Message{Kind: LeaderPoints, Points: []Point{at}}
 	for _, ring := range x.recent.rings {
 		if len(ring) > 0 && ring[len(ring)-1].Index != at.Index {
@@ -346,18 +408,24 @@ func (x *ConsistencyChecker) adoptChecksum() {
 	x.cfg.Partition.Applied(func(at *Point) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		if m = x.adopt; m == nil {
+
+		m = x.adopt
+		if m == nil {
 			return
 		}
 		x.adopt = nil
 		at.Sum += m.Sum
 		at.Origin = m.From
-		x.recent, x.expecting = recentPoints{}, nil
+
+		// The earlier points have the uncorrected checksum, so they must not be compared any more.
+		x.recent = recentPoints{}
+		x.expecting = nil
 		x.expected.Store(false)
 	})
 	if m == nil {
 		return
 	}
+
 	x.cfg.Logger.Warn("corrected the running checksum of applied batches; the records are intact", "by", m.Sum)
 	x.cfg.Partition.MarkDirty()
 }
@@ -369,18 +437,25 @@ func (x *ConsistencyChecker) Scrubbed(out *segment.Scrubbed) {
 	if p.Leading() == 0 || x.health.Ineligible() || out.To > p.HighWatermark() {
 		return
 	}
-	read := scrubbedRange{from: max(out.From, p.LogStart(), x.compactedBelow()), to: out.To, sum: out.Sum, bytes: out.Bytes}
-	if read.from >= read.to {
+
+	// Offsets that were deleted or compacted are left out.
+	from := max(out.From, p.LogStart(), x.compactedBelow())
+	if from >= out.To {
 		return
 	}
-	if read.from > out.From || out.Damage != nil { // the checksum is not that of the range
+
+	// If the scrubber's checksum is not that of this range, the range is read again. Compaction may overtake that read.
+	sum := out.Sum
+	if from > out.From || out.Damage != nil {
 		var err error
-		if read.sum, _, err = x.checksumOnDisk(read.from, read.to, maxOffset); err != nil || read.from < x.compactedBelow() {
+		sum, _, err = x.checksumOnDisk(from, out.To, maxOffset)
+		if err != nil || from < x.compactedBelow() {
 			return
 		}
 	}
+
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.addWaiting(read)
+	x.addWaiting(scrubbedRange{from: from, to: out.To, sum: sum, bytes: out.Bytes})
 	x.compareWaiting(x.cfg.Node.Clock.Now())
 }

@@ -22,7 +22,7 @@ type Scrub struct {
 
 	gen      *store.Generation // the generation that the field segments reads
 	segments *segment.Scrubber
-	failed   error // why the first segment was skipped
+	failed   error // the first error that made the pass skip a segment
 }
 
 // NewScrub begins a pass. One caller at a time may use it.
@@ -30,18 +30,22 @@ func NewScrub(health *Health, checker *ConsistencyChecker) *Scrub {
 	return &Scrub{cfg: health.cfg, health: health, checker: checker}
 }
 
-// Step reads about most bytes. If the partition is closed, the pass is done. The pass is also done if a full copy has
+// Step reads about maxBytes. If the partition is closed, the pass is done. The pass is also done if a full copy has
 // replaced the log: the copy's batches were checked on arrival, and copies could follow each other faster than the
 // scrubber reads them. After an error the pass goes on with the next segment, so that one bad file hides no corruption
 // in later ones. The pass's last step returns its first error.
-func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
-	if s.checker.backlogged() {
+func (s *Scrub) Step(maxBytes int64) (out segment.Scrubbed, err error) {
+	backlogged := s.checker.backlogged()
+	if backlogged {
 		return out, ErrAhead
 	}
-	if out, err = s.read(most); err != nil {
+
+	out, err = s.read(maxBytes)
+	if err != nil {
 		s.failed = cmp.Or(s.failed, err)
 		return out, nil
 	}
+
 	s.checker.Scrubbed(&out)
 	if out.Done {
 		return out, s.failed
@@ -50,19 +54,19 @@ func (s *Scrub) Step(most int64) (out segment.Scrubbed, err error) {
 }
 
 // read is Step without the comparison, which acquires the generation itself.
-func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
-	g := s.cfg.Store.Acquire()
+func (s *Scrub) read(maxBytes int64) (out segment.Scrubbed, err error) {
+	gen := s.cfg.Store.Acquire()
 	defer s.cfg.Store.Release()
-	if g == nil || s.gen != nil && s.gen != g {
+
+	replaced := s.gen != nil && s.gen != gen
+	if gen == nil || replaced {
 		return segment.Scrubbed{Done: true}, nil
 	}
 	if s.gen == nil {
-		s.segments, s.gen = g.Scrub(0, maxOffset), g
-		if lost := s.cfg.Store.DirLost(g); lost != nil && !s.cfg.Partition.Fenced() { // reads of open files would still succeed
-			_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // fences the replica
-		}
+		s.begin(gen)
 	}
-	out, err = s.segments.Step(most)
+
+	out, err = s.segments.Step(maxBytes)
 	if out.Damage != nil || out.Done {
 		s.health.Update()
 	}
@@ -70,4 +74,16 @@ func (s *Scrub) read(most int64) (out segment.Scrubbed, err error) {
 		return segment.Scrubbed{Done: true}, nil
 	}
 	return out, err
+}
+
+// begin starts the pass on the generation in use.
+func (s *Scrub) begin(gen *store.Generation) {
+	s.gen = gen
+	s.segments = gen.Scrub(0, maxOffset)
+
+	// The directory is checked separately, because reads of open files would still succeed after its loss.
+	lost := s.cfg.Store.DirLost(gen)
+	if lost != nil && !s.cfg.Partition.Fenced() {
+		_ = s.cfg.Partition.StorageFailed("scrubbing", lost) // This fences the replica.
+	}
 }
