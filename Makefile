@@ -88,7 +88,7 @@ long: ## the tests that take too long for a plain "go test", and more of those t
 	tests=$$($(GO) run ./test/longtests) && CHRONIK_LONG=1 $(GO) test -vet=off -p 3 -timeout 30m $$tests
 
 conformance-recorded: ## the long tests of client-visible behavior: Kafka's recorded responses, the guarantees, the manual's commands
-	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/guarantees ./test/readme \
+	$(GO) test -vet=off -p 3 -count=1 ./test/conformance ./test/guarantees ./test/manual \
 	  -run '^(TestAnswersAreKafkas|TestEveryClientGetsWhatKafkaPromises|TestPrograms|TestTutorial|TestQueues)$$'
 
 RACE = CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m
@@ -168,7 +168,7 @@ clients-prepare: ## install the programs that it needs
 	$(GO) run ./test/clients -prepare $(if $(BRIEF),-brief)
 
 manual: ## the examples of docs/clients.md that need Java, Maven, Python, Node or Compose
-	CHRONIK_MANUAL=1 $(GO) test ./test/readme -run TestInstalled -count=1 -v -timeout 30m
+	CHRONIK_MANUAL=1 $(GO) test ./test/manual -run TestInstalled -count=1 -v -timeout 30m
 
 conformance: ## record Kafka's responses again and compare Chronik's with them (needs Java and Maven)
 	bash test/conformance/run.sh
@@ -195,20 +195,20 @@ dump-segments: ## Kafka's own DumpLogSegments reads our segments (needs Java and
 
 KAFKAS ?= 4.4.0 3.9.1
 links: ## migrate from each Apache Kafka version in KAFKAS over a link, with TLS, authentication, kills and Kafka Streams (needs Java and Maven)
-	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/operator -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
+	for v in $(KAFKAS); do KAFKA_VERSION=$$v CHRONIK_LINKS=1 $(GO) test -vet=off ./test/runbooks -run FromApacheKafka -count=1 -v -timeout 20m || exit 1; done
 
 connect: ## Debezium copies a PostgreSQL table into a database and an Iceberg table, with kills (needs Linux, Java, Maven and Python)
 	GO="$(GO)" bash test/connect/run.sh
 
 disaster-recovery: ## an application with all features goes through a restore, a failover and failback, and a recovery (needs Java and Maven)
-	CHRONIK_SURVIVE=1 $(GO) test -vet=off ./test/survive -count=1 -v -timeout 30m
+	CHRONIK_SURVIVE=1 $(GO) test -vet=off ./test/disaster -count=1 -v -timeout 30m
 
 AVRO_JARS ?= $(HOME)/.cache/chronik-avro
 avro-java: ## compare formatting and compatibility checks with Avro's Java library on 10,000 random schema pairs, from SEED (needs Java and Maven)
 	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
 	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
 
-BUCKET_TESTS = $(GO) test -vet=off ./internal/storage/objstore ./test/operator -run 'Store|Bucket' -count=1
+BUCKET_TESTS = $(GO) test -vet=off ./internal/storage/objstore ./test/runbooks -run 'Store|Bucket' -count=1
 VERSITYGW_VERSION = v1.8.0
 tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)

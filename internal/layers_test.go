@@ -29,7 +29,8 @@ type folder struct {
 var folders = []folder{
 	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil}},
 	{"base", map[string][]string{
-		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "iosched": {"vfs", "waits"}, "loglines": nil,
+		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "flaghelp": nil, "iosched": {"vfs", "waits"},
+		"loglines": nil,
 		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
 		"throttle": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
@@ -139,15 +140,15 @@ var folders = []folder{
 		"produce":    {"capacity", "proxy", "request"},
 		"broker":     {"access", "activity", "capacity", "fetch", "payload", "produce", "proxy", "request", "sharefetch", "wire"},
 	}},
+	{"gateway", map[string][]string{".": nil}},
 	{"node", map[string][]string{
 		"diagnostics": nil,
-
-		"history":    nil,
-		"gateway":    nil,
-		"httpserver": {"gateway"},
-		".":          {"diagnostics", "gateway", "history", "httpserver"},
-		"nodetest":   {"."},
+		"history":     nil,
+		"httpserver":  nil,
+		".":           {"diagnostics", "history", "httpserver"},
+		"nodetest":    {"."},
 	}},
+	{"daemon", map[string][]string{"kafkaenv": nil, "pod": nil, ".": {"kafkaenv"}}},
 	{"sim", map[string][]string{
 		"engine":  nil,
 		"checks":  {"engine"},
@@ -161,22 +162,18 @@ var folders = []folder{
 		"serde":       nil,
 		"profile":     nil,
 		"sso":         {"profile"},
-		"pod":         nil,
 		"dataloss":    nil,
 		"client":      {"dataloss"},
 		"importer":    {"client"},
 		"clusterfile": {"client", "dataloss"},
 		"bundle":      {"client", "clusterfile"},
-		"kafkaenv":    nil,
 		"kafkatools":  {"client"},
 		"console":     {"client", "search", "serde"},
 		"procattr":    nil,
-		"flaghelp":    nil,
-		"daemon":      {"console", "flaghelp", "kafkaenv"},
 		"inspect":     {"client"},
 		"worker":      {"client", "procattr"},
 		"cli": {
-			"bundle", "client", "clusterfile", "daemon", "flaghelp", "importer", "inspect", "kafkaenv", "pod",
+			"bundle", "client", "clusterfile", "console", "importer", "inspect",
 			"procattr", "profile", "search", "serde", "sso", "worker",
 		},
 	}},
@@ -405,7 +402,7 @@ func TestProgramsAreCompiledWithoutWhatTheyDoNotNeed(t *testing.T) {
 		cmd := exec.Command("go", "list", "-deps", "../cmd/"+c.program)
 		cmd.Env = append(os.Environ(), "GOOS="+c.system)
 		out, err := cmd.Output()
-		if err != nil || !strings.Contains(string(out), "/internal/ui/daemon\n") || strings.Contains(string(out), "/internal/"+c.without+"\n") {
+		if err != nil || !strings.Contains(string(out), "/internal/daemon\n") || strings.Contains(string(out), "/internal/"+c.without+"\n") {
 			t.Errorf("%s for %s must not import internal/%s: %v", c.program, c.system, c.without, err)
 		}
 	}

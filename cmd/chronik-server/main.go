@@ -1,12 +1,17 @@
+//go:build unix
+
 // Command chronik-server runs a node of Chronik, a Kafka-compatible streaming server.
 package main
 
 import (
 	"os"
 
-	"github.com/chronik-go/chronik/internal/ui/daemon"
+	"github.com/chronik-go/chronik/internal/daemon"
+	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/ui/console"
 )
 
 func main() {
-	os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr))
+	newConsole := func(n *node.Node) node.Console { return console.New(n) }
+	os.Exit(daemon.Main(os.Args[1:], newConsole, os.Stdout, os.Stderr))
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/table/command"
 	"github.com/chronik-go/chronik/internal/ui/cli"
-	"github.com/chronik-go/chronik/internal/ui/daemon"
 	"github.com/chronik-go/chronik/internal/ui/kafkatools"
 )
 
@@ -19,7 +18,7 @@ func main() {
 		os.Exit(kafkatools.Main(name, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	if name == "chronik-server" {
-		os.Exit(daemon.Main(os.Args[1:], os.Stdout, os.Stderr))
+		os.Exit(cli.Server(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	os.Exit(cli.Main(os.Args[1:], os.Stdout, os.Stderr, append(own(), command.New())...))
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/gateway"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/node/gateway"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/schema/guard"

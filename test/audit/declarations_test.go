@@ -9,8 +9,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/gateway"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
-	"github.com/chronik-go/chronik/internal/node/gateway"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/ui/console"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // clients is the name of all clients in the network of proxies.
@@ -17,11 +17,11 @@ const clients = "clients"
 // links is a network of proxies on loopback, with one in front of the Raft port and one in front of
 // the Kafka port of each node.
 type links struct {
-	*proxy.Network
+	*netfault.Network
 }
 
 func newLinks(r *run) *links {
-	return &links{proxy.New(proxy.ByProcess(r.processes, clients))}
+	return &links{netfault.New(netfault.ByProcess(r.processes, clients))}
 }
 
 // attach gives a machine its addresses.
@@ -42,27 +42,27 @@ func (l *links) heal() error { l.Heal(); return nil }
 func (l *links) close()      { l.Close() }
 
 func (l *links) kinds() []kind {
-	two := func(from, to proxy.Rule) func(m *machine, other string) {
+	two := func(from, to netfault.Rule) func(m *machine, other string) {
 		return func(m *machine, other string) { l.Set(m.name, other, from); l.Set(other, m.name, to) }
 	}
-	stall, swallow, refuse := proxy.Rule{Stall: true}, proxy.Rule{Swallow: true}, proxy.Rule{Refuse: true}
+	stall, swallow, refuse := netfault.Rule{Stall: true}, netfault.Rule{Swallow: true}, netfault.Rule{Refuse: true}
 	return []kind{
 		// Stall, and then reset the connections, as after a cut that lasts longer than TCP waits.
 		{name: "node cut off", do: l.around(true, two(stall, stall), true)},
 		{name: "node cut off, connections resume", do: l.around(true, two(stall, stall), false)},
 		{name: "node unreachable", do: l.around(true, two(refuse, refuse), true)},
 		{name: "one link cut", do: l.between(two(stall, stall))},
-		{name: "node hears nothing", do: l.around(false, two(proxy.Rule{}, stall), false)},
-		{name: "node is not heard", do: l.around(false, two(stall, proxy.Rule{}), false)},
+		{name: "node hears nothing", do: l.around(false, two(netfault.Rule{}, stall), false)},
+		{name: "node is not heard", do: l.around(false, two(stall, netfault.Rule{}), false)},
 		{name: "half-open connections", do: l.around(false, two(swallow, swallow), false)},
 		{name: "slow links", do: l.slow},
 		{name: "trickling links", do: l.trickle},
 		{name: "flapping link", do: l.flap},
 		{name: "connections between nodes reset", do: l.resets(false)},
 		{name: "clients' connections reset", do: l.resets(true)},
-		{name: "clients hear nothing", do: l.toClients(proxy.Rule{Stall: true})},
+		{name: "clients hear nothing", do: l.toClients(netfault.Rule{Stall: true})},
 		{name: "half-open clients", do: l.toClients(swallow)},
-		{name: "trickling clients", do: l.toClients(proxy.Rule{BytesPerSecond: 4000})},
+		{name: "trickling clients", do: l.toClients(netfault.Rule{BytesPerSecond: 4000})},
 		{name: "slow-loris", do: loris},
 	}
 }
@@ -100,8 +100,8 @@ func (l *links) hold(ctx context.Context, m *machine, others []string, s shot, s
 	}
 	rest(ctx, s.wait)
 	for _, o := range others {
-		l.Set(m.name, o, proxy.Rule{})
-		l.Set(o, m.name, proxy.Rule{})
+		l.Set(m.name, o, netfault.Rule{})
+		l.Set(o, m.name, netfault.Rule{})
 		if reset {
 			l.Reset(m.name, o)
 		}
@@ -124,13 +124,13 @@ func (l *links) between(set func(*machine, string)) func(context.Context, *run, 
 
 func (l *links) slow(ctx context.Context, r *run, s shot) (bool, error) {
 	m := r.machines[s.a]
-	rule := proxy.Rule{Delay: time.Duration(5+s.bits%200) * time.Millisecond}
+	rule := netfault.Rule{Delay: time.Duration(5+s.bits%200) * time.Millisecond}
 	return l.hold(ctx, m, r.others(m, true), s, func(m *machine, o string) { l.Set(m.name, o, rule); l.Set(o, m.name, rule) }, false), nil
 }
 
 func (l *links) trickle(ctx context.Context, r *run, s shot) (bool, error) {
 	m := r.machines[s.a]
-	rule := proxy.Rule{BytesPerSecond: 500 + int(s.bits%5000)}
+	rule := netfault.Rule{BytesPerSecond: 500 + int(s.bits%5000)}
 	return l.hold(ctx, m, r.others(m, false), s, func(m *machine, o string) { l.Set(m.name, o, rule); l.Set(o, m.name, rule) }, false), nil
 }
 
@@ -140,8 +140,8 @@ func (l *links) flap(ctx context.Context, r *run, s shot) (bool, error) {
 	for i := range 8 {
 		up := time.Duration(s.bits>>(i*8)&0xff) * time.Millisecond
 		took = l.hold(ctx, m, r.others(m, false), shot{wait: 50 * time.Millisecond}, func(m *machine, o string) {
-			l.Set(m.name, o, proxy.Rule{Refuse: true})
-			l.Set(o, m.name, proxy.Rule{Refuse: true})
+			l.Set(m.name, o, netfault.Rule{Refuse: true})
+			l.Set(o, m.name, netfault.Rule{Refuse: true})
 		}, true) || took
 		rest(ctx, up)
 	}
@@ -166,7 +166,7 @@ func (l *links) resets(ofClients bool) func(context.Context, *run, shot) (bool, 
 	}
 }
 
-func (l *links) toClients(rule proxy.Rule) func(context.Context, *run, shot) (bool, error) {
+func (l *links) toClients(rule netfault.Rule) func(context.Context, *run, shot) (bool, error) {
 	return func(ctx context.Context, r *run, s shot) (bool, error) {
 		m := r.machines[s.a]
 		return l.hold(ctx, m, []string{clients}, s, func(m *machine, o string) { l.Set(m.name, o, rule) }, false), nil

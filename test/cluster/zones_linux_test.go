@@ -19,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // All clients are in the zone of one node.
@@ -90,7 +90,7 @@ func documentedCrossings(t *testing.T, row string) (figures [3]float64) {
 // zones is a cluster with follower fetching, and one node in each of three zones.
 type zones struct {
 	*cluster
-	links *proxy.Network
+	links *netfault.Network
 }
 
 func startZones(t *testing.T) *zones {

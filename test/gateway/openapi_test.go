@@ -25,7 +25,7 @@ type description struct {
 const descriptionURL = "mem:///openapi.json"
 
 func readDescription(s site) *description {
-	text, err := os.ReadFile("../../internal/node/gateway/openapi.json")
+	text, err := os.ReadFile("../../internal/gateway/openapi.json")
 	s.must(err)
 	d := &description{schemas: jsonschema.NewCompiler()}
 	s.must(json.Unmarshal(text, d))

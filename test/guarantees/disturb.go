@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // move moves leaders and replicas of topics until stop is closed, and returns how often it has.
@@ -42,15 +42,15 @@ func move(ctx context.Context, cl *kgo.Client, rnd *rand.Rand, stop <-chan struc
 
 // cut breaks one link between two nodes after the other, often in one direction only, until stop is
 // closed. It returns how many of them were in use.
-func cut(links *proxy.Network, nodes int, rnd *rand.Rand, stop <-chan struct{}) (cuts int) {
+func cut(links *netfault.Network, nodes int, rnd *rand.Rand, stop <-chan struct{}) (cuts int) {
 	name := func(i int) string { return fmt.Sprint(i%nodes + 1) }
 	for {
 		a := rnd.IntN(nodes)
 		from, to := name(a), name(a+1+rnd.IntN(nodes-1))
 		before := links.Counts(from, to).Stalled
-		links.Set(from, to, proxy.Rule{Stall: true})
+		links.Set(from, to, netfault.Rule{Stall: true})
 		if rnd.IntN(3) == 0 {
-			links.Set(to, from, proxy.Rule{Stall: true})
+			links.Set(to, from, netfault.Rule{Stall: true})
 		}
 		over := false
 		select {

@@ -16,7 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/numbered"
 	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 var serverBinary string
@@ -31,7 +31,7 @@ var foreign = os.Getenv("CHRONIK_PROMISES_BROKERS")
 
 // cluster starts three nodes, each in a rack of its own, which serve clients directly and behind a
 // load balancer.
-func cluster(t *testing.T) ([]endpoint, *proxy.Network) {
+func cluster(t *testing.T) ([]endpoint, *netfault.Network) {
 	if foreign != "" {
 		return []endpoint{{"many addresses", strings.Split(foreign, ",")}}, nil
 	}
@@ -76,7 +76,7 @@ func TestEveryClientGetsWhatKafkaPromisesWhileLinksFail(t *testing.T) {
 }
 
 // play has clients use a cluster through its endpoints. If links is not nil it cuts them meanwhile.
-func play(t *testing.T, endpoints []endpoint, links *proxy.Network) {
+func play(t *testing.T, endpoints []endpoint, links *netfault.Network) {
 	seconds := long.Or(3, 10)
 	if s := os.Getenv("CHRONIK_PROMISES_SECONDS"); s != "" {
 		seconds, _ = strconv.Atoi(s)

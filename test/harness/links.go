@@ -4,18 +4,18 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // Links puts a proxy in front of each node's port for other nodes, so that a test can break the
 // links between them one by one. The proxy network names the nodes by their ids. Call it after Use
 // and before Start, and close it after Stop. It needs Linux.
-func (c *Cluster) Links() (*proxy.Network, error) {
+func (c *Cluster) Links() (*netfault.Network, error) {
 	addrs, err := FreeAddrs(len(c.Nodes))
 	if err != nil {
 		return nil, err
 	}
-	links := proxy.New(proxy.ByProcess(c.processes, "others"))
+	links := netfault.New(netfault.ByProcess(c.processes, "others"))
 	var peers []string
 	for i, n := range c.Nodes {
 		peers = append(peers, fmt.Sprintf("%d@%s", n.ID, addrs[i]))

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // Check ends the test as failed if err is not nil.
@@ -59,7 +59,7 @@ func NewForTest(t testing.TB, bin string, nodes int, flags ...string) *Cluster {
 }
 
 // LinksForTest is like Links, but the proxies are closed with the test.
-func (c *Cluster) LinksForTest(t testing.TB) *proxy.Network {
+func (c *Cluster) LinksForTest(t testing.TB) *netfault.Network {
 	t.Helper()
 	links, err := c.Links()
 	Check(t, err)

@@ -25,7 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 const (
@@ -91,7 +91,7 @@ func (b *slowBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 type cluster struct {
 	*harness.Cluster
 	admin   *kadm.Client
-	links   *proxy.Network
+	links   *netfault.Network
 	buckets []*slowBucket // by node, from 0
 	topics  int
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/test/harness"
-	"github.com/chronik-go/chronik/test/proxy"
+	"github.com/chronik-go/chronik/test/netfault"
 )
 
 // A writer would report the hidden partition as removed, or leave it out with --until-end. With a hidden schema,
@@ -45,8 +45,8 @@ func TestAnIsolatedNodeHidesNoPartitionAndNoSchema(t *testing.T) {
 	}
 	poll.Until(t, time.Minute, "node 3 knows the topic", func() bool { return knows(3, 1) })
 	for _, other := range []string{"1", "2"} {
-		links.Set("3", other, proxy.Rule{Stall: true})
-		links.Set(other, "3", proxy.Rule{Stall: true})
+		links.Set("3", other, netfault.Rule{Stall: true})
+		links.Set(other, "3", netfault.Rule{Stall: true})
 	}
 	poll.Until(t, time.Minute, "the topic has grown", func() bool {
 		grow := kmsg.CreatePartitionsRequestTopic{

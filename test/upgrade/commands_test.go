@@ -165,7 +165,7 @@ var queueScript = []step{
 // own, or because their output depends on the moment or the build.
 var alone = []string{"cluster up", "completion bash", "completion fish", "completion powershell",
 	"completion zsh", "cluster status", "help", "log dump", "log verify",
-	"backup create", "backup delete", "backup list", "backup verify", "topic restore", // test/operator has a bucket for these
+	"backup create", "backup delete", "backup list", "backup verify", "topic restore", // test/runbooks has a bucket for these
 	"link adopt", "link create", "link delete", "link pause", "link promote", "link resume", "link status", "link verify", // and a second cluster for these
 	"login", "logout", "token", "whoami", "table status", "table write", "table write-all", // sso_test.go and tables_test.go have these
 	"debug bundle", "profile delete", "profile list", "profile set", "profile use", "recover", "server", "sim", "version"}

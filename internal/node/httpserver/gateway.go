@@ -7,7 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/node/gateway"
+	"github.com/chronik-go/chronik/internal/gateway"
 )
 
 // gatewayHandler gives each connection its gateway.Conn, and identifies its clients.

@@ -24,7 +24,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/daemon"
+	"github.com/chronik-go/chronik/internal/daemon"
 	"github.com/chronik-go/chronik/internal/ui/procattr"
 )
 

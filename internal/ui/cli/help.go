@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/flaghelp"
+	"github.com/chronik-go/chronik/internal/base/flaghelp"
 )
 
 // connectionSection lists the flags that all commands for a running cluster share.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/ui/flaghelp"
+	"github.com/chronik-go/chronik/internal/base/flaghelp"
 )
 
 func TestEachAliasLeadsToItsCommand(t *testing.T) {

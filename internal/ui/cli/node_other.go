@@ -3,15 +3,19 @@
 package cli
 
 import (
+	"io"
 	"runtime"
 
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/daemon"
+	"github.com/chronik-go/chronik/internal/daemon"
 )
 
 // This file has stubs for the commands that run nodes or read their files. A node relies on POSIX's guarantees about
 // files and sockets.
+
+// Server says that a node does not run on this system, and returns exit code 1.
+func Server(_ []string, _, stderr io.Writer) int { return daemon.Refuse(stderr, "chronik-server") }
 
 func serverCommand() *cobra.Command { return unsupported("server", "Run a node") }
 

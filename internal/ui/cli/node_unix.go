@@ -3,11 +3,21 @@
 package cli
 
 import (
+	"io"
+
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/daemon"
-	"github.com/chronik-go/chronik/internal/ui/kafkaenv"
+	"github.com/chronik-go/chronik/internal/daemon"
+	"github.com/chronik-go/chronik/internal/daemon/kafkaenv"
+	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/ui/console"
 )
+
+// Server does what chronik-server does, and returns its exit code.
+func Server(args []string, stdout, stderr io.Writer) int {
+	newConsole := func(n *node.Node) node.Console { return console.New(n) }
+	return daemon.Main(args, newConsole, stdout, stderr)
+}
 
 func serverCommand() *cobra.Command {
 	return &cobra.Command{
@@ -15,7 +25,7 @@ func serverCommand() *cobra.Command {
 		Short:              "Run a node in the foreground (the same as chronik-server)",
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			code := daemon.Main(args, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			code := Server(args, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			if code != 0 {
 				return exitCode(code)
 			}

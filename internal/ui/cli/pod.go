@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/daemon/pod"
 	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/pod"
 )
 
 // podTimeout is how long the chart's commands try to get a conclusive view of the cluster.
