@@ -16,6 +16,11 @@ RECORDS ?= 1000000
 LINES ?= 100000
 TOPICS ?= 10000
 
+# These pass the variables above to the tests (internal/testutil/testenv). The argument of with_seeds is a number of seeds.
+FOR_MINUTES = CHRONIK_TEST_DURATION=$(MINUTES)m
+WITH_SEED = CHRONIK_TEST_SEED=$(SEED)
+with_seeds = CHRONIK_TEST_SEED=$(FROM)-$$(($(FROM) + $(1) - 1))
+
 # No target makes a file of its name.
 .PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' $(MAKEFILE_LIST))
 
@@ -112,7 +117,7 @@ upgrade: MINUTES = 0
 upgrade: RELEASES = $(PREVIOUS_RELEASE) $(if $(BRIEF),,4836abab 74af6e0f e2732a96 ca231d9d e197422 d31a3a6)
 upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the previous release
 	$(GO) test ./test/upgrade -run TestStoredDirectoriesOpen -count=1
-	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from CHRONIK_UPGRADE_MINUTES=$(MINUTES) CHRONIK_UPGRADE_SEED=$(SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
+	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from $(FOR_MINUTES) $(WITH_SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done
 
 cluster: ## real processes, leaders killed -9 CYCLES times under load
 	CHRONIK_CLUSTER_CYCLES=$(CYCLES) $(GO) test ./test/cluster -count=1 -v -timeout 60m
@@ -121,10 +126,10 @@ coordinators: ## coordinators of a consumer group killed -9 20 times while it co
 	CHRONIK_GROUP_RECORDS=$(RECORDS) $(GO) test ./test/cluster -run TestGroupMissesNothing -count=1 -v -timeout 60m
 
 chaos: ## inject process, network and disk faults into real servers for MINUTES; SEED repeats a schedule
-	CHRONIK_CHAOS_MINUTES=$(MINUTES) CHRONIK_CHAOS_SEED=$(SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
+	$(FOR_MINUTES) $(WITH_SEED) $(GO) test ./test/chaos -count=1 -v -timeout 0
 
 idle: ## three real servers with 1,000 idle partitions for MINUTES: no elections, and their cost
-	CHRONIK_IDLE_MINUTES=$(MINUTES) $(GO) test ./test/cluster -run TestIdleClusterElectsNobody -count=1 -v -timeout 0
+	$(FOR_MINUTES) $(GO) test ./test/cluster -run TestIdleClusterElectsNobody -count=1 -v -timeout 0
 
 ##@ Simulated clusters and disks
 
@@ -135,14 +140,14 @@ soak: ## the same for MINUTES, each time from other seeds
 	$(GO) run ./cmd/chronik sim --from $$(date +%s)000 --seeds 1000000000 --minutes $(MINUTES) --require-all-faults
 
 sim-reassignment: ## clusters with random reassignments, node removals and cancellations, with and without checked clients, WALKS of them from FROM on
-	CHRONIK_WALKS=$(FROM):$(WALKS) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
+	$(call with_seeds,$(WALKS)) $(GO) test ./internal/sim -run 'TestRandomMoves|TestRandomNodes|TestRandomOldDisks|TestRandomClients|TestRandomPowerCuts' -count=1 -timeout 0
 
 powercuts: ## the power of whole clusters fails CUTS times, from seed FROM on: nothing acknowledged may be lost
 	$(GO) run ./cmd/chronik sim --scenario power --cuts $(CUTS) --from $(FROM) --require-all-faults
 
 everycut: SEEDS = 4
 everycut: ## the power fails before every operation of the file system, SEEDS times from seed FROM on; 100 times as many runs with kills and errors
-	$(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation|TestAnyOperationMayFail' -partition.cutseeds $(SEEDS) -partition.cutfrom $(FROM) -count=1 -v -timeout 0
+	$(call with_seeds,$(SEEDS)) $(GO) test ./internal/partition -run 'TestThePowerMayFailAtEveryOperation|TestAProcessMayBeKilledAtAnyOperation|TestAnyOperationMayFail' -count=1 -v -timeout 0
 
 everyfault: ## all cases of corruption and power cuts in tiny logs, on one replica and on three; go test runs a sample
 	CHRONIK_EVERY_FAULT=1 $(GO) test ./internal/partition -run TestEveryFault -count=1 -v -timeout 0
@@ -151,7 +156,7 @@ everyfault: ## all cases of corruption and power cuts in tiny logs, on one repli
 compaction: MINUTES = 60
 compaction: FROM =
 compaction: ## random compaction, corruption and repair of replicas for MINUTES, with new seeds or those from FROM on
-	CHRONIK_COMPACTION_FROM=$(FROM) CHRONIK_COMPACTION_MINUTES=$(MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomLossesOfDirectories|TestRandomLossesOfOpenFiles' -count=1 -timeout 0
+	CHRONIK_TEST_SEED=$(FROM) $(FOR_MINUTES) $(GO) test ./internal/partition -run 'TestRandomCompactionDamageAndRepair|TestRandomChangesBetweenChunks|TestRandomLossesOfDirectories|TestRandomLossesOfOpenFiles' -count=1 -timeout 0
 
 sim-otherprocessor: ## the same seeds on amd64 and arm64 (QEMU): the same traces
 	GO="$(GO)" sh test/sim/otherprocessor.sh
@@ -254,14 +259,14 @@ policies: ## Java's admin client and a Streams application work under the manual
 
 powercuts-real: ROUNDS = 12
 powercuts-real: ## ROUNDS of power cuts of real servers on ext4 and XFS, and a control that must lose records; ONLY=pattern runs some (needs Linux and root)
-	GO="$(GO)" sh test/powercut/run.sh $(if $(ONLY),-run '$(ONLY)') -powercut.rounds $(ROUNDS) -powercut.seed $(SEED)
+	$(WITH_SEED) GO="$(GO)" sh test/powercut/run.sh $(if $(ONLY),-run '$(ONLY)') -powercut.rounds $(ROUNDS)
 
 monitoring: ## alert rules and dashboard with a real Prometheus: each alert must fire for its fault
 	GO="$(GO)" sh test/monitoring/run.sh
 
 chaos-production: MINUTES = 60
 chaos-production: ## nine secured nodes go through an upgrade, a lost rack and a restore in MINUTES; LOGS=new directory (needs Linux, root, Java, Maven and Python)
-	CHRONIK_PRODUCTION_MINUTES=$(MINUTES) CHRONIK_PRODUCTION_FROM=$(PREVIOUS_RELEASE) CHRONIK_PRODUCTION_DIR="$(abspath $(LOGS))" \
+	$(FOR_MINUTES) CHRONIK_PRODUCTION_FROM=$(PREVIOUS_RELEASE) CHRONIK_PRODUCTION_DIR="$(abspath $(LOGS))" \
 	  sh test/monitoring/run.sh $(GO) test ./test/chaos/production -count=1 -v -timeout 0
 
 kubernetes: ## the Helm chart on a real control plane; ONLY=pattern runs some tests (needs Linux, root, and micromamba or conda)

@@ -2,7 +2,6 @@ package partition
 
 import (
 	"bytes"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math"
@@ -25,12 +24,17 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
-var (
-	cutSeeds = flag.Int("partition.cutseeds", 0, "long runs of the test that cuts the power at every operation; 0: short ones")
-	cutFrom  = flag.Uint64("partition.cutfrom", 0, "seed of the first run")
-)
+// manySeeds returns the seeds of a test whose runs are short: the usual number, or 100 times as many as CHRONIK_TEST_SEED has.
+func manySeeds(usual uint64) testenv.SeedRange {
+	seeds := testenv.Seeds(0, usual)
+	if seeds.Chosen {
+		seeds.Count *= 100
+	}
+	return seeds
+}
 
 const (
 	soloLog  = testGroup // id of the replica's log
@@ -411,7 +415,7 @@ func (s *solo) close() {
 // changes: all combinations of up to five changes, and selected ones of more. A short run tries
 // four.
 func cuts(undecided int, rng *rand.Rand) (all []vfs.PowerCut) {
-	if *cutSeeds == 0 {
+	if !testenv.Seeds(0, 1).Chosen {
 		return []vfs.PowerCut{vfs.LoseUnsynced(), vfs.KeepUnsynced(), vfs.Choose(rng.Uint64()), vfs.RandomCut(rng.Uint64())}
 	}
 	if undecided <= 5 {
@@ -434,14 +438,17 @@ func cuts(undecided int, rng *rand.Rand) (all []vfs.PowerCut) {
 // catches up, and emptied by a restart, which can itself be interrupted anywhere.
 func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 	long.OneThread(t)
-	total, seeds, steps := 0, *cutSeeds, 30
-	if seeds == 0 {
-		seeds, steps = long.Or(1, 6), 8
+	seeds := testenv.Seeds(0, long.Or[uint64](1, 6))
+	steps := 8
+	if seeds.Chosen {
+		steps = 30
 	}
-	for seed := range uint64(seeds) {
-		total += everyCut(t, *cutFrom+seed, steps, (*solo).tryCuts)
+
+	total := 0
+	for seed := range seeds.All() {
+		total += everyCut(t, seed, steps, (*solo).tryCuts)
 	}
-	if t.Logf("%d power cuts", total); total < 100*seeds {
+	if t.Logf("%d power cuts", total); total < 100*int(seeds.Count) {
 		t.Errorf("only %d power cuts", total)
 	}
 }
@@ -450,9 +457,9 @@ func TestThePowerMayFailAtEveryOperation(t *testing.T) {
 // of events.
 func TestNoOrderOfEventsStopsTheLog(t *testing.T) {
 	long.OneThread(t)
-	for seed := range long.Or[uint64](5, 150) {
-		if everyCut(t, *cutFrom+seed, 60, nil); t.Failed() {
-			t.Fatalf("seed %d", *cutFrom+seed)
+	for seed := range testenv.Seeds(0, long.Or[uint64](5, 150)).All() {
+		if everyCut(t, seed, 60, nil); t.Failed() {
+			t.Fatalf("seed %d", seed)
 		}
 	}
 }

@@ -19,11 +19,8 @@ import (
 // nothing.
 func TestAProcessMayBeKilledAtAnyOperation(t *testing.T) {
 	long.OneThread(t)
-	seeds, kills := uint64(*cutSeeds)*100, 0
-	if seeds == 0 {
-		seeds = long.Or[uint64](6, 100)
-	}
-	for seed := *cutFrom; seed < *cutFrom+seeds; seed++ {
+	kills := 0
+	for seed := range manySeeds(long.Or[uint64](6, 100)).All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { kills += everyKill(t, seed, 50) })
 	}
 	if t.Logf("%d kills", kills); kills == 0 {
@@ -115,11 +112,8 @@ func (s *solo) syncLog() {
 // power cut must lose nothing.
 func TestAnyOperationMayFail(t *testing.T) {
 	long.OneThread(t)
-	seeds, faults := uint64(*cutSeeds)*100, 0
-	if seeds == 0 {
-		seeds = long.Or[uint64](5, 100)
-	}
-	for seed := *cutFrom; seed < *cutFrom+seeds; seed++ {
+	faults := 0
+	for seed := range manySeeds(long.Or[uint64](5, 100)).All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { faults += everyError(t, seed, 50) })
 	}
 	if t.Logf("%d faults", faults); faults == 0 {

@@ -5,10 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
-	"os"
 	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,35 +18,27 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/compact"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // TestRandomCompactionDamageAndRepair does at random what can happen to the replicas of a compacted
 // partition. Everything is small: files, chunks, and the number of keys. A consumer of any replica
 // must find the last committed record of each key, and no other. In the end all damage is repaired.
-//
-// CHRONIK_COMPACTION_SEED repeats a history, and CHRONIK_COMPACTION_MINUTES runs new ones, or
-// those from the seed CHRONIK_COMPACTION_FROM on. Each test that uses runSeeds takes a quarter of
-// these minutes.
 func TestRandomCompactionDamageAndRepair(t *testing.T) { runSeeds(t, runCompacted) }
 
+// runSeeds runs a history for each seed. With CHRONIK_TEST_DURATION it goes on with further seeds for a quarter of that
+// time, because four tests share it. Those seeds are new in each run, unless CHRONIK_TEST_SEED gives the first.
 func runSeeds(t *testing.T, run func(t *testing.T, seed uint64)) {
 	long.OneThread(t)
-	if s := os.Getenv("CHRONIK_COMPACTION_SEED"); s != "" {
-		seed, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		run(t, seed)
-		return
+	duration := testenv.Duration(0)
+	until := time.Now().Add(duration / 4)
+
+	seeds := testenv.Seeds(0, long.Or[uint64](1, 6))
+	if duration > 0 && !seeds.Chosen {
+		seeds.First = uint64(until.Unix()) * 1000
 	}
-	minutes, _ := strconv.Atoi(os.Getenv("CHRONIK_COMPACTION_MINUTES"))
-	first, until := uint64(0), time.Now().Add(time.Duration(minutes)*time.Minute/4)
-	if from, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACTION_FROM"), 10, 64); err == nil {
-		first = from
-	} else if minutes > 0 {
-		first = uint64(until.Unix()) * 1000
-	}
-	for seed := first; seed < first+long.Or[uint64](1, 6) || time.Now().Before(until); seed++ {
+
+	for seed := seeds.First; seed < seeds.First+seeds.Count || time.Now().Before(until); seed++ {
 		if !t.Run(fmt.Sprint(seed), func(t *testing.T) { run(t, seed) }) {
 			return
 		}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -32,16 +31,17 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
-// CHRONIK_TIERED_SEEDS=FROM:COUNT runs other seeds, counted from the first with a bucket.
+// The seeds of CHRONIK_TEST_SEED count from the first cluster with a bucket.
 func TestClustersWithABucketKeepTheirPromises(t *testing.T) {
 	long.Test(t)
-	from, count, total := uint64(0), long.Or[uint64](2, 8), engine.Counts{}
-	fmt.Sscanf(os.Getenv("CHRONIK_TIERED_SEEDS"), "%d:%d", &from, &count)
-	for i := range count {
-		o := Options{Seed: firstTieredSeed + from + i, Brief: (from+i)%4 != 3}
-		if count == 1 {
+	seeds := testenv.Seeds(0, long.Or[uint64](2, 8))
+	total := engine.Counts{}
+	for seed := range seeds.All() {
+		o := Options{Seed: firstTieredSeed + seed, Brief: seed%4 != 3}
+		if seeds.Count == 1 {
 			o.Trace = func(line string) { fmt.Println(line) }
 		}
 		r := Run(o)

@@ -3,9 +3,7 @@ package sim
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // A walk is a cluster whose operator does random things, most of which are a bad idea at that
@@ -25,20 +24,10 @@ type walk struct {
 	gone  map[int32]bool // nodes that were removed from the cluster
 }
 
-// walks runs do for several seeds. CHRONIK_WALKS=first:count runs others than the default ones.
+// walks runs do for several seeds.
 func walks(t *testing.T, count uint64, do func(w *walk)) {
 	long.OneThread(t)
-	first := uint64(1)
-	if s := os.Getenv("CHRONIK_WALKS"); s != "" {
-		a, b, _ := strings.Cut(s, ":")
-		var err1, err2 error
-		first, err1 = strconv.ParseUint(a, 10, 64)
-		count, err2 = strconv.ParseUint(b, 10, 64)
-		if err1 != nil || err2 != nil {
-			t.Fatalf("CHRONIK_WALKS=%s, want first:count", s)
-		}
-	}
-	for seed := first; seed < first+count; seed++ {
+	for seed := range testenv.Seeds(1, count).All() {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			w := &walk{trial: trial{t: t}, seed: seed, r: rand.New(rand.NewPCG(seed, 7)), gone: map[int32]bool{}}
 			t.Cleanup(func() {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
@@ -50,11 +51,11 @@ type tally struct {
 	under        time.Duration
 }
 
-// TestChaos causes faults for CHRONIK_CHAOS_MINUTES, from seed CHRONIK_CHAOS_SEED. Without these it
+// TestChaos causes faults for CHRONIK_TEST_DURATION, from the seed CHRONIK_TEST_SEED. Without a duration it
 // kills a node and cuts another one off.
 func TestChaos(t *testing.T) {
-	seed := uint64(setting(t, envSeed, 1))
-	minutes := setting(t, envMinutes, 0)
+	seed := testenv.Seed(1)
+	minutes := testenv.Duration(0).Minutes()
 	total := &tally{drawn: map[string]int{}, fired: map[string]int{}}
 	if minutes == 0 {
 		long.Test(t)

@@ -3,15 +3,10 @@ package chaos
 import (
 	"fmt"
 	"os"
-	"strconv"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
-)
-
-const (
-	envMinutes = "CHRONIK_CHAOS_MINUTES"
-	envSeed    = "CHRONIK_CHAOS_SEED"
 )
 
 var (
@@ -30,7 +25,7 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(harness.RunTests(m, func(bin string) {
 		serverBinary = bin
-		if os.Getenv(envMinutes) == "" {
+		if testenv.Duration(0) == 0 {
 			return
 		}
 		code, err := isolate(bin)
@@ -39,18 +34,4 @@ func TestMain(m *testing.M) {
 		}
 		fmt.Printf("no namespaces here, so no cables to pull and no disks to fill, everything else is broken all the same: %v\n", err)
 	}))
-}
-
-// setting returns a number from the environment.
-func setting(t *testing.T, name string, otherwise float64) float64 {
-	t.Helper()
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	f, err := strconv.ParseFloat(s, 64)
-	if err != nil || f < 0 {
-		t.Fatalf("%s=%q is no number", name, s)
-	}
-	return f
 }

@@ -4,27 +4,22 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
-// idleFor returns how long the cluster idles, and with how many partitions: CHRONIK_IDLE_MINUTES
+// idleFor returns how long the cluster idles, and with how many partitions: CHRONIK_TEST_DURATION
 // and 1,000, or a few seconds and fewer.
-func idleFor(t *testing.T) (time.Duration, int32) {
-	s := os.Getenv("CHRONIK_IDLE_MINUTES")
-	if s == "" {
-		return 5 * time.Second, 100
+func idleFor() (time.Duration, int32) {
+	if duration := testenv.Duration(0); duration > 0 {
+		return duration, 1000
 	}
-	n, err := strconv.Atoi(s)
-	if err != nil || n < 1 {
-		t.Fatalf("CHRONIK_IDLE_MINUTES=%q is not a number from 1", s)
-	}
-	return time.Duration(n) * time.Minute, 1000
+	return 5 * time.Second, 100
 }
 
 // TestIdleClusterElectsNobody lets three servers with many partitions idle, and checks by their
@@ -32,13 +27,13 @@ func idleFor(t *testing.T) (time.Duration, int32) {
 // cluster that elects leaders while it idles would do so under load as well.
 func TestIdleClusterElectsNobody(t *testing.T) {
 	long.Test(t)
-	length, count := idleFor(t)
+	length, count := idleFor()
 	c := startCluster(t, 3)
 	c.createTopic(t, "idle", count)
 	for p := range count {
 		c.leader(t, "idle", p)
 	}
-	if os.Getenv("CHRONIK_IDLE_MINUTES") == "" {
+	if testenv.Duration(0) == 0 {
 		idlesOnce(t, c, length)
 		return
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/numbered"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/netfault"
 )
@@ -56,7 +56,7 @@ func cluster(t *testing.T) ([]endpoint, *netfault.Network) {
 
 // Clients of all kinds write and read while partitions move and change their leaders, and while
 // another topic is deleted and created again. Each of them gets the records that Kafka promises.
-// They write for some seconds, or for CHRONIK_PROMISES_SECONDS.
+// They write for some seconds, or for CHRONIK_TEST_DURATION.
 func TestEveryClientGetsWhatKafkaPromises(t *testing.T) {
 	long.Test(t)
 	t.Parallel()
@@ -77,11 +77,8 @@ func TestEveryClientGetsWhatKafkaPromisesWhileLinksFail(t *testing.T) {
 
 // play has clients use a cluster through its endpoints. If links is not nil it cuts them meanwhile.
 func play(t *testing.T, endpoints []endpoint, links *netfault.Network) {
-	seconds := long.Or(3, 10)
-	if s := os.Getenv("CHRONIK_PROMISES_SECONDS"); s != "" {
-		seconds, _ = strconv.Atoi(s)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(seconds)*time.Second+3*time.Minute)
+	duration := testenv.Duration(long.Or(3*time.Second, 10*time.Second))
+	ctx, cancel := context.WithTimeout(t.Context(), duration+3*time.Minute)
 	defer cancel()
 	cl, err := endpoints[0].client()
 	if err != nil {
@@ -100,7 +97,7 @@ func play(t *testing.T, endpoints []endpoint, links *netfault.Network) {
 	var others sync.WaitGroup
 	others.Go(func() {
 		defer close(stop)
-		for end := time.Now().Add(time.Duration(seconds) * time.Second); time.Now().Before(end) || c.ledger.Count()[numbered.Aborted] == 0; {
+		for end := time.Now().Add(duration); time.Now().Before(end) || c.ledger.Count()[numbered.Aborted] == 0; {
 			if pause(ctx) != nil {
 				return
 			}

@@ -9,7 +9,7 @@
 //	area: fsync order
 //	sample: yes
 //	catch: ./internal/storage/wal TestAckedWritesSurviveAnyPowerCut
-//	catch: ./test/sim TestSimulation CHRONIK_SIM_SEEDS=1-8
+//	catch: ./test/sim TestSimulation CHRONIK_TEST_SEED=1-8
 //
 //	file: internal/storage/wal/commit.go
 //	in: func (l *Log) commit(

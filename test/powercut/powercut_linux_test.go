@@ -8,12 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/oracle"
 )
 
 var (
 	rounds = flag.Int("powercut.rounds", 0, "the rounds of power cuts in each cluster; 0 skips the tests")
-	seed   = flag.Uint64("powercut.seed", 1, "the seed of the schedule")
+	seed   = testenv.Seed(1)
 )
 
 func onEachFileSystem(t *testing.T, test func(t *testing.T, fileSystem string)) {
@@ -96,14 +97,14 @@ var outages = []struct {
 }
 
 func runRounds(c *cluster) {
-	rng := rand.New(rand.NewPCG(*seed, uint64(len(c.Nodes))))
+	rng := rand.New(rand.NewPCG(seed, uint64(len(c.Nodes))))
 	l := c.startLoad()
 	l.awaitProgress()
 	for i := range *rounds {
 		outage := outages[i%len(outages)]
 		r := round{cluster: c, rng: rng, pace: l.stream, freeze: rng.IntN(3) > 0}
 		large := i%3 != 2
-		c.t.Logf("seed %d, round %d: %s (frozen: %v, large records: %v)", *seed, i+1, outage.name, r.freeze, large)
+		c.t.Logf("seed %d, round %d: %s (frozen: %v, large records: %v)", seed, i+1, outage.name, r.freeze, large)
 		if large {
 			r.runWithLargeRecords(outage.run)
 		} else {

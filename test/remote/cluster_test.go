@@ -24,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objstore/buckettest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/netfault"
 )
@@ -44,14 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.RunTests(m, func(bin string) { serverBinary = bin }, "chronik"))
 }
 
-// loadTime is how long a load runs. CHRONIK_REMOTE_TIME replaces the minute.
-func loadTime() time.Duration {
-	d, err := time.ParseDuration(os.Getenv("CHRONIK_REMOTE_TIME"))
-	if err != nil {
-		return time.Minute
-	}
-	return d
-}
+// loadTime is how long a load runs.
+func loadTime() time.Duration { return testenv.Duration(time.Minute) }
 
 // slowBucket is one node's way to the S3 server. The delays are in nanoseconds.
 type slowBucket struct {

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/sim"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // hashesOf tells a child process the seeds whose trace hashes it is to print.
@@ -57,31 +58,11 @@ func TestMain(m *testing.M) {
 // firstBrief is how many of the allBrief brief clusters a plain go test runs. make long runs the others.
 const firstBrief, allBrief = 8, 100
 
-// seeds returns the seeds to run, and whether their clusters run briefly. CHRONIK_SIM_SEEDS is a
-// number, or a range such as 100-400.
-func seeds(t *testing.T) (from, count uint64, short bool) {
-	number := func(s string) uint64 {
-		n, err := strconv.ParseUint(s, 10, 64)
-		if err != nil {
-			t.Fatalf("CHRONIK_SIM_SEEDS: not a seed: %q", s)
-		}
-		return n
-	}
-	s := os.Getenv("CHRONIK_SIM_SEEDS")
-	if s == "" {
-		return 1, long.Or[uint64](firstBrief, 60), brief
-	}
-	if a, b, ok := strings.Cut(s, "-"); ok {
-		return number(a), number(b) - number(a) + 1, false
-	}
-	return 1, number(s), false
-}
-
 // TestSimulation runs clusters under faults, and compares what clients were told with what the
 // replicas hold.
 func TestSimulation(t *testing.T) {
-	from, count, short := seeds(t)
-	simulate(t, from, count, short)
+	seeds := testenv.Seeds(1, long.Or[uint64](firstBrief, 60))
+	simulate(t, seeds.First, seeds.Count, brief && !seeds.Chosen)
 }
 
 func TestMoreBriefClusters(t *testing.T) {

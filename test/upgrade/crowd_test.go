@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // TestOldServersTakeWhatTheyCanKnowOfManyProducers lets more idempotent producers write to a
@@ -16,7 +18,7 @@ import (
 func TestOldServersTakeWhatTheyCanKnowOfManyProducers(t *testing.T) {
 	needsBuilds(t)
 	const most, crowd = 10_000, 10_300
-	if number(t, envMinutes, 0) == 0 {
+	if testenv.Duration(0) == 0 {
 		t.Skip("the short form leaves this out")
 	}
 	c := startCluster(t, older)

@@ -25,6 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/oracle"
 )
@@ -330,9 +331,9 @@ func TestAnInterruptedFirstStartLosesNothing(t *testing.T) {
 	disk := inMemory(t, n.Dir)
 
 	_, all := interrupt(t, disk, 0, 0)
-	rng := mathrand.New(mathrand.NewPCG(uint64(number(t, envSeed, 1)), 0))
+	rng := mathrand.New(mathrand.NewPCG(testenv.Seed(1), 0))
 	cuts := rng.Perm(all)
-	if number(t, envMinutes, 0) == 0 { // all of them take minutes
+	if testenv.Duration(0) == 0 { // all of them take minutes
 		cuts = cuts[:min(all, 12)]
 	}
 	t.Logf("the start has %d operations that change the disk", all)

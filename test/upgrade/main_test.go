@@ -25,19 +25,18 @@
 // cluster of the other. A server of the old release refuses the directories that this build has
 // opened if their format is newer, and otherwise serves all of their data.
 //
-// These tests run only if CHRONIK_UPGRADE_MINUTES is set, because the previous release has to be
-// built first. TestStoredDirectoriesOpen needs no such build: it reads what each release has left in
+// These tests run only if CHRONIK_UPGRADE_FROM names the commit of a release, because that has to be
+// built first. With CHRONIK_TEST_DURATION they upgrade further clusters for that time.
+// TestStoredDirectoriesOpen needs no such build: it reads what each release has left in
 // testdata/stored.
 package upgrade
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -82,11 +81,8 @@ func releaseOf(commit string) release {
 	return unreleased
 }
 
-const (
-	envMinutes = "CHRONIK_UPGRADE_MINUTES" // how long to upgrade further clusters; 0 runs the short form
-	envFrom    = "CHRONIK_UPGRADE_FROM"    // a commit to use instead of releaseBefore
-	envSeed    = "CHRONIK_UPGRADE_SEED"    // the seed of the first round of a long run
-)
+// envFrom names the commit of the previous release.
+const envFrom = "CHRONIK_UPGRADE_FROM"
 
 // build is a release of Chronik: its source tree and its commands.
 type build struct {
@@ -115,7 +111,7 @@ var older, newer *build
 func TestMain(m *testing.M) {
 	os.Exit(func() int {
 		long.Together(3)
-		if os.Getenv(envMinutes) == "" {
+		if os.Getenv(envFrom) == "" {
 			return m.Run()
 		}
 		dir, err := os.MkdirTemp("", "chronik-upgrade")
@@ -135,8 +131,8 @@ func TestMain(m *testing.M) {
 // wait for their servers, so they run side by side.
 func needsBuilds(t *testing.T) {
 	t.Helper()
-	if os.Getenv(envMinutes) == "" {
-		t.Skipf("%s is not set: make upgrade runs this", envMinutes)
+	if os.Getenv(envFrom) == "" {
+		t.Skipf("%s is not set: make upgrade runs this", envFrom)
 	}
 	t.Parallel()
 }
@@ -150,22 +146,9 @@ func needsRelease(t *testing.T, first release) {
 	}
 }
 
-func number(t *testing.T, name string, otherwise float64) float64 {
-	t.Helper()
-	s := os.Getenv(name)
-	if s == "" {
-		return otherwise
-	}
-	f, err := strconv.ParseFloat(s, 64)
-	if err != nil || f < 0 {
-		t.Fatalf("%s=%q is not a positive number or 0", name, s)
-	}
-	return f
-}
-
 // buildBoth builds the commands of the previous release, and those of this tree into dir.
 func buildBoth(dir string) (before, this *build, err error) {
-	previous, err := harness.BuildCommit(cmp.Or(os.Getenv(envFrom), releases[releaseBefore].commit))
+	previous, err := harness.BuildCommit(os.Getenv(envFrom))
 	if err != nil {
 		return nil, nil, fmt.Errorf("building the previous release: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/oracle"
 )
@@ -44,7 +45,7 @@ func (p plan) String() string {
 func TestServersAreReplacedOneByOne(t *testing.T) {
 	needsBuilds(t)
 	plans := []plan{{order: []int{0, 1, 2}, away: true, producers: 150}, {order: []int{2, 0, 1}, kill: true, producers: 150}}
-	if older.release < v030 && number(t, envMinutes, 0) == 0 {
+	if older.release < v030 && testenv.Duration(0) == 0 {
 		plans = plans[:1] // the short form has both for the later releases only
 	}
 	for _, p := range plans {
@@ -53,8 +54,8 @@ func TestServersAreReplacedOneByOne(t *testing.T) {
 			upgrade(t, p)
 		})
 	}
-	seed := uint64(number(t, envSeed, 1))
-	for deadline := time.Now().Add(time.Duration(number(t, envMinutes, 0) * float64(time.Minute))); time.Now().Before(deadline) && !t.Failed(); seed++ {
+	seed := testenv.Seed(1)
+	for deadline := time.Now().Add(testenv.Duration(0)); time.Now().Before(deadline) && !t.Failed(); seed++ {
 		rng := mathrand.New(mathrand.NewPCG(seed, 0))
 		p := plan{order: rng.Perm(3), kill: rng.IntN(2) == 0, away: rng.IntN(2) == 0, producers: 1500}
 		t.Run(fmt.Sprintf("seed %d, %v", seed, p), func(t *testing.T) { upgrade(t, p) })

@@ -27,7 +27,7 @@ import (
 // they also hold its bucket and the source of its link. This writes those of one release, and is needed for
 // all of them after a change of what the tests fill a cluster with:
 //
-//	CHRONIK_UPGRADE_MINUTES=0 CHRONIK_UPGRADE_FROM=COMMIT go test ./test/upgrade -run TestWriteDirectories -upgrade.write
+//	CHRONIK_UPGRADE_FROM=COMMIT go test ./test/upgrade -run TestWriteDirectories -upgrade.write
 var writeDirectories = flag.Bool("upgrade.write", false, "let TestWriteDirectories replace the archives of the previous release")
 
 const (
@@ -162,7 +162,7 @@ func TestWriteDirectories(t *testing.T) {
 		t.Skip("-upgrade.write is not given")
 	}
 	if older == nil || older.release == unreleased {
-		t.Fatalf("set %s=0, and %s to the commit of one of %v", envMinutes, envFrom, releases)
+		t.Fatalf("set %s to the commit of one of %v", envFrom, releases)
 	}
 	for _, end := range []string{stopped, killed} {
 		t.Run(end, func(t *testing.T) {

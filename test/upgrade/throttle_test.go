@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // TestAThrottleHoldsUntilItsReplicaIsNeeded starts a node that is far behind and may receive
@@ -14,7 +16,7 @@ import (
 // throttle.
 func TestAThrottleHoldsUntilItsReplicaIsNeeded(t *testing.T) {
 	needsBuilds(t)
-	if older.release < v030 || number(t, envMinutes, 0) == 0 {
+	if older.release < v030 || testenv.Duration(0) == 0 {
 		t.Skip("only the long form has this, and only from 0.3.0 on")
 	}
 	t.Run("old leader", func(t *testing.T) { throttledFollower(t, older) })

@@ -1,7 +1,6 @@
 package placement
 
 import (
-	"flag"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -9,9 +8,11 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
-var seeds = flag.Uint64("seeds", 12, "the number of clusters in each seeded test")
+// seeds select the clusters of each seeded test.
+var seeds = testenv.Seeds(0, 12)
 
 const tebibyte = 1 << 40
 
@@ -118,7 +119,7 @@ func drawCluster(t *testing.T, seed uint64) (s *State, racks int) {
 func TestSeededClustersReachTheirSharesWithFewBytesMoved(t *testing.T) {
 	long.Test(t)
 	var worstDeviation, worstCopied float64
-	for seed := range *seeds {
+	for seed := range seeds.All() {
 		s, racks := drawCluster(t, seed)
 		fractions := s.fairFractions(racks)
 		var bytes, necessary float64
@@ -178,7 +179,7 @@ func (s *State) wantEvenLeaders(t *testing.T) {
 
 func TestSeededClustersSpreadTheLeadersOfEachTopic(t *testing.T) {
 	long.Test(t)
-	for seed := range *seeds {
+	for seed := range seeds.All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			nodes := []int{6, 9, 13, 24, 50, 100}[seed%6]

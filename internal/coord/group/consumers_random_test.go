@@ -4,15 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // life is one run of a client that uses the consumer protocol, from its start until it is closed.
@@ -181,17 +180,10 @@ func (l *lives) disturb() {
 // is consumed.
 func TestConsumersAndTheirWaitingRequests(t *testing.T) {
 	long.OneThread(t)
-	seeds, first := long.Or(20, 300), 0
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_GROUP_SEEDS")); err == nil {
-		seeds = n
-	}
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_GROUP_SEED")); err == nil {
-		first = n
-	}
-	for seed := first; seed < first+seeds; seed++ {
+	for seed := range testenv.Seeds(0, long.Or[uint64](20, 300)).All() {
 		parts := map[string]int{"t": 4, "u": 3}
 		w, topics := newConsumerWorld(t, 2, parts)
-		l := &lives{world: w, rnd: rand.New(rand.NewPCG(uint64(seed), 0)), topics: topics, parts: parts}
+		l := &lives{world: w, rnd: rand.New(rand.NewPCG(seed, 0)), topics: topics, parts: parts}
 		l.log("seed %d", seed)
 		for i := range 5 {
 			l.all = append(l.all, l.born([]string{"", "", "", "i", "j"}[i]))

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 const mixedPartitions = 6
@@ -284,17 +283,16 @@ func (g *mixedGroup) disturb() {
 // gets a consumer. After the retention time nothing is left of the group.
 func TestClientsOfBothProtocolsShareAGroup(t *testing.T) {
 	long.OneThread(t)
-	first, _ := strconv.Atoi(os.Getenv("CHRONIK_GROUP_SEED"))
-	for seed := first; seed < first+modelSeeds(long.Or(15, 60)); seed++ {
+	for seed := range testenv.Seeds(0, long.Or[uint64](15, 60)).All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			topics := &catalog{}
 			topics.set(map[string]int{"t": mixedPartitions})
 			w := newWorld(t, 2, func(c *Config) { c.Image, c.Settings.OffsetsRetention = topics.image, time.Hour })
-			g := &mixedGroup{lives: &lives{world: w, rnd: rand.New(rand.NewPCG(uint64(seed), 0)), topics: topics}}
+			g := &mixedGroup{lives: &lives{world: w, rnd: rand.New(rand.NewPCG(seed, 0)), topics: topics}}
 			if seed%20 == 19 {
 				g.padding = strings.Repeat("x", 30_000)
 			}
-			for i := range 2 + seed%3 {
+			for i := range 2 + int(seed%3) {
 				var instance *string
 				if g.rnd.IntN(3) == 0 {
 					instance = ptr(fmt.Sprint("i", i))

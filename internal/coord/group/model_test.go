@@ -4,14 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // actor is a consumer that behaves like a client library, one step at a time.
@@ -34,24 +33,14 @@ const modelPartitions = 6
 //     one.
 //   - A committed offset never goes back.
 //   - Requests of a fenced member have no effect.
-//
-// CHRONIK_GROUP_SEEDS sets the number of seeds.
 func TestGroupsKeepTheirPromises(t *testing.T) {
 	long.OneThread(t)
-	for seed := range modelSeeds(long.Or(15, 60)) {
-		runModel(t, uint64(seed))
+	for seed := range testenv.Seeds(0, long.Or[uint64](15, 60)).All() {
+		runModel(t, seed)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
-}
-
-// modelSeeds returns how many seeds a random test runs: CHRONIK_GROUP_SEEDS, or else its usual number.
-func modelSeeds(usual int) int {
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_GROUP_SEEDS")); err == nil {
-		return n
-	}
-	return usual
 }
 
 type model struct {

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // TestGroupsAgreeWithTheLogAboutTransactions runs producers that commit offsets in transactions,
@@ -30,13 +31,11 @@ import (
 //   - An offset is committed only by the transaction in which the client has committed it.
 //   - The end of a transaction is acknowledged only when it can be seen.
 //   - Offsets expire when their time is over, and not before.
-//
-// CHRONIK_GROUP_SEEDS sets the number of seeds.
 func TestGroupsAgreeWithTheLogAboutTransactions(t *testing.T) {
 	long.Test(t)
 	seen := map[string]int{}
-	for seed := range modelSeeds(60) {
-		runTxnModel(t, uint64(seed), seen)
+	for seed := range testenv.Seeds(0, 60).All() {
+		runTxnModel(t, seed, seen)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // TestTransactionsEndInOneWay runs producers that write, commit, abort, are restarted and get no
@@ -29,22 +30,13 @@ import (
 //   - A producer is fenced only if another one came after it. After a timeout it can ask for its
 //     new epoch.
 //   - A coordinator that reads the log has the state of the one that wrote it.
-//
-// CHRONIK_TXN_SEEDS sets the number of seeds, CHRONIK_TXN_SEED the first.
 func TestTransactionsEndInOneWay(t *testing.T) {
 	long.OneThread(t)
-	seeds, first := long.Or(12, 200), 0
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_TXN_SEEDS")); err == nil {
-		seeds = n
-	}
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_TXN_SEED")); err == nil {
-		first = n
-	}
 	seen := map[string]int{}
-	for seed := range seeds {
-		runRandom(t, uint64(first+seed), seen)
+	for seed := range testenv.Seeds(0, long.Or[uint64](12, 200)).All() {
+		runRandom(t, seed, seen)
 		if t.Failed() {
-			t.Fatalf("seed %d", first+seed)
+			t.Fatalf("seed %d", seed)
 		}
 	}
 	t.Log(seen)

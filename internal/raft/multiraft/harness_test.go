@@ -9,7 +9,6 @@ import (
 	"hash/fnv"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -25,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 func TestMain(m *testing.M) {
@@ -263,11 +263,14 @@ func newCluster(t *testing.T, n int, opts ...func(*cluster)) *cluster {
 }
 
 // drawElections makes raft's random election timeouts repeatable until the test ends. The seed is
-// the test's name. CHRONIK_ELECTIONS=n gives other timeouts.
+// the test's name. CHRONIK_TEST_SEED gives other timeouts.
 func drawElections(t *testing.T) {
 	h := fnv.New64a()
 	name, _, _ := strings.Cut(t.Name(), "/") // a fuzz input has another name when it is run again
-	fmt.Fprint(h, name, os.Getenv("CHRONIK_ELECTIONS"))
+	fmt.Fprint(h, name)
+	if seeds := testenv.Seeds(0, 1); seeds.Chosen {
+		fmt.Fprint(h, seeds.First)
+	}
 	var seed [32]byte
 	binary.BigEndian.PutUint64(seed[:], h.Sum64())
 	was := crand.Reader

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
 	"time"
 
@@ -17,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/compact"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // world is a random history of two replicas, and knows what their clients must find.
@@ -255,12 +254,9 @@ func (w *world) round() {
 	}
 }
 
-// histories runs a few histories, or CHRONIK_COMPACT_SEEDS of them.
+// histories runs a history for each seed.
 func histories(t *testing.T, m mix, seeds uint64) (seen events) {
-	if n, err := strconv.ParseUint(os.Getenv("CHRONIK_COMPACT_SEEDS"), 10, 64); err == nil {
-		seeds = n
-	}
-	for seed := range seeds {
+	for seed := range testenv.Seeds(0, seeds).All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 14))
 			w := world{

@@ -3,7 +3,6 @@ package wal
 import (
 	"bytes"
 	"errors"
-	"flag"
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
@@ -17,11 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/extent"
-)
-
-var (
-	crashSeeds = flag.Int("wal.seeds", 15, "runs of the randomized crash test")
-	crashFrom  = flag.Uint64("wal.from", 0, "seed of the first run")
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // modelGroup is the expected state of a group after each of its operations: states[k] is the state
@@ -323,15 +318,16 @@ func simOptions(fs vfs.FS) Options {
 // reorder everything that was not synced. It cuts the power at random moments, also during the
 // log's calls of the file system. Acknowledged writes must survive. Others may survive completely.
 // Nothing else may appear. The log then continues with what is left, so that the effects of several
-// power cuts add up. -wal.seeds sets the number of runs.
+// power cuts add up.
 func TestAckedWritesSurviveAnyPowerCut(t *testing.T) {
 	cuts, recycled, placed := 0, 0, uint64(0)
-	for seed := range uint64(*crashSeeds) {
-		c, r := crashRun(t, *crashFrom+seed, &placed)
+	seeds := testenv.Seeds(0, 15)
+	for seed := range seeds.All() {
+		c, r := crashRun(t, seed, &placed)
 		cuts, recycled = cuts+c, recycled+r
 	}
 	t.Logf("%d power cuts, %d bytes in extents, %d old files written over", cuts, placed, recycled)
-	if cuts < 5**crashSeeds || placed < uint64(*crashSeeds)*10_000 || recycled < *crashSeeds {
+	if runs := int(seeds.Count); cuts < 5*runs || placed < seeds.Count*10_000 || recycled < runs {
 		t.Errorf("only %d power cuts, %d bytes in extents and %d old files: nothing was tested", cuts, placed, recycled)
 	}
 }

@@ -4,17 +4,16 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 	"github.com/chronik-go/chronik/test/volume"
 )
 
 const (
-	envMinutes = "CHRONIK_PRODUCTION_MINUTES"
 	// envFrom names the commit of the release that bootstraps the cluster.
 	envFrom = "CHRONIK_PRODUCTION_FROM"
 	// envDir names a new directory that keeps the logs and Prometheus's data after the test.
@@ -86,12 +85,8 @@ func TestProduction(t *testing.T) {
 
 // newProfile builds both releases, and starts the cluster on the previous one.
 func newProfile(t *testing.T) *profile {
-	if os.Getenv(envMinutes) == "" {
+	if os.Getenv(envFrom) == "" {
 		t.Skip("make chaos-production runs this")
-	}
-	minutes, err := strconv.Atoi(os.Getenv(envMinutes))
-	if err != nil || minutes < 1 {
-		t.Fatalf("%s must be a positive number", envMinutes)
 	}
 	harness.Check(t, volume.Check())
 
@@ -117,7 +112,7 @@ func newProfile(t *testing.T) *profile {
 	return &profile{
 		cluster: startCluster(t, dir, "node", cli, previous.Server, 3),
 		server:  server,
-		length:  time.Duration(minutes) * time.Minute,
+		length:  testenv.Duration(time.Hour),
 		ledger:  newLedger(applications...),
 	}
 }

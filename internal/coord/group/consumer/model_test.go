@@ -4,15 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"reflect"
 	"slices"
-	"strconv"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // client is the client side of a member. It has the partitions that were assigned to it and that it
@@ -36,16 +35,10 @@ type client struct {
 // subscriptions and lose answers. Meanwhile topics grow and are deleted, writes fail, and
 // coordinators are replaced. Two running clients must never have the same partition. After the last
 // fault every client must get its target, and every partition must have an owner.
-//
-// CHRONIK_GROUP_SEEDS runs more seeds.
 func TestNoPartitionHasTwoOwnersAndGroupsConverge(t *testing.T) {
 	long.OneThread(t)
-	seeds := long.Or(15, 60)
-	if n, err := strconv.Atoi(os.Getenv("CHRONIK_GROUP_SEEDS")); err == nil {
-		seeds = n
-	}
-	for seed := range seeds {
-		m := &model{world: newWorld(t, topic(1, 4), topic(2, 3)), rnd: rand.New(rand.NewPCG(uint64(seed), 7))}
+	for seed := range testenv.Seeds(0, long.Or[uint64](15, 60)).All() {
+		m := &model{world: newWorld(t, topic(1, 4), topic(2, 3)), rnd: rand.New(rand.NewPCG(seed, 7))}
 		m.run()
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
