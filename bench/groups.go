@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -399,4 +400,23 @@ func (b *bench) coordinatorFailover(ctx context.Context) error {
 	fmt.Printf("coordinator (kill -9 while a group commits): the next commit is taken after %v, by broker %d in place of %d\n",
 		time.Since(killed).Round(time.Millisecond), c.node, victim)
 	return restart(ctx)
+}
+
+// kill ends a server with SIGKILL. The function that it returns starts the server again, if the
+// benchmark has started it before.
+func (b *bench) kill(node int32) (restart func(context.Context) error, err error) {
+	if b.cluster == nil {
+		if node < 1 || int(node) > len(b.pids) {
+			return nil, fmt.Errorf("broker %d is not one of the processes that can be killed", node)
+		}
+		return func(context.Context) error { return nil }, syscall.Kill(b.pids[node-1], syscall.SIGKILL)
+	}
+	n := b.cluster.Node(node)
+	if n == nil {
+		return nil, fmt.Errorf("there is no server %d", node)
+	}
+	n.Kill()
+	return func(ctx context.Context) error {
+		return errors.Join(n.Start(), awaitBrokers(ctx, b.cluster))
+	}, nil
 }

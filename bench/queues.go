@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -141,42 +140,6 @@ func (q *queue) drainAfter(fill func(bytes int64) (records int64, err error)) er
 	return nil
 }
 
-// holdFirst lets a member take the first record and keep it. It returns how long the member has
-// waited for it.
-func (q *queue) holdFirst() (time.Duration, error) {
-	if err := q.producer.ProduceSync(q.ctx, &kgo.Record{Topic: q.name}).FirstErr(); err != nil {
-		return 0, err
-	}
-	var held atomic.Bool
-	began := time.Now()
-	q.member(func(*kgo.Client, kgo.Fetches) {
-		held.Store(true)
-		<-q.ctx.Done()
-	}, kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict())
-	err := q.await("the first record", time.Millisecond, held.Load)
-	return time.Since(began), err
-}
-
-// drainHeld is drain while the first record is locked.
-func (q *queue) drainHeld() error {
-	if err := q.join(); err != nil {
-		return err
-	}
-	return q.drain()
-}
-
-func (q *queue) join() error {
-	took, err := q.holdFirst()
-	if err == nil {
-		q.reportTime("queue-join: the first record of a new group comes after", took)
-	}
-	return err
-}
-
-func (q *queue) reportTime(what string, d time.Duration) {
-	q.report(fmt.Sprint(what, " ", d.Round(time.Millisecond)), figure{value: d.Seconds() * 1e3, unit: "ms", main: true, less: true})
-}
-
 // feed produces -rate records a second, which begin with the time, until over returns true.
 func (q *queue) feed(over func(passed time.Duration) bool) (sent int64, err error) {
 	value := payload(max(q.size-8, 0))
@@ -219,42 +182,4 @@ func (q *queue) delays() error {
 	q.report(fmt.Sprintf("queue-e2e (%d/s, %d members, %s): delivery %v; commit %v", q.rate, q.perGroup, q.params(), &delivery, &commit),
 		p50(&delivery), p99(&delivery), p50(&commit).named("commit p50"))
 	return nil
-}
-
-// kill measures the time from the death of partition 0's leader until a member gets a record that
-// was produced to that partition afterwards.
-func (q *queue) kill() error {
-	if q.cluster == nil {
-		return errors.New("needs to start the nodes itself")
-	}
-	var killed, back atomic.Pointer[time.Time]
-	err := q.assemble(func(_ *kgo.Client, f kgo.Fetches) {
-		f.EachRecord(func(r *kgo.Record) {
-			if at := killed.Load(); at != nil && r.Partition == 0 && sentAt(r).After(*at) {
-				back.CompareAndSwap(nil, new(time.Now()))
-			}
-		})
-	})
-	if err != nil {
-		return err
-	}
-	victim, err := q.leader(q.ctx, q.name)
-	if err != nil {
-		return err
-	}
-	_, err = q.feed(func(passed time.Duration) bool {
-		if passed > time.Second && killed.Load() == nil {
-			victim.Kill()
-			killed.Store(new(time.Now()))
-		}
-		return back.Load() != nil || passed > time.Minute
-	})
-	if err != nil || back.Load() == nil {
-		return cmp.Or(err, errors.New("no delivery within a minute"))
-	}
-	q.reportTime("queue-kill: the next delivery comes after", back.Load().Sub(*killed.Load()))
-	if err := victim.Start(); err != nil {
-		return err
-	}
-	return awaitBrokers(q.ctx, q.cluster)
 }

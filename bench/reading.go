@@ -160,13 +160,6 @@ func (b *bench) withConsumers(ctx context.Context, work func(load) error) error 
 	})
 }
 
-// behind reads -preload MB from the beginning of a topic while a producer appends to it at full
-// speed.
-func (b *bench) behind(ctx context.Context) error { return b.readBehind(ctx, false) }
-
-// cold is behind for records that are not in the page cache.
-func (b *bench) cold(ctx context.Context) error { return b.readBehind(ctx, true) }
-
 // evict takes the servers' segments out of the page cache.
 func (b *bench) evict() (err error) {
 	if b.cluster == nil {
@@ -189,7 +182,8 @@ func (b *bench) evict() (err error) {
 	return err
 }
 
-func (b *bench) readBehind(ctx context.Context, cold bool) error {
+// cold reads -preload MB from the disk, while a producer appends to the topic at full speed.
+func (b *bench) cold(ctx context.Context) error {
 	if b.preload == 0 {
 		return errors.New("needs -preload")
 	}
@@ -198,7 +192,7 @@ func (b *bench) readBehind(ctx context.Context, cold bool) error {
 		return err
 	}
 	n, err := b.fill(ctx, topic, int64(b.preload)*1e6)
-	if err == nil && cold {
+	if err == nil {
 		err = b.evict()
 	}
 	if err != nil {
@@ -222,7 +216,7 @@ func (b *bench) readBehind(ctx context.Context, cold bool) error {
 		return err
 	}
 	in, out := during*int64(b.size), read.Load()*int64(b.size)
-	b.report(fmt.Sprintf("behind (%d MB behind a producer at full speed, %s): read %.1f MB/s, produced %.1f MB/s; "+
+	b.report(fmt.Sprintf("cold (%d MB behind a producer at full speed, %s): read %.1f MB/s, produced %.1f MB/s; "+
 		"servers: %.2f cpu-ms/MB of both", b.preload, b.params(),
 		mb(out)/elapsed.Seconds(), mb(in)/elapsed.Seconds(), float64(cpu.Milliseconds())/mb(in+out)),
 		throughput(out, elapsed).named("read"), throughput(in, elapsed).named("produced"), cpuPerMB(cpu, in+out))

@@ -38,8 +38,8 @@ func TestDurationOfARow(t *testing.T) {
 	}{
 		{"latency", nil, 6 * time.Second},
 		{"produce", nil, time.Minute},
-		{"produce-30s", nil, 30 * time.Second},
-		{"produce-30s", map[string]string{"duration": "2s"}, 2 * time.Second},
+		{"produce-20k", nil, 15 * time.Second},
+		{"produce-20k", map[string]string{"duration": "2s"}, 2 * time.Second},
 	} {
 		r, err := named(c.row)
 		if err != nil {

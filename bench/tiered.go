@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -191,4 +190,28 @@ func (t *tiers) took(began time.Time, err error, what string) error {
 		t.report(fmt.Sprintf("%s after %v", what, d.Round(time.Millisecond)), figure{value: d.Seconds(), unit: "s", main: true, less: true})
 	}
 	return err
+}
+
+// replicasOn returns how many replicas of a topic a server holds, without those that are on their
+// way.
+func (b *bench) replicasOn(ctx context.Context, topic string, node int32) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	cl, err := b.connect()
+	if err != nil {
+		return 0, err
+	}
+	defer cl.Close()
+	topics, err := kadm.NewClient(cl).ListTopics(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
+	for _, p := range topics[topic].Partitions {
+		for _, id := range p.ISR {
+			if id == node {
+				n++
+			}
+		}
+	}
+	return n, nil
 }

@@ -6,11 +6,9 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // transactionalID returns a new one.
@@ -60,51 +58,6 @@ func (b *bench) transactions(ctx context.Context) error {
 		func(i int) error { return b.transaction(ctx, clients[i], topic, value) })
 }
 
-// transforms measures transactions that read records, write one for each, and commit the offsets of
-// the input records with them.
-func (b *bench) transforms(ctx context.Context) error {
-	source, err := b.topic(ctx, b.partitions)
-	if err != nil {
-		return err
-	}
-	target, err := b.topic(ctx, b.partitions)
-	if err != nil {
-		return err
-	}
-	if _, err := b.fill(ctx, source, max(int64(b.preload), 100)*1e6); err != nil {
-		return err
-	}
-	opts, err := b.clientOptions(kgo.TransactionalID(source), kgo.ConsumerGroup(source), kgo.ConsumeTopics(source),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	if err != nil {
-		return err
-	}
-	session, err := kgo.NewGroupTransactSession(opts...)
-	if err != nil {
-		return err
-	}
-	defer session.Close()
-	return b.measureTransactions(fmt.Sprintf("transforms (%d records read and written each, with their offsets, %s)", b.writes, b.params()), 1, func(int) error {
-		read := session.PollRecords(ctx, b.writes)
-		if err := read.Err(); err != nil {
-			return err
-		}
-		if err := session.Begin(); err != nil {
-			return err
-		}
-		var records []*kgo.Record
-		read.EachRecord(func(r *kgo.Record) { records = append(records, &kgo.Record{Topic: target, Value: r.Value}) })
-		if err := session.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			return err
-		}
-		committed, err := session.End(ctx, kgo.TryCommit)
-		if err == nil && !committed {
-			err = errors.New("a transaction was aborted, because the group has changed")
-		}
-		return err
-	})
-}
-
 // measureTransactions repeats one for each of n clients during -duration, after a fifth of that
 // time as a warm-up.
 func (b *bench) measureTransactions(what string, n int, one func(client int) error) error {
@@ -135,82 +88,6 @@ func (b *bench) measureTransactions(what string, n int, one func(client int) err
 	b.report(fmt.Sprintf("%s: %.0f/s, %s; servers: %.2f cores", what, rate, m.latency, m.cpu.Seconds()/m.elapsed.Seconds()),
 		figure{value: rate, unit: "a second", main: true}, p50(m.latency), p99(m.latency), cores(m.cpu, m.elapsed))
 	return nil
-}
-
-// txnFailover measures how long a producer can't commit a transaction after the coordinator of its
-// transactions was killed.
-func (b *bench) txnFailover(ctx context.Context) error {
-	topic, err := b.topic(ctx, b.partitions)
-	if err != nil {
-		return err
-	}
-	id := b.transactionalID()
-	cl, err := b.client(kgo.TransactionalID(id))
-	if err != nil {
-		return err
-	}
-	defer func() { cl.Close() }() // the last one
-	value := payload(b.size)
-	for end := time.Now().Add(2 * time.Second); time.Now().Before(end); { // a steady load first: this is a benchmark
-		if err := b.transaction(ctx, cl, topic, value); err != nil {
-			return err
-		}
-	}
-	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorKey, find.CoordinatorType = id, 1
-	find.CoordinatorKeys = []string{id}
-	found, err := find.RequestWith(ctx, cl)
-	if err != nil {
-		return err
-	}
-	victim := found.NodeID
-	if len(found.Coordinators) > 0 {
-		victim = found.Coordinators[0].NodeID
-	}
-	killed := time.Now()
-	restart, err := b.kill(victim)
-	if err != nil {
-		return err
-	}
-	for {
-		err := b.transaction(ctx, cl, topic, value)
-		if err == nil {
-			break
-		}
-		if ctx.Err() != nil {
-			return err
-		}
-		if err := cl.EndTransaction(ctx, kgo.TryAbort); err != nil { // the outcome of a failed end is unknown: a new producer goes on
-			cl.Close()
-			if cl, err = b.client(kgo.TransactionalID(id)); err != nil {
-				return err
-			}
-		}
-	}
-	took := time.Since(killed)
-	b.report(fmt.Sprintf("txn-failover (kill -9 of the coordinator while a producer commits transactions): "+
-		"the next one is committed after %v", took.Round(time.Millisecond)),
-		figure{value: took.Seconds(), unit: "s", main: true, less: true})
-	return restart(ctx)
-}
-
-// kill ends a server with SIGKILL. The function that it returns starts the server again, if the
-// benchmark has started it before.
-func (b *bench) kill(node int32) (restart func(context.Context) error, err error) {
-	if b.cluster == nil {
-		if node < 1 || int(node) > len(b.pids) {
-			return nil, fmt.Errorf("broker %d is not one of the processes that can be killed", node)
-		}
-		return func(context.Context) error { return nil }, syscall.Kill(b.pids[node-1], syscall.SIGKILL)
-	}
-	n := b.cluster.Node(node)
-	if n == nil {
-		return nil, fmt.Errorf("there is no server %d", node)
-	}
-	n.Kill()
-	return func(ctx context.Context) error {
-		return errors.Join(n.Start(), awaitBrokers(ctx, b.cluster))
-	}, nil
 }
 
 // committing has a client of produce commit every -commit-every. It begins the first transaction,

@@ -137,8 +137,7 @@ func assignVolumes(rows []row, volumeType string) ([]row, error) {
 		if lacksVolume {
 			return nil, fmt.Errorf("%s needs a volume type: add -volume narrow, or write narrow:%[1]s", r.name)
 		}
-		startsNodes := r.fresh || r.workload() == "joins"
-		if wanted && startsNodes {
+		if wanted && r.fresh {
 			return nil, fmt.Errorf("%s starts nodes of its own, so run it without a volume type", r.name)
 		}
 		assigned = append(assigned, r)
