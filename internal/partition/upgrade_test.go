@@ -21,6 +21,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // writeDisks names a fixture to write. testdata/disks-COMMIT.zst has the disks of a release's servers that
@@ -189,9 +190,10 @@ func TestTheFirstStartAfterAnUpgradeMayFailAnywhere(t *testing.T) {
 func firstStart(t *testing.T, d *savedDisk, seed uint64) (total int) {
 	disk, h := d.load(t, seed)
 	s, rng := &solo{t: t, disk: disk, self: 100, history: h}, rand.New(rand.NewPCG(seed, 3))
+	sampled := !testenv.Seeds(0, 1).Chosen
 	some := long.Or(144, 12) // of so many operations one is tried
 	disk.SetHook(func(op vfs.Op, name string, _ time.Duration) {
-		if op&vfs.OpChanges == 0 || *cutSeeds == 0 && rng.IntN(some) > 0 {
+		if op&vfs.OpChanges == 0 || sampled && rng.IntN(some) > 0 {
 			return
 		}
 		total += s.tryCuts(rng, fmt.Sprintf("%s, then before operation %b of %s", d.Where, op, name))

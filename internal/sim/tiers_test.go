@@ -50,7 +50,7 @@ func TestClustersWithABucketKeepTheirPromises(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"objects deleted", "reads of the store", "clusters restored", "offsets restored", "backups made while clients wrote"} {
-		if t.Log(name, total[name]); total[name] == 0 && count > 1 {
+		if t.Log(name, total[name]); total[name] == 0 && seeds.Count > 1 {
 			t.Errorf("no %s", name)
 		}
 	}

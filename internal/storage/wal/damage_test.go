@@ -18,6 +18,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // image has the contents of the files in the log's directory, by name.
@@ -279,7 +280,7 @@ func usedBytes(b []byte) int {
 // any damage to durable bytes, in any file, the affected groups have Damage, or Open fails.
 func TestDamageBelowDurableIsNeverSilent(t *testing.T) {
 	var refused, quarantined, unharmed int
-	for seed := range uint64(1 + *crashSeeds/5) {
+	for seed := range testenv.Seeds(0, 4).All() {
 		img, m := settledLog(t, seed, seed%2 == 0)
 		if n := openDamaged(t, img.clone(), m, true); n != 0 {
 			t.Fatalf("seed %d: an undamaged log has %d damaged groups", seed, n)

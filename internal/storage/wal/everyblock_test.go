@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // spot is a byte of a log file.
@@ -47,8 +48,8 @@ func damagesOf(t *testing.T, img image, dir string) (all [][]spot) {
 func TestDamageToEveryBlockIsNoticed(t *testing.T) {
 	long.TestOrRace(t)
 	var refused, quarantined, unharmed int
-	for n := range uint64(1 + *crashSeeds/10) {
-		seed := *crashFrom + 14 + n // in 14 some losses leave no gap in a group's numbers
+	// With the seed 14, some losses leave no gap in a group's numbers.
+	for seed := range testenv.Seeds(14, 2).All() {
 		img, m := settledLogWith(t, seed, seed%2 == 0, func(m *model, o *Options) {
 			if m.uneven, o.Limits = true, anyLimits(m.rng); seed%2 == 0 {
 				o.Limits.SmallCarry = 1 // so that a checkpoint may be a group's only record

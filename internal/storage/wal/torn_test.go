@@ -9,13 +9,15 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
 // Without the anchor, recovery tells damage from an unfinished write by the durable positions that
 // later blocks state, also in the last file. An invalid block below such a position is corrupt.
 func TestDamageBelowALaterBlockIsNotATornTail(t *testing.T) {
 	harmed := 0
-	for seed := range uint64(1 + *crashSeeds/5) {
+	for seed := range testenv.Seeds(0, 4).All() {
 		img, m := settledLog(t, seed, seed%2 == 0)
 		delete(img, anchorName)
 		if n := openDamaged(t, img.clone(), m, true); n != 0 {
