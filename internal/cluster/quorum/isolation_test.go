@@ -36,17 +36,17 @@ func TestWhichSideIsIsolated(t *testing.T) {
 		side         []int32
 		want         bool
 	}{
-		{"one of three", "-* -* -*", []int32{1}, true},
-		{"two of three", "-* -* -*", []int32{1, 2}, false},
-		{"half", "-* -* -* -", []int32{3, 4}, false},
-		{"drained nodes have stopped", "-* -* -* -> -> -> ->", []int32{1, 2, 3}, false},
-		{"only drained nodes are reached", "-* -* -* -> -> -> ->", []int32{1, 4, 5, 6, 7}, true},
-		{"the largest rack is lost", "a* a a a a b* c*", []int32{6, 7}, false},
-		{"inside the largest rack", "a* a a a a b* c*", []int32{1, 2, 3, 4, 5}, true},
-		{"two nodes of different racks", "a* b* c* a* b* c a b c", []int32{1, 2}, true},
-		{"only the voters are lost", "a* b* c* a* b* c a b c", []int32{4, 5, 6, 7, 8, 9}, false},
-		{"the smaller of two racks", "a* a* b*", []int32{3}, true},
-		{"a single rack", "a* a* a*", []int32{3}, true},
+		{"one of three", "3 voters", []int32{1}, true},
+		{"two of three", "3 voters", []int32{1, 2}, false},
+		{"half", "3 voters, 1 learner", []int32{3, 4}, false},
+		{"drained nodes have stopped", "3 voters, 4 draining learners", []int32{1, 2, 3}, false},
+		{"only drained nodes are reached", "3 voters, 4 draining learners", []int32{1, 4, 5, 6, 7}, true},
+		{"the largest rack is lost", "1 voter in a, 4 learners in a, 2 voters in b c", []int32{6, 7}, false},
+		{"inside the largest rack", "1 voter in a, 4 learners in a, 2 voters in b c", []int32{1, 2, 3, 4, 5}, true},
+		{"two nodes of different racks", "5 voters in a b c a b, 4 learners in c a b c", []int32{1, 2}, true},
+		{"only the voters are lost", "5 voters in a b c a b, 4 learners in c a b c", []int32{4, 5, 6, 7, 8, 9}, false},
+		{"the smaller of two racks", "3 voters in a a b", []int32{3}, true},
+		{"a single rack", "3 voters in a", []int32{3}, true},
 	} {
 		reachable := func(id int32) bool { return slices.Contains(c.side, id) }
 		if got := Isolated(imageOf(c.layout), reachable); got != c.want {

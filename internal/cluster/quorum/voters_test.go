@@ -3,20 +3,38 @@ package quorum
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
 
-// parse returns a node for each word, with ids from 1. A word is the rack, or - for none, followed by marks: * votes,
-// ^ leads, ? is down, > is draining, and ! is absent.
+// layoutPart matches one part of a layout: a count, an optional state, "leading" for the leader, the role in the
+// metadata group, and optional racks.
+var layoutPart = regexp.MustCompile(`^(\d+) (?:(down|draining|absent) )?(leading )?(voter|learner)s?(?: in (.+))?$`)
+
+// parse returns the nodes of a layout such as "3 voters in a b c, 2 draining learners in a". They get ids from 1 on, in
+// the order of the layout. A part names a rack for each of its nodes, one rack for all of them, or none.
 func parse(layout string) (nodes []Node) {
-	for i, word := range strings.Fields(layout) {
-		nodes = append(nodes, Node{
-			ID: int32(i + 1), Rack: strings.Trim(word[:1], "-"),
-			Votes: strings.Contains(word, "*"), Leads: strings.Contains(word, "^"),
-			State: map[byte]State{'?': Down, '>': Draining, '!': Absent}[word[len(word)-1]],
-		})
+	states := map[string]State{"": Up, "down": Down, "draining": Draining, "absent": Absent}
+	for part := range strings.SplitSeq(layout, ", ") {
+		match := layoutPart.FindStringSubmatch(part)
+		if match == nil {
+			panic(fmt.Sprintf("can't read %q in the layout %q", part, layout))
+		}
+
+		count, _ := strconv.Atoi(match[1])
+		racks := strings.Split(match[5], " ")
+		for i := range count {
+			nodes = append(nodes, Node{
+				ID:    int32(len(nodes) + 1),
+				State: states[match[2]],
+				Leads: match[3] != "",
+				Votes: match[4] == "voter",
+				Rack:  racks[i%len(racks)],
+			})
+		}
 	}
 	return nodes
 }
@@ -49,26 +67,34 @@ func settle(t *testing.T, nodes []Node) (steps [][]int32) {
 
 func TestVotersAreSpreadOneChangeAtATime(t *testing.T) {
 	for _, c := range []struct{ name, layout, want string }{
-		{"spread already", "a* b* c* a* b* c", "[]"},
-		{"the lowest ids share a rack", "a* a* a* b* b* b c c c", "[[1 2 4 5 7]]"},
-		{"the leader keeps its vote", "a* a* a*^ b* b* b c c c", "[[1 3 4 5 7]]"},
-		{"all in one rack", "a* a* a* a* a* b b c", "[[1 2 3 4 6] [1 2 3 6 8] [1 2 6 7 8]]"},
-		{"five can't be spread", "a* a* a* b* c*", "[[1 4 5]]"},
-		{"three do not grow then", "a* a a b* c*?", "[]"},
-		{"five can be spread again", "a* a a b* c* c", "[[1 2 4 5 6]]"},
-		{"no shrinking during a restart", "a* a* a* b* c*?", "[]"},
-		{"four after a removal", "a* a* b* c*", "[[1 3 4]]"},
-		{"a rack restarts", "a*? a*? b* b* c* c b", "[]"},
-		{"a rack stays away", "a*! a*! b* b* c* c b", "[[1 3 4 5 6] [3 4 5 6 7]]"},
-		{"it returns", "a a b* b* c* c* b*", "[[1 3 4 5 6]]"},
-		{"a node that is down gets no vote", "a* a* b* c?", "[]"},
-		{"a vote stays in its rack", "a*> a* b* b*> c* a b", "[[2 3 4 5 6] [2 3 5 6 7]]"},
-		{"an absent voter has no successor", "a* a*! b* b* c*", "[[1 3 5]]"},
-		{"seven shrink to three", "-* -* -* -*> -*> -> ->", "[[1 2 3]]"},
-		{"two racks keep five", "a* a* a* b* b* b", "[]"},
-		{"one rack keeps five", "a* a* a* a* a* a", "[]"},
-		{"no racks", "- -* -* -* -* -*", "[]"},
-		{"one of two is drained", "-*> -*", "[[2]]"},
+		{"spread already", "5 voters in a b c a b, 1 learner in c", "[]"},
+		{"the lowest ids share a rack", "5 voters in a a a b b, 4 learners in b c c c", "[[1 2 4 5 7]]"},
+		{
+			"the leader keeps its vote",
+			"2 voters in a, 1 leading voter in a, 2 voters in b, 4 learners in b c c c",
+			"[[1 3 4 5 7]]",
+		},
+		{"all in one rack", "5 voters in a, 3 learners in b b c", "[[1 2 3 4 6] [1 2 3 6 8] [1 2 6 7 8]]"},
+		{"five can't be spread", "5 voters in a a a b c", "[[1 4 5]]"},
+		{"three do not grow then", "1 voter in a, 2 learners in a, 1 voter in b, 1 down voter in c", "[]"},
+		{"five can be spread again", "1 voter in a, 2 learners in a, 2 voters in b c, 1 learner in c", "[[1 2 4 5 6]]"},
+		{"no shrinking during a restart", "4 voters in a a a b, 1 down voter in c", "[]"},
+		{"four after a removal", "4 voters in a a b c", "[[1 3 4]]"},
+		{"a rack restarts", "2 down voters in a, 3 voters in b b c, 2 learners in c b", "[]"},
+		{"a rack stays away", "2 absent voters in a, 3 voters in b b c, 2 learners in c b", "[[1 3 4 5 6] [3 4 5 6 7]]"},
+		{"it returns", "2 learners in a, 5 voters in b b c c b", "[[1 3 4 5 6]]"},
+		{"a node that is down gets no vote", "3 voters in a a b, 1 down learner in c", "[]"},
+		{
+			"a vote stays in its rack",
+			"1 draining voter in a, 2 voters in a b, 1 draining voter in b, 1 voter in c, 2 learners in a b",
+			"[[2 3 4 5 6] [2 3 5 6 7]]",
+		},
+		{"an absent voter has no successor", "1 voter in a, 1 absent voter in a, 3 voters in b b c", "[[1 3 5]]"},
+		{"seven shrink to three", "3 voters, 2 draining voters, 2 draining learners", "[[1 2 3]]"},
+		{"two racks keep five", "5 voters in a a a b b, 1 learner in b", "[]"},
+		{"one rack keeps five", "5 voters in a, 1 learner in a", "[]"},
+		{"no racks", "1 learner, 5 voters", "[]"},
+		{"one of two is drained", "1 draining voter, 1 voter", "[[2]]"},
 	} {
 		if got := fmt.Sprint(settle(t, parse(c.layout))); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
