@@ -6,7 +6,6 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -56,7 +55,7 @@ type TopicResult struct {
 	// Index is the log index of the first image with the change. A node shows the change once its Image().Index is at
 	// least as high.
 	Index uint64
-	// Err is nil, an *Error if the topic was refused, or the reason why the request was not
+	// Err is nil, an *Error if the topic was rejected, or the reason why the request was not
 	// decided. If it matches multiraft.ErrUnknownOutcome, the request may have been carried out.
 	Err error
 }
@@ -135,14 +134,20 @@ type Registered struct {
 func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, validateOnly bool) []TopicResult {
 	ask := &controllerpb.AskCreateTopics{Topics: make([]*controllerpb.AskCreateTopics_Topic, len(topics))}
 	for i, t := range topics {
-		p := &controllerpb.AskCreateTopics_Topic{
-			Name: t.Name, Partitions: t.Partitions, ReplicationFactor: int32(t.ReplicationFactor),
-			Assignments: placementsProto(t.Assignments), Configs: configsProto(t.Configs), Origin: originProto(t.Origin), KeepId: t.KeepID,
-			Mirror: linkJSON(t.Mirror),
+		ask.Topics[i] = &controllerpb.AskCreateTopics_Topic{
+			Name:              t.Name,
+			Partitions:        t.Partitions,
+			ReplicationFactor: int32(t.ReplicationFactor),
+			Assignments:       placementsProto(t.Assignments),
+			Configs:           configsProto(t.Configs),
+			Origin:            originProto(t.Origin),
+			KeepId:            t.KeepID,
+			Mirror:            encodeJSON(t.Mirror),
 		}
-		ask.Topics[i] = p
 	}
-	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_CreateTopics{CreateTopics: ask}}, len(topics))
+
+	what := &controllerpb.Ask_CreateTopics{CreateTopics: ask}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(topics))
 	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
 }
 
@@ -155,6 +160,7 @@ func (c *Controller) DeleteTopics(ctx context.Context, keys []TopicKey) []TopicR
 			ask.Topics[i].Id = k.ID[:]
 		}
 	}
+
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_DeleteTopics{DeleteTopics: ask}}, len(keys))
 	return topicResults(len(keys), ans, err, func(i int) (string, uuid.UUID) { return keys[i].Name, keys[i].ID })
 }
@@ -163,9 +169,16 @@ func (c *Controller) DeleteTopics(ctx context.Context, keys []TopicKey) []TopicR
 func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartitions, validateOnly bool) []TopicResult {
 	ask := &controllerpb.AskCreatePartitions{Topics: make([]*controllerpb.AskCreatePartitions_Topic, len(topics))}
 	for i, t := range topics {
-		ask.Topics[i] = &controllerpb.AskCreatePartitions_Topic{Name: t.Name, Count: t.Count, ForLink: t.ForLink, Assignments: placementsProto(t.Assignments)}
+		ask.Topics[i] = &controllerpb.AskCreatePartitions_Topic{
+			Name:        t.Name,
+			Count:       t.Count,
+			ForLink:     t.ForLink,
+			Assignments: placementsProto(t.Assignments),
+		}
 	}
-	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_CreatePartitions{CreatePartitions: ask}}, len(topics))
+
+	what := &controllerpb.Ask_CreatePartitions{CreatePartitions: ask}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(topics))
 	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
 }
 
@@ -174,23 +187,38 @@ func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartition
 func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, validateOnly bool) []ConfigResult {
 	ask := &controllerpb.AskAlterConfigs{Changes: make([]*controllerpb.AskAlterConfigs_Change, len(changes))}
 	for i, ch := range changes {
-		p := &controllerpb.AskAlterConfigs_Change{Type: int32(ch.Resource.Type), Resource: ch.Resource.Name, Replace: ch.Replace, KeepOnly: ch.KeepOnly,
-			DirectorPrincipal: []byte(ch.Director.Principal), DirectorHost: ch.Director.Host, ForLink: ch.ForLink}
-		for _, group := range ch.Director.Groups {
-			p.DirectorGroups = append(p.DirectorGroups, string(group))
-		}
-		for _, op := range ch.Ops {
-			p.Ops = append(p.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
-		}
-		ask.Changes[i] = p
+		ask.Changes[i] = configChangeProto(ch)
 	}
-	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_AlterConfigs{AlterConfigs: ask}}, len(changes))
+
+	what := &controllerpb.Ask_AlterConfigs{AlterConfigs: ask}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(changes))
+
 	out := make([]ConfigResult, len(changes))
 	for i := range out {
 		out[i] = ConfigResult{Resource: changes[i].Resource, Err: err}
 		if err == nil {
-			out[i].Index, out[i].Err = ans.Index, fromProto(ans.Items[i].Error)
+			out[i].Index = ans.Index
+			out[i].Err = fromProto(ans.Items[i].Error)
 		}
+	}
+	return out
+}
+
+func configChangeProto(ch ConfigChange) *controllerpb.AskAlterConfigs_Change {
+	out := &controllerpb.AskAlterConfigs_Change{
+		Type:              int32(ch.Resource.Type),
+		Resource:          ch.Resource.Name,
+		Replace:           ch.Replace,
+		KeepOnly:          ch.KeepOnly,
+		DirectorPrincipal: []byte(ch.Director.Principal),
+		DirectorHost:      ch.Director.Host,
+		ForLink:           ch.ForLink,
+	}
+	for _, group := range ch.Director.Groups {
+		out.DirectorGroups = append(out.DirectorGroups, string(group))
+	}
+	for _, op := range ch.Ops {
+		out.Ops = append(out.Ops, &controllerpb.AskAlterConfigs_Op{Kind: int32(op.Kind), Name: op.Name, Value: op.Value})
 	}
 	return out
 }
@@ -198,7 +226,8 @@ func (c *Controller) AlterConfigs(ctx context.Context, changes []ConfigChange, v
 // AllocateProducerIDs reserves n producer ids for the caller, permanently, and returns the first
 // one. It may be called on any node.
 func (c *Controller) AllocateProducerIDs(ctx context.Context, n int64) (first int64, err error) {
-	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ProducerIds{ProducerIds: &controllerpb.AskProducerIDs{Count: n}}}, 1)
+	ask := &controllerpb.AskProducerIDs{Count: n}
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ProducerIds{ProducerIds: ask}}, 1)
 	if err != nil {
 		return 0, err
 	}
@@ -217,7 +246,7 @@ func (c *Controller) RegisterNode(ctx context.Context, n metadata.Node) error {
 // A node with a new id joins the cluster: it gets a replica id in the metadata group and becomes a learner there
 // before Register returns. A known id with a new data directory replaces the old directory (directories.go); the
 // error matches ErrNodeInUse until the old directory can be retired. A retired directory, and the id of a running
-// node, are refused with ErrNodeIdentity. Register ignores MetadataReplica, Voter and Version of n.
+// node, are rejected with ErrNodeIdentity. Register ignores MetadataReplica, Voter and Version of n.
 func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered, error) {
 	n.Version = c.cfg.Version
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(&n)}}, 1)
@@ -227,6 +256,7 @@ func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered,
 	if err != nil {
 		return Registered{}, fmt.Errorf("registering node %d: %w", n.ID, err)
 	}
+
 	node, err := nodeFromProto(ans.Node)
 	if err != nil {
 		return Registered{}, &CorruptError{What: "call", Reason: "answer to a registration", Err: err}
@@ -245,8 +275,9 @@ func (c *Controller) Register(ctx context.Context, n metadata.Node) (Registered,
 // Read returns an image that contains everything that was decided before the call, on any node (rule 17 of
 // docs/internals/raft.md). It waits until this node has applied those changes.
 func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := c.withDefaultTimeout(ctx)
 	defer cancel()
+
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Barrier{Barrier: &controllerpb.Barrier{}}}, 0)
 	if err != nil {
 		return nil, fmt.Errorf("reading current metadata: %w", err)
@@ -254,46 +285,29 @@ func (c *Controller) Read(ctx context.Context) (*metadata.Image, error) {
 	return c.machine.Await(ctx, ans.Index)
 }
 
-// Await waits until this node has an image of index or later, and returns it.
-func (s *StateMachine) Await(ctx context.Context, index uint64) (*metadata.Image, error) {
-	if img := s.Image(); img.Index >= index {
-		return img, nil
-	}
-	reached := make(chan *metadata.Image, 1)
-	cancel := s.Watch(func(img *metadata.Image) {
-		if img.Index >= index {
-			select {
-			case reached <- img:
-			default:
-			}
-		}
-	})
-	defer cancel()
-	img, err := clock.Recv(s.cfg.Clock, ctx, reached)
-	if err != nil {
-		return nil, fmt.Errorf("waiting for metadata index %d, at %d: %w", index, s.Image().Index, err)
-	}
-	return img, nil
-}
-
+// topicResults returns the results for the n topics of a request, from its answer or its error. key returns the name
+// and the id by which the request names a topic. They stay in the result unless the answer has its own.
 func topicResults(n int, ans *controllerpb.Answer, err error, key func(i int) (string, uuid.UUID)) []TopicResult {
 	out := make([]TopicResult, n)
 	for i := range out {
-		r := &out[i]
-		r.Name, r.ID = key(i)
+		result := &out[i]
+		result.Name, result.ID = key(i)
 		if err != nil {
-			r.Err = err
+			result.Err = err
 			continue
 		}
-		it := ans.Items[i]
-		r.Index, r.Err = ans.Index, fromProto(it.Error)
-		if it.Name != "" {
-			r.Name = it.Name
+
+		item := ans.Items[i]
+		result.Index = ans.Index
+		result.Err = fromProto(item.Error)
+		result.Partitions = item.Partitions
+		result.ReplicationFactor = int16(item.ReplicationFactor)
+		if item.Name != "" {
+			result.Name = item.Name
 		}
-		if id, e := uuid.FromBytes(it.Id); e == nil {
-			r.ID = id
+		if id, err := uuid.FromBytes(item.Id); err == nil {
+			result.ID = id
 		}
-		r.Partitions, r.ReplicationFactor = it.Partitions, int16(it.ReplicationFactor)
 	}
 	return out
 }

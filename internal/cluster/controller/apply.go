@@ -3,6 +3,8 @@ package controller
 import (
 	"fmt"
 	"maps"
+	"math"
+	"slices"
 
 	"github.com/google/uuid"
 
@@ -11,175 +13,161 @@ import (
 )
 
 // applyBatch applies one entry of the metadata log. Its outcome depends only on the builder's state
-// and the batch, so that every replica comes to the same state and refuses the same commands.
+// and the batch, so that every replica comes to the same state and rejects the same commands.
 //
-// A refusal means that the log is intact, and that every replica refuses the command: it is checked completely
-// before it changes anything. damage means that this version cannot apply the entry, so the replica must stop,
+// A rejection means that the log is intact, and that every replica rejects the command: it is checked completely
+// before it changes anything. Corruption means that this version cannot apply the entry, so the replica must stop,
 // or its state would differ from that of the others.
-func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (refusal, damage error) {
+func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (rejection, corruption error) {
 	if batch.BaseIndex != b.Index() {
 		return fmt.Errorf("%w: taken at index %d, the state is at %d", errStale, batch.BaseIndex, b.Index()), nil
 	}
+
 	for i, cmd := range batch.Commands {
-		refused, err := applyCommand(b, cmd)
+		rejected, err := applyCommand(b, cmd)
 		if err != nil {
-			return nil, &CorruptError{What: "command", Index: index, Reason: fmt.Sprintf("command %d of %d", i+1, len(batch.Commands)), Err: err}
+			reason := fmt.Sprintf("command %d of %d", i+1, len(batch.Commands))
+			return nil, &CorruptError{What: "command", Index: index, Reason: reason, Err: err}
 		}
-		if refused != nil {
+		if rejected != nil {
 			// The earlier commands of the batch stay applied. The later commands are skipped, because they were
-			// decided for the state that the refused command should have produced.
+			// decided for the state that the rejected command should have produced.
 			if i > 0 {
 				b.SetIndex(index)
 			}
-			return refused, nil
+			return rejected, nil
 		}
 	}
+
 	if len(batch.Commands) > 0 {
 		b.SetIndex(index)
 	}
 	return nil, nil
 }
 
-func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (refusal, damage error) {
+// applyCommand applies one command. If it succeeds, the image records which items of its request are carried out.
+func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (rejection, corruption error) {
 	var request uuid.UUID
 	if len(cmd.Request) > 0 {
-		var err error
-		if request, err = uuid.FromBytes(cmd.Request); err != nil {
+		id, err := uuid.FromBytes(cmd.Request)
+		if err != nil {
 			return nil, fmt.Errorf("request id: %w", err)
 		}
+		request = id
 	}
+
 	switch op := cmd.Op.(type) {
 	case *controllerpb.Command_RegisterNode:
-		refusal, damage = applyRegisterNode(b, op.RegisterNode)
+		rejection, corruption = applyRegisterNode(b, op.RegisterNode)
 	case *controllerpb.Command_CreateTopics:
-		refusal, damage = applyCreateTopics(b, op.CreateTopics)
+		rejection, corruption = applyCreateTopics(b, op.CreateTopics)
 	case *controllerpb.Command_DeleteTopics:
-		refusal, damage = applyDeleteTopics(b, op.DeleteTopics)
+		rejection, corruption = applyDeleteTopics(b, op.DeleteTopics)
 	case *controllerpb.Command_CreatePartitions:
-		refusal, damage = applyCreatePartitions(b, op.CreatePartitions)
+		rejection, corruption = applyCreatePartitions(b, op.CreatePartitions)
 	case *controllerpb.Command_SetConfigs:
-		refusal, damage = applySetConfigs(b, op.SetConfigs)
+		rejection, corruption = applySetConfigs(b, op.SetConfigs)
 	case *controllerpb.Command_ChangeReplicas:
-		refusal, damage = applyChangeReplicas(b, op.ChangeReplicas)
+		rejection, corruption = applyChangeReplicas(b, op.ChangeReplicas)
 	case *controllerpb.Command_EndChange:
-		refusal, damage = applyEndChange(b, op.EndChange)
+		rejection, corruption = applyEndChange(b, op.EndChange)
 	case *controllerpb.Command_ReplaceDirectory:
-		refusal, damage = applyReplaceDirectory(b, op.ReplaceDirectory)
+		rejection, corruption = applyReplaceDirectory(b, op.ReplaceDirectory)
 	case *controllerpb.Command_RemoveNode:
-		refusal, damage = applyRemoveNode(b, op.RemoveNode)
+		rejection, corruption = applyRemoveNode(b, op.RemoveNode)
 	case *controllerpb.Command_RequireVersion:
 		b.RequireVersion(op.RequireVersion.Version)
 	case *controllerpb.Command_SetVoters:
-		refusal, damage = applySetVoters(b, op.SetVoters)
+		rejection, corruption = applySetVoters(b, op.SetVoters)
 	case *controllerpb.Command_Recover:
 		applyRecover(b, op.Recover)
 	case *controllerpb.Command_ChangeUsers:
-		damage = applyChangeUsers(b, op.ChangeUsers)
+		corruption = applyChangeUsers(b, op.ChangeUsers)
 	case *controllerpb.Command_ChangeAcls:
-		damage = applyChangeACLs(b, op.ChangeAcls)
+		corruption = applyChangeACLs(b, op.ChangeAcls)
 	case *controllerpb.Command_ChangeLink:
-		refusal, damage = applyChangeLink(b, op.ChangeLink)
+		rejection, corruption = applyChangeLink(b, op.ChangeLink)
 	case *controllerpb.Command_ChangePolicy:
-		damage = applyChangePolicy(b, op.ChangePolicy)
+		corruption = applyChangePolicy(b, op.ChangePolicy)
 	case *controllerpb.Command_UseBucket:
-		damage = applyUseBucket(b, op.UseBucket)
+		corruption = applyUseBucket(b, op.UseBucket)
 	case *controllerpb.Command_ChangeQuotas:
-		damage = applyChangeQuotas(b, op.ChangeQuotas)
+		corruption = applyChangeQuotas(b, op.ChangeQuotas)
 	case *controllerpb.Command_AllocateProducerIds:
-		a := op.AllocateProducerIds
-		switch {
-		case a.Count <= 0 || a.First < 0 || a.First > 1<<63-1-a.Count:
-			damage = fmt.Errorf("%d producer ids from %d on", a.Count, a.First)
-		case a.First != b.NextProducerID():
-			refusal = fmt.Errorf("%w: producer ids from %d on, the next is %d", errStale, a.First, b.NextProducerID())
-		default:
-			b.TakeProducerIDs(a.Count)
-		}
+		rejection, corruption = applyAllocateProducerIDs(b, op.AllocateProducerIds)
 	default:
-		damage = fmt.Errorf("an operation that this version of Chronik does not know: run the version that the other nodes run")
+		corruption = fmt.Errorf("an operation that this version of Chronik does not know: " +
+			"run the version that the other nodes run")
 	}
-	if refusal == nil && damage == nil && request != uuid.Nil {
+
+	if rejection == nil && corruption == nil && request != uuid.Nil {
 		b.MarkRequest(request, cmd.Done)
 	}
-	return refusal, damage
+	return rejection, corruption
 }
 
-func applyRegisterNode(b *metadata.Builder, op *controllerpb.RegisterNode) (refusal, damage error) {
-	n, err := nodeFromProto(op.Node)
-	if err != nil {
-		return nil, err
+func applyAllocateProducerIDs(b *metadata.Builder, op *controllerpb.AllocateProducerIDs) (rejection, corruption error) {
+	if op.Count <= 0 || op.First < 0 || op.First > math.MaxInt64-op.Count {
+		return nil, fmt.Errorf("%d producer ids from %d on", op.Count, op.First)
 	}
-	if old := b.Node(n.ID); old != nil {
-		if err := sameIdentity(old, n); err != nil {
-			return err, nil
-		}
-		n.MetadataReplica, n.Voter = old.MetadataReplica, old.Voter
-		b.PutNode(n)
-		return nil, nil
+	if op.First != b.NextProducerID() {
+		return fmt.Errorf("%w: producer ids from %d on, the next is %d", errStale, op.First, b.NextProducerID()), nil
 	}
-	if err := notRetired(b, n); err != nil {
-		return err, nil
-	}
-	if n.MetadataReplica != b.NextReplica() {
-		return fmt.Errorf("%w: replica id %d, the next is %d", errStale, n.MetadataReplica, b.NextReplica()), nil
-	}
-	n.Voter = false // a node that joins is a learner; the nodes that formed the cluster vote
-	b.TakeReplica()
-	b.PutNode(n)
+
+	b.TakeProducerIDs(op.Count)
 	return nil, nil
 }
 
-// sameIdentity refuses a node id that comes with another data directory than before (rule 6 of
-// docs/internals/raft.md). The error is nil or an *Error.
-func sameIdentity(old, n *metadata.Node) error {
-	if old.Dir == n.Dir {
+// checkNextIDs rejects a command that was decided for other ids of Raft groups and replicas than b would allocate next.
+func checkNextIDs(b *metadata.Builder, firstGroup, firstReplica uint64) (rejection error) {
+	if firstGroup == b.NextGroup() && firstReplica == b.NextReplica() {
 		return nil
 	}
-	return refuse(ErrNodeIdentity, "node id %d belongs to data directory %s, this one is %s: "+
-		"if the disk was emptied or replaced, upgrade the node, or start it with a new, unused --node-id; if not, start it with its own --data-dir",
-		n.ID, old.Dir, n.Dir)
+	return fmt.Errorf("%w: groups from %d and replicas from %d, the next are %d and %d",
+		errStale, firstGroup, firstReplica, b.NextGroup(), b.NextReplica())
 }
 
-// notRetired refuses a data directory that was replaced, or whose node was removed, because the
-// votes and records in its log are outdated. The error is nil or an *Error.
-func notRetired(b *metadata.Builder, n *metadata.Node) error {
-	if !b.Retired(n.Dir) {
-		return nil
+func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (rejection, corruption error) {
+	if err := checkNextIDs(b, op.FirstGroup, op.FirstReplica); err != nil {
+		return err, nil
 	}
-	return refuse(ErrNodeIdentity, "data directory %s is that of a node that was removed from the cluster, or has run with another directory since: "+
-		"to come back, start the node with an empty --data-dir. If records were given up with this one, keep it: "+
-		"chronik log dump --committed reads them", n.Dir)
-}
 
-func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refusal, damage error) {
-	if op.FirstGroup != b.NextGroup() || op.FirstReplica != b.NextReplica() {
-		return fmt.Errorf("%w: groups from %d and replicas from %d, the next are %d and %d",
-			errStale, op.FirstGroup, op.FirstReplica, b.NextGroup(), b.NextReplica()), nil
-	}
+	// Check all topics before the first one is created.
 	topics := make([]*metadata.Topic, len(op.Topics))
-	names, ids := make(map[string]bool, len(topics)), make(map[uuid.UUID]bool, len(topics))
+	names := make(map[string]bool, len(topics))
+	ids := make(map[uuid.UUID]bool, len(topics))
 	for i, t := range op.Topics {
 		id, err := uuid.FromBytes(t.Id)
 		if err != nil || id == uuid.Nil || t.Name == "" || len(t.Partitions) == 0 {
 			return nil, fmt.Errorf("topic %q with id %x and %d partitions", t.Name, t.Id, len(t.Partitions))
 		}
 		if b.Topic(t.Name) != nil || names[t.Name] {
-			return refuseExisting(t.Name), nil
+			return rejectExisting(t.Name), nil
 		}
 		if b.TopicByID(id) != nil || ids[id] {
 			return fmt.Errorf("%w: topic id %s is taken", errStale, id), nil
 		}
-		if refusal, damage = checkPlacements(b, t.Name, t.Partitions); refusal != nil || damage != nil {
-			return refusal, damage
+		rejection, corruption = checkPlacements(b, t.Name, t.Partitions)
+		if rejection != nil || corruption != nil {
+			return rejection, corruption
 		}
-		names[t.Name], ids[id] = true, true
-		topics[i] = &metadata.Topic{Name: t.Name, ID: id, Internal: t.Internal, Configs: configsFromProto(t.Configs), Origin: originFromProto(t.Origin)}
-		if err := fromLinkJSON(t.Mirror, &topics[i].Mirror); err != nil {
+
+		names[t.Name] = true
+		ids[id] = true
+		topics[i] = &metadata.Topic{
+			Name:     t.Name,
+			ID:       id,
+			Internal: t.Internal,
+			Configs:  configsFromProto(t.Configs),
+			Origin:   originFromProto(t.Origin),
+		}
+		if err := decodeJSON(t.Mirror, &topics[i].Mirror); err != nil {
 			return nil, err
 		}
 	}
+
 	for i, t := range op.Topics {
-		topics[i].Partitions = place(b, 0, t.Partitions)
+		topics[i].Partitions = newPartitions(b, 0, t.Partitions)
 		b.PutTopic(topics[i])
 	}
 	for _, t := range topics {
@@ -188,98 +176,109 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (refu
 	return nil, nil
 }
 
-func checkPlacements(b *metadata.Builder, topic string, ps []*controllerpb.Placement) (refusal, damage error) {
-	for i, p := range ps {
+// checkPlacements checks that each new partition has replicas, and that they are on distinct, registered nodes.
+func checkPlacements(b *metadata.Builder, topic string, placements []*controllerpb.Placement) (rejection, corruption error) {
+	for i, p := range placements {
 		if len(p.Nodes) == 0 {
 			return nil, fmt.Errorf("topic %q: partition without replicas", topic)
 		}
 		for j, node := range p.Nodes {
 			if b.Node(node) == nil {
-				return refuse(ErrUnknownNode, "topic %q: partition %d is to be on node %d, which is not known", topic, i, node), nil
+				return reject(ErrUnknownNode, "topic %q: partition %d is to be on node %d, which is not known",
+					topic, i, node), nil
 			}
-			for _, other := range p.Nodes[:j] {
-				if other == node {
-					return nil, fmt.Errorf("topic %q: partition with two replicas on node %d", topic, node)
-				}
+			if slices.Contains(p.Nodes[:j], node) {
+				return nil, fmt.Errorf("topic %q: partition with two replicas on node %d", topic, node)
 			}
 		}
 	}
 	return nil, nil
 }
 
-// place creates partitions, numbered from first on, and gives them and their replicas their ids.
-func place(b *metadata.Builder, first int32, ps []*controllerpb.Placement) []*metadata.Partition {
-	// Use few large allocations: one command may create thousands of topics.
-	replicas := 0
-	for _, p := range ps {
-		replicas += len(p.Nodes)
+// newPartitions creates partitions, numbered from first on, and gives them and their replicas their ids.
+func newPartitions(b *metadata.Builder, first int32, placements []*controllerpb.Placement) []*metadata.Partition {
+	// Use few large allocations, because one command may create thousands of topics.
+	replicaCount := 0
+	for _, p := range placements {
+		replicaCount += len(p.Nodes)
 	}
-	rs := make([]metadata.Replica, 0, replicas)
-	parts := make([]metadata.Partition, len(ps))
-	out := make([]*metadata.Partition, len(ps))
-	for i, p := range ps {
-		from := len(rs)
+	replicas := make([]metadata.Replica, 0, replicaCount)
+	partitions := make([]metadata.Partition, len(placements))
+
+	out := make([]*metadata.Partition, len(placements))
+	for i, p := range placements {
+		start := len(replicas)
 		for _, node := range p.Nodes {
-			rs = append(rs, metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir})
+			replicas = append(replicas, metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir})
 		}
-		parts[i] = metadata.Partition{Index: first + int32(i), Group: b.TakeGroup(), Replicas: rs[from:len(rs):len(rs)]}
-		out[i] = &parts[i]
+		partitions[i] = metadata.Partition{
+			Index:    first + int32(i),
+			Group:    b.TakeGroup(),
+			Replicas: slices.Clip(replicas[start:]),
+		}
+		out[i] = &partitions[i]
 	}
 	return out
 }
 
-func applyDeleteTopics(b *metadata.Builder, op *controllerpb.DeleteTopics) (refusal, damage error) {
+func applyDeleteTopics(b *metadata.Builder, op *controllerpb.DeleteTopics) (rejection, corruption error) {
 	topics := make([]*metadata.Topic, len(op.Ids))
 	for i, raw := range op.Ids {
 		id, err := uuid.FromBytes(raw)
 		if err != nil {
 			return nil, fmt.Errorf("topic id: %w", err)
 		}
-		if topics[i] = b.TopicByID(id); topics[i] == nil {
-			return refuse(ErrUnknownTopicID, "there is no topic with id %s", id), nil
+		topics[i] = b.TopicByID(id)
+		if topics[i] == nil {
+			return reject(ErrUnknownTopicID, "there is no topic with id %s", id), nil
 		}
 	}
+
 	for _, t := range topics {
 		b.DeleteTopic(t)
 	}
 	return nil, nil
 }
 
-func applyCreatePartitions(b *metadata.Builder, op *controllerpb.CreatePartitions) (refusal, damage error) {
-	if op.FirstGroup != b.NextGroup() || op.FirstReplica != b.NextReplica() {
-		return fmt.Errorf("%w: groups from %d and replicas from %d, the next are %d and %d",
-			errStale, op.FirstGroup, op.FirstReplica, b.NextGroup(), b.NextReplica()), nil
+func applyCreatePartitions(b *metadata.Builder, op *controllerpb.CreatePartitions) (rejection, corruption error) {
+	if err := checkNextIDs(b, op.FirstGroup, op.FirstReplica); err != nil {
+		return err, nil
 	}
+
+	// Check all topics before the first one is changed.
 	topics := make([]*metadata.Topic, len(op.Topics))
 	seen := make(map[uuid.UUID]bool, len(topics))
-	for i, m := range op.Topics {
-		id, err := uuid.FromBytes(m.Id)
-		if err != nil || seen[id] || len(m.Partitions) == 0 {
-			return nil, fmt.Errorf("topic %x: twice, or %d new partitions", m.Id, len(m.Partitions))
+	for i, more := range op.Topics {
+		id, err := uuid.FromBytes(more.Id)
+		if err != nil || seen[id] || len(more.Partitions) == 0 {
+			return nil, fmt.Errorf("topic %x: twice, or %d new partitions", more.Id, len(more.Partitions))
 		}
 		seen[id] = true
+
 		t := b.TopicByID(id)
 		if t == nil {
-			return refuse(ErrUnknownTopicID, "there is no topic with id %s", id), nil
+			return reject(ErrUnknownTopicID, "there is no topic with id %s", id), nil
 		}
-		if int(m.Have) != len(t.Partitions) {
-			return fmt.Errorf("%w: topic %q has %d partitions, not %d", errStale, t.Name, len(t.Partitions), m.Have), nil
+		if int(more.Have) != len(t.Partitions) {
+			return fmt.Errorf("%w: topic %q has %d partitions, not %d", errStale, t.Name, len(t.Partitions), more.Have), nil
 		}
-		if refusal, damage = checkPlacements(b, t.Name, m.Partitions); refusal != nil || damage != nil {
-			return refusal, damage
+		rejection, corruption = checkPlacements(b, t.Name, more.Partitions)
+		if rejection != nil || corruption != nil {
+			return rejection, corruption
 		}
 		topics[i] = t
 	}
-	for i, m := range op.Topics {
+
+	for i, more := range op.Topics {
 		t := *topics[i]
-		all := make([]*metadata.Partition, 0, len(t.Partitions)+len(m.Partitions))
-		t.Partitions = append(append(all, t.Partitions...), place(b, m.Have, m.Partitions)...)
+		t.Partitions = slices.Concat(t.Partitions, newPartitions(b, more.Have, more.Partitions))
 		b.PutTopic(&t)
 	}
 	return nil, nil
 }
 
-func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (refusal, damage error) {
+func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (rejection, corruption error) {
+	// Check that all resources exist before the first one is changed.
 	for _, u := range op.Updates {
 		switch {
 		case len(u.Topic) > 0:
@@ -288,42 +287,45 @@ func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (refusal,
 				return nil, fmt.Errorf("topic id: %w", err)
 			}
 			if b.TopicByID(id) == nil {
-				return refuse(ErrUnknownTopicID, "there is no topic with id %s", id), nil
+				return reject(ErrUnknownTopicID, "there is no topic with id %s", id), nil
 			}
 		case u.Group != "":
-		case u.Node != -1 && b.Node(u.Node) == nil:
-			return refuse(ErrUnknownNode, "node %d is not known", u.Node), nil
+			// The image does not list consumer groups, so any name is valid.
+		case u.Node != allBrokers && b.Node(u.Node) == nil:
+			return reject(ErrUnknownNode, "node %d is not known", u.Node), nil
 		}
 	}
+
 	for _, u := range op.Updates {
-		if u.Group != "" {
-			applyGroupConfigs(b, u.Group, updated(b.GroupConfigs(u.Group), u))
-			continue
+		switch {
+		case u.Group != "":
+			applyGroupConfigs(b, u.Group, updatedConfigs(b.GroupConfigs(u.Group), u))
+		case len(u.Topic) > 0:
+			t := *b.TopicByID(uuid.UUID(u.Topic))
+			t.Configs = updatedConfigs(t.Configs, u)
+			applyTopicConfigs(b, t.Configs)
+			b.PutTopic(&t)
+		default:
+			applyBrokerConfigs(b, u.Node, updatedConfigs(b.BrokerConfigs(u.Node), u))
 		}
-		if len(u.Topic) == 0 {
-			applyBrokerConfigs(b, u.Node, updated(b.BrokerConfigs(u.Node), u))
-			continue
-		}
-		t := *b.TopicByID(uuid.UUID(u.Topic))
-		t.Configs = updated(t.Configs, u)
-		applyTopicConfigs(b, t.Configs)
-		b.PutTopic(&t)
 	}
 	return nil, nil
 }
 
-// updated returns a changed copy of old, or nil if nothing is set any more.
-func updated(old map[string]string, u *controllerpb.ConfigUpdate) map[string]string {
+// updatedConfigs returns a changed copy of old, or nil if nothing is set any more.
+func updatedConfigs(old map[string]string, u *controllerpb.ConfigUpdate) map[string]string {
 	m := maps.Clone(old)
 	if m == nil {
 		m = make(map[string]string, len(u.Set))
 	}
+
 	for _, name := range u.Remove {
 		delete(m, name)
 	}
 	for _, c := range u.Set {
 		m[c.Name] = c.Value
 	}
+
 	if len(m) == 0 {
 		return nil
 	}

@@ -17,15 +17,15 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// The values of an Answer's status.
+// The values of an Answer's status. They are sent between nodes, so their order must not change.
 const (
-	statusDone = iota
-	statusNotLeader
-	statusUnknown
-	statusOverloaded
-	statusRefused
-	statusNotDone
-	statusForgotten
+	statusDone       = iota // the request was decided; each item has its own result
+	statusNotLeader         // the node does not lead, and names the leader if it knows one
+	statusUnknown           // the request may have been carried out
+	statusOverloaded        // the leader has no capacity for the request now
+	statusRejected          // the whole request was rejected
+	statusNotDone           // see errNotDone
+	statusForgotten         // see errForgotten
 )
 
 // The backoff between the attempts of a request grows from firstBackoff to maxBackoff. An attempt on another node
@@ -37,8 +37,8 @@ const (
 	attemptTimeout = 5 * time.Second
 )
 
-// bounded gives ctx a deadline, unless it has one.
-func (c *Controller) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+// withDefaultTimeout applies Config.Timeout to ctx, unless ctx has a deadline already.
+func (c *Controller) withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
@@ -52,91 +52,127 @@ func (c *Controller) ask(ctx context.Context, a *controllerpb.Ask, items int) (*
 		return &controllerpb.Answer{}, nil
 	}
 	if items > c.cfg.Limits.Items {
-		return nil, refuse(ErrPolicy, "%d items in one request, at most %d are allowed", items, c.cfg.Limits.Items)
+		return nil, reject(ErrPolicy, "%d items in one request, at most %d are allowed", items, c.cfg.Limits.Items)
 	}
-	ctx, cancel := c.bounded(ctx)
+
+	ctx, cancel := c.withDefaultTimeout(ctx)
 	defer cancel()
 	id, err := metadata.NewRequestID(c.machine.Image().Index, rand.Reader)
 	if err != nil {
 		return nil, err
 	}
 	a.Id = id[:]
-	t := &attempts{c: c, ask: a, backoff: firstBackoff, turn: -1, silent: -1, term: 1}
+
+	s := &sender{controller: c, ask: a, lastPeer: noNode, unreachable: noNode, term: 1}
+	ans, err := s.run(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(ans.Items) != items {
+		reason := fmt.Sprintf("answer with %d items to a request of %d", len(ans.Items), items)
+		return nil, &CorruptError{What: "call", Reason: reason}
+	}
+	return ans, nil
+}
+
+// sender sends one request to the leader, in as many attempts as it takes.
+type sender struct {
+	controller *Controller
+	// ask is the request. Its field Again is set once an attempt may have been carried out.
+	ask *controllerpb.Ask
+	// body is the encoding of ask. It is reset to nil whenever ask changes.
+	body []byte
+
+	lastPeer    int32  // the peer that the round robin chose last, or noNode
+	unreachable int32  // the node that the last attempt did not reach, or noNode
+	term        uint64 // the latest term that is known to have a leader
+	lastErr     error  // the error of the last attempt
+}
+
+// run makes attempts until one succeeds, one fails with an error that a retry can't fix, or ctx ends.
+func (s *sender) run(ctx context.Context) (*controllerpb.Answer, error) {
+	backoff := firstBackoff
 	for {
-		ans, err := t.once(ctx)
-		switch {
-		case err == nil && len(ans.Items) != items:
-			return nil, &CorruptError{What: "call", Reason: fmt.Sprintf("answer with %d items to a request of %d", len(ans.Items), items)}
-		case err == nil:
+		ans, err := s.attempt(ctx)
+		if err == nil {
 			return ans, nil
-		case a.Again && errors.Is(err, ErrClosed): // An earlier attempt may have been carried out.
-			return nil, t.giveUp(err)
-		case !t.retry(err):
-			if a.Again { // The error is about this attempt only.
+		}
+
+		// If an earlier attempt may have been carried out, the outcome is unknown, whatever this attempt's error is.
+		if s.ask.Again && errors.Is(err, ErrClosed) {
+			return nil, s.giveUp(err)
+		}
+		if !s.noteFailure(err) {
+			if s.ask.Again {
 				err = unknownOutcome(err)
 			}
 			return nil, err
-		case t.term > a.Term && ctx.Err() == nil: // The answer has named a later leader.
+		}
+
+		// If the answer has named the leader of a later term, try that leader at once.
+		if s.term > s.ask.Term && ctx.Err() == nil {
 			continue
 		}
-		if err := c.pause(ctx, t.backoff); err != nil {
-			return nil, t.giveUp(err)
+		if err := s.controller.pause(ctx, backoff); err != nil {
+			return nil, s.giveUp(err)
 		}
-		t.backoff = min(2*t.backoff, maxBackoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
-// attempts is the state of sending one request to the leader.
-type attempts struct {
-	c       *Controller
-	ask     *controllerpb.Ask
-	body    []byte
-	backoff time.Duration
-	turn    int32  // the peer that the round robin chose last, or -1
-	silent  int32  // the node that the last attempt did not reach, -1 if there is none
-	term    uint64 // the latest term that is known to have a leader
-	last    error
-}
+// attempt sends the request once, to the node that probably leads.
+func (s *sender) attempt(ctx context.Context) (*controllerpb.Answer, error) {
+	status := s.controller.status()
+	s.term = max(s.term, termOfKnownLeader(status))
+	if s.term != s.ask.Term {
+		s.ask.Term = s.term
+		s.body = nil
+	}
+	if status.Ready {
+		return s.controller.execute(ctx, s.ask)
+	}
 
-// once makes one attempt, on the node that probably leads.
-func (t *attempts) once(ctx context.Context) (*controllerpb.Answer, error) {
-	c := t.c
-	s := c.status()
-	if t.term = max(t.term, leadersTerm(s)); t.term != t.ask.Term {
-		t.ask.Term, t.body = t.term, nil
-	}
-	if s.Ready {
-		return c.execute(ctx, t.ask)
-	}
-	node := t.target()
+	node := s.target()
 	if node < 0 {
-		return nil, &multiraft.NotLeaderError{Group: 1, LeaderNode: -1}
+		return nil, &multiraft.NotLeaderError{Group: metadata.MetadataGroup, LeaderNode: noNode}
 	}
-	if t.body == nil {
-		var err error
-		if t.body, err = seal(magicCall, t.ask); err != nil {
+	return s.call(ctx, node)
+}
+
+// call sends the request to another node, and updates what this node knows about the leader and the other nodes.
+func (s *sender) call(ctx context.Context, node int32) (*controllerpb.Answer, error) {
+	c := s.controller
+	if s.body == nil {
+		body, err := encodeFrame(magicCall, s.ask)
+		if err != nil {
 			return nil, notEncodable(err)
 		}
+		s.body = body
 	}
+
 	ctx, cancel := clock.WithTimeout(ctx, c.cfg.Clock, attemptTimeout)
 	defer cancel()
-	reply, err := c.cfg.Caller.Call(ctx, node, rpc.MethodController, t.body)
+	reply, err := c.cfg.Caller.Call(ctx, node, rpc.MethodController, s.body)
 	if err != nil {
-		c.hint.CompareAndSwap(node, -1)
-		t.silent = node
+		c.leaderHint.CompareAndSwap(node, noNode)
+		s.unreachable = node
 		if notSent(err) {
 			return nil, fmt.Errorf("%w: asking node %d: %w", errNotDone, node, err)
 		}
 		return nil, unknownOutcome(fmt.Errorf("asking node %d: %w", node, err))
 	}
+
 	var ans controllerpb.Answer
-	if err := unseal(magicCall, "call", reply, &ans); err != nil {
+	if err := decodeFrame(magicCall, "call", reply, &ans); err != nil {
 		return nil, fmt.Errorf("answer of node %d: %w", node, err)
 	}
+
+	leader := node
 	if ans.Status == statusNotLeader {
-		node, t.term = ans.Leader, max(t.term, ans.Term)
+		leader = ans.Leader
+		s.term = max(s.term, ans.Term)
 	}
-	c.hint.Store(node)
+	c.leaderHint.Store(leader)
 	c.learnNodes(&ans)
 	return &ans, answerError(&ans)
 }
@@ -147,6 +183,7 @@ func (c *Controller) learnNodes(ans *controllerpb.Answer) {
 	if c.cfg.Learned == nil || ans.Index <= c.machine.Image().Index {
 		return
 	}
+
 	var nodes []*metadata.Node
 	for _, n := range append(ans.Members, ans.Node) {
 		if n == nil {
@@ -163,83 +200,96 @@ func (c *Controller) learnNodes(ans *controllerpb.Answer) {
 
 // notSent reports whether a failed call certainly did not reach the other node.
 func notSent(err error) bool {
-	for _, e := range []error{transport.ErrPeerUnknown, transport.ErrPeerDown, transport.ErrNotSent, transport.ErrOverloaded, transport.ErrTooLarge} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
+	return errors.Is(err, transport.ErrPeerUnknown) ||
+		errors.Is(err, transport.ErrPeerDown) ||
+		errors.Is(err, transport.ErrNotSent) ||
+		errors.Is(err, transport.ErrOverloaded) ||
+		errors.Is(err, transport.ErrTooLarge)
 }
 
-// target returns the node to ask, or -1 if there is none besides this one. If no leader is known, it picks the peers
-// in round-robin order. It also asks another peer once after the leader was unreachable, because that leader may have
-// another address now, which the other nodes know (learnNodes).
-func (t *attempts) target() int32 {
-	c := t.c
+// target returns the node to ask, or noNode if there is none besides this one. If no leader is known, it picks the
+// peers in round-robin order. It also asks another peer once after the leader was unreachable, because that leader may
+// have another address now, which the other nodes know (learnNodes).
+func (s *sender) target() int32 {
+	c := s.controller
 	if c.cfg.Caller == nil {
-		return -1
+		return noNode
 	}
-	silent := t.silent
-	t.silent = -1
-	for _, n := range []int32{c.status().LeaderNode, c.hint.Load()} {
-		if n >= 0 && n != c.cfg.NodeID && n != silent {
-			return n
+
+	unreachable := s.unreachable
+	s.unreachable = noNode
+	skip := func(id int32) bool { return id == c.cfg.NodeID || id == unreachable }
+
+	for _, leader := range []int32{c.status().LeaderNode, c.leaderHint.Load()} {
+		if leader >= 0 && !skip(leader) {
+			return leader
 		}
 	}
-	var peers []int32
-	if c.cfg.Peers != nil {
-		peers = slices.Clone(c.cfg.Peers())
-	} else {
-		for id := range c.machine.Image().Nodes {
-			peers = append(peers, id)
-		}
-	}
-	peers = slices.DeleteFunc(peers, func(id int32) bool { return id == c.cfg.NodeID || id == silent })
+
+	peers := slices.DeleteFunc(c.peers(), skip)
 	if len(peers) == 0 {
-		return -1
+		return noNode
 	}
-	slices.Sort(peers)
+
 	// The round robin goes by node id. An index would skip nodes, because the list omits the unreachable one.
-	t.turn = peers[max(0, slices.IndexFunc(peers, func(id int32) bool { return id > t.turn }))]
-	return t.turn
+	slices.Sort(peers)
+	next := slices.IndexFunc(peers, func(id int32) bool { return id > s.lastPeer })
+	if next < 0 {
+		next = 0
+	}
+	s.lastPeer = peers[next]
+	return s.lastPeer
 }
 
-// retry reports whether another attempt can succeed after err, and remembers whether the request
-// may have been carried out.
-func (t *attempts) retry(err error) bool {
-	t.last = err
-	ce := (*CorruptError)(nil)
+// peers returns the nodes that can be asked for the leader, in a slice that the caller may change.
+func (c *Controller) peers() []int32 {
+	if c.cfg.Peers != nil {
+		return slices.Clone(c.cfg.Peers())
+	}
+	return slices.Collect(maps.Keys(c.machine.Image().Nodes))
+}
+
+// noteFailure records the error of an attempt, and whether the attempt may have been carried out. It reports whether
+// another attempt can succeed.
+func (s *sender) noteFailure(err error) (retriable bool) {
+	s.lastErr = err
+
+	var corrupt *CorruptError
+	unreadableAnswer := errors.As(err, &corrupt) && corrupt.What == "call"
 	switch {
 	case errors.Is(err, errForgotten):
 		return false
-	case errors.Is(err, multiraft.ErrUnknownOutcome), errors.As(err, &ce) && ce.What == "call": // The leader's answer can't be read.
-		t.ask.Again, t.body = true, nil
+	case errors.Is(err, multiraft.ErrUnknownOutcome), unreadableAnswer:
+		s.ask.Again = true
+		s.body = nil
 		return true
-	case errors.Is(err, multiraft.ErrNotLeader), errors.Is(err, multiraft.ErrOverloaded), errors.Is(err, errNotDone),
-		errors.Is(err, multiraft.ErrStopped), errors.Is(err, multiraft.ErrFenced):
-		// If the replica here was stopped or fenced, another one can lead.
+	case errors.Is(err, multiraft.ErrNotLeader), errors.Is(err, multiraft.ErrOverloaded), errors.Is(err, errNotDone):
 		return true
+	case errors.Is(err, multiraft.ErrStopped), errors.Is(err, multiraft.ErrFenced):
+		return true // The replica on this node was stopped or fenced, but another one can lead.
 	}
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// giveUp returns the error of a request that ran out of time.
-func (t *attempts) giveUp(cause error) error {
+// giveUp returns the error of a request that ran out of time, or whose controller was closed.
+func (s *sender) giveUp(cause error) error {
 	switch {
-	case t.ask.Again:
-		return fmt.Errorf("%w: this may have been done, or be done once the cluster's metadata has a leader again (see chronik cluster status): %w",
-			multiraft.ErrUnknownOutcome, cause)
-	case errors.Is(t.last, multiraft.ErrOverloaded):
-		return fmt.Errorf("%w: %w", t.last, cause)
+	case s.ask.Again:
+		return fmt.Errorf("%w: this may have been done, or be done once the cluster's metadata has a leader again "+
+			"(see chronik cluster status): %w", multiraft.ErrUnknownOutcome, cause)
+	case errors.Is(s.lastErr, multiraft.ErrOverloaded):
+		return fmt.Errorf("%w: %w", s.lastErr, cause)
 	}
-	return fmt.Errorf("%w: %w (last: %w)", ErrNoLeader, cause, t.last)
+	return fmt.Errorf("%w: %w (last: %w)", ErrNoLeader, cause, s.lastErr)
 }
 
 // pause waits for d. It returns an error if ctx ends or the controller is closed before that.
 func (c *Controller) pause(ctx context.Context, d time.Duration) error {
-	fired, stop := clock.After(c.cfg.Clock, d)
-	defer stop()
-	if clock.Select(c.cfg.Clock, fired, ctx.Done(), c.stop) == 2 {
+	const stopClosed = 2 // the position of c.stop in the Select below
+
+	fired, stopTimer := clock.After(c.cfg.Clock, d)
+	defer stopTimer()
+	if clock.Select(c.cfg.Clock, fired, ctx.Done(), c.stop) == stopClosed {
 		return ErrClosed
 	}
 	return ctx.Err()
@@ -252,44 +302,58 @@ func (c *Controller) execute(ctx context.Context, a *controllerpb.Ask) (*control
 	if err != nil {
 		return nil, err
 	}
-	var refusal *Error
-	if d.cleared, refusal = c.Directories.examine(ctx, a); refusal != nil {
-		return nil, refusal
+	approval, rejection := c.Directories.examine(ctx, a)
+	if rejection != nil {
+		return nil, rejection
 	}
+	d.approval = approval
+
 	ans, err := c.decide(ctx, d)
 	if err != nil {
 		return nil, err
 	}
-	if n := ans.Node; n != nil && !n.Voter && len(ans.Items) == 1 && ans.Items[0].Error == nil {
-		g := c.group.Load()
-		if g == nil || g.Membership == nil {
-			return nil, refuse(ErrPolicy, "this cluster does not accept new nodes")
-		}
-		if err := g.AddLearner(ctx, n.MetadataReplica, n.Id); err != nil {
-			// The node is registered. When the request is repeated, it becomes a learner.
-			return nil, unknownOutcome(fmt.Errorf("adding node %d to the metadata group: %w", n.Id, err))
+
+	registered := ans.Node != nil && len(ans.Items) == 1 && ans.Items[0].Error == nil
+	if registered && !ans.Node.Voter {
+		if err := c.addLearner(ctx, ans.Node); err != nil {
+			return nil, err
 		}
 	}
 	return ans, nil
 }
 
-// errForgotten says that a repeated request was refused, because the first attempt may have been
+// addLearner adds the replica of a registered node to the metadata group.
+func (c *Controller) addLearner(ctx context.Context, n *controllerpb.Node) error {
+	group := c.group.Load()
+	if group == nil || group.Membership == nil {
+		return reject(ErrPolicy, "this cluster does not accept new nodes")
+	}
+
+	if err := group.AddLearner(ctx, n.MetadataReplica, n.Id); err != nil {
+		// The node is registered. When the request is repeated, it becomes a learner.
+		return unknownOutcome(fmt.Errorf("adding node %d to the metadata group: %w", n.Id, err))
+	}
+	return nil
+}
+
+// errForgotten says that a repeated request was rejected, because the first attempt may have been
 // carried out (metadata.Builder.MayHaveForgotten).
-var errForgotten = fmt.Errorf("%w: this may have been done: the answer was lost, and so many other changes came since then that the cluster has forgotten it",
-	multiraft.ErrUnknownOutcome)
+var errForgotten = fmt.Errorf("%w: this may have been done: the answer was lost, "+
+	"and so many other changes came since then that the cluster has forgotten it", multiraft.ErrUnknownOutcome)
 
 // errNotDone says that another node did nothing, and that the request can be repeated.
 var errNotDone = errors.New("not done")
 
+// answerError returns the error for the status of an answer, or nil. It is the reverse of errorAnswer.
 func answerError(a *controllerpb.Answer) error {
 	switch a.Status {
 	case statusDone:
 		return nil
 	case statusNotLeader:
-		return &multiraft.NotLeaderError{Group: 1, LeaderNode: a.Leader}
+		return &multiraft.NotLeaderError{Group: metadata.MetadataGroup, LeaderNode: a.Leader}
 	case statusOverloaded:
 		return multiraft.ErrOverloaded
-	case statusRefused:
+	case statusRejected:
 		if a.Error == nil {
 			return &Error{Kind: ErrInvalidRequest, Msg: "refused by the controller, which gave no reason"}
 		}
@@ -309,49 +373,61 @@ func (c *Controller) HandleCall(ctx context.Context, from int32, method uint16, 
 		return nil, fmt.Errorf("controller: no method %#x", method)
 	}
 	var a controllerpb.Ask
-	if err := unseal(magicCall, "call", body, &a); err != nil {
+	if err := decodeFrame(magicCall, "call", body, &a); err != nil {
 		return nil, fmt.Errorf("call of node %d: %w", from, err)
 	}
-	ctx, cancel := c.bounded(ctx)
+
+	ctx, cancel := c.withDefaultTimeout(ctx)
 	defer cancel()
-	var ans *controllerpb.Answer
-	s := c.status()
-	err := c.notLeader(s)
-	if s.Ready {
-		ans, err = c.execute(ctx, &a)
-	} else if refusal := c.Directories.examineAsFollower(ctx, &a, s.LeaderNode); refusal != nil {
-		err = refusal
-	}
+	ans, err := c.executeIfLeader(ctx, &a)
+
 	img := c.machine.Image()
 	if err != nil {
 		ans = errorAnswer(err)
-		ans.Index, ans.Term = img.Index, leadersTerm(c.status())
+		ans.Index = img.Index
+		ans.Term = termOfKnownLeader(c.status())
 	}
-	if err != nil || a.GetBarrier() != nil { // the caller may not know the leader, or any candidate
-		for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
-			ans.Members = append(ans.Members, nodeProto(img.Nodes[id]))
-		}
+	// List the cluster's nodes, because the caller may not know the leader, or any candidate.
+	if err != nil || a.GetBarrier() != nil {
+		ans.Members = append(ans.Members, nodesProto(img.Nodes)...)
 	}
-	return seal(magicCall, ans)
+	return encodeFrame(magicCall, ans)
 }
 
+// executeIfLeader executes another node's request if this node leads. Otherwise it returns an error.
+func (c *Controller) executeIfLeader(ctx context.Context, a *controllerpb.Ask) (*controllerpb.Answer, error) {
+	status := c.status()
+	if status.Ready {
+		return c.execute(ctx, a)
+	}
+
+	if rejection := c.Directories.examineAsFollower(ctx, a, status.LeaderNode); rejection != nil {
+		return nil, rejection
+	}
+	return nil, c.notLeader(status)
+}
+
+// errorAnswer returns the answer to a request that has failed as a whole.
 func errorAnswer(err error) *controllerpb.Answer {
-	a := &controllerpb.Answer{Leader: -1, Error: &controllerpb.Error{Message: err.Error()}}
-	var nl *multiraft.NotLeaderError
-	var refused *Error
+	a := &controllerpb.Answer{Leader: noNode, Error: &controllerpb.Error{Message: err.Error()}}
+
+	var notLeader *multiraft.NotLeaderError
+	var rejection *Error
 	switch {
 	case errors.Is(err, errForgotten):
 		a.Status = statusForgotten
 	case errors.Is(err, multiraft.ErrUnknownOutcome):
 		a.Status = statusUnknown
-	case errors.As(err, &nl):
-		a.Status, a.Leader = statusNotLeader, nl.LeaderNode
+	case errors.As(err, &notLeader):
+		a.Status = statusNotLeader
+		a.Leader = notLeader.LeaderNode
 	case errors.Is(err, multiraft.ErrNotLeader):
 		a.Status = statusNotLeader
 	case errors.Is(err, multiraft.ErrOverloaded):
 		a.Status = statusOverloaded
-	case errors.As(err, &refused):
-		a.Status, a.Error = statusRefused, refused.proto()
+	case errors.As(err, &rejection):
+		a.Status = statusRejected
+		a.Error = rejection.proto()
 	default:
 		a.Status = statusNotDone
 	}

@@ -18,8 +18,8 @@ import (
 // are written to the metadata.
 const measureInterval = 5 * time.Minute
 
-// reportPatience is how long the history waits for missing sizes of partitions. Some may never be reported.
-const reportPatience = 5 * time.Minute
+// maxReportWait is how long the history waits for missing sizes of partitions. Some may never be reported.
+const maxReportWait = 5 * time.Minute
 
 // balanceDelay returns how long an imbalance must last.
 func (c *Controller) balanceDelay(img *metadata.Image) time.Duration {
@@ -65,15 +65,15 @@ func (c *Controller) measure(img *metadata.Image, use *Usage, history placement.
 	b := &c.balancing
 	delay := c.balanceDelay(img)
 	interval := max(min(measureInterval, delay/10), c.cfg.Settling)
-	tooSoon := now.Sub(b.measured).Abs() < interval || now.Sub(b.tried).Abs() < min(interval, restInterval)
-	if len(history) == 0 || tooSoon || now.Sub(b.since) < c.cfg.Settling {
+	tooSoon := now.Sub(b.measuredAt).Abs() < interval || now.Sub(b.measureTriedAt).Abs() < min(interval, idleInterval)
+	if len(history) == 0 || tooSoon || now.Sub(b.liveSince) < c.cfg.Settling {
 		return
 	}
 
-	b.tried = now
+	b.measureTriedAt = now
 	state := c.balanceState(img, b.live, use)
 	if !b.awaitsSizes(&state, now) && history.Measure(state, now, delay) {
-		b.measured = now
+		b.measuredAt = now
 	}
 }
 
@@ -81,14 +81,14 @@ func (c *Controller) measure(img *metadata.Image, use *Usage, history placement.
 // lack the replicas that are not open yet, which must neither end an imbalance nor finish an added node.
 func (b *balancing) awaitsSizes(s *placement.State, now time.Time) bool {
 	if !slices.ContainsFunc(s.Partitions, func(p placement.Partition) bool { return p.Unreported }) {
-		b.unreported = time.Time{}
+		b.sizesMissingSince = time.Time{}
 		return false
 	}
 
-	if b.unreported.IsZero() {
-		b.unreported = now
+	if b.sizesMissingSince.IsZero() {
+		b.sizesMissingSince = now
 	}
-	return now.Sub(b.unreported).Abs() < reportPatience
+	return now.Sub(b.sizesMissingSince).Abs() < maxReportWait
 }
 
 // storeHistory writes the entries that differ from those in img.
@@ -117,5 +117,6 @@ func (c *Controller) storeHistory(ctx context.Context, img *metadata.Image, hist
 
 // historyUpdate decides a change of storeHistory, to which the rules for clients' configs do not apply.
 func historyUpdate(node int32, ch *controllerpb.AskAlterConfigs_Change) *controllerpb.ConfigUpdate {
-	return &controllerpb.ConfigUpdate{Node: node, Set: []*controllerpb.Config{{Name: metadata.BalancerHistory, Value: ch.Ops[0].GetValue()}}}
+	history := &controllerpb.Config{Name: metadata.BalancerHistory, Value: ch.Ops[0].GetValue()}
+	return &controllerpb.ConfigUpdate{Node: node, Set: []*controllerpb.Config{history}}
 }

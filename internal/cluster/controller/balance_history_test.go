@@ -223,7 +223,7 @@ func TestANodeThatKeepsRestartingDoesNotStopTheMeasurements(t *testing.T) {
 		b.report(reports)
 		b.live = []int32{1, 2, 3}
 		b.report(reports)
-		b.clk.ahead.Add(int64(4*time.Minute - 3*restInterval))
+		b.clk.ahead.Add(int64(4*time.Minute - 3*idleInterval))
 		b.report(reports)
 	}
 	t.Error("an imbalance of 50 hours was not corrected")
@@ -277,7 +277,7 @@ func TestAnImbalanceIsWrittenOnceAnHour(t *testing.T) {
 func TestTheHistoryIsStoredWhileMovesFail(t *testing.T) {
 	b := alternating(t)
 	wantErr(t, "draining", b.configure("2", set(config.Drain, "true")), nil)
-	b.c.cfg.Limits.Items = movesAtOnce / 2
+	b.c.cfg.Limits.Items = maxConcurrentMoves / 2
 
 	if _, err := b.c.Balance(testContext(t), Usage{}); err == nil {
 		t.Fatal("the moves did not fail")

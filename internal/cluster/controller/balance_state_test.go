@@ -16,7 +16,7 @@ import (
 func (b *balanced) report(reports map[int32]*gossip.Report) {
 	var use Usage
 	use.Add(b.clk.Now(), reports)
-	b.clk.ahead.Add(int64(restInterval))
+	b.clk.ahead.Add(int64(idleInterval))
 	b.step(use)
 }
 

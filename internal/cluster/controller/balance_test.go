@@ -75,7 +75,7 @@ func (b *balanced) run() (copied int) {
 				}
 			}
 		}
-		if moving > movesAtOnce {
+		if moving > maxConcurrentMoves {
 			b.t.Fatalf("%d partitions move at a time", moving)
 		}
 		if !more {
@@ -245,7 +245,7 @@ func placed(name string, partitions int, nodes ...int32) NewTopic {
 // A node dies while it is drained. Its partitions with one replica can't move any more. The other
 // partitions must still get their third replica back.
 func TestMovesWithoutAMajorityHoldUpNoOthers(t *testing.T) {
-	b := newBalanced(t, 4, placed("a", movesAtOnce, 4), placed("b", 1, 1, 2, 4))
+	b := newBalanced(t, 4, placed("a", maxConcurrentMoves, 4), placed("b", 1, 1, 2, 4))
 	wantErr(t, "draining", b.configure("4", set(config.Drain, "true")), nil)
 	b.step(Usage{})
 	b.live = []int32{1, 2, 3}
@@ -257,9 +257,9 @@ func TestMovesWithoutAMajorityHoldUpNoOthers(t *testing.T) {
 
 // While the balance is paused, a dead node is never given up. Moves to it must not stop a drain.
 func TestMovesToAnAbsentNodeHoldUpNoDrain(t *testing.T) {
-	b := newBalanced(t, 4, placed("a", movesAtOnce, 1), placed("b", 1, 3))
+	b := newBalanced(t, 4, placed("a", maxConcurrentMoves, 1), placed("b", 1, 3))
 	wantErr(t, "pausing", b.configure("", set(config.PartitionBalance, "false")), nil)
-	for i := range int32(movesAtOnce) {
+	for i := range int32(maxConcurrentMoves) {
 		move := []Reassignment{{Topic: "a", Partition: i, Nodes: []int32{4}}}
 		wantErr(t, "moving", b.c.Reassign(testContext(t), move, true)[0].Err, nil)
 	}
@@ -288,7 +288,7 @@ func TestMovesUnderWayCountForTheirDisk(t *testing.T) {
 	plans := func(when string) {
 		t.Helper()
 		for range 8 {
-			b.clk.ahead.Add(int64(restInterval))
+			b.clk.ahead.Add(int64(idleInterval))
 			b.step(use)
 		}
 		if n := b.held()[1]; n != 2 {
@@ -306,8 +306,8 @@ func TestMovesUnderWayCountForTheirDisk(t *testing.T) {
 
 // Moves to a full disk can't end. They must not stop the moves that relieve it.
 func TestMovesToAFullDiskHoldUpNoRelief(t *testing.T) {
-	b := newBalanced(t, 3, placed("a", movesAtOnce, 1), placed("b", 1, 3))
-	for i := range int32(movesAtOnce) {
+	b := newBalanced(t, 3, placed("a", maxConcurrentMoves, 1), placed("b", 1, 3))
+	for i := range int32(maxConcurrentMoves) {
 		move := []Reassignment{{Topic: "a", Partition: i, Nodes: []int32{3}}}
 		wantErr(t, "moving", b.c.Reassign(testContext(t), move, true)[0].Err, nil)
 	}
@@ -341,7 +341,7 @@ func TestBytesThatLeaveADiskCountForIt(t *testing.T) {
 	use.Add(b.clk.Now(), map[int32]*gossip.Report{2: b.reportOf(1000, 200, 100)})
 	for _, when := range []string{"before a move has ended", "before the next report"} {
 		for range 4 {
-			b.clk.ahead.Add(int64(restInterval))
+			b.clk.ahead.Add(int64(idleInterval))
 			b.step(use)
 		}
 		if n := b.held()[1]; n != 1 {
@@ -363,7 +363,7 @@ func TestAFullDiskGetsNothingWhileItsReportIsMissing(t *testing.T) {
 	use.Add(b.clk.Now(), map[int32]*gossip.Report{1: own, 2: {DiskSize: 1000, DiskFree: 50}})
 	use.Add(b.clk.Now(), map[int32]*gossip.Report{1: own, 2: nil})
 	for range 2 {
-		b.clk.ahead.Add(int64(restInterval))
+		b.clk.ahead.Add(int64(idleInterval))
 		b.step(use)
 	}
 	if n := b.held()[2]; n != 0 {
@@ -430,7 +430,7 @@ func TestAnExplicitAssignmentDoesNotKeepADiskFull(t *testing.T) {
 	var use Usage
 	use.Add(b.clk.Now(), map[int32]*gossip.Report{2: b.reportOf(1000, 200, 100)})
 	for range 2 {
-		b.clk.ahead.Add(int64(restInterval))
+		b.clk.ahead.Add(int64(idleInterval))
 		b.step(use)
 	}
 	if n := b.held()[1]; n != 1 {

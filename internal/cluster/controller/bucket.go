@@ -16,43 +16,51 @@ import (
 // and the configs of groups and of all brokers, and marks the cluster as restored. A cluster that is already marked as
 // restored ignores image.
 func (c *Controller) UseBucket(ctx context.Context, image []byte) error {
-	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_UseBucket{UseBucket: &controllerpb.UseBucket{Image: image}}}, 1)
-	if err != nil {
-		return err
-	}
-	return fromProto(ans.Items[0].Error)
+	ask := &controllerpb.UseBucket{Image: image}
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_UseBucket{UseBucket: ask}})
 }
 
-func useBucket(d *decision, ask *controllerpb.UseBucket) *controllerpb.Command {
-	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
-	return &controllerpb.Command{Op: &controllerpb.Command_UseBucket{UseBucket: ask}}
+func useBucket(op *controllerpb.UseBucket) *controllerpb.Command {
+	return &controllerpb.Command{Op: &controllerpb.Command_UseBucket{UseBucket: op}}
 }
 
-func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage error) {
+func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (corruption error) {
 	state := b.Bucket()
 	if len(op.Image) > 0 && !state.Restored {
-		old, err := DecodeImage(op.Image)
+		backup, err := DecodeImage(op.Image)
 		if err != nil {
 			return err
 		}
-		b.PutUsers(old.Users, old.HasFirstUsers)
-		b.PutACLs(old.ACLs)
-		b.PutQuotas(old.Quotas)
-		applyPolicies(b, old.Policies)
-		applyBrokerConfigs(b, -1, old.BrokerConfigs[-1])
-		for group, configs := range old.GroupConfigs.All() {
-			applyGroupConfigs(b, group, configs)
-		}
-		b.TakeProducerIDs(old.NextProducerID + producerGap)
-		if b.RaiseSchemaFloor(old.SchemaFloor); b.Topic(metadata.SchemasTopic) == nil { // It may postdate the backup.
-			b.RaiseSchemaFloor(SchemaFloorAbove(old.SchemaFloor))
-		}
-		markRestoring(b)
-		state.Restored, state.EarlierGroups = true, old.Bucket.EarlierGroups
+		restoreMetadata(b, backup)
+		state.Restored = true
+		state.EarlierGroups = backup.Bucket.EarlierGroups
 	}
+
 	state.Claimed = true
 	b.PutBucket(state)
 	return nil
+}
+
+// restoreMetadata copies the cluster-wide settings of a backup into b, and begins the restore of b's partitions.
+func restoreMetadata(b *metadata.Builder, backup *metadata.Image) {
+	b.PutUsers(backup.Users, backup.HasFirstUsers)
+	b.PutACLs(backup.ACLs)
+	b.PutQuotas(backup.Quotas)
+	applyPolicies(b, backup.Policies)
+	applyBrokerConfigs(b, allBrokers, backup.BrokerConfigs[allBrokers])
+	for group, configs := range backup.GroupConfigs.All() {
+		applyGroupConfigs(b, group, configs)
+	}
+
+	// Skip the ids that the old cluster may have used after the backup. It may also have created the schema registry's
+	// topic since then.
+	b.TakeProducerIDs(backup.NextProducerID + producerGap)
+	b.RaiseSchemaFloor(backup.SchemaFloor)
+	if b.Topic(metadata.SchemasTopic) == nil {
+		b.RaiseSchemaFloor(SchemaFloorAbove(backup.SchemaFloor))
+	}
+
+	markRestoring(b)
 }
 
 // markRestoring puts every partition that has had no recovery into the stage Restoring, so that package recovery
@@ -60,10 +68,12 @@ func applyUseBucket(b *metadata.Builder, op *controllerpb.UseBucket) (damage err
 func markRestoring(b *metadata.Builder) {
 	var topics []*metadata.Topic
 	b.EachTopic(func(t *metadata.Topic) { topics = append(topics, t) })
+
 	for _, t := range topics {
 		var all []*metadata.Partition
 		for _, p := range t.Partitions {
-			if next := *p; p.Recovery.Number == 0 {
+			if p.Recovery.Number == 0 {
+				next := *p
 				next.Recovery = metadata.Recovery{Number: 1, Stage: metadata.Restoring, Term: t.Origin.FirstTerm()}
 				all = append(all, &next)
 			}
@@ -73,22 +83,19 @@ func markRestoring(b *metadata.Builder) {
 }
 
 // checkTiering rejects a topic config change from have to want that tiered storage does not allow.
-func checkTiering(r *round, topic string, have, want map[string]string) *Error {
+func (r *round) checkTiering(topic string, have, want map[string]string) *Error {
 	if err := config.CheckTiering(have, want, r.configLayers()); err != nil {
 		return configError(ResourceTopic, err)
 	}
 	if metadata.Tiered(have) || !metadata.Tiered(want) {
 		return nil
 	}
+
+	// The change turns tiered storage on.
 	if metadata.IsInternal(topic) || topic == metadata.SchemasTopic {
-		return refuse(ErrInvalidConfig, "%s can't be tiered: the cluster copies what a restore needs of it by itself", topic)
+		return reject(ErrInvalidConfig, "%s can't be tiered: the cluster copies what a restore needs of it by itself", topic)
 	}
-	var nodes []*metadata.Node
-	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
-	if r.b.MinVersion() >= transport.BucketVersion {
-		return nil
-	}
-	return r.c.cfg.refuseBelow(transport.BucketVersion, nodes)
+	return r.checkPeerVersion(transport.BucketVersion)
 }
 
 func originProto(o *metadata.Origin) *controllerpb.Origin {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"maps"
@@ -23,40 +24,51 @@ const (
 	magicBatch = "CMB\x01"
 	magicImage = "CMI\x01"
 	// magicSecuredImage begins an image with users or ACLs. Nodes that do not support users and ACLs would drop them,
-	// so they must refuse the image.
+	// so they must reject the image.
 	magicSecuredImage = "CMI\x02"
 	magicCall         = "CMC\x01"
-	frameHead         = 8
+)
+
+const (
+	versionOffset    = 3 // of the last byte of the magic
+	crcOffset        = 4
+	frameHeaderBytes = 8
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal encodes m as a frame that begins with magic.
-func seal(magic string, m proto.Message) ([]byte, error) {
-	o := proto.MarshalOptions{Deterministic: true}
-	b := make([]byte, frameHead, frameHead+o.Size(m))
-	copy(b, magic)
-	b, err := o.MarshalAppend(b, m)
+// encodeFrame encodes m as a frame that begins with magic.
+func encodeFrame(magic string, m proto.Message) ([]byte, error) {
+	options := proto.MarshalOptions{Deterministic: true}
+	header := make([]byte, frameHeaderBytes, frameHeaderBytes+options.Size(m))
+	copy(header, magic)
+
+	frame, err := options.MarshalAppend(header, m)
 	if err != nil {
 		return nil, fmt.Errorf("encoding metadata: %w", err)
 	}
-	putCRC(b)
-	return b, nil
+	putCRC(frame)
+	return frame, nil
 }
 
-// unseal verifies a frame and decodes it into m. what names the kind of frame in errors.
-func unseal(magic, what string, b []byte, m proto.Message) error {
+// decodeFrame verifies a frame and decodes it into m. what names the kind of frame in errors.
+func decodeFrame(magic, what string, frame []byte, m proto.Message) error {
 	switch {
-	case len(b) < frameHead:
-		return &CorruptError{What: what, Reason: fmt.Sprintf("%d bytes are too few", len(b))}
-	case string(b[:3]) != magic[:3]:
-		return &CorruptError{What: what, Reason: fmt.Sprintf("begins with %q", b[:4])}
-	case b[3] != magic[3]:
-		return &CorruptError{What: what, Reason: fmt.Sprintf("format %d, this version reads %d: it was written by another version of Chronik", b[3], magic[3])}
-	case binary.BigEndian.Uint32(b[4:]) != crc32.Checksum(b[frameHead:], castagnoli):
+	case len(frame) < frameHeaderBytes:
+		return &CorruptError{What: what, Reason: fmt.Sprintf("%d bytes are too few", len(frame))}
+	case string(frame[:versionOffset]) != magic[:versionOffset]:
+		return &CorruptError{What: what, Reason: fmt.Sprintf("begins with %q", frame[:crcOffset])}
+	case frame[versionOffset] != magic[versionOffset]:
+		reason := fmt.Sprintf("format %d, this version reads %d: it was written by another version of Chronik",
+			frame[versionOffset], magic[versionOffset])
+		return &CorruptError{What: what, Reason: reason}
+	}
+
+	message := frame[frameHeaderBytes:]
+	if binary.BigEndian.Uint32(frame[crcOffset:]) != crc32.Checksum(message, castagnoli) {
 		return &CorruptError{What: what, Reason: "checksum mismatch"}
 	}
-	if err := proto.Unmarshal(b[frameHead:], m); err != nil {
+	if err := proto.Unmarshal(message, m); err != nil {
 		return &CorruptError{What: what, Reason: "not readable", Err: err}
 	}
 	return nil
@@ -65,24 +77,37 @@ func unseal(magic, what string, b []byte, m proto.Message) error {
 // EncodeImage encodes an image for snapshots and checkpoints. Equal images give equal bytes.
 func EncodeImage(img *metadata.Image) ([]byte, error) {
 	out := &controllerpb.Image{
-		ClusterId: img.ClusterID, Index: img.Index, Incarnation: img.Incarnation, Ancestors: img.Ancestors, SchemaFloor: img.SchemaFloor,
-		BucketClaimed: img.Bucket.Claimed, Restored: img.Bucket.Restored, EarlierGroups: img.Bucket.EarlierGroups,
-		NextGroup: img.NextGroup, NextReplica: img.NextReplica, NextProducerId: img.NextProducerID, MinVersion: img.MinVersion,
+		ClusterId:      img.ClusterID,
+		Index:          img.Index,
+		Incarnation:    img.Incarnation,
+		Ancestors:      img.Ancestors,
+		SchemaFloor:    img.SchemaFloor,
+		BucketClaimed:  img.Bucket.Claimed,
+		Restored:       img.Bucket.Restored,
+		EarlierGroups:  img.Bucket.EarlierGroups,
+		NextGroup:      img.NextGroup,
+		NextReplica:    img.NextReplica,
+		NextProducerId: img.NextProducerID,
+		MinVersion:     img.MinVersion,
+		Nodes:          nodesProto(img.Nodes),
+		Policies:       policiesJSON(img.Policies),
 	}
-	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
-		out.Nodes = append(out.Nodes, nodeProto(img.Nodes[id]))
-	}
+
 	dirs := dirTable{at: map[uuid.UUID]uint32{}}
 	for _, name := range slices.Sorted(img.Topics.Keys()) {
 		out.Topics = append(out.Topics, topicProto(img.Topics.At(name), &dirs))
 	}
 	out.Dirs = dirs.list
+
 	for _, group := range slices.Sorted(img.GroupConfigs.Keys()) {
-		out.Groups = append(out.Groups, &controllerpb.Image_GroupConfigs{Group: group, Configs: configsProto(img.GroupConfigs.At(group))})
+		configs := configsProto(img.GroupConfigs.At(group))
+		out.Groups = append(out.Groups, &controllerpb.Image_GroupConfigs{Group: group, Configs: configs})
 	}
 	for _, node := range slices.Sorted(maps.Keys(img.BrokerConfigs)) {
-		out.Brokers = append(out.Brokers, &controllerpb.Image_BrokerConfigs{Node: node, Configs: configsProto(img.BrokerConfigs[node])})
+		configs := configsProto(img.BrokerConfigs[node])
+		out.Brokers = append(out.Brokers, &controllerpb.Image_BrokerConfigs{Node: node, Configs: configs})
 	}
+
 	for _, r := range img.Requests {
 		out.Requests = append(out.Requests, &controllerpb.Image_Request{Id: r.ID[:], Done: r.Done})
 	}
@@ -90,14 +115,14 @@ func EncodeImage(img *metadata.Image) ([]byte, error) {
 		out.Retired = append(out.Retired, dir[:])
 	}
 	if len(img.Links) > 0 {
-		out.Links = linkJSON(&img.Links)
+		out.Links = encodeJSON(&img.Links)
 	}
-	out.Policies = policiesJSON(img.Policies)
+
 	if !img.Secured() {
-		return seal(magicImage, out)
+		return encodeFrame(magicImage, out)
 	}
 	securityProto(img, out)
-	return seal(magicSecuredImage, out)
+	return encodeFrame(magicSecuredImage, out)
 }
 
 // dirTable numbers data directories in order of first use, so that the 16 bytes of a directory's id
@@ -118,29 +143,52 @@ func (d *dirTable) index(dir uuid.UUID) uint32 {
 }
 
 func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
-	pt := &controllerpb.Image_Topic{
-		Name: t.Name, Id: t.ID[:], Internal: t.Internal, Configs: configsProto(t.Configs), Origin: originProto(t.Origin), Mirror: linkJSON(t.Mirror),
+	out := &controllerpb.Image_Topic{
+		Name:       t.Name,
+		Id:         t.ID[:],
+		Internal:   t.Internal,
+		Configs:    configsProto(t.Configs),
+		Origin:     originProto(t.Origin),
+		Mirror:     encodeJSON(t.Mirror),
 		Partitions: make([]*controllerpb.Image_Partition, len(t.Partitions)),
 	}
 	for i, p := range t.Partitions {
-		pp := &controllerpb.Image_Partition{Group: p.Group, Founders: p.Founders, Recovery: recoveryProto(p.Recovery), Wanted: p.Wanted}
-		own := false // a replica has its own log id
-		for _, r := range p.All() {
-			pp.Replicas = append(pp.Replicas, r.ID)
-			pp.Nodes = append(pp.Nodes, r.Node)
-			pp.Dirs = append(pp.Dirs, dirs.index(r.Dir))
-			pp.Logs = append(pp.Logs, r.Log)
-			own = own || r.Log != 0
-		}
-		if !own {
-			pp.Logs = nil
-		}
-		if c := p.Change; c != nil {
-			pp.Adding, pp.Target, pp.Lost, pp.Number = int32(len(c.Adding)), c.Target, c.Lost, c.Number
-		}
-		pt.Partitions[i] = pp
+		out.Partitions[i] = partitionProto(p, dirs)
 	}
-	return pt
+	return out
+}
+
+// partitionProto encodes a partition. Its replicas are stored as parallel lists, and those that a change is adding
+// come last. The list of log ids is left out unless a replica has a log id of its own.
+func partitionProto(p *metadata.Partition, dirs *dirTable) *controllerpb.Image_Partition {
+	out := &controllerpb.Image_Partition{
+		Group:    p.Group,
+		Founders: p.Founders,
+		Recovery: recoveryProto(p.Recovery),
+		Wanted:   p.Wanted,
+	}
+
+	hasLogIDs := false
+	for _, r := range p.All() {
+		out.Replicas = append(out.Replicas, r.ID)
+		out.Nodes = append(out.Nodes, r.Node)
+		out.Dirs = append(out.Dirs, dirs.index(r.Dir))
+		out.Logs = append(out.Logs, r.Log)
+		if r.Log != 0 {
+			hasLogIDs = true
+		}
+	}
+	if !hasLogIDs {
+		out.Logs = nil
+	}
+
+	if change := p.Change; change != nil {
+		out.Adding = int32(len(change.Adding))
+		out.Target = change.Target
+		out.Lost = change.Lost
+		out.Number = change.Number
+	}
+	return out
 }
 
 // DecodeImage reads an image that EncodeImage has written. The error is a *CorruptError.
@@ -150,9 +198,10 @@ func DecodeImage(b []byte) (*metadata.Image, error) {
 	if bytes.HasPrefix(b, []byte(magicSecuredImage)) {
 		magic = magicSecuredImage
 	}
-	if err := unseal(magic, "image", b, &in); err != nil {
+	if err := decodeFrame(magic, "image", b, &in); err != nil {
 		return nil, err
 	}
+
 	img, err := imageFromProto(&in)
 	if err != nil {
 		return nil, &CorruptError{What: "image", Index: in.Index, Reason: "inconsistent", Err: err}
@@ -162,15 +211,20 @@ func DecodeImage(b []byte) (*metadata.Image, error) {
 
 func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	img := metadata.Empty()
-	img.ClusterID, img.Index = in.ClusterId, in.Index
+	img.ClusterID = in.ClusterId
+	img.Index = in.Index
 	img.Bucket = metadata.Bucket{Claimed: in.BucketClaimed, Restored: in.Restored, EarlierGroups: in.EarlierGroups}
-	img.NextGroup, img.NextReplica, img.NextProducerID = in.NextGroup, in.NextReplica, in.NextProducerId
+	img.NextGroup = in.NextGroup
+	img.NextReplica = in.NextReplica
+	img.NextProducerID = in.NextProducerId
 	img.MinVersion = in.MinVersion
-	img.Incarnation, img.SchemaFloor = in.Incarnation, in.SchemaFloor
+	img.Incarnation = in.Incarnation
+	img.SchemaFloor = in.SchemaFloor
 	img.Ancestors = in.Ancestors
 	if img.NextGroup <= metadata.MetadataGroup || img.NextReplica == 0 || img.NextProducerID < 0 {
 		return nil, fmt.Errorf("next ids %d, %d, %d", img.NextGroup, img.NextReplica, img.NextProducerID)
 	}
+
 	for _, pn := range in.Nodes {
 		n, err := nodeFromProto(pn)
 		if err != nil {
@@ -181,19 +235,23 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		img.Nodes[n.ID] = n
 	}
+
 	dirs := make([]uuid.UUID, len(in.Dirs))
 	for i, d := range in.Dirs {
-		var err error
-		if dirs[i], err = uuid.FromBytes(d); err != nil {
+		dir, err := uuid.FromBytes(d)
+		if err != nil {
 			return nil, fmt.Errorf("directory %d: %w", i, err)
 		}
+		dirs[i] = dir
 	}
+
 	for _, pb := range in.Brokers {
 		if img.BrokerConfigs[pb.Node] != nil || len(pb.Configs) == 0 {
 			return nil, fmt.Errorf("configuration of node %d twice or empty", pb.Node)
 		}
 		img.BrokerConfigs[pb.Node] = configsFromProto(pb.Configs)
 	}
+
 	for _, pr := range in.Requests {
 		id, err := uuid.FromBytes(pr.Id)
 		if err != nil {
@@ -201,6 +259,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		img.Requests = append(img.Requests, metadata.RequestMark{ID: id, Done: pr.Done})
 	}
+
 	for _, raw := range in.Retired {
 		dir, err := uuid.FromBytes(raw)
 		if err != nil {
@@ -208,9 +267,22 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		img.Retired = append(img.Retired, dir)
 	}
-	if err := cmp.Or(securityFromProto(img, in), fromLinkJSON(in.Links, &img.Links), policiesFromProto(img, in)); err != nil {
+
+	if err := securityFromProto(img, in); err != nil {
 		return nil, err
 	}
+	if err := decodeJSON(in.Links, &img.Links); err != nil {
+		return nil, err
+	}
+	if err := policiesFromProto(img, in); err != nil {
+		return nil, err
+	}
+	return withGroupsAndTopics(img, in, dirs)
+}
+
+// withGroupsAndTopics returns a copy of img with the group configs and the topics of in. It adds them through a
+// builder, which maintains the image's indexes. dirs is the decoded table of data directories.
+func withGroupsAndTopics(img *metadata.Image, in *controllerpb.Image, dirs []uuid.UUID) (*metadata.Image, error) {
 	b := metadata.NewBuilder(img)
 	for _, pg := range in.Groups {
 		if pg.Group == "" || b.GroupConfigs(pg.Group) != nil || len(pg.Configs) == 0 {
@@ -218,6 +290,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 		}
 		b.PutGroupConfigs(pg.Group, configsFromProto(pg.Configs))
 	}
+
 	raftGroups := map[uint64]bool{}
 	for _, pt := range in.Topics {
 		if err := putTopic(b, raftGroups, pt, dirs); err != nil {
@@ -237,31 +310,42 @@ func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.
 	if pt.Name == "" || id == uuid.Nil || b.Topic(pt.Name) != nil || b.TopicByID(id) != nil || len(pt.Partitions) == 0 {
 		return fmt.Errorf("no name or partitions, or its name or id %s is there twice", id)
 	}
+
 	t := &metadata.Topic{
-		Name: pt.Name, ID: id, Internal: pt.Internal, Configs: configsFromProto(pt.Configs), Origin: originFromProto(pt.Origin),
+		Name:       pt.Name,
+		ID:         id,
+		Internal:   pt.Internal,
+		Configs:    configsFromProto(pt.Configs),
+		Origin:     originFromProto(pt.Origin),
 		Partitions: make([]*metadata.Partition, len(pt.Partitions)),
 	}
-	if err := fromLinkJSON(pt.Mirror, &t.Mirror); err != nil {
+	if err := decodeJSON(pt.Mirror, &t.Mirror); err != nil {
 		return err
 	}
+
 	for i, pp := range pt.Partitions {
 		if len(pp.Replicas) == 0 || len(pp.Nodes) != len(pp.Replicas) || len(pp.Dirs) != len(pp.Replicas) {
-			return fmt.Errorf("partition %d has %d replicas on %d nodes in %d directories", i, len(pp.Replicas), len(pp.Nodes), len(pp.Dirs))
+			return fmt.Errorf("partition %d has %d replicas on %d nodes in %d directories",
+				i, len(pp.Replicas), len(pp.Nodes), len(pp.Dirs))
 		}
 		if raftGroups[pp.Group] || pp.Group <= metadata.MetadataGroup || pp.Group >= b.NextGroup() {
 			return fmt.Errorf("partition %d has group %d, which is another's or not handed out", i, pp.Group)
 		}
+
 		p, err := partitionFromProto(b, pp, dirs)
 		if err != nil {
 			return fmt.Errorf("partition %d: %w", i, err)
 		}
 		p.Index = int32(i)
-		t.Partitions[i], raftGroups[p.Group] = p, true
+		t.Partitions[i] = p
+		raftGroups[p.Group] = true
 	}
+
 	b.PutTopic(t)
 	return nil
 }
 
+// partitionFromProto is the reverse of partitionProto. It checks the ids against those that b has allocated.
 func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, dirs []uuid.UUID) (*metadata.Partition, error) {
 	all := make([]metadata.Replica, len(pp.Replicas))
 	for j := range all {
@@ -270,6 +354,7 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 		}
 		all[j] = metadata.Replica{ID: pp.Replicas[j], Node: pp.Nodes[j], Dir: dirs[pp.Dirs[j]]}
 	}
+
 	if len(pp.Logs) != 0 && len(pp.Logs) != len(all) {
 		return nil, fmt.Errorf("%d logs of %d replicas", len(pp.Logs), len(all))
 	}
@@ -279,19 +364,28 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 		}
 		all[j].Log = id
 	}
-	p := &metadata.Partition{Group: pp.Group, Replicas: all, Founders: pp.Founders, Recovery: recoveryFromProto(pp.Recovery), Wanted: pp.Wanted}
+
+	p := &metadata.Partition{
+		Group:    pp.Group,
+		Replicas: all,
+		Founders: pp.Founders,
+		Recovery: recoveryFromProto(pp.Recovery),
+		Wanted:   pp.Wanted,
+	}
 	if len(pp.Target) == 0 {
 		if pp.Adding != 0 || len(pp.Lost) != 0 || pp.Number != 0 {
 			return nil, fmt.Errorf("a change of replicas without a target")
 		}
 		return p, nil
 	}
-	n := len(all) - int(pp.Adding)
-	if pp.Adding < 0 || n < 1 {
+
+	// A change is in progress. The replicas that it adds are the last ones.
+	original := len(all) - int(pp.Adding)
+	if pp.Adding < 0 || original < 1 {
 		return nil, fmt.Errorf("%d of %d replicas are being added", pp.Adding, len(all))
 	}
-	p.Replicas = all[:n:n]
-	p.Change = &metadata.Change{Adding: all[n:], Target: pp.Target, Lost: pp.Lost, Number: pp.Number}
+	p.Replicas = slices.Clip(all[:original])
+	p.Change = &metadata.Change{Adding: all[original:], Target: pp.Target, Lost: pp.Lost, Number: pp.Number}
 	for _, id := range slices.Concat(pp.Target, pp.Lost) {
 		if _, ok := p.Replica(id); !ok {
 			return nil, fmt.Errorf("a change of replicas concerns %d, which is none of them", id)
@@ -300,10 +394,26 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 	return p, nil
 }
 
+// nodesProto encodes nodes in order of id.
+func nodesProto(nodes map[int32]*metadata.Node) (out []*controllerpb.Node) {
+	for _, id := range slices.Sorted(maps.Keys(nodes)) {
+		out = append(out, nodeProto(nodes[id]))
+	}
+	return out
+}
+
 func nodeProto(n *metadata.Node) *controllerpb.Node {
 	return &controllerpb.Node{
-		Id: n.ID, Dir: n.Dir[:], KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsProto(n.Endpoints),
+		Id:              n.ID,
+		Dir:             n.Dir[:],
+		KafkaHost:       n.KafkaHost,
+		KafkaPort:       n.KafkaPort,
+		RaftAddr:        n.RaftAddr,
+		Rack:            n.Rack,
+		MetadataReplica: n.MetadataReplica,
+		Voter:           n.Voter,
+		Version:         n.Version,
+		Endpoints:       endpointsProto(n.Endpoints),
 	}
 }
 
@@ -315,9 +425,18 @@ func nodeFromProto(n *controllerpb.Node) (*metadata.Node, error) {
 	if err != nil || dir == uuid.Nil || n.Id < 0 {
 		return nil, fmt.Errorf("node %d has data directory %x: %w", n.Id, n.Dir, cmp.Or(err, fmt.Errorf("not an identity")))
 	}
+
 	return &metadata.Node{
-		ID: n.Id, Dir: dir, KafkaHost: n.KafkaHost, KafkaPort: n.KafkaPort, RaftAddr: n.RaftAddr, Rack: n.Rack,
-		MetadataReplica: n.MetadataReplica, Voter: n.Voter, Version: n.Version, Endpoints: endpointsFromProto(n.Endpoints),
+		ID:              n.Id,
+		Dir:             dir,
+		KafkaHost:       n.KafkaHost,
+		KafkaPort:       n.KafkaPort,
+		RaftAddr:        n.RaftAddr,
+		Rack:            n.Rack,
+		MetadataReplica: n.MetadataReplica,
+		Voter:           n.Voter,
+		Version:         n.Version,
+		Endpoints:       endpointsFromProto(n.Endpoints),
 	}, nil
 }
 
@@ -347,5 +466,22 @@ func configsFromProto(in []*controllerpb.Config) map[string]string {
 
 // putCRC writes the checksum of a frame.
 func putCRC(frame []byte) {
-	binary.BigEndian.PutUint32(frame[4:], crc32.Checksum(frame[frameHead:], castagnoli))
+	binary.BigEndian.PutUint32(frame[crcOffset:], crc32.Checksum(frame[frameHeaderBytes:], castagnoli))
+}
+
+// encodeJSON encodes v as JSON, and returns no bytes for nil. Encoding can't fail, because v holds only strings and
+// numbers.
+func encodeJSON[T any](v *T) (text []byte) {
+	if v != nil {
+		text, _ = json.Marshal(v)
+	}
+	return text
+}
+
+// decodeJSON undoes encodeJSON.
+func decodeJSON(text []byte, v any) error {
+	if len(text) == 0 {
+		return nil
+	}
+	return json.Unmarshal(text, v)
 }

@@ -20,7 +20,7 @@ func TestCommandsAreNotTakenForRecordBatches(t *testing.T) {
 		{BaseIndex: 1, Commands: commands},
 		{BaseIndex: math.MaxUint64, Proposal: 1, Commands: commands},
 	} {
-		data, err := seal(magicBatch, b)
+		data, err := encodeFrame(magicBatch, b)
 		if err != nil {
 			t.Fatal(err)
 		}

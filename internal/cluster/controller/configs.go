@@ -7,33 +7,37 @@ import (
 	"strconv"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.SetConfigs{}
-	groups, most := r.b.ConfiguredGroups(), r.c.cfg.Limits.ConfiguredGroups
-	directors := &controllerpb.ConfigUpdate{Node: -1}
-	var drained []int32 // nodes that this command drains; the builder does not show them as drained yet
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		ch := asked[i]
-		if already {
+	directors := &controllerpb.ConfigUpdate{Node: allBrokers}
+	maxGroups := r.cfg.Limits.ConfiguredGroups
+
+	// The builder does not show this command's changes yet, so these variables track them.
+	groups := r.builder.ConfiguredGroups()
+	var drained []int32
+
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone {
 			return nil, 0, nil
 		}
+		ch := asked[i]
 		u, err := r.configUpdate(d, ch)
 		if err != nil {
 			return nil, 0, err
 		}
-		addsGroup := u.Group != "" && len(u.Set) > 0 && len(r.b.GroupConfigs(u.Group)) == 0
-		if addsGroup && groups >= most {
-			return nil, 0, refuse(ErrPolicy, "the limit of %d groups with their own configs is reached: delete the configs of other groups first", most)
+
+		addsGroup := u.Group != "" && len(u.Set) > 0 && len(r.builder.GroupConfigs(u.Group)) == 0
+		if addsGroup && groups >= maxGroups {
+			return nil, 0, reject(ErrPolicy, "the limit of %d groups with their own configs is reached: "+
+				"delete the configs of other groups first", maxGroups)
 		}
-		broker := ResourceType(ch.Type) == ResourceBroker
-		startsDrain := broker && Drains(updated(nil, u)) && !Drains(r.b.BrokerConfigs(u.Node))
+		isBroker := ResourceType(ch.Type) == ResourceBroker
+		startsDrain := isBroker && Drains(updatedConfigs(nil, u)) && !Drains(r.builder.BrokerConfigs(u.Node))
 		if startsDrain {
 			if err := r.checkDrain(u.Node, drained); err != nil {
 				return nil, 0, err
@@ -55,17 +59,18 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 		}
 		if changesConfigs(u) {
 			op.Updates = append(op.Updates, u)
-			bytes += proto.Size(u) + 4
+			bytes += encodedSize(u)
 		}
 		return nil, bytes, nil
 	})
+
 	if changesConfigs(directors) {
 		op.Updates = append(op.Updates, directors)
 	}
 	if len(op.Updates) == 0 {
 		return nil
 	}
-	r.places = nil // the cached placer has the old drain flags
+	r.cachedPlacer = nil // It has the old drain flags.
 	return &controllerpb.Command{Op: &controllerpb.Command_SetConfigs{SetConfigs: op}}
 }
 
@@ -74,115 +79,169 @@ func changesConfigs(u *controllerpb.ConfigUpdate) bool { return len(u.Set) > 0 |
 // configUpdate decides one resource: the configs to set and to remove, as a difference to the
 // current ones.
 func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Change) (*controllerpb.ConfigUpdate, *Error) {
-	res := Resource{Type: ResourceType(ch.Type), Name: ch.Resource}
-	u := &controllerpb.ConfigUpdate{}
-	if d.dups[changeKey(ch)] {
-		return nil, refuse(ErrInvalidRequest, "%s is in the request twice", res)
+	kind := ResourceType(ch.Type)
+	if d.duplicates[changeKey(ch)] {
+		return nil, reject(ErrInvalidRequest, "%s is in the request twice", Resource{Type: kind, Name: ch.Resource})
 	}
-	var have map[string]string
-	layers := r.configLayers()
-	switch res.Type {
-	case ResourceTopic:
-		t := r.b.Topic(ch.Resource)
-		if t == nil {
-			return nil, refuse(ErrUnknownTopic, "there is no topic %q", ch.Resource)
-		}
-		u.Topic, have = t.ID[:], t.Configs
-	case ResourceBroker:
-		u.Node = -1
-		if ch.Resource != "" {
-			id, err := strconv.ParseInt(ch.Resource, 10, 32)
-			if err != nil || id < 0 {
-				return nil, refuse(ErrInvalidRequest, "Broker id must be an integer, but it is: %.64q", ch.Resource)
-			}
-			if u.Node = int32(id); r.b.Node(u.Node) == nil {
-				return nil, refuse(ErrUnknownNode, "There is no broker %d in the cluster", u.Node)
-			}
-		}
-		have = r.b.BrokerConfigs(u.Node)
-		if d.planned != nil {
-			return historyUpdate(u.Node, ch), nil
-		}
-		layers.Broker = nil // Appending to or subtracting from a list must not start from the leader's own value.
-	case ResourceGroup:
-		if ch.Resource == "" {
-			return nil, refuse(ErrInvalidRequest, "the group name must not be empty")
-		}
-		u.Group, have = ch.Resource, r.b.GroupConfigs(ch.Resource)
-	default:
-		return nil, refuse(ErrInvalidRequest, "configurations belong to topics, brokers and groups, not to resources of type %d", ch.Type)
-	}
-	want, err := alteredConfigs(res.Type, have, ch, layers)
+	u, have, err := r.findResource(ch)
 	if err != nil {
 		return nil, err
 	}
-	if r.narrowBounds() {
-		inForce := config.Topics.InForce(config.Brokers.InForce(want))
-		for name, value := range want {
-			if value != have[name] {
-				want[name] = inForce[name]
+
+	layers := r.configLayers()
+	if kind == ResourceBroker {
+		if d.automatic() {
+			return historyUpdate(u.Node, ch), nil
+		}
+		layers.Broker = nil // Appending to or subtracting from a list must not start from the leader's own value.
+	}
+	want, err := alteredConfigs(kind, have, ch, layers)
+	if err != nil {
+		return nil, err
+	}
+	if r.mustClamp() {
+		clampChanged(have, want)
+	}
+
+	switch kind {
+	case ResourceBroker:
+		err = r.completeBrokerConfigs(u.Node, ch, have, want)
+	case ResourceGroup:
+		err = r.checkGroupConfigs(ch, have, want)
+	case ResourceTopic:
+		err = r.completeTopicConfigs(ch, have, want)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	u.Set, u.Remove = diffConfigs(have, want)
+	if len(u.Set) > 0 {
+		if err := checkItemSize(u); err != nil {
+			return nil, err
+		}
+	}
+	return u, nil
+}
+
+// findResource returns an empty update of the resource that a change names, and the configs that it has now.
+func (r *round) findResource(
+	ch *controllerpb.AskAlterConfigs_Change,
+) (u *controllerpb.ConfigUpdate, have map[string]string, rejection *Error) {
+	switch ResourceType(ch.Type) {
+	case ResourceTopic:
+		t := r.builder.Topic(ch.Resource)
+		if t == nil {
+			return nil, nil, reject(ErrUnknownTopic, "there is no topic %q", ch.Resource)
+		}
+		return &controllerpb.ConfigUpdate{Topic: t.ID[:]}, t.Configs, nil
+
+	case ResourceBroker:
+		node := int32(allBrokers)
+		if ch.Resource != "" {
+			id, err := strconv.ParseInt(ch.Resource, 10, 32)
+			if err != nil || id < 0 {
+				return nil, nil, reject(ErrInvalidRequest, "Broker id must be an integer, but it is: %.64q", ch.Resource)
+			}
+			node = int32(id)
+			if r.builder.Node(node) == nil {
+				return nil, nil, reject(ErrUnknownNode, "There is no broker %d in the cluster", node)
 			}
 		}
+		return &controllerpb.ConfigUpdate{Node: node}, r.builder.BrokerConfigs(node), nil
+
+	case ResourceGroup:
+		if ch.Resource == "" {
+			return nil, nil, reject(ErrInvalidRequest, "the group name must not be empty")
+		}
+		return &controllerpb.ConfigUpdate{Group: ch.Resource}, r.builder.GroupConfigs(ch.Resource), nil
 	}
-	free := configBytes(have)
-	if res.Type == ResourceBroker {
-		if err := r.checkBrokerConfigs(u.Node, ch); err != nil {
-			return nil, err
-		}
-		if err := r.keepPreviousClaim(have, want); err != nil {
-			return nil, err
-		}
-		if history, stored := have[metadata.BalancerHistory]; stored {
-			want[metadata.BalancerHistory] = history // A client that replaces all configs does not know of it.
-		}
-		free = max(free, freeBrokerConfigBytes)
+	return nil, nil, reject(ErrInvalidRequest,
+		"configurations belong to topics, brokers and groups, not to resources of type %d", ch.Type)
+}
+
+// completeBrokerConfigs checks a change of broker configs from have to want. It edits want to keep the configs that
+// the cluster maintains itself.
+func (r *round) completeBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_Change, have, want map[string]string) *Error {
+	if err := r.checkBrokerOps(node, ch); err != nil {
+		return err
 	}
-	if configBytes(want) > free || len(ch.DirectorGroups) > 0 {
-		if err := r.checkImageSize(); err != nil {
-			return nil, err
-		}
+	if err := r.keepPreviousClaim(have, want); err != nil {
+		return err
 	}
-	if res.Type == ResourceBroker {
-		if err := refuseOlderThan(r, config.Brokers.PeerVersion(want)); err != nil {
-			return nil, err
-		}
+	if history, stored := have[metadata.BalancerHistory]; stored {
+		want[metadata.BalancerHistory] = history // A client that replaces all configs does not know of it.
 	}
-	if res.Type == ResourceGroup {
-		if err := refuseOlderThan(r, config.Groups.PeerVersion(want)); err != nil {
-			return nil, err
-		}
+
+	if err := r.checkConfigGrowth(ch, want, max(configBytes(have), freeBrokerConfigBytes)); err != nil {
+		return err
 	}
-	if res.Type == ResourceTopic {
-		metadata.KeepCompacted(res.Name, want)
-		if err := checkTiering(r, res.Name, have, want); err != nil {
-			return nil, err
-		}
-		if err := checkTopicConfigs(r, want); err != nil {
-			return nil, err
-		}
-		if err := keepRegistry(r.b.Topic(res.Name), want, ch.Replace); err != nil {
-			return nil, err
-		}
+	return r.checkPeerVersion(config.Brokers.PeerVersion(want))
+}
+
+// checkGroupConfigs checks a change of a group's configs from have to want.
+func (r *round) checkGroupConfigs(ch *controllerpb.AskAlterConfigs_Change, have, want map[string]string) *Error {
+	if err := r.checkConfigGrowth(ch, want, configBytes(have)); err != nil {
+		return err
 	}
+	return r.checkPeerVersion(config.Groups.PeerVersion(want))
+}
+
+// completeTopicConfigs checks a change of a topic's configs from have to want. It edits want to keep the configs that
+// the internal topics and the schema registry's topic need.
+func (r *round) completeTopicConfigs(ch *controllerpb.AskAlterConfigs_Change, have, want map[string]string) *Error {
+	if err := r.checkConfigGrowth(ch, want, configBytes(have)); err != nil {
+		return err
+	}
+
+	topic := ch.Resource
+	metadata.KeepCompacted(topic, want)
+	if err := r.checkTiering(topic, have, want); err != nil {
+		return err
+	}
+	if err := r.checkTopicConfigs(want); err != nil {
+		return err
+	}
+	return protectRegistry(r.builder.Topic(topic), want, ch.Replace)
+}
+
+// checkConfigGrowth applies the limit on the image's size to a change that makes a resource's configs larger than
+// freeBytes, or that stores the groups of a director.
+func (r *round) checkConfigGrowth(ch *controllerpb.AskAlterConfigs_Change, want map[string]string, freeBytes int) *Error {
+	if configBytes(want) > freeBytes || len(ch.DirectorGroups) > 0 {
+		return r.checkImageSize()
+	}
+	return nil
+}
+
+// diffConfigs returns the configs to set and to remove that turn have into want, each in order of name.
+func diffConfigs(have, want map[string]string) (set []*controllerpb.Config, remove []string) {
 	for _, name := range slices.Sorted(maps.Keys(want)) {
 		if old, ok := have[name]; !ok || old != want[name] {
-			u.Set = append(u.Set, &controllerpb.Config{Name: name, Value: want[name]})
+			set = append(set, &controllerpb.Config{Name: name, Value: want[name]})
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(have)) {
 		if _, ok := want[name]; !ok {
-			u.Remove = append(u.Remove, name)
+			remove = append(remove, name)
 		}
 	}
-	if len(u.Set) == 0 {
-		return u, nil
-	}
-	return u, checkItemSize(u)
+	return set, remove
 }
 
-// narrowBounds reports whether a number outside a config's supported range must be clamped before it is stored. A
-// node of an earlier release would use the default for such a number, and refuse further changes to its topic.
-func (r *round) narrowBounds() bool { return r.c.cfg.WideBounds != nil && !r.c.cfg.WideBounds() }
+// clampChanged clamps each value of want that differs from have to the supported range of its config.
+func clampChanged(have, want map[string]string) {
+	clamped := config.Topics.InForce(config.Brokers.InForce(want))
+	for name, value := range want {
+		if value != have[name] {
+			want[name] = clamped[name]
+		}
+	}
+}
+
+// mustClamp reports whether a number outside a config's supported range must be clamped before it is stored. A
+// node of an earlier release would use the default for such a number, and reject further changes to its topic.
+func (r *round) mustClamp() bool { return r.cfg.WideBounds != nil && !r.cfg.WideBounds() }
 
 // freeBrokerConfigBytes is the size up to which a broker's configs may grow even after the image has reached
 // Limits.ImageBytes, so that an operator can still drain a node or name a super user.
@@ -198,21 +257,31 @@ func configBytes(configs map[string]string) (n int) {
 	return n
 }
 
-// checkBrokerConfigs rejects a cluster-wide config that is set for a single node, a drain that is set for all nodes,
-// and a config that a node of an older release would ignore.
-func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_Change) *Error {
+// checkBrokerOps rejects a cluster-wide config that is set for a single node, a drain that is set for all nodes,
+// and a config that a node of an older release would ignore. A deletion is always allowed.
+func (r *round) checkBrokerOps(node int32, ch *controllerpb.AskAlterConfigs_Change) *Error {
 	for _, op := range ch.Ops {
-		d, ok := config.Brokers.Lookup(op.Name)
-		switch {
-		case op.Name == config.Drain && op.Kind != int32(config.OpDelete):
-			if node == -1 {
-				return refuse(ErrInvalidRequest, "%s can only be set for a single node, because a drain needs other nodes to move replicas to", op.Name)
+		if op.Kind == int32(config.OpDelete) {
+			continue
+		}
+		if op.Name == config.Drain {
+			if node == allBrokers {
+				return reject(ErrInvalidRequest, "%s can only be set for a single node, "+
+					"because a drain needs other nodes to move replicas to", op.Name)
 			}
-		case !ok || !d.ForAll || op.Kind == int32(config.OpDelete):
-		case node != -1:
-			return refuse(ErrInvalidRequest, "%s applies to the whole cluster: set it for all brokers, and not for broker %d", op.Name, node)
-		case op.Name == config.AuthorizerMode:
-			if err := r.olderNode(); err != nil {
+			continue
+		}
+
+		def, known := config.Brokers.Lookup(op.Name)
+		if !known || !def.ForAll {
+			continue
+		}
+		if node != allBrokers {
+			return reject(ErrInvalidRequest,
+				"%s applies to the whole cluster: set it for all brokers, and not for broker %d", op.Name, node)
+		}
+		if op.Name == config.AuthorizerMode {
+			if err := r.checkSecuritySupport(); err != nil {
 				return err
 			}
 		}
@@ -221,28 +290,38 @@ func (r *round) checkBrokerConfigs(node int32, ch *controllerpb.AskAlterConfigs_
 }
 
 // alteredConfigs returns everything that is set on a resource after a change.
-func alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.AskAlterConfigs_Change, layers config.Layers) (map[string]string, *Error) {
+func alteredConfigs(
+	kind ResourceType, have map[string]string, ch *controllerpb.AskAlterConfigs_Change, layers config.Layers,
+) (map[string]string, *Error) {
 	if ch.Replace {
 		have = nil
 	}
 	if len(ch.KeepOnly) > 0 {
 		have = maps.Clone(have)
 		maps.DeleteFunc(have, func(name, _ string) bool {
-			_, known := config.Brokers.Lookup(name) // keep unknown configs, which a later release may have set
+			_, known := config.Brokers.Lookup(name) // Keep unknown configs, which a later release may have set.
 			return known && !slices.Contains(ch.KeepOnly, name)
 		})
 	}
+
 	ops := make([]config.Op, len(ch.Ops))
 	for i, op := range ch.Ops {
-		if op.Kind != int32(config.OpKind(op.Kind)) {
-			return nil, refuse(ErrInvalidRequest, "Unknown config operation %d for %s", op.Kind, op.Name)
+		if op.Kind != int32(config.OpKind(op.Kind)) { // The conversion would truncate it.
+			return nil, reject(ErrInvalidRequest, "Unknown config operation %d for %s", op.Kind, op.Name)
 		}
 		ops[i] = config.Op{Kind: config.OpKind(op.Kind), Name: op.Name, Value: op.Value}
 	}
-	alter := map[ResourceType]func(map[string]string, []config.Op, config.Layers) (map[string]string, error){
-		ResourceTopic: config.AlterTopic, ResourceBroker: config.AlterBroker, ResourceGroup: config.AlterGroup,
-	}[kind]
-	want, err := alter(have, ops, layers)
+
+	var want map[string]string
+	var err error
+	switch kind {
+	case ResourceTopic:
+		want, err = config.AlterTopic(have, ops, layers)
+	case ResourceBroker:
+		want, err = config.AlterBroker(have, ops, layers)
+	case ResourceGroup:
+		want, err = config.AlterGroup(have, ops, layers)
+	}
 	if err != nil {
 		return nil, configError(kind, err)
 	}
@@ -251,14 +330,19 @@ func alteredConfigs(kind ResourceType, have map[string]string, ch *controllerpb.
 
 // configLayers returns the broker configs of this node, which supply the defaults for unset configs.
 func (r *round) configLayers() config.Layers {
-	return config.Layers{Broker: r.b.BrokerConfigs(r.c.cfg.NodeID), Cluster: r.b.BrokerConfigs(-1), Static: r.c.cfg.StaticConfigs}
+	return config.Layers{
+		Broker:  r.builder.BrokerConfigs(r.cfg.NodeID),
+		Cluster: r.builder.BrokerConfigs(allBrokers),
+		Static:  r.cfg.StaticConfigs,
+	}
 }
 
 // configError gives an error of package config the kind that Kafka answers with. For a broker, a
 // bad value is a bad request; for a topic or a group it is a bad config.
 func configError(kind ResourceType, err error) *Error {
-	if errors.Is(err, config.ErrNullValue) || errors.Is(err, config.ErrReadOnly) || kind == ResourceBroker && errors.Is(err, config.ErrInvalidValue) {
-		return refuse(ErrInvalidRequest, "%v", err)
+	badBrokerValue := kind == ResourceBroker && errors.Is(err, config.ErrInvalidValue)
+	if badBrokerValue || errors.Is(err, config.ErrNullValue) || errors.Is(err, config.ErrReadOnly) {
+		return reject(ErrInvalidRequest, "%v", err)
 	}
-	return refuse(ErrInvalidConfig, "%v", err)
+	return reject(ErrInvalidConfig, "%v", err)
 }

@@ -5,10 +5,10 @@
 //
 //  1. A method of Controller, called on any node, sends the request to the leader (ask.go).
 //  2. There it waits in a queue until a quorum has confirmed that the leader still leads. Then Step decides it from
-//     the current image (queue.go, decision.go).
+//     the current image (queue.go, round.go).
 //  3. The decisions go into the metadata log as one batch of commands, which is valid for exactly that image. There
 //     is one such batch at a time.
-//  4. Every replica applies the batch (apply.go), or refuses it if the image has changed in between; then the leader
+//  4. Every replica applies the batch (apply.go), or rejects it if the image has changed in between; then the leader
 //     decides again.
 //  5. With a command, the image also remembers the request (metadata.RequestMark). If the answer is lost, the request
 //     can be sent to the next leader, which does not carry it out a second time.
@@ -18,8 +18,8 @@
 //   - An Ask is a request to the leader, and an Answer is the response. An item is one element of a request, such as
 //     a topic. To decide an item is to validate it and turn it into a command or an error.
 //   - A request's mark records which of its items were already carried out.
-//   - The apply functions return a refusal if every replica rejects a command, and damage if this release can't
-//     interpret the command, which stops the replica.
+//   - The apply functions return two errors. A rejection means that every replica skips the command. Corruption means
+//     that this release can't interpret the command, and stops the replica.
 //   - A partition's change is a reassignment or replica replacement in progress. Its target is the replica set that
 //     the partition will have afterwards.
 //   - A retired data directory was replaced, or its node was removed. The cluster never accepts it again.
@@ -43,6 +43,13 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
+)
+
+const (
+	// noNode stands in place of a node id if there is no node, or if it is unknown. 0 is a valid node id.
+	noNode = -1
+	// allBrokers is the node id under which the cluster-wide broker configs are stored.
+	allBrokers = -1
 )
 
 // Group is the local replica of the metadata group: *multiraft.Replica.
@@ -131,7 +138,7 @@ type Config struct {
 	// applies to the nodes that have not reported their own number. Nil sets no bound.
 	ReplicaCapacity func() int
 	// MostReplicas is how many partition replicas a node can open. Requests that would move more
-	// replicas to a node are refused. 0 sets no bound.
+	// replicas to a node are rejected. 0 sets no bound.
 	MostReplicas int
 	// DiskReserve is the free space, in bytes, below which a node rejects writes.
 	DiskReserve int64
@@ -163,19 +170,21 @@ type Controller struct {
 	machine *StateMachine
 	log     *slog.Logger
 	group   atomic.Pointer[groupRef]
-	hint    atomic.Int32 // the last known leader, or -1
 
-	mu      sync.Mutex
+	// leaderHint is the last known leader, or noNode.
+	leaderHint atomic.Int32
+
+	mu      sync.Mutex // guards queue, pending and closed
 	queue   []*request
 	pending *pending // nil if no read or proposal is in flight
 	closed  bool
 
 	// answers caches recent responses, so that a delayed duplicate of a request is not executed. Only Step uses it.
-	answers lastAnswers
-	// policies tracks how the topics stand to their policies. Only Step uses it.
+	answers answerCache
+	// policies tracks whether the topics comply with their policies. Only Step uses it.
 	policies metadata.PolicyTracker
 
-	orderedAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
+	manualMoveAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
 	// pins tracks the topics with an explicit replica assignment, which the balancer keeps for Config.ManualMovePause.
 	pins pins
 	// usage has the figures of the last call of Balance, for the decisions about new topics and drains.
@@ -186,14 +195,15 @@ type Controller struct {
 	growth    growth
 	balancing balancing
 
-	wake    chan struct{} // there may be something for Step to do
-	stop    chan struct{}
+	wake    chan struct{} // signals that Step may have work
+	stop    chan struct{} // closed by Close
 	stopped clock.Group
 }
 
+// groupRef holds the arguments of SetGroup, so that both can be published with one atomic store.
 type groupRef struct {
 	Group
-	Membership
+	Membership // nil in a cluster that accepts no new nodes
 }
 
 // New returns a Controller. It accepts requests at once, but they wait, within their contexts,
@@ -202,30 +212,43 @@ func New(cfg Config) (*Controller, error) {
 	if cfg.Machine == nil || cfg.Clock == nil || cfg.Defaults == nil {
 		return nil, errors.New("controller: Machine, Clock and Defaults are needed")
 	}
+	cfg.setDefaults()
+
+	c := &Controller{
+		cfg:     cfg,
+		machine: cfg.Machine,
+		log:     cfg.Logger,
+		wake:    make(chan struct{}, 1),
+		stop:    make(chan struct{}),
+		stopped: clock.Group{Clock: cfg.Clock},
+	}
+	c.Directories = Directories{controller: c, claims: map[int32]claim{}}
+	c.leaderHint.Store(noNode)
+	c.machine.watches.onLeadership(c.signal)
+	return c, nil
+}
+
+func (cfg *Config) setDefaults() {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	l := &cfg.Limits
-	defaults.Set(&l.Items, 20_000)
-	defaults.Set(&l.PartitionsPerTopic, 10_000)
-	defaults.Set(&l.Partitions, 200_000)
-	defaults.Set(&l.ConfiguredGroups, 10_000)
-	defaults.Set(&l.Users, 100_000)
-	defaults.Set(&l.ACLs, 100_000)
-	defaults.Set(&l.Quotas, 100_000)
-	defaults.Set(&l.Queue, 4096)
-	defaults.Set(&l.CommandBytes, 8<<20)
-	defaults.Set(&l.ImageBytes, 48<<20)
+
+	limits := &cfg.Limits
+	defaults.Set(&limits.Items, 20_000)
+	defaults.Set(&limits.PartitionsPerTopic, 10_000)
+	defaults.Set(&limits.Partitions, 200_000)
+	defaults.Set(&limits.ConfiguredGroups, 10_000)
+	defaults.Set(&limits.Users, 100_000)
+	defaults.Set(&limits.ACLs, 100_000)
+	defaults.Set(&limits.Quotas, 100_000)
+	defaults.Set(&limits.Queue, 4096)
+	defaults.Set(&limits.CommandBytes, 8<<20)
+	defaults.Set(&limits.ImageBytes, 48<<20)
+
 	defaults.Set(&cfg.Settling, 10*time.Second)
 	defaults.Set(&cfg.ManualMovePause, 10*time.Minute)
 	defaults.Set(&cfg.VoterAbsence, voterAbsence)
 	defaults.Set(&cfg.Timeout, 30*time.Second)
-	c := &Controller{cfg: cfg, machine: cfg.Machine, log: cfg.Logger, wake: make(chan struct{}, 1), stop: make(chan struct{}),
-		stopped: clock.Group{Clock: cfg.Clock}}
-	c.Directories = Directories{c: c, claims: map[int32]claim{}}
-	c.hint.Store(-1)
-	c.machine.watches.onLeadership(c.signal)
-	return c, nil
 }
 
 // SetGroup gives the controller the local replica of the metadata group. A node that joins does not have one before
@@ -240,7 +263,7 @@ func (c *Controller) status() multiraft.Status {
 	if g := c.group.Load(); g != nil {
 		return g.Status()
 	}
-	return multiraft.Status{LeaderNode: -1}
+	return multiraft.Status{LeaderNode: noNode}
 }
 
 // signal wakes the goroutine that calls Step.
@@ -253,11 +276,14 @@ func (c *Controller) signal() {
 
 // Start runs Step on a goroutine of the controller's own, until Close.
 func (c *Controller) Start() {
+	const stopClosed = 1 // the position of c.stop in the Select below
+
 	c.stopped.Go(func() {
 		for {
-			for c.Step() {
+			if c.Step() {
+				continue
 			}
-			if clock.Select(c.cfg.Clock, c.wake, c.stop) == 1 {
+			if clock.Select(c.cfg.Clock, c.wake, c.stop) == stopClosed {
 				return
 			}
 		}
@@ -268,20 +294,23 @@ func (c *Controller) Start() {
 // fails with ErrClosed, and a proposed request with an unknown outcome. Close may be called twice.
 func (c *Controller) Close() error {
 	c.mu.Lock()
-	first := !c.closed
+	wasClosed := c.closed
 	c.closed = true
-	queue := c.queue
+	unproposed := c.queue
 	c.queue = nil
 	var proposed []*request
-	if p := c.pending; p != nil && p.batch == nil {
-		queue = slices.Concat(p.requests, queue)
-	} else if p != nil {
-		proposed = p.requests
+	if p := c.pending; p != nil {
+		if p.batch == nil {
+			unproposed = slices.Concat(p.requests, unproposed)
+		} else {
+			proposed = p.requests
+		}
 	}
 	c.mu.Unlock()
-	if first {
+
+	if !wasClosed {
 		close(c.stop)
-		finishAll(queue, ErrClosed)
+		finishAll(unproposed, ErrClosed)
 		finishAll(proposed, unknownOutcome(ErrClosed))
 	}
 	c.stopped.Wait()

@@ -25,6 +25,7 @@ func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Ch
 	var after metadata.Director
 	switch {
 	case topic == "":
+		// A group without a dead-letter topic has no director.
 	case asking != "":
 		after = metadata.Director{Principal: asking, Groups: groups, Host: ch.DirectorHost, Topic: topic}
 	case before.Topic == topic:
@@ -49,15 +50,17 @@ func directorAfter(before metadata.Director, ch *controllerpb.AskAlterConfigs_Ch
 // are stored among the cluster-wide broker configs. The result is an upper bound on the bytes added.
 func (r *round) updateDirector(directors *controllerpb.ConfigUpdate, ch *controllerpb.AskAlterConfigs_Change, u *controllerpb.ConfigUpdate) int {
 	const framing = 16
-	forAll := r.b.BrokerConfigs(-1)
+
+	clusterWide := r.builder.BrokerConfigs(allBrokers)
 	name := metadata.DirectorPrefix + u.Group
-	after := directorAfter(metadata.StoredDirector(forAll, u.Group), ch, updated(r.b.GroupConfigs(u.Group), u))
+	after := directorAfter(metadata.StoredDirector(clusterWide, u.Group), ch, updatedConfigs(r.builder.GroupConfigs(u.Group), u))
 	want := ""
 	if after.Principal != "" || after.Copier.Principal != "" {
 		want = after.Encode()
 	}
+
 	switch want {
-	case forAll[name]:
+	case clusterWide[name]:
 		return 0
 	case "":
 		directors.Remove = append(directors.Remove, name)

@@ -48,7 +48,7 @@ func newDrainModel(t *testing.T, seed uint64) *drainModel {
 		nodes: map[int32]nodeCondition{}, groups: map[uint64]*modelGroup{}, damaged: map[uint64]bool{}}
 	nodes := 4 + m.rnd.IntN(4)
 	m.balanced = newBalanced(t, nodes,
-		NewTopic{Name: "t", Partitions: 2 * movesAtOnce, ReplicationFactor: 3},
+		NewTopic{Name: "t", Partitions: 2 * maxConcurrentMoves, ReplicationFactor: 3},
 		NewTopic{Name: "__consumer_offsets", Partitions: 4, ReplicationFactor: 3})
 	for _, id := range m.live {
 		m.nodes[id] = nodeGood

@@ -58,7 +58,7 @@ func TestADrainThatCannotEndIsRefused(t *testing.T) {
 // Node 1 is drained, node 2 dies, and only node 4 can take a replica. That must be the dead one, or
 // the partition is left with two replicas that run.
 func TestADeadReplicaIsRebuiltBeforeADrainedOne(t *testing.T) {
-	b := newBalanced(t, 4, placed("t", 3*movesAtOnce, 1, 2, 3))
+	b := newBalanced(t, 4, placed("t", 3*maxConcurrentMoves, 1, 2, 3))
 	wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
 	b.live = []int32{1, 3, 4}
 	if err := b.c.Grow(testContext(t), nil); err != nil {
@@ -76,28 +76,28 @@ func TestADeadReplicaIsRebuiltBeforeADrainedOne(t *testing.T) {
 			}
 		}
 	}
-	if moving != movesAtOnce || dead > 0 {
+	if moving != maxConcurrentMoves || dead > 0 {
 		t.Errorf("%d partitions move, and %d of them keep the dead node", moving, dead)
 	}
 }
 
 // A partition with five replicas keeps one of two dead nodes. Its move runs, so it counts.
 func TestMovesThatKeepADeadNodeCountForTheLimit(t *testing.T) {
-	b := newBalanced(t, 6, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b := newBalanced(t, 6, placed("t", 3*maxConcurrentMoves, 1, 2, 3, 4, 5))
 	b.live = []int32{1, 2, 3, 6}
 	for range 4 {
 		b.step(Usage{})
 		b.clk.ahead.Add(int64(voterAbsence / 4))
 	}
-	if n := b.held()[6]; n != movesAtOnce {
+	if n := b.held()[6]; n != maxConcurrentMoves {
 		t.Errorf("%d partitions move at a time", n)
 	}
 }
 
 // A move goes on if only a minority of the replicas is damaged, so it counts for the limit.
 func TestMovesWithASoundMajorityCountForTheLimit(t *testing.T) {
-	for damaged, want := range map[int]int{1: movesAtOnce, 2: 2 * movesAtOnce} {
-		b := newBalanced(t, 4, placed("t", 2*movesAtOnce, 1, 2, 3))
+	for damaged, want := range map[int]int{1: maxConcurrentMoves, 2: 2 * maxConcurrentMoves} {
+		b := newBalanced(t, 4, placed("t", 2*maxConcurrentMoves, 1, 2, 3))
 		reports := map[int32]*gossip.Report{1: {}, 2: {}}
 		for _, p := range b.c.machine.Image().Topics.At("t").Partitions {
 			for _, r := range p.Replicas[:damaged] {
@@ -136,7 +136,7 @@ func TestATopicAvoidsANodeThatIsDrainedInTheSameRound(t *testing.T) {
 		}
 		r.take(d)
 	}
-	if kept, drained := r.b.Load(1).Replicas, r.b.Load(2).Replicas; kept != 4 {
+	if kept, drained := r.builder.Load(1).Replicas, r.builder.Load(2).Replicas; kept != 4 {
 		t.Errorf("node 1 has %d replicas, and the drained node %d", kept, drained)
 	}
 }
@@ -144,9 +144,9 @@ func TestATopicAvoidsANodeThatIsDrainedInTheSameRound(t *testing.T) {
 // Changes return to a replica on a dead node, which their Raft groups may have removed already.
 // They must not keep the drain of that node from giving them another target.
 func TestChangesThatReturnToADeadNodeGetAnotherTarget(t *testing.T) {
-	b := newBalanced(t, 5, placed("t", movesAtOnce, 1, 2, 3))
+	b := newBalanced(t, 5, placed("t", maxConcurrentMoves, 1, 2, 3))
 	b.live = []int32{1, 2, 4, 5}
-	for i := range int32(movesAtOnce) {
+	for i := range int32(maxConcurrentMoves) {
 		for _, nodes := range [][]int32{{1, 2}, {1, 3, 4}} {
 			move := []Reassignment{{Topic: "t", Partition: i, Nodes: nodes}}
 			wantErr(t, "moving", b.c.Reassign(testContext(t), move, false)[0].Err, nil)
@@ -163,7 +163,7 @@ func TestChangesThatReturnToADeadNodeGetAnotherTarget(t *testing.T) {
 
 // Each partition loses two dead nodes, one after the other. The limit holds meanwhile.
 func TestMovesOffTwoDeadNodesKeepTheLimit(t *testing.T) {
-	b := newBalanced(t, 7, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b := newBalanced(t, 7, placed("t", 3*maxConcurrentMoves, 1, 2, 3, 4, 5))
 	b.live = []int32{1, 2, 3, 6, 7}
 	for range 8 {
 		b.step(Usage{})
@@ -175,7 +175,7 @@ func TestMovesOffTwoDeadNodesKeepTheLimit(t *testing.T) {
 			moving++
 		}
 	}
-	if moving != movesAtOnce {
+	if moving != maxConcurrentMoves {
 		t.Errorf("%d partitions move at a time", moving)
 	}
 }
@@ -183,7 +183,7 @@ func TestMovesOffTwoDeadNodesKeepTheLimit(t *testing.T) {
 // Moves keep their places as long as one of them copies. New replicas that only follow the writes
 // do not count as copying.
 func TestMovesKeepTheirPlacesWhileOneAdvances(t *testing.T) {
-	b := newBalanced(t, 2, placed("t", 3*movesAtOnce, 1))
+	b := newBalanced(t, 2, placed("t", 3*maxConcurrentMoves, 1))
 	wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
 	var use Usage
 	size := uint64(1000)
@@ -207,26 +207,26 @@ func TestMovesKeepTheirPlacesWhileOneAdvances(t *testing.T) {
 	for i := range uint64(8) {
 		report(100 * i)
 	}
-	if n := b.held()[2]; n != movesAtOnce {
+	if n := b.held()[2]; n != maxConcurrentMoves {
 		t.Fatalf("%d partitions move while one of them copies", n)
 	}
 	for range 4 {
 		report(700)
 	}
-	if n := b.held()[2]; n != 2*movesAtOnce {
+	if n := b.held()[2]; n != 2*maxConcurrentMoves {
 		t.Errorf("%d partitions move after a standstill", n)
 	}
 }
 
 // A node without space can't replace the second dead node, so the moves count for the limit.
 func TestMovesOffTwoDeadNodesKeepTheLimitBesideAFullDisk(t *testing.T) {
-	b := newBalanced(t, 7, placed("t", 3*movesAtOnce, 1, 2, 3, 4, 5))
+	b := newBalanced(t, 7, placed("t", 3*maxConcurrentMoves, 1, 2, 3, 4, 5))
 	b.live = []int32{1, 2, 3, 6, 7}
 	for range 4 {
 		b.step(Usage{Disks: map[int32]Disk{7: {Size: 100, Free: 5}}})
 		b.clk.ahead.Add(int64(voterAbsence / 4))
 	}
-	if n := b.held()[6]; n != movesAtOnce {
+	if n := b.held()[6]; n != maxConcurrentMoves {
 		t.Errorf("%d partitions move at a time", n)
 	}
 }
@@ -235,8 +235,8 @@ func TestMovesOffTwoDeadNodesKeepTheLimitBesideAFullDisk(t *testing.T) {
 // is smaller, and its share rises with every write. That is no copy. A throttled copy that gets
 // less than is written still is one.
 func TestNewReplicasThatFollowTheWritesDoNotAdvance(t *testing.T) {
-	for copied, want := range map[uint64]int{1000: 2 * movesAtOnce, 990: 2 * movesAtOnce, 700: movesAtOnce} {
-		b := newBalanced(t, 2, placed("t", 3*movesAtOnce, 1))
+	for copied, want := range map[uint64]int{1000: 2 * maxConcurrentMoves, 990: 2 * maxConcurrentMoves, 700: maxConcurrentMoves} {
+		b := newBalanced(t, 2, placed("t", 3*maxConcurrentMoves, 1))
 		wantErr(t, "draining", b.configure("1", set(config.Drain, "true")), nil)
 		var use Usage
 		for i := range uint64(6) {

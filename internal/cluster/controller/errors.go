@@ -8,7 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// The reasons for refusing a request. Every error about a request matches one of these, or one of
+// The reasons for rejecting a request. Every error about a request matches one of these, or one of
 // multiraft's (ErrUnknownOutcome, ErrOverloaded, ErrStopped). Package broker maps them to the error
 // codes named here.
 var (
@@ -68,7 +68,7 @@ var kinds = []error{
 	16: ErrUnknownUser, 17: ErrOlderNode,
 }
 
-// Error is a refusal: one of the kinds above, which errors.Is matches, and a message for people.
+// Error rejects a request or an item. It has one of the kinds above, which errors.Is matches, and a message for people.
 type Error struct {
 	Kind error
 	Msg  string
@@ -80,20 +80,22 @@ func (e *Error) Error() string { return e.Msg }
 // Unwrap returns the kind.
 func (e *Error) Unwrap() error { return e.Kind }
 
-func refuse(kind error, format string, args ...any) *Error {
+func reject(kind error, format string, args ...any) *Error {
 	return &Error{Kind: kind, Msg: fmt.Sprintf(format, args...)}
 }
 
-// notEncodable refuses a request that protobuf can't encode. Kafka's protocol allows any bytes in a
+// notEncodable rejects a request that protobuf can't encode. Kafka's protocol allows any bytes in a
 // text, and protobuf only UTF-8.
 func notEncodable(err error) *Error {
-	return refuse(ErrInvalidRequest, "names and values must be UTF-8: %v", err)
+	return reject(ErrInvalidRequest, "names and values must be UTF-8: %v", err)
 }
 
+// proto encodes e for an answer. It returns nil if e is nil.
 func (e *Error) proto() *controllerpb.Error {
 	if e == nil {
 		return nil
 	}
+
 	for i, k := range kinds {
 		if k != nil && k == e.Kind {
 			return &controllerpb.Error{Kind: int32(i), Message: e.Msg}
@@ -102,7 +104,7 @@ func (e *Error) proto() *controllerpb.Error {
 	return &controllerpb.Error{Message: e.Msg}
 }
 
-// fromProto returns the error for a refusal of another node. A kind that this node does not know,
+// fromProto returns the error for a rejection of another node. A kind that this node does not know,
 // because the leader runs a newer version, becomes ErrInvalidRequest.
 func fromProto(e *controllerpb.Error) error {
 	if e == nil {

@@ -36,11 +36,11 @@ func FuzzCall(f *testing.F) {
 			Filters: []*controllerpb.AskDeleteACLs_Filter{{ResourceType: 1, Pattern: 2, Operation: 1, Permission: 1}}}}},
 		{Id: id[:], What: &controllerpb.Ask_RegisterNode{RegisterNode: nodeProto(testImage(5).Nodes[5])}},
 	} {
-		b, err := seal(magicCall, a)
+		b, err := encodeFrame(magicCall, a)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b[frameHead:])
+		f.Add(b[frameHeaderBytes:])
 	}
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
@@ -57,7 +57,7 @@ func FuzzCall(f *testing.F) {
 			return
 		}
 		var ans controllerpb.Answer
-		if err := unseal(magicCall, "call", answer, &ans); err != nil {
+		if err := decodeFrame(magicCall, "call", answer, &ans); err != nil {
 			t.Fatalf("an answer that can't be read: %v", err)
 		}
 		_ = answerError(&ans)
@@ -74,16 +74,16 @@ func FuzzCall(f *testing.F) {
 // FuzzAnswer gives the controller arbitrary answers from another node. Each must be an answer or an
 // error.
 func FuzzAnswer(f *testing.F) {
-	for _, ans := range []*controllerpb.Answer{{Status: statusNotLeader, Leader: 3}, {Status: statusRefused, Error: &controllerpb.Error{Message: "no"}}} {
-		b, err := seal(magicCall, ans)
+	for _, ans := range []*controllerpb.Answer{{Status: statusNotLeader, Leader: 3}, {Status: statusRejected, Error: &controllerpb.Error{Message: "no"}}} {
+		b, err := encodeFrame(magicCall, ans)
 		if err != nil {
 			f.Fatal(err)
 		}
-		f.Add(b[frameHead:])
+		f.Add(b[frameHeaderBytes:])
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		var ans controllerpb.Answer
-		if err := unseal(magicCall, "call", sealed(body), &ans); err != nil {
+		if err := decodeFrame(magicCall, "call", sealed(body), &ans); err != nil {
 			return
 		}
 		if err := answerError(&ans); (err == nil) != (ans.Status == statusDone) {

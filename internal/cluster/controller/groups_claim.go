@@ -21,8 +21,8 @@ func (r *round) keepPreviousClaim(have, want map[string]string) *Error {
 	}
 
 	previous := config.SplitList(want[config.AuthorizerPreviousClaims])
-	if old != "" && len(r.b.ACLs().DeniedGroups()) > 0 {
-		if err := refuseOlderThan(r, transport.PreviousClaimsVersion); err != nil {
+	if old != "" && len(r.builder.ACLs().DeniedGroups()) > 0 {
+		if err := r.checkPeerVersion(transport.PreviousClaimsVersion); err != nil {
 			return err
 		}
 		previous = append(previous, old)

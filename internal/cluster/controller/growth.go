@@ -8,11 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // A cluster that was bootstrapped from one node must not depend on that node forever. As others join, the
@@ -42,38 +39,46 @@ type growth struct {
 // and restores the replication factor of recovered partitions.
 func (c *Controller) Grow(ctx context.Context, factors map[string]int) error {
 	if !c.status().Ready || c.cfg.Live == nil {
-		c.growth.away = nil // another leader may have seen these nodes since
+		c.growth.away = nil // Another leader may see these nodes before this node leads again.
 		return nil
 	}
-	restorePolicies(ctx, c, slices.Sorted(maps.Keys(factors)))
-	img := c.machine.Image()
+
+	topics := slices.Sorted(maps.Keys(factors))
+	c.restoreCleanupPolicies(ctx, topics)
+
 	// A node that is drained gets nothing new.
-	live := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) })
-	// A refused change of the voters does not hold up the topics.
-	var refused error
+	img := c.machine.Image()
+	usable := slices.DeleteFunc(slices.Clone(c.cfg.Live()), func(id int32) bool { return Drains(img.BrokerConfigs[id]) })
+
+	// A change of the voters is the whole step. If it is rejected, it does not hold up the topics.
+	var votersErr error
 	if nodes := c.nextVoters(ctx, img); nodes != nil {
-		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}})
+		what := &controllerpb.Ask_SetVoters{SetVoters: &controllerpb.SetVoters{Nodes: nodes}}
+		ans, err := c.decideOwn(ctx, img, &controllerpb.Ask{What: what})
 		if err != nil {
 			return err
 		}
-		if refused = fromProto(ans.Items[0].Error); refused == nil {
+		votersErr = fromProto(ans.Items[0].Error)
+		if votersErr == nil {
 			return nil
 		}
 	}
-	for _, topic := range slices.Sorted(maps.Keys(factors)) {
-		for _, r := range c.reassignOwn(ctx, img, c.moreReplicas(img, topic, min(factors[topic], len(live)))) {
+
+	for _, topic := range topics {
+		moves := c.moreReplicas(img, topic, min(factors[topic], len(usable)))
+		for _, r := range c.reassignOwn(ctx, img, moves) {
 			if r.Err != nil {
 				return fmt.Errorf("more replicas for %s: %w", topic, r.Err)
 			}
 		}
 	}
-	return cmp.Or(regrow(ctx, c, len(live)), refused)
+	return cmp.Or(c.restoreReplicationFactors(ctx, len(usable)), votersErr)
 }
 
-// restorePolicies turns compaction on for internal topics without a cleanup.policy, which earlier releases allowed.
-// It sends an empty config change, to which configUpdate adds the policy, so that it never overwrites a policy that
-// an operator sets at the same time. A change that fails is tried again with the next call.
-func restorePolicies(ctx context.Context, c *Controller, topics []string) {
+// restoreCleanupPolicies turns compaction on for internal topics without a cleanup.policy, which earlier releases
+// allowed. It sends an empty config change, to which configUpdate adds the policy, so that it never overwrites a policy
+// that an operator sets at the same time. A change that fails is tried again with the next call.
+func (c *Controller) restoreCleanupPolicies(ctx context.Context, topics []string) {
 	for _, name := range topics {
 		t := c.machine.Image().Topics.At(name)
 		if t == nil {
@@ -82,7 +87,10 @@ func restorePolicies(ctx context.Context, c *Controller, topics []string) {
 		if _, named := t.Configs["cleanup.policy"]; named {
 			continue
 		}
-		if c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{ResourceTopic, name}}}, false)[0].Err == nil {
+
+		emptyChange := ConfigChange{Resource: Resource{Type: ResourceTopic, Name: name}}
+		results := c.AlterConfigs(ctx, []ConfigChange{emptyChange}, false)
+		if results[0].Err == nil {
 			c.log.Warn("an internal topic had no cleanup.policy, and is compacted from now on", "topic", name)
 		}
 	}
@@ -95,7 +103,8 @@ func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (
 	if t == nil {
 		return nil
 	}
-	var places *placer // rarely needed
+
+	var places *placer // It is created on first use, because most calls find nothing to do.
 	for _, p := range t.Partitions {
 		if p.Change != nil || len(p.Replicas) >= want {
 			continue
@@ -108,55 +117,4 @@ func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (
 		}
 	}
 	return moves
-}
-
-func (r *round) setVoters(d *decision, op *controllerpb.SetVoters) *controllerpb.Command {
-	d.next = 1
-	item := &controllerpb.Item{}
-	d.ans.Items[0] = item
-	// If the image lists the leader itself as a non-voter, an earlier SetVoters command removed its vote. The cluster
-	// then uses the command already, so the release check is skipped. Otherwise a node that is down would keep its
-	// vote only because its release is unknown.
-	self := r.b.Node(r.c.cfg.NodeID)
-	usedBefore := self != nil && !self.Voter
-	// A leader that has started during an outage knows the releases of the absent nodes from their registrations.
-	supported := usedBefore || refuseOlderThan(r, transport.SetVotersVersion) == nil
-	if err := r.refuseOlder("changes of the metadata's voters"); err != nil && !supported {
-		item.Error = err.proto()
-		return nil
-	}
-	for _, id := range op.Nodes {
-		if r.b.Node(id) == nil {
-			item.Error = refuse(ErrUnknownNode, "node %d is not registered", id).proto()
-			return nil
-		}
-	}
-	if len(op.Nodes) == 0 {
-		item.Error = refuse(ErrInvalidRequest, "at least one node has to vote on the metadata").proto()
-		return nil
-	}
-	r.c.log.Info("the metadata's voters change", "nodes", op.Nodes)
-	cmd := &controllerpb.Command{Op: &controllerpb.Command_SetVoters{SetVoters: op}}
-	r.bytes += proto.Size(cmd)
-	return cmd
-}
-
-func applySetVoters(b *metadata.Builder, op *controllerpb.SetVoters) (refusal, damage error) {
-	for _, id := range op.Nodes {
-		if b.Node(id) == nil {
-			return fmt.Errorf("%w: node %d is not registered", errStale, id), nil
-		}
-	}
-	var changed []*metadata.Node
-	b.EachNode(func(n *metadata.Node) {
-		if votes := slices.Contains(op.Nodes, n.ID); votes != n.Voter {
-			next := *n
-			next.Voter = votes
-			changed = append(changed, &next)
-		}
-	})
-	for _, n := range changed {
-		b.PutNode(n)
-	}
-	return nil, nil
 }

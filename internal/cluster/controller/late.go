@@ -11,51 +11,51 @@ import (
 )
 
 // An attempt of a request may arrive after a later attempt was answered. The late attempt must change nothing.
-//   - A leader that has given that answer remembers it (lastAnswers).
-//   - Any later leader refuses the attempt, because it names an earlier term (outdated). A sender that still waits
-//     learns the term from the refusal, and tries again.
+//   - A leader that has given that answer remembers it (answerCache).
+//   - Any later leader rejects the attempt, because it names an earlier term (outdated). A sender that still waits
+//     learns the term from the rejection, and tries again.
 //   - Two attempts of a request are never decided in the same round (Controller.fill).
 
-// harmsLate reports whether a late attempt of the request could undo a later change.
-func (d *decision) harmsLate() bool { return !d.repeatable() || d.ask.GetRegisterNode() != nil }
+// harmfulIfLate reports whether a late attempt of the request could undo a later change.
+func (d *decision) harmfulIfLate() bool { return !d.repeatable() || d.ask.GetRegisterNode() != nil }
 
-// outdated reports whether an attempt must be refused by the leader of a term.
+// outdated reports whether an attempt must be rejected by the leader of a term.
 func (d *decision) outdated(term uint64) bool {
-	return d.term != 0 && d.term < term && d.harmsLate()
+	return d.term != 0 && d.term < term && d.harmfulIfLate()
 }
 
-// leadersTerm returns the term of a replica if the replica knows its leader, and otherwise 0.
-func leadersTerm(s multiraft.Status) uint64 {
+// termOfKnownLeader returns the term of a replica if the replica knows its leader, and otherwise 0.
+func termOfKnownLeader(s multiraft.Status) uint64 {
 	if s.LeaderNode < 0 {
 		return 0
 	}
 	return s.Term
 }
 
-// The bounds of lastAnswers: the number of answers, and their items and bytes together. The last
+// The bounds of answerCache: the number of answers, and their items and bytes together. The last
 // answer is always kept.
 const (
-	maxLastAnswers     = 512
-	maxLastAnswerItems = 50_000
-	maxLastAnswerBytes = 32 << 20
+	maxCachedAnswers = 512
+	maxCachedItems   = 50_000
+	maxCachedBytes   = 32 << 20
 )
 
-// lastAnswers has this node's answers to requests whose earlier attempts may still arrive, the oldest first. The
+// answerCache has this node's answers to requests whose earlier attempts may still arrive, the oldest first. The
 // image is not enough, because it records only the items that have changed something. A late attempt would decide the
 // other items again, and could delete a topic that was created after the answer.
-type lastAnswers []lastAnswer
+type answerCache []cachedAnswer
 
-type lastAnswer struct {
+type cachedAnswer struct {
 	request uuid.UUID
 	term    uint64 // the term that the answered attempt has named
 	answer  *controllerpb.Answer
 	bytes   int
 }
 
-// to returns the remembered answer to an attempt, or nil. An answer is not valid for an attempt that names a later
+// lookup returns the remembered answer to an attempt, or nil. An answer is not valid for an attempt that names a later
 // term: another leader may have carried the request out in between.
-func (l lastAnswers) to(d *decision) *controllerpb.Answer {
-	for _, a := range l {
+func (cache answerCache) lookup(d *decision) *controllerpb.Answer {
+	for _, a := range cache {
 		if a.request == d.id && d.term <= a.term {
 			return a.answer
 		}
@@ -64,18 +64,23 @@ func (l lastAnswers) to(d *decision) *controllerpb.Answer {
 }
 
 // add remembers the answer of a complete decision, if its request is a retry whose earlier attempts could do harm.
-func (l *lastAnswers) add(d *decision) {
-	if !d.again || !d.harmsLate() {
+func (cache *answerCache) add(d *decision) {
+	if !d.again || !d.harmfulIfLate() {
 		return
 	}
-	all := append(*l, lastAnswer{d.id, d.term, d.answer(), proto.Size(d.answer())})
-	items, bytes := 0, 0
+	all := append(*cache, cachedAnswer{request: d.id, term: d.term, answer: d.answer, bytes: proto.Size(d.answer)})
+
+	// Keep as many of the newest answers as fit into the bounds.
+	var items, bytes int
 	for i, a := range slices.Backward(all) {
-		items, bytes = items+len(a.answer.Items), bytes+a.bytes
-		if n := len(all) - i; n > maxLastAnswers || items > maxLastAnswerItems || n > 1 && bytes > maxLastAnswerBytes {
+		count := len(all) - i
+		items += len(a.answer.Items)
+		bytes += a.bytes
+		tooLarge := count > 1 && bytes > maxCachedBytes
+		if count > maxCachedAnswers || items > maxCachedItems || tooLarge {
 			all = slices.Delete(all, 0, i+1)
 			break
 		}
 	}
-	*l = all
+	*cache = all
 }

@@ -129,7 +129,7 @@ type forgetfulCaller struct {
 func (f *forgetfulCaller) Call(ctx context.Context, to int32, m uint16, b []byte) ([]byte, error) {
 	reply, err := f.Caller.Call(ctx, to, m, b)
 	var ans controllerpb.Answer
-	if len(f.lost) == 0 || unseal(magicCall, "call", reply, &ans) != nil || ans.Status != statusDone {
+	if len(f.lost) == 0 || decodeFrame(magicCall, "call", reply, &ans) != nil || ans.Status != statusDone {
 		return reply, err
 	}
 	f.lost[0]()

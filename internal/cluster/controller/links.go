@@ -14,7 +14,7 @@ import (
 )
 
 // LinkChange changes a link and its mirrors, completely or not at all. Each new value must have the
-// version after the present one, so a change that is late or repeated is refused.
+// version after the present one, so a change that is late or repeated is rejected.
 type LinkChange struct {
 	Name string
 	// Link, unless it is nil, replaces the link. ACLs that enter or leave Link.Copied are created in or deleted from
@@ -31,60 +31,86 @@ type LinkChange struct {
 // ChangeLink makes a change, and waits until this node's image has it. It may be called on any
 // node, after RequireVersion. The error matches ErrInvalidRequest if another change came first.
 func ChangeLink(ctx context.Context, c *Controller, change LinkChange) error {
-	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeLink{ChangeLink: linkJSON(&change)}}, 1)
+	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeLink{ChangeLink: encodeJSON(&change)}}, 1)
 	if err != nil {
 		return err
 	}
+
 	_, err = c.machine.Await(ctx, ans.Index)
 	return cmp.Or(fromProto(ans.Items[0].Error), err)
 }
 
-func changeLink(r *round, d *decision, text []byte) *controllerpb.Command {
+// changeLink decides a LinkChange, which text holds as JSON.
+func (r *round) changeLink(text []byte) (*controllerpb.Command, *Error) {
 	var change LinkChange
-	var refusal *Error
 	if err := json.Unmarshal(text, &change); err != nil {
-		refusal = refuse(ErrInvalidRequest, "%v", err)
-	} else {
-		refusal = cmp.Or(change.check(r.b), change.fits(r))
+		return nil, reject(ErrInvalidRequest, "%v", err)
 	}
-	if d.next, d.ans.Items[0] = 1, (&controllerpb.Item{Error: refusal.proto()}); refusal != nil {
-		return nil
+	if err := cmp.Or(change.check(r.builder), change.checkLimits(r)); err != nil {
+		return nil, err
 	}
+
 	r.bytes += len(text)
-	return &controllerpb.Command{Op: &controllerpb.Command_ChangeLink{ChangeLink: text}}
+	return &controllerpb.Command{Op: &controllerpb.Command_ChangeLink{ChangeLink: text}}, nil
 }
 
-// fits refuses a new link or new ACLs that would exceed the metadata limits.
-func (c *LinkChange) fits(r *round) *Error {
-	add, remove := c.acls(r.b)
-	if most := r.c.cfg.Limits.ACLs; len(add) > 0 && r.b.ACLs().Len()+len(add)-len(remove) > most {
-		return refuse(ErrPolicy, "a cluster takes at most %d ACLs", most)
+// checkLimits rejects a new link or new ACLs that would exceed the metadata limits.
+func (c *LinkChange) checkLimits(r *round) *Error {
+	add, remove := c.acls(r.builder)
+	aclsAfter := r.builder.ACLs().Len() + len(add) - len(remove)
+	if len(add) > 0 && aclsAfter > r.cfg.Limits.ACLs {
+		return reject(ErrPolicy, "a cluster takes at most %d ACLs", r.cfg.Limits.ACLs)
 	}
-	if len(add) > 0 || r.b.Link(c.Name) == nil {
+
+	if len(add) > 0 || r.builder.Link(c.Name) == nil {
 		return r.checkImageSize()
 	}
 	return nil
 }
 
 // check rejects a change with outdated versions, and the deletion of a link that still has mirrors.
-func (c *LinkChange) check(b *metadata.Builder) (refusal *Error) {
+func (c *LinkChange) check(b *metadata.Builder) *Error {
+	if !c.hasNextVersions(b) {
+		return reject(ErrInvalidRequest, "link %s or one of its topics has changed meanwhile", c.Name)
+	}
+	if c.Delete && hasMirrors(b, c.Name) {
+		return reject(ErrPolicy, "link %s still has mirrors: promote them, or pause the link and delete them", c.Name)
+	}
+	return nil
+}
+
+// hasNextVersions reports whether each new value has the version after the present one. A link or a mirror that does
+// not exist has version 0. A change without a new link needs an existing one.
+func (c *LinkChange) hasNextVersions(b *metadata.Builder) bool {
 	old := cmp.Or(b.Link(c.Name), &metadata.Link{})
-	stale := c.Link == nil && old.Version == 0 || c.Link != nil && c.Link.Version != old.Version+1
-	for id, m := range c.Mirrors {
+	if c.Link == nil && old.Version == 0 {
+		return false
+	}
+	if c.Link != nil && c.Link.Version != old.Version+1 {
+		return false
+	}
+
+	for id, mirror := range c.Mirrors {
 		t := b.TopicByID(id)
-		stale = stale || t == nil || m == nil || m.Version != cmp.Or(t.Mirror, &metadata.Mirror{}).Version+1
+		if t == nil || mirror == nil {
+			return false
+		}
+		oldMirror := cmp.Or(t.Mirror, &metadata.Mirror{})
+		if mirror.Version != oldMirror.Version+1 {
+			return false
+		}
 	}
-	if stale {
-		return refuse(ErrInvalidRequest, "link %s or one of its topics has changed meanwhile", c.Name)
-	}
-	if c.Delete {
-		b.EachTopic(func(t *metadata.Topic) {
-			if t.Mirror.ReadOnly() && t.Mirror.Link == c.Name {
-				refusal = refuse(ErrPolicy, "link %s still has mirrors: promote them, or pause the link and delete them", c.Name)
-			}
-		})
-	}
-	return refusal
+	return true
+}
+
+// hasMirrors reports whether a topic is a read-only mirror of the link.
+func hasMirrors(b *metadata.Builder, link string) (found bool) {
+	b.EachTopic(func(t *metadata.Topic) {
+		if t.Mirror.ReadOnly() && t.Mirror.Link == link {
+			found = true
+		}
+	})
+	return found
 }
 
 // acls returns what the change does to the cluster's ACLs.
@@ -92,6 +118,7 @@ func (c *LinkChange) acls(b *metadata.Builder) (add, remove []auth.ACL) {
 	if c.Link == nil {
 		return nil, nil
 	}
+
 	old := cmp.Or(b.Link(c.Name), &metadata.Link{})
 	for _, a := range old.Copied {
 		if _, stays := slices.BinarySearchFunc(c.Link.Copied, a, auth.ACL.Compare); !stays {
@@ -106,7 +133,7 @@ func (c *LinkChange) acls(b *metadata.Builder) (add, remove []auth.ACL) {
 	return add, remove
 }
 
-func applyChangeLink(b *metadata.Builder, text []byte) (refusal, damage error) {
+func applyChangeLink(b *metadata.Builder, text []byte) (rejection, corruption error) {
 	var c LinkChange
 	if err := json.Unmarshal(text, &c); err != nil {
 		return nil, err
@@ -114,6 +141,7 @@ func applyChangeLink(b *metadata.Builder, text []byte) (refusal, damage error) {
 	if err := c.check(b); err != nil {
 		return err, nil
 	}
+
 	if add, remove := c.acls(b); len(add)+len(remove) > 0 {
 		b.PutACLs(b.ACLs().With(add, remove))
 	}
@@ -127,21 +155,4 @@ func applyChangeLink(b *metadata.Builder, text []byte) (refusal, damage error) {
 		b.PutTopic(&t)
 	}
 	return nil, nil
-}
-
-// linkJSON encodes v as JSON, and returns no bytes for nil. Encoding can't fail, because v holds only strings and
-// numbers.
-func linkJSON[T any](v *T) (text []byte) {
-	if v != nil {
-		text, _ = json.Marshal(v)
-	}
-	return text
-}
-
-// fromLinkJSON undoes linkJSON.
-func fromLinkJSON(text []byte, v any) error {
-	if len(text) == 0 {
-		return nil
-	}
-	return json.Unmarshal(text, v)
 }

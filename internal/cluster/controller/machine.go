@@ -72,14 +72,14 @@ type StateMachine struct {
 
 	proposals struct {
 		sync.Mutex
-		seed    uint64
+		seed    uint64 // a random number; a proposal's id is seed + next
 		next    uint64
-		pending map[uint64]*proposal
+		pending map[uint64]*proposal // by id
 	}
 	watches watchers
 }
 
-// applied is a state: an image, and the last entry that was applied to it.
+// applied is an image, together with the index and term of the last entry that was applied to it.
 type applied struct {
 	index, term uint64
 	img         *metadata.Image
@@ -97,28 +97,40 @@ func NewStateMachine(cfg MachineConfig, index, term uint64, state []byte) (*Stat
 	if cfg.Clock == nil {
 		cfg.Clock = clock.System{}
 	}
-	s := &StateMachine{cfg: cfg}
-	s.proposals.pending = map[uint64]*proposal{}
+
 	var seed [8]byte
 	if _, err := io.ReadFull(rand.Reader, seed[:]); err != nil {
 		return nil, fmt.Errorf("random numbers: %w", err)
 	}
-	s.proposals.seed = binary.BigEndian.Uint64(seed[:])
-	img := metadata.Empty()
-	if index != 0 || len(state) != 0 {
-		var err error
-		if img, err = DecodeImage(state); err != nil {
-			return nil, err
-		}
-		if img.Index > index {
-			return nil, &CorruptError{What: "image", Index: index,
-				Reason: fmt.Sprintf("the checkpoint's image is of index %d, later than the checkpoint", img.Index)}
-		}
+	img, err := checkpointImage(index, state)
+	if err != nil {
+		return nil, err
 	}
+
+	s := &StateMachine{cfg: cfg}
+	s.proposals.pending = map[uint64]*proposal{}
+	s.proposals.seed = binary.BigEndian.Uint64(seed[:])
 	s.size.Store(int64(len(state)))
 	s.checkpointed.Store(index)
 	s.state.Store(&applied{index: index, term: term, img: img})
 	return s, nil
+}
+
+// checkpointImage decodes the state of the checkpoint at index. A replica without a checkpoint gets the empty image.
+func checkpointImage(index uint64, state []byte) (*metadata.Image, error) {
+	if index == 0 && len(state) == 0 {
+		return metadata.Empty(), nil
+	}
+
+	img, err := DecodeImage(state)
+	if err != nil {
+		return nil, err
+	}
+	if img.Index > index {
+		reason := fmt.Sprintf("the checkpoint's image is of index %d, later than the checkpoint", img.Index)
+		return nil, &CorruptError{What: "image", Index: index, Reason: reason}
+	}
+	return img, nil
 }
 
 // Bind sets where checkpoints are stored. Until then there are none.
@@ -143,7 +155,7 @@ type proposal struct {
 }
 
 // newProposal returns a proposal of batch. done is called with nil if the batch was applied, with
-// an error that matches errStale or an *Error if it was refused when it was applied, and otherwise
+// an error that matches errStale or an *Error if it was rejected when it was applied, and otherwise
 // with multiraft's error.
 func (s *StateMachine) newProposal(batch *controllerpb.Batch, done func(error)) (*proposal, error) {
 	p := &proposal{machine: s, done: done}
@@ -151,11 +163,15 @@ func (s *StateMachine) newProposal(batch *controllerpb.Batch, done func(error)) 
 	s.proposals.next++
 	p.id = s.proposals.seed + s.proposals.next
 	s.proposals.Unlock()
+
 	batch.Proposal = p.id
-	var err error
-	if p.data, err = seal(magicBatch, batch); err != nil {
+	data, err := encodeFrame(magicBatch, batch)
+	if err != nil {
 		return nil, err
 	}
+	p.data = data
+
+	// Apply finds the proposal by the id in the batch, and stores the outcome in it.
 	s.proposals.Lock()
 	s.proposals.pending[p.id] = p
 	s.proposals.Unlock()
@@ -174,14 +190,15 @@ func (p *proposal) Done(err error) {
 		err = p.outcome
 	}
 	s.proposals.Unlock()
+
 	p.done(err)
 }
 
-// errForeign refuses proposals that do not come from the controller.
+// errForeign rejects proposals that do not come from the controller.
 var errForeign = errors.New("the metadata group takes proposals of its controller only")
 
 // Prepare implements multiraft.StateMachine. It keeps no state, so that Abort has nothing to undo:
-// the controller has decided the batch, and replicas refuse it if their state is not the one that
+// the controller has decided the batch, and replicas reject it if their state is not the one that
 // it was decided for (Batch.base_index).
 func (s *StateMachine) Prepare(_ uint64, props []multiraft.Proposal, _ int) (data []byte, bound []multiraft.Proposal, taken int) {
 	for i, p := range props {
@@ -207,6 +224,7 @@ func (s *StateMachine) Apply(entries []raftpb.Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
 	st := s.state.Load()
 	b := metadata.NewBuilder(st.img)
 	next := &applied{index: st.index, term: st.term}
@@ -222,33 +240,39 @@ func (s *StateMachine) Apply(entries []raftpb.Entry) error {
 			s.sinceBytes.Add(int64(len(e.Data)))
 			s.size.Add(int64(len(e.Data)))
 		}
-		next.index, next.term = e.Index, e.Term
+		next.index = e.Index
+		next.term = e.Term
 	}
+
 	next.img = b.Build()
 	s.publish(next)
 	s.checkpointIfDue()
 	return nil
 }
 
+// applyEntry applies the batch in e to b. If this node has proposed the batch, it stores the outcome in the proposal.
+// An error means that the replica must stop.
 func (s *StateMachine) applyEntry(b *metadata.Builder, e *raftpb.Entry) error {
 	var batch controllerpb.Batch
-	if err := unseal(magicBatch, "command", e.Data, &batch); err != nil {
+	if err := decodeFrame(magicBatch, "command", e.Data, &batch); err != nil {
 		var ce *CorruptError
 		if errors.As(err, &ce) {
 			ce.Index = e.Index
 		}
 		return err
 	}
-	refusal, damage := applyBatch(b, e.Index, &batch)
-	if damage != nil {
-		return damage
+
+	rejection, corruption := applyBatch(b, e.Index, &batch)
+	if corruption != nil {
+		return corruption
 	}
-	if refusal != nil {
-		s.cfg.Logger.Debug("metadata command refused", "index", e.Index, "term", e.Term, "reason", refusal)
+	if rejection != nil {
+		s.cfg.Logger.Debug("metadata command refused", "index", e.Index, "term", e.Term, "reason", rejection)
 	}
+
 	s.proposals.Lock()
 	if p := s.proposals.pending[batch.Proposal]; p != nil {
-		p.outcome = refusal
+		p.outcome = rejection
 	}
 	s.proposals.Unlock()
 	return nil
@@ -277,13 +301,16 @@ func (s *StateMachine) encoded(img *metadata.Image) ([]byte, error) {
 	if s.encode.img == img {
 		return s.encode.bytes, nil
 	}
+
 	before := s.size.Load()
 	b, err := EncodeImage(img)
 	if err != nil {
 		return nil, err
 	}
+
 	s.size.Add(int64(len(b)) - before)
-	s.encode.img, s.encode.bytes = img, b
+	s.encode.img = img
+	s.encode.bytes = b
 	return b, nil
 }
 
@@ -293,7 +320,7 @@ func (s *StateMachine) exceeds(limit int) bool {
 	if s.size.Load() <= int64(limit) {
 		return false
 	}
-	b, _ := s.encoded(s.Image()) // CheckpointNow reports an error
+	b, _ := s.encoded(s.Image()) // CheckpointNow logs the error if the image can't be encoded.
 	return len(b) > limit
 }
 
@@ -310,10 +337,13 @@ func (s *StateMachine) Install(snap raftpb.Snapshot) error {
 	if err != nil {
 		return err
 	}
+
 	old := s.state.Load()
 	if snap.Metadata.Index < old.index || img.Index < old.img.Index {
-		return &CorruptError{What: "image", Index: snap.Metadata.Index, Reason: fmt.Sprintf("the snapshot is older than the state, which is at %d", old.index)}
+		reason := fmt.Sprintf("the snapshot is older than the state, which is at %d", old.index)
+		return &CorruptError{What: "image", Index: snap.Metadata.Index, Reason: reason}
 	}
+
 	img.Users = img.Users.Succeeding(old.img.Users)
 	s.checkpointed.Store(snap.Metadata.Index)
 	s.sinceBytes.Store(0)
@@ -329,29 +359,38 @@ func (s *StateMachine) Receive(transport.Envelope, multiraft.Peer) {}
 func (s *StateMachine) Close() error { return nil }
 
 func (s *StateMachine) checkpointIfDue() {
-	entries, bytes := s.state.Load().index-s.checkpointed.Load(), s.sinceBytes.Load()
-	if int64(entries) < int64(s.cfg.CheckpointEntries) && bytes < int64(s.cfg.CheckpointBytes) {
-		return
+	if s.checkpointDue() {
+		s.CheckpointNow()
 	}
-	if int64(entries) < int64(s.cfg.CheckpointEntries) {
-		s.encode.Lock()
-		size := len(s.encode.bytes)
-		s.encode.Unlock()
-		if bytes < 2*int64(size) {
-			return
-		}
+}
+
+// checkpointDue reports whether the entries since the last checkpoint have reached a threshold of MachineConfig.
+func (s *StateMachine) checkpointDue() bool {
+	entries := s.state.Load().index - s.checkpointed.Load()
+	bytes := s.sinceBytes.Load()
+	if int64(entries) >= int64(s.cfg.CheckpointEntries) {
+		return true
 	}
-	s.CheckpointNow()
+	if bytes < int64(s.cfg.CheckpointBytes) {
+		return false
+	}
+
+	s.encode.Lock()
+	imageBytes := len(s.encode.bytes)
+	s.encode.Unlock()
+	return bytes >= 2*int64(imageBytes)
 }
 
 // CheckpointNow stores a checkpoint of the applied state, unless nothing was applied since the last
 // one. The node calls it before it stops, and when the write-ahead log needs a checkpoint of this
 // group to free space.
 func (s *StateMachine) CheckpointNow() {
-	c, st := s.checkpoints.Load(), s.state.Load()
-	if c == nil || st.index <= s.checkpointed.Load() {
+	checkpointer := s.checkpoints.Load()
+	st := s.state.Load()
+	if checkpointer == nil || st.index <= s.checkpointed.Load() {
 		return
 	}
+
 	s.checkpointed.Store(st.index)
 	s.sinceBytes.Store(0)
 	data, err := s.encoded(st.img)
@@ -359,7 +398,7 @@ func (s *StateMachine) CheckpointNow() {
 		s.cfg.Logger.Error("metadata checkpoint failed", "index", st.index, "error", err)
 		return
 	}
-	(*c).Checkpoint(st.index, st.term, data)
+	(*checkpointer).Checkpoint(st.index, st.term, data)
 }
 
 // Save waits until the current image or a later one is durably checkpointed, and returns the index of that image.
@@ -371,17 +410,18 @@ func (s *StateMachine) Save(ctx context.Context) (index uint64, err error) {
 		if err != nil {
 			return 0, err
 		}
+
 		done := make(chan error, 1)
 		(*s.checkpoints.Load()).CheckpointSynced(st.index, st.term, data, func(err error) { done <- err })
-		err, late := clock.Recv(s.cfg.Clock, ctx, done)
+		checkpointErr, ctxErr := clock.Recv(s.cfg.Clock, ctx, done)
 		switch {
-		case late != nil:
-			return 0, late
-		case err == nil:
+		case ctxErr != nil:
+			return 0, ctxErr
+		case checkpointErr == nil:
 			return st.img.Index, nil
 		case s.state.Load() == st:
-			return 0, err
+			return 0, checkpointErr
 		}
-		// A later checkpoint or a snapshot may have overtaken this one.
+		// The state has advanced, so a later checkpoint or a snapshot may have overtaken this one. Try again.
 	}
 }

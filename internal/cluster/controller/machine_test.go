@@ -37,7 +37,7 @@ func entry(t testing.TB, index, term uint64, batch *controllerpb.Batch) raftpb.E
 	e := raftpb.Entry{Index: index, Term: term}
 	if batch != nil {
 		var err error
-		if e.Data, err = seal(magicBatch, batch); err != nil {
+		if e.Data, err = encodeFrame(magicBatch, batch); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -461,8 +461,8 @@ func TestTenThousandTopicsStayCheap(t *testing.T) {
 func FuzzApplyCommand(f *testing.F) {
 	for seed := range uint64(3) {
 		for _, e := range randomLog(f, seed, 30) {
-			if len(e.Data) > frameHead {
-				f.Add(e.Data[frameHead:])
+			if len(e.Data) > frameHeaderBytes {
+				f.Add(e.Data[frameHeaderBytes:])
 			}
 		}
 	}
@@ -472,7 +472,7 @@ func FuzzApplyCommand(f *testing.F) {
 		var batch controllerpb.Batch
 		data := append([]byte(magicBatch+"\x00\x00\x00\x00"), body...)
 		putCRC(data)
-		if unseal(magicBatch, "command", data, &batch) == nil {
+		if decodeFrame(magicBatch, "command", data, &batch) == nil {
 			batch.BaseIndex = img.Index
 			data = entry(t, 2, 1, &batch).Data
 		}
@@ -511,7 +511,7 @@ func FuzzDecodeImage(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add(data[frameHead:])
+	f.Add(data[frameHeaderBytes:])
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		data := append([]byte(magicImage+"\x00\x00\x00\x00"), body...)

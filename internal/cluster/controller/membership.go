@@ -5,8 +5,6 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/config"
 )
 
 // Reassignment says which nodes should hold a partition.
@@ -28,27 +26,31 @@ type ReassignResult struct {
 }
 
 // Reassign starts to move partitions to other nodes, or cancels moves. Each partition is decided independently. It
-// does not wait for the moves: in the image, partitions that are moving have a Change. keepFactor refuses changes of
+// does not wait for the moves: in the image, partitions that are moving have a Change. keepFactor rejects changes of
 // the number of replicas. It may be called on any node.
 func (c *Controller) Reassign(ctx context.Context, all []Reassignment, keepFactor bool) []ReassignResult {
 	return reassign(ctx, all, keepFactor, c.ask)
 }
 
+// askFunc sends a request with the given number of items to the leader, as Controller.ask does.
+type askFunc func(ctx context.Context, a *controllerpb.Ask, items int) (*controllerpb.Answer, error)
+
 // reassign implements Reassign, and sends the request through the function ask.
-func reassign(ctx context.Context, all []Reassignment, keepFactor bool,
-	ask func(context.Context, *controllerpb.Ask, int) (*controllerpb.Answer, error)) []ReassignResult {
+func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask askFunc) []ReassignResult {
 	moves := &controllerpb.AskReassign{KeepReplicationFactor: keepFactor}
 	for _, r := range all {
-		moves.Partitions = append(moves.Partitions, &controllerpb.AskReassign_Partition{Topic: r.Topic, Partition: r.Partition,
-			Nodes: r.Nodes, Cancel: r.Cancel})
+		move := &controllerpb.AskReassign_Partition{Topic: r.Topic, Partition: r.Partition, Nodes: r.Nodes, Cancel: r.Cancel}
+		moves.Partitions = append(moves.Partitions, move)
 	}
 	ans, err := ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Reassign{Reassign: moves}}, len(all))
+
 	out := make([]ReassignResult, len(all))
 	for i := range out {
-		out[i].Err = err
-		if err == nil {
-			out[i] = ReassignResult{Index: ans.Index, Err: fromProto(ans.Items[i].Error)}
+		if err != nil {
+			out[i].Err = err
+			continue
 		}
+		out[i] = ReassignResult{Index: ans.Index, Err: fromProto(ans.Items[i].Error)}
 	}
 	return out
 }
@@ -60,37 +62,28 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool,
 // an intact leader of the Raft group since the replica was fenced; leaders of earlier releases do not support that
 // confirmation.
 func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
-	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: &controllerpb.AskReplace{Group: group,
-		Replica: replica, Confirmed: confirmed}}})
+	ask := &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: confirmed}
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: ask}})
 }
 
 // EndChange reports that the change of a partition's replicas is complete: its Raft group has exactly these voters,
 // and no other members. number identifies the change (metadata.Change.Number). If the partition has another change by
 // now, even one with the same target, nothing is done. It may be called on any node.
 func (c *Controller) EndChange(ctx context.Context, group, number uint64, voters []uint64) error {
-	voters = slices.Sorted(slices.Values(voters))
-	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_EndChange{EndChange: &controllerpb.EndChange{Group: group, Voters: voters, Number: number}}})
+	ask := &controllerpb.EndChange{Group: group, Voters: slices.Sorted(slices.Values(voters)), Number: number}
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_EndChange{EndChange: ask}})
 }
 
-// RemoveNode removes a node from the cluster permanently. The cluster refuses its data directory
+// RemoveNode removes a node from the cluster permanently. The cluster rejects its data directory
 // from then on, and if the node voted on the metadata, another one gets its vote if possible. The
 // error matches ErrNodeInUse while the node is running or holds partitions, and ErrUnknownNode if
 // it is not registered. It may be called on any node.
 func (c *Controller) RemoveNode(ctx context.Context, node int32) error {
-	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RemoveNode{RemoveNode: &controllerpb.AskRemoveNode{Node: node}}})
+	ask := &controllerpb.AskRemoveNode{Node: node}
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_RemoveNode{RemoveNode: ask}})
 }
 
-// checkClusterSize rejects a new node if the cluster has reached the largest supported size.
-func (r *round) checkClusterSize(joining int32) *Error {
-	nodes := 0
-	r.b.EachNode(func(*metadata.Node) { nodes++ })
-	if nodes < config.MaxNodes {
-		return nil
-	}
-	return refuse(ErrPolicy, "node %d can't join: the cluster has %d nodes, and supports at most %d. "+
-		"Remove a node first (chronik cluster drain, then chronik cluster remove), or use larger nodes", joining, nodes, config.MaxNodes)
-}
-
+// askOne sends a request with one item to the leader, and returns the error of the request or of the item.
 func (c *Controller) askOne(ctx context.Context, a *controllerpb.Ask) error {
 	ans, err := c.ask(ctx, a, 1)
 	if err != nil {

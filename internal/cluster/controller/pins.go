@@ -20,7 +20,7 @@ type pins struct {
 // pin makes the balancer keep a topic's assignment, unless the request is a dry run.
 func (r *round) pin(d *decision, topic uuid.UUID) {
 	if !d.ask.ValidateOnly {
-		r.c.pins.add(topic, r.c.cfg.Clock.Now().Add(r.c.cfg.ManualMovePause))
+		r.controller.pins.add(topic, r.cfg.Clock.Now().Add(r.cfg.ManualMovePause))
 	}
 }
 

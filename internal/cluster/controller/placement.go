@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"hash/fnv"
 	"maps"
 	"slices"
@@ -15,108 +16,127 @@ import (
 // placer is a round's view of the nodes. It places new replicas, and counts those that the round has decided.
 type placer struct {
 	*placement.Placer
-	nodes []*spot // by node id
-	live  int
+	nodes []*nodeInfo // in order of node id
+	live  int         // the number of reachable nodes
 }
 
-// spot has the facts about a node that requests are checked against.
-type spot struct {
+// nodeInfo has the facts about a node that requests are checked against.
+type nodeInfo struct {
 	memory
-	id     int32
-	live   bool // the node is reachable
-	drains bool
+	id       int32
+	live     bool // the node is reachable
+	draining bool
 }
 
+// placer returns the round's placer, and creates it if there is none.
 func (r *round) placer() *placer {
-	if r.places != nil {
-		return r.places
+	if r.cachedPlacer != nil {
+		return r.cachedPlacer
 	}
 
-	registered := map[int32]*metadata.Node{}
-	r.b.EachNode(func(n *metadata.Node) { registered[n.ID] = n })
+	registered := r.nodesByID()
 	ids := slices.Sorted(maps.Keys(registered))
 	live := ids
-	if r.c.cfg.Live != nil {
-		live = r.c.cfg.Live()
+	if r.cfg.Live != nil {
+		live = r.cfg.Live()
 	}
 	avoided := metadata.Avoided(metadata.ListenerGaps(registered))
-	use := r.c.lastUsage()
+	use := r.controller.lastUsage()
 
 	p := &placer{}
 	var nodes []placement.Node
 	for _, id := range ids {
-		degraded := r.c.cfg.Degraded != nil && r.c.cfg.Degraded(id)
-		n := r.c.capacityOf(registered[id], use)
+		degraded := r.cfg.Degraded != nil && r.cfg.Degraded(id)
+		n := r.controller.capacityOf(registered[id], use)
 		n.Up = slices.Contains(live, id)
-		n.Leaving = Drains(r.b.BrokerConfigs(id))
+		n.Leaving = Drains(r.builder.BrokerConfigs(id))
 		n.Avoided = degraded || slices.Contains(avoided, id)
 
 		nodes = append(nodes, n)
-		p.nodes = append(p.nodes, &spot{memory: memory{n.ReplicaCapacity, n.MostReplicas}, id: id, live: n.Up, drains: n.Leaving})
+		p.nodes = append(p.nodes, &nodeInfo{
+			memory:   memory{replicaCapacity: n.ReplicaCapacity, mostReplicas: n.MostReplicas},
+			id:       id,
+			live:     n.Up,
+			draining: n.Leaving,
+		})
 	}
 	p.live = p.liveOf(ids)
 
 	p.Placer = placement.NewPlacer(nodes)
 	for _, id := range ids {
-		load := r.b.Load(id)
+		load := r.builder.Load(id)
 		p.Count(id, load.Replicas, load.Leaders)
 	}
-	r.places = p
+	r.cachedPlacer = p
 	return p
 }
 
-func (p *placer) spot(id int32) *spot {
-	i, ok := slices.BinarySearchFunc(p.nodes, id, func(s *spot, id int32) int { return int(s.id) - int(id) })
+// node returns a registered node, or nil.
+func (p *placer) node(id int32) *nodeInfo {
+	i, ok := slices.BinarySearchFunc(p.nodes, id, func(n *nodeInfo, id int32) int { return cmp.Compare(n.id, id) })
 	if !ok {
 		return nil
 	}
 	return p.nodes[i]
 }
 
+// isLive reports whether a node is registered and reachable.
+func (p *placer) isLive(id int32) bool {
+	n := p.node(id)
+	return n != nil && n.live
+}
+
 // liveOf returns how many of the nodes can be reached.
 func (p *placer) liveOf(nodes []int32) (n int) {
 	for _, id := range nodes {
-		if s := p.spot(id); s != nil && s.live {
+		if p.isLive(id) {
 			n++
 		}
 	}
 	return n
 }
 
-// nearlyFull is the percentage of a node's replica capacity above which a warning is logged.
-const nearlyFull = 80
+// nearlyFullPercent is the percentage of a node's replica capacity above which a warning is logged.
+const nearlyFullPercent = 80
 
-// checkCapacity refuses new partitions of a topic, which the placer has counted already, if a node lacks the
+// checkCapacity rejects new partitions of a topic, which the placer has counted already, if a node lacks the
 // memory for their replicas. The topics that consumer groups and transactions need are always created.
-func (r *round) checkCapacity(topic string, ps []*controllerpb.Placement) *Error {
+func (r *round) checkCapacity(topic string, placements []*controllerpb.Placement) *Error {
 	if metadata.IsInternal(topic) {
 		return nil
 	}
 
-	added := map[int32]int{}
-	for _, part := range ps {
-		for _, node := range part.Nodes {
-			added[node]++
+	addedTo := map[int32]int{}
+	for _, p := range placements {
+		for _, node := range p.Nodes {
+			addedTo[node]++
 		}
 	}
-	for _, s := range r.placer().nodes {
-		n := added[s.id]
-		most := s.replicaCapacity
-		if n == 0 || most == 0 {
+
+	placer := r.placer()
+	for _, node := range placer.nodes {
+		added := addedTo[node.id]
+		capacity := node.replicaCapacity
+		if added == 0 || capacity == 0 {
 			continue
 		}
 
-		replicas, _ := r.placer().Load(s.id)
-		if replicas > most {
-			err := refuse(ErrPolicy,
+		after, _ := placer.Load(node.id)
+		before := after - added
+		if after > capacity {
+			// Stop counting the rejected replicas. Those of earlier topics in the request still count.
+			placer.count(placements, -1)
+			return reject(ErrPolicy,
 				"topic %q: node %d has %d replicas of partitions and memory for %d, and would get %d more: add nodes, give "+
-					"them more memory (--memory-limit), or delete topics", topic, s.id, replicas-n, most, n)
-			r.placer().count(ps, -1) // these replicas are refused; replicas of earlier topics in the request still count
-			return err
+					"them more memory (--memory-limit), or delete topics", topic, node.id, before, capacity, added)
 		}
-		if mark := most/100*nearlyFull + most%100*nearlyFull/100; replicas > mark && replicas-n <= mark {
-			r.c.log.Warn("a node will soon have no memory for more partitions: add nodes, or give them more memory (--memory-limit)",
-				"node", s.id, "replicas", replicas, "most", most)
+
+		// This is capacity * nearlyFullPercent / 100, in a form that can't overflow.
+		threshold := capacity/100*nearlyFullPercent + capacity%100*nearlyFullPercent/100
+		if before <= threshold && after > threshold {
+			r.controller.log.Warn(
+				"a node will soon have no memory for more partitions: add nodes, or give them more memory (--memory-limit)",
+				"node", node.id, "replicas", after, "most", capacity)
 		}
 	}
 	return nil
@@ -125,7 +145,7 @@ func (r *round) checkCapacity(topic string, ps []*controllerpb.Placement) *Error
 // count adds n to the replica count of a node for each replica in ps. n is 1, or -1 to undo this.
 func (p *placer) count(ps []*controllerpb.Placement, n int) {
 	for _, part := range ps {
-		p.Count(part.Nodes[0], 0, n)
+		p.Count(part.Nodes[0], 0, n) // The first node is the preferred leader.
 		for _, node := range part.Nodes {
 			p.Count(node, n, 0)
 		}
@@ -138,12 +158,15 @@ func (p *placer) count(ps []*controllerpb.Placement, n int) {
 func (p *placer) spread(request uuid.UUID, topic string, first, n, factor int) ([]*controllerpb.Placement, *Error) {
 	switch {
 	case factor < 1:
-		return nil, refuse(ErrInvalidReplicationFactor, "topic %q: replication factor %d; at least 1 is needed, or -1 for the default", topic, factor)
+		return nil, reject(ErrInvalidReplicationFactor,
+			"topic %q: replication factor %d; at least 1 is needed, or -1 for the default", topic, factor)
 	case factor > len(p.nodes):
-		return nil, refuse(ErrInvalidReplicationFactor, "topic %q: replication factor %d is larger than the number of brokers, %d", topic, factor, len(p.nodes))
-	case p.live < factor/2+1:
-		return nil, refuse(ErrInvalidReplicationFactor, "topic %q: replication factor %d needs %d live brokers, there are %d of %d",
-			topic, factor, factor/2+1, p.live, len(p.nodes))
+		return nil, reject(ErrInvalidReplicationFactor,
+			"topic %q: replication factor %d is larger than the number of brokers, %d", topic, factor, len(p.nodes))
+	case p.live < majority(factor):
+		return nil, reject(ErrInvalidReplicationFactor,
+			"topic %q: replication factor %d needs %d live brokers, there are %d of %d",
+			topic, factor, majority(factor), p.live, len(p.nodes))
 	}
 
 	// Ties between nodes are broken by a rotation whose start is drawn from the request and the topic.

@@ -29,8 +29,8 @@ type policyChange struct {
 	Delete bool
 }
 
-// SetPolicy creates the policy of a prefix, or replaces it. It returns once this node's image has the change, and may be
-// called on any node. The error matches ErrOlderNode while the cluster may have a node that would ignore the policy.
+// SetPolicy creates the policy of a prefix, or replaces it. It returns once this node's image has the change, and may
+// be called on any node. The error matches ErrOlderNode while the cluster may have a node that would ignore the policy.
 func (c *Controller) SetPolicy(ctx context.Context, p policy.Policy, validateOnly bool) error {
 	return c.changePolicy(ctx, policyChange{Policy: p}, validateOnly)
 }
@@ -44,12 +44,12 @@ func (c *Controller) DeletePolicy(ctx context.Context, prefix string, validateOn
 func (c *Controller) changePolicy(ctx context.Context, change policyChange, validateOnly bool) error {
 	// The leader repeats this check, but may itself be too old to understand the request.
 	if img := c.machine.Image(); img.MinVersion < transport.PoliciesVersion {
-		if err := c.cfg.refuseBelow(transport.PoliciesVersion, slices.Collect(maps.Values(img.Nodes))); err != nil {
+		if err := c.cfg.checkVersions(transport.PoliciesVersion, slices.Collect(maps.Values(img.Nodes))); err != nil {
 			return err
 		}
 	}
 
-	what := &controllerpb.Ask_ChangePolicy{ChangePolicy: linkJSON(&change)}
+	what := &controllerpb.Ask_ChangePolicy{ChangePolicy: encodeJSON(&change)}
 	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, 1)
 	if err != nil {
 		return err
@@ -59,10 +59,10 @@ func (c *Controller) changePolicy(ctx context.Context, change policyChange, vali
 	return cmp.Or(fromProto(ans.Items[0].Error), err)
 }
 
-func (r *round) changePolicy(d *decision, text []byte, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) changePolicy(d *decision, text []byte, marks itemMarks) *controllerpb.Command {
 	var cmd *controllerpb.Command
-	r.each(d, mark, done, func(_ int, already bool) (*controllerpb.Item, int, *Error) {
-		if already {
+	r.decideItems(d, marks, func(_ int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone {
 			return nil, 0, nil
 		}
 		if err := r.checkPolicyChange(text); err != nil {
@@ -78,25 +78,25 @@ func (r *round) changePolicy(d *decision, text []byte, mark metadata.RequestMark
 func (r *round) checkPolicyChange(text []byte) *Error {
 	var change policyChange
 	if err := json.Unmarshal(text, &change); err != nil {
-		return refuse(ErrInvalidRequest, "%v", err)
+		return reject(ErrInvalidRequest, "%v", err)
 	}
 	if err := change.Policy.Check(); err != nil {
-		return refuse(ErrInvalidRequest, "%v", err)
+		return reject(ErrInvalidRequest, "%v", err)
 	}
 
-	_, exists := r.b.Policies().Get(change.Policy.Prefix)
+	_, exists := r.builder.Policies().Get(change.Policy.Prefix)
 	switch {
 	case exists:
 		return nil // A full image must not keep an operator from relaxing a policy.
 	case change.Delete:
-		return refuse(ErrInvalidRequest, "there is no policy for the prefix %q", change.Policy.Prefix)
-	case r.b.Policies().Len() >= maxPolicies:
-		return refuse(ErrPolicy, "a cluster takes at most %d topic policies", maxPolicies)
+		return reject(ErrInvalidRequest, "there is no policy for the prefix %q", change.Policy.Prefix)
+	case r.builder.Policies().Len() >= maxPolicies:
+		return reject(ErrPolicy, "a cluster takes at most %d topic policies", maxPolicies)
 	}
-	return cmp.Or(refuseOlderThan(r, transport.PoliciesVersion), r.checkImageSize())
+	return cmp.Or(r.checkPeerVersion(transport.PoliciesVersion), r.checkImageSize())
 }
 
-func applyChangePolicy(b *metadata.Builder, text []byte) (damage error) {
+func applyChangePolicy(b *metadata.Builder, text []byte) (corruption error) {
 	var change policyChange
 	if err := json.Unmarshal(text, &change); err != nil {
 		return err
@@ -123,12 +123,12 @@ func policiesJSON(policies *policy.Set) []byte {
 	if policies.Len() == 0 {
 		return nil
 	}
-	return linkJSON(new(policies.All()))
+	return encodeJSON(new(policies.All()))
 }
 
 func policiesFromProto(img *metadata.Image, in *controllerpb.Image) error {
 	var all []policy.Policy
-	if err := fromLinkJSON(in.Policies, &all); err != nil {
+	if err := decodeJSON(in.Policies, &all); err != nil {
 		return err
 	}
 
@@ -136,18 +136,18 @@ func policiesFromProto(img *metadata.Image, in *controllerpb.Image) error {
 	return nil
 }
 
-// violates returns the refusal for a violation, or nil for none.
-func violates(v *policy.Violation) *Error {
+// rejectViolation returns the rejection for a violation, or nil for none.
+func rejectViolation(v *policy.Violation) *Error {
 	if v == nil {
 		return nil
 	}
-	return refuse(ErrPolicy, "%v", v)
+	return reject(ErrPolicy, "%v", v)
 }
 
 // policies returns the review of the request that is being decided.
 func (r *round) policies() *policy.Review {
 	if r.review == nil {
-		r.review = r.c.policies.Ledger(r.b, r.c.cfg.StaticConfigs).Review()
+		r.review = r.controller.policies.Ledger(r.builder, r.cfg.StaticConfigs).Review()
 	}
 	return r.review
 }
@@ -157,63 +157,66 @@ func isCopy(t *controllerpb.AskCreateTopics_Topic) bool { return t.Origin != nil
 
 // withPolicyDefaults returns the request for a topic with the defaults of its policy filled in.
 func (r *round) withPolicyDefaults(asked *controllerpb.AskCreateTopics_Topic) *controllerpb.AskCreateTopics_Topic {
-	policies := r.b.Policies()
+	policies := r.builder.Policies()
 	if _, governed := policies.For(asked.Name); !governed || isCopy(asked) {
 		return asked
 	}
 
 	t := proto.CloneOf(asked)
 	t.Configs = configsProto(policies.WithDefaults(t.Name, configsFromProto(t.Configs)))
-	if t.ReplicationFactor == -1 && len(t.Assignments) == 0 {
-		_, factor := r.c.cfg.Defaults()
+	if t.ReplicationFactor == useDefault && len(t.Assignments) == 0 {
+		_, factor := r.cfg.Defaults()
 		t.ReplicationFactor = int32(policies.DefaultReplicationFactor(t.Name, int(factor)))
 	}
 	return t
 }
 
-// checkNewTopic returns nil if the policies allow a topic with this many partitions and replicas.
-func (r *round) checkNewTopic(t *controllerpb.AskCreateTopics_Topic, partitions, replicas int) *Error {
+// reviewNewTopic returns nil if the policies allow a topic with this many partitions and replicas.
+func (r *round) reviewNewTopic(t *controllerpb.AskCreateTopics_Topic, partitions, replicas int) *Error {
 	if isCopy(t) {
 		return nil
 	}
-	return violates(r.policies().Check(policy.Topic{Name: t.Name, Partitions: partitions, Replicas: replicas, Configs: configsFromProto(t.Configs)}))
+
+	topic := policy.Topic{Name: t.Name, Partitions: partitions, Replicas: replicas, Configs: configsFromProto(t.Configs)}
+	return rejectViolation(r.policies().Check(topic))
 }
 
-// grown returns a topic as it would be with more partitions, which get the replication factor of the first.
-func grown(t *metadata.Topic, partitions int32) policy.Topic {
+// withPartitionCount returns a topic as it would be with more partitions, which get the replication factor of the
+// first.
+func withPartitionCount(t *metadata.Topic, partitions int32) policy.Topic {
 	return policy.Topic{Name: t.Name, Partitions: int(partitions), Replicas: len(t.Partitions[0].Target()), Configs: t.Configs}
 }
 
 // reviewConfigs returns nil if the policies allow a change of configs, and then counts it as made. u is its result.
 func (r *round) reviewConfigs(ch *controllerpb.AskAlterConfigs_Change, u *controllerpb.ConfigUpdate) *Error {
-	if r.b.Policies().Len() == 0 || ch.ForLink {
+	if r.builder.Policies().Len() == 0 || ch.ForLink {
 		return nil
 	}
 
 	switch ResourceType(ch.Type) {
 	case ResourceTopic:
-		t := r.b.Topic(ch.Resource).ForPolicy()
-		t.Configs = updated(t.Configs, u)
+		t := r.builder.Topic(ch.Resource).ForPolicy()
+		t.Configs = updatedConfigs(t.Configs, u)
 		if violation := r.policies().Check(t); violation != nil {
-			return violates(violation)
+			return rejectViolation(violation)
 		}
 		r.policies().Accept(t)
 	case ResourceBroker:
-		configs := updated(r.b.BrokerConfigs(u.Node), u)
+		configs := updatedConfigs(r.builder.BrokerConfigs(u.Node), u)
 		if violation := r.policies().CheckBroker(u.Node, configs); violation != nil {
-			return violates(violation)
+			return rejectViolation(violation)
 		}
 		r.policies().AcceptBroker(u.Node, configs)
 	case ResourceGroup:
-		have := r.b.GroupConfigs(u.Group)
-		return r.reviewKeptJobs(have[config.ShareKeep], updated(have, u)[config.ShareKeep])
+		have := r.builder.GroupConfigs(u.Group)
+		return r.reviewKeptJobs(have[config.ShareKeep], updatedConfigs(have, u)[config.ShareKeep])
 	}
 	return nil
 }
 
 // reviewKeptJobs returns nil if the policies allow a group's share.keep.unfinished to change between two values.
 func (r *round) reviewKeptJobs(before, after string) *Error {
-	return violates(cmp.Or(r.b.Policies().CheckKeptJobs(before, after), r.policies().CheckReleasedJobs(before, after)))
+	return rejectViolation(cmp.Or(r.builder.Policies().CheckKeptJobs(before, after), r.policies().CheckReleasedJobs(before, after)))
 }
 
 // checkDeletion returns nil if the policies allow a topic's deletion. A mirror topic is only a copy, and deleting it is
@@ -222,5 +225,5 @@ func (r *round) checkDeletion(t *metadata.Topic) *Error {
 	if t.Mirror.ReadOnly() {
 		return nil
 	}
-	return violates(r.b.Policies().CheckDeletion(t.Name))
+	return rejectViolation(r.builder.Policies().CheckDeletion(t.Name))
 }

@@ -34,7 +34,8 @@ func (r *request) finish(a *controllerpb.Answer, err error) {
 		if err != nil && r.decision.committed > 0 {
 			err = unknownOutcome(err)
 		}
-		r.answer, r.err = a, err
+		r.answer = a
+		r.err = err
 		close(r.done)
 	})
 }
@@ -50,30 +51,17 @@ func finishAll(requests []*request, err error) {
 // was done), or ErrUnknownOutcome.
 func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Answer, error) {
 	r := &request{decision: d, done: make(chan struct{})}
-	c.mu.Lock()
-	switch {
-	case c.closed:
-		c.mu.Unlock()
-		return nil, ErrClosed
-	case len(c.queue) >= c.cfg.Limits.Queue:
-		c.mu.Unlock()
-		return nil, fmt.Errorf("controller: %d requests wait: %w", c.cfg.Limits.Queue, multiraft.ErrOverloaded)
+	if err := c.enqueue(r); err != nil {
+		return nil, err
 	}
-	c.queue = append(c.queue, r)
-	c.mu.Unlock()
 	c.signal()
 	if _, err := clock.Recv(c.cfg.Clock, ctx, r.done); err == nil {
 		return r.answer, r.err
 	}
-	c.mu.Lock()
-	r.abandoned = true
-	// Remove the abandoned request now. While the log is stalled, it would otherwise hold memory that no limit
-	// accounts for.
-	c.queue = slices.DeleteFunc(c.queue, func(q *request) bool { return q == r })
-	proposed := r.proposed
-	c.mu.Unlock()
+
+	proposed := c.abandon(r)
 	select {
-	case <-r.done: // the answer came as the context ended
+	case <-r.done: // The answer came as the context ended.
 		return r.answer, r.err
 	default:
 	}
@@ -83,12 +71,39 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 	return nil, ctx.Err()
 }
 
+// enqueue appends r to the queue, unless the queue is full or the controller is closed.
+func (c *Controller) enqueue(r *request) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if c.closed {
+		return ErrClosed
+	}
+	if len(c.queue) >= c.cfg.Limits.Queue {
+		return fmt.Errorf("controller: %d requests wait: %w", c.cfg.Limits.Queue, multiraft.ErrOverloaded)
+	}
+	c.queue = append(c.queue, r)
+	return nil
+}
+
+// abandon records that the caller of r has stopped waiting. It reports whether r may be carried out nevertheless.
+func (c *Controller) abandon(r *request) (proposed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	r.abandoned = true
+	// Remove the abandoned request now. While the log is stalled, it would otherwise hold memory that no limit
+	// accounts for.
+	c.queue = slices.DeleteFunc(c.queue, func(queued *request) bool { return queued == r })
+	return r.proposed
+}
+
 // pending holds requests that wait for the log. First they wait for a read index, by which a quorum
 // confirms that this node leads, and then for the commit of their batch.
 type pending struct {
 	requests []*request          // the batch may hold only the first items of a large request
 	batch    *controllerpb.Batch // nil while waiting for the read index
-	answered bool                // err is set
+	answered bool                // Raft has reported the outcome, which is err
 	err      error
 	members  multiraft.Configuration // see readMembers
 }
@@ -107,26 +122,31 @@ type pending struct {
 func (c *Controller) Step() (more bool) {
 	c.mu.Lock()
 	last := c.pending
-	if c.closed || last != nil && !last.answered {
+	waitsForRaft := last != nil && !last.answered
+	if c.closed || waitsForRaft {
 		c.mu.Unlock()
 		return false
 	}
 	c.pending = nil
 	c.mu.Unlock()
+
 	switch {
 	case last == nil:
 		return c.confirm()
-	case last.err == nil && last.batch == nil:
+	case last.batch == nil && last.err == nil: // A quorum has confirmed that this node leads.
 		return c.decideAll(last.requests, last.members)
+	default: // The batch has an outcome, or the confirmation has failed.
+		c.complete(last)
+		return true
 	}
-	c.complete(last)
-	return true
 }
 
 // confirm takes the requests from the queue and asks a quorum to confirm that this node leads. It
 // returns whether Step can go on at once.
 func (c *Controller) confirm() (more bool) {
-	group, status := c.group.Load(), c.status()
+	group := c.group.Load()
+	status := c.status()
+
 	c.mu.Lock()
 	queue := c.queue
 	c.queue = nil
@@ -142,12 +162,13 @@ func (c *Controller) confirm() (more bool) {
 	p := &pending{requests: queue}
 	c.pending = p
 	c.mu.Unlock()
+
 	group.ReadIndex(func(err error) {
 		if err == nil && group.Membership != nil && slices.ContainsFunc(queue, (*request).removesNode) {
 			c.readMembers(group, p)
 			return
 		}
-		c.answerTo(p)(err)
+		c.completionOf(p)(err)
 	})
 	return false
 }
@@ -165,12 +186,12 @@ func (r *request) beginsBatch() bool { return r.removesNode() || r.decision.ask.
 func (c *Controller) readMembers(group Membership, p *pending) {
 	group.Confirm(func(err error) {
 		if err != nil {
-			c.answerTo(p)(c.notLeader(c.status())) // the outcome is known: nothing was decided
+			c.completionOf(p)(c.notLeader(c.status())) // The outcome is known, because nothing was decided.
 			return
 		}
 		group.Configuration(func(members multiraft.Configuration, err error) {
 			p.members = members
-			c.answerTo(p)(err)
+			c.completionOf(p)(err)
 		})
 	})
 }
@@ -188,11 +209,14 @@ func (c *Controller) complete(p *pending) {
 			again = append(again, r)
 		case p.err != nil:
 			r.finish(nil, p.err)
-		case !r.decision.commit(img.Index):
-			again = append(again, r)
 		default:
+			r.decision.commit(img.Index)
+			if !r.decision.finished() {
+				again = append(again, r)
+				continue
+			}
 			c.answers.add(r.decision)
-			r.finish(r.decision.answer(), nil)
+			r.finish(r.decision.answer, nil)
 		}
 	}
 	c.requeue(again)
@@ -206,6 +230,7 @@ func (c *Controller) requeue(requests []*request) {
 		c.queue = append(requests, c.queue...)
 	}
 	c.mu.Unlock()
+
 	if closed {
 		finishAll(requests, unknownOutcome(ErrClosed))
 	}
@@ -218,11 +243,13 @@ func (c *Controller) decideAll(requests []*request, members multiraft.Configurat
 	r.members = members
 	decided, rest := c.fill(r, requests)
 	c.requeue(rest)
+
 	p := &pending{requests: decided, batch: r.batch}
 	if len(r.batch.Commands) == 0 {
 		c.complete(p)
 		return true
 	}
+
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -231,20 +258,22 @@ func (c *Controller) decideAll(requests []*request, members multiraft.Configurat
 	}
 	c.pending = p
 	c.mu.Unlock()
-	proposal, err := c.machine.newProposal(p.batch, c.answerTo(p))
+
+	proposal, err := c.machine.newProposal(p.batch, c.completionOf(p))
 	if err != nil {
-		c.answerTo(p)(err)
+		c.completionOf(p)(err)
 		return false
 	}
 	c.group.Load().Enqueue(proposal)
 	return false
 }
 
-// answerTo returns the callback that stores the log's answer in p and wakes the controller.
-func (c *Controller) answerTo(p *pending) func(error) {
+// completionOf returns the callback that stores Raft's outcome in p and wakes the controller.
+func (c *Controller) completionOf(p *pending) func(error) {
 	return func(err error) {
 		c.mu.Lock()
-		p.answered, p.err = true, err
+		p.answered = true
+		p.err = err
 		c.mu.Unlock()
 		c.signal()
 	}
@@ -254,42 +283,58 @@ func (c *Controller) answerTo(p *pending) func(error) {
 // Requests that their callers have abandoned are dropped. A second attempt of a request ends the round, because it
 // may need the answer to the first one. A request that must begin a batch also ends the round.
 func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request) {
-	status, taken := c.status(), map[uuid.UUID]bool{}
+	status := c.status()
+	taken := map[uuid.UUID]bool{}
 	for i, req := range queue {
-		if r.full() || taken[req.decision.id] || req.beginsBatch() && len(r.batch.Commands) > 0 {
-			return decided, queue[i:len(queue):len(queue)]
+		d := req.decision
+		needsNewBatch := req.beginsBatch() && len(r.batch.Commands) > 0
+		if r.full() || taken[d.id] || needsNewBatch {
+			return decided, slices.Clip(queue[i:])
 		}
-		c.mu.Lock()
-		abandoned := req.abandoned
-		req.proposed = req.proposed || !abandoned // from here on it may be carried out, even if the client stops waiting
-		c.mu.Unlock()
-		if abandoned {
+
+		if !c.markProposed(req) {
 			req.finish(nil, context.Canceled)
 			continue
 		}
-		if ans := c.answers.to(req.decision); ans != nil {
+		if ans := c.answers.lookup(d); ans != nil {
 			req.finish(ans, nil)
 			continue
 		}
-		if req.decision.outdated(status.Term) {
+		if d.outdated(status.Term) {
 			req.finish(nil, c.notLeader(status))
 			continue
 		}
-		if d := req.decision; d.again && d.committed == 0 && !d.repeatable() && r.b.MayHaveForgotten(d.id) {
+		needsMark := d.again && d.committed == 0 && !d.repeatable()
+		if needsMark && r.builder.MayHaveForgotten(d.id) {
 			req.finish(nil, errForgotten)
 			continue
 		}
-		r.take(req.decision)
-		taken[req.decision.id] = true
+
+		r.take(d)
+		taken[d.id] = true
 		decided = append(decided, req)
 	}
 	return decided, nil
 }
 
+// markProposed records that r may be carried out from now on, even if its caller stops waiting. If the caller has
+// stopped already, it records nothing and returns false.
+func (c *Controller) markProposed(r *request) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	if r.abandoned {
+		return false
+	}
+	r.proposed = true
+	return true
+}
+
+// notLeader returns the error with which a node that is not ready to lead redirects a request.
 func (c *Controller) notLeader(s multiraft.Status) error {
 	leader := s.LeaderNode
 	if s.IsLeader {
-		leader = c.cfg.NodeID // this node was elected, and will soon be ready
+		leader = c.cfg.NodeID // This node was elected, and will soon be ready.
 	}
 	return &multiraft.NotLeaderError{Group: metadata.MetadataGroup, Term: s.Term, LeaderNode: leader}
 }

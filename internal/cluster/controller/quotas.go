@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -17,74 +15,91 @@ import (
 func (c *Controller) ChangeQuotas(ctx context.Context, entities [][]quota.Change, validateOnly bool) []SecurityResult {
 	ask := &controllerpb.AskChangeQuotas{}
 	for _, changes := range entities {
-		of := &controllerpb.ChangeQuotas{}
+		entity := &controllerpb.ChangeQuotas{}
 		for _, ch := range changes {
-			of.Quotas = append(of.Quotas, quotaProto(ch))
+			entity.Quotas = append(entity.Quotas, quotaProto(ch))
 		}
-		ask.Entities = append(ask.Entities, of)
+		ask.Entities = append(ask.Entities, entity)
 	}
-	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: &controllerpb.Ask_ChangeQuotas{ChangeQuotas: ask}}, len(entities))
+
+	what := &controllerpb.Ask_ChangeQuotas{ChangeQuotas: ask}
+	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(entities))
 	return securityResults(ans, err, len(entities))
 }
 
-func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.ChangeQuotas{}
-	older, have, added := r.olderNode(), r.b.Quotas(), map[quota.Entity]bool{}
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		if already {
+	unsupported := r.checkSecuritySupport()
+	have := r.builder.Quotas()
+	added := map[quota.Entity]bool{} // the entities that get their first quota from this command
+
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone {
 			return nil, 0, nil
 		}
-		if older != nil {
-			return nil, 0, older
+		if unsupported != nil {
+			return nil, 0, unsupported
 		}
-		changes, err := quotaChanges(entities[i].Quotas)
+
+		encoded := entities[i].Quotas
+		changes, err := quotaChanges(encoded)
 		if err != nil {
-			return nil, 0, refuse(ErrInvalidRequest, "%v", err)
+			return nil, 0, reject(ErrInvalidRequest, "%v", err)
 		}
 		for _, ch := range changes {
-			if ch.Value != 0 && have.Of(ch.Entity)[ch.Kind] == 0 {
+			addsQuota := ch.Value != 0 && have.Of(ch.Entity)[ch.Kind] == 0
+			if addsQuota {
 				if err := r.checkImageSize(); err != nil {
 					return nil, 0, err
 				}
 			}
 		}
-		size := 0
+
+		bytes := 0
 		for k, ch := range changes {
-			if ch.Value == 0 && have.Of(ch.Entity) == (quota.Values{}) && !added[ch.Entity] {
-				continue // there is nothing to remove
-			}
 			if have.Of(ch.Entity) == (quota.Values{}) {
+				if ch.Value == 0 && !added[ch.Entity] {
+					continue // There is nothing to remove.
+				}
 				added[ch.Entity] = true
 			}
-			if len(added) > 0 && have.Len()+len(added) > r.c.cfg.Limits.Quotas {
+			if len(added) > 0 && have.Len()+len(added) > r.cfg.Limits.Quotas {
 				delete(added, ch.Entity)
-				return nil, 0, refuse(ErrPolicy, "the limit of %d users, client ids and addresses with quotas is reached: use default quotas", have.Len())
+				return nil, 0, reject(ErrPolicy, "the limit of %d users, client ids and addresses with quotas "+
+					"is reached: use default quotas", have.Len())
 			}
-			op.Quotas = append(op.Quotas, entities[i].Quotas[k])
-			size += proto.Size(entities[i].Quotas[k]) + 4
+			op.Quotas = append(op.Quotas, encoded[k])
+			bytes += encodedSize(encoded[k])
 		}
-		return nil, size, nil
+		return nil, bytes, nil
 	})
+
 	if len(op.Quotas) == 0 {
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeQuotas{ChangeQuotas: op}}
 }
 
-func applyChangeQuotas(b *metadata.Builder, op *controllerpb.ChangeQuotas) (damage error) {
+func applyChangeQuotas(b *metadata.Builder, op *controllerpb.ChangeQuotas) (corruption error) {
 	changes, err := quotaChanges(op.Quotas)
-	if err == nil {
-		b.PutQuotas(b.Quotas().With(changes...))
+	if err != nil {
+		return err
 	}
-	return err
+
+	b.PutQuotas(b.Quotas().With(changes...))
+	return nil
 }
 
 func quotasFromProto(img *metadata.Image, in *controllerpb.Image) error {
 	changes, err := quotaChanges(in.Quotas)
-	if err == nil && len(changes) > 0 {
+	if err != nil {
+		return err
+	}
+
+	if len(changes) > 0 {
 		img.Quotas = img.Quotas.With(changes...)
 	}
-	return err
+	return nil
 }
 
 // quotaProtos returns all quotas of an entity.
@@ -104,10 +119,17 @@ func quotaProto(ch quota.Change) *controllerpb.Quota {
 		}
 		return &p.Name
 	}
-	e := ch.Entity
-	return &controllerpb.Quota{User: name(e.User), Client: name(e.Client), Ip: name(e.IP), Kind: int32(ch.Kind), Value: ch.Value}
+
+	return &controllerpb.Quota{
+		User:   name(ch.Entity.User),
+		Client: name(ch.Entity.Client),
+		Ip:     name(ch.Entity.IP),
+		Kind:   int32(ch.Kind),
+		Value:  ch.Value,
+	}
 }
 
+// quotaChanges decodes quotas, and fails if one of them is invalid.
 func quotaChanges(in []*controllerpb.Quota) (out []quota.Change, err error) {
 	part := func(name *string) quota.Part {
 		if name == nil {
@@ -115,12 +137,14 @@ func quotaChanges(in []*controllerpb.Quota) (out []quota.Change, err error) {
 		}
 		return quota.Named(*name)
 	}
+
 	for _, p := range in {
 		if p == nil || int32(quota.Kind(p.Kind)) != p.Kind {
 			return nil, fmt.Errorf("a quota of the kind %d is not known", p.GetKind())
 		}
-		ch := quota.Change{Entity: quota.Entity{User: part(p.User), Client: part(p.Client), IP: part(p.Ip)}, Kind: quota.Kind(p.Kind), Value: p.Value}
-		if err = ch.Check(); err != nil {
+		entity := quota.Entity{User: part(p.User), Client: part(p.Client), IP: part(p.Ip)}
+		ch := quota.Change{Entity: entity, Kind: quota.Kind(p.Kind), Value: p.Value}
+		if err := ch.Check(); err != nil {
 			return nil, err
 		}
 		out = append(out, ch)

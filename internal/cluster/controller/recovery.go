@@ -35,69 +35,96 @@ type RecoveryStep struct {
 // Recover commits steps, and returns once this node's image has them. The caller must first call RequireVersion with
 // transport.RecoveryVersion. It may be called on any node.
 func (c *Controller) Recover(ctx context.Context, steps []RecoveryStep) error {
-	for some := range slices.Chunk(steps, c.cfg.Limits.Items) {
+	for chunk := range slices.Chunk(steps, c.cfg.Limits.Items) {
 		op := &controllerpb.Recover{}
-		for _, s := range some {
+		for _, s := range chunk {
 			op.Steps = append(op.Steps, &controllerpb.Recover_Step{
 				Group: s.Group, To: recoveryProto(s.To), Replicas: s.Replicas, Node: s.Node, SchemaFloor: s.SchemaFloor,
 			})
 		}
+
 		ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Recover{Recover: op}}, 1)
-		if err == nil {
-			_, err = c.machine.Await(ctx, ans.Index)
-		}
 		if err != nil {
+			return err
+		}
+		if _, err := c.machine.Await(ctx, ans.Index); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func decideRecover(r *round, d *decision, op *controllerpb.Recover) *controllerpb.Command {
-	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
+// advanceRecovery accepts recovery steps without a check, because applyRecover skips those that are outdated.
+func (r *round) advanceRecovery(op *controllerpb.Recover) *controllerpb.Command {
 	r.bytes += proto.Size(op)
-	r.places = nil
+	r.cachedPlacer = nil
 	return &controllerpb.Command{Op: &controllerpb.Command_Recover{Recover: op}}
 }
 
 // applyRecover applies the steps that match their partition's current recovery state, and skips outdated steps.
 func applyRecover(b *metadata.Builder, op *controllerpb.Recover) {
-	partitions := map[*metadata.Topic][]*metadata.Partition{}
-	for _, s := range op.Steps {
-		t, p := b.Group(s.Group)
+	byTopic := map[*metadata.Topic][]*metadata.Partition{}
+	for _, step := range op.Steps {
+		t, p := b.Group(step.Group)
 		if p == nil {
 			continue
 		}
-		to := recoveryFromProto(s.To)
-		stay := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
-			return !slices.Contains(s.Replicas, r.ID) || p.Lost(r.ID)
-		})
-		switch was := p.Recovery; {
-		case len(stay) != len(s.Replicas), len(stay) == 0 && b.Node(s.Node) == nil:
-		case to.Stage == metadata.Choosing && to.Number == was.Number+1:
-			partitions[t] = append(partitions[t], withBucket(choosing(b, p, stay, s.Node), p, to))
-		case to.Stage == metadata.Recovered && to.Number == was.Number && was.Stage == metadata.Restoring:
-			next := *p
-			next.Recovery = to
-			partitions[t] = append(partitions[t], &next)
-			b.RaiseSchemaFloor(s.SchemaFloor)
-		case to.Stage > metadata.Choosing && to.Number == was.Number && was.Pending() && len(stay) == 1:
-			next := *p
-			if was.Stage == metadata.Settling {
-				to.Term, to.Torn = was.Term, max(to.Torn, was.Torn)
-			}
-			next.Replicas, next.Change, next.Recovery = stay, nil, to
-			partitions[t] = append(partitions[t], &next)
-			b.RaiseSchemaFloor(s.SchemaFloor)
+		if next := applyRecoveryStep(b, p, step); next != nil {
+			byTopic[t] = append(byTopic[t], next)
 		}
 	}
-	for t, ps := range partitions {
-		putPartitions(b, tieredIfImported(t, ps), ps...)
+
+	for t, partitions := range byTopic {
+		putPartitions(b, tieredIfImported(t, partitions), partitions...)
 	}
 }
 
+// applyRecoveryStep returns a copy of p after a step, which the caller must store in b. It returns nil, and leaves b
+// unchanged, if the step is outdated.
+func applyRecoveryStep(b *metadata.Builder, p *metadata.Partition, step *controllerpb.Recover_Step) *metadata.Partition {
+	kept := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
+		return !slices.Contains(step.Replicas, r.ID) || p.Lost(r.ID)
+	})
+	if len(kept) != len(step.Replicas) {
+		return nil // The step names a replica that is gone.
+	}
+	if len(kept) == 0 && b.Node(step.Node) == nil {
+		return nil // The node that should get an empty replica is gone.
+	}
+
+	from := p.Recovery
+	to := recoveryFromProto(step.To)
+	sameRecovery := to.Number == from.Number
+	switch {
+	case to.Stage == metadata.Choosing && to.Number == from.Number+1:
+		// A new recovery begins.
+		return withBucket(beginRecovery(b, p, kept, step.Node), p, to)
+
+	case sameRecovery && from.Stage == metadata.Restoring && to.Stage == metadata.Recovered:
+		// A restore from a backup is complete. The partition keeps all its replicas.
+		next := *p
+		next.Recovery = to
+		b.RaiseSchemaFloor(step.SchemaFloor)
+		return &next
+
+	case sameRecovery && from.Pending() && to.Stage > metadata.Choosing && len(kept) == 1:
+		// The recovery goes on with the one replica that was chosen.
+		if from.Stage == metadata.Settling {
+			to.Term = from.Term
+			to.Torn = max(to.Torn, from.Torn)
+		}
+		next := *p
+		next.Replicas = kept
+		next.Change = nil
+		next.Recovery = to
+		b.RaiseSchemaFloor(step.SchemaFloor)
+		return &next
+	}
+	return nil
+}
+
 // withBucket copies the object storage settings of the step's state to into next, and returns next. p is the
-// partition before the step, and next is what choosing returned for p.
+// partition before the step, and next is what beginRecovery returned for p.
 func withBucket(next, p *metadata.Partition, to metadata.Recovery) *metadata.Partition {
 	next.Recovery.WithoutBucket = to.WithoutBucket
 	if to.Import != nil {
@@ -115,36 +142,45 @@ func tieredIfImported(t *metadata.Topic, ps []*metadata.Partition) *metadata.Top
 	if metadata.Tiered(t.Configs) || !slices.ContainsFunc(ps, importsTiered) {
 		return t
 	}
+
 	next := *t
-	next.Configs = maps.Collect(maps.All(t.Configs)) // a copy that is not nil
+	next.Configs = maps.Collect(maps.All(t.Configs)) // Unlike maps.Clone, this never returns nil.
 	next.Configs[config.RemoteEnable] = "true"
 	return &next
 }
 
-// choosing returns a copy of p at the first stage of a new recovery. Its replicas are the survivors, or one empty
+// beginRecovery returns a copy of p at the first stage of a new recovery. Its replicas are the survivors, or one empty
 // replica on node if there are none. If p was importing records from the bucket, that import is abandoned, and the
 // replicas from before the import become the survivors.
-func choosing(b *metadata.Builder, p *metadata.Partition, survivors []metadata.Replica, node int32) *metadata.Partition {
+func beginRecovery(b *metadata.Builder, p *metadata.Partition, survivors []metadata.Replica, node int32) *metadata.Partition {
 	if p.Recovery.Import != nil {
-		survivors = slices.DeleteFunc(slices.Clone(p.Recovery.SetAside()), func(r metadata.Replica) bool {
-			n := b.Node(r.Node)
-			return n == nil || n.Dir != r.Dir
-		})
+		gone := func(r metadata.Replica) bool { return !inRegisteredDir(b, r) }
+		survivors = slices.DeleteFunc(slices.Clone(p.Recovery.SetAside()), gone)
 	}
-	next := reduced(p, survivors)
+
+	next := withOnlySurvivors(p, survivors)
 	next.Recovery = metadata.Recovery{Number: p.Recovery.Number + 1, Stage: metadata.Choosing, Term: p.Recovery.Term}
 	if len(survivors) == 0 {
-		r := metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir, Log: b.TakeGroup()}
-		next.Replicas, next.Founders = []metadata.Replica{r}, []uint64{r.ID}
+		empty := metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir, Log: b.TakeGroup()}
+		next.Replicas = []metadata.Replica{empty}
+		next.Founders = []uint64{empty.ID}
 	}
 	return next
 }
 
-// reduced returns a copy of p that has only the surviving replicas, and records in Wanted the replication factor to
-// restore.
-func reduced(p *metadata.Partition, survivors []metadata.Replica) *metadata.Partition {
+// inRegisteredDir reports whether a replica's node is registered with the data directory that holds the replica.
+func inRegisteredDir(b *metadata.Builder, r metadata.Replica) bool {
+	n := b.Node(r.Node)
+	return n != nil && n.Dir == r.Dir
+}
+
+// withOnlySurvivors returns a copy of p that has only the surviving replicas, and records in Wanted the replication
+// factor to restore.
+func withOnlySurvivors(p *metadata.Partition, survivors []metadata.Replica) *metadata.Partition {
 	next := *p
-	next.Replicas, next.Change, next.Founders = survivors, nil, p.Founding()
+	next.Replicas = survivors
+	next.Change = nil
+	next.Founders = p.Founding()
 	next.Wanted = max(p.Wanted, int32(len(p.Target())))
 	return &next
 }
@@ -162,43 +198,59 @@ func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int
 	if old.Incarnation != 0 {
 		img.Ancestors = append(slices.Clone(old.Ancestors), old.Incarnation)
 	}
+
+	// Skip the ids that the lost nodes may have used. They may also have created the schema registry's topic.
 	img.NextReplica += metadata.RecoveryGap
 	img.NextProducerID += producerGap
-	if img.Topics.At(metadata.SchemasTopic) == nil { // the lost nodes may have created the topic
+	if img.Topics.At(metadata.SchemasTopic) == nil {
 		img.SchemaFloor = SchemaFloorAbove(img.SchemaFloor)
 	}
+
 	b := metadata.NewBuilder(&img)
 	b.SetIndex(index)
 	b.RequireVersion(transport.RecoveryVersion)
 	for _, id := range slices.Sorted(maps.Keys(old.Nodes)) {
 		n := *old.Nodes[id]
-		if n.Voter = id == survivors[0]; slices.Contains(survivors, id) {
+		n.Voter = id == survivors[0]
+		if slices.Contains(survivors, id) {
 			b.PutNode(&n)
 		} else {
 			b.RemoveNode(&n)
 		}
 	}
+
 	for _, name := range slices.Sorted(old.Topics.Keys()) {
 		t := old.Topics.At(name)
-		var ps []*metadata.Partition
+		var changed []*metadata.Partition
 		for _, p := range t.Partitions {
-			left := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
-				n := b.Node(r.Node)
-				return n == nil || n.Dir != r.Dir || p.Lost(r.ID)
-			})
-			switch {
-			case len(left) == len(p.All()) && len(left) > 0: // A partition known only from the bucket has no replicas.
-			case p.Change == nil && !p.Recovery.Pending() && 2*len(left) > len(p.Replicas):
-				next := reduced(p, left)
-				next.Change = &metadata.Change{Target: sortedIDs(left), Number: index} // its Raft group removes the others
-				ps = append(ps, next)
-			default:
-				ps = append(ps, choosing(b, p, left, survivors[int(p.Index)%len(survivors)]))
+			if next := rebootstrapPartition(b, p, index, survivors); next != nil {
+				changed = append(changed, next)
 			}
 		}
-		putPartitions(b, t, ps...)
+		putPartitions(b, t, changed...)
 	}
 	return b.Build()
+}
+
+// rebootstrapPartition returns a copy of p without the replicas of the nodes that b no longer has, or nil if p needs no
+// change. index and survivors are those of Rebootstrap.
+func rebootstrapPartition(b *metadata.Builder, p *metadata.Partition, index uint64, survivors []int32) *metadata.Partition {
+	left := slices.DeleteFunc(slices.Clone(p.All()), func(r metadata.Replica) bool {
+		return !inRegisteredDir(b, r) || p.Lost(r.ID)
+	})
+	// A partition that is known only from the bucket has no replicas, and needs a recovery.
+	if len(left) == len(p.All()) && len(left) > 0 {
+		return nil
+	}
+
+	// If the Raft group still has a majority, it removes the other replicas in an ordinary membership change.
+	stable := p.Change == nil && !p.Recovery.Pending()
+	if stable && len(left) >= majority(len(p.Replicas)) {
+		next := withOnlySurvivors(p, left)
+		next.Change = &metadata.Change{Target: sortedIDs(left), Number: index}
+		return next
+	}
+	return beginRecovery(b, p, left, survivors[int(p.Index)%len(survivors)])
 }
 
 // SchemaFloorAbove returns the id above which new schemas are numbered after a recovery. It leaves a gap after the
@@ -207,13 +259,15 @@ func SchemaFloorAbove(highest int32) int32 {
 	return highest + min(metadata.RecoveryGap, (math.MaxInt32-highest)/2)
 }
 
-// regrow restores the replication factor that partitions had before a recovery, as far as there are enough live
-// nodes.
-func regrow(ctx context.Context, c *Controller, live int) error {
+// restoreReplicationFactors gives partitions the replication factor that they had before a recovery, but at most as
+// many replicas as there are live nodes.
+func (c *Controller) restoreReplicationFactors(ctx context.Context, liveNodes int) error {
 	img := c.machine.Image()
+	wanted := func(p *metadata.Partition) int { return min(int(p.Wanted), liveNodes) }
+
 	var short []metadata.PartitionRef
 	for _, ref := range img.Groups.All() {
-		if p := ref.Partition; len(p.Replicas) < min(int(p.Wanted), live) && p.Change == nil && !p.Recovery.Pending() {
+		if p := ref.Partition; len(p.Replicas) < wanted(p) && p.Change == nil && !p.Recovery.Pending() {
 			short = append(short, ref)
 		}
 	}
@@ -221,14 +275,17 @@ func regrow(ctx context.Context, c *Controller, live int) error {
 		return nil
 	}
 	slices.SortFunc(short, func(a, b metadata.PartitionRef) int { return cmp.Compare(a.Partition.Group, b.Partition.Group) })
-	places := newRound(c, img).placer()
+	short = short[:min(len(short), c.cfg.Limits.Items)] // The rest waits for the next call.
+
+	placer := newRound(c, img).placer()
 	var moves []Reassignment
-	for _, ref := range short[:min(len(short), c.cfg.Limits.Items)] {
+	for _, ref := range short {
 		p := ref.Partition
-		if nodes := places.Extend(p.Nodes(), min(int(p.Wanted), live), int(p.Index)); len(nodes) > len(p.Replicas) {
+		if nodes := placer.Extend(p.Nodes(), wanted(p), int(p.Index)); len(nodes) > len(p.Replicas) {
 			moves = append(moves, Reassignment{Topic: ref.Topic.Name, Partition: p.Index, Nodes: nodes})
 		}
 	}
+
 	for _, r := range c.reassignOwn(ctx, img, moves) {
 		if r.Err != nil {
 			return fmt.Errorf("more replicas for recovered partitions: %w", r.Err)
@@ -241,9 +298,17 @@ func recoveryProto(r metadata.Recovery) *controllerpb.Recovery {
 	if r.Number == 0 {
 		return nil
 	}
+
 	out := &controllerpb.Recovery{
-		Number: r.Number, Stage: int32(r.Stage), Term: r.Term, End: r.End, AtMs: r.At, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
+		Number:        r.Number,
+		Stage:         int32(r.Stage),
+		Term:          r.Term,
+		End:           r.End,
+		AtMs:          r.At,
+		Torn:          r.Torn,
+		WithoutBucket: r.WithoutBucket,
 	}
+
 	if r.Import != nil {
 		out.Import = &controllerpb.Recovery_Import{List: r.Import.List, Tiered: r.Import.Tiered}
 	}
@@ -258,9 +323,17 @@ func recoveryFromProto(r *controllerpb.Recovery) metadata.Recovery {
 	if r == nil {
 		return metadata.Recovery{}
 	}
+
 	out := metadata.Recovery{
-		Number: r.Number, Stage: metadata.Stage(r.Stage), Term: r.Term, End: r.End, At: r.AtMs, Torn: r.Torn, WithoutBucket: r.WithoutBucket,
+		Number:        r.Number,
+		Stage:         metadata.Stage(r.Stage),
+		Term:          r.Term,
+		End:           r.End,
+		At:            r.AtMs,
+		Torn:          r.Torn,
+		WithoutBucket: r.WithoutBucket,
 	}
+
 	if r.Import != nil {
 		out.Import = &metadata.Import{List: r.Import.List, Tiered: r.Import.Tiered}
 	}

@@ -5,25 +5,26 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// refuseForRegistry refuses a change to the topic of the schema registry.
-func refuseForRegistry(change string) *Error {
-	return refuse(ErrPolicy, "%s can't %s while it belongs to the schema registry (%s=true)", metadata.SchemasTopic, change, config.RegistryMark)
+// rejectForRegistry rejects a change to the topic of the schema registry.
+func rejectForRegistry(change string) *Error {
+	return reject(ErrPolicy, "%s can't %s while it belongs to the schema registry (%s=true)", metadata.SchemasTopic, change, config.RegistryMark)
 }
 
-// keepRegistry validates the new configs want if t is the schema registry's topic. A request that replaces all
+// protectRegistry validates the new configs want if t is the schema registry's topic. A request that replaces all
 // configs keeps config.RegistryMark and cleanup.policy, which protect the schemas, unless the request sets them
 // explicitly.
-func keepRegistry(t *metadata.Topic, want map[string]string, replace bool) *Error {
+func protectRegistry(t *metadata.Topic, want map[string]string, replace bool) *Error {
 	if !t.OfRegistry() {
 		return nil
 	}
+
 	for _, name := range []string{config.RegistryMark, "cleanup.policy"} {
 		if _, named := want[name]; replace && !named {
 			want[name] = t.Configs[name]
 		}
 	}
 	if metadata.Marked(want) && want["cleanup.policy"] != "compact" {
-		return refuseForRegistry("have another cleanup.policy than compact")
+		return rejectForRegistry("have another cleanup.policy than compact")
 	}
 	return nil
 }

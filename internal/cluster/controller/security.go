@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
@@ -48,17 +46,20 @@ func (c *Controller) CreateFirstUsers(ctx context.Context, users []auth.UserChan
 // EndLogin revokes a console session before it expires. It may be called on any node, while no node runs a
 // release without a console.
 func (c *Controller) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
-	ask := &controllerpb.AskChangeUsers{Changes: []*controllerpb.AskChangeUsers_Change{{EndLogin: &controllerpb.EndedLogin{Id: id, Ends: ends.Unix()}}}}
-	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeUsers{ChangeUsers: ask}}, 1)
-	return securityResults(ans, err, 1)[0].Err
+	change := &controllerpb.AskChangeUsers_Change{EndLogin: &controllerpb.EndedLogin{Id: id, Ends: ends.Unix()}}
+	ask := &controllerpb.AskChangeUsers{Changes: []*controllerpb.AskChangeUsers_Change{change}}
+	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeUsers{ChangeUsers: ask}})
 }
 
 func (c *Controller) changeUsers(ctx context.Context, changes []auth.UserChange, first bool) []SecurityResult {
 	ask := &controllerpb.AskChangeUsers{First: first}
 	for _, ch := range changes {
-		p := &controllerpb.AskChangeUsers_Change{Credential: credentialProto(ch.User, ch.Mechanism, ch.Credential), Remove: ch.Credential == nil}
-		ask.Changes = append(ask.Changes, p)
+		ask.Changes = append(ask.Changes, &controllerpb.AskChangeUsers_Change{
+			Credential: credentialProto(ch.User, ch.Mechanism, ch.Credential),
+			Remove:     ch.Credential == nil,
+		})
 	}
+
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeUsers{ChangeUsers: ask}}, len(changes))
 	return securityResults(ans, err, len(changes))
 }
@@ -70,6 +71,7 @@ func (c *Controller) CreateACLs(ctx context.Context, acls []auth.ACL) []Security
 	for _, a := range acls {
 		ask.Acls = append(ask.Acls, aclProto(a))
 	}
+
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_CreateAcls{CreateAcls: ask}}, len(acls))
 	return securityResults(ans, err, len(acls))
 }
@@ -79,18 +81,26 @@ func (c *Controller) DeleteACLs(ctx context.Context, filters []auth.Filter) []Se
 	ask := &controllerpb.AskDeleteACLs{}
 	for _, f := range filters {
 		ask.Filters = append(ask.Filters, &controllerpb.AskDeleteACLs_Filter{
-			ResourceType: int32(f.Type), Resource: f.Name, Pattern: int32(f.Pattern), Principal: f.Principal, Host: f.Host,
-			Operation: int32(f.Operation), Permission: int32(f.Permission),
+			ResourceType: int32(f.Type),
+			Resource:     f.Name,
+			Pattern:      int32(f.Pattern),
+			Principal:    f.Principal,
+			Host:         f.Host,
+			Operation:    int32(f.Operation),
+			Permission:   int32(f.Permission),
 		})
 	}
+
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_DeleteAcls{DeleteAcls: ask}}, len(filters))
 	return securityResults(ans, err, len(filters))
 }
 
+// securityResults returns the results for the n items of a request, from its answer or its error.
 func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResult {
 	out := make([]SecurityResult, n)
 	for i := range out {
-		if out[i].Err = err; err != nil {
+		if err != nil {
+			out[i].Err = err
 			continue
 		}
 		out[i] = SecurityResult{Index: ans.Index, Err: fromProto(ans.Items[i].Error)}
@@ -101,100 +111,119 @@ func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResul
 	return out
 }
 
-// olderNode refuses the first user, ACL or quota of a cluster while a node may run a release that does not know them:
-// such a node would stop, or ignore them. Once a user, ACL or quota exists, the cluster admits no such node
+// checkSecuritySupport rejects the first user, ACL or quota of a cluster while a node may run a release that does not
+// know them: such a node would stop, or ignore them. Once a user, ACL or quota exists, the cluster admits no such node
 // (node.Node.clusterVersion).
-func (r *round) olderNode() *Error {
-	if r.c.cfg.Current == nil || r.b.Users() != nil || r.b.ACLs() != nil || r.b.Quotas() != nil || r.b.HasFirstUsers() ||
-		r.b.BrokerConfigs(-1)[config.AuthorizerMode] != "" {
+func (r *round) checkSecuritySupport() *Error {
+	b := r.builder
+	hasUsers := b.Users() != nil || b.HasFirstUsers()
+	hasAuthorizer := b.ACLs() != nil || b.BrokerConfigs(allBrokers)[config.AuthorizerMode] != ""
+	if hasUsers || hasAuthorizer || b.Quotas() != nil {
 		return nil
 	}
-	return r.refuseOlder("users, ACLs and quotas")
+	return r.checkAllCurrent("users, ACLs and quotas")
 }
 
-// refuseOlder refuses a feature that a node may not know because it runs an older release.
-func (r *round) refuseOlder(what string) *Error {
-	if r.c.cfg.Current == nil {
-		return nil
-	}
-	var others []int32
-	r.b.EachNode(func(n *metadata.Node) {
-		if n.ID != r.c.cfg.NodeID {
-			others = append(others, n.ID)
-		}
-	})
-	slices.Sort(others)
-	if older := r.c.cfg.Current(others); len(older) > 0 {
-		return refuse(ErrOlderNode, "nodes %v are down, or run a release that knows no %s: start, upgrade or remove them first", older, what)
-	}
-	return nil
-}
+func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, marks itemMarks) *controllerpb.Command {
+	const secretBytes = 32
 
-func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, mark metadata.RequestMark, done []byte) *controllerpb.Command {
 	op := &controllerpb.ChangeUsers{First: ask.First}
-	older, users, seen := r.olderNode(), r.b.Users().Len(), map[string]bool{}
-	late := ask.First && r.b.HasFirstUsers()
-	asked := map[credentialKey]bool{}
-	for _, ch := range ask.Changes {
-		asked[keyOf(ch.Credential)] = true
+	changes := &userChanges{
+		round:       r,
+		op:          op,
+		unsupported: r.checkSecuritySupport(),
+		requested:   map[credentialKey]bool{},
+		added:       map[string]bool{},
 	}
-	decide := func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		ch := ask.Changes[i]
-		if already || late {
+	for _, ch := range ask.Changes {
+		changes.requested[keyOf(ch.Credential)] = true
+	}
+
+	firstUsersExist := ask.First && r.builder.HasFirstUsers()
+	decide := func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone || firstUsersExist {
 			return nil, 0, nil
 		}
-		if l := ch.EndLogin; l != nil {
-			op.EndedLogins, op.Now = append(op.EndedLogins, l), clock.Expiry(r.c.cfg.Clock).Unix()
-			return nil, proto.Size(l) + 12, nil
-		}
-		if older != nil {
-			return nil, 0, older
-		}
-		c, err := credentialFromProto(ch.Credential, ch.Remove)
-		if err != nil {
-			return nil, 0, refuse(ErrInvalidRequest, "%v", err)
-		}
-		if ch.Remove {
-			if r.b.Users().Credential(c.User, c.Mechanism) == nil {
-				return nil, 0, refuse(ErrUnknownUser, "Attempt to delete a user credential that does not exist: %.128s", c.User)
-			}
-			op.Remove = append(op.Remove, ch.Credential)
-			return nil, proto.Size(ch.Credential) + 4, nil
-		}
-		if growsImage(r.b.Users(), c) {
-			if err := r.checkImageSize(); err != nil {
-				return nil, 0, err
-			}
-		}
-		if !r.b.Users().Has(c.User) && !seen[c.User] {
-			if users >= r.c.cfg.Limits.Users {
-				return nil, 0, refuse(ErrPolicy, "the cluster has %d users, which is the limit", users)
-			}
-			users++
-			seen[c.User] = true
-		}
-		op.Set = append(op.Set, ch.Credential)
-		size := proto.Size(ch.Credential) + 4
-		for _, old := range outdated(r.b.Users(), c) {
-			if !asked[keyOf(old)] {
-				op.Remove = append(op.Remove, old)
-				size += proto.Size(old) + 4
-			}
-		}
-		return nil, size, nil
+		bytes, err := changes.decide(ask.Changes[i])
+		return nil, bytes, err
 	}
-	r.each(d, mark, done, decide)
-	for ask.First && d.next < d.n { // even if the batch is full, because only one command can create first users
-		r.each(d, mark, done, decide)
+	r.decideItems(d, marks, decide)
+	// Only one command can create the first users, so it takes all of them, even if the batch is full.
+	for ask.First && d.next < d.items {
+		r.decideItems(d, marks, decide)
 	}
+
 	if len(op.Set)+len(op.Remove)+len(op.EndedLogins) == 0 {
 		return nil
 	}
-	if r.b.Users() == nil {
-		op.Secret = make([]byte, 32)
-		rand.Read(op.Secret) // never fails
+	if r.builder.Users() == nil {
+		op.Secret = make([]byte, secretBytes)
+		rand.Read(op.Secret) // It never fails.
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeUsers{ChangeUsers: op}}
+}
+
+// userChanges builds the command for one request to change users.
+type userChanges struct {
+	round       *round
+	op          *controllerpb.ChangeUsers
+	unsupported *Error                 // the result of round.checkSecuritySupport
+	requested   map[credentialKey]bool // the credentials that the request names
+	added       map[string]bool        // the users that op creates
+}
+
+// decide adds one change to the command, and returns by how many bytes the command grows.
+func (u *userChanges) decide(ch *controllerpb.AskChangeUsers_Change) (bytes int, rejection *Error) {
+	if login := ch.EndLogin; login != nil {
+		const timestampBytes = 8
+		u.op.EndedLogins = append(u.op.EndedLogins, login)
+		u.op.Now = clock.Expiry(u.round.cfg.Clock).Unix()
+		return encodedSize(login) + timestampBytes, nil
+	}
+
+	if u.unsupported != nil {
+		return 0, u.unsupported
+	}
+	change, err := credentialFromProto(ch.Credential, ch.Remove)
+	if err != nil {
+		return 0, reject(ErrInvalidRequest, "%v", err)
+	}
+	if !ch.Remove {
+		return u.set(change, ch.Credential)
+	}
+
+	if u.round.builder.Users().Credential(change.User, change.Mechanism) == nil {
+		return 0, reject(ErrUnknownUser, "Attempt to delete a user credential that does not exist: %.128s", change.User)
+	}
+	u.op.Remove = append(u.op.Remove, ch.Credential)
+	return encodedSize(ch.Credential), nil
+}
+
+// set adds a credential to the command. It also removes the credentials that the new one invalidates, unless the
+// request names them.
+func (u *userChanges) set(change auth.UserChange, encoded *controllerpb.Credential) (bytes int, rejection *Error) {
+	users := u.round.builder.Users()
+	if growsImage(users, change) {
+		if err := u.round.checkImageSize(); err != nil {
+			return 0, err
+		}
+	}
+	if !users.Has(change.User) && !u.added[change.User] {
+		if count := users.Len() + len(u.added); count >= u.round.cfg.Limits.Users {
+			return 0, reject(ErrPolicy, "the cluster has %d users, which is the limit", count)
+		}
+		u.added[change.User] = true
+	}
+
+	u.op.Set = append(u.op.Set, encoded)
+	bytes = encodedSize(encoded)
+	for _, old := range invalidatedCredentials(users, change) {
+		if !u.requested[keyOf(old)] {
+			u.op.Remove = append(u.op.Remove, old)
+			bytes += encodedSize(old)
+		}
+	}
+	return bytes, nil
 }
 
 // growsImage reports whether a credential counts as an addition, which is rejected once the image has reached its
@@ -215,15 +244,18 @@ func keyOf(c *controllerpb.Credential) credentialKey {
 	return credentialKey{c.GetUser(), c.GetMechanism()}
 }
 
-// outdated returns the credentials of a user that a new password invalidates: those for other mechanisms, if the user
-// has one for this mechanism already. Otherwise the change adds a mechanism, and the user keeps the others. Kafka
-// invalidates none (ScramControlManager), so that the old password remains valid. Kafka accepts only one mechanism
-// per user in a request, so tools set the two in consecutive requests, and the user then has both credentials here
-// too. A request that a client sends again has the same credential, and invalidates nothing.
-func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
+// invalidatedCredentials returns the credentials of a user that a new password invalidates. If the user has a
+// credential for this mechanism already, they are those for the other mechanisms. Otherwise the change adds a
+// mechanism, and the user keeps the others.
+//
+// Kafka invalidates none (ScramControlManager), so that the old password remains valid. Kafka accepts only one
+// mechanism per user in a request, so tools set the two in consecutive requests, and the user then has both credentials
+// here too. A request that a client sends again has the same credential, and invalidates nothing.
+func invalidatedCredentials(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credential) {
 	if have := users.Credential(c.User, c.Mechanism); have == nil || have.Same(c.Credential) {
 		return nil
 	}
+
 	for _, m := range users.Mechanisms(c.User) {
 		if m != c.Mechanism {
 			old = append(old, credentialProto(c.User, m, nil))
@@ -232,102 +264,132 @@ func outdated(users *auth.Users, c auth.UserChange) (old []*controllerpb.Credent
 	return old
 }
 
-func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.ChangeACLs{}
-	older := r.olderNode()
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		a := aclFromProto(asked[i])
-		switch err := a.Check(); {
-		case already:
+	unsupported := r.checkSecuritySupport()
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone {
 			return nil, 0, nil
-		case older != nil:
-			return nil, 0, older
-		case err != nil:
-			return nil, 0, refuse(ErrInvalidRequest, "%v", err)
-		case r.b.ACLs().Has(a):
+		}
+		if unsupported != nil {
+			return nil, 0, unsupported
+		}
+
+		acl := aclFromProto(asked[i])
+		if err := acl.Check(); err != nil {
+			return nil, 0, reject(ErrInvalidRequest, "%v", err)
+		}
+		if r.builder.ACLs().Has(acl) {
 			return nil, 0, nil
-		case r.b.ACLs().Len()+len(op.Add) >= r.c.cfg.Limits.ACLs:
-			return nil, 0, refuse(ErrPolicy, "the cluster has %d ACLs, which is the limit: use prefixes, or delete others first", r.c.cfg.Limits.ACLs)
+		}
+		if limit := r.cfg.Limits.ACLs; r.builder.ACLs().Len()+len(op.Add) >= limit {
+			return nil, 0, reject(ErrPolicy,
+				"the cluster has %d ACLs, which is the limit: use prefixes, or delete others first", limit)
 		}
 		if err := r.checkImageSize(); err != nil {
 			return nil, 0, err
 		}
+
 		op.Add = append(op.Add, asked[i])
-		return nil, proto.Size(asked[i]) + 4, nil
+		return nil, encodedSize(asked[i]), nil
 	})
+
 	if len(op.Add) == 0 {
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeAcls{ChangeAcls: op}}
 }
 
-func (r *round) deleteACLs(d *decision, asked []*controllerpb.AskDeleteACLs_Filter, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) deleteACLs(d *decision, asked []*controllerpb.AskDeleteACLs_Filter, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.ChangeACLs{}
-	removed := map[auth.ACL]bool{} // filters may overlap, and the command must not outgrow the image
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		item, size := &controllerpb.Item{}, 0
-		if already {
-			return item, 0, nil
+	removed := map[auth.ACL]bool{} // Filters may overlap, and the command must not outgrow the image.
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		if alreadyDone {
+			return nil, 0, nil
 		}
-		f := asked[i]
-		for _, a := range r.b.ACLs().List(auth.Filter{
-			Type: auth.ResourceType(f.ResourceType), Name: f.Resource, Pattern: auth.Pattern(f.Pattern), Principal: f.Principal, Host: f.Host,
-			Operation: auth.Operation(f.Operation), Permission: auth.Permission(f.Permission),
-		}) {
-			p := aclProto(a)
-			item.Acls = append(item.Acls, p)
-			if !removed[a] {
-				op.Remove, removed[a] = append(op.Remove, p), true
+
+		item := &controllerpb.Item{}
+		bytes := 0
+		for _, acl := range r.builder.ACLs().List(filterFromProto(asked[i])) {
+			encoded := aclProto(acl)
+			item.Acls = append(item.Acls, encoded)
+			bytes += encodedSize(encoded)
+			if !removed[acl] {
+				removed[acl] = true
+				op.Remove = append(op.Remove, encoded)
 			}
-			size += proto.Size(p) + 4
 		}
-		return item, size, nil
+		return item, bytes, nil
 	})
+
 	if len(op.Remove) == 0 {
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_ChangeAcls{ChangeAcls: op}}
 }
 
-func applyChangeUsers(b *metadata.Builder, op *controllerpb.ChangeUsers) (damage error) {
+func applyChangeUsers(b *metadata.Builder, op *controllerpb.ChangeUsers) (corruption error) {
 	var changes []auth.UserChange
-	for i, p := range slices.Concat(op.Set, op.Remove) {
-		c, err := credentialFromProto(p, i >= len(op.Set))
+	for i, credential := range slices.Concat(op.Set, op.Remove) {
+		remove := i >= len(op.Set)
+		change, err := credentialFromProto(credential, remove)
 		if err != nil {
 			return err
 		}
-		changes = append(changes, c)
+		changes = append(changes, change)
 	}
+
 	if op.First && !b.HasFirstUsers() {
-		super := b.BrokerConfigs(-1)[config.SuperUsers]
-		for _, c := range changes {
-			if !auth.ParseSuperUsers(super)[auth.User(c.User)] {
-				super += ";" + string(auth.User(c.User))
-			}
-		}
-		b.PutBrokerConfigs(-1, updated(b.BrokerConfigs(-1),
-			&controllerpb.ConfigUpdate{Set: []*controllerpb.Config{{Name: config.SuperUsers, Value: strings.Trim(super, ";")}}}))
+		addSuperUsers(b, changes)
 	}
-	b.PutUsers(b.Users().With(op.Secret, changes...).WithEnded(endedFromProto(op.EndedLogins), op.Now), op.First)
+	users := b.Users().With(op.Secret, changes...).WithEnded(endedFromProto(op.EndedLogins), op.Now)
+	b.PutUsers(users, op.First)
 	return nil
 }
 
-func applyChangeACLs(b *metadata.Builder, op *controllerpb.ChangeACLs) (damage error) {
-	var lists [2][]auth.ACL
-	for i, from := range [][]*controllerpb.ACL{op.Add, op.Remove} {
-		for _, p := range from {
-			a := aclFromProto(p)
-			if err := a.Check(); err != nil {
-				return err
-			}
-			lists[i] = append(lists[i], a)
+// addSuperUsers adds the users of changes to the cluster-wide config that lists the super users.
+func addSuperUsers(b *metadata.Builder, changes []auth.UserChange) {
+	configs := b.BrokerConfigs(allBrokers)
+	list := configs[config.SuperUsers]
+	for _, change := range changes {
+		principal := auth.User(change.User)
+		if !auth.ParseSuperUsers(list)[principal] {
+			list += ";" + string(principal)
 		}
 	}
-	b.PutACLs(b.ACLs().With(lists[0], lists[1]))
+
+	set := []*controllerpb.Config{{Name: config.SuperUsers, Value: strings.Trim(list, ";")}}
+	b.PutBrokerConfigs(allBrokers, updatedConfigs(configs, &controllerpb.ConfigUpdate{Set: set}))
+}
+
+func applyChangeACLs(b *metadata.Builder, op *controllerpb.ChangeACLs) (corruption error) {
+	add, err := validACLs(op.Add)
+	if err != nil {
+		return err
+	}
+	remove, err := validACLs(op.Remove)
+	if err != nil {
+		return err
+	}
+
+	b.PutACLs(b.ACLs().With(add, remove))
 	return nil
 }
 
-// securityProto adds the users and ACLs of an image to its encoded form.
+// validACLs decodes ACLs, and fails if one of them is invalid.
+func validACLs(in []*controllerpb.ACL) ([]auth.ACL, error) {
+	var out []auth.ACL
+	for _, encoded := range in {
+		acl := aclFromProto(encoded)
+		if err := acl.Check(); err != nil {
+			return nil, err
+		}
+		out = append(out, acl)
+	}
+	return out, nil
+}
+
+// securityProto adds the users, ACLs and quotas of an image to its encoded form.
 func securityProto(img *metadata.Image, out *controllerpb.Image) {
 	out.HasFirstUsers = img.HasFirstUsers
 	if img.Users != nil {
@@ -341,6 +403,7 @@ func securityProto(img *metadata.Image, out *controllerpb.Image) {
 			out.Credentials = append(out.Credentials, credentialProto(name, m, img.Users.Credential(name, m)))
 		}
 	}
+
 	for _, a := range img.ACLs.List(auth.Everything) {
 		out.Acls = append(out.Acls, aclProto(a))
 	}
@@ -363,6 +426,7 @@ func securityFromProto(img *metadata.Image, in *controllerpb.Image) error {
 	if len(changes) > 0 || len(in.Secret) > 0 {
 		img.Users = img.Users.With(in.Secret, changes...).WithEnded(endedFromProto(in.EndedLogins), 0)
 	}
+
 	acls := make([]auth.ACL, len(in.Acls))
 	for i, p := range in.Acls {
 		acls[i] = aclFromProto(p)
@@ -371,6 +435,7 @@ func securityFromProto(img *metadata.Image, in *controllerpb.Image) error {
 		}
 	}
 	img.ACLs = img.ACLs.With(acls, nil)
+
 	return quotasFromProto(img, in)
 }
 
@@ -384,7 +449,10 @@ func endedFromProto(in []*controllerpb.EndedLogin) (out []auth.EndedLogin) {
 func credentialProto(user string, m auth.Mechanism, c *auth.Credential) *controllerpb.Credential {
 	p := &controllerpb.Credential{User: user, Mechanism: int32(m)}
 	if c != nil {
-		p.Salt, p.StoredKey, p.ServerKey, p.Iterations = c.Salt, c.StoredKey, c.ServerKey, int32(c.Iterations)
+		p.Salt = c.Salt
+		p.StoredKey = c.StoredKey
+		p.ServerKey = c.ServerKey
+		p.Iterations = int32(c.Iterations)
 	}
 	return p
 }
@@ -397,6 +465,7 @@ func credentialFromProto(p *controllerpb.Credential, remove bool) (auth.UserChan
 	if err := auth.CheckUserName(p.User); err != nil {
 		return auth.UserChange{}, err
 	}
+
 	c := auth.UserChange{User: p.User, Mechanism: auth.Mechanism(p.Mechanism)}
 	if remove {
 		return c, nil
@@ -407,14 +476,34 @@ func credentialFromProto(p *controllerpb.Credential, remove bool) (auth.UserChan
 
 func aclProto(a auth.ACL) *controllerpb.ACL {
 	return &controllerpb.ACL{
-		ResourceType: int32(a.Resource.Type), Resource: a.Resource.Name, Pattern: int32(a.Resource.Pattern), Principal: string(a.Principal), Host: a.Host,
-		Operation: int32(a.Operation), Permission: int32(a.Permission),
+		ResourceType: int32(a.Resource.Type),
+		Resource:     a.Resource.Name,
+		Pattern:      int32(a.Resource.Pattern),
+		Principal:    string(a.Principal),
+		Host:         a.Host,
+		Operation:    int32(a.Operation),
+		Permission:   int32(a.Permission),
 	}
 }
 
 func aclFromProto(p *controllerpb.ACL) auth.ACL {
 	return auth.ACL{
-		Resource:  auth.Resource{Type: auth.ResourceType(p.ResourceType), Name: p.Resource, Pattern: auth.Pattern(p.Pattern)},
-		Principal: auth.Principal(p.Principal), Host: p.Host, Operation: auth.Operation(p.Operation), Permission: auth.Permission(p.Permission),
+		Resource:   auth.Resource{Type: auth.ResourceType(p.ResourceType), Name: p.Resource, Pattern: auth.Pattern(p.Pattern)},
+		Principal:  auth.Principal(p.Principal),
+		Host:       p.Host,
+		Operation:  auth.Operation(p.Operation),
+		Permission: auth.Permission(p.Permission),
+	}
+}
+
+func filterFromProto(f *controllerpb.AskDeleteACLs_Filter) auth.Filter {
+	return auth.Filter{
+		Type:       auth.ResourceType(f.ResourceType),
+		Name:       f.Resource,
+		Pattern:    auth.Pattern(f.Pattern),
+		Principal:  f.Principal,
+		Host:       f.Host,
+		Operation:  auth.Operation(f.Operation),
+		Permission: auth.Permission(f.Permission),
 	}
 }

@@ -121,7 +121,7 @@ func TestOlderNodesRefuseAnImageWithACLs(t *testing.T) {
 		t.Fatal(err)
 	}
 	var damage *CorruptError
-	if err := unseal(magicImage, "image", b, nil); !errors.As(err, &damage) || !strings.Contains(err.Error(), "another version of Chronik") {
+	if err := decodeFrame(magicImage, "image", b, nil); !errors.As(err, &damage) || !strings.Contains(err.Error(), "another version of Chronik") {
 		t.Errorf("%v", err)
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // stallLimit is how long all reassignments may go without progress before they stop counting toward
-// movesAtOnce.
+// maxConcurrentMoves.
 const stallLimit = time.Minute
 
 // stallDetector finds reassignments that are stalled for a reason that the controller can't see, such as a
@@ -32,30 +32,36 @@ type moveProgress struct {
 // reassignments are stalled. Only reports taken after stallLimit has passed can show a stall.
 func (s *stallDetector) observe(img *metadata.Image, use *Usage, now time.Time) map[uint64]bool {
 	moves := map[uint64]moveProgress{}
-	for id, ref := range img.Groups.All() {
+	for group, ref := range img.Groups.All() {
 		p := ref.Partition
 		if p.Change == nil {
 			continue
 		}
-		m, known := s.moves[id]
+
+		move, known := s.moves[group]
 		filled := use.filled(p)
-		if !known || m.number != p.Change.Number || filled > m.filled && use.copies(p) {
-			m, s.since = moveProgress{number: p.Change.Number, filled: filled}, now
+		began := !known || move.number != p.Change.Number
+		advanced := filled > move.filled && use.catchingUp(p)
+		if began || advanced {
+			move = moveProgress{number: p.Change.Number, filled: filled}
+			s.since = now
 		}
-		moves[id] = m
+		moves[group] = move
 	}
-	if len(moves) < len(s.moves) {
+	if len(moves) < len(s.moves) { // A move has ended.
 		s.since = now
 	}
 	s.moves = moves
-	standing := map[uint64]bool{}
-	for id, m := range moves {
-		if m.stalled || use.At.Sub(s.since) >= stallLimit {
-			m.stalled = true
-			moves[id], standing[id] = m, true
+
+	stalled := map[uint64]bool{}
+	for group, move := range moves {
+		if move.stalled || use.At.Sub(s.since) >= stallLimit {
+			move.stalled = true
+			moves[group] = move
+			stalled[group] = true
 		}
 	}
-	return standing
+	return stalled
 }
 
 // filled measures the progress of a reassignment. It sums the sizes of the new replicas, each in millionths of the
@@ -69,15 +75,18 @@ func (u *Usage) filled(p *metadata.Partition) (sum int64) {
 	return sum
 }
 
-// copies reports whether a new replica is still catching up: it has grown since the previous reports, and not merely
-// by about the size of the newly produced records. Usage.filled alone can't show this. It also rises for a replica
-// that has caught up, as long as another replica is larger, for example because of deleted records in its first
+// catchingUp reports whether a new replica is still catching up: it has grown since the previous reports, and not
+// merely by about the size of the newly produced records. Usage.filled alone can't show this. It also rises for a
+// replica that has caught up, as long as another replica is larger, for example because of deleted records in its first
 // segment.
-func (u *Usage) copies(p *metadata.Partition) bool {
-	written := u.Bytes[p.Group] - u.bytesBefore[p.Group]
+func (u *Usage) catchingUp(p *metadata.Partition) bool {
+	produced := u.Bytes[p.Group] - u.bytesBefore[p.Group]
+	tolerance := produced / 8
+
 	return slices.ContainsFunc(p.Target(), func(r metadata.Replica) bool {
+		isNew := !slices.Contains(p.Replicas, r)
 		grown := u.held[r.Node][p.Group] - u.heldBefore[r.Node][p.Group]
-		follows := max(grown-written, written-grown) <= written/8
-		return !slices.Contains(p.Replicas, r) && grown > 0 && !follows
+		onlyKeepsPace := max(grown-produced, produced-grown) <= tolerance
+		return isNew && grown > 0 && !onlyKeepsPace
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -16,6 +15,9 @@ import (
 // MaxTopicName is the limit that Kafka has: a directory name has 255 bytes, and "-" and a partition
 // number follow the topic's name.
 const MaxTopicName = 249
+
+// useDefault is the partition count or replication factor with which a client asks for the cluster's default.
+const useDefault = -1
 
 // CheckTopicName returns an *Error that matches ErrInvalidTopic if Kafka does not allow a topic's
 // name.
@@ -29,17 +31,20 @@ func CheckTopicName(name string) error {
 func checkTopicName(name string) *Error {
 	switch {
 	case name == "":
-		return refuse(ErrInvalidTopic, "a topic name can't be empty")
+		return reject(ErrInvalidTopic, "a topic name can't be empty")
 	case name == "." || name == "..":
-		return refuse(ErrInvalidTopic, "a topic can't be named %q", name)
+		return reject(ErrInvalidTopic, "a topic can't be named %q", name)
 	case len(name) > MaxTopicName:
-		return refuse(ErrInvalidTopic, "topic names have at most %d characters, this one has %d", MaxTopicName, len(name))
+		return reject(ErrInvalidTopic, "topic names have at most %d characters, this one has %d", MaxTopicName, len(name))
 	}
+
 	for _, c := range []byte(name) {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-' {
-			continue
+		letter := (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z')
+		digit := c >= '0' && c <= '9'
+		separator := c == '.' || c == '_' || c == '-'
+		if !letter && !digit && !separator {
+			return reject(ErrInvalidTopic, "topic name %q: only ASCII letters, digits, '.', '_' and '-' are allowed", name)
 		}
-		return refuse(ErrInvalidTopic, "topic name %q: only ASCII letters, digits, '.', '_' and '-' are allowed", name)
 	}
 	return nil
 }
@@ -47,327 +52,459 @@ func checkTopicName(name string) *Error {
 // collision returns the topic that name collides with, or "".
 func (r *round) collision(name string) string {
 	folded := metadata.Fold(name)
-	if other := cmp.Or(r.folded[folded], r.b.Folded(folded)); other != name {
+	if other := cmp.Or(r.folded[folded], r.builder.Folded(folded)); other != name {
 		return other
 	}
 	return ""
 }
 
-func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_Topic, mark metadata.RequestMark, done []byte) *controllerpb.Command {
-	before := r.partitions
+func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_Topic, marks itemMarks) *controllerpb.Command {
+	partitionsBefore := r.partitions
 	r.folded = map[string]string{}
-	op := &controllerpb.CreateTopics{FirstGroup: r.b.NextGroup(), FirstReplica: r.b.NextReplica()}
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
+	op := &controllerpb.CreateTopics{FirstGroup: r.builder.NextGroup(), FirstReplica: r.builder.NextReplica()}
+
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
 		t := asked[i]
-		id := derivedID(d.id, t.Name)
+		id := deriveTopicID(d.id, t.Name)
 		if t.KeepId {
 			copy(id[:], t.Origin.GetTopic())
 		}
-		if already {
-			if have := r.b.TopicByID(id); have != nil {
-				return describe(have), 0, nil
+		if alreadyDone {
+			if have := r.builder.TopicByID(id); have != nil {
+				return topicItem(have), 0, nil
 			}
-			return &controllerpb.Item{Name: t.Name, Id: id[:]}, 0, nil // it was created, and deleted in the meantime
+			return &controllerpb.Item{Name: t.Name, Id: id[:]}, 0, nil // The topic was deleted in the meantime.
 		}
+
 		made, err := r.newTopic(d, r.withPolicyDefaults(t), id)
 		if err != nil {
-			return itemf(t.Name), 0, err
+			return namedItem(t.Name), 0, err
 		}
-		r.partitions += len(made.Partitions)
+
+		// The later topics of this request are checked with this one counted.
+		count := len(made.Partitions)
+		r.partitions += count
 		r.folded[metadata.Fold(t.Name)] = t.Name
-		r.policies().Accept(policy.Topic{Name: t.Name, Partitions: len(made.Partitions), Configs: configsFromProto(made.Configs)})
+		r.policies().Accept(policy.Topic{Name: t.Name, Partitions: count, Configs: configsFromProto(made.Configs)})
+
 		op.Topics = append(op.Topics, made)
 		if len(t.Assignments) > 0 {
 			r.pin(d, id)
 		}
-		return &controllerpb.Item{Name: t.Name, Id: id[:], Partitions: int32(len(made.Partitions)),
-			ReplicationFactor: int32(len(made.Partitions[0].Nodes))}, proto.Size(made) + 4, nil
+		factor := len(made.Partitions[0].Nodes)
+		item := &controllerpb.Item{Name: t.Name, Id: id[:], Partitions: int32(count), ReplicationFactor: int32(factor)}
+		return item, encodedSize(made), nil
 	})
+
 	if len(op.Topics) == 0 {
 		return nil
 	}
 	if d.ask.ValidateOnly {
-		r.places, r.partitions = nil, before
+		r.undoDryRun(partitionsBefore)
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_CreateTopics{CreateTopics: op}}
 }
 
-// refuseExisting refuses to create a topic again. The text is Kafka's, because scripts match it.
-func refuseExisting(topic string) *Error {
-	return refuse(ErrTopicExists, "Topic '%s' already exists.", topic)
+// undoDryRun stops counting the partitions that a dry run has placed. partitions is the count from before the dry run.
+func (r *round) undoDryRun(partitions int) {
+	r.partitions = partitions
+	r.cachedPlacer = nil
+}
+
+// rejectExisting rejects to create a topic again. The text is Kafka's, because scripts match it.
+func rejectExisting(topic string) *Error {
+	return reject(ErrTopicExists, "Topic '%s' already exists.", topic)
 }
 
 // newTopic decides whether a topic can be created, and on which nodes.
 func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id uuid.UUID) (*controllerpb.NewTopic, *Error) {
-	if t.Name == metadata.MetadataTopic {
-		return nil, refuse(ErrInvalidRequest, "topic %q is reserved and can't be created", t.Name)
-	}
-	if err := checkTopicName(t.Name); err != nil {
+	if err := r.checkNewName(d, t.Name); err != nil {
 		return nil, err
 	}
-	if t.Name == metadata.TransactionTopic {
-		if err := r.refuseOlder("transactions"); err != nil {
-			return nil, err
-		}
-	}
-	if d.dups[t.Name] {
-		return nil, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
-	}
-	if r.b.Topic(t.Name) != nil {
-		return nil, refuseExisting(t.Name)
-	}
-	if other := r.collision(t.Name); other != "" {
-		return nil, refuse(ErrInvalidTopic,
-			"topic %q collides with topic %q: names that differ in '.' and '_' only can't be told apart in metrics", t.Name, other)
-	}
-	if err := config.ValidateTopic(configsFromProto(t.Configs), r.configLayers()); err != nil {
-		return nil, configError(ResourceTopic, err)
-	}
-	if err := checkTiering(r, t.Name, nil, configsFromProto(t.Configs)); err != nil && t.Origin == nil {
+	if err := r.checkNewConfigs(t); err != nil {
 		return nil, err
 	}
-	if err := checkTopicConfigs(r, configsFromProto(t.Configs)); err != nil {
+	internal := metadata.IsInternal(t.Name)
+	if err := r.checkImageSize(); err != nil && !internal {
 		return nil, err
 	}
-	if err := r.checkImageSize(); err != nil && !metadata.IsInternal(t.Name) {
-		return nil, err
+	if len(t.Mirror) > 0 && !r.linkExists(t.Mirror) {
+		return nil, reject(ErrInvalidRequest, "the link of topic %q was deleted", t.Name)
 	}
-	made := &controllerpb.NewTopic{Name: t.Name, Id: id[:], Internal: metadata.IsInternal(t.Name), Configs: t.Configs, Origin: t.Origin, Mirror: t.Mirror}
-	if m := new(metadata.Mirror); len(t.Mirror) > 0 && (fromLinkJSON(t.Mirror, m) != nil || r.b.Link(m.Link) == nil) {
-		return nil, refuse(ErrInvalidRequest, "the link of topic %q was deleted", t.Name)
+
+	made := &controllerpb.NewTopic{
+		Name:     t.Name,
+		Id:       id[:],
+		Internal: internal,
+		Configs:  t.Configs,
+		Origin:   t.Origin,
+		Mirror:   t.Mirror,
 	}
-	if r.narrowBounds() {
+	if r.mustClamp() {
 		made.Configs = configsProto(config.Topics.InForce(configsFromProto(t.Configs)))
 	}
 	if err := checkItemSize(made); err != nil {
 		return nil, err
 	}
-	if len(t.Assignments) > 0 {
-		if t.Partitions != -1 || t.ReplicationFactor != -1 {
-			return nil, refuse(ErrInvalidRequest, "topic %q: with an assignment of replicas, partition count and replication factor must both be -1", t.Name)
-		}
-		if err := r.checkCount(t.Name, len(t.Assignments), len(t.Assignments)); err != nil {
-			return nil, err
-		}
-		if err := r.checkNewTopic(t, len(t.Assignments), len(t.Assignments[0].Nodes)); err != nil {
-			return nil, err
-		}
-		made.Partitions = t.Assignments
-		if err := r.assigned(t.Name, t.Assignments, 0); err != nil {
-			return nil, err
-		}
-		return made, r.checkCapacity(t.Name, made.Partitions)
-	}
-	count, factor := t.Partitions, t.ReplicationFactor
-	defCount, defFactor := r.c.cfg.Defaults()
-	if count == -1 {
-		count = defCount
-	}
-	if factor == -1 {
-		factor = int32(defFactor)
-	}
-	if count < 1 {
-		return nil, refuse(ErrInvalidPartitions, "topic %q: %d partitions; at least 1 is needed, or -1 for the default", t.Name, count)
-	}
-	if err := r.checkCount(t.Name, int(count), int(count)); err != nil {
-		return nil, err
-	}
-	if err := r.checkNewTopic(t, int(count), int(factor)); err != nil {
-		return nil, err
-	}
+
 	var err *Error
-	if made.Partitions, err = r.placer().spread(d.id, t.Name, 0, int(count), int(factor)); err != nil {
+	if len(t.Assignments) > 0 {
+		made.Partitions, err = r.placeAsAssigned(t)
+	} else {
+		made.Partitions, err = r.placeAutomatically(d, t)
+	}
+	if err != nil {
 		return nil, err
 	}
-	return made, r.checkCapacity(t.Name, made.Partitions)
+	if err := r.checkCapacity(t.Name, made.Partitions); err != nil {
+		return nil, err
+	}
+	return made, nil
 }
 
-// checkCount checks the limits on partitions for a topic that will have total partitions, of which
-// added are new. The cluster's limit does not refuse the topics that consumer groups and
-// transactions need.
-func (r *round) checkCount(topic string, total, added int) *Error {
-	l := &r.c.cfg.Limits
-	if total > l.PartitionsPerTopic {
-		return refuse(ErrInvalidPartitions, "topic %q: %d partitions, at most %d are allowed", topic, total, l.PartitionsPerTopic)
+// checkNewName checks that a name is valid and available for a new topic.
+func (r *round) checkNewName(d *decision, name string) *Error {
+	if name == metadata.MetadataTopic {
+		return reject(ErrInvalidRequest, "topic %q is reserved and can't be created", name)
 	}
-	if r.partitions+added > l.Partitions && !metadata.IsInternal(topic) {
-		return refuse(ErrPolicy, "topic %q: %d more partitions; the cluster has %d and its limit is %d", topic, added, r.partitions, l.Partitions)
+	if err := checkTopicName(name); err != nil {
+		return err
+	}
+	if name == metadata.TransactionTopic {
+		if err := r.checkAllCurrent("transactions"); err != nil {
+			return err
+		}
+	}
+
+	if d.duplicates[name] {
+		return reject(ErrInvalidRequest, "topic %q is in the request twice", name)
+	}
+	if r.builder.Topic(name) != nil {
+		return rejectExisting(name)
+	}
+	if other := r.collision(name); other != "" {
+		return reject(ErrInvalidTopic, "topic %q collides with topic %q: "+
+			"names that differ in '.' and '_' only can't be told apart in metrics", name, other)
 	}
 	return nil
 }
 
-// assigned checks an assignment that the client has given. factor is the replication factor that every partition must
-// have, or 0 to use the replica count of the first partition. A majority of each partition's nodes must be reachable,
-// as when the cluster chooses the nodes: the partition would have no leader otherwise.
-func (r *round) assigned(topic string, ps []*controllerpb.Placement, factor int) *Error {
-	places := r.placer()
-	for i, p := range ps {
+// checkNewConfigs checks the configs of a new topic. A restored topic is exempt from the rules of tiered storage.
+func (r *round) checkNewConfigs(t *controllerpb.AskCreateTopics_Topic) *Error {
+	if err := config.ValidateTopic(configsFromProto(t.Configs), r.configLayers()); err != nil {
+		return configError(ResourceTopic, err)
+	}
+	if err := r.checkTiering(t.Name, nil, configsFromProto(t.Configs)); err != nil && t.Origin == nil {
+		return err
+	}
+	return r.checkTopicConfigs(configsFromProto(t.Configs))
+}
+
+// linkExists reports whether an encoded metadata.Mirror is readable, and names an existing link.
+func (r *round) linkExists(encodedMirror []byte) bool {
+	var mirror metadata.Mirror
+	if err := decodeJSON(encodedMirror, &mirror); err != nil {
+		return false
+	}
+	return r.builder.Link(mirror.Link) != nil
+}
+
+// placeAsAssigned checks and returns the client's replica assignment for a new topic.
+func (r *round) placeAsAssigned(t *controllerpb.AskCreateTopics_Topic) ([]*controllerpb.Placement, *Error) {
+	if t.Partitions != useDefault || t.ReplicationFactor != useDefault {
+		return nil, reject(ErrInvalidRequest,
+			"topic %q: with an assignment of replicas, partition count and replication factor must both be -1", t.Name)
+	}
+
+	count := len(t.Assignments)
+	factor := len(t.Assignments[0].Nodes)
+	if err := r.checkCount(t.Name, count, count); err != nil {
+		return nil, err
+	}
+	if err := r.reviewNewTopic(t, count, factor); err != nil {
+		return nil, err
+	}
+	if err := r.acceptAssignment(t.Name, t.Assignments, factor); err != nil {
+		return nil, err
+	}
+	return t.Assignments, nil
+}
+
+// placeAutomatically chooses the nodes for the partitions of a new topic.
+func (r *round) placeAutomatically(d *decision, t *controllerpb.AskCreateTopics_Topic) ([]*controllerpb.Placement, *Error) {
+	defaultCount, defaultFactor := r.cfg.Defaults()
+	count := int(t.Partitions)
+	if count == useDefault {
+		count = int(defaultCount)
+	}
+	factor := int(t.ReplicationFactor)
+	if factor == useDefault {
+		factor = int(defaultFactor)
+	}
+
+	if count < 1 {
+		return nil, reject(ErrInvalidPartitions,
+			"topic %q: %d partitions; at least 1 is needed, or -1 for the default", t.Name, count)
+	}
+	if err := r.checkCount(t.Name, count, count); err != nil {
+		return nil, err
+	}
+	if err := r.reviewNewTopic(t, count, factor); err != nil {
+		return nil, err
+	}
+	return r.placer().spread(d.id, t.Name, 0, count, factor)
+}
+
+// checkCount checks the limits on partitions for a topic that will have total partitions, of which
+// countAdded are new. The cluster's limit does not reject the topics that consumer groups and
+// transactions need.
+func (r *round) checkCount(topic string, total, added int) *Error {
+	limits := &r.cfg.Limits
+	if total > limits.PartitionsPerTopic {
+		return reject(ErrInvalidPartitions, "topic %q: %d partitions, at most %d are allowed",
+			topic, total, limits.PartitionsPerTopic)
+	}
+	if r.partitions+added > limits.Partitions && !metadata.IsInternal(topic) {
+		return reject(ErrPolicy, "topic %q: %d more partitions; the cluster has %d and its limit is %d",
+			topic, added, r.partitions, limits.Partitions)
+	}
+	return nil
+}
+
+// acceptAssignment checks an assignment that the client has given, and makes the placer count its replicas. factor is
+// the replication factor that every partition must have, or 0 to use the replica count of the first partition. A
+// majority of each partition's nodes must be reachable, as when the cluster chooses the nodes: the partition would have
+// no leader otherwise.
+func (r *round) acceptAssignment(topic string, placements []*controllerpb.Placement, factor int) *Error {
+	placer := r.placer()
+	for i, p := range placements {
 		if factor == 0 {
 			factor = len(p.Nodes)
 		}
 		if len(p.Nodes) == 0 {
-			return refuse(ErrInvalidAssignment, "topic %q: the assignment leaves partition %d without a replica", topic, i)
+			return reject(ErrInvalidAssignment, "topic %q: the assignment leaves partition %d without a replica", topic, i)
 		}
 		if err := r.checkReplicas(p.Nodes, factor); err != nil {
 			return err
 		}
-		if live := places.liveOf(p.Nodes); live < factor/2+1 {
-			return refuse(ErrInvalidAssignment,
-				"topic %q: of the brokers %v, to which partition %d of the assignment goes, %d can be reached, and %d are needed",
-				topic, p.Nodes, i, live, factor/2+1)
+		if live := placer.liveOf(p.Nodes); live < majority(factor) {
+			return reject(ErrInvalidAssignment, "topic %q: of the brokers %v, to which partition %d of the assignment "+
+				"goes, %d can be reached, and %d are needed", topic, p.Nodes, i, live, majority(factor))
 		}
 	}
-	places.count(ps, 1)
+
+	placer.count(placements, 1)
 	return nil
 }
 
-// checkReplicas checks that an assignment gives a partition factor distinct, registered nodes. The messages and the order
-// of the checks are Kafka's.
+// checkReplicas checks that an assignment gives a partition factor distinct, registered nodes. The messages and the
+// order of the checks are Kafka's.
 func (r *round) checkReplicas(nodes []int32, factor int) *Error {
 	const includes = "The manual partition assignment includes "
 	for i, node := range nodes {
-		if r.b.Node(node) == nil {
-			return refuse(ErrInvalidAssignment, includes+"broker %d, but no such broker is registered.", node)
+		if r.builder.Node(node) == nil {
+			return reject(ErrInvalidAssignment, includes+"broker %d, but no such broker is registered.", node)
 		}
 		if slices.Contains(nodes[:i], node) {
-			return refuse(ErrInvalidAssignment, includes+"the broker %d more than once.", node)
+			return reject(ErrInvalidAssignment, includes+"the broker %d more than once.", node)
 		}
 	}
 
 	if len(nodes) != factor {
-		return refuse(ErrInvalidAssignment, includes+"a partition with %d replica(s), but this is not consistent with "+
+		return reject(ErrInvalidAssignment, includes+"a partition with %d replica(s), but this is not consistent with "+
 			"previous partitions, which have %d replica(s).", len(nodes), factor)
 	}
 	return nil
 }
 
-func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_Key, mark metadata.RequestMark, done []byte) *controllerpb.Command {
+func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_Key, marks itemMarks) *controllerpb.Command {
+	const bytesPerID = len(uuid.UUID{}) + fieldOverhead
+
 	op := &controllerpb.DeleteTopics{}
-	taken := map[uuid.UUID]bool{} // a request may name the same topic by name and by id
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		k := asked[i]
-		if already {
-			return &controllerpb.Item{Name: k.Name, Id: k.Id}, 0, nil
+	deleted := map[uuid.UUID]bool{} // A request may name the same topic by name and by id.
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		key := asked[i]
+		if alreadyDone {
+			return &controllerpb.Item{Name: key.Name, Id: key.Id}, 0, nil
 		}
-		var t *metadata.Topic
-		if len(k.Id) > 0 {
-			id, err := uuid.FromBytes(k.Id)
-			if err == nil {
-				t = r.b.TopicByID(id)
-			}
-			if t == nil {
-				return &controllerpb.Item{Name: k.Name, Id: k.Id}, 0, refuse(ErrUnknownTopicID, "there is no topic with this id")
-			}
-		} else if t = r.b.Topic(k.Name); t == nil {
-			return itemf(k.Name), 0, refuse(ErrUnknownTopic, "there is no topic %q", k.Name)
+
+		t, err := r.findTopic(key)
+		if err != nil {
+			return &controllerpb.Item{Name: key.Name, Id: key.Id}, 0, err
 		}
-		if d.dups[deleteKey(k)] || taken[t.ID] {
-			return itemf(k.Name), 0, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
+		if d.duplicates[deleteKey(key)] || deleted[t.ID] {
+			return namedItem(key.Name), 0, reject(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
 		}
 		if t.OfRegistry() {
-			return itemf(t.Name), 0, refuseForRegistry("be deleted")
+			return namedItem(t.Name), 0, rejectForRegistry("be deleted")
 		}
 		if err := r.checkDeletion(t); err != nil {
-			return itemf(t.Name), 0, err
+			return namedItem(t.Name), 0, err
 		}
-		taken[t.ID] = true
+
+		deleted[t.ID] = true
 		r.partitions -= len(t.Partitions)
 		op.Ids = append(op.Ids, t.ID[:])
-		return describe(t), 20, nil
+		return topicItem(t), bytesPerID, nil
 	})
+
 	if len(op.Ids) == 0 {
 		return nil
 	}
-	r.places = nil // the cached placer still counts the deleted topics
+	r.cachedPlacer = nil // It still counts the deleted topics.
 	return &controllerpb.Command{Op: &controllerpb.Command_DeleteTopics{DeleteTopics: op}}
 }
 
-func (r *round) createPartitions(d *decision, asked []*controllerpb.AskCreatePartitions_Topic, mark metadata.RequestMark, done []byte) *controllerpb.Command {
-	before := r.partitions
-	op := &controllerpb.CreatePartitions{FirstGroup: r.b.NextGroup(), FirstReplica: r.b.NextReplica()}
-	r.each(d, mark, done, func(i int, already bool) (*controllerpb.Item, int, *Error) {
-		t := asked[i]
-		have := r.b.Topic(t.Name)
-		if already {
-			if have == nil {
-				return itemf(t.Name), 0, nil
-			}
-			return describe(have), 0, nil
+// findTopic returns the topic with the key's id, or with its name if it has no id.
+func (r *round) findTopic(key *controllerpb.AskDeleteTopics_Key) (*metadata.Topic, *Error) {
+	if len(key.Id) == 0 {
+		if t := r.builder.Topic(key.Name); t != nil {
+			return t, nil
 		}
+		return nil, reject(ErrUnknownTopic, "there is no topic %q", key.Name)
+	}
+
+	if id, err := uuid.FromBytes(key.Id); err == nil {
+		if t := r.builder.TopicByID(id); t != nil {
+			return t, nil
+		}
+	}
+	return nil, reject(ErrUnknownTopicID, "there is no topic with this id")
+}
+
+func (r *round) createPartitions(
+	d *decision, asked []*controllerpb.AskCreatePartitions_Topic, marks itemMarks,
+) *controllerpb.Command {
+	partitionsBefore := r.partitions
+	op := &controllerpb.CreatePartitions{FirstGroup: r.builder.NextGroup(), FirstReplica: r.builder.NextReplica()}
+
+	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
+		t := asked[i]
+		have := r.builder.Topic(t.Name)
+		if alreadyDone {
+			if have == nil {
+				return namedItem(t.Name), 0, nil // The topic was deleted in the meantime.
+			}
+			return topicItem(have), 0, nil
+		}
+
 		more, err := r.morePartitions(d, t, have)
 		if err != nil {
-			return itemf(t.Name), 0, err
+			return namedItem(t.Name), 0, err
 		}
+
 		r.partitions += len(more.Partitions)
-		r.policies().Accept(grown(have, t.Count))
+		r.policies().Accept(withPartitionCount(have, t.Count))
 		op.Topics = append(op.Topics, more)
 		if len(t.Assignments) > 0 {
 			r.pin(d, have.ID)
 		}
-		item := describe(have)
+
+		item := topicItem(have)
 		item.Partitions = t.Count
-		return item, proto.Size(more) + 4, nil
+		return item, encodedSize(more), nil
 	})
+
 	if len(op.Topics) == 0 {
 		return nil
 	}
 	if d.ask.ValidateOnly {
-		r.places, r.partitions = nil, before
+		r.undoDryRun(partitionsBefore)
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_CreatePartitions{CreatePartitions: op}}
 }
 
-func (r *round) morePartitions(d *decision, t *controllerpb.AskCreatePartitions_Topic, have *metadata.Topic) (*controllerpb.MorePartitions, *Error) {
+// morePartitions decides whether partitions can be added to a topic, and on which nodes. have is the topic, or nil if
+// it does not exist.
+func (r *round) morePartitions(
+	d *decision, t *controllerpb.AskCreatePartitions_Topic, have *metadata.Topic,
+) (*controllerpb.MorePartitions, *Error) {
 	if have == nil {
-		return nil, refuse(ErrUnknownTopic, "This server does not host this topic-partition.")
+		return nil, reject(ErrUnknownTopic, "This server does not host this topic-partition.")
 	}
-	if d.dups[t.Name] {
-		return nil, refuse(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
+	if d.duplicates[t.Name] {
+		return nil, reject(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
 	}
-	if metadata.IsInternal(have.Name) {
-		return nil, refuse(ErrPolicy, "the number of partitions of %s can't change: it decides where each group finds its offsets", have.Name)
+	if err := checkIncrease(t, have); err != nil {
+		return nil, err
 	}
-	if t.ForLink && !have.Mirror.Follows() || !t.ForLink && have.Mirror.ReadOnly() {
-		return nil, refuse(ErrPolicy, "topic %q has the partitions of its source for as long as it is a mirror: add them there", t.Name)
-	}
-	if have.OfRegistry() {
-		return nil, refuseForRegistry("get more partitions")
-	}
-	n := len(have.Partitions)
-	if int(t.Count) == n { // Applications match Kafka's text to tell this case from the next.
-		return nil, refuse(ErrInvalidPartitions, "Topic already has %d partition(s).", n)
-	}
-	if int(t.Count) < n {
-		return nil, refuse(ErrInvalidPartitions, "The topic %s currently has %d partition(s); %d would not be an increase.",
-			t.Name, n, t.Count)
-	}
-	more := &controllerpb.MorePartitions{Id: have.ID[:], Have: int32(n)}
-	added := int(t.Count) - n
+
+	existing := len(have.Partitions)
+	added := int(t.Count) - existing
 	if err := r.checkCount(t.Name, int(t.Count), added); err != nil {
 		return nil, err
 	}
 	if err := r.checkImageSize(); err != nil {
 		return nil, err
 	}
-	if err := violates(r.policies().Check(grown(have, t.Count))); err != nil && !t.ForLink {
-		return nil, err
+	if violation := r.policies().Check(withPartitionCount(have, t.Count)); violation != nil && !t.ForLink {
+		return nil, rejectViolation(violation)
 	}
+
 	factor := len(have.Partitions[0].Target())
-	if len(t.Assignments) > 0 {
-		if len(t.Assignments) != added {
-			return nil, refuse(ErrInvalidAssignment, "topic %q gets %d new partitions, the assignment has %d", t.Name, added, len(t.Assignments))
-		}
-		more.Partitions = t.Assignments
-		if err := r.assigned(t.Name, t.Assignments, factor); err != nil {
-			return nil, err
-		}
-		return more, r.checkCapacity(t.Name, more.Partitions)
-	}
+	placements := t.Assignments
 	var err *Error
-	if more.Partitions, err = r.placer().spread(d.id, t.Name, n, added, factor); err != nil {
+	switch len(t.Assignments) {
+	case 0:
+		placements, err = r.placer().spread(d.id, t.Name, existing, added, factor)
+	case added:
+		err = r.acceptAssignment(t.Name, t.Assignments, factor)
+	default:
+		err = reject(ErrInvalidAssignment, "topic %q gets %d new partitions, the assignment has %d",
+			t.Name, added, len(t.Assignments))
+	}
+	if err != nil {
 		return nil, err
 	}
-	return more, r.checkCapacity(t.Name, more.Partitions)
+	if err := r.checkCapacity(t.Name, placements); err != nil {
+		return nil, err
+	}
+	return &controllerpb.MorePartitions{Id: have.ID[:], Have: int32(existing), Partitions: placements}, nil
 }
+
+// checkIncrease checks that the caller may change the topic's partition count, and that the new count is higher.
+func checkIncrease(t *controllerpb.AskCreatePartitions_Topic, have *metadata.Topic) *Error {
+	// A link may change only a topic that follows its source, and a client only one that is not a read-only mirror.
+	callerAllowed := !have.Mirror.ReadOnly()
+	if t.ForLink {
+		callerAllowed = have.Mirror.Follows()
+	}
+
+	existing := len(have.Partitions)
+	switch {
+	case metadata.IsInternal(have.Name):
+		return reject(ErrPolicy,
+			"the number of partitions of %s can't change: it decides where each group finds its offsets", have.Name)
+	case !callerAllowed:
+		return reject(ErrPolicy,
+			"topic %q has the partitions of its source for as long as it is a mirror: add them there", t.Name)
+	case have.OfRegistry():
+		return rejectForRegistry("get more partitions")
+	case int(t.Count) == existing: // Applications match Kafka's text to tell this case from the next.
+		return reject(ErrInvalidPartitions, "Topic already has %d partition(s).", existing)
+	case int(t.Count) < existing:
+		return reject(ErrInvalidPartitions, "The topic %s currently has %d partition(s); %d would not be an increase.",
+			t.Name, existing, t.Count)
+	}
+	return nil
+}
+
+// deriveTopicID computes a topic's id from the request that creates it, so that a repeated request gets
+// the same id.
+func deriveTopicID(request uuid.UUID, topic string) uuid.UUID {
+	return uuid.NewSHA1(request, []byte(topic))
+}
+
+// topicItem returns the result item that describes an existing topic.
+func topicItem(t *metadata.Topic) *controllerpb.Item {
+	return &controllerpb.Item{
+		Name:              t.Name,
+		Id:                t.ID[:],
+		Partitions:        int32(len(t.Partitions)),
+		ReplicationFactor: int32(len(t.Partitions[0].Target())),
+	}
+}
+
+func namedItem(name string) *controllerpb.Item { return &controllerpb.Item{Name: name} }

@@ -34,21 +34,25 @@ func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 	if err != nil {
 		return nil // Another leader's entries have replaced them meanwhile.
 	}
+
 	for _, e := range entries {
+		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+			continue
+		}
 		var batch controllerpb.Batch
-		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 || unseal(magicBatch, "command", e.Data, &batch) != nil {
+		if err := decodeFrame(magicBatch, "command", e.Data, &batch); err != nil {
 			continue
 		}
 		for _, cmd := range batch.Commands {
-			changes = append(changes, nameChange(st.img, cmd)...)
+			changes = append(changes, describeChange(st.img, cmd)...)
 		}
 	}
 	return changes
 }
 
-// nameChange describes a command for an operator. It returns nothing for commands that no client
+// describeChange describes a command for an operator. It returns nothing for commands that no client
 // requests.
-func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
+func describeChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	topic := func(id []byte) string {
 		if id, err := uuid.FromBytes(id); err == nil && img.TopicsByID.At(id) != nil {
@@ -56,6 +60,7 @@ func nameChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 		}
 		return fmt.Sprintf("%x", id)
 	}
+
 	switch op := cmd.Op.(type) {
 	case *controllerpb.Command_RegisterNode:
 		add("register node %d", op.RegisterNode.GetNode().GetId())

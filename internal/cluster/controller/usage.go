@@ -42,57 +42,92 @@ type Disk struct{ Size, Free int64 }
 // the reports before. A node whose report is nil keeps its last figures, because an unknown disk
 // would get any number of replicas.
 func (u *Usage) Add(now time.Time, reports map[int32]*gossip.Report) {
-	next := Usage{At: now, Disks: map[int32]Disk{}, Bytes: map[uint64]int64{}, Rate: map[uint64]int64{}, written: map[uint64]uint64{}}
-	next.held, next.unhealthy = map[int32]map[uint64]int64{}, map[int32]map[uint64]bool{}
-	next.heldBefore, next.bytesBefore = u.held, u.Bytes
-	next.memory = map[int32]memory{}
-	for id, r := range reports {
-		if last, known := u.memory[id]; known {
-			next.memory[id] = last
+	next := Usage{
+		At:          now,
+		Disks:       map[int32]Disk{},
+		Bytes:       map[uint64]int64{},
+		Rate:        map[uint64]int64{},
+		written:     map[uint64]uint64{},
+		held:        map[int32]map[uint64]int64{},
+		unhealthy:   map[int32]map[uint64]bool{},
+		memory:      map[int32]memory{},
+		heldBefore:  u.held,
+		bytesBefore: u.Bytes,
+	}
+
+	for node, report := range reports {
+		if last, known := u.memory[node]; known {
+			next.memory[node] = last
 		}
-		if r == nil {
-			next.Disks[id], next.held[id], next.unhealthy[id] = u.Disks[id], u.held[id], u.unhealthy[id]
+		if report != nil {
+			next.addReport(node, report)
+			continue
+		}
+		next.Disks[node] = u.Disks[node]
+		next.held[node] = u.held[node]
+		next.unhealthy[node] = u.unhealthy[node]
+	}
+
+	// A partition keeps its last size if all of its replicas are on nodes without a report.
+	for _, held := range next.held {
+		for group := range held {
+			if _, reported := next.Bytes[group]; !reported {
+				next.Bytes[group] = u.Bytes[group]
+			}
+		}
+	}
+
+	next.deriveRates(u)
+	*u = next
+}
+
+// addReport records the figures of one node.
+func (u *Usage) addReport(node int32, report *gossip.Report) {
+	u.Disks[node] = Disk{Size: int64(report.DiskSize), Free: int64(report.DiskFree)}
+	if report.MostReplicas > 0 {
+		u.memory[node] = memory{
+			replicaCapacity: int(min(report.ReplicaCapacity, math.MaxInt)),
+			mostReplicas:    int(min(report.MostReplicas, math.MaxInt)),
+		}
+	}
+	if report.Hangs {
+		u.hanging = append(u.hanging, node)
+	}
+
+	u.unhealthy[node] = map[uint64]bool{}
+	for _, replica := range report.Unhealthy {
+		u.unhealthy[node][replica] = true
+	}
+
+	u.held[node] = make(map[uint64]int64, len(report.Replicas))
+	for _, replica := range report.Replicas {
+		group := replica.RaftGroup
+		u.held[node][group] = int64(replica.Bytes)
+		u.Bytes[group] = max(u.Bytes[group], int64(replica.Bytes))
+		u.written[group] = max(u.written[group], replica.Written)
+	}
+}
+
+// deriveRates fills u.Rate from the bytes that were written since the previous round of reports.
+func (u *Usage) deriveRates(previous *Usage) {
+	seconds := u.At.Sub(previous.At).Seconds()
+	if previous.At.IsZero() || seconds <= 0 {
+		return
+	}
+
+	for group, written := range u.written {
+		// The total falls when the node that has reported the highest one restarts.
+		before, known := previous.written[group]
+		if !known || written < before {
 			continue
 		}
 
-		if r.MostReplicas > 0 {
-			next.memory[id] = memory{int(min(r.ReplicaCapacity, math.MaxInt)), int(min(r.MostReplicas, math.MaxInt))}
+		rate := int64(float64(written-before) / seconds)
+		if oldRate, ok := previous.Rate[group]; ok {
+			rate = (rate + 3*oldRate) / 4 // A moving average smooths out bursts.
 		}
-		if r.Hangs {
-			next.hanging = append(next.hanging, id)
-		}
-		next.unhealthy[id] = map[uint64]bool{}
-		for _, replica := range r.Unhealthy {
-			next.unhealthy[id][replica] = true
-		}
-		next.held[id] = make(map[uint64]int64, len(r.Replicas))
-		next.Disks[id] = Disk{Size: int64(r.DiskSize), Free: int64(r.DiskFree)}
-		for _, x := range r.Replicas {
-			next.held[id][x.RaftGroup] = int64(x.Bytes)
-			next.Bytes[x.RaftGroup] = max(next.Bytes[x.RaftGroup], int64(x.Bytes))
-			next.written[x.RaftGroup] = max(next.written[x.RaftGroup], x.Written)
-		}
+		u.Rate[group] = rate
 	}
-	for _, held := range next.held {
-		for g := range held {
-			if _, reported := next.Bytes[g]; !reported {
-				next.Bytes[g] = u.Bytes[g]
-			}
-		}
-	}
-
-	if passed := now.Sub(u.At).Seconds(); !u.At.IsZero() && passed > 0 {
-		for g, n := range next.written {
-			if was, ok := u.written[g]; ok && n >= was { // the highest figure falls when its node restarts
-				rate := int64(float64(n-was) / passed)
-				if old, ok := u.Rate[g]; ok {
-					rate = (rate + 3*old) / 4 // a moving average, which smooths out bursts
-				}
-				next.Rate[g] = rate
-			}
-		}
-	}
-	*u = next
 }
 
 // unhealthyNodes returns the nodes that have reported their replica of a partition as unhealthy.

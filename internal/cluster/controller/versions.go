@@ -22,68 +22,66 @@ func (c *Controller) RequireVersion(ctx context.Context, version uint32) error {
 	if img.MinVersion >= version {
 		return nil
 	}
+
 	// The leader repeats this check. It is needed here too, because the leader may itself be too old to understand
 	// the request.
-	if err := c.cfg.refuseBelow(version, slices.Collect(maps.Values(img.Nodes))); err != nil {
+	if err := c.cfg.checkVersions(version, slices.Collect(maps.Values(img.Nodes))); err != nil {
 		return err
 	}
-	ask := &controllerpb.Ask_RequireVersion{RequireVersion: &controllerpb.RequireVersion{Version: version}}
-	ans, err := c.ask(ctx, &controllerpb.Ask{What: ask}, 1)
-	if err != nil {
-		return err
-	}
-	return fromProto(ans.Items[0].Error)
+
+	what := &controllerpb.Ask_RequireVersion{RequireVersion: &controllerpb.RequireVersion{Version: version}}
+	return c.askOne(ctx, &controllerpb.Ask{What: what})
 }
 
 // AllSpeak reports whether all nodes currently support a version of the peer protocol. Unlike RequireVersion, it does
 // not stop older nodes from joining later.
 func (c *Controller) AllSpeak(version uint32) bool {
-	return c.cfg.refuseBelow(version, slices.Collect(maps.Values(c.machine.Image().Nodes))) == nil
+	return c.cfg.checkVersions(version, slices.Collect(maps.Values(c.machine.Image().Nodes))) == nil
 }
 
-// refuseBelow returns an error unless all nodes support a version of the peer protocol. A node that is down counts
+// checkVersions returns an error unless all nodes support a version of the peer protocol. A node that is down counts
 // with the version of its last registration.
-func (cfg *Config) refuseBelow(version uint32, nodes []*metadata.Node) *Error {
+func (cfg *Config) checkVersions(version uint32, nodes []*metadata.Node) *Error {
 	var older []int32
 	for _, n := range nodes {
-		speaks := n.Version
+		supported := n.Version
 		if n.ID == cfg.NodeID {
-			speaks = cfg.Version
+			supported = cfg.Version
 		} else if cfg.PeerVersion != nil {
-			speaks = cmp.Or(cfg.PeerVersion(n.ID), speaks)
+			supported = cmp.Or(cfg.PeerVersion(n.ID), supported)
 		}
-		if speaks < version {
+		if supported < version {
 			older = append(older, n.ID)
 		}
 	}
+
 	if len(older) == 0 {
 		return nil
 	}
 	slices.Sort(older)
-	return refuse(ErrOlderNode, "nodes %v run an older release, or are down: upgrade, start or remove them first", older)
+	return reject(ErrOlderNode, "nodes %v run an older release, or are down: upgrade, start or remove them first", older)
 }
 
-func (r *round) requireVersion(d *decision, ask *controllerpb.RequireVersion) *controllerpb.Command {
-	d.next, d.ans.Items[0] = 1, &controllerpb.Item{}
-	if r.b.MinVersion() >= ask.Version {
-		return nil
+func (r *round) requireVersion(op *controllerpb.RequireVersion) (*controllerpb.Command, *Error) {
+	if r.builder.MinVersion() >= op.Version {
+		return nil, nil
 	}
-	if err := refuseOlderThan(r, ask.Version); err != nil {
-		d.ans.Items[0].Error = err.proto()
-		return nil
+	if err := r.checkPeerVersion(op.Version); err != nil {
+		return nil, err
 	}
-	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: ask}}
+	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: op}}, nil
 }
 
-// refuseOlderThan returns an error while the cluster may have a node that does not support a version of the peer
+// checkPeerVersion returns an error while the cluster may have a node that does not support a version of the peer
 // protocol.
-func refuseOlderThan(r *round, version uint32) *Error {
-	if r.b.MinVersion() >= version {
+func (r *round) checkPeerVersion(version uint32) *Error {
+	if r.builder.MinVersion() >= version {
 		return nil
 	}
+
 	var nodes []*metadata.Node
-	r.b.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
-	return r.c.cfg.refuseBelow(version, nodes)
+	r.builder.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
+	return r.cfg.checkVersions(version, nodes)
 }
 
 // excludeOlderNodes raises the cluster's minimum protocol version, to exclude the nodes that would ignore any of the
@@ -107,11 +105,32 @@ func applyBrokerConfigs(b *metadata.Builder, node int32, configs map[string]stri
 }
 
 // checkTopicConfigs rejects topic configs while an older node would ignore them.
-func checkTopicConfigs(r *round, want map[string]string) *Error {
-	return refuseOlderThan(r, config.Topics.PeerVersion(want))
+func (r *round) checkTopicConfigs(want map[string]string) *Error {
+	return r.checkPeerVersion(config.Topics.PeerVersion(want))
 }
 
 // applyTopicConfigs excludes the nodes that would ignore a topic's configs.
 func applyTopicConfigs(b *metadata.Builder, configs map[string]string) {
 	excludeOlderNodes(b, config.Topics, configs)
+}
+
+// checkAllCurrent rejects a feature unless all other nodes are known to run this release or a later one.
+func (r *round) checkAllCurrent(feature string) *Error {
+	if r.cfg.Current == nil {
+		return nil
+	}
+
+	var others []int32
+	r.builder.EachNode(func(n *metadata.Node) {
+		if n.ID != r.cfg.NodeID {
+			others = append(others, n.ID)
+		}
+	})
+	slices.Sort(others)
+
+	if older := r.cfg.Current(others); len(older) > 0 {
+		return reject(ErrOlderNode,
+			"nodes %v are down, or run a release that knows no %s: start, upgrade or remove them first", older, feature)
+	}
+	return nil
 }

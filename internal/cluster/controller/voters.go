@@ -2,14 +2,19 @@ package controller
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/quorum"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // voterAbsence is the default of Config.VoterAbsence.
@@ -83,7 +88,7 @@ func (c *Controller) votersInForce(ctx context.Context, img *metadata.Image) boo
 		result <- err == nil && len(members.Outgoing) == 0 && slices.Equal(have, want)
 	})
 
-	ctx, cancel := c.bounded(ctx)
+	ctx, cancel := c.withDefaultTimeout(ctx)
 	defer cancel()
 	inForce, err := clock.Recv(c.cfg.Clock, ctx, result)
 	return err == nil && inForce
@@ -120,4 +125,53 @@ func mostAreLive(img *metadata.Image, live []int32) bool {
 
 	mostRacks := len(racks) >= quorum.FewestRacks && 2*len(liveRacks) > len(racks)
 	return mostRacks || 2*len(live) > nodes
+}
+
+// setVoters decides which nodes vote on the metadata.
+func (r *round) setVoters(op *controllerpb.SetVoters) (*controllerpb.Command, *Error) {
+	// If the image lists the leader itself as a non-voter, an earlier SetVoters command removed its vote. The cluster
+	// then uses the command already, so the release check is skipped. Otherwise a node that is down would keep its
+	// vote only because its release is unknown.
+	self := r.builder.Node(r.cfg.NodeID)
+	usedBefore := self != nil && !self.Voter
+	// A leader that has started during an outage knows the releases of the absent nodes from their registrations.
+	supported := usedBefore || r.checkPeerVersion(transport.SetVotersVersion) == nil
+	if err := r.checkAllCurrent("changes of the metadata's voters"); err != nil && !supported {
+		return nil, err
+	}
+
+	for _, id := range op.Nodes {
+		if r.builder.Node(id) == nil {
+			return nil, reject(ErrUnknownNode, "node %d is not registered", id)
+		}
+	}
+	if len(op.Nodes) == 0 {
+		return nil, reject(ErrInvalidRequest, "at least one node has to vote on the metadata")
+	}
+
+	r.controller.log.Info("the metadata's voters change", "nodes", op.Nodes)
+	cmd := &controllerpb.Command{Op: &controllerpb.Command_SetVoters{SetVoters: op}}
+	r.bytes += proto.Size(cmd)
+	return cmd, nil
+}
+
+func applySetVoters(b *metadata.Builder, op *controllerpb.SetVoters) (rejection, corruption error) {
+	for _, id := range op.Nodes {
+		if b.Node(id) == nil {
+			return fmt.Errorf("%w: node %d is not registered", errStale, id), nil
+		}
+	}
+
+	var changed []*metadata.Node
+	b.EachNode(func(n *metadata.Node) {
+		if votes := slices.Contains(op.Nodes, n.ID); votes != n.Voter {
+			next := *n
+			next.Voter = votes
+			changed = append(changed, &next)
+		}
+	})
+	for _, n := range changed {
+		b.PutNode(n)
+	}
+	return nil, nil
 }

@@ -1,9 +1,12 @@
 package controller
 
 import (
+	"context"
+	"fmt"
 	"slices"
 	"sync"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
@@ -17,6 +20,7 @@ type watchers struct {
 	leadership   []func()
 }
 
+// watch is one call of Watch. It has a pointer identity, which functions lack, so that it can be removed.
 type watch struct{ fn func(*metadata.Image) }
 
 func (w *watchers) publish(img *metadata.Image) {
@@ -54,6 +58,7 @@ func (s *StateMachine) Watch(fn func(*metadata.Image)) (cancel func()) {
 	w := &s.watches
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	// Use the image that was published last, not the current state. If the state has a newer image, publish will pass
 	// that image to fn next.
 	img := w.last
@@ -62,6 +67,7 @@ func (s *StateMachine) Watch(fn func(*metadata.Image)) (cancel func()) {
 	}
 	fn(img)
 	w.list = append(w.list, x)
+
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
@@ -69,4 +75,28 @@ func (s *StateMachine) Watch(fn func(*metadata.Image)) (cancel func()) {
 			w.list = slices.Delete(w.list, i, i+1)
 		}
 	}
+}
+
+// Await waits until this node has an image of index or later, and returns it.
+func (s *StateMachine) Await(ctx context.Context, index uint64) (*metadata.Image, error) {
+	if img := s.Image(); img.Index >= index {
+		return img, nil
+	}
+
+	reached := make(chan *metadata.Image, 1)
+	cancel := s.Watch(func(img *metadata.Image) {
+		if img.Index >= index {
+			select {
+			case reached <- img:
+			default:
+			}
+		}
+	})
+	defer cancel()
+
+	img, err := clock.Recv(s.cfg.Clock, ctx, reached)
+	if err != nil {
+		return nil, fmt.Errorf("waiting for metadata index %d, at %d: %w", index, s.Image().Index, err)
+	}
+	return img, nil
 }

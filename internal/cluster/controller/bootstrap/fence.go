@@ -92,5 +92,5 @@ func (f *Formation) Fence(fence *Fence) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.id.Fence = fence
-	return errors.Join(f.id.CheckFence(f.o.Dir), f.id.Save(f.o.FS, f.o.Dir))
+	return errors.Join(f.id.CheckFence(f.opts.Dir), f.id.Save(f.opts.FS, f.opts.Dir))
 }

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,15 +85,15 @@ type Options struct {
 // Formation makes a node a member of a cluster. Its methods are safe for concurrent use. Answer
 // must work after the formation has ended as well, because slower peers go on asking.
 type Formation struct {
-	o     Options
-	peers []Peer // without this node, by id
+	opts  Options
+	peers []Peer // without this node, in order of node id
 
-	mu        sync.Mutex
-	id        Identity
-	views     map[int32]Info               // the last answer of each peer
-	gone      map[int32]map[uuid.UUID]bool // the directories that a peer had before its last one
-	complaint map[int32]string             // the last warning about each peer
-	failure   map[int32]string             // why a peer did not answer the last Hello
+	mu         sync.Mutex
+	id         Identity
+	views      map[int32]Info               // the last answer of each peer
+	formerDirs map[int32]map[uuid.UUID]bool // the directories that a peer had before its last one
+	warnings   map[int32]string             // the last warning about each peer
+	failure    map[int32]string             // why a peer did not answer the last Hello
 }
 
 // New returns a Formation. It returns an error if --peers name a node twice.
@@ -102,8 +103,16 @@ func New(o Options) (*Formation, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	f := &Formation{o: o, id: *o.Identity, views: map[int32]Info{}, gone: map[int32]map[uuid.UUID]bool{},
-		complaint: map[int32]string{}, failure: map[int32]string{}}
+
+	f := &Formation{
+		opts:       o,
+		id:         *o.Identity,
+		views:      map[int32]Info{},
+		formerDirs: map[int32]map[uuid.UUID]bool{},
+		warnings:   map[int32]string{},
+		failure:    map[int32]string{},
+	}
+
 	seen := map[int32]bool{}
 	for _, p := range o.Peers {
 		if seen[p.Node] {
@@ -114,7 +123,7 @@ func New(o Options) (*Formation, error) {
 			f.peers = append(f.peers, p)
 		}
 	}
-	slices.SortFunc(f.peers, func(a, b Peer) int { return int(a.Node) - int(b.Node) })
+	slices.SortFunc(f.peers, func(a, b Peer) int { return cmp.Compare(a.Node, b.Node) })
 	return f, nil
 }
 
@@ -122,18 +131,17 @@ func New(o Options) (*Formation, error) {
 func (f *Formation) Answer() Info {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.answer()
-}
 
-func (f *Formation) answer() Info {
-	in := Info{Node: f.id.Node, Dir: f.id.Dir, ClusterID: f.id.ClusterID, Incarnation: f.id.Incarnation, Set: slices.Clone(f.id.Founders)}
-	if !f.id.Member() {
-		in.Set = f.view()
+	info := Info{Node: f.id.Node, Dir: f.id.Dir, ClusterID: f.id.ClusterID, Incarnation: f.id.Incarnation}
+	if f.id.Member() {
+		info.Set = slices.Clone(f.id.Founders)
+	} else {
+		info.Set = f.view()
 	}
-	return in
+	return info
 }
 
-// view returns the directories of all nodes, as far as they are known, in order of node id.
+// view returns the directories of all nodes, as far as they are known, in order of node id. The caller holds f.mu.
 func (f *Formation) view() []Founder {
 	set := []Founder{{Node: f.id.Node, Dir: f.id.Dir}}
 	for _, p := range f.peers {
@@ -160,69 +168,95 @@ func (f *Formation) Observe(p Peer, in Info) error {
 	if f.id.Member() {
 		return nil
 	}
-	if in.Node != p.Node {
-		return fmt.Errorf("%w: the node at %s says it is node %d, --peers calls it node %d", ErrPeers, p.Addr, in.Node, p.Node)
+
+	if err := f.checkIdentity(p, in); err != nil {
+		return err
 	}
-	if in.Dir == f.id.Dir {
-		return fmt.Errorf("%w: node %d at %s has a copy of this node's data directory", ErrPeers, p.Node, p.Addr)
-	}
-	if in.ClusterID != "" && in.ClusterID != ClusterID(in.Set) {
-		return fmt.Errorf("%w: node %d at %s calls its cluster %q, which is not made by the nodes it names", ErrPeers, p.Node, p.Addr, in.ClusterID)
-	}
-	if in.Dir == uuid.Nil || f.gone[p.Node][in.Dir] {
-		// A view must not go back to an earlier directory, or the decision would not be unique. Two
-		// processes use the same node id.
-		f.complain(p.Node, fmt.Sprintf("node %d at %s alternates between two data directories: only one process may be node %d", p.Node, p.Addr, p.Node))
+	if in.Dir == uuid.Nil || f.formerDirs[p.Node][in.Dir] {
+		// Two processes use the same node id. The answer is ignored, because a view must not go back to an earlier
+		// directory, or the decision would not be unique.
+		f.warn(p.Node, fmt.Sprintf("node %d at %s alternates between two data directories: "+
+			"only one process may be node %d", p.Node, p.Addr, p.Node))
 		return nil
 	}
+
 	in.Set = sorted(in.Set)
-	if in.ClusterID != "" {
+	isMember := in.ClusterID != ""
+	if isMember {
 		if err := f.checkMember(in); err != nil {
 			return err
 		}
 	}
-	if old, ok := f.views[p.Node]; ok && old.Dir != in.Dir {
-		if f.gone[p.Node] == nil {
-			f.gone[p.Node] = map[uuid.UUID]bool{}
-		}
-		f.gone[p.Node][old.Dir] = true
-	}
-	f.views[p.Node] = in
-	if in.ClusterID != "" {
-		delete(f.complaint, p.Node)
-		return nil
-	}
-	if ours, theirs := nodes(f.view()), nodes(in.Set); !slices.Equal(ours, theirs) {
+	f.recordAnswer(in)
+
+	ours := nodes(f.view())
+	theirs := nodes(in.Set)
+	if !isMember && !slices.Equal(ours, theirs) {
 		// This is not an error: the peer may soon be restarted with other flags. Until then there
 		// is no decision.
-		f.complain(p.Node, fmt.Sprintf("node %d forms a cluster of nodes %v, this node one of %v: give all of them the same --peers", p.Node, theirs, ours))
+		f.warn(p.Node, fmt.Sprintf("node %d forms a cluster of nodes %v, this node one of %v: "+
+			"give all of them the same --peers", p.Node, theirs, ours))
 		return nil
 	}
-	delete(f.complaint, p.Node)
+	delete(f.warnings, p.Node)
 	return nil
 }
 
-// checkMember checks the answer of a peer that belongs to a cluster already.
+// checkIdentity checks that an answer comes from the node that --peers names at this address, that it does not have
+// this node's data directory, and that its cluster id matches its founders. The caller holds f.mu.
+func (f *Formation) checkIdentity(p Peer, in Info) error {
+	switch {
+	case in.Node != p.Node:
+		return fmt.Errorf("%w: the node at %s says it is node %d, --peers calls it node %d",
+			ErrPeers, p.Addr, in.Node, p.Node)
+	case in.Dir == f.id.Dir:
+		return fmt.Errorf("%w: node %d at %s has a copy of this node's data directory", ErrPeers, p.Node, p.Addr)
+	case in.ClusterID != "" && in.ClusterID != ClusterID(in.Set):
+		return fmt.Errorf("%w: node %d at %s calls its cluster %q, which is not made by the nodes it names",
+			ErrPeers, p.Node, p.Addr, in.ClusterID)
+	}
+	return nil
+}
+
+// recordAnswer stores a peer's answer. If the peer has a new data directory, it remembers the former one. The caller
+// holds f.mu.
+func (f *Formation) recordAnswer(in Info) {
+	if old, ok := f.views[in.Node]; ok && old.Dir != in.Dir {
+		if f.formerDirs[in.Node] == nil {
+			f.formerDirs[in.Node] = map[uuid.UUID]bool{}
+		}
+		f.formerDirs[in.Node][old.Dir] = true
+	}
+	f.views[in.Node] = in
+}
+
+// checkMember checks that a peer which belongs to a cluster already is in the same cluster and incarnation as the other
+// peers that do. The caller holds f.mu.
 func (f *Formation) checkMember(in Info) error {
-	for _, x := range f.peers {
-		switch o := f.views[x.Node]; {
-		case x.Node == in.Node || o.ClusterID == "":
-		case o.ClusterID != in.ClusterID:
+	for _, p := range f.peers {
+		other := f.views[p.Node]
+		if p.Node == in.Node || other.ClusterID == "" {
+			continue
+		}
+
+		if other.ClusterID != in.ClusterID {
 			return fmt.Errorf("%w: node %d belongs to cluster %s, node %d to cluster %s: --peers must name nodes of one cluster",
-				ErrPeers, o.Node, o.ClusterID, in.Node, in.ClusterID)
-		case o.Incarnation != in.Incarnation && !o.Joining && !in.Joining:
+				ErrPeers, other.Node, other.ClusterID, in.Node, in.ClusterID)
+		}
+		if other.Incarnation != in.Incarnation && !other.Joining && !in.Joining {
 			return fmt.Errorf("%w: the cluster was recovered, and node %d belongs to its incarnation %x, node %d to %x: "+
 				"stop the node that the recovery has left out",
-				ErrPeers, o.Node, o.Incarnation, in.Node, in.Incarnation)
+				ErrPeers, other.Node, other.Incarnation, in.Node, in.Incarnation)
 		}
 	}
 	return nil
 }
 
-func (f *Formation) complain(node int32, text string) {
-	if f.complaint[node] != text {
-		f.complaint[node] = text
-		f.o.Logger.Warn("can't form a cluster yet: " + text)
+// warn logs a warning about a peer, unless it repeats the last one. The caller holds f.mu.
+func (f *Formation) warn(node int32, text string) {
+	if f.warnings[node] != text {
+		f.warnings[node] = text
+		f.opts.Logger.Warn("can't form a cluster yet: " + text)
 	}
 }
 
@@ -243,24 +277,30 @@ func (f *Formation) Decide() (member bool, err error) {
 	if f.id.Member() {
 		return true, nil
 	}
+
 	set, incarnation := f.decision()
 	if set == nil {
 		return false, nil
 	}
+
 	next := f.id
-	next.ClusterID, next.Founders, next.Incarnation = ClusterID(set), set, incarnation
+	next.ClusterID = ClusterID(set)
+	next.Founders = set
+	next.Incarnation = incarnation
+
 	// Answer needs the same lock, so no peer learns of the decision before it is written.
-	if err := next.Save(f.o.FS, f.o.Dir); err != nil {
+	if err := next.Save(f.opts.FS, f.opts.Dir); err != nil {
 		return false, err
 	}
 	f.id = next
-	f.o.Logger.Info("belongs to a cluster", "cluster", next.ClusterID, "node", next.Node, "founders", nodes(set), "founding", next.Founding())
+	f.opts.Logger.Info("belongs to a cluster", "cluster", next.ClusterID, "node", next.Node,
+		"founders", nodes(set), "founding", next.Founding())
 	return true, nil
 }
 
 // decision returns the founders of the cluster and its incarnation, or nil if it is too early to
-// decide.
-func (f *Formation) decision() (_ []Founder, incarnation uint64) {
+// decide. The caller holds f.mu.
+func (f *Formation) decision() (founders []Founder, incarnation uint64) {
 	for _, p := range f.peers {
 		// A cluster exists. This node is one of its founders if the set has its directory, and
 		// joins it otherwise.
@@ -268,6 +308,8 @@ func (f *Formation) decision() (_ []Founder, incarnation uint64) {
 			return in.Set, in.Incarnation
 		}
 	}
+
+	// A new cluster needs a complete view, which every peer has announced as its own.
 	set := f.view()
 	for _, m := range set {
 		if m.Dir == uuid.Nil {
@@ -285,8 +327,12 @@ func (f *Formation) decision() (_ []Founder, incarnation uint64) {
 // Run asks the peers until the node is a member, ctx ends, or the configuration must change. Every
 // 10 seconds it logs which peers are missing.
 func (f *Formation) Run(ctx context.Context) (*Identity, error) {
-	var waited, logged time.Duration
-	interval := f.o.Interval
+	const logInterval = 10 * time.Second
+
+	interval := f.opts.Interval
+	maxInterval := 10 * f.opts.Interval
+	var waited time.Duration   // the sum of the pauses so far
+	var loggedAt time.Duration // the value of waited at the last log line
 	for {
 		member, err := f.Decide()
 		if err != nil {
@@ -296,25 +342,31 @@ func (f *Formation) Run(ctx context.Context) (*Identity, error) {
 			id := f.Identity()
 			return &id, nil
 		}
+
 		if err := f.round(ctx); err != nil {
 			return nil, err
 		}
-		if member, err = f.Decide(); err != nil || member {
+		// If the answers were enough, go on without a pause. The next call of Decide provides the result.
+		member, err = f.Decide()
+		if err != nil || member {
 			continue
 		}
-		if waited == 0 || waited-logged >= 10*time.Second {
-			logged = waited
-			if missing := f.missing(); len(missing) > 0 || waited > 0 { // if all have responded, they agree shortly
-				f.o.Logger.Info("waiting for peers to form the cluster: on a first start all of them must be there",
+
+		firstRound := waited == 0
+		if firstRound || waited-loggedAt >= logInterval {
+			loggedAt = waited
+			// If all peers have responded in the first round, they will agree shortly.
+			if missing := f.missing(); len(missing) > 0 || waited > 0 {
+				f.opts.Logger.Info("waiting for peers to form the cluster: on a first start all of them must be there",
 					"missing", missing, "because", f.failures())
 			}
 		}
-		waited += interval
-		err = f.pause(ctx, interval)
-		interval = min(interval*5/4, 10*f.o.Interval)
-		if err != nil {
+
+		if err := f.pause(ctx, interval); err != nil {
 			return nil, fmt.Errorf("forming the cluster, still missing %v: %w", f.missing(), err)
 		}
+		waited += interval
+		interval = min(interval*5/4, maxInterval)
 	}
 }
 
@@ -340,7 +392,7 @@ func (f *Formation) Obstacles() string {
 	for _, p := range f.peers {
 		if why := f.failure[p.Node]; why != "" {
 			out = append(out, fmt.Sprintf("node %d at %s does not answer: %s", p.Node, p.Addr, why))
-		} else if why := f.complaint[p.Node]; why != "" {
+		} else if why := f.warnings[p.Node]; why != "" {
 			out = append(out, why)
 		}
 	}
@@ -365,48 +417,63 @@ func (f *Formation) failures() string {
 // cluster may be recovered while the node waits to be admitted.
 func (f *Formation) Follow(ctx context.Context) (incarnation uint64, err error) {
 	answers := f.ask(ctx)
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next, seen := f.id, map[uint64]bool{}
+	next := f.id
+	seen := map[uint64]bool{}
 	for _, in := range answers {
 		if in.ClusterID == f.id.ClusterID && !in.Joining {
-			next.Incarnation, seen[in.Incarnation] = in.Incarnation, true
+			seen[in.Incarnation] = true
+			next.Incarnation = in.Incarnation
 		}
 	}
-	if len(seen) == 1 && next.Incarnation != f.id.Incarnation {
-		if err = next.Save(f.o.FS, f.o.Dir); err == nil {
-			f.id = next
-		}
+	if len(seen) != 1 || next.Incarnation == f.id.Incarnation {
+		return f.id.Incarnation, nil
 	}
-	return f.id.Incarnation, err
+
+	if err := next.Save(f.opts.FS, f.opts.Dir); err != nil {
+		return f.id.Incarnation, err
+	}
+	f.id = next
+	return f.id.Incarnation, nil
 }
 
 // ask asks all peers at the same time, and returns their answers by node id.
 func (f *Formation) ask(ctx context.Context) map[int32]Info {
+	var mu sync.Mutex // guards answers
 	answers := make(map[int32]Info, len(f.peers))
-	var mu sync.Mutex
+
 	var wg sync.WaitGroup
 	for _, p := range f.peers {
 		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, f.o.HelloTimeout)
-			defer cancel()
-			in, err := f.o.Hello(ctx, p.Addr)
-			f.mu.Lock()
-			delete(f.failure, p.Node)
-			if err != nil {
-				f.failure[p.Node] = err.Error()
-			}
-			f.mu.Unlock()
+			in, err := f.hello(ctx, p)
 			if err != nil {
 				return
 			}
 			mu.Lock()
+			defer mu.Unlock()
 			answers[p.Node] = in
-			mu.Unlock()
 		})
 	}
 	wg.Wait()
 	return answers
+}
+
+// hello asks one peer for its identity, and records in f.failure whether it has answered.
+func (f *Formation) hello(ctx context.Context, p Peer) (Info, error) {
+	ctx, cancel := context.WithTimeout(ctx, f.opts.HelloTimeout)
+	defer cancel()
+	in, err := f.opts.Hello(ctx, p.Addr)
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil {
+		f.failure[p.Node] = err.Error()
+	} else {
+		delete(f.failure, p.Node)
+	}
+	return in, err
 }
 
 // round asks all peers, and processes their answers in order of node id.
@@ -421,9 +488,10 @@ func (f *Formation) round(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
+// pause waits for d. It returns an error if ctx has ended.
 func (f *Formation) pause(ctx context.Context, d time.Duration) error {
 	fired := make(chan struct{})
-	timer := f.o.Clock.AfterFunc(d, func() { close(fired) })
+	timer := f.opts.Clock.AfterFunc(d, func() { close(fired) })
 	defer timer.Stop()
 	select {
 	case <-fired:

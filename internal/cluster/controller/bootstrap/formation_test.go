@@ -369,7 +369,7 @@ func TestPeersThatDoNotFit(t *testing.T) {
 	// With different --peers no node decides, and the log has the reason.
 	var logged bytes.Buffer
 	f, _ = open(1, []Peer{{2, "x"}, {3, "y"}})
-	f.o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	f.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 	other := Info{Node: 2, Dir: uuid.New(), Set: []Founder{{Node: 1}, {Node: 2}}}
 	for range 3 {
 		wantErr("other peers", f.Observe(Peer{2, "x"}, other), nil)
@@ -382,7 +382,7 @@ func TestPeersThatDoNotFit(t *testing.T) {
 	}
 	// Of two processes with the same node id, the earlier one is ignored.
 	f, _ = open(1, []Peer{{2, "x"}})
-	f.o.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	f.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
 	d1, d2 := uuid.New(), uuid.New()
 	for _, d := range []uuid.UUID{d1, d2, d1} {
 		wantErr("dir", f.Observe(Peer{2, "x"}, Info{Node: 2, Dir: d, Set: []Founder{{Node: 1, Dir: f.id.Dir}, {2, d}}}), nil)
@@ -543,7 +543,7 @@ func TestDecisionIsDurableBeforeItIsTold(t *testing.T) {
 	w := newWorld(t, 1, 1)
 	n := w.nodes[0]
 	w.start(n)
-	n.f.o.FS = failing{n.disk}
+	n.f.opts.FS = failing{n.disk}
 	if _, err := n.f.Decide(); err == nil {
 		t.Fatal("decided without a disk")
 	}

@@ -37,13 +37,18 @@ func Derive(founders []Founder, self int32) (*Genesis, error) {
 	set := sorted(founders)
 	img := metadata.Empty()
 	g := &Genesis{ClusterID: ClusterID(set), Image: img}
-	img.ClusterID, img.Index = g.ClusterID, 1
+	img.ClusterID = g.ClusterID
+	img.Index = 1
+
+	// The founders get their replica ids in order of node id, and the first ones vote.
+	voters := controller.Voters(len(set))
 	cs := &g.Checkpoint.ConfState
 	for i, f := range set {
 		if i > 0 && set[i-1].Node == f.Node {
 			return nil, fmt.Errorf("bootstrap: node %d is there twice", f.Node)
 		}
-		n := &metadata.Node{ID: f.Node, Dir: f.Dir, MetadataReplica: uint64(i) + 1, Voter: i < controller.Voters(len(set))}
+
+		n := &metadata.Node{ID: f.Node, Dir: f.Dir, MetadataReplica: uint64(i) + 1, Voter: i < voters}
 		img.Nodes[f.Node] = n
 		if n.Voter {
 			cs.Voters = append(cs.Voters, n.MetadataReplica)
@@ -59,10 +64,13 @@ func Derive(founders []Founder, self int32) (*Genesis, error) {
 		return nil, fmt.Errorf("bootstrap: node %d is none of the cluster's %d founders", self, len(set))
 	}
 	img.NextReplica = uint64(len(set)) + 1
+
 	state, err := controller.EncodeImage(img)
 	if err != nil {
 		return nil, err
 	}
-	g.Checkpoint.Index, g.Checkpoint.Term, g.Checkpoint.State = 1, 1, state
+	g.Checkpoint.Index = 1
+	g.Checkpoint.Term = 1
+	g.Checkpoint.State = state
 	return g, nil
 }

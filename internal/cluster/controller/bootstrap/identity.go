@@ -116,7 +116,8 @@ func (id Identity) CheckLog(cluster string) error {
 	if cluster == "" || cluster == id.ClusterID {
 		return nil
 	}
-	return fmt.Errorf("%w: its log (wal) belongs to cluster %q, its %s to cluster %q: put this node's own back, but never an older copy of the log",
+	return fmt.Errorf("%w: its log (wal) belongs to cluster %q, its %s to cluster %q: "+
+		"put this node's own back, but never an older copy of the log",
 		ErrForeignDir, cluster, FileName, id.ClusterID)
 }
 
@@ -129,7 +130,8 @@ const dirVersion = 8
 // (coord.PartitionOf). It does if releases that know this rule created the data directories of all founders. The
 // founders never change and every node knows them, so all nodes agree, regardless of their releases.
 func (id Identity) KafkaGroups() bool {
-	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, func(f Founder) bool { return f.Dir.Version() != dirVersion })
+	ofEarlierRelease := func(f Founder) bool { return f.Dir.Version() != dirVersion }
+	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, ofEarlierRelease)
 }
 
 // OpenOptions configure Open.
@@ -165,22 +167,34 @@ func Open(o OpenOptions) (*Identity, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
-	if id.Node != o.Node && (o.Earlier == 0 || id.Node != o.Earlier) {
+
+	hasEarlierID := o.Earlier != 0 && id.Node == o.Earlier
+	if id.Node != o.Node && !hasEarlierID {
 		return nil, fmt.Errorf("%w: %s belongs to node %d, this is node %d: use --node-id %d, or another --data-dir",
 			ErrForeignDir, o.Dir, id.Node, o.Node, id.Node)
 	}
 	if !id.Member() {
-		// Nothing but the identity is written before a node belongs to a cluster.
-		names, err := Occupants(o)
-		names = slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(memberNames, n) })
-		if err != nil || len(names) > 0 {
-			return nil, cmp.Or(err,
-				fmt.Errorf("%w: according to its %[3]s, %[2]s belongs to no cluster, but it is not empty (%[4]s): restore "+
-					"its %[3]s, or use an empty --data-dir",
-					ErrDamaged, o.Dir, FileName, listed(names)))
+		if err := checkNoMemberFiles(o); err != nil {
+			return nil, err
 		}
 	}
 	return id, nil
+}
+
+// checkNoMemberFiles returns ErrDamaged if the directory has any of memberNames. Nothing but the identity is written
+// before a node belongs to a cluster.
+func checkNoMemberFiles(o OpenOptions) error {
+	names, err := Occupants(o)
+	if err != nil {
+		return err
+	}
+
+	names = slices.DeleteFunc(names, func(n string) bool { return !slices.Contains(memberNames, n) })
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: according to its %s, %s belongs to no cluster, but it is not empty (%s): restore "+
+		"its %s, or use an empty --data-dir", ErrDamaged, FileName, o.Dir, listed(names), FileName)
 }
 
 // ReadIdentity returns the identity of a data directory, and changes nothing.
@@ -203,32 +217,36 @@ func Occupants(o OpenOptions) ([]string, error) {
 	return slices.DeleteFunc(names, func(n string) bool { return vfs.Incidental(n) || slices.Contains(ignore, n) }), nil
 }
 
+// listed joins the first few names for a message.
 func listed(names []string) string {
-	if len(names) > 5 {
-		names = append(slices.Clone(names[:5]), "…")
+	const maxNames = 5
+	if len(names) > maxNames {
+		names = append(slices.Clone(names[:maxNames]), "…")
 	}
 	return strings.Join(names, ", ")
 }
 
+// create writes a new identity to the file name. The data directory must be empty, and is created if it is missing.
 func create(o OpenOptions, name string) (*Identity, error) {
 	names, err := Occupants(o)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err = vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
-			err = fmt.Errorf("data directory %s: %w", o.Dir, err)
+		if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
+			return nil, fmt.Errorf("data directory %s: %w", o.Dir, err)
 		}
-	}
-	if err != nil {
+	} else if err != nil {
 		return nil, err
 	}
 	if len(names) > 0 {
 		return nil, fmt.Errorf("%w: %s has no %s but is not empty (%s): use an empty --data-dir; "+
 			"if this one held a node's data, put its %s back", ErrForeignDir, o.Dir, FileName, listed(names), FileName)
 	}
+
 	dir, err := uuid.NewRandomFromReader(o.Rand)
 	if err != nil {
 		return nil, fmt.Errorf("random numbers: %w", err)
 	}
-	dir[6] = dir[6]&0x0f | dirVersion<<4
+	dir[6] = dir[6]&0x0f | dirVersion<<4 // The version of a UUID is the high half of its seventh byte.
+
 	id := &Identity{Format: FormatVersion, Dir: dir, Node: o.Node}
 	return id, write(o.FS, name, id)
 }
@@ -259,8 +277,9 @@ func encodeIdentity(id *Identity) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encoding the node's identity: %w", err)
 	}
-	// Not indented: the checksum is over these bytes.
-	b, err := json.Marshal(identityFile{Identity: inner, CRC: crc32.Checksum(inner, crc32.MakeTable(crc32.Castagnoli))})
+
+	// The file is not indented, because the checksum is over exactly these bytes.
+	b, err := json.Marshal(identityFile{Identity: inner, CRC: checksum(inner)})
 	if err != nil {
 		return nil, fmt.Errorf("encoding the node's identity: %w", err)
 	}
@@ -268,11 +287,14 @@ func encodeIdentity(id *Identity) ([]byte, error) {
 }
 
 func decodeIdentity(b []byte) (*Identity, error) {
+	const advice = "restore the file, or give the node an empty --data-dir"
+
 	var f identityFile
 	if err := json.Unmarshal(b, &f); err != nil {
-		return nil, fmt.Errorf("%w: the node's identity can't be read (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
+		return nil, fmt.Errorf("%w: the node's identity can't be read (%w): %s", ErrDamaged, err, advice)
 	}
-	// The format comes first: another format may have another checksum.
+
+	// Check the format first, because another format may have another checksum.
 	var format struct {
 		Format int `json:"format"`
 	}
@@ -280,22 +302,35 @@ func decodeIdentity(b []byte) (*Identity, error) {
 		return nil, fmt.Errorf("%w: format %d, but this release reads formats up to %d: run the release that wrote "+
 			"it, or a later one", ErrNewerFormat, format.Format, recoveredFormat)
 	}
+
+	id, err := f.verified()
+	if err != nil {
+		return nil, fmt.Errorf("%w: the node's identity can't be trusted (%w): %s", ErrDamaged, err, advice)
+	}
+	return id, nil
+}
+
+// verified returns the identity in the file, if it matches the checksum and is consistent.
+func (f *identityFile) verified() (*Identity, error) {
 	var id Identity
-	err := json.Unmarshal(f.Identity, &id)
+	if err := json.Unmarshal(f.Identity, &id); err != nil {
+		return nil, err
+	}
+	if checksum(f.Identity) != f.CRC {
+		return nil, errors.New("checksum mismatch")
+	}
+
 	if id.Format == recoveredFormat {
 		id.Format = FormatVersion
 	}
-	switch {
-	case crc32.Checksum(f.Identity, crc32.MakeTable(crc32.Castagnoli)) != f.CRC:
-		err = cmp.Or(err, errors.New("checksum mismatch"))
-	case err == nil:
-		err = id.check()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%w: the node's identity can't be trusted (%w): restore the file, or give the node an empty --data-dir", ErrDamaged, err)
+	if err := id.check(); err != nil {
+		return nil, err
 	}
 	return &id, nil
 }
+
+// checksum returns the CRC-32C of b.
+func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
 func (id *Identity) check() error {
 	switch {

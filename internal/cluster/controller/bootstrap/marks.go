@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"log/slog"
@@ -36,7 +35,13 @@ import (
 const marksName = "marks.json"
 
 const (
+	// markBytes is the number of random bytes in a mark, and markChars the length of its hexadecimal form.
 	markBytes = 4
+	markChars = 2 * markBytes
+	// lineBytes is the number of random bytes in marksState.Line.
+	lineBytes = 8
+	// maxPeerMarkChars bounds the mark of another node, in the form that Latest returns.
+	maxPeerMarkChars = 100
 	// maxMarks is how many marks a directory keeps: enough for almost three days.
 	maxMarks = 4096
 	// maxMarksBytes bounds how much of the file is read.
@@ -55,11 +60,13 @@ type Marks struct {
 	log   *slog.Logger
 	fresh bool // see Fresh
 
-	adding sync.Mutex // held while the file is written; taken before mu
-	next   string     // the mark that is to be added, until it is durable; adding guards it
-	failed bool       // the last save has failed; adding guards it
+	// saveMu is held while the file is written, and guards the two fields below. It is taken before mu.
+	saveMu     sync.Mutex
+	unsaved    string // the mark that is to be added, until it is durable
+	saveFailed bool   // the last save has failed
 
-	mu    sync.Mutex // never held while the disk is used
+	// mu guards the two fields below. It is never held while the disk is used.
+	mu    sync.Mutex
 	state marksState
 	due   bool // the file must be written: Learn or Check has changed state, or the last save has failed
 }
@@ -78,6 +85,7 @@ type marksState struct {
 	Refused bool `json:"refused,omitempty"`
 }
 
+// marksFile is the content of the file: a marksState, and a CRC-32C of its JSON.
 type marksFile struct {
 	State json.RawMessage `json:"state"`
 	CRC   uint32          `json:"crc32c"`
@@ -89,13 +97,16 @@ func OpenMarks(fsys vfs.FS, dir string, id uuid.UUID, rand io.Reader, log *slog.
 	m := &Marks{fs: fsys, name: filepath.Join(dir, marksName), dir: id, rand: rand, log: log}
 	if err := m.read(); err != nil {
 		if !errors.Is(err, fs.ErrNotExist) {
-			log.Warn("can't read the marks that detect an old copy of the data directory: the node starts new ones", "file", m.name, "error", err)
+			log.Warn("can't read the marks that detect an old copy of the data directory: the node starts new ones",
+				"file", m.name, "error", err)
 		}
-		m.state, m.fresh = marksState{Line: m.random(8)}, true
+		m.state = marksState{Line: m.random(lineBytes)}
+		m.fresh = true
 	}
 	if m.state.Peers == nil {
 		m.state.Peers = map[int32]string{}
 	}
+
 	if !m.state.Refused {
 		m.Add()
 	}
@@ -108,10 +119,11 @@ func (m *Marks) Fresh() bool { return m.fresh }
 // Refusal returns an error that matches ErrOldCopy if the data directory was ever found to be an old copy. It only
 // reads the directory.
 func Refusal(fsys vfs.FS, dir string) error {
-	if m := (&Marks{fs: fsys, name: filepath.Join(dir, marksName)}); m.read() == nil {
-		return m.Err()
+	m := &Marks{fs: fsys, name: filepath.Join(dir, marksName)}
+	if err := m.read(); err != nil {
+		return nil // A node with unreadable marks starts a new sequence.
 	}
-	return nil // a node with unreadable marks starts a new sequence
+	return m.Err()
 }
 
 func (m *Marks) read() error {
@@ -119,20 +131,23 @@ func (m *Marks) read() error {
 	if err != nil {
 		return err
 	}
+
 	var f marksFile
 	if err := json.Unmarshal(b, &f); err != nil {
 		return err
 	}
-	if crc32.Checksum(f.State, crc32.MakeTable(crc32.Castagnoli)) != f.CRC {
+	if checksum(f.State) != f.CRC {
 		return errors.New("checksum mismatch")
 	}
 	return json.Unmarshal(f.State, &m.state)
 }
 
+// random returns the given number of random bytes, in hexadecimal form.
 func (m *Marks) random(bytes int) string {
 	b := make([]byte, bytes)
 	if _, err := io.ReadFull(m.rand, b); err != nil {
-		binary.NativeEndian.PutUint32(b, uint32(m.state.First)) // marks also differ by their sequence numbers
+		// Go on without randomness, because marks also differ by their sequence numbers.
+		binary.NativeEndian.PutUint32(b, uint32(m.state.First))
 	}
 	return hex.EncodeToString(b)
 }
@@ -154,36 +169,45 @@ func (m *Marks) Save() {
 
 // save writes the file. It adds mark to the directory's marks, unless mark is empty.
 func (m *Marks) save(mark string) {
-	m.adding.Lock()
-	defer m.adding.Unlock()
+	m.saveMu.Lock()
+	defer m.saveMu.Unlock()
+
+	// Write a copy of the state, so that Latest returns a new mark only once it is durable.
 	m.mu.Lock()
 	next := m.state
 	next.Peers = maps.Clone(next.Peers)
 	m.due = false
 	m.mu.Unlock()
+
 	if mark != "" {
-		m.next = mark
+		m.unsaved = mark
 	}
 	if !next.Refused {
-		next.Marks += m.next
+		next.Marks += m.unsaved
 	}
-	if over := next.count() - maxMarks; over > 0 {
-		next.Marks, next.First = next.Marks[over*2*markBytes:], next.First+over
+	if excess := next.count() - maxMarks; excess > 0 {
+		next.Marks = next.Marks[excess*markChars:]
+		next.First += excess
 	}
+
 	if err := m.write(&next); err != nil {
-		if !m.failed {
+		if !m.saveFailed {
 			m.log.Warn("can't write the marks that detect an old copy of a data directory", "file", m.name, "error", err)
 		}
-		m.failed = true
+		m.saveFailed = true
+
 		m.mu.Lock()
-		defer m.mu.Unlock()
 		m.due = true
+		m.mu.Unlock()
 		return
 	}
-	m.next, m.failed = "", false
+	m.unsaved = ""
+	m.saveFailed = false
+
 	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.state.First, m.state.Marks = next.First, next.Marks
+	m.state.First = next.First
+	m.state.Marks = next.Marks
+	m.mu.Unlock()
 }
 
 func (m *Marks) write(s *marksState) error {
@@ -191,22 +215,22 @@ func (m *Marks) write(s *marksState) error {
 	if err != nil {
 		return err
 	}
-	b, err := json.Marshal(marksFile{State: state, CRC: crc32.Checksum(state, crc32.MakeTable(crc32.Castagnoli))})
+	b, err := json.Marshal(marksFile{State: state, CRC: checksum(state)})
 	if err != nil {
 		return err
 	}
 	return vfs.WriteFileAtomic(m.fs, m.name, append(b, '\n'))
 }
 
-func (s *marksState) count() int { return len(s.Marks) / (2 * markBytes) }
+func (s *marksState) count() int { return len(s.Marks) / markChars }
 
 // at returns mark number n.
 func (s *marksState) at(n int) string {
-	i := (n - s.First) * 2 * markBytes
-	return s.Marks[i : i+2*markBytes]
+	i := (n - s.First) * markChars
+	return s.Marks[i : i+markChars]
 }
 
-// Latest returns the directory's latest mark, for other nodes.
+// Latest returns the directory's latest mark for other nodes, in the form directory/line/number/mark.
 func (m *Marks) Latest() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -232,33 +256,51 @@ func (m *Marks) Of(node int32) string {
 // known mark that comes from a different directory. An empty directory that is started under a known id is refused,
 // and must not erase the mark by which an old copy of the real directory is noticed.
 func (m *Marks) Learn(node int32, latest string, registered bool) {
-	if latest == "" || len(latest) > 100 {
+	if latest == "" || len(latest) > maxPeerMarkChars {
 		return
 	}
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	known := m.state.Peers[node]
 	dir, _, _ := strings.Cut(latest, "/")
-	if known != latest && (registered || known == "" || strings.HasPrefix(known, dir+"/")) {
-		m.state.Peers[node], m.due = latest, true
+	sameDir := strings.HasPrefix(known, dir+"/")
+	mayReplace := registered || known == "" || sameDir
+	if known != latest && mayReplace {
+		m.state.Peers[node] = latest
+		m.due = true
 	}
 }
 
 // Check returns an error that matches ErrOldCopy if another node knows a mark of this directory
 // that the directory does not have. Save must follow.
 func (m *Marks) Check(node int32, known string) error {
-	f := strings.Split(known, "/")
+	parts := strings.Split(known, "/") // See Latest for the form.
+	if len(parts) != 4 {
+		return nil
+	}
+	dir := parts[0]
+	line := parts[1]
+	number, err := strconv.Atoi(parts[2])
+	if err != nil {
+		return nil
+	}
+	mark := parts[3]
+
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := &m.state
-	if len(f) != 4 || f[0] != m.dir.String() || f[1] != s.Line {
-		return nil
+	switch {
+	case dir != m.dir.String() || line != s.Line:
+		return nil // The mark is from another sequence.
+	case number < s.First:
+		return nil // The mark is older than those that the directory keeps.
+	case number < s.First+s.count() && s.at(number) == mark:
+		return nil // The directory has the mark.
 	}
-	n, err := strconv.Atoi(f[2])
-	if err != nil || n < s.First || n < s.First+s.count() && s.at(n) == f[3] {
-		return nil
-	}
-	s.Refused, m.due = true, true
+
+	s.Refused = true
+	m.due = true
 	return m.oldCopy(fmt.Sprintf("node %d knows", node))
 }
 
@@ -272,7 +314,9 @@ func (m *Marks) Err() error {
 	return m.oldCopy("at an earlier start another node knew")
 }
 
+// oldCopy returns the error for an old copy. witness says who knows a later state.
 func (m *Marks) oldCopy(witness string) error {
-	return fmt.Errorf("%w: %s a later state of %s. Records that this node has acknowledged since are missing here, so it must not take part: "+
-		"give it an empty --data-dir. If all nodes are being restored from copies, docs/offline-backups.md has the steps", ErrOldCopy, witness, filepath.Dir(m.name))
+	return fmt.Errorf("%w: %s a later state of %s. Records that this node has acknowledged since are missing here, "+
+		"so it must not take part: give it an empty --data-dir. If all nodes are being restored from copies, "+
+		"docs/offline-backups.md has the steps", ErrOldCopy, witness, filepath.Dir(m.name))
 }

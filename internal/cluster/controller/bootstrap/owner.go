@@ -30,6 +30,7 @@ func (id Identity) Claim(fsys vfs.FS, dir string, hide bool) error {
 	if _, err := fsys.Stat(name); err == nil {
 		return nil
 	}
+
 	f, err := fsys.Create(name)
 	if err != nil {
 		return err
@@ -44,10 +45,11 @@ func (id Identity) Claim(fsys vfs.FS, dir string, hide bool) error {
 // that node's replicas as leftovers. Directories of older releases have no owner.
 func (id Identity) CheckOwner(fsys vfs.FS, dirs ...string) error {
 	for _, dir := range dirs {
-		names, _ := fsys.List(dir) // the code that opens dir reports it if it is missing or unreadable
+		names, _ := fsys.List(dir) // The code that opens dir reports it if it is missing or unreadable.
 		for _, name := range names {
 			if IsOwnerFile(name) && strings.TrimPrefix(name, ".") != id.ownerName() {
-				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node is %s): put this node's own back, but never an older copy. "+
+				return fmt.Errorf("%w: %s belongs to another node (it has the file %s, this node is %s): "+
+					"put this node's own back, but never an older copy. "+
 					"Delete the file only if the directory is this node's, and the other node used it by mistake",
 					ErrForeignDir, dir, name, id.ownerName())
 			}

@@ -17,13 +17,19 @@ type Recovery struct {
 // false unless that recovery keeps this data directory, replaces this node's incarnation, and is not a known drill.
 func (id Identity) Following(other Identity) (_ Identity, ok bool) {
 	r := other.Recovery
-	if r == nil || other.ClusterID != id.ClusterID || r.From != id.Incarnation || !slices.Contains(r.Keep, Founder{Node: id.Node, Dir: id.Dir}) {
+	if r == nil || other.ClusterID != id.ClusterID {
 		return id, false
 	}
-	if slices.Contains(id.Drills, other.Incarnation) {
+
+	replacesOurs := r.From == id.Incarnation
+	keepsThisNode := slices.Contains(r.Keep, Founder{Node: id.Node, Dir: id.Dir})
+	isDrill := slices.Contains(id.Drills, other.Incarnation)
+	if !replacesOurs || !keepsThisNode || isDrill {
 		return id, false
 	}
-	id.Incarnation, id.Recovery = other.Incarnation, nil
+
+	id.Incarnation = other.Incarnation
+	id.Recovery = nil
 	return id, true
 }
 
@@ -36,11 +42,12 @@ func (f *Formation) Accept(other Identity) error {
 	if !ok {
 		return nil
 	}
-	if err := next.Save(f.o.FS, f.o.Dir); err != nil {
+
+	if err := next.Save(f.opts.FS, f.opts.Dir); err != nil {
 		return err
 	}
 	f.id = next
-	f.o.Logger.Warn("another node recovers the cluster, and this node follows it", "node", other.Node)
+	f.opts.Logger.Warn("another node recovers the cluster, and this node follows it", "node", other.Node)
 	return nil
 }
 
@@ -52,8 +59,10 @@ const maxDrills = 16
 func (f *Formation) RejectDrill(other Identity) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	drills := append(slices.Clone(f.id.Drills), other.Incarnation)
 	f.id.Drills = drills[max(len(drills)-maxDrills, 0):]
-	f.o.Logger.Warn("a copy of a running member's data directory is being recovered, and this node does not follow it", "node", other.Node)
-	return f.id.Save(f.o.FS, f.o.Dir)
+	f.opts.Logger.Warn("a copy of a running member's data directory is being recovered, and this node does not follow it",
+		"node", other.Node)
+	return f.id.Save(f.opts.FS, f.opts.Dir)
 }
