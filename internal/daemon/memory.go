@@ -131,12 +131,14 @@ func controlGroupLimit(root fs.FS, version1, version2 string) (least int64) {
 		if len(parts) != 3 {
 			continue
 		}
-		dir, name := "sys/fs/cgroup", version2
+		dir := "sys/fs/cgroup"
+		name := version2
 		if parts[1] != "" {
 			if version1 == "" || !strings.Contains(","+parts[1]+",", ",memory,") {
 				continue
 			}
-			dir, name = "sys/fs/cgroup/memory", version1
+			dir = "sys/fs/cgroup/memory"
+			name = version1
 		}
 		// In some namespaces this is the path on the host, which does not exist here: fileNumber
 		// returns 0 for files that it can't read.

@@ -57,7 +57,8 @@ func Lists(names []string) []string {
 
 	var lists []string
 	for len(names) > 0 {
-		n, length := 1, len(names[0])
+		n := 1
+		length := len(names[0])
 		for n < len(names) && length+len(separator)+len(names[n]) <= maxText {
 			length += len(separator) + len(names[n])
 			n++

@@ -73,7 +73,8 @@ func (s *substitution) apply(text string) string {
 			break
 		}
 
-		start, end := base+match[2], base+match[3]
+		start := base + match[2]
+		end := base + match[3]
 		out = append(out, text[copied:start]...)
 		out = re.ExpandString(out, s.template, text[base:], match)
 		copied = end

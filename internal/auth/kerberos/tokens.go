@@ -114,7 +114,8 @@ func (c securityContext) unwrap(raw []byte) ([]byte, error) {
 	}
 
 	// Windows rotates the bytes after the header to the right (RFC 4121, section 4.2.5).
-	header, body := raw[:gssapi.HdrLen], raw[gssapi.HdrLen:]
+	header := raw[:gssapi.HdrLen]
+	body := raw[gssapi.HdrLen:]
 	rotation := int(binary.BigEndian.Uint16(header[6:])) % len(body)
 	straight := slices.Concat(header, body[rotation:], body[:rotation])
 

@@ -80,7 +80,8 @@ func parseKeys(text []byte) (*keySet, error) {
 		if key, ok := k.Key.(*rsa.PublicKey); ok && key.N.BitLen() < minRSA {
 			continue
 		}
-		if set.all = append(set.all, k); len(set.all) > maxKeys {
+		set.all = append(set.all, k)
+		if len(set.all) > maxKeys {
 			return nil, fmt.Errorf("it has more than %d keys", maxKeys)
 		}
 	}

@@ -68,8 +68,8 @@ const (
 func (b *Balancer) Run(ctx context.Context) {
 	var use controller.Usage
 	var reports reportSchedule
-	growing, moving := failureLog{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"},
-		failureLog{ctx, b.Logger, "could not rebalance partitions; will retry"}
+	growing := failureLog{ctx, b.Logger, "could not update the metadata voters or add replicas; will retry"}
+	moving := failureLog{ctx, b.Logger, "could not rebalance partitions; will retry"}
 	var grown, moved string
 	for interval := balanceInterval; clock.Sleep(ctx, b.Clock, interval) == nil; {
 		if !b.Controller.Leads() {
@@ -80,7 +80,8 @@ func (b *Balancer) Run(ctx context.Context) {
 		}
 		grown = growing.by(b.Controller.Grow(ctx, b.Factors()), grown)
 		more, err := b.Controller.Balance(ctx, use)
-		if moved = moving.by(err, moved); more {
+		moved = moving.by(err, moved)
+		if more {
 			interval = balanceInterval / 4
 		} else {
 			interval = balanceInterval

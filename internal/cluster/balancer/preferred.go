@@ -163,7 +163,8 @@ func (b *Balancer) transfer(ctx context.Context, img *metadata.Image, target fun
 			continue
 		}
 		replica.TransferFor(leadership.Rebalance, to)
-		if n++; n%transferBatch == 0 && clock.Sleep(ctx, b.Clock, transferPause) != nil {
+		n++
+		if n%transferBatch == 0 && clock.Sleep(ctx, b.Clock, transferPause) != nil {
 			break
 		}
 	}

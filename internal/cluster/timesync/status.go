@@ -65,7 +65,9 @@ type condition struct {
 
 // logCondition logs each change of the clock's condition.
 func (m *Monitor) logCondition() {
-	st, skew, log := m.source.state.Load(), m.Status().Skew(), m.cfg.Logger
+	st := m.source.state.Load()
+	skew := m.Status().Skew()
+	log := m.cfg.Logger
 	was := m.logged
 	is := condition{
 		wrong:     st.certain() && skew.Abs() > MaxSkew,

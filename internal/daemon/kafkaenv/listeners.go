@@ -95,7 +95,8 @@ func (t *translation) readListeners() (all listeners) {
 		if wildcard(l.advertised.host) {
 			l.advertised.host = t.Hostname
 		}
-		switch l.protocol = protocols[l.name]; {
+		l.protocol = protocols[l.name]
+		switch {
 		case l.protocol == "":
 			t.reject("the listener %s has no known protocol: give it PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL in %s",
 				l.name, t.variable("listener.security.protocol.map"))

@@ -143,7 +143,8 @@ func splitKey(text []byte) map[string][]byte {
 
 func (c *Container) writePrivate(files map[string][]byte) (dir string, err error) {
 	if c.temp == "" {
-		if c.temp, err = os.MkdirTemp("", "chronik-certs-"); err != nil {
+		c.temp, err = os.MkdirTemp("", "chronik-certs-")
+		if err != nil {
 			return "", err
 		}
 	}

@@ -86,7 +86,8 @@ func (s Share) unref() {
 	sh := s.of.shard(s.key)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if s.l.refs--; s.l.refs == 0 {
+	s.l.refs--
+	if s.l.refs == 0 {
 		delete(sh.limits, s.key)
 	}
 }

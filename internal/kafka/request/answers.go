@@ -122,7 +122,8 @@ func (e *Env) ReserveBuilt(ctx context.Context, rc *Context, resp kmsg.Response,
 func Collect[T any](e *Env, ctx context.Context, rc *Context, parts []T, fill func(i int, part *T) int64) error {
 	for again := false; ; again = true {
 		var mu sync.Mutex // guards parts, rc.held and these variables
-		size, short := int64(0), false
+		var size int64
+		var short bool
 		work := make([]func(), len(parts))
 		for i := range parts {
 			work[i] = func() {

@@ -128,9 +128,11 @@ func (s *Scrubber) Step() (wait time.Duration) {
 
 // begin begins a pass.
 func (s *Scrubber) begin(now time.Time) {
-	s.began, s.inPass = now, true
+	s.began = now
+	s.inPass = true
 	s.log = s.cfg.Log.Scrub()
-	s.partitions, s.partition = nil, nil
+	s.partitions = nil
+	s.partition = nil
 	size := s.cfg.Log.Stats().Bytes
 	all := s.cfg.Partitions()
 	first := int(s.first * float64(len(all)))

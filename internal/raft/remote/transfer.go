@@ -30,7 +30,8 @@ func (s *Service) transfer(ctx context.Context, o *object) {
 // send uploads and announces an object. It returns false if that would not pay, or if there is no memory for it.
 func (s *Service) send(ctx context.Context, o *object) (tried bool) {
 	// One offer that is left over keeps its whole object's memory, as reserveDownload explains.
-	if limits := &s.cfg.Limits; s.memory.InUse() > s.cfg.UploadMemory/2 {
+	if s.memory.InUse() > s.cfg.UploadMemory/2 {
+		limits := &s.cfg.Limits
 		s.offers.expire(s.cfg.Clock.Now().Add(limits.OfferTime - limits.TransferTime))
 	}
 

@@ -105,7 +105,8 @@ func matchRecords(c *adminapi.Compared, theirs, ours []fingerprint, compacted bo
 	theirs = append(theirs, fingerprint{offset: c.Next})
 	ours = append(ours, fingerprint{offset: c.Next})
 	for c.Difference == "" && min(theirs[0].offset, ours[0].offset) < c.Next {
-		a, b := theirs[0], ours[0]
+		a := theirs[0]
+		b := ours[0]
 		switch {
 		case a == b:
 			c.Equal++

@@ -60,7 +60,8 @@ func (d *driver) installIfReady(ctx context.Context) {
 		return
 	}
 	// The skipped topics are stored first, so that a promotion reports them whichever node carries it out.
-	if d.installErr = d.storeSkipped(ctx, v.skipped); d.installErr != nil {
+	d.installErr = d.storeSkipped(ctx, v.skipped)
+	if d.installErr != nil {
 		return
 	}
 	d.waiting = nil

@@ -118,8 +118,10 @@ func (g *Guard) Watch(ctx context.Context, writable func()) {
 // check decides which writes are accepted, and returns the free space, 0 if it is unknown.
 func (g *Guard) check() (free uint64) {
 	free, refusal, own := g.look()
-	refusedBefore, ownBefore := g.Takes(false) != nil, g.Takes(true) != nil
-	log, now := g.cfg.Logger, g.cfg.Clock.Now()
+	refusedBefore := g.Takes(false) != nil
+	ownBefore := g.Takes(true) != nil
+	log := g.cfg.Logger
+	now := g.cfg.Clock.Now()
 	switch {
 	case refusal != nil && !refusedBefore:
 		log.Error("refusing writes, and transferring leadership to nodes with free disk space", "error", refusal)

@@ -120,7 +120,8 @@ func (p *Provider) serveLogins(w http.ResponseWriter, r *http.Request) bool {
 		http.Error(w, "down for maintenance", http.StatusServiceUnavailable)
 		return true
 	}
-	switch at := p.URL(); r.URL.Path {
+	at := p.URL()
+	switch r.URL.Path {
 	case "/.well-known/openid-configuration":
 		respond(w, http.StatusOK, oidc.Metadata{Issuer: at, KeysURL: at + "/keys", AuthURL: at + "/authorize", TokenURL: at + "/token",
 			DeviceAuthURL: at + "/device", RevocationURL: at + "/revoke", UserInfoURL: at + "/userinfo", ClaimsParameter: true})

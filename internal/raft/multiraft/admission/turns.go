@@ -43,7 +43,8 @@ func (h *turns[T]) update(t *topic[T]) {
 func (h *turns[T]) Len() int { return len(h.topics) }
 
 func (h *turns[T]) Less(i, j int) bool {
-	a, b := h.topics[i], h.topics[j]
+	a := h.topics[i]
+	b := h.topics[j]
 	if d := a.rank() - b.rank(); d != 0 {
 		return d < 0
 	}

@@ -82,12 +82,14 @@ func (p properties) settings() (*settings, error) {
 		return nil, err
 	}
 	if strings.HasSuffix(protocol, "SSL") {
-		if s.tls, err = p.tlsConfig(); err != nil {
+		s.tls, err = p.tlsConfig()
+		if err != nil {
 			return nil, err
 		}
 	}
 	if strings.HasPrefix(protocol, "SASL") {
-		if s.login, err = p.mechanism(); err != nil {
+		s.login, err = p.mechanism()
+		if err != nil {
 			return nil, err
 		}
 	}
