@@ -379,6 +379,9 @@ func (r *replay) checkBlank(all []*foundFile) error {
 			if err != nil {
 				return err
 			}
+			if len(data) == 0 {
+				break // The file has shrunk since its size was read. That can happen to Verify, which takes no lock.
+			}
 
 			if i := slices.IndexFunc(data, func(b byte) bool { return b != 0 }); i >= 0 {
 				return &CorruptionError{

@@ -115,7 +115,7 @@ func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]
 		l.files.activate(&file{seq: found.seq, name: found.name, f: found.f})
 	}
 
-	// 3. Report the groups.
+	// 3. Report the groups, in the order of their ids.
 	for _, id := range l.Groups() {
 		g := l.groups[id]
 		report := GroupReport{Group: id, Hard: g.hs, Checkpoint: g.cp, First: g.first, Last: g.last, Damage: g.damage}
@@ -124,7 +124,6 @@ func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]
 		}
 		rep.Groups = append(rep.Groups, report)
 	}
-	slices.SortFunc(rep.Groups, func(a, b GroupReport) int { return int(a.Group) - int(b.Group) })
 	return rep, nil
 }
 
