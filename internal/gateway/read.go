@@ -261,31 +261,30 @@ func gone(format string, args ...any) error {
 
 // advance calls visit with the committed records of a fetch, and advances past those that visit accepts.
 func (p *partitionCursor) advance(x *exchange, got *kmsg.FetchResponseTopicPartition, visit func(int64, record.Record) error) error {
-	coming := got.AbortedTransactions
-	slices.SortFunc(coming, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
-		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	})
-	aborted := map[int64]bool{} // by producer
-	return eachBatch(got.RecordBatches, func(h record.Header, batch []byte) (err error) {
-		for ; len(coming) > 0 && coming[0].FirstOffset <= h.LastOffset(); coming = coming[1:] {
-			aborted[coming[0].ProducerID] = true
+	for batch, err := range record.WithOutcomes(got.RecordBatches, got.AbortedTransactions, record.ParseHeader) {
+		if err == nil && batch.Outcome == record.Committed {
+			err = p.advanceWithin(x, batch, visit)
 		}
-		switch {
-		case h.IsControl():
-			delete(aborted, h.ProducerID)
-		case h.IsTransactional() && aborted[h.ProducerID]:
-		default:
-			err = x.eachRecord(h, batch, p.offset, func(offset int64, r record.Record) error {
-				err := visit(offset, r)
-				if err == nil {
-					p.offset, p.epoch = offset+1, h.LeaderEpoch
-				}
-				return err
-			})
+		if err != nil {
+			return err
 		}
-		if err == nil && h.LastOffset() >= p.offset {
-			p.offset, p.epoch = h.LastOffset()+1, h.LeaderEpoch
+
+		if batch.LastOffset() >= p.offset {
+			p.offset = batch.LastOffset() + 1
+			p.epoch = batch.LeaderEpoch
 		}
-		return err
+	}
+	return nil
+}
+
+// advanceWithin is advance for the records of one batch.
+func (p *partitionCursor) advanceWithin(x *exchange, batch record.FetchedBatch, visit func(int64, record.Record) error) error {
+	return x.eachRecord(batch.Header, batch.Bytes, p.offset, func(offset int64, r record.Record) error {
+		if err := visit(offset, r); err != nil {
+			return err
+		}
+		p.offset = offset + 1
+		p.epoch = batch.LeaderEpoch
+		return nil
 	})
 }

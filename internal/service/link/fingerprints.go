@@ -1,13 +1,9 @@
 package link
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -29,8 +25,6 @@ type fingerprint struct {
 	aborted  bool
 }
 
-type abortedTransaction = kmsg.FetchResponseTopicPartitionAbortedTransaction
-
 var (
 	checksumSeed = maphash.MakeSeed()
 	errEnough    = errors.New("enough records")
@@ -38,30 +32,33 @@ var (
 
 // readSide fingerprints the records of a read_committed fetch response, starting at the offset from. Such a response
 // contains the aborted records too, so one comparison covers both isolation levels.
-func readSide(batches []byte, aborted []abortedTransaction, from int64) (side, error) {
-	slices.SortFunc(aborted, func(a, b abortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+func readSide(batches []byte, aborted []record.AbortedTransaction, from int64) (side, error) {
 	s := side{end: from}
-	aborting := map[int64]bool{} // the producers whose current transactions are aborted
-	err := record.Each(batches, func(_ record.Header, b []byte) error {
-		h, err := record.Check(b)
+	for b, err := range record.WithOutcomes(batches, aborted, record.ParseHeader) {
+		if err == nil {
+			err = s.addBatch(b, from)
+		}
+		if errors.Is(err, record.ErrTruncated) || errors.Is(err, errEnough) {
+			break
+		}
 		if err != nil {
-			return err
+			return s, err
 		}
-		for len(aborted) > 0 && aborted[0].FirstOffset <= h.LastOffset() {
-			aborting[aborted[0].ProducerID] = true
-			aborted = aborted[1:]
-		}
-		s.end = h.LastOffset() + 1
-		if h.IsControl() {
-			delete(aborting, h.ProducerID)
-			return nil
-		}
-		return s.addRecords(batch{h, b}, from, h.IsTransactional() && aborting[h.ProducerID])
-	})
-	if errors.Is(err, record.ErrTruncated) || errors.Is(err, errEnough) {
-		return s, nil
 	}
-	return s, err
+	return s, nil
+}
+
+// addBatch verifies a batch, and adds its records unless it is a control batch.
+func (s *side) addBatch(b record.FetchedBatch, from int64) error {
+	if _, err := record.Check(b.Bytes); err != nil {
+		return err
+	}
+
+	s.end = b.LastOffset() + 1
+	if b.Outcome == record.Control {
+		return nil
+	}
+	return s.addRecords(batch{b.Header, b.Bytes}, from, b.Outcome == record.Aborted)
 }
 
 // addRecords adds the records of a batch from an offset on. It returns errEnough if the side is full.

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
 // compareBytes is how much of each side is fetched at a time.
@@ -178,9 +179,9 @@ func (v *verifier) fetchMirror(ctx context.Context, offset int64) (side, error) 
 		if err != nil {
 			return side{}, err
 		}
-		var aborted []abortedTransaction
+		var aborted []record.AbortedTransaction
 		for _, a := range res.Aborted {
-			aborted = append(aborted, abortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
+			aborted = append(aborted, record.AbortedTransaction{ProducerID: a.ProducerID, FirstOffset: a.First})
 		}
 		return readSide(res.Records, aborted, offset)
 	}

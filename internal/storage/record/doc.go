@@ -17,6 +17,7 @@
 //     its own, because it runs for each batch that is produced, and must neither allocate memory
 //     nor hold a whole record.
 //   - survey.go: Survey, which is Inspect with a look at the first bytes of each record
+//   - outcomes.go: WithOutcomes, which finds the aborted batches of a fetch response
 //   - build.go, edit.go, recompress.go, compact.go: make a batch, change its header, compress it
 //     again, remove records
 //   - codec.go: compression, with a file for each codec; memory.go: how much memory decompression

@@ -1,7 +1,6 @@
 package source
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -25,32 +24,6 @@ func checksum(r record.Record) uint32 {
 // A Sink takes a record, which is valid only during the call. If it returns an error, the record counts as unread.
 type Sink func(*kgo.Record) error
 
-// aborts follows the aborted transactions through the batches of one fetched partition (KIP-98).
-type aborts struct {
-	all   []kmsg.FetchResponseTopicPartitionAbortedTransaction // by first offset
-	begun int                                                  // how many of all have begun
-	open  map[int64]bool                                       // by producer id
-}
-
-func newAborts(all []kmsg.FetchResponseTopicPartitionAbortedTransaction) *aborts {
-	slices.SortFunc(all, func(a, b kmsg.FetchResponseTopicPartitionAbortedTransaction) int {
-		return cmp.Compare(a.FirstOffset, b.FirstOffset)
-	})
-	return &aborts{all: all, open: map[int64]bool{}}
-}
-
-// committed reports whether a batch has committed records. It must see all batches, in order.
-func (a *aborts) committed(h record.Header) bool {
-	for ; a.begun < len(a.all) && a.all[a.begun].FirstOffset <= h.LastOffset(); a.begun++ {
-		a.open[a.all[a.begun].ProducerID] = true
-	}
-	if h.IsControl() {
-		delete(a.open, h.ProducerID)
-		return false
-	}
-	return !h.IsTransactional() || !a.open[h.ProducerID]
-}
-
 // scanner gives the committed records of one fetched partition to a sink, and advances the cursor with each record.
 type scanner struct {
 	at     *Cursor
@@ -59,21 +32,16 @@ type scanner struct {
 }
 
 func (s *scanner) scan(part *kmsg.FetchResponseTopicPartition) error {
-	transactions := newAborts(part.AbortedTransactions)
-	for rest := part.RecordBatches; len(rest) > 0; {
-		h, err := record.Check(rest)
+	for batch, err := range record.WithOutcomes(part.RecordBatches, part.AbortedTransactions, record.Check) {
 		switch {
-		case errors.Is(err, record.ErrTruncated):
-			return nil // A response may end within a batch.
 		case errors.Is(err, record.ErrMagic):
 			return fmt.Errorf("%w at offset %d: %w", ErrUnreadable, s.at.Offset, err)
 		case err != nil:
 			return fmt.Errorf("offset %d: %w", s.at.Offset, err)
 		}
-		if err := s.scanBatch(h, rest[:h.Size()], transactions.committed(h)); err != nil {
+		if err := s.scanBatch(batch.Header, batch.Bytes, batch.Outcome == record.Committed); err != nil {
 			return err
 		}
-		rest = rest[h.Size():]
 	}
 	return nil
 }
