@@ -3,59 +3,54 @@ package source
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const (
 	// fetchBytes bounds a response, unless its first batch is larger.
 	fetchBytes = 4 << 20
-	// remoteWaitMillis is how long a broker may wait for object storage. Without MinBytes, it waits for nothing else. A
-	// download goes on afterwards. The wait adds to the time in which a vanished broker is noticed.
-	remoteWaitMillis = 1000
+	// remoteWait is how long a broker may wait for object storage. A download goes on afterwards. The wait adds to the
+	// time in which a vanished broker is noticed.
+	remoteWait = time.Second
 )
 
-// The isolation levels of a fetch.
+// isolationLevel is that of a fetch.
+type isolationLevel int8
+
 const (
-	readUncommitted int8 = 0
-	readCommitted   int8 = 1
+	readUncommitted isolationLevel = iota
+	readCommitted
 )
 
 func fetchFrom(partition int, at Cursor, maxBytes int) kmsg.FetchRequestTopicPartition {
-	p := kmsg.NewFetchRequestTopicPartition()
-	p.Partition = int32(partition)
-	p.FetchOffset = at.Offset
+	p := client.FetchFrom(int32(partition), at.Offset, int32(maxBytes))
 	p.LastFetchedEpoch = at.Epoch
-	p.PartitionMaxBytes = int32(maxBytes)
 	return p
 }
 
 // fetch sends one request without retries, so that the caller learns of a broken connection. The Kafka client bounds the
 // wait. A deadline here would also count the time for which a quota delays the request.
-func (t Topic) fetch(ctx context.Context, id uuid.UUID, leader int32, isolation int8,
+func (t Topic) fetch(ctx context.Context, id uuid.UUID, leader int32, isolation isolationLevel,
 	parts ...kmsg.FetchRequestTopicPartition) ([]kmsg.FetchResponseTopicPartition, error) {
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
-	req := kmsg.NewPtrFetchRequest()
-	req.SessionEpoch = -1
-	req.MaxBytes = fetchBytes
-	req.MaxWaitMillis = remoteWaitMillis
-	req.IsolationLevel = isolation
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: id, Partitions: parts}}
-	resp, err := req.RequestWith(ctx, t.Cluster.Client.Broker(int(leader)))
-	if err != nil {
-		return nil, err
-	}
-	var all []kmsg.FetchResponseTopicPartition
-	for _, topic := range resp.Topics {
-		all = append(all, topic.Partitions...)
-	}
-	return all, kerr.ErrorForCode(resp.ErrorCode)
+	return t.Cluster.Fetch(ctx, client.LeaderFetch{
+		Leader:     leader,
+		Topic:      t.Name,
+		TopicID:    [16]byte(id),
+		Partitions: parts,
+		Committed:  isolation == readCommitted,
+		MaxBytes:   fetchBytes,
+		MaxWait:    remoteWait,
+	})
 }
 
 var errNoRecords = errors.New("the leader has not sent the records yet")

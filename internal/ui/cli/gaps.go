@@ -86,7 +86,7 @@ func (r *reader) checkBatches(ctx context.Context, tp record.TopicPartition, at 
 	if !ok || p.Leader < 0 {
 		return at, errNoLeader
 	}
-	part, err := r.probe(ctx, p, at)
+	part, err := r.probe(ctx, r.probeRequest(p, at))
 	if part == nil {
 		return at, err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // There may be no record just before the end of a partition: compaction removes records,
@@ -93,16 +94,12 @@ var errNoLeader = errors.New("the partition has no leader, or was deleted")
 // response, and reports whether to probe again.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record.TopicPartition) (again bool, err error) {
 	at, end := r.next[tp], r.ends[tp]
-	part, err := r.probe(ctx, p, at)
+	request := r.probeRequest(p, at)
+	part, err := r.probe(ctx, request)
 	if part == nil {
 		return false, err
 	}
-	isolation := kgo.ReadUncommitted()
-	if r.c.committed() {
-		isolation = kgo.ReadCommitted()
-	}
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: tp.Topic, Partition: tp.Partition, IsolationLevel: isolation},
-		part, kgo.DefaultDecompressor(), nil)
+	got, next := request.Records(part)
 	switch {
 	case errors.Is(got.Err, kerr.OffsetOutOfRange): // records were deleted in the meantime
 		if next, err = r.behindDeleted(ctx, tp, at); err != nil {
@@ -130,31 +127,29 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 	return next > at, nil
 }
 
-// probe fetches a partition's batches from an offset on. It returns nil if the response lacks the
-// partition.
-func (r *reader) probe(ctx context.Context, p kadm.PartitionDetail, at int64) (*kmsg.FetchResponseTopicPartition, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.SessionEpoch, req.MaxBytes = -1, probeBytes
-	if r.c.committed() {
-		req.IsolationLevel = 1
+// probeRequest returns the request for a partition's batches from an offset on.
+func (r *reader) probeRequest(p kadm.PartitionDetail, at int64) client.LeaderFetch {
+	return client.LeaderFetch{
+		Leader:     p.Leader,
+		Topic:      p.Topic,
+		TopicID:    r.topics[p.Topic].ID,
+		Partitions: []kmsg.FetchRequestTopicPartition{client.FetchFrom(p.Partition, at, probeBytes)},
+		Committed:  r.c.committed(),
+		MaxBytes:   probeBytes,
+		Retry:      true,
 	}
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = p.Partition, at, probeBytes
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = p.Topic, r.topics[p.Topic].ID, []kmsg.FetchRequestTopicPartition{part}
-	req.Topics = []kmsg.FetchRequestTopic{topic}
-	resp, err := r.s.Client.Broker(int(p.Leader)).RetriableRequest(ctx, req)
-	if err != nil {
-		return nil, err
+}
+
+// probe sends a probeRequest. It returns nil if the response lacks the partition.
+func (r *reader) probe(ctx context.Context, request client.LeaderFetch) (*kmsg.FetchResponseTopicPartition, error) {
+	parts, err := r.s.Fetch(ctx, request)
+	if len(parts) == 1 {
+		return &parts[0], nil
 	}
-	fetched := resp.(*kmsg.FetchResponse)
-	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		if fetched.ErrorCode == 0 {
-			r.s.note("the leader holds records back, as Kafka does under a quota. If no more come, raise consumer_byte_rate")
-		}
-		return nil, kerr.ErrorForCode(fetched.ErrorCode)
+	if err == nil {
+		r.s.note("the leader holds records back, as Kafka does under a quota. If no more come, raise consumer_byte_rate")
 	}
-	return &fetched.Topics[0].Partitions[0], nil
+	return nil, err
 }
 
 // errDeletedUnread is matched by the error with which --strict ends the command.

@@ -336,29 +336,23 @@ func ClipRecord(r *kgo.Record, size, most int) Clipped {
 
 // fetch sends one Fetch request from offset at. It returns the records in the response, and the next offset to fetch.
 func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *tail, at int64) ([]*kgo.Record, int64, error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.SessionEpoch, req.MaxBytes = -1, fetchBytes
-	req.MaxWaitMillis = 5000 // Without MinBytes, the broker waits only for records from object storage.
-	level := kgo.ReadUncommitted()
-	if t.committed {
-		level, req.IsolationLevel = kgo.ReadCommitted(), 1
+	request := LeaderFetch{
+		Leader:     t.leader,
+		Topic:      name,
+		TopicID:    id,
+		Partitions: []kmsg.FetchRequestTopicPartition{FetchFrom(t.partition, at, cmp.Or(t.bytes, fetchBytes))},
+		Committed:  t.committed,
+		MaxBytes:   fetchBytes,
+		MaxWait:    5 * time.Second,
+		Retry:      true,
 	}
-	part := kmsg.NewFetchRequestTopicPartition()
-	part.Partition, part.FetchOffset, part.PartitionMaxBytes = t.partition, at, cmp.Or(t.bytes, fetchBytes)
-	topic := kmsg.NewFetchRequestTopic()
-	topic.Topic, topic.TopicID, topic.Partitions = name, id, []kmsg.FetchRequestTopicPartition{part}
-	req.Topics = []kmsg.FetchRequestTopic{topic}
-	resp, err := s.Client.Broker(int(t.leader)).RetriableRequest(ctx, req)
-	if err != nil {
+	parts, err := s.Fetch(ctx, request)
+	if len(parts) != 1 {
+		err = cmp.Or(err, errors.New("it is missing from the broker's response"))
 		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, err)
 	}
-	fetched := resp.(*kmsg.FetchResponse)
-	if len(fetched.Topics) != 1 || len(fetched.Topics[0].Partitions) != 1 {
-		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, cmp.Or(kerr.ErrorForCode(fetched.ErrorCode),
-			errors.New("it is missing from the broker's response")))
-	}
-	got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: at, Topic: name, Partition: t.partition, IsolationLevel: level},
-		&fetched.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+
+	got, next := request.Records(&parts[0])
 	if got.Err != nil {
 		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, got.Err)
 	}
