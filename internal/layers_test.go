@@ -114,6 +114,7 @@ var folders = []folder{
 	{"schema", map[string][]string{
 		".":        nil,
 		"catalog":  {"."},
+		"connect":  {"."},
 		"guard":    nil,
 		"registry": {".", "catalog", "guard"},
 	}},

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/connect"
 	"github.com/chronik-go/chronik/internal/table/columns/typed"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -218,7 +219,7 @@ func (c *formats) ofID(ctx context.Context, topic string, id client.SchemaID, in
 }
 
 func (c *formats) ofEnvelope(data []byte) (*format, []byte) {
-	text, payload, ok := typed.Envelope(data, c.lastSchema)
+	text, payload, ok := connect.Envelope(data, c.lastSchema)
 	if !ok {
 		return plain, nil
 	}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 // Kafka Connect's JsonConverter writes decimals in base64 and times as counts, and names their logical types in the schema
@@ -49,13 +51,13 @@ type parsedSchema struct {
 
 // convert returns the readable form of a key or a value.
 func (last *lastSchema) convert(b []byte) (_ []byte, changed bool) {
-	if len(b) > maxConverted || !mayHaveLogicalTypes(b) {
+	if len(b) > maxConverted || !connect.MayHaveLogicalTypes(b) {
 		return b, false
 	}
 
-	schema, payload := connectEnvelope(b)
+	schema, payload := connect.LenientEnvelope(b)
 	if payload == nil && lookup(b, []string{"specversion"}).kind != absent {
-		schema, payload = connectEnvelope(rawMember(b, "data"))
+		schema, payload = connect.LenientEnvelope(rawMember(b, "data"))
 	}
 	if payload == nil {
 		return b, false
@@ -75,25 +77,6 @@ func (last *lastSchema) convert(b []byte) (_ []byte, changed bool) {
 	return append(w.done, w.rest...), true
 }
 
-// connectEnvelope returns the parts of b that are its schema and its payload. Both are nil if b is no such envelope.
-func connectEnvelope(b []byte) (schema, payload []byte) {
-	for name, raw := range members(b) {
-		switch string(name) {
-		case "schema":
-			schema = raw
-		case "payload":
-			payload = raw
-		default:
-			return nil, nil
-		}
-	}
-
-	if schema == nil || payload == nil {
-		return nil, nil
-	}
-	return schema, payload
-}
-
 // connectType is a schema that is reduced to its logical types. It is nil if it has none.
 type connectType struct {
 	convert      conversion              // of a logical type
@@ -103,7 +86,7 @@ type connectType struct {
 }
 
 func parseConnectType(schema []byte, depth int) *connectType {
-	if depth > maxSchemaDepth || !mayHaveLogicalTypes(schema) {
+	if depth > maxSchemaDepth || !connect.MayHaveLogicalTypes(schema) {
 		return nil
 	}
 
@@ -200,18 +183,16 @@ func rawMember(object []byte, wanted string) []byte {
 // elements yields the indexes and the raw values of the JSON array in b, and nothing for other bytes.
 func elements(b []byte) iter.Seq2[int, []byte] {
 	return func(yield func(int, []byte) bool) {
-		rest, isArray := bytes.CutPrefix(b, []byte("["))
-		if !isArray {
+		if len(b) == 0 || b[0] != '[' {
 			return
 		}
 
-		for i := 0; ; i++ {
-			rest = trim(rest)
-			raw := rest[:length(rest)]
-			if len(raw) == 0 || !yield(i, raw) {
+		i := 0
+		for _, raw := range connect.Container(b).Parts {
+			if !yield(i, raw) {
 				return
 			}
-			rest = rest[len(raw):]
+			i++
 		}
 	}
 }

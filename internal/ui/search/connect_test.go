@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 func decimalOf(scale int) string {
@@ -31,22 +33,22 @@ var logicalValues = []struct{ schema, stored, readable string }{
 	{decimalOf(2), `""`, ``},
 	{decimalOf(2), `"19.99"`, ``},
 	{decimalOf(1e9), `"AQ=="`, ``},
-	{typeNamed(connectTypes + "Decimal"), `"AQ=="`, ``},
-	{typeNamed(variableDecimal), `{"scale":1,"value":"B88="}`, `199.9`},
-	{typeNamed(connectTypes + "Date"), `20484`, `"2026-01-31"`},
-	{typeNamed(connectTypes + "Time"), `45000500`, `"12:30:00.5"`},
-	{typeNamed(connectTypes + "Timestamp"), `-1`, `"1969-12-31T23:59:59.999Z"`},
-	{typeNamed(debeziumTimes + "Date"), `-1`, `"1969-12-31"`},
-	{typeNamed(debeziumTimes + "Date"), `9223372036854775807`, ``},
-	{typeNamed(debeziumTimes + "Time"), `1000`, `"00:00:01"`},
-	{typeNamed(debeziumTimes + "MicroTime"), `1`, `"00:00:00.000001"`},
-	{typeNamed(debeziumTimes + "MicroTime"), `90000000000`, ``},
-	{typeNamed(debeziumTimes + "NanoTime"), `1`, `"00:00:00.000000001"`},
-	{typeNamed(debeziumTimes + "Timestamp"), `1769860800000`, `"2026-01-31T12:00:00.000"`},
-	{typeNamed(debeziumTimes + "MicroTimestamp"), `1769860800000001`, `"2026-01-31T12:00:00.000001"`},
-	{typeNamed(debeziumTimes + "MicroTimestamp"), `9223372036825200000`, ``},
-	{typeNamed(debeziumTimes + "NanoTimestamp"), `1769860800000000001`, `"2026-01-31T12:00:00.000000001"`},
-	{typeNamed(debeziumTimes + "Year"), `2026`, ``},
+	{typeNamed(connect.ConnectTypes + "Decimal"), `"AQ=="`, ``},
+	{typeNamed(connect.VariableScaleDecimal), `{"scale":1,"value":"B88="}`, `199.9`},
+	{typeNamed(connect.ConnectTypes + "Date"), `20484`, `"2026-01-31"`},
+	{typeNamed(connect.ConnectTypes + "Time"), `45000500`, `"12:30:00.5"`},
+	{typeNamed(connect.ConnectTypes + "Timestamp"), `-1`, `"1969-12-31T23:59:59.999Z"`},
+	{typeNamed(connect.DebeziumTimes + "Date"), `-1`, `"1969-12-31"`},
+	{typeNamed(connect.DebeziumTimes + "Date"), `9223372036854775807`, ``},
+	{typeNamed(connect.DebeziumTimes + "Time"), `1000`, `"00:00:01"`},
+	{typeNamed(connect.DebeziumTimes + "MicroTime"), `1`, `"00:00:00.000001"`},
+	{typeNamed(connect.DebeziumTimes + "MicroTime"), `90000000000`, ``},
+	{typeNamed(connect.DebeziumTimes + "NanoTime"), `1`, `"00:00:00.000000001"`},
+	{typeNamed(connect.DebeziumTimes + "Timestamp"), `1769860800000`, `"2026-01-31T12:00:00.000"`},
+	{typeNamed(connect.DebeziumTimes + "MicroTimestamp"), `1769860800000001`, `"2026-01-31T12:00:00.000001"`},
+	{typeNamed(connect.DebeziumTimes + "MicroTimestamp"), `9223372036825200000`, ``},
+	{typeNamed(connect.DebeziumTimes + "NanoTimestamp"), `1769860800000000001`, `"2026-01-31T12:00:00.000000001"`},
+	{typeNamed(connect.DebeziumTimes + "Year"), `2026`, ``},
 	{`"type":"array","items":{` + decimalOf(2) + `}`, `["B88=", null,"AQ=="]`, `[19.99, null,0.01]`},
 	{`"type":"map","keys":{"type":"string"},"values":{` + decimalOf(2) + `}`, `{"AQ==":"B88="}`, `{"AQ==":19.99}`},
 	{`"type":"map","keys":{` + decimalOf(0) + `},"values":{` + decimalOf(2) + `}`, `[["AQ==","AQ=="]]`, `[[1,0.01]]`},
@@ -75,11 +77,11 @@ func TestSearchesFindBothFormsOfALogicalValue(t *testing.T) {
 		{decimalOf(2), `"B88="`,
 			`f = 19.99; f = 19.990; f > 5; f != 20; 19.99; key.f = 19.99; f contains .99; f = B88=; f = "B88="; B88; f = "B88=" and f < 20`,
 			`f != 19.99; not f = 19.99; f > 100; f != "B88="; plain = 19.99`},
-		{typeNamed(variableDecimal), `{"scale":1,"value":"B88="}`, `f = 199.9; f.scale = 1; f.value = "B88="`, `f != 199.9`},
-		{typeNamed(debeziumTimes + "Date"), `20484`,
+		{typeNamed(connect.VariableScaleDecimal), `{"scale":1,"value":"B88="}`, `f = 199.9; f.scale = 1; f.value = "B88="`, `f != 199.9`},
+		{typeNamed(connect.DebeziumTimes + "Date"), `20484`,
 			`f = 2026-01-31; f > 2025-12-31; f = 20484; f = "20484"; f > 20000; f contains 048`, `f != 20484; f != 2026-01-31; f < 3000; f > 2026-01-31`},
-		{typeNamed(connectTypes + "Time"), `45000000`, `f = 12:30:00; f > 09:00`, `f > 12:30:00`},
-		{typeNamed(connectTypes + "Timestamp"), `1769860800000`,
+		{typeNamed(connect.ConnectTypes + "Time"), `45000000`, `f = 12:30:00; f > 09:00`, `f > 12:30:00`},
+		{typeNamed(connect.ConnectTypes + "Timestamp"), `1769860800000`,
 			`f = 2026-01-31; f = 2026-01-31 12:00; f >= 2026-01-31T12:00:00Z; f = 2026-01-31T12:00:00.000Z; f < 2026-01-31T12:00:00.5`,
 			`f < 2026-01-31T12:00:00Z; f > 1769860800000`},
 	} {

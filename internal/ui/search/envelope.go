@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"iter"
 	"slices"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 // Unwrapped is a key or a value without its envelopes. An envelope is a JSON object of Kafka Connect's JsonConverter, of
@@ -124,18 +126,14 @@ func open(b []byte, inChange bool) (e envelope, ok bool) {
 // members yields the names and the raw values of the JSON object in b, and nothing for other bytes.
 func members(b []byte) iter.Seq2[[]byte, []byte] {
 	return func(yield func(name, raw []byte) bool) {
-		rest := trim(b)
+		rest := connect.Trim(b)
 		if len(rest) == 0 || rest[0] != '{' {
 			return
 		}
-		for rest = trim(rest[1:]); len(rest) > 0 && rest[0] == '"'; {
-			name := rest[:length(rest)]
-			rest = trim(rest[len(name):])
-			raw := rest[:length(rest)]
-			if len(raw) == 0 || !yield(decode(name).text, raw) {
+		for name, raw := range connect.Container(rest).Parts {
+			if !yield(decode(name).text, raw) {
 				return
 			}
-			rest = trim(rest[len(raw):])
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 // value is the content of a field. Its text may be a part of the record.
@@ -35,7 +37,7 @@ func lookup(b []byte, path []string) value {
 	case len(path) == 0:
 		return value{b, words}
 	}
-	at := trim(b)
+	at := connect.Trim(b)
 	object := len(at) > 0 && at[0] == '{'
 	for i := 0; i < len(path) && len(at) > 0; i++ {
 		at = member(at, path[i])
@@ -43,15 +45,7 @@ func lookup(b []byte, path []string) value {
 	if len(at) == 0 && !object {
 		return pair(b, strings.Join(path, "."))
 	}
-	return decode(at[:length(at)])
-}
-
-// trim removes the white space and the punctuation before a value.
-func trim(b []byte) []byte {
-	for len(b) > 0 && (b[0] <= ' ' || b[0] == ',' || b[0] == ':') {
-		b = b[1:]
-	}
-	return b
+	return decode(at[:connect.Length(at)])
 }
 
 // member finds a member, by name or index, in the JSON object or array at the start of b. It returns the rest of b
@@ -61,46 +55,19 @@ func member(b []byte, name string) []byte {
 	if open != '{' && open != '[' {
 		return nil
 	}
-	b = trim(b[1:])
+	b = connect.Trim(b[1:])
 	for i := 0; len(b) > 0 && b[0] != '}' && b[0] != ']'; i++ {
 		if open == '{' {
-			key := b[:length(b)]
-			if b = trim(b[len(key):]); string(decode(key).text) == name {
+			key := b[:connect.Length(b)]
+			if b = connect.Trim(b[len(key):]); string(decode(key).text) == name {
 				return b
 			}
 		} else if strconv.Itoa(i) == name {
 			return b
 		}
-		b = trim(b[length(b):])
+		b = connect.Trim(b[connect.Length(b):])
 	}
 	return nil
-}
-
-// length returns the length of the value with which b begins.
-func length(b []byte) int {
-	depth := 0
-	for i := 0; i < len(b); i++ {
-		switch c := b[i]; {
-		case c == '"':
-			for i++; i < len(b) && b[i] != '"'; i++ {
-				if b[i] == '\\' {
-					i++
-				}
-			}
-			if depth == 0 {
-				return min(i+1, len(b))
-			}
-		case c == '{' || c == '[':
-			depth++
-		case depth == 0 && (c <= ' ' || c == ',' || c == '}' || c == ']'):
-			return i
-		case c == '}' || c == ']':
-			if depth--; depth == 0 {
-				return i + 1
-			}
-		}
-	}
-	return len(b)
 }
 
 func decode(raw []byte) value {
@@ -156,7 +123,7 @@ func pair(line []byte, name string) value {
 	if !ok {
 		_, rest, _ = bytes.Cut(line, []byte(" "+name+"="))
 	}
-	v := decode(rest[:length(rest)])
+	v := decode(rest[:connect.Length(rest)])
 	if v.kind == literal {
 		v.kind = words
 	}

@@ -8,19 +8,9 @@ import (
 	"time"
 
 	"github.com/twmb/avro"
-)
 
-// The names of the logical types of Kafka Connect and Debezium, or their prefixes.
-const (
-	connectTypes    = "org.apache.kafka.connect.data."
-	debeziumTimes   = "io.debezium.time."
-	variableDecimal = "io.debezium.data.VariableScaleDecimal"
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
-
-// mayHaveLogicalTypes is a quick check that spares most records the parsing of a schema.
-func mayHaveLogicalTypes(b []byte) bool {
-	return bytes.Contains(b, []byte(connectTypes)) || bytes.Contains(b, []byte(debeziumTimes)) || bytes.Contains(b, []byte(variableDecimal))
-}
 
 // conversion returns the readable form of a JSON value, also as JSON. ok is false if the value does not fit the type.
 type conversion func(raw []byte) (text string, ok bool)
@@ -28,17 +18,17 @@ type conversion func(raw []byte) (text string, ok bool)
 // conversionOf returns the conversion for a Connect schema, or nil if the schema names no known logical type.
 func conversionOf(schema []byte) conversion {
 	name := string(decode(rawMember(schema, "name")).text)
-	if t, isTime := timeTypes[name]; isTime {
-		return t.format
+	if t, isTime := connect.Times[name]; isTime {
+		return timeType{t.Unit, layoutOf(t)}.format
 	}
 
 	switch name {
-	case connectTypes + "Decimal":
+	case connect.Decimal:
 		scale, ok := scaleIn(rawMember(schema, "parameters"))
 		if ok {
 			return func(raw []byte) (string, bool) { return formatDecimal(raw, scale) }
 		}
-	case variableDecimal:
+	case connect.VariableScaleDecimal:
 		return formatVariableDecimal
 	}
 	return nil
@@ -79,25 +69,30 @@ type timeType struct {
 	layout string
 }
 
-const (
-	day       = 24 * time.Hour
-	timeOfDay = "15:04:05.999999999"
-)
+const timeOfDay = "15:04:05.999999999"
 
-// timeTypes has the types by name. Timestamps have a fixed width, so that their texts are ordered by time. Debezium's
-// have no time zone.
-var timeTypes = map[string]timeType{
-	connectTypes + "Date":      {day, time.DateOnly},
-	connectTypes + "Time":      {time.Millisecond, timeOfDay},
-	connectTypes + "Timestamp": {time.Millisecond, "2006-01-02T15:04:05.000Z"},
+// fractions has the layouts of a timestamp's fraction of a second, by its unit.
+var fractions = map[time.Duration]string{
+	time.Millisecond: ".000",
+	time.Microsecond: ".000000",
+	time.Nanosecond:  ".000000000",
+}
 
-	debeziumTimes + "Date":           {day, time.DateOnly},
-	debeziumTimes + "Time":           {time.Millisecond, timeOfDay},
-	debeziumTimes + "MicroTime":      {time.Microsecond, timeOfDay},
-	debeziumTimes + "NanoTime":       {time.Nanosecond, timeOfDay},
-	debeziumTimes + "Timestamp":      {time.Millisecond, "2006-01-02T15:04:05.000"},
-	debeziumTimes + "MicroTimestamp": {time.Microsecond, "2006-01-02T15:04:05.000000"},
-	debeziumTimes + "NanoTimestamp":  {time.Nanosecond, "2006-01-02T15:04:05.000000000"},
+// layoutOf returns the layout of a type's readable form. Timestamps have a fixed width, so that their texts are ordered
+// by time.
+func layoutOf(t connect.TimeType) string {
+	switch t.Kind {
+	case connect.Date:
+		return time.DateOnly
+	case connect.TimeOfDay:
+		return timeOfDay
+	}
+
+	layout := "2006-01-02T15:04:05" + fractions[t.Unit]
+	if t.Kind == connect.Timestamp {
+		return layout + "Z"
+	}
+	return layout
 }
 
 // format is a conversion. It rejects years beyond 1 to 9999, such as PostgreSQL's infinity, and times beyond one day.
@@ -108,7 +103,7 @@ func (t timeType) format(raw []byte) (string, bool) {
 	}
 
 	const maxDays = 10_000 * 366 // More could overflow.
-	perDay := int64(day / t.unit)
+	perDay := int64(connect.Day / t.unit)
 	days := n / perDay
 	beyondOneDay := n < 0 || days > 0
 	if days < -maxDays || days > maxDays || t.layout == timeOfDay && beyondOneDay {

@@ -4,41 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"strings"
-
-	"github.com/chronik-go/chronik/internal/schema"
 )
 
 // connectScalars has the names that Kafka Connect's converters give to its primitive types.
 var connectScalars = map[string]Kind{
 	"boolean": Bool, "int8": Int, "int16": Int, "int32": Int, "int64": Long,
 	"float": Float, "float32": Float, "double": Double, "float64": Double, "string": String, "bytes": Binary,
-}
-
-// Envelope splits what Kafka Connect's JsonConverter writes by default: an object with only the members "schema" and
-// "payload". It validates neither of them. If the schema is likely, which is nil or an earlier result, it is not scanned.
-func Envelope(b, likely []byte) (schemaText, payload []byte, ok bool) {
-	for _, mark := range []byte("{,") {
-		if b, ok = cutMark(b, mark); !ok {
-			return nil, nil, false
-		}
-		var name []byte
-		name, b = cutValue(b)
-		b, ok = cutMark(b, ':')
-		switch {
-		case ok && string(name) == `"payload"`:
-			payload, b = cutValue(b)
-		case !ok || string(name) != `"schema"`:
-			return nil, nil, false
-		case len(likely) > 0 && bytes.HasPrefix(b, likely):
-			schemaText = likely
-			b = b[len(likely):]
-		default:
-			schemaText, b = cutValue(b)
-		}
-	}
-	b, ok = cutMark(b, '}')
-	plausible := len(schemaText) > 0 && len(schemaText) <= schema.MaxText && schemaText[0] == '{'
-	return schemaText, payload, ok && len(b) == 0 && plausible && len(payload) > 0
 }
 
 // connectSchema is the schema in an envelope.

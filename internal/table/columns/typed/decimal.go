@@ -13,8 +13,6 @@ const (
 	maxPrecision = 38
 	// maxDigits bounds the bytes and the scale of a number that is converted, because that takes quadratic time.
 	maxDigits = 1000
-
-	connectDecimal = "org.apache.kafka.connect.data.Decimal"
 )
 
 // connectPrecision parses the precision of a decimal, which is optional in Kafka Connect.

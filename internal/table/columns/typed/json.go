@@ -7,6 +7,8 @@ import (
 	"errors"
 	"math"
 	"strconv"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 var (
@@ -54,7 +56,7 @@ func (d *Decoder) readJSON(t *Type, text []byte, v *Value) {
 		v.Items = nil
 	}
 	if result != exact {
-		*d.extraOf(v) = d.keep(appendCompact(d.text, text))
+		*d.extraOf(v) = d.keep(connect.AppendCompact(d.text, text))
 	}
 }
 
@@ -82,7 +84,7 @@ func (d *Decoder) parseJSON(t *Type, text []byte, v *Value) fit {
 		v.Bytes = d.keep(decoded)
 		return exactIf(ok && err == nil)
 	case JSON:
-		v.Bytes = d.keep(appendCompact(d.text, text))
+		v.Bytes = d.keep(connect.AppendCompact(d.text, text))
 		return exact
 	}
 	return d.parseNested(t, text, v)
@@ -102,7 +104,7 @@ func (d *Decoder) parseLogical(t *Type, text []byte, v *Value) fit {
 	return exact
 }
 
-func (d *Decoder) parseNested(t *Type, text container, v *Value) fit {
+func (d *Decoder) parseNested(t *Type, text connect.Container, v *Value) fit {
 	opening := byte('{')
 	if t.Kind == List || t.tuple {
 		opening = '['
@@ -120,7 +122,7 @@ func (d *Decoder) parseNested(t *Type, text container, v *Value) fit {
 		d.parseStruct(t, text, v)
 		return exact
 	}
-	for _, element := range text.parts {
+	for _, element := range text.Parts {
 		d.readJSON(t.Item, element, &d.grow(v, 1)[0])
 		if d.err != nil {
 			break
@@ -129,16 +131,16 @@ func (d *Decoder) parseNested(t *Type, text container, v *Value) fit {
 	return exact
 }
 
-func (d *Decoder) parseStruct(t *Type, text container, v *Value) {
+func (d *Decoder) parseStruct(t *Type, text connect.Container, v *Value) {
 	fields := d.grow(v, len(t.Fields))
-	for quoted, value := range text.parts {
+	for quoted, value := range text.Parts {
 		name, ok := unquote(quoted)
 		i, declared := t.indexes[string(name)]
 		switch {
 		case !ok || !declared:
 			members := d.extraOf(v)
 			*members = append(appendComma(*members), quoted...)
-			*members = appendCompact(append(*members, ':'), value)
+			*members = connect.AppendCompact(append(*members, ':'), value)
 		case fields[i].written:
 			d.fail(errRepeated)
 			return
@@ -148,8 +150,8 @@ func (d *Decoder) parseStruct(t *Type, text container, v *Value) {
 	}
 }
 
-func (d *Decoder) parseTuple(t *Type, text container, v *Value) fit {
-	for _, element := range text.parts {
+func (d *Decoder) parseTuple(t *Type, text connect.Container, v *Value) fit {
+	for _, element := range text.Parts {
 		i := len(v.Items)
 		if i == len(t.Fields) {
 			return unfit
@@ -159,8 +161,8 @@ func (d *Decoder) parseTuple(t *Type, text container, v *Value) fit {
 	return exactIf(len(v.Items) == len(t.Fields))
 }
 
-func (d *Decoder) parseMap(entryType *Type, text container, v *Value) fit {
-	for name, value := range text.parts {
+func (d *Decoder) parseMap(entryType *Type, text connect.Container, v *Value) fit {
+	for name, value := range text.Parts {
 		entry := &d.grow(v, 1)[0]
 		entry.Set = true
 		pair := d.grow(entry, 2)
@@ -231,4 +233,26 @@ func significant(text []byte) []byte {
 		text = text[:e]
 	}
 	return bytes.ReplaceAll(bytes.Trim(text, "-0."), []byte("."), nil)
+}
+
+// unquote returns the content of a valid JSON value. ok is false if it is no string, or has half of a surrogate pair.
+func unquote(quoted []byte) (_ []byte, ok bool) {
+	if quoted[0] != '"' {
+		return nil, false
+	}
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return quoted[1 : len(quoted)-1], true
+	}
+	var text string
+	if err := json.Unmarshal(quoted, &text); err != nil {
+		return nil, false
+	}
+	// The library silently turns half of a pair into the replacement character, so these are counted.
+	content := []byte(text)
+	replacements := bytes.Count(content, []byte("\ufffd")) - bytes.Count(quoted, []byte("\ufffd"))
+	if replacements > 0 {
+		escapes := bytes.ToLower(bytes.ReplaceAll(quoted, []byte(`\\`), nil))
+		replacements -= bytes.Count(escapes, []byte(`\ufffd`))
+	}
+	return content, replacements == 0
 }

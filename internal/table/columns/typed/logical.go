@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"math"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 // fit says how well a logical type holds a value.
@@ -55,12 +57,14 @@ func exactIf(ok bool) fit {
 	return unfit
 }
 
-// countedTimes has the times that are written as numbers, by their names in Avro, Kafka Connect and Debezium. Times in
-// nanoseconds stay numbers, because a table has only microseconds.
-var countedTimes = map[string]struct {
+// countedTime is a time that is written as a number. The factor converts the number to days or to microseconds.
+type countedTime struct {
 	kind   Kind
 	factor int64
-}{
+}
+
+// avroTimes has Avro's counted times by name.
+var avroTimes = map[string]countedTime{
 	"date":                   {Date, 1},
 	"time-millis":            {Time, 1000},
 	"time-micros":            {Time, 1},
@@ -68,16 +72,29 @@ var countedTimes = map[string]struct {
 	"timestamp-micros":       {TimestampTZ, 1},
 	"local-timestamp-millis": {Timestamp, 1000},
 	"local-timestamp-micros": {Timestamp, 1},
+}
 
-	"org.apache.kafka.connect.data.Date":      {Date, 1},
-	"org.apache.kafka.connect.data.Time":      {Time, 1000},
-	"org.apache.kafka.connect.data.Timestamp": {TimestampTZ, 1000},
+var connectTimeKinds = map[connect.TimeKind]Kind{
+	connect.TimeOfDay:      Time,
+	connect.Timestamp:      TimestampTZ,
+	connect.LocalTimestamp: Timestamp,
+}
 
-	"io.debezium.time.Date":           {Date, 1},
-	"io.debezium.time.Time":           {Time, 1000},
-	"io.debezium.time.MicroTime":      {Time, 1},
-	"io.debezium.time.Timestamp":      {Timestamp, 1000},
-	"io.debezium.time.MicroTimestamp": {Timestamp, 1},
+// countedTimeNamed returns the counted time with a name from Avro, Kafka Connect or Debezium. Times in nanoseconds stay
+// numbers, because a table has only microseconds.
+func countedTimeNamed(name string) (_ countedTime, ok bool) {
+	if counted, ok := avroTimes[name]; ok {
+		return counted, true
+	}
+
+	t, ok := connect.Times[name]
+	switch {
+	case !ok || t.Unit < time.Microsecond:
+		return countedTime{}, false
+	case t.Kind == connect.Date:
+		return countedTime{Date, 1}, true
+	}
+	return countedTime{connectTimeKinds[t.Kind], t.Unit.Microseconds()}, true
 }
 
 // The first and the last day of the years 1 to 9999, which is the range of SQL. One value outside of it makes some
@@ -98,7 +115,7 @@ func InRange(kind Kind, n int64) bool {
 // named returns the logical type with a name from Avro, Kafka Connect or Debezium. parameter returns Connect's
 // parameters. If the name is unknown or does not suit the wire type, named returns wire.
 func named(name string, wire *Type, parameter func(string) string) *Type {
-	counted, isTime := countedTimes[name]
+	counted, isTime := countedTimeNamed(name)
 	switch {
 	case isTime && (wire.Kind == Int || wire.Kind == Long):
 		limit := math.MaxInt64 / counted.factor
@@ -109,11 +126,11 @@ func named(name string, wire *Type, parameter func(string) string) *Type {
 			v.N *= counted.factor
 			return exactIf(InRange(counted.kind, v.N))
 		})
-	case name == "io.debezium.time.ZonedTimestamp" && wire.Kind == String:
+	case name == connect.ZonedTimestamp && wire.Kind == String:
 		return logical(TimestampTZ, wire, parseTimestamp)
-	case name == connectDecimal && wire.Kind == Binary && parameter("scale") != "":
+	case name == connect.Decimal && wire.Kind == Binary && parameter("scale") != "":
 		return decimalType(wire, connectPrecision(parameter("connect.decimal.precision")), number(parameter("scale")))
-	case name == "io.debezium.data.VariableScaleDecimal" && wire.hasFields(Int, Binary):
+	case name == connect.VariableScaleDecimal && wire.hasFields(Int, Binary):
 		return logical(String, wire, func(d *Decoder, v *Value) fit {
 			if !v.Items[0].Set {
 				return unfit

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/schema/connect"
 )
 
 func compile(t *testing.T, of schema.Type, text string, imports ...schema.Import) *Format {
@@ -150,14 +151,14 @@ func TestJSONSchema(t *testing.T) {
 		{`{"allOf":[{"properties":{"b":{}}},{"properties":{"a":{}}}]}`, `{"a":1,"b":2}`, `{"b":2,"a":1}`},
 		{at, `"2020-01-01T01:00:00.500000000+01:00"`, `"2020-01-01T00:00:00.5Z"`},
 		{at, `"2020-01-01T00:00:00.0000001Z"`, `"2020-01-01T00:00:00Z" + "2020-01-01T00:00:00.0000001Z"`},
-		{`{"type":"number","title":"` + connectDecimal + `","connect.type":"bytes","connect.parameters":{"scale":"2"}}`, `1.5`, `1.50`},
+		{`{"type":"number","title":"` + connect.Decimal + `","connect.type":"bytes","connect.parameters":{"scale":"2"}}`, `1.5`, `1.50`},
 	} {
 		e.check(t, &d, compile(t, schema.JSON, e.schema, common))
 	}
 }
 
 func TestConnect(t *testing.T) {
-	const decimal = `{"type":"bytes","name":"` + connectDecimal + `","parameters":{"scale":"2"}}`
+	const decimal = `{"type":"bytes","name":"` + connect.Decimal + `","parameters":{"scale":"2"}}`
 	const variable = `{"type":"struct","name":"io.debezium.data.VariableScaleDecimal",
 		"fields":[{"field":"scale","type":"int32"},{"field":"value","type":"bytes"}]}`
 	var d Decoder
@@ -178,24 +179,5 @@ func TestConnect(t *testing.T) {
 		{`{"type":"map","keys":{"type":"int8"},"values":{"type":"boolean"}}`, `[[1,true],[2]]`, `[{"key":1,"value":true},null] + {"1":[2]}`},
 	} {
 		e.check(t, &d, CompileConnect([]byte(e.schema)))
-	}
-}
-
-func TestEnvelope(t *testing.T) {
-	for text, want := range map[string]bool{
-		`{"schema":{"a":"}"},"payload":1}`:           true,
-		` { "payload" : 1 , "schema" : {"a":"}"} } `: true,
-		`{"schema":{"a":"}"},"payload":1,"more":2}`:  false,
-		`{"schema":{"a":"}"},"payload":1}x`:          false,
-		`{"schema":{"a":"}"},"schema":{}}`:           false,
-		`{"schema":null,"payload":1}`:                false,
-		`{"schema":{"a":"\`:                          false,
-	} {
-		for _, likely := range []string{"", `{}`, `{"a":"}"}`} {
-			s, payload, ok := Envelope([]byte(text), []byte(likely))
-			if ok != want || ok && (string(s) != `{"a":"}"}` || string(payload) != "1") {
-				t.Errorf("%s: got %s, %s, %v", text, s, payload, ok)
-			}
-		}
 	}
 }
