@@ -117,6 +117,7 @@ var folders = []folder{
 		"connect":  {"."},
 		"guard":    nil,
 		"registry": {".", "catalog", "guard"},
+		"resolver": {".", "catalog"},
 	}},
 	{"service", map[string][]string{
 		"reconcile": nil,

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -25,7 +26,7 @@ func (in *input) encodeBySubject(p part, subjectParam, messageParam string) erro
 	if subject == "" {
 		return malformed("the subject is missing: give one such as %s=%.300s", subjectParam, p.subject(x.r.PathValue("topic")))
 	}
-	v, err := x.askRegistry(registry.Request{Method: "GET", Path: subjectPath(subject) + "/versions/latest"})
+	v, err := x.resolver().Latest(x.ctx, subject)
 	if err != nil {
 		return err
 	}
@@ -111,7 +112,7 @@ func (x *exchange) resolve(of schema.Type, given *givenSchema) (*catalog.Version
 	if _, err := x.topic(name, true); err != nil { // A misspelt topic must not leave a subject behind.
 		return nil, err
 	}
-	v, err := x.askRegistry(given.request(subjectPath(subject), of))
+	v, err := x.askRegistry(given.request(resolver.SubjectPath(subject), of))
 	if statusOf(err) != http.StatusNotFound {
 		return v, err
 	}
@@ -122,7 +123,7 @@ func (x *exchange) resolve(of schema.Type, given *givenSchema) (*catalog.Version
 // register registers a new schema, and puts its id into the records that were serialized with it.
 func (in *input) register(of schema.Type, given *givenSchema) error {
 	subject := given.part.subject(in.x.r.PathValue("topic"))
-	v, err := in.x.askRegistry(given.request(subjectPath(subject)+"/versions", of))
+	v, err := in.x.askRegistry(given.request(resolver.SubjectPath(subject)+"/versions", of))
 	if err != nil {
 		return err
 	}

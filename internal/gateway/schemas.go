@@ -6,38 +6,56 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/url"
+	"strings"
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // Every request looks its schemas and their imports up in the registry, with the client's identity, so that the
 // registry enforces the ACLs. Only the work of parsing is shared between requests.
 
-// askRegistry sends a request whose response has the fields of a schema version.
-func (x *exchange) askRegistry(req registry.Request) (*catalog.Version, error) {
+// callRegistry sends a request, and decodes the response into result.
+func (x *exchange) callRegistry(ctx context.Context, req registry.Request, result any) error {
 	const copies = 2 // the response, and the decoded version
-	if err := x.workMemory.ensure(x.ctx, copies*max(len(req.Body), schema.MaxText/4)); err != nil {
-		return nil, err
+	if err := x.workMemory.ensure(ctx, copies*max(len(req.Body), schema.MaxText/4)); err != nil {
+		return err
 	}
-	ctx, cancel := context.WithTimeout(x.ctx, retryTimeout)
+	limited, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
-	status, body, err := x.g.cfg.Registry(ctx, x.conn.who, req)
+	status, body, err := x.g.cfg.Registry(limited, x.conn.who, req)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if status != http.StatusOK {
-		return nil, fromRegistry(status, body)
+		return fromRegistry(status, body)
 	}
-	if err := x.workMemory.add(x.ctx, copies*len(body)); err != nil {
+	if err := x.workMemory.add(ctx, copies*len(body)); err != nil {
+		return err
+	}
+	return json.Unmarshal(body, result)
+}
+
+// askRegistry sends a request whose response has the fields of a schema version.
+func (x *exchange) askRegistry(req registry.Request) (*catalog.Version, error) {
+	v := new(catalog.Version)
+	if err := x.callRegistry(x.ctx, req, v); err != nil {
 		return nil, err
 	}
-	v := new(catalog.Version)
-	return v, json.Unmarshal(body, v)
+	return v, nil
+}
+
+// resolver returns the request's schema resolver. The transport translates all error responses for the client, so a
+// missing schema is an error, and not a nil version.
+func (x *exchange) resolver() resolver.Resolver {
+	return resolver.Resolver{Get: func(ctx context.Context, target string, result any) error {
+		path, query, _ := strings.Cut(target, "?")
+		return x.callRegistry(ctx, registry.Request{Method: "GET", Path: path, Query: query}, result)
+	}}
 }
 
 // fromRegistry translates an error response of the registry.
@@ -56,16 +74,14 @@ func fromRegistry(status int, body []byte) error {
 	return Refuse(code, "schema registry: %.2000s", said.Message)
 }
 
-func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
-
 // versionByID looks up a schema id. The subject selects the schema context.
 func (x *exchange) versionByID(id int32, subject string) (*catalog.Version, error) {
-	return x.askRegistry(registry.Request{Method: "GET", Path: fmt.Sprint("/schemas/ids/", id), Query: "subject=" + url.QueryEscape(subject)})
+	return x.resolver().ByID(x.ctx, int64(id), subject)
 }
 
 // versionByGUID looks up a schema's GUID.
 func (x *exchange) versionByGUID(guid, subject string) (*catalog.Version, error) {
-	v, err := x.askRegistry(registry.Request{Method: "GET", Path: "/schemas/guids/" + guid})
+	v, err := x.resolver().ByGUID(x.ctx, guid)
 	if err != nil || len(v.References) == 0 {
 		return v, err
 	}
@@ -80,17 +96,12 @@ func (x *exchange) versionByGUID(guid, subject string) (*catalog.Version, error)
 // parseSchema returns the schema of a version. The request is charged for it even if it is cached, because the cache
 // may drop it while the request runs.
 func (x *exchange) parseSchema(v *catalog.Version) (*schema.Schema, error) {
-	var lookupErr error
-	imports, err := catalog.Imports(v, func(subject string, version int32) (found *catalog.Version, _ error) {
-		path := fmt.Sprint(subjectPath(subject), "/versions/", version)
-		found, lookupErr = x.askRegistry(registry.Request{Method: "GET", Path: path, Query: "deleted=true"})
-		return found, lookupErr
-	})
-	if lookupErr != nil {
-		return nil, lookupErr
-	}
+	imports, invalid, err := x.resolver().Imports(x.ctx, v)
 	if err != nil {
-		return nil, unusableSchema(v, err)
+		return nil, err
+	}
+	if invalid != nil {
+		return nil, unusableSchema(v, invalid)
 	}
 	size := int(schema.Memory(v.Type(), v.Text, imports...))
 	if err := x.workMemory.add(x.ctx, size); err != nil {

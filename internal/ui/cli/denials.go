@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -59,7 +60,7 @@ var registryDenial = regexp.MustCompile(`^(.+) lacks the permission (\w+) on the
 
 // registryLack returns the permission that an error of the schema registry names, if it names one.
 func registryLack(failure error) client.Lack {
-	refusal, ok := errors.AsType[*registryError](failure)
+	refusal, ok := errors.AsType[*resolver.Error](failure)
 	if !ok {
 		return client.Lack{}
 	}

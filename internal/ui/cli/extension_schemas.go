@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"sync"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -86,7 +86,7 @@ type recentMisses struct {
 	ids   map[client.SchemaID]bool
 
 	// Once there are too many, only the subject's own ids are looked up.
-	own    map[int32]client.SchemaID // the id and the GUID of each version
+	own    map[int32]resolver.Identity // by version
 	listed time.Time
 }
 
@@ -101,7 +101,7 @@ func (e *Extension) Schema(ctx context.Context, q SchemaQuery) (FoundSchema, err
 	}
 
 	found, err := e.schemaAtRegistry(ctx, q)
-	if r, ok := errors.AsType[*registryError](err); ok && (r.status == http.StatusUnauthorized || r.status == http.StatusForbidden) {
+	if r, ok := errors.AsType[*resolver.Error](err); ok && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden) {
 		err = fmt.Errorf("%w to schema %v: %w", ErrRegistryDenied, q.ID, err)
 	}
 	return found, err
@@ -174,11 +174,11 @@ func (e *Extension) schemaAtRegistry(ctx context.Context, q SchemaQuery) (FoundS
 // subjectHas reports whether the query's subject has its id. That takes one request for each fetch, and one for each new version.
 func (e *Extension) subjectHas(ctx context.Context, q SchemaQuery, misses *recentMisses) (bool, error) {
 	if !misses.listed.After(q.Resumed) {
-		misses.own = map[int32]client.SchemaID{}
+		misses.own = map[int32]resolver.Identity{}
 	}
 	if !misses.listed.After(q.Fetched) {
 		began := time.Now()
-		if err := e.addVersions(ctx, q.ID.Subject, misses.own); err != nil {
+		if err := e.schemas.api().AddVersions(ctx, q.ID.Subject, misses.own); err != nil {
 			return false, err
 		}
 		misses.listed = began
@@ -194,47 +194,13 @@ func (e *Extension) subjectHas(ctx context.Context, q SchemaQuery, misses *recen
 	return false, nil
 }
 
-// addVersions completes a map from a subject's versions to their ids.
-func (e *Extension) addVersions(ctx context.Context, subject string, ids map[int32]client.SchemaID) error {
-	var versions []int32
-	if err := e.getIfOffered(ctx, subjectPath(subject)+"/versions?deleted=true", &versions); err != nil {
-		return err
-	}
-
-	for _, version := range versions {
-		if _, known := ids[version]; known {
-			continue
-		}
-		var v catalog.Version
-		if err := e.getIfOffered(ctx, versionPath(subject, version), &v); err != nil {
-			return err
-		}
-		ids[version] = client.SchemaID{ID: v.ID, GUID: v.GUID}
-	}
-	return nil
-}
-
-func versionPath(subject string, version int32) string {
-	return fmt.Sprintf("%s/versions/%d?deleted=true", subjectPath(subject), version)
-}
-
-// getIfOffered leaves out unchanged if the registry lacks the path, or hides it from the user.
-func (e *Extension) getIfOffered(ctx context.Context, path string, out any) error {
-	err := e.schemas.client.call(ctx, http.MethodGet, path, nil, out)
-	refusal, refused := errors.AsType[*registryError](err)
-	if refused && refusal.status/100 == 4 && refusal.status != http.StatusTooManyRequests {
-		return nil
-	}
-	return err
-}
-
 // askRegistry returns an error only if a request fails.
 func (e *Extension) askRegistry(ctx context.Context, q SchemaQuery) (result lookupResult, err error) {
 	result.asked = time.Now()
 
 	var v *catalog.Version
 	if q.wantsLatest() {
-		v, err = e.schemas.get(ctx, subjectPath(q.ID.Subject)+"/versions/latest")
+		v, err = e.schemas.api().Latest(ctx, q.ID.Subject)
 	} else {
 		v, err = e.schemas.byID(ctx, q.ID)
 	}
@@ -243,23 +209,19 @@ func (e *Extension) askRegistry(ctx context.Context, q SchemaQuery) (result look
 	}
 
 	if q.ID.ID > 0 {
-		path := fmt.Sprintf("/schemas/ids/%v/subjects?deleted=true&subject=%s", q.ID, url.QueryEscape(v.Subject))
-		if err := e.getIfOffered(ctx, path, &result.Subjects); err != nil {
+		result.Subjects, err = e.schemas.api().Subjects(ctx, int64(q.ID.ID), v.Subject)
+		if err != nil {
 			return result, err
-		}
-		for i, subject := range result.Subjects {
-			_, result.Subjects[i] = catalog.Split(subject)
 		}
 	}
 
-	var unreached error
-	imports, err := catalog.Imports(v, func(subject string, version int32) (imported *catalog.Version, _ error) {
-		imported, unreached = e.schemas.get(ctx, versionPath(subject, version))
-		return imported, unreached
-	})
+	imports, invalid, err := e.schemas.api().Imports(ctx, v)
 	if err != nil {
-		_, result.invalid = markInvalid(nil, err)
-		return result, unreached
+		return result, err
+	}
+	if invalid != nil {
+		_, result.invalid = markInvalid(nil, invalid)
+		return result, nil
 	}
 
 	e.lookups.textBytes += len(v.Text)

@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"strings"
 
@@ -17,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 )
 
 // registryVariable is the environment variable that gives --registry its default.
@@ -38,22 +38,6 @@ func (c *registryClient) flag(f *pflag.FlagSet, otherwise string) {
 
 // errNoToken tells an unreachable identity provider from an unreachable registry.
 var errNoToken = errors.New("there is no token for the schema registry")
-
-// registryError is a refusal of the registry.
-type registryError struct {
-	status  int
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-func (e *registryError) Error() string { return fmt.Sprintf("%s (error %d)", e.Message, e.Code) }
-
-func notRegistered(err error) bool {
-	e, ok := errors.AsType[*registryError](err)
-	return ok && e.status == http.StatusNotFound
-}
-
-func subjectPath(subject string) string { return "/subjects/" + url.PathEscape(subject) }
 
 func (c *registryClient) prepare() (err error) {
 	secure, err := c.tlsConfig()
@@ -98,6 +82,11 @@ func (c *registryClient) call(ctx context.Context, method, path string, body, re
 	return fmt.Errorf("no schema registry responds (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, registryVariable)
 }
 
+// get is a resolver.Transport.
+func (c *registryClient) get(ctx context.Context, path string, result any) error {
+	return c.call(ctx, http.MethodGet, path, nil, result)
+}
+
 func (c *registryClient) send(ctx context.Context, method, address string, body, result any) error {
 	var content []byte
 	if body != nil {
@@ -117,7 +106,7 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 		return err
 	}
 	defer resp.Body.Close()
-	refusal := &registryError{status: resp.StatusCode}
+	refusal := &resolver.Error{Status: resp.StatusCode}
 	if resp.StatusCode != http.StatusOK {
 		result, err = refusal, refusal
 	}

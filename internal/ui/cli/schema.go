@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -85,7 +86,7 @@ func schemaShow(c *registryClient) *cobra.Command {
 				return errors.New("give either a subject or --id")
 			} else if id < 0 {
 				version := append(args, "latest")[1]
-				path = fmt.Sprintf("%s/versions/%s?deleted=%t", subjectPath(args[0]), url.PathEscape(version), version != "latest")
+				path = fmt.Sprintf("%s/versions/%s?deleted=%t", resolver.SubjectPath(args[0]), url.PathEscape(version), version != "latest")
 			}
 			var v catalog.Version
 			if err := c.call(ctx, "GET", path, nil, &v); err != nil {
@@ -150,10 +151,10 @@ func schemaRegister(c *registryClient) *cobra.Command {
 			body, err := f.body(args[1], s.in)
 			var v catalog.Version
 			if err == nil {
-				err = c.call(ctx, "POST", subjectPath(args[0])+"/versions", body, &v)
+				err = c.call(ctx, "POST", resolver.SubjectPath(args[0])+"/versions", body, &v)
 			}
 			if err == nil && v.Version == 0 { // other registries answer with the id alone
-				err = c.call(ctx, "POST", subjectPath(args[0]), body, &v)
+				err = c.call(ctx, "POST", resolver.SubjectPath(args[0]), body, &v)
 			}
 			if err != nil {
 				return err
@@ -175,12 +176,12 @@ func schemaCheck(c *registryClient) *cobra.Command {
 				Messages   []string `json:"messages"`
 			}
 			if err == nil {
-				err = c.call(ctx, "POST", "/compatibility"+subjectPath(args[0])+"/versions?verbose=true", body, &result)
+				err = c.call(ctx, "POST", "/compatibility"+resolver.SubjectPath(args[0])+"/versions?verbose=true", body, &result)
 			}
 			if err != nil {
 				return err
 			}
-			if err := c.call(ctx, "GET", subjectPath(args[0])+"/versions", nil, new(any)); err != nil {
+			if err := c.call(ctx, "GET", resolver.SubjectPath(args[0])+"/versions", nil, new(any)); err != nil {
 				s.note("there may have been nothing to compare with: " + err.Error())
 			}
 			lines := []string{"compatible"}
@@ -217,7 +218,7 @@ func schemaDelete(c *registryClient) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]",
 		Short: "Soft-delete a subject or version; records that use it stay readable", Args: cobra.RangeArgs(1, 2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
-			path, what := subjectPath(args[0]), "all versions of "+args[0]
+			path, what := resolver.SubjectPath(args[0]), "all versions of "+args[0]
 			if len(args) == 2 {
 				path, what = path+"/versions/"+url.PathEscape(args[1]), "version "+args[1]+" of "+args[0]
 			}

@@ -1,13 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -23,7 +23,7 @@ import (
 type schemaSource struct {
 	client registryClient
 	topic  client.Registry
-	// strict takes only a registry's own error codes, such as 40403, for a missing schema. A wrong path gets status 404 too.
+	// strict is resolver.Resolver.Strict.
 	strict bool
 }
 
@@ -53,73 +53,25 @@ func (f *schemaSource) find(ctx context.Context, s *session, atAPI func(context.
 	if v == nil || err != nil {
 		return nil, nil, err
 	}
-	imports, err := catalog.Imports(v, func(subject string, version int32) (*catalog.Version, error) {
-		return f.get(ctx, fmt.Sprintf("%s/versions/%d?deleted=true", subjectPath(subject), version))
-	})
-	if err != nil {
+	imports, invalid, err := f.api().Imports(ctx, v)
+	if err := cmp.Or(err, invalid); err != nil {
 		return nil, nil, err
 	}
 	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
 	return v, parsed, err
 }
 
-func (f *schemaSource) get(ctx context.Context, path string) (v *catalog.Version, err error) {
-	if err = f.client.call(ctx, "GET", path, nil, &v); !notRegistered(err) {
-		return v, err
-	}
-	if e, _ := errors.AsType[*registryError](err); f.strict && e.Code/100 != 404 {
-		return nil, fmt.Errorf("the server does not know the path %s: %w: check --registry", path, err)
-	}
-	return nil, nil
+// api returns the resolver for --registry.
+func (f *schemaSource) api() resolver.Resolver {
+	return resolver.Resolver{Get: f.client.get, Strict: f.strict}
 }
 
-// byID is like client.Registry.Find, but uses the registry's REST API. The returned version's Subject names the schema
-// context in which its references are resolved.
+// byID is like client.Registry.Find, but uses the registry's REST API.
 func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.Version, error) {
 	if id.GUID != "" {
-		v, err := f.get(ctx, "/schemas/guids/"+id.GUID)
-		if err != nil || v == nil || len(v.References) == 0 {
-			return v, err
-		}
-		v.Subject, err = f.firstContext(ctx, func(in string) (bool, error) {
-			other, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%d?subject=%s", v.ID, url.QueryEscape(in)))
-			return other != nil && other.GUID == v.GUID, err
-		})
-		return v, err
+		return f.api().FindGUID(ctx, id.GUID)
 	}
-	in, err := f.firstContext(ctx, func(in string) (bool, error) {
-		var subjects []string
-		err := f.client.call(ctx, "GET", fmt.Sprintf("/schemas/ids/%v/subjects?deleted=true&subject=%s", id, url.QueryEscape(in+id.Subject)), nil, &subjects)
-		return slices.Contains(subjects, in+id.Subject), err
-	})
-	if err != nil {
-		return nil, err
-	}
-	v, err := f.get(ctx, fmt.Sprintf("/schemas/ids/%v?subject=%s", id, url.QueryEscape(in+id.Subject)))
-	if v != nil {
-		v.Subject = in + id.Subject
-	}
-	return v, err
-}
-
-// firstContext returns the first schema context for which has reports true, or else the default context. A registry may
-// not support contexts, or may hide some.
-func (f *schemaSource) firstContext(ctx context.Context, has func(in string) (bool, error)) (string, error) {
-	failed := func(err error) bool {
-		e, refused := errors.AsType[*registryError](err)
-		return err != nil && (!refused || e.status >= 500)
-	}
-	var names []string
-	if err := f.client.call(ctx, "GET", "/contexts", nil, &names); failed(err) || slices.Equal(names, []string{"."}) {
-		return "", err
-	}
-	for _, name := range names {
-		in := catalog.ContextOf(":" + name)
-		if ok, err := has(in); ok || failed(err) {
-			return in, err
-		}
-	}
-	return "", nil
+	return f.api().FindID(ctx, int64(uint32(id.ID)), id.Subject) // A record's id is unsigned.
 }
 
 // onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
@@ -234,7 +186,7 @@ func (e *encoder) load(cmd *cobra.Command) error {
 			return err
 		}
 		atAPI := func(ctx context.Context) (*catalog.Version, error) {
-			return e.get(ctx, subjectPath(p.subject)+"/versions/latest")
+			return e.api().Latest(ctx, p.subject)
 		}
 		p.version, p.schema, err = e.find(ctx, s, atAPI, func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
 		if done(); err != nil {
