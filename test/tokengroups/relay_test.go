@@ -22,7 +22,7 @@ func TestRelayedRequestsKeepTheGroupsOfTheirClient(t *testing.T) {
 
 	reveal := func(token string) *client.Cluster {
 		s := &client.Cluster{Client: connect(t, c.nodes[0].proxyMode, token)}
-		check(t, s.RevealNodes(t.Context(), new(net.Dialer).DialContext))
+		check(t, s.RevealNodes(t.Context(), s.SingleEndpoint(t.Context()), new(net.Dialer).DialContext))
 		t.Cleanup(s.Client.Close)
 		return s
 	}

@@ -46,7 +46,8 @@ func (o *options) chooseCredentials(cmd *cobra.Command) error {
 	if password {
 		return nil
 	}
-	o.user, o.secret = "", ""
+	o.user = ""
+	o.secret = ""
 	switch {
 	case o.token != nil: // The command has opened a session before.
 	case o.tokenFile != "":

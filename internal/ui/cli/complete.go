@@ -54,8 +54,11 @@ func completion(names func(context.Context, *kadm.Client) ([]string, error), man
 		if o.useProfile(cmd) != nil {
 			return nil, none
 		}
-		o.user, o.secret, o.tokenFile = flag("user"), flag("password-file"), flag("token-file")
-		o.brokers, o.certs = flag("brokers"), flag("certs-dir")
+		o.user = flag("user")
+		o.secret = flag("password-file")
+		o.tokenFile = flag("token-file")
+		o.brokers = flag("brokers")
+		o.certs = flag("certs-dir")
 		if o.chooseCredentials(cmd) != nil {
 			return nil, none
 		}

@@ -186,7 +186,8 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		patience := kgo.RequestTimeoutOverhead(min(max(c.timeout, 10*time.Second), 15*time.Minute))
 		// Probes (see tail.go) would queue behind the fetches of a shared client, so fetches get a client of their own.
 		// Probes use the session's client, whose lookups keep the brokers' addresses current.
-		if r.source, err = c.connect(ctx, s.dialer, s.errs, append(slices.Clone(s.Client.Opts()), patience)); err != nil {
+		r.source, err = c.connect(ctx, s.dialer, s.errs, append(slices.Clone(s.Client.Opts()), patience))
+		if err != nil {
 			return err
 		}
 		defer r.source.Close()
@@ -242,14 +243,16 @@ func (r *reader) commit(ctx context.Context) error {
 
 // assign starts reading the partitions at --from.
 func (r *reader) assign(ctx context.Context) error {
-	c, s := r.c, r.s
+	c := r.c
+	s := r.s
 	limited, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	from := c.from
 	if from == "" {
 		from = "start"
 	}
-	r.ends, r.next = map[record.TopicPartition]int64{}, map[record.TopicPartition]int64{}
+	r.ends = map[record.TopicPartition]int64{}
+	r.next = map[record.TopicPartition]int64{}
 	assigned := map[string]map[int32]kgo.Offset{}
 	defer s.waits.follow(func() string { return c.awaited(s.waits) })
 	for _, topic := range c.topics {
@@ -294,7 +297,8 @@ func (r *reader) assign(ctx context.Context) error {
 			}
 			if end > p.At {
 				tp := record.TopicPartition{Topic: topic, Partition: p.Partition}
-				r.ends[tp], r.next[tp] = end, p.At
+				r.ends[tp] = end
+				r.next[tp] = p.At
 			}
 		}
 	}
@@ -507,7 +511,8 @@ func (c *consuming) readFormat() (err error) {
 }
 
 func appendVerbose(out []byte, r *kgo.Record, null string) []byte {
-	key, value := string(r.Key), r.Value
+	key := string(r.Key)
+	value := r.Value
 	if r.Key == nil {
 		key = null
 	}

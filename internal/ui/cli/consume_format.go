@@ -30,9 +30,13 @@ func unescapeFirst(s string) (char, rest string) {
 	if i := strings.IndexByte(`nrt\`, s[1]); i >= 0 {
 		return "\n\r\t\\"[i : i+1], s[2:]
 	}
-	digits, base, from := "0123456789", 0, 1
+	digits := "0123456789"
+	base := 0
+	from := 1
 	if s[1] == 'x' {
-		digits, base, from = "0123456789abcdefABCDEF", 16, 2
+		digits = "0123456789abcdefABCDEF"
+		base = 16
+		from = 2
 	}
 	end := from
 	for end < len(s) && end < 4 && strings.IndexByte(digits, s[end]) >= 0 {
@@ -100,7 +104,8 @@ func parseFormat(text, null string) (f format, err error) {
 		if !ok {
 			return nil, fmt.Errorf("--format: unknown placeholder %q: %s", text[:2], formatHelp)
 		}
-		f, text = append(f, token), text[2:]
+		f = append(f, token)
+		text = text[2:]
 	}
 	return f, nil
 }

@@ -19,7 +19,8 @@ var kcatOffset = regexp.MustCompile(`^(?:[-+]?\d+|s?@\d+|beginning|start|end)$`)
 
 // readSelection reads the flags that choose records.
 func (c *consuming) readSelection() error {
-	c.wanted, c.untilEnd = search.Parse(c.where), c.untilEnd || c.until != ""
+	c.wanted = search.Parse(c.where)
+	c.untilEnd = c.untilEnd || c.until != ""
 	switch {
 	case kcatOffset.MatchString(c.output):
 		return fmt.Errorf("-o is the output, table or json: to begin there, give --from %s", strings.Replace(c.output, "s@", "@", 1))
@@ -76,7 +77,8 @@ func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
 	if r.c.wanted == nil {
 		return true
 	}
-	if r.searched++; r.searched == warnAfter && r.printed == 0 && !r.c.untilEnd {
+	r.searched++
+	if r.searched == warnAfter && r.printed == 0 && !r.c.untilEnd {
 		r.explainSearch()
 	}
 	if !r.c.schemas.on {

@@ -45,7 +45,8 @@ func (r *reader) deserialize(part client.Part, f serde.Format, rec *kgo.Record) 
 
 // decodeBySchema decodes the parts of a record that have a registered schema and no chosen format.
 func (r *reader) decodeBySchema(ctx context.Context, rec *kgo.Record) {
-	key, value := rec.Key, rec.Value
+	key := rec.Key
+	value := rec.Value
 	if r.c.formats.key.Chosen() {
 		rec.Key = nil
 		defer func() { rec.Key = key }()

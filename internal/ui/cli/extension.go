@@ -30,7 +30,8 @@ func (e *Extension) RegistryFlag(cmd *cobra.Command) {
 
 // Connect must precede the methods below. The context ends at SIGINT or SIGTERM. done closes the connection.
 func (e *Extension) Connect(cmd *cobra.Command) (_ *client.Cluster, ctx context.Context, done func(), err error) {
-	if e.session, ctx, done, err = e.options.open(cmd, true); err != nil {
+	e.session, ctx, done, err = e.options.open(cmd, true)
+	if err != nil {
 		return nil, nil, nil, err
 	}
 	return e.session.Cluster, ctx, done, nil

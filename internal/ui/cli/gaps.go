@@ -47,7 +47,9 @@ func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
 		case errors.As(err, &bad) && bad.first < to, errors.Is(err, errDeletedUnread):
 			return err
 		case next > at:
-			at, r.checked[tp], failing = next, next, time.Time{}
+			at = next
+			r.checked[tp] = next
+			failing = time.Time{}
 			continue
 		case failing.IsZero():
 			failing = time.Now()

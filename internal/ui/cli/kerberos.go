@@ -48,7 +48,10 @@ func setKerberos(p *profile.Profile, f *pflag.FlagSet) error {
 		return errKerberosAndOther
 	case selected:
 		p.Kerberos = true
-		p.User, p.Password, p.PasswordFile, p.TokenFile = "", "", "", ""
+		p.User = ""
+		p.Password = ""
+		p.PasswordFile = ""
+		p.TokenFile = ""
 	case f.Changed("kerberos") || givesOtherCredentials(f):
 		p.ClearKerberos()
 	}
@@ -79,7 +82,9 @@ func (o *options) chooseKerberos(cmd *cobra.Command) error {
 		return nil
 	}
 
-	o.user, o.secret, o.tokenFile = "", "", ""
+	o.user = ""
+	o.secret = ""
+	o.tokenFile = ""
 	o.kerberos = &gssapi{Client: kerberos.NewClient(cfg), errs: cmd.ErrOrStderr()}
 	return nil
 }

@@ -154,7 +154,8 @@ func editDistance(a, b []rune) int {
 				row[j] = 1 + min(previous[j], row[j-1], previous[j-1])
 			}
 		}
-		beforePrevious, previous = previous, row
+		beforePrevious = previous
+		previous = row
 	}
 	return previous[len(b)]
 }

@@ -125,7 +125,9 @@ var codecs = map[string]kgo.CompressionCodec{
 
 // check reads the flags, and refuses those that contradict each other.
 func (p *producing) check() error {
-	p.compression, p.in.KeySeparator, p.in.CellSeparator = strings.ToLower(p.compression), unescape(p.in.KeySeparator), unescape(p.in.CellSeparator)
+	p.compression = strings.ToLower(p.compression)
+	p.in.KeySeparator = unescape(p.in.KeySeparator)
+	p.in.CellSeparator = unescape(p.in.CellSeparator)
 	switch err := p.in.Check(); {
 	case err != nil:
 		return err
@@ -252,7 +254,9 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	var denied *kadm.AuthError
 	if errors.As(err, &denied) {
 		_, err = s.Topic(ctx, p.topic) // a topic's writer need not see its configs
-		takes.absent, all, err = errors.Is(err, kerr.UnknownTopicOrPartition), nil, nil
+		takes.absent = errors.Is(err, kerr.UnknownTopicOrPartition)
+		all = nil
+		err = nil
 	}
 	if err != nil {
 		return takes, err
@@ -395,7 +399,8 @@ func (w *writer) fitBatch(ctx context.Context, r *kgo.Record) error {
 	for _, h := range r.Headers {
 		size += headerFraming + len(h.Key) + len(h.Value)
 	}
-	if w.pending += size; record.BatchOverhead+w.pending <= int(w.takes.batchBytes) {
+	w.pending += size
+	if record.BatchOverhead+w.pending <= int(w.takes.batchBytes) {
 		return nil
 	}
 	w.pending = size

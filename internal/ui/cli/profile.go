@@ -30,7 +30,8 @@ func (o *options) resolve(cmd *cobra.Command) error {
 // brokers gets a profile only by --profile, so that credentials are never sent to another cluster by
 // accident.
 func (o *options) useProfile(cmd *cobra.Command) error {
-	f, name := cmd.Flags(), o.profile
+	f := cmd.Flags()
+	name := o.profile
 	if name == "" && !f.Changed("brokers") {
 		if name = os.Getenv(profileVariable); name == "" && os.Getenv(BrokersVariable) == "" {
 			name = profile.Current()
@@ -63,9 +64,11 @@ func (o *options) useProfile(cmd *cobra.Command) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "note: using the profile %s (%s)\n", name, p.Brokers)
 	}
 	if f.Changed("user") && o.user != p.User {
-		p.Password, p.PasswordFile = "", ""
+		p.Password = ""
+		p.PasswordFile = ""
 	}
-	o.profile, o.password = name, p.Password
+	o.profile = name
+	o.password = p.Password
 	if !f.Changed("tls") {
 		o.tls = p.TLS
 	}

@@ -44,7 +44,8 @@ func (c *registryClient) prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	if c.password, err = c.readLogin(); err != nil {
+	c.password, err = c.readLogin()
+	if err != nil {
 		return err
 	}
 	if c.urls == "" {
@@ -108,7 +109,8 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 	defer resp.Body.Close()
 	refusal := &resolver.Error{Status: resp.StatusCode}
 	if resp.StatusCode != http.StatusOK {
-		result, err = refusal, refusal
+		result = refusal
+		err = refusal
 	}
 	if other := json.NewDecoder(io.LimitReader(resp.Body, catalog.MaxLoaded)).Decode(result); other != nil {
 		return fmt.Errorf("%s responded with %s, but is not a schema registry: %w", req.URL.Host, resp.Status, other)

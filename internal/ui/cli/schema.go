@@ -57,11 +57,13 @@ func schemaList(c *registryClient) *cobra.Command {
 			if err := c.call(ctx, "GET", "/schemas?"+query.Encode(), nil, &all); err != nil {
 				return err
 			}
-			shown, rows := []catalog.Version{}, [][]string{}
+			shown := []catalog.Version{}
+			rows := [][]string{}
 			for _, v := range all {
 				if len(args) == 0 || v.Subject == catalog.Qualify("", args[0]) {
 					state := map[bool]string{false: "live", true: "deleted"}[v.Deleted]
-					shown, rows = append(shown, v), append(rows, []string{v.Subject, fmt.Sprint(v.Version), fmt.Sprint(v.ID), string(v.Type()), state})
+					shown = append(shown, v)
+					rows = append(rows, []string{v.Subject, fmt.Sprint(v.Version), fmt.Sprint(v.ID), string(v.Type()), state})
 				}
 			}
 			if len(args) > 0 && len(shown) == 0 {
@@ -186,7 +188,8 @@ func schemaCheck(c *registryClient) *cobra.Command {
 			}
 			lines := []string{"compatible"}
 			if !result.Compatible {
-				lines, err = result.Messages, fmt.Errorf("the schema is not compatible with %s", args[0])
+				lines = result.Messages
+				err = fmt.Errorf("the schema is not compatible with %s", args[0])
 			}
 			return errors.Join(err, s.print(result, func() { fmt.Fprintln(s.out, strings.Join(lines, "\n")) }))
 		})})
@@ -218,9 +221,11 @@ func schemaDelete(c *registryClient) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]",
 		Short: "Soft-delete a subject or version; records that use it stay readable", Args: cobra.RangeArgs(1, 2),
 		RunE: c.command(func(ctx context.Context, s *session, args []string) error {
-			path, what := resolver.SubjectPath(args[0]), "all versions of "+args[0]
+			path := resolver.SubjectPath(args[0])
+			what := "all versions of "+args[0]
 			if len(args) == 2 {
-				path, what = path+"/versions/"+url.PathEscape(args[1]), "version "+args[1]+" of "+args[0]
+				path = path+"/versions/"+url.PathEscape(args[1])
+				what = "version "+args[1]+" of "+args[0]
 			}
 			if permanent && !execute {
 				fmt.Fprintf(s.errs, "would delete %s for good, which needs a delete without --permanent first: "+

@@ -103,7 +103,9 @@ type decoding struct {
 }
 
 func (d *decoding) flags(cmd *cobra.Command, o *options) {
-	d.known, d.misses, d.paused = map[client.SchemaID]*schema.Schema{}, map[string]int{}, map[string]time.Time{}
+	d.known = map[client.SchemaID]*schema.Schema{}
+	d.misses = map[string]int{}
+	d.paused = map[string]time.Time{}
 	cmd.Flags().BoolVar(&d.on, "decode", false,
 		"decode keys and values to JSON with their registered schema; default: true on a terminal or with "+
 			"--registry, unless --format or -o json is given")
@@ -163,7 +165,8 @@ type encodedPart struct {
 }
 
 func (e *encoder) flags(cmd *cobra.Command, o *options) {
-	e.key.part, e.value.part = client.KeyPart, client.ValuePart
+	e.key.part = client.KeyPart
+	e.value.part = client.ValuePart
 	f := cmd.Flags()
 	f.StringVar(&e.value.subject, "subject", "", "serialize JSON values with the latest schema of this subject, such as TOPIC-value")
 	f.StringVar(&e.key.subject, "key-subject", "", "the same for keys")
@@ -189,12 +192,14 @@ func (e *encoder) load(cmd *cobra.Command) error {
 			return e.api().Latest(ctx, p.subject)
 		}
 		p.version, p.schema, err = e.find(ctx, s, atAPI, func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
-		if done(); err != nil {
+		done()
+		if err != nil {
 			return err
 		} else if p.version == nil {
 			return errNoSubject(p.subject)
 		}
-		if p.schema, err = p.schema.For(p.message); err != nil {
+		p.schema, err = p.schema.For(p.message)
+		if err != nil {
 			return err
 		}
 	}
@@ -215,7 +220,8 @@ func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 		} else if fromTable {
 			encode = p.schema.EncodeRow
 		}
-		if *b, err = encode(uint32(p.version.ID), *b); err != nil {
+		*b, err = encode(uint32(p.version.ID), *b)
+		if err != nil {
 			return fmt.Errorf("the %s does not match version %d of %s: %w", p.part, p.version.Version, p.subject, err)
 		}
 	}

@@ -22,5 +22,5 @@ func (s *session) revealNodes(ctx context.Context, cmd *cobra.Command) error {
 
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	return s.RevealNodes(ctx, s.dialer.dial)
+	return s.RevealNodes(ctx, s.SingleEndpoint(ctx), s.dialer.dial)
 }

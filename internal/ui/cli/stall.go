@@ -43,7 +43,8 @@ func newStall(parent context.Context, limit time.Duration, topic string) (s *sta
 func (s *stall) sent() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pending++; s.pending == 1 {
+	s.pending++
+	if s.pending == 1 {
 		s.timer.Reset(s.limit)
 	}
 }
@@ -53,7 +54,8 @@ func (s *stall) answered() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answers++
-	if s.pending--; s.pending > 0 {
+	s.pending--
+	if s.pending > 0 {
 		s.timer.Reset(s.limit)
 	} else {
 		s.timer.Stop()

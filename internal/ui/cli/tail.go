@@ -71,7 +71,8 @@ func (r *reader) skipTails(ctx context.Context) (failed error) {
 	}
 	for _, tp := range slices.Collect(maps.Keys(r.ends)) {
 		p, ok := topics[tp.Topic].Partitions[tp.Partition]
-		again, err := ok && p.Leader >= 0, errNoLeader
+		again := ok && p.Leader >= 0
+		err := errNoLeader
 		for again {
 			again, err = r.skipTail(ctx, p, tp)
 		}
@@ -93,7 +94,8 @@ var errNoLeader = errors.New("the partition has no leader, or was deleted")
 // skipTail probes a partition once. If the response has no records to print, skipTail advances the read offset past the
 // response, and reports whether to probe again.
 func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record.TopicPartition) (again bool, err error) {
-	at, end := r.next[tp], r.ends[tp]
+	at := r.next[tp]
+	end := r.ends[tp]
 	request := r.probeRequest(p, at)
 	part, err := r.probe(ctx, request)
 	if part == nil {

@@ -24,7 +24,8 @@ func (o *Overview) ids(up bool) (ids []int32) {
 func (o *Overview) number(name string) (least int64, known bool) {
 	for _, configs := range o.agreement.configs {
 		if n, err := strconv.ParseInt(configs[name], 10, 64); err == nil && (!known || n < least) {
-			least, known = n, true
+			least = n
+			known = true
 		}
 	}
 	return least, known
@@ -36,7 +37,8 @@ func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 	canLeave := func(absent bool) bool {
 		s := o.BalanceState()
 		i := slices.Index(o.nodes, n)
-		s.Nodes[i].Leaving, s.Nodes[i].Absent = true, absent
+		s.Nodes[i].Leaving = true
+		s.Nodes[i].Absent = absent
 		return len(placement.Stuck(s)) == 0
 	}
 	id := fmt.Sprint(n.ID)
@@ -53,12 +55,14 @@ func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 	case n.Replicas == 0:
 		do = suggestion{do.advice + " If it is gone for good:", Action{"cluster", "remove", id, "--execute"}, RemoveNode, id}
 	case !canLeave(false):
-		do.advice, do.action = do.advice+" No other node can take its replicas. So if it is gone for good, add a node, and then run:", retire
+		do.advice = do.advice+" No other node can take its replicas. So if it is gone for good, add a node, and then run:"
+		do.action = retire
 	default:
 		if ms, known := o.number(config.PartitionAbsence); known && !n.Draining && !o.Paused && 2*len(o.ids(true)) > len(o.nodes) && canLeave(true) {
 			do.advice += fmt.Sprintf(" Its replicas are rebuilt on other nodes once it has been away for %v.", config.Milliseconds(ms))
 		}
-		do.advice, do.action = do.advice+" If it is gone for good:", retire
+		do.advice = do.advice+" If it is gone for good:"
+		do.action = retire
 	}
 	j.bad(do, "node %d (%s) can't be reached", n.ID, n.Address)
 }
@@ -66,7 +70,8 @@ func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 // checkMetadataLeader reports a metadata quorum without a leader. Only a leader lists the voters, so the
 // check assumes their usual number.
 func (o *Overview) checkMetadataLeader(j *checker) {
-	up, down := o.ids(true), o.ids(false)
+	up := o.ids(true)
+	down := o.ids(false)
 	advice := "A majority of nodes is up, so they should elect one within seconds. If this persists, start the others, " +
 		"and check the network and the nodes' logs."
 	if o.ProxyMode() {

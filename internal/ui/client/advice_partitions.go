@@ -77,7 +77,8 @@ func without(nodes, except []int32) []int32 {
 // outage returns why a partition has no leader, and the nodes at fault. A cause that can be fixed without
 // data loss comes first.
 func (o *Overview) outage(topic string, p *kmsg.MetadataResponseTopicPartition) (outage, []int32) {
-	v, m := o.voteless(topic, p.Partition, p.Replicas), o.move(topic, p.Partition)
+	v := o.voteless(topic, p.Partition, p.Replicas)
+	m := o.move(topic, p.Partition)
 	says := func(cause adminapi.Cause) bool {
 		return slices.ContainsFunc(p.Replicas, func(id int32) bool { return o.replicaFaults.causes[replicaOn{id, topic, p.Partition}] == cause })
 	}
@@ -183,7 +184,8 @@ func (o *Overview) checkLeaderless(j *checker, c *census) {
 // checkOutage adds one fault for all partitions that are leaderless for the same reason.
 func (o *Overview) checkOutage(j *checker, why outage, a *affected) {
 	a.names.usersFirst()
-	nodes, do := nodesNamed(a.nodes), forPartitions("", a.names)
+	nodes := nodesNamed(a.nodes)
+	do := forPartitions("", a.names)
 	switch why {
 	case replicasClosed:
 		do.advice = fmt.Sprintf("They need their replicas on %s, which are closed: see above.", nodes)

@@ -34,7 +34,8 @@ var compared = slices.Concat(config.AccessConfigs, config.SharedConfigs())
 // nodes lack, or serve with a different protocol.
 func describeCluster() *kmsg.DescribeClusterRequest {
 	req := kmsg.NewPtrDescribeClusterRequest()
-	req.EndpointType, req.IncludeFencedBrokers = 1, true
+	req.EndpointType = 1
+	req.IncludeFencedBrokers = true
 	req.UnknownTags.Set(adminapi.ListenerGapsTag, nil)
 	req.UnknownTags.Set(adminapi.HealthTag, nil)
 	return req
@@ -64,7 +65,8 @@ func (a *agreement) findGaps(ctx context.Context, cl *kgo.Client) {
 // addConfigs stores the configs that a node has described.
 func (a *agreement) addConfigs(node int32, described []kmsg.DescribeConfigsResponseResourceConfig) {
 	if a.configs == nil {
-		a.configs, a.set = map[int32]map[string]string{}, map[string]bool{config.AuthorizerMode: true}
+		a.configs = map[int32]map[string]string{}
+		a.set = map[string]bool{config.AuthorizerMode: true}
 	}
 	values := map[string]string{}
 	for _, c := range described {
@@ -90,7 +92,8 @@ func (o *Overview) Avoids(node int32) bool {
 
 func (a *agreement) checkListeners(j *checker) {
 	for _, g := range a.gaps {
-		say, meanwhile := j.note, ""
+		say := j.note
+		meanwhile := ""
 		if g.Common() {
 			say = j.bad
 			if len(metadata.Avoided(a.gaps)) > 0 {
@@ -117,7 +120,8 @@ func (a *agreement) checkConfigs(j *checker, nodes []*Node) {
 		with := map[string][]int32{}
 		for _, n := range nodes {
 			if value, ok := a.configs[n.ID][name]; ok {
-				if with[value] = append(with[value], n.ID); len(with[value]) == 1 {
+				with[value] = append(with[value], n.ID)
+				if len(with[value]) == 1 {
 					values = append(values, value)
 				}
 			}

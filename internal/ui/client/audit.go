@@ -43,7 +43,8 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 	if err := s.ListNodes(ctx, o); err != nil {
 		return nil, err
 	}
-	a, super := &Audit{Findings: []Finding{}}, map[auth.Principal]bool{}
+	a := &Audit{Findings: []Finding{}}
+	super := map[auth.Principal]bool{}
 	modes := map[string][]int32{}
 	nodes := map[int32]map[string]string{}
 	for _, n := range o.nodes {
@@ -78,7 +79,8 @@ func (s *Cluster) Audit(ctx context.Context) (*Audit, error) {
 				"on node %d every client may use the topics and groups that no ACL covers", n.ID)
 		}
 	}
-	a.Cluster, a.SuperUsers = o.cluster, slices.Sorted(maps.Keys(super))
+	a.Cluster = o.cluster
+	a.SuperUsers = slices.Sorted(maps.Keys(super))
 	a.permissions(modes)
 	if err := a.identities(ctx, s, nodes); err != nil {
 		return nil, err

@@ -39,7 +39,8 @@ func (o *Overview) Claim(node int32) (_ adminapi.Claim, waits bool) {
 		}
 	}
 	claim := o.claims[i]
-	if names.usersFirst(); claim.Needed > 0 && len(names) > 0 {
+	names.usersFirst()
+	if claim.Needed > 0 && len(names) > 0 {
 		claim.Why += "; without a leader: " + names.String()
 	}
 	return claim, true

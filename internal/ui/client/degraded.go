@@ -105,12 +105,14 @@ func (s *Cluster) Diagnose(ctx context.Context) (*Overview, error) {
 		return nil, err
 	}
 	running := first.ids(true)
-	through, most := s, len(running)
+	through := s
+	most := len(running)
 	for _, w := range s.askDownNodes(ctx, first) {
 		defer w.cluster.Client.Close()
 		running = append(running, w.node)
 		if w.sees > most {
-			through, most = w.cluster, w.sees
+			through = w.cluster
+			most = w.sees
 		}
 	}
 	o, err := through.Overview(ctx)

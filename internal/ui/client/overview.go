@@ -130,7 +130,8 @@ func (n *Node) Disk() string {
 func (o *Overview) Topics() (topics, partitions int) {
 	for i := range o.topics {
 		if !o.topics[i].IsInternal {
-			topics, partitions = topics+1, partitions+len(o.topics[i].Partitions)
+			topics = topics+1
+			partitions = partitions+len(o.topics[i].Partitions)
 		}
 	}
 	return topics, partitions
@@ -161,7 +162,8 @@ func (s *Cluster) Overview(ctx context.Context) (*Overview, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o.Moving, err = s.Moving(ctx, nil); err != nil {
+	o.Moving, err = s.Moving(ctx, nil)
+	if err != nil {
 		return nil, err
 	}
 	o.changing = map[record.TopicPartition][]int32{}
@@ -256,7 +258,8 @@ func (o *Overview) ProxyMode() bool { return len(o.nodes) == 1 && (o.unlisted ||
 // findHidden finds out whether the disks hold topics that the user may not describe, and counts their replicas. A topic
 // that is missing from o.topics may also have been created or deleted meanwhile.
 func (o *Overview) findHidden(ctx context.Context, cl *kgo.Client) error {
-	replicas, unlisted := map[int32]int{}, map[string]int32{}
+	replicas := map[int32]int{}
+	unlisted := map[string]int32{}
 	for id, topics := range o.held {
 		for _, t := range topics {
 			if o.topic(t.Topic) == nil {
@@ -382,7 +385,8 @@ func (s *Cluster) listVoters(ctx context.Context, o *Overview) error {
 // listUndecided asks each node for the metadata changes in its log that it does not know to be
 // committed. It is used while the metadata has no leader.
 func (s *Cluster) listUndecided(ctx context.Context, o *Overview, req *kmsg.DescribeQuorumRequest) {
-	o.headless, o.undecided = true, map[int32]string{}
+	o.headless = true
+	o.undecided = map[int32]string{}
 	for _, n := range o.nodes {
 		if !n.Up {
 			continue
@@ -442,7 +446,8 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		n.addSigningKeys(resp)
 		for _, d := range resp.Dirs {
 			n.dir = d.Dir
-			n.DiskSize, n.DiskFree = n.DiskSize+max(0, d.TotalBytes), n.DiskFree+max(0, d.UsableBytes)
+			n.DiskSize = n.DiskSize+max(0, d.TotalBytes)
+			n.DiskFree = n.DiskFree+max(0, d.UsableBytes)
 			o.held[n.ID] = append(o.held[n.ID], d.Topics...)
 			for _, t := range d.Topics {
 				for _, p := range t.Partitions {
@@ -543,7 +548,9 @@ func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	c.Name, c.Value, c.Op = name, value, kmsg.IncrementalAlterConfigOpSet
+	c.Name = name
+	c.Value = value
+	c.Op = kmsg.IncrementalAlterConfigOpSet
 	if value == nil {
 		c.Op = kmsg.IncrementalAlterConfigOpDelete
 	}

@@ -76,7 +76,8 @@ func (s *Cluster) listMoves(ctx context.Context, req *kmsg.ListPartitionReassign
 	req.TimeoutMillis = int32(s.Timeout / time.Millisecond)
 	for _, t := range set.Sorted() { // a request without topics asks for all
 		r := kmsg.NewListPartitionReassignmentsRequestTopic()
-		r.Topic, r.Partitions = t.Topic, t.Partitions
+		r.Topic = t.Topic
+		r.Partitions = t.Partitions
 		req.Topics = append(req.Topics, r)
 	}
 	resp, err := req.RequestWith(ctx, s.Client)
@@ -231,7 +232,8 @@ func (o *Overview) Stoppable(node int32) (reason string, remarks []string, err e
 
 // NeedsVote says whether the metadata may have no majority once a running node stops.
 func (o *Overview) NeedsVote(node int32) bool {
-	n, others := o.node(node), 0
+	n := o.node(node)
+	others := 0
 	for _, m := range o.nodes {
 		if m != n && m.Up && m.Votes {
 			others++
@@ -271,7 +273,8 @@ func (o *Overview) BalanceState() placement.State {
 			if m, ok := moves[of]; ok {
 				leaves := func(id int32) bool { return slices.Contains(m.Removing, id) }
 				part.Nodes = slices.DeleteFunc(slices.Clone(m.Replicas), leaves)
-				part.Gaining, part.Losing = m.Adding, m.Removing
+				part.Gaining = m.Adding
+				part.Losing = m.Removing
 				moving[of] = part
 			}
 			s.Partitions = append(s.Partitions, part)

@@ -37,11 +37,10 @@ var (
 // DialFunc opens a connection, with TLS if the listener needs it.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// RevealNodes replaces Client and Admin with clients that see the real nodes and replicas, if the cluster is behind a
-// single endpoint. It closes the replaced client. It changes nothing if the user may not describe the cluster, or if the
-// nodes can't relay: checks that depend on the replicas then return ErrProxyMode.
-func (s *Cluster) RevealNodes(ctx context.Context, dial DialFunc) error {
-	endpoint := s.singleEndpoint(ctx)
+// RevealNodes replaces Client and Admin with clients that see the real nodes and replicas, behind a single endpoint with
+// the given address. It closes the replaced client. It changes nothing if the address is empty, or if the nodes can't
+// relay: checks that depend on the replicas then return diagnose.ErrProxyMode.
+func (s *Cluster) RevealNodes(ctx context.Context, endpoint string, dial DialFunc) error {
 	if endpoint == "" {
 		return nil
 	}
@@ -65,9 +64,9 @@ func (s *Cluster) RevealNodes(ctx context.Context, dial DialFunc) error {
 	return relayed.Ping(ctx)
 }
 
-// singleEndpoint returns the advertised address of a listener that shows several nodes as one. It returns "" for other
-// listeners, and after an error, which the command's own requests will report.
-func (s *Cluster) singleEndpoint(ctx context.Context) string {
+// SingleEndpoint returns the advertised address of a listener that shows several nodes as one. It returns "" for other
+// listeners, if the user may not describe the cluster, and after an error, which the command's own requests will report.
+func (s *Cluster) SingleEndpoint(ctx context.Context) string {
 	if len(s.Client.DiscoveredBrokers()) > 1 {
 		return ""
 	}

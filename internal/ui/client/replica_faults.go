@@ -40,7 +40,8 @@ func (t *replicaFaults) add(node int32, resp *kmsg.DescribeLogDirsResponse) {
 		return
 	}
 	if t.byNode == nil {
-		t.byNode, t.causes = map[int32][]adminapi.Trouble{}, map[replicaOn]adminapi.Cause{}
+		t.byNode = map[int32][]adminapi.Trouble{}
+		t.causes = map[replicaOn]adminapi.Cause{}
 	}
 	t.byNode[node] = all
 	for _, trouble := range all {
@@ -62,7 +63,9 @@ func (v voteless) all() []int32 { return slices.Concat(v.down, v.closed, v.lost)
 // voteless returns those of the given nodes whose replica of a partition can't vote.
 func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v voteless) {
 	for _, id := range nodes {
-		switch n, cause := o.node(id), o.replicaFaults.causes[replicaOn{id, topic, partition}]; {
+		n := o.node(id)
+		cause := o.replicaFaults.causes[replicaOn{id, topic, partition}]
+		switch {
 		case n == nil || !n.Up:
 			v.down = append(v.down, id)
 		case cause == adminapi.NoMemory, cause == adminapi.Forbidden, cause == adminapi.Unopened:
@@ -90,7 +93,8 @@ func (o *Overview) checkReplicaFaults(j *checker, n *Node) {
 		for _, t := range o.replicaFaults.byNode[n.ID] {
 			if t.Cause == cause && o.topic(t.Topic) != nil {
 				for _, index := range t.Partitions {
-					names, one = append(names, PartitionName(t.Topic, index)), t
+					names = append(names, PartitionName(t.Topic, index))
+					one = t
 				}
 			}
 		}
@@ -99,7 +103,8 @@ func (o *Overview) checkReplicaFaults(j *checker, n *Node) {
 		}
 		names.usersFirst()
 		say := func(advice, what string) {
-			if what = fmt.Sprintf("node %d %s %s", n.ID, what, names); one.Detail != "" {
+			what = fmt.Sprintf("node %d %s %s", n.ID, what, names)
+			if one.Detail != "" {
 				what += " (" + one.Detail + ")"
 			}
 			j.bad(forPartitions(advice, names), "%s", what)

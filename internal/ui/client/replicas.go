@@ -64,7 +64,8 @@ func (o *Overview) largest(node int32) (topic string) {
 			bytes += p.Size
 		}
 		if t := o.topic(held.Topic); t != nil && !t.IsInternal && bytes > most {
-			topic, most = held.Topic, bytes
+			topic = held.Topic
+			most = bytes
 		}
 	}
 	return topic

@@ -163,8 +163,11 @@ const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --se
 func (o *Overview) Report() *Report {
 	r := &Report{Cluster: o.cluster, Nodes: o.nodes, Moving: len(o.Moving), Findings: []Finding{}}
 	j := &checker{found: r.Findings}
-	c, up := o.census(-1), len(o.ids(true))
-	r.Partitions, r.Leaderless, r.UnderReplicated = c.partitions, c.withoutLeader(), len(c.lacking.names)
+	c := o.census(-1)
+	up := len(o.ids(true))
+	r.Partitions = c.partitions
+	r.Leaderless = c.withoutLeader()
+	r.UnderReplicated = len(c.lacking.names)
 	for _, n := range o.nodes {
 		if n.Up {
 			o.checkReplicaFaults(j, n)

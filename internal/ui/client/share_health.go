@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -22,6 +23,16 @@ func (s *Cluster) Queue(ctx context.Context, group string) (Queue, error) {
 	starts, err := s.shareStarts(ctx, []string{group})
 	g := starts[group]
 	return queueOf(g), cmp.Or(err, ResponseError(g.ErrorCode, g.ErrorMessage))
+}
+
+// Queues is Queue for several groups, by name. With an error, the result has the groups whose coordinators responded.
+func (s *Cluster) Queues(ctx context.Context, groups []string) (map[string]Queue, error) {
+	starts, err := s.shareStarts(ctx, groups)
+	queues := map[string]Queue{}
+	for name, g := range starts {
+		queues[name] = queueOf(g)
+	}
+	return queues, err
 }
 
 func queueOf(g kmsg.DescribeShareGroupOffsetsResponseGroup) Queue {
@@ -51,8 +62,11 @@ func (q Queue) Empty(partitions map[string]int) bool {
 	return true
 }
 
-// Findings returns notes on the dropped jobs and the stalled partitions of a group.
-func (q Queue) Findings(group string) []Finding {
+// QueueNote is a problem of a share group, with a suggested action.
+type QueueNote struct{ What, Advice string }
+
+// Notes returns notes on the dropped jobs and the stalled partitions of a group.
+func (q Queue) Notes(group string) (notes []QueueNote) {
 	var dropping, stalled Named
 	var dropped, seconds int64
 	for _, p := range q {
@@ -65,22 +79,26 @@ func (q Queue) Findings(group string) []Finding {
 			seconds = min(cmp.Or(seconds, p.StalledSeconds), p.StalledSeconds)
 		}
 	}
-	var j checker
+
 	if dropped > 0 {
-		j.note(suggestion{advice: "To keep such jobs, give the group a dead-letter topic (" + config.DeadLetterTopic + ")."},
-			"share group %q has dropped %d of the jobs in %s, after a rejection or their last attempt", group, dropped, dropping)
+		notes = append(notes, QueueNote{
+			What:   fmt.Sprintf("share group %q has dropped %d of the jobs in %s, after a rejection or their last attempt", group, dropped, dropping),
+			Advice: "To keep such jobs, give the group a dead-letter topic (" + config.DeadLetterTopic + ").",
+		})
 	}
 	if len(stalled) > 0 {
-		j.note(suggestion{advice: "Check that its workers are running, and that they neither hang nor fail."},
-			"share group %q is stalled: jobs wait in %s, and none was finished there for %d minutes", group, stalled, seconds/60)
+		notes = append(notes, QueueNote{
+			What:   fmt.Sprintf("share group %q is stalled: jobs wait in %s, and none was finished there for %d minutes", group, stalled, seconds/60),
+			Advice: "Check that its workers are running, and that they neither hang nor fail.",
+		})
 	}
-	return j.found
+	return notes
 }
 
-// Statuses returns each of the Findings as one line.
+// Statuses returns each of the Notes as one line.
 func (q Queue) Statuses(group string) (statuses []string) {
-	for _, f := range q.Findings(group) {
-		statuses = append(statuses, f.What+". "+f.Do)
+	for _, note := range q.Notes(group) {
+		statuses = append(statuses, note.What+". "+note.Advice)
 	}
 	return statuses
 }
@@ -91,7 +109,7 @@ const (
 	maxQueueNotes  = 20
 )
 
-// checkQueues returns the Queue.Findings of the share groups that the user may describe.
+// checkQueues returns the notes on the share groups that the user may describe.
 func (s *Cluster) checkQueues(ctx context.Context) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, queueCheckTime)
 	defer cancel()
@@ -106,9 +124,11 @@ func (s *Cluster) checkQueues(ctx context.Context) []Finding {
 		return nil
 	}
 	var j checker
-	starts, err := s.shareStarts(ctx, names)
-	for _, name := range slices.Sorted(maps.Keys(starts)) {
-		j.found = append(j.found, queueOf(starts[name]).Findings(name)...)
+	queues, err := s.Queues(ctx, names)
+	for _, name := range slices.Sorted(maps.Keys(queues)) {
+		for _, note := range queues[name].Notes(name) {
+			j.note(suggestion{advice: note.Advice}, "%s", note.What)
+		}
 	}
 	describe := suggestion{advice: "chronik group describe shows the status of a group."}
 	if more := len(j.found) - maxQueueNotes; more > 0 {
