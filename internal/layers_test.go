@@ -166,16 +166,17 @@ var folders = []folder{
 		"sso":         {"profile"},
 		"dataloss":    nil,
 		"client":      {"dataloss"},
+		"diagnose":    {"client"},
 		"importer":    {"client"},
 		"clusterfile": {"client", "dataloss"},
-		"bundle":      {"client", "clusterfile"},
+		"bundle":      {"client", "clusterfile", "diagnose"},
 		"kafkatools":  {"client"},
-		"console":     {"client", "search", "serde"},
+		"console":     {"client", "diagnose", "search", "serde"},
 		"procattr":    nil,
 		"inspect":     {"client"},
 		"worker":      {"client", "procattr"},
 		"cli": {
-			"bundle", "client", "clusterfile", "console", "importer", "inspect",
+			"bundle", "client", "clusterfile", "console", "diagnose", "importer", "inspect",
 			"procattr", "profile", "search", "serde", "sso", "worker",
 		},
 	}},
@@ -204,17 +205,18 @@ var public = map[string][]string{
 // testOnly are the packages that only tests may import.
 var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long", "testutil/poll", "testutil/testenv"}
 
-// upwardTests are the test files that may import one package of a later folder. They check the advice that the
+// upwardTests are the test files that may import some packages of a later folder. They check the advice that the
 // command line gives for the state of real nodes, and the help of all commands.
-var upwardTests = map[string]string{
-	"internal/ui/cli/extension_test.go":     "table/command",
-	"internal/node/advice_test.go":          "ui/client",
-	"internal/node/damagestatus_test.go":    "ui/client",
-	"internal/node/settings_test.go":        "ui/client",
-	"internal/node/share_directors_test.go": "ui/client",
-	"internal/node/share_requeue_test.go":   "ui/client",
-	"internal/node/degraded_test.go":        "ui/client",
-	"internal/node/racks_test.go":           "ui/client",
+var upwardTests = map[string][]string{
+	"internal/ui/cli/extension_test.go":     {"table/command"},
+	"internal/node/advice_test.go":          {"ui/client", "ui/diagnose"},
+	"internal/node/damagestatus_test.go":    {"ui/client", "ui/diagnose"},
+	"internal/node/settings_test.go":        {"ui/client", "ui/diagnose"},
+	"internal/node/share_directors_test.go": {"ui/client", "ui/diagnose"},
+	"internal/node/share_requeue_test.go":   {"ui/client"},
+	"internal/node/share_health_test.go":    {"ui/diagnose"},
+	"internal/node/degraded_test.go":        {"ui/client", "ui/diagnose"},
+	"internal/node/racks_test.go":           {"ui/client", "ui/diagnose"},
 }
 
 // free are the folders outside of internal/ that may import anything.
@@ -330,7 +332,7 @@ func forbids(file, to string) string {
 		return "internal packages import internal packages only: not the root package, not cmd, test or bench"
 	case slices.Contains(testOnly, target) && !test:
 		return "only tests may import it"
-	case upwardTests[file] == target:
+	case slices.Contains(upwardTests[file], target):
 		return ""
 	}
 	return forbidsInternal(self, target, test)

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // awaitFault waits until `cluster status` has a fault with a text, or none if that is empty.
@@ -19,7 +20,7 @@ func awaitFault(t *testing.T, nodes []*testNode, text string) {
 	t.Helper()
 	c := client(t, nodes)
 	poll.NoError(t, bound, func() error {
-		o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+		o, err := diagnose.ReadOverview(testContext(t), &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)})
 		if err != nil {
 			return err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // An only replica with damage still leads and is in sync, so the metadata show no problem.
@@ -29,7 +30,7 @@ func TestTheStatusNamesDamagedRecords(t *testing.T) {
 	status := func(healthy bool, want string) {
 		t.Helper()
 		poll.NoError(t, bound, func() error {
-			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+			o, err := diagnose.ReadOverview(testContext(t), &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)})
 			if err != nil {
 				return err
 			}

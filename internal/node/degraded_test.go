@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // awaitLeaders waits until exactly these nodes lead partitions of a topic.
@@ -83,7 +84,7 @@ func TestLeadersGoToTheirRacksInOrder(t *testing.T) {
 
 	alter(t, nodes, "local", set(config.LeaderRacks, "zone-1,Zone-2"))
 	c := client(t, nodes)
-	o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+	o, err := diagnose.ReadOverview(testContext(t), &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestTooFewRacksAreReportedOnceTheClusterMustSurviveOne(t *testing.T) {
@@ -38,7 +39,7 @@ func TestTooFewRacksAreReportedOnceTheClusterMustSurviveOne(t *testing.T) {
 
 			cluster := uiclient.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
 			poll.NoError(t, bound, func() error {
-				o, err := cluster.Overview(testContext(t))
+				o, err := diagnose.ReadOverview(testContext(t), &cluster)
 				if err != nil {
 					return err
 				}

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestAGenerousSizeLimitRefusesOnlyBatchesThatAreTooLarge(t *testing.T) {
@@ -49,7 +50,7 @@ func TestANodeThatLacksAListenerIsNamedAndAvoided(t *testing.T) {
 	status := func(c *kgo.Client, healthy bool, want ...string) {
 		t.Helper()
 		poll.NoError(t, bound, func() error {
-			o, err := (&uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)}).Overview(testContext(t))
+			o, err := diagnose.ReadOverview(testContext(t), &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c)})
 			if err != nil {
 				return err
 			}

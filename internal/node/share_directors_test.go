@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	uiclient "github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // In these tests all clients are anonymous. The operator's changes go to the controller.
@@ -199,7 +200,7 @@ func TestDeadLettersOfAnEarlierReleaseFlowAndTheAuditNamesThem(t *testing.T) {
 	j.rejectFirst()
 	j.await("progress", "[1+0]", j.progress)
 	named := func() bool {
-		audit, err := j.operator().Audit(testContext(t))
+		audit, err := diagnose.RunAudit(testContext(t), j.operator())
 		j.want("the audit", err, nil)
 		return strings.Contains(fmt.Sprint(audit.Findings), `the dead letters that group "g" sends to "dlq.jobs"`)
 	}

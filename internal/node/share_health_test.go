@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/partition/share"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestAStalledQueueIsANoteUntilAJobIsFinished(t *testing.T) {
@@ -17,7 +18,7 @@ func TestAStalledQueueIsANoteUntilAJobIsFinished(t *testing.T) {
 	core.broker.Shares().SampleQueues(nil, time.Now())
 	core.broker.Shares().SampleQueues(core.partitions.Partitions(), time.Now().Add(-time.Hour))
 	noted := func() any {
-		view, err := j.operator().Diagnose(testContext(t))
+		view, err := diagnose.Status(testContext(t), j.operator())
 		j.want("diagnosing", err, nil)
 		for _, f := range view.Report().Findings {
 			if strings.Contains(f.What, `"g" is stalled: jobs wait in jobs-0`) {

@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestRelayedRequestsKeepTheGroupsOfTheirClient(t *testing.T) {
@@ -22,12 +23,12 @@ func TestRelayedRequestsKeepTheGroupsOfTheirClient(t *testing.T) {
 
 	reveal := func(token string) *client.Cluster {
 		s := &client.Cluster{Client: connect(t, c.nodes[0].proxyMode, token)}
-		check(t, s.RevealNodes(t.Context(), s.SingleEndpoint(t.Context()), new(net.Dialer).DialContext))
+		check(t, s.RevealNodes(t.Context(), diagnose.SingleEndpoint(t.Context(), s), new(net.Dialer).DialContext))
 		t.Cleanup(s.Client.Close)
 		return s
 	}
 	seesAll := func(token string) bool {
-		nodes, err := reveal(token).Nodes(t.Context())
+		nodes, err := diagnose.Nodes(t.Context(), reveal(token))
 		check(t, err)
 		return len(nodes) == len(c.nodes)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node/diagnostics"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/clusterfile"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // Bundle is the content of an archive.
@@ -107,8 +108,8 @@ func asJSON[T any](read func(context.Context) (T, error)) part {
 	}
 }
 
-func (b *Bundle) status(ctx context.Context) (*client.Report, error) {
-	view, err := b.cluster.Diagnose(ctx)
+func (b *Bundle) status(ctx context.Context) (*diagnose.Report, error) {
+	view, err := diagnose.Status(ctx, b.cluster)
 	if err != nil {
 		return nil, err
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // nodeFiles follow a node's VersionFile. The metrics come last, because they need locks that a stuck node may never release.
@@ -37,7 +38,7 @@ func (b *Bundle) routes(ctx context.Context) (map[int32][]string, error) {
 			routes[node] = []string{bootstrap}
 		}
 	}
-	brokers, err := b.cluster.Nodes(ctx)
+	brokers, err := diagnose.Nodes(ctx, b.cluster)
 	b.add("the addresses of the nodes", nil, err)
 	for _, broker := range brokers {
 		// The broker of single-endpoint mode may have an id that no node has.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func clusterCommand() *cobra.Command {
@@ -24,13 +25,13 @@ func clusterCommand() *cobra.Command {
 
 // refuseProxyMode returns client.ErrProxyMode if the cluster shows several nodes as one.
 func refuseProxyMode(ctx context.Context, c *client.Cluster) error {
-	nodes, err := c.Nodes(ctx)
+	nodes, err := diagnose.Nodes(ctx, c)
 	if err != nil || len(nodes) > 1 {
 		return err
 	}
-	o, err := c.Overview(ctx)
+	o, err := diagnose.ReadOverview(ctx, c)
 	if err == nil && o.ProxyMode() {
-		return client.ErrProxyMode
+		return diagnose.ErrProxyMode
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func clusterAbandonDisk(o *options) *cobra.Command {
@@ -20,7 +22,7 @@ func clusterAbandonDisk(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			view, err := s.Overview(ctx)
+			view, err := diagnose.ReadOverview(ctx, s.Cluster)
 			if err != nil {
 				return err
 			}

@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 var errOpen = errors.New("the audit found security problems or expiring certificates")
@@ -24,7 +24,7 @@ func clusterAudit(o *options) *cobra.Command {
 			"certificates and super users, each with a suggested action. Run it as a super user. The exit code is 0 if " +
 			"no problem is found.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
-			r, err := s.Audit(ctx)
+			r, err := diagnose.RunAudit(ctx, s.Cluster)
 			if err == nil {
 				err = s.auditPasswords(ctx, r)
 			}
@@ -47,7 +47,7 @@ var knownPasswords = []string{"a long password", "admin-secret", "password", "ch
 
 // auditPasswords tries the well-known passwords for the super users, if this command has authenticated
 // with SASL itself.
-func (s *session) auditPasswords(ctx context.Context, a *client.Audit) error {
+func (s *session) auditPasswords(ctx context.Context, a *diagnose.Audit) error {
 	if s.user == "" && s.token == nil && s.kerberos == nil {
 		return nil
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // lookAgain is the polling interval of commands that wait for the cluster.
@@ -148,9 +149,9 @@ var errHolds = errors.New("its disk still holds replicas")
 // consecutive checks must pass, because the voter list does not show a membership change in progress.
 func (s *session) awaitVote(ctx context.Context, id int32, flags []string) error {
 	for look, good := 1, false; ; look++ {
-		o, err := s.Overview(ctx)
+		o, err := diagnose.ReadOverview(ctx, s.Cluster)
 		if err == nil && o.Partial {
-			err = client.ErrPartial
+			err = diagnose.ErrPartial
 		} else if err == nil && o.Silent(id) {
 			err = errors.New("it does not report its log directories: run the command again")
 		} else if err == nil && o.Holds(id) {
@@ -184,7 +185,7 @@ func (s *session) awaitVote(ctx context.Context, id int32, flags []string) error
 func holdUp(ctx context.Context, s *session, id int32, flags []string) (why string, stuck bool) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	o, err := s.Overview(ctx)
+	o, err := diagnose.ReadOverview(ctx, s.Cluster)
 	if err != nil {
 		return "could not describe the cluster: " + err.Error(), false
 	}
@@ -235,7 +236,7 @@ func clusterRestartReady(o *options) *cobra.Command {
 			}
 			defer done()
 
-			return s.restartReady(ctx, wait, func(view *client.Overview) (string, []string, error) {
+			return s.restartReady(ctx, wait, func(view *diagnose.Overview) (string, []string, error) {
 				if wholeRack {
 					return view.RackStoppable(rack)
 				}
@@ -248,13 +249,13 @@ func clusterRestartReady(o *options) *cobra.Command {
 }
 
 // stopCheck has the results of client.Overview.Stoppable.
-type stopCheck func(*client.Overview) (reason string, remarks []string, err error)
+type stopCheck func(*diagnose.Overview) (reason string, remarks []string, err error)
 
 // restartReady checks twice, because a node that has just restarted may briefly appear to be in sync.
 func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) error {
 	said := ""
 	for good := 0; good < 2; {
-		view, err := s.Overview(ctx)
+		view, err := diagnose.ReadOverview(ctx, s.Cluster)
 		if err != nil {
 			return err
 		}
@@ -302,7 +303,7 @@ func clusterBalance(o *options) *cobra.Command {
 				fmt.Fprintln(s.errs, map[bool]string{true: "partitions stay where they are", false: "partitions move by themselves"}[stop])
 				return nil
 			}
-			view, err := s.Overview(ctx)
+			view, err := diagnose.ReadOverview(ctx, s.Cluster)
 			if err != nil {
 				return err
 			}
@@ -316,7 +317,7 @@ func clusterBalance(o *options) *cobra.Command {
 }
 
 // printPlan lists the next moves, or the postponed ones, and sums up both.
-func (s *session) printPlan(view *client.Overview, postponed bool) error {
+func (s *session) printPlan(view *diagnose.Overview, postponed bool) error {
 	rows, bytes, stuck := view.Plan()
 	forecast := view.Forecast(bytes, client.Size)
 	listed := rows
@@ -361,7 +362,7 @@ func clusterExplain(o *options) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%q is not a partition: give its number", args[1])
 			}
-			view, err := s.Overview(ctx)
+			view, err := diagnose.ReadOverview(ctx, s.Cluster)
 			if err != nil {
 				return err
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 const rackNote = `the loss of rack "a" would stop 4 partitions`
@@ -59,7 +60,7 @@ func TestAnUpgradedNodeIsAskedAboutRacks(t *testing.T) {
 	defer cl.Close()
 
 	cluster := client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
-	o, err := cluster.Overview(t.Context())
+	o, err := diagnose.ReadOverview(t.Context(), &cluster)
 	if err != nil {
 		t.Fatal(err)
 	}

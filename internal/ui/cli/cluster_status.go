@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 var errUnhealthy = errors.New("the cluster has faults")
@@ -17,7 +18,7 @@ func clusterStatus(o *options) *cobra.Command {
 	cmd = &cobra.Command{Use: "status", Short: "Show cluster health: nodes, problems and suggested actions", Args: cobra.NoArgs,
 		Long: "Show cluster health: nodes, problems and suggested actions. The exit code is 0 if there is no problem.",
 		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
-			view, err := s.Diagnose(ctx)
+			view, err := diagnose.Status(ctx, s.Cluster)
 			if err != nil {
 				return err
 			}
@@ -53,7 +54,7 @@ func connectionFlags(cmd *cobra.Command) (flags []string) {
 	return flags
 }
 
-func (s *session) printStatus(r *client.Report) {
+func (s *session) printStatus(r *diagnose.Report) {
 	var lines [][]string
 	for _, n := range r.Nodes {
 		votes := "-"
@@ -74,7 +75,7 @@ func (s *session) printStatus(r *client.Report) {
 	s.printFindings(r.Findings)
 }
 
-func (s *session) printFindings(findings []client.Finding) {
+func (s *session) printFindings(findings []diagnose.Finding) {
 	for _, f := range findings {
 		mark := "note: "
 		if f.Bad {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
@@ -326,7 +327,7 @@ func (r *reader) loop(ctx context.Context) error {
 		if r.c.group == "" || r.c.member.Load() {
 			outside = time.Now()
 		} else if time.Since(outside) >= max(r.c.timeout, time.Second) {
-			r.s.note(fmt.Sprintf("still waiting to join the group %s: %v", r.c.group, cmp.Or(r.s.FullDisks(ctx), errNoCause)))
+			r.s.note(fmt.Sprintf("still waiting to join the group %s: %v", r.c.group, cmp.Or(diagnose.FullDisks(ctx, r.s.Cluster), errNoCause)))
 			outside = time.Now()
 		}
 		r.forgetDeleted(fetches)

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func linkCommand() *cobra.Command {
@@ -151,7 +152,7 @@ func linkStatus(o *options) *cobra.Command {
 				for _, l := range links {
 					fmt.Fprintf(s.out, "%s\n\n", l.Summary())
 					printMirrors(s, l)
-					s.printFindings(l.Findings())
+					s.printFindings(diagnose.LinkFindings(l))
 				}
 			})
 		})}

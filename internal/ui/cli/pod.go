@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/daemon/pod"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // podTimeout is how long the chart's commands try to get a conclusive view of the cluster.
@@ -33,14 +33,14 @@ func podCommand() *cobra.Command {
 
 // conclusiveView fetches the cluster's state, and fails if that does not show which nodes the quorums
 // depend on. It reconnects each time, because pod addresses change.
-func (o *options) conclusiveView(cmd *cobra.Command) (*client.Overview, error) {
+func (o *options) conclusiveView(cmd *cobra.Command) (*diagnose.Overview, error) {
 	o.filePassword = "" // Kubernetes may have updated the mounted Secret.
 	s, ctx, done, err := o.open(cmd, false)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	view, err := s.Overview(ctx)
+	view, err := diagnose.ReadOverview(ctx, s.Cluster)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (o *options) hold(cmd *cobra.Command, node int32) error {
 	for good := 0; !o.outOfService(cmd.Context()); {
 		view, err := o.conclusiveView(cmd)
 		switch {
-		case errors.Is(err, client.ErrProxyMode), err != nil && time.Since(answered) > podTimeout:
+		case errors.Is(err, diagnose.ErrProxyMode), err != nil && time.Since(answered) > podTimeout:
 			return fmt.Errorf("node %d stops unchecked: %w", node, err)
 		case err == nil:
 			answered = time.Now()
@@ -153,7 +153,7 @@ func podAwait(o *options) *cobra.Command {
 						err = fmt.Errorf("node %d has not joined", id)
 					}
 				}
-				if err == nil || errors.Is(err, client.ErrProxyMode) {
+				if err == nil || errors.Is(err, diagnose.ErrProxyMode) {
 					return nil
 				}
 				cmd.Println("waiting:", err)

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // releaseChange is what an upgrade or a rollback of the Helm chart is about to do.
 type releaseChange struct {
-	client.Rollout
+	diagnose.Rollout
 	namespace string
 	set       string  // the name of the StatefulSet
 	domain    string  // the name of the headless Service, below which each pod has a name
@@ -58,10 +58,10 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 		cmd.Println("no pod runs")
 		return nil
 	}
-	var objection *client.Objection
+	var objection *diagnose.Objection
 	var unknown error
 	for end := time.Now().Add(podTimeout); time.Now().Before(end); {
-		var view *client.Overview
+		var view *diagnose.Overview
 		if view, unknown = o.conclusiveView(cmd); unknown == nil {
 			if objection = c.evaluate(view); objection == nil {
 				cmd.Println("the cluster keeps its majorities")
@@ -89,10 +89,10 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	return nil
 }
 
-func (c *releaseChange) evaluate(view *client.Overview) *client.Objection {
+func (c *releaseChange) evaluate(view *diagnose.Overview) *diagnose.Objection {
 	for _, id := range c.claims {
 		if !view.Has(id) {
-			return &client.Objection{Text: fmt.Sprintf("pod %d would get the volume of a node that is not in the cluster any more. "+
+			return &diagnose.Objection{Text: fmt.Sprintf("pod %d would get the volume of a node that is not in the cluster any more. "+
 				"Delete that volume first: kubectl --namespace %s delete pvc data-%s-%[1]d", id, c.namespace, c.set)}
 		}
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/importer"
 )
 
@@ -215,7 +216,7 @@ func (p *producing) run(cmd *cobra.Command) error {
 	}
 	if stalled := (stallError{}); errors.As(context.Cause(ctx), &stalled) {
 		s.note(s.dialer.String())
-		return cmp.Or(s.FullDisks(context.WithoutCancel(ctx)), error(stalled))
+		return cmp.Or(diagnose.FullDisks(context.WithoutCancel(ctx), s.Cluster), error(stalled))
 	}
 	if ctx.Err() != nil && w.failure() == nil {
 		return errors.New("stopped before the end of the input was written")

@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func reassignCommand() *cobra.Command {
@@ -335,8 +336,8 @@ func reassignCancel(o *options) *cobra.Command {
 // withoutAvoided leaves out the nodes that lack a listener of the others, unless the partitions
 // need them for their replicas.
 func withoutAvoided(ctx context.Context, s *session, nodes []int32, parts []kadm.PartitionDetail, replication int) ([]int32, error) {
-	var o client.Overview
-	if err := s.ListNodes(ctx, &o); err != nil {
+	var o diagnose.Overview
+	if err := diagnose.ListNodes(ctx, s.Cluster, &o); err != nil {
 		return nil, err
 	}
 	rest := slices.DeleteFunc(slices.Clone(nodes), o.Avoids)

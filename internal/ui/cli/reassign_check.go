@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // This file checks a plan against the cluster before any of it starts. The cluster decides on each partition by itself,
@@ -31,7 +33,7 @@ func (s *session) checkPlan(ctx context.Context, p plan, defaulted bool) error {
 			t.Topic, len(t.Partitions))
 	}
 
-	if err := planMistakes(p, topics, s.AllNodeIDs(ctx)); err != nil {
+	if err := planMistakes(p, topics, diagnose.AllNodeIDs(ctx, s.Cluster)); err != nil {
 		return fmt.Errorf("nothing was started: %w", err)
 	}
 	return nil

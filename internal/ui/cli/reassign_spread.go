@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // spreadRules says what a plan does to each partition.
@@ -32,7 +33,7 @@ func (s *session) isPinned(ctx context.Context, topic string) (bool, error) {
 
 // spreadOverRacks is spread with the racks of the cluster's nodes.
 func (s *session) spreadOverRacks(ctx context.Context, parts []kadm.PartitionDetail, nodes []int32, rules spreadRules) (plan, error) {
-	known, err := s.Nodes(ctx)
+	known, err := diagnose.Nodes(ctx, s.Cluster)
 	if err != nil {
 		return plan{}, err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
@@ -105,7 +105,7 @@ func TestAWaitForADrainNeedsNoDescribeOnTheCluster(t *testing.T) {
 func TestNoPlanFromTheReplicasThatProxyModeShows(t *testing.T) {
 	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
 	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2, ReplicaDirectoryID: [16]byte{2}}}
-	if out, err := c.run(t, "plan", "m", "--to", "1,2"); !errors.Is(err, client.ErrProxyMode) {
+	if out, err := c.run(t, "plan", "m", "--to", "1,2"); !errors.Is(err, diagnose.ErrProxyMode) {
 		t.Errorf("%v: %s", err, out)
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // BrokersVariable is the environment variable that gives --brokers its default.
@@ -315,7 +316,7 @@ func (s *session) withFullDisks(ctx context.Context, err error) error {
 	if !errors.Is(err, kerr.CoordinatorNotAvailable) {
 		return err
 	}
-	return errors.Join(err, s.FullDisks(context.WithoutCancel(ctx)))
+	return errors.Join(err, diagnose.FullDisks(context.WithoutCancel(ctx), s.Cluster))
 }
 
 // table prints rows below their column names.

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // nodeCommands are the commands that depend on the real nodes and replicas, which a single endpoint hides from other
@@ -22,5 +24,5 @@ func (s *session) revealNodes(ctx context.Context, cmd *cobra.Command) error {
 
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	return s.RevealNodes(ctx, s.SingleEndpoint(ctx), s.dialer.dial)
+	return s.RevealNodes(ctx, diagnose.SingleEndpoint(ctx, s.Cluster), s.dialer.dial)
 }

@@ -103,3 +103,7 @@ func orEmpty(ids []int32) []int32 {
 	}
 	return ids
 }
+
+func PartitionName(topic string, partition int32) string {
+	return fmt.Sprintf("%s-%d", topic, partition)
+}

@@ -42,10 +42,10 @@ func (s *Cluster) Clients(ctx context.Context, q adminapi.ClientQuery) (*adminap
 func MissingClients(list *adminapi.ClientList) error {
 	var reasons []string
 	if len(list.SilentNodes) > 0 {
-		reasons = append(reasons, nodesNamed(list.SilentNodes)+" did not respond")
+		reasons = append(reasons, NodesNamed(list.SilentNodes)+" did not respond")
 	}
 	if len(list.OlderNodes) > 0 {
-		reasons = append(reasons, nodesNamed(list.OlderNodes)+" must be upgraded to count clients")
+		reasons = append(reasons, NodesNamed(list.OlderNodes)+" must be upgraded to count clients")
 	}
 
 	if len(reasons) == 0 {

@@ -1,13 +1,8 @@
-// Package client is the admin client that the command line and the console share. It queries a running
-// cluster, diagnoses problems, suggests actions and applies changes. It uses the Kafka protocol, with the
-// permissions of the client that it is given. The command line renders the results as tables, the console
-// as pages, and both as the same JSON.
+// Package client is the admin client that the command line and the console share. It queries a running cluster and
+// applies changes. It uses the Kafka protocol, with the permissions of the client that it is given. The command line
+// renders the results as tables, the console as pages, and both as the same JSON.
 //
-// An Overview is a snapshot of the cluster's state, and its check methods produce findings. A finding is a fault, which
-// makes the cluster unhealthy, or a note, which is only advice. A move is a partition reassignment. To drain a node is
-// to move all replicas off it. A degraded node is running, but is slow or has a broken connection to another node. A
-// hidden topic is a topic that the user may not describe. In single-endpoint mode, a listener presents the whole
-// cluster as one broker.
+// A move is a partition reassignment. In single-endpoint mode, a listener presents the whole cluster as one broker.
 //
 // The bucket is the object storage for tiered topics and backups. A link copies topics from another cluster, and each
 // copy is a mirror. A job is a record that a share group consumes, and a dead letter is the record that is written to a

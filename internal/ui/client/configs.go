@@ -215,3 +215,37 @@ func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType
 	}
 	return errors.Join(errs...)
 }
+
+// Configure sets a config of one broker, or of all brokers if broker is empty. A nil value unsets the config.
+func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
+	c.Name = name
+	c.Value = value
+	c.Op = kmsg.IncrementalAlterConfigOpSet
+	if value == nil {
+		c.Op = kmsg.IncrementalAlterConfigOpDelete
+	}
+	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
+		ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+	if len(s.Client.DiscoveredBrokers()) == 0 { // this is the client's first request
+		if _, err := s.Admin.BrokerMetadata(ctx); err != nil {
+			return err
+		}
+	}
+	// Any node accepts the request. By default the client would send it to the broker being configured, which may be
+	// down.
+	for _, b := range s.Client.DiscoveredBrokers() {
+		resp, err := req.RequestWith(ctx, b)
+		if err != nil {
+			continue
+		}
+		for _, r := range resp.Resources {
+			if err := ResponseError(r.ErrorCode, r.ErrorMessage); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	return errors.New("no node accepted the request")
+}

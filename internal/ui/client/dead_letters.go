@@ -8,14 +8,13 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/config"
 )
 
-// errNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka or a node of release 0.4.0.
-var errNoDeadLetterStatus = errors.New("the node does not report on dead letters")
+// ErrNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka or a node of release 0.4.0.
+var ErrNoDeadLetterStatus = errors.New("the node does not report on dead letters")
 
-func (s *Cluster) deadLetterStatus(ctx context.Context, q adminapi.DeadLetterQuery) (*adminapi.DeadLetterStatus, error) {
-	return describeTagged[adminapi.DeadLetterStatus](ctx, s, adminapi.DeadLetterTag, q, errNoDeadLetterStatus)
+func (s *Cluster) DeadLetterStatus(ctx context.Context, q adminapi.DeadLetterQuery) (*adminapi.DeadLetterStatus, error) {
+	return describeTagged[adminapi.DeadLetterStatus](ctx, s, adminapi.DeadLetterTag, q, ErrNoDeadLetterStatus)
 }
 
 // addDeadLetterStatuses adds a status to share groups for each topic whose dead letters can't be
@@ -28,8 +27,8 @@ func (s *Cluster) addDeadLetterStatuses(ctx context.Context, groups []GroupDetai
 		}
 		jobs[g.Group] = slices.Compact(jobs[g.Group])
 	}
-	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: jobs})
-	if errors.Is(err, errNoDeadLetterStatus) {
+	status, err := s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: jobs})
+	if errors.Is(err, ErrNoDeadLetterStatus) {
 		return
 	}
 	if err != nil {
@@ -44,7 +43,7 @@ func (s *Cluster) addDeadLetterStatuses(ctx context.Context, groups []GroupDetai
 
 // BlockedDeadLetters returns a line for each of the topics whose dead letters a share group can't write.
 func (s *Cluster) BlockedDeadLetters(ctx context.Context, group string, topics []string) ([]string, error) {
-	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: map[string][]string{group: topics}})
+	status, err := s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{Jobs: map[string][]string{group: topics}})
 	if err != nil {
 		return nil, err
 	}
@@ -56,23 +55,4 @@ func refusalStatuses(refused map[string]string) (statuses []string) {
 		statuses = append(statuses, fmt.Sprintf("the dead letters of %s can't be written: %s", topic, refused[topic]))
 	}
 	return statuses
-}
-
-// deadLetters reports the groups whose dead-letter writes are not subject to ACLs.
-func (a *Audit) deadLetters(ctx context.Context, s *Cluster) error {
-	status, err := s.deadLetterStatus(ctx, adminapi.DeadLetterQuery{Unchecked: true})
-	if errors.Is(err, errNoDeadLetterStatus) {
-		a.Note("Upgrade all nodes, and run the command again.", "a node of an earlier release applies no ACLs to dead letters")
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("the groups with dead letters: %w", err)
-	}
-	for _, group := range slices.Sorted(maps.Keys(status.Unchecked)) {
-		topic := status.Unchecked[group]
-		again := fmt.Sprintf("chronik config alter %s --set %s", Quoted("group:"+group), Quoted(config.DeadLetterTopic+"="+topic))
-		a.Note("If they belong there, run this as a user who may read the jobs and write to the dead-letter topic: "+again,
-			"no ACL applies to the dead letters that group %q sends to %q, because an earlier release has stored that config", group, topic)
-	}
-	return nil
 }

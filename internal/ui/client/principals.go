@@ -59,13 +59,13 @@ func (s *Cluster) PrincipalNote(ctx context.Context, p auth.Principal) string {
 		return fmt.Sprintf("an ACL for %s matches nobody, because %s", p, why)
 	case p.IsGroup() && name != strings.Trim(name, "* "):
 		return fmt.Sprintf("%q matches only a group of exactly this name, with its stars and spaces", name)
-	case misspelledGroup(p):
+	case MisspelledGroup(p):
 		return fmt.Sprintf("%s is taken as a user's name: a group is written Group:NAME", name)
 	}
 	return ""
 }
 
-// misspelledGroup says whether p is a valid user whose name looks like a group in the wrong case, such as group:NAME.
-func misspelledGroup(p auth.Principal) bool {
+// MisspelledGroup says whether p is a valid user whose name looks like a group in the wrong case, such as group:NAME.
+func MisspelledGroup(p auth.Principal) bool {
 	return p.Unmatched(true) == "" && strings.HasPrefix(strings.ToLower(string(p)), "user:group:")
 }

@@ -64,30 +64,6 @@ func (s *Cluster) RevealNodes(ctx context.Context, endpoint string, dial DialFun
 	return relayed.Ping(ctx)
 }
 
-// SingleEndpoint returns the advertised address of a listener that shows several nodes as one. It returns "" for other
-// listeners, if the user may not describe the cluster, and after an error, which the command's own requests will report.
-func (s *Cluster) SingleEndpoint(ctx context.Context) string {
-	if len(s.Client.DiscoveredBrokers()) > 1 {
-		return ""
-	}
-
-	o := &Overview{}
-	resp, err := describeCluster().RequestWith(ctx, s.Client)
-	if err != nil || len(resp.Brokers) != 1 {
-		return ""
-	}
-	if mayDescribe := adminapi.Has(&resp.UnknownTags, adminapi.HealthTag); !mayDescribe {
-		return ""
-	}
-
-	front := resp.Brokers[0]
-	o.nodes = []*Node{{ID: front.NodeID}}
-	if s.listVoters(ctx, o) != nil || !o.ProxyMode() {
-		return ""
-	}
-	return net.JoinHostPort(front.Host, strconv.Itoa(int(front.Port)))
-}
-
 // relayDialer connects to the nodes behind a single endpoint (adminapi.Relay).
 type relayDialer struct {
 	dial      DialFunc

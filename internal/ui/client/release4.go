@@ -10,12 +10,6 @@ import (
 // those fields, but their message texts can't change any more. So this file derives the missing fields from the texts.
 // adminapi.BucketUsage.Answering does the same for object storage.
 
-// undecidedIn stands in for adminapi.UndecidedTag.
-func undecidedIn(message string) string {
-	_, changes, _ := strings.Cut(message, "; undecided changes: ")
-	return changes
-}
-
 // superOnlyIn stands in for adminapi.SuperOnlyTag.
 func superOnlyIn(message string) bool { return strings.HasPrefix(message, "Only a super user") }
 

@@ -19,20 +19,6 @@ func tagsWith(tag uint32, text string) (tags kmsg.Tags) {
 	return tags
 }
 
-func TestUndecidedChangesComeFromTheFieldOrFromRelease4(t *testing.T) {
-	for _, c := range []struct{ field, message, want string }{
-		{`["a","b"]`, "other words", "a, b"},
-		{`null`, "no leader; undecided changes: a", ""},
-		{"", "no leader; undecided changes: a, b", "a, b"},
-		{"", "no leader", ""},
-	} {
-		resp := &kmsg.DescribeQuorumResponse{ErrorMessage: &c.message, UnknownTags: tagsWith(adminapi.UndecidedTag, c.field)}
-		if got := undecidedOf(resp); got != c.want {
-			t.Errorf("%+v: %q", c, got)
-		}
-	}
-}
-
 func TestSuperOnlyComesFromTheFieldOrFromRelease4(t *testing.T) {
 	for _, c := range []struct {
 		field, message string

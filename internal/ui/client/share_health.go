@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,44 +99,6 @@ func (q Queue) Statuses(group string) (statuses []string) {
 		statuses = append(statuses, note.What+". "+note.Advice)
 	}
 	return statuses
-}
-
-const (
-	// queueCheckTime bounds the time that share groups add to a diagnosis, which must work in a failing cluster too.
-	queueCheckTime = 2 * time.Second
-	maxQueueNotes  = 20
-)
-
-// checkQueues returns the notes on the share groups that the user may describe.
-func (s *Cluster) checkQueues(ctx context.Context) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, queueCheckTime)
-	defer cancel()
-	groups, _ := s.Groups(ctx, nil, []string{ShareGroup}) // Other findings report nodes that fail.
-	var names []string
-	for _, g := range groups {
-		if g.Type == ShareGroup {
-			names = append(names, g.Group)
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	var j checker
-	queues, err := s.Queues(ctx, names)
-	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		for _, note := range queues[name].Notes(name) {
-			j.note(suggestion{advice: note.Advice}, "%s", note.What)
-		}
-	}
-	describe := suggestion{advice: "chronik group describe shows the status of a group."}
-	if more := len(j.found) - maxQueueNotes; more > 0 {
-		j.found = slices.Delete(j.found, maxQueueNotes, len(j.found))
-		j.note(describe, "further notes on share groups were left out: %d", more)
-	}
-	if err != nil {
-		j.note(describe, "some share groups were not checked for dropped jobs and stalls, because no response came within %v", queueCheckTime)
-	}
-	return j.found
 }
 
 // RetryPolicy has the configs that decide what happens to the failed jobs of a share group. The zero value means that

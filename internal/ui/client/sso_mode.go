@@ -7,13 +7,13 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-const loginsDisabled = "single sign-on is disabled while ACLs are not enforced"
+const LoginsDisabled = "single sign-on is disabled while ACLs are not enforced"
 
 // modeNoteWait limits how long an unresponsive node delays a command that has already succeeded.
 const modeNoteWait = 3 * time.Second
 
-// loginsNeedACLs says whether a node with these SecurityConfigs has single sign-on only while ACLs are enforced.
-func loginsNeedACLs(configs map[string]string) bool {
+// LoginsNeedACLs says whether a node with these SecurityConfigs has single sign-on only while ACLs are enforced.
+func LoginsNeedACLs(configs map[string]string) bool {
 	return configs[config.OIDCClients] != "" && configs[config.OIDCWithoutACLs] != "true"
 }
 
@@ -30,8 +30,8 @@ func (s *Cluster) ModeNote(ctx context.Context, mode string) string {
 		return ""
 	}
 	configs, err := s.SecurityConfigs(ctx, brokers[0].NodeID)
-	if err != nil || !loginsNeedACLs(configs) {
+	if err != nil || !LoginsNeedACLs(configs) {
 		return ""
 	}
-	return loginsDisabled + ", and its open connections end"
+	return LoginsDisabled + ", and its open connections end"
 }

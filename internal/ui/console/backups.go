@@ -12,13 +12,14 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 type backupsPage struct {
 	pager
 	Bucket   *client.Bucket // nil if the cluster reports no object storage
 	Backups  []objformat.Backup
-	Findings []client.Finding
+	Findings []diagnose.Finding
 	Interval string // between scheduled backups, empty if there are none
 }
 
@@ -42,7 +43,7 @@ func backups(r *request) (view, error) {
 	if wantsJSON(r.Request) {
 		return view{Data: all}, nil
 	}
-	p := backupsPage{Bucket: b, Findings: b.Findings()}
+	p := backupsPage{Bucket: b, Findings: diagnose.BucketFindings(b)}
 	if b.Interval > 0 {
 		p.Interval = fmt.Sprint(config.Milliseconds(b.Interval))
 	}

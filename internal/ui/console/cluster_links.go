@@ -8,13 +8,14 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 type linksPage struct {
 	pager
 	Links    []client.Link
 	Mirrors  []mirrorRow
-	Findings []client.Finding
+	Findings []diagnose.Finding
 }
 
 // mirrorRow is a topic of a cluster link. A promoted topic has a Lag of -1, and no Age.
@@ -54,7 +55,7 @@ func clusterLinks(r *request) (view, error) {
 	}
 	p := linksPage{Links: all}
 	for _, l := range all {
-		p.Findings = append(p.Findings, l.Findings()...)
+		p.Findings = append(p.Findings, diagnose.LinkFindings(l)...)
 		for _, m := range l.Mirrors {
 			p.Mirrors = append(p.Mirrors, newMirrorRow(l, m))
 		}

@@ -14,16 +14,16 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // The button of each finding leads to a page.
 func TestEachStepHasAPage(t *testing.T) {
 	s := serve(t)
 	s.topic("t", 1)
-	for step, of := range map[client.Step]string{client.RemoveNode: "1", client.ResumeMoves: "", client.ShowNodes: "", client.ShowMoves: "",
-		client.ShowPartitions: "t", client.LowerRetention: "t", client.AddReplicas: "t"} {
-		if f := withButton(client.Finding{Step: step, Of: of}); f.Button == "" || !strings.Contains(s.page(f.To), "</html>") {
+	for step, of := range map[diagnose.Step]string{diagnose.RemoveNode: "1", diagnose.ResumeMoves: "", diagnose.ShowNodes: "", diagnose.ShowMoves: "",
+		diagnose.ShowPartitions: "t", diagnose.LowerRetention: "t", diagnose.AddReplicas: "t"} {
+		if f := withButton(diagnose.Finding{Step: step, Of: of}); f.Button == "" || !strings.Contains(s.page(f.To), "</html>") {
 			t.Errorf("%s: %+v", step, f)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // A proxy's requests can look exactly like those of this test.
@@ -25,9 +25,9 @@ func TestLocalTrustCanBeEnded(t *testing.T) {
 				t.Errorf("%+v: %s has the status %d", c, path, status)
 			}
 		}
-		a, err := s.Audit(t.Context())
+		a, err := diagnose.RunAudit(t.Context(), s.Cluster)
 		s.must(err)
-		recommends := func(f client.Finding) bool { return !f.Bad && strings.Contains(f.Do, "--trust-local=false") }
+		recommends := func(f diagnose.Finding) bool { return !f.Bad && strings.Contains(f.Do, "--trust-local=false") }
 		if slices.ContainsFunc(a.Findings, recommends) != c.trust {
 			t.Errorf("%+v: the audit finds %v", c, a.Findings)
 		}

@@ -8,21 +8,22 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 type movesPage struct {
 	Moving []client.Move
-	Next   []client.PlannedMove
+	Next   []diagnose.PlannedMove
 	Bytes  int64
 	Stuck  []string
 	Paused bool
 	More   int
-	client.Forecast
+	diagnose.Forecast
 }
 
 // moves shows which partitions move, and which would move next, and why.
 func moves(r *request) (view, error) {
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return view{}, err
 	}
@@ -111,12 +112,12 @@ func cancelMoves(r *request) (string, error) {
 }
 
 // moreReplicas returns the moves that give a request's topic more replicas, and their hash (see seen).
-func moreReplicas(r *request) (rows []client.PlannedMove, mark string, err error) {
+func moreReplicas(r *request) (rows []diagnose.PlannedMove, mark string, err error) {
 	t, err := r.oneTopic()
 	if err != nil {
 		return nil, "", err
 	}
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return nil, "", err
 	}

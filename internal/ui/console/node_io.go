@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // ioClass is a class of the I/O scheduler. Name is its label in the metrics.
@@ -91,7 +91,7 @@ type ioCell struct {
 
 // recentIO returns the last minute's I/O of those nodes that report any. It reveals the traffic of all topics, so the
 // cluster must have described them all to the user.
-func recentIO(r *request, nodes []*client.Node) ioTable {
+func recentIO(r *request, nodes []*diagnose.Node) ioTable {
 	q := history.Query{End: history.Latest(r.Clock.Now()), IOPoints: int(time.Minute / history.Step)}
 	for _, n := range nodes {
 		if n.Up {
@@ -137,14 +137,14 @@ func nodeIO(r *request) (view, error) {
 		return view{}, err
 	}
 
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return view{}, err
 	}
 	if o.Partial { // The figures would reveal the traffic of hidden topics.
 		return view{}, topicError{"describe", "*", kerr.TopicAuthorizationFailed}
 	}
-	exists := slices.ContainsFunc(o.Report().Nodes, func(n *client.Node) bool { return n.ID == id })
+	exists := slices.ContainsFunc(o.Report().Nodes, func(n *diagnose.Node) bool { return n.ID == id })
 	if !exists {
 		return view{}, notFound("the cluster has no node %d", id)
 	}

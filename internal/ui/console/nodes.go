@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 type nodesPage struct {
@@ -16,7 +16,7 @@ type nodesPage struct {
 }
 
 type nodeRow struct {
-	*client.Node
+	*diagnose.Node
 	Why     string // why it should not be stopped now, empty if it may be
 	Unknown bool   // the user may not see enough for an answer
 }
@@ -33,7 +33,7 @@ var nodeColumns = columns[nodeRow]{
 
 // nodes lists the nodes, and says which may be stopped now.
 func nodes(r *request) (view, error) {
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return view{}, err
 	}
@@ -44,7 +44,7 @@ func nodes(r *request) (view, error) {
 	p := nodesPage{}
 	for _, n := range all {
 		why, remarks, err := o.Stoppable(n.ID)
-		unknown := errors.Is(err, client.ErrPartial)
+		unknown := errors.Is(err, diagnose.ErrPartial)
 		if unknown {
 			remarks = []string{err.Error()}
 		} else if err != nil {
@@ -99,12 +99,12 @@ func planDrain(r *request) (view, error) {
 }
 
 // oneNode returns the node that a request names.
-func (r *request) oneNode() (*client.Node, error) {
+func (r *request) oneNode() (*diagnose.Node, error) {
 	id, err := nodeID(r)
 	if err != nil {
 		return nil, err
 	}
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return nil, err
 	}

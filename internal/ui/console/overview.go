@@ -4,6 +4,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // overview lists the problems of the cluster with suggested actions, the most urgent first.
@@ -12,11 +13,11 @@ func overview(r *request) (view, error) {
 		return memberOverview(r)
 	}
 
-	o, err := r.Overview(r.ctx)
+	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
 	if err != nil {
 		return view{}, err
 	}
-	r.CheckClients(r.ctx, o)
+	diagnose.CheckClients(r.ctx, r.Cluster, o)
 	report := o.Report()
 	if wantsJSON(r.Request) {
 		return view{Data: report}, nil
@@ -44,7 +45,7 @@ func overview(r *request) (view, error) {
 }
 
 type overviewPage struct {
-	*client.Report
+	*diagnose.Report
 	Findings        []finding
 	Faults, Remarks int
 	Topics, Up      int
@@ -57,38 +58,38 @@ type overviewPage struct {
 
 // finding has a button if the console has a page for its suggested action.
 type finding struct {
-	client.Finding
+	diagnose.Finding
 	Button, To string
 }
 
 // withButton gives a finding the button for its step. Buttons are links: a page shows each change
 // first.
-func withButton(f client.Finding) finding {
+func withButton(f diagnose.Finding) finding {
 	to := func(button, page string, pairs ...any) finding {
 		return finding{f, button, string(path(page, pairs...))}
 	}
 	switch f.Step {
-	case client.RemoveNode:
+	case diagnose.RemoveNode:
 		return to("Remove node "+f.Of+"…", "/node/remove", "node", f.Of)
-	case client.ResumeMoves:
+	case diagnose.ResumeMoves:
 		return to("Resume balancing", "/moves")
-	case client.AddReplicas:
+	case diagnose.AddReplicas:
 		return to("Add replicas to "+f.Of+"…", "/topic/replicas", "name", f.Of)
-	case client.LowerRetention:
+	case diagnose.LowerRetention:
 		return to("Lower the retention of "+f.Of+"…", "/setting", "of", "topic:"+f.Of, "config", "retention.ms")
-	case client.ShowPartitions:
+	case diagnose.ShowPartitions:
 		return to("Show the partitions of "+f.Of, "/topic/partitions", "name", f.Of)
-	case client.ShowNodes:
+	case diagnose.ShowNodes:
 		return to("Show the nodes", "/nodes")
-	case client.ShowClients:
+	case diagnose.ShowClients:
 		return to("Show the clients", "/clients", "find", f.Of)
-	case client.ShowMoves:
+	case diagnose.ShowMoves:
 		return to("Show reassignments", "/moves")
 	}
 	return finding{Finding: f}
 }
 
-func up(nodes []*client.Node) (n int) {
+func up(nodes []*diagnose.Node) (n int) {
 	for _, x := range nodes {
 		if x.Up {
 			n++

@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // enforced makes clients without a login super users, and enforces ACLs for all others.
@@ -183,7 +184,7 @@ func TestSearchesEndAmongLargeRecords(t *testing.T) {
 func TestSuperUsersOfANodesStartAreNotHidden(t *testing.T) {
 	s := serve(t, enforced)
 	s.must(s.Configure(t.Context(), "", config.SuperUsers, new("User:root")))
-	a, err := s.Audit(t.Context())
+	a, err := diagnose.RunAudit(t.Context(), s.Cluster)
 	s.must(err)
 	if want := []auth.Principal{auth.Anonymous, "User:root"}; !slices.Equal(a.SuperUsers, want) {
 		t.Errorf("the audit names the super users %v, want %v", a.SuperUsers, want)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // setting is a config with its documentation.
@@ -106,7 +107,7 @@ var ofTheNode = config.WithAgreement(config.DescribesNode)
 
 // settings shows which configs of the brokers differ from their defaults, and on which nodes.
 func settings(r *request) (view, error) {
-	nodes, err := r.Nodes(r.ctx)
+	nodes, err := diagnose.Nodes(r.ctx, r.Cluster)
 	if err != nil {
 		return view{}, err
 	}

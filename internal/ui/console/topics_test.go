@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestTablesAreSortedAcrossTheirPages(t *testing.T) {
@@ -25,7 +27,7 @@ func TestTablesAreSortedAcrossTheirPages(t *testing.T) {
 	s.shows("/topics?sort=-name&find=t05", first+`"t059"`)
 	s.shows("/groups?sort=-lag", first+`"b"`)
 	s.shows("/topic/groups?name=t100&sort=lag", first+`"a"`)
-	o, err := s.Overview(t.Context())
+	o, err := diagnose.ReadOverview(t.Context(), s.Cluster)
 	s.must(err)
 	all := o.Report().Partitions
 	s.shows("/", fmt.Sprint(all, " partitions"), fmt.Sprint(all-len(names), " of them internal"))

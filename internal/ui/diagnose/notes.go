@@ -1,0 +1,45 @@
+package diagnose
+
+import (
+	"strings"
+	"unicode"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/ui/client"
+)
+
+// addNotes stores the facts that a node has worded itself. Nodes before release 0.8.0 report none.
+func (n *Node) addNotes(resp *kmsg.DescribeLogDirsResponse) {
+	n.notes, _ = adminapi.Get[[]adminapi.Note](&resp.UnknownTags, adminapi.NotesTag)
+}
+
+// checkNotes reports the notes of all nodes. A note that several nodes have is reported once.
+func (o *Overview) checkNotes(j *checker) {
+	var distinct []adminapi.Note
+	nodes := map[adminapi.Note][]int32{}
+	for _, n := range o.nodes {
+		for _, note := range n.notes {
+			if nodes[note] == nil {
+				distinct = append(distinct, note)
+			}
+			nodes[note] = append(nodes[note], n.ID)
+		}
+	}
+
+	for _, note := range distinct {
+		what := "on " + client.NodesNamed(nodes[note]) + ", " + withoutControls(note.Text)
+		j.add(note.Severity == adminapi.SeverityFault, suggestion{advice: withoutControls(note.Advice)}, what)
+	}
+}
+
+// withoutControls replaces the characters that a terminal would interpret.
+func withoutControls(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return ' '
+		}
+		return r
+	}, text)
+}
