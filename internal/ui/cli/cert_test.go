@@ -17,7 +17,7 @@ func TestCertificateCommands(t *testing.T) {
 	run := func(want string, args ...string) {
 		t.Helper()
 		var out, errs bytes.Buffer
-		code := execute(append([]string{"cert"}, args...), nil, &out, &errs)
+		code := Execute(append([]string{"cert"}, args...), nil, &out, &errs)
 		if (code == 0) != (want == "") || !strings.Contains(errs.String(), want) {
 			t.Fatalf("%v: exit %d, %s%s, want %q", args, code, out.String(), errs.String(), want)
 		}

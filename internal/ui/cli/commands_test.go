@@ -114,7 +114,7 @@ func chronik(t *testing.T, input string, args ...string) (code int, out, errs st
 		}
 		args = append(flags, args[1:]...)
 	}
-	code = execute(args, strings.NewReader(input), &o, &e)
+	code = Execute(args, strings.NewReader(input), &o, &e)
 	return code, o.String(), e.String()
 }
 

@@ -94,7 +94,7 @@ func TestCommandsWaitForAClusterThatStarts(t *testing.T) {
 	var out bytes.Buffer
 	code := make(chan int)
 	go func() {
-		code <- execute([]string{"topic", "list", "-b", addr, "--timeout", bound.String()}, strings.NewReader(""), &out, errs)
+		code <- Execute([]string{"topic", "list", "-b", addr, "--timeout", bound.String()}, strings.NewReader(""), &out, errs)
 	}()
 	select {
 	case <-errs.seen:

@@ -68,7 +68,7 @@ func TestConsumeEndsAfterItsBootstrapServerIsGone(t *testing.T) {
 	addr, stop := relay(t, os.Getenv(BrokersVariable))
 	out, errs := &watchedOutput{before: stop}, &strings.Builder{}
 	args := []string{"consume", "t", "--until-end", "--brokers", addr, "--timeout", bound.String()}
-	if code := execute(args, strings.NewReader(""), out, errs); code != 0 || out.String() != "last\n" {
+	if code := Execute(args, strings.NewReader(""), out, errs); code != 0 || out.String() != "last\n" {
 		t.Errorf("code %d, printed %q, %s", code, out, errs)
 	}
 }

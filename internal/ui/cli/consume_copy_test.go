@@ -94,7 +94,7 @@ func TestLostOutputIsAnError(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1")
 	args := []string{"topic", "describe", "t", "--timeout", bound.String()}
-	if code := execute(args, strings.NewReader(""), fullDisk{}, io.Discard); code != 1 {
+	if code := Execute(args, strings.NewReader(""), fullDisk{}, io.Discard); code != 1 {
 		t.Errorf("code %d", code)
 	}
 }
@@ -130,7 +130,7 @@ func TestProduceFailsIfItsInputBreaks(t *testing.T) {
 	for _, c := range []struct{ input, text string }{{"lines", ""}, {"json", ""}, {"csv", "id,sum\n1,100\n2,1"}} {
 		var errs strings.Builder
 		args := []string{"produce", "t", "--input", c.input, "--timeout", bound.String()}
-		code := execute(args, io.MultiReader(strings.NewReader(c.text), &resetInput{}), io.Discard, &errs)
+		code := Execute(args, io.MultiReader(strings.NewReader(c.text), &resetInput{}), io.Discard, &errs)
 		if code != 1 || !strings.Contains(errs.String(), syscall.ECONNRESET.Error()) {
 			t.Errorf("%s: code %d, %s", c.input, code, &errs)
 		}
@@ -157,7 +157,7 @@ func TestConsumeNotesRecordsThatAreDeletedBeforeItReadsThem(t *testing.T) {
 		must(t, strings.Repeat(strings.Repeat("x", 900_000)+"\n", 8), "produce", topic) // one for each fetch
 		out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", topic, "--before", before, "--execute") })}
 		var errs strings.Builder
-		code := execute([]string{"consume", topic, "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+		code := Execute([]string{"consume", topic, "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
 		if want := topic + "-0: offsets before " + before + " were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
 			t.Errorf("code %d, %q; want %q", code, &errs, want)
 		}
@@ -188,7 +188,7 @@ func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 	}
 	out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", "t", "--before", "-1", "--execute") })}
 	var errs strings.Builder
-	code := execute([]string{"consume", "t", "--until-end", "-f", ".", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	code := Execute([]string{"consume", "t", "--until-end", "-f", ".", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
 	if want := "t-0: offsets before 30004 were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
 		t.Errorf("code %d, %q; want %q", code, &errs, want)
 	}
@@ -207,7 +207,7 @@ func TestConsumeFailsIfItsTopicIsRecreated(t *testing.T) {
 		must(t, "", "topic", "trim", "t", "--before", "8", "--execute")
 	})}
 	var errs strings.Builder
-	code := execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	code := Execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
 	if code != 1 || !strings.Contains(errs.String(), "UNKNOWN_TOPIC_ID") {
 		t.Errorf("code %d, %q", code, &errs)
 	}

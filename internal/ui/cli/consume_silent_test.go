@@ -80,7 +80,7 @@ func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
 	must(t, want.String(), "produce", "t", "-z", "none")
 	out := &watchedOutput{before: release}
 	var errs strings.Builder
-	code := execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
+	code := Execute([]string{"consume", "t", "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
 	if code != 0 || out.String() != want.String() {
 		t.Errorf("code %d, %d of %d bytes, %s", code, out.Len(), want.Len(), &errs)
 	}
@@ -99,7 +99,7 @@ func TestConsumeGivesUpIfFetchesGetNoAnswer(t *testing.T) {
 		var errs strings.Builder
 		ended := make(chan int, 1)
 		go func() {
-			ended <- execute([]string{"consume", "t", "--until-end", "--timeout", "1s"}, strings.NewReader(""), io.Discard, &errs)
+			ended <- Execute([]string{"consume", "t", "--until-end", "--timeout", "1s"}, strings.NewReader(""), io.Discard, &errs)
 		}()
 		select {
 		case code := <-ended:
@@ -136,7 +136,7 @@ func TestConsumeNotesResponsesThatLackThePartition(t *testing.T) {
 	must(t, "a\n", "produce", "t")
 	var out strings.Builder
 	errs := &watchedOutput{before: release}
-	code := execute([]string{"consume", "t", "--until-end"}, strings.NewReader(""), &out, errs)
+	code := Execute([]string{"consume", "t", "--until-end"}, strings.NewReader(""), &out, errs)
 	if code != 0 || out.String() != "a\n" || !strings.Contains(errs.String(), "consumer_byte_rate") {
 		t.Errorf("code %d, %q, %q", code, &out, errs.String())
 	}

@@ -17,7 +17,7 @@ func TestAStrictExportFailsIfRecordsAreDeletedBeforeItReadsThem(t *testing.T) {
 
 		var errs strings.Builder
 		args := []string{"consume", topic, "-e", "--strict", "--timeout", bound.String()}
-		code := execute(args, strings.NewReader(""), lateOutput{trim}, &errs)
+		code := Execute(args, strings.NewReader(""), lateOutput{trim}, &errs)
 		if code != 1 || !strings.Contains(errs.String(), "offsets before "+before+" were deleted") {
 			t.Errorf("%s: code %d, %q", topic, code, &errs)
 		}

@@ -107,7 +107,7 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("consume jobs --share w -n 1 --ack release", 0, "a")
 	_, broken := io.Pipe()
 	broken.Close()
-	if execute(strings.Fields("consume jobs --share w -b "+brokersOf(t)+" --timeout "+bound.String()), nil, broken, io.Discard) == 0 {
+	if Execute(strings.Fields("consume jobs --share w -b "+brokersOf(t)+" --timeout "+bound.String()), nil, broken, io.Discard) == 0 {
 		t.Error("the output is lost, and the command succeeds")
 	}
 	run("consume jobs --share w -n 2", 0, "a b")

@@ -71,7 +71,7 @@ func (a *approver) Write(b []byte) (int, error) {
 func (c *ssoCluster) login(t *testing.T, args ...string) string {
 	t.Helper()
 	a := &approver{provider: c.Provider}
-	if code := execute(append([]string{"login"}, args...), strings.NewReader(""), a, a); code != 0 {
+	if code := Execute(append([]string{"login"}, args...), strings.NewReader(""), a, a); code != 0 {
 		t.Fatalf("login: code %d\n%s", code, &a.said)
 	}
 	return a.said.String()
@@ -214,7 +214,7 @@ func TestRunningCommandsOutlastAnOutageOfTheProvider(t *testing.T) {
 		go func() {
 			defer input.Close()
 			var errs bytes.Buffer
-			code := execute(strings.Fields(command), input, io.Discard, &errs)
+			code := Execute(strings.Fields(command), input, io.Discard, &errs)
 			results <- fmt.Sprint(code, " ", command, ": ", &errs)
 		}()
 	}

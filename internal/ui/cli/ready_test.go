@@ -21,7 +21,7 @@ func TestReadyCommand(t *testing.T) {
 	}))
 	call := func(addr string) (int, string) {
 		var out, err bytes.Buffer
-		code := execute([]string{"ready", "--admin-addr", addr}, strings.NewReader(""), &out, &err)
+		code := Execute([]string{"ready", "--admin-addr", addr}, strings.NewReader(""), &out, &err)
 		return code, err.String()
 	}
 	addr := node.Listener.Addr().String()

@@ -17,10 +17,11 @@ import (
 
 // Main runs the chronik command and returns its exit code. more has additional subcommands from the calling program.
 func Main(args []string, stdout, stderr io.Writer, more ...*cobra.Command) int {
-	return execute(args, os.Stdin, stdout, stderr, more...)
+	return Execute(args, os.Stdin, stdout, stderr, more...)
 }
 
-func execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*cobra.Command) int {
+// Execute is Main with another standard input.
+func Execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*cobra.Command) int {
 	root := rootCommand(more...)
 	root.SetArgs(args)
 	root.SetIn(stdin)

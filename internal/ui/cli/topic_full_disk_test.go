@@ -105,7 +105,7 @@ func TestConsumeDoesNotCommitRecordsThatItCouldNotPrint(t *testing.T) {
 	for topic, value := range map[string]string{"small": "x", "large": strings.Repeat("x", 30_000)} {
 		must(t, "", "topic", "create", topic, "-p", "1")
 		must(t, "first\n"+strings.Repeat(value+"\n", 4), "produce", topic)
-		if execute([]string{"consume", topic, "-g", topic, "-n", "4"}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {
+		if Execute([]string{"consume", topic, "-g", topic, "-n", "4"}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {
 			t.Errorf("%s: the code is not 1", topic)
 		}
 		if out := must(t, "", "consume", topic, "-g", topic, "-n", "1"); out != "first\n" {

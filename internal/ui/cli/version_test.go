@@ -12,7 +12,7 @@ import (
 func TestVersionCommand(t *testing.T) {
 	call := func(args ...string) (int, string, string) {
 		var out, err bytes.Buffer
-		code := execute(args, strings.NewReader(""), &out, &err)
+		code := Execute(args, strings.NewReader(""), &out, &err)
 		return code, out.String(), err.String()
 	}
 	code, out, _ := call("version")

@@ -1,4 +1,6 @@
-package cli
+//go:build unix
+
+package inspect_test
 
 import (
 	"context"
@@ -14,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/ui/cli"
 )
 
 // contentOf returns the content of every file below dir.
@@ -58,7 +61,7 @@ func openLeft(t *testing.T, dir string) *node.Node {
 	case <-time.After(bound):
 		t.Fatal("the node is not ready")
 	}
-	t.Setenv(BrokersVariable, n.KafkaAddr())
+	t.Setenv(cli.BrokersVariable, n.KafkaAddr())
 	return n
 }
 

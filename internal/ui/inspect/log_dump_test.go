@@ -1,6 +1,6 @@
 //go:build unix
 
-package cli
+package inspect_test
 
 import (
 	"errors"

@@ -1,4 +1,6 @@
-package cli
+//go:build unix
+
+package inspect_test
 
 import (
 	"bytes"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
+	"github.com/chronik-go/chronik/internal/ui/cli"
 )
 
 // The log commands must see the directories of a copy as the server sees them.
@@ -108,7 +111,7 @@ func TestLogCommandsSeeACopyAsTheServerDoes(t *testing.T) {
 		}
 	})
 	t.Run("a lost report", func(t *testing.T) {
-		if execute([]string{"log", "verify", dir}, strings.NewReader(""), fullDisk{}, io.Discard) != 1 {
+		if cli.Main([]string{"log", "verify", dir}, fullDisk{}, io.Discard) != 1 {
 			t.Error("the code is not 1")
 		}
 	})

@@ -1,4 +1,6 @@
-package cli
+//go:build unix
+
+package inspect_test
 
 import (
 	"errors"
