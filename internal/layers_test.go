@@ -175,9 +175,11 @@ var folders = []folder{
 		"procattr":    nil,
 		"inspect":     {"client"},
 		"worker":      {"client", "procattr"},
+		"session":     {"client", "diagnose", "profile", "sso"},
+		"records":     {"client", "diagnose", "importer", "search", "serde", "session", "worker"},
 		"cli": {
 			"bundle", "client", "clusterfile", "console", "diagnose", "importer", "inspect",
-			"procattr", "profile", "search", "serde", "sso", "worker",
+			"procattr", "profile", "records", "session", "sso",
 		},
 	}},
 	{"table", map[string][]string{
@@ -208,7 +210,8 @@ var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leakt
 // upwardTests are the test files that may import some packages of a later folder. They check the advice that the
 // command line gives for the state of real nodes, and the help of all commands.
 var upwardTests = map[string][]string{
-	"internal/ui/cli/extension_test.go":     {"table/command"},
+	"internal/ui/cli/docs_test.go":          {"table/command"},
+	"internal/ui/cli/help_test.go":          {"table/command"},
 	"internal/node/advice_test.go":          {"ui/client", "ui/diagnose"},
 	"internal/node/damagestatus_test.go":    {"ui/client", "ui/diagnose"},
 	"internal/node/settings_test.go":        {"ui/client", "ui/diagnose"},
@@ -421,6 +424,7 @@ func TestOnlyTheCommandLineLinksTablesAndOnlyTheRootOfIcebergGo(t *testing.T) {
 		"..":                    tables,
 		"../chroniktest":        tables,
 		"../cmd/chronik-server": tables,
+		"./table/command":       {module + "/internal/ui/cli\n"},
 		"../cmd/chronik":        {iceberg + "/table", iceberg + "/catalog", "github.com/aws/"},
 	} {
 		out, err := exec.Command("go", "list", "-deps", program).Output()

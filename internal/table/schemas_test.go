@@ -20,8 +20,9 @@ import (
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/cli"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/records"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // register registers an Avro record with one long field, in a subject of its own.
@@ -39,14 +40,15 @@ func orderSchema(field string) string {
 
 // lookUp asks for a schema as a new writer with these flags does.
 func (w *world) lookUp(id int32, flags ...string) (*schema.Schema, error) {
-	var e cli.Extension
-	cmd := e.Attach(&cobra.Command{})
-	e.RegistryFlag(cmd)
+	var options session.Options
+	var schemas records.SchemaLookup
+	cmd := session.AddFlags(&cobra.Command{}, &options)
+	schemas.AddFlag(cmd, &options)
 	check(w, cmd.ParseFlags(append(flags, "-b", w.addr)))
-	_, ctx, done, err := e.Connect(cmd)
+	s, ctx, done, err := options.Open(cmd, true)
 	check(w, err)
 	defer done()
-	found, err := e.Schema(ctx, cli.SchemaQuery{ID: client.SchemaID{Subject: "orders-value", ID: id}, Fetched: time.Now(), Broker: 1})
+	found, err := schemas.Schema(ctx, s.Cluster, records.SchemaQuery{ID: client.SchemaID{Subject: "orders-value", ID: id}, Fetched: time.Now(), Broker: 1})
 	return found.Schema, err
 }
 

@@ -29,7 +29,7 @@ func (o *options) status(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	defer catalog.Close()
-	cluster, ctx, done, err := o.Connect(cmd)
+	cluster, ctx, done, err := o.connect(cmd)
 	if err != nil {
 		return err
 	}
@@ -38,7 +38,7 @@ func (o *options) status(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := o.Print(s, func() { o.printStatus(cmd.OutOrStdout(), s) }); err != nil || s.Problem == "" {
+	if err := o.session.Print(s, func() { o.printStatus(cmd.OutOrStdout(), s) }); err != nil || s.Problem == "" {
 		return err
 	}
 	return errors.New(s.Problem)
@@ -67,12 +67,12 @@ func (o *options) printStatus(out io.Writer, s *table.Status) {
 		partitions = append(partitions, []string{fmt.Sprint(p.Partition), client.Number(p.Offset), client.Number(p.End), client.Number(p.Lag)})
 	}
 	fmt.Fprintln(out)
-	o.Table("PARTITION OFFSET END LAG", partitions)
+	o.session.Table("PARTITION OFFSET END LAG", partitions)
 	for _, g := range s.Gaps {
 		gaps = append(gaps, []string{g.Time.Format(time.RFC3339), fmt.Sprint(g.Partition), string(g.Cause), client.Number(g.From), client.Number(g.To)})
 	}
 	if len(gaps) > 0 {
 		fmt.Fprintln(out)
-		o.Table("GAP PARTITION CAUSE STOPPED-AT CONTINUED-AT", gaps)
+		o.session.Table("GAP PARTITION CAUSE STOPPED-AT CONTINUED-AT", gaps)
 	}
 }

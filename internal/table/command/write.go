@@ -17,8 +17,8 @@ import (
 	"github.com/chronik-go/chronik/internal/table"
 	"github.com/chronik-go/chronik/internal/table/columns"
 	"github.com/chronik-go/chronik/internal/table/source"
-	"github.com/chronik-go/chronik/internal/ui/cli"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/records"
 )
 
 const (
@@ -41,7 +41,7 @@ func (o *writeOptions) register(cmd *cobra.Command, everyUsage string) {
 	config.DurationVar(f, &o.cfg.SchemaWait, "schema-wait", time.Minute, "how long a record on a standby waits for the link to copy its schema")
 	f.BoolVarP(&o.cfg.UntilEnd, "until-end", "e", false, "exit once the table has the records that were committed at the start")
 	o.setup.register(f)
-	o.RegistryFlag(cmd)
+	o.schemas.AddFlag(cmd, &o.connection)
 }
 
 func writeCommand(shared *options) *cobra.Command {
@@ -91,7 +91,7 @@ func (o *writeOptions) run(cmd *cobra.Command, name string, write func(reading, 
 		return err
 	}
 	defer cfg.Catalog.Close()
-	cluster, reading, done, err := o.Connect(cmd)
+	cluster, reading, done, err := o.connect(cmd)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func (o *writeOptions) write(reading, committing context.Context, cmd *cobra.Com
 		Table string `json:"table"`
 		table.Progress
 	}{cfg.Table.String(), progress}
-	return o.Print(result, func() { fmt.Fprintf(cmd.OutOrStdout(), "wrote %s to %s\n", counted(progress.Rows, "row"), cfg.Table) })
+	return o.session.Print(result, func() { fmt.Fprintf(cmd.OutOrStdout(), "wrote %s to %s\n", counted(progress.Rows, "row"), cfg.Table) })
 }
 
 // outlast returns the context for commits. It ends lastCommitTimeout after reading, or at a second signal.
@@ -163,14 +163,15 @@ func outlast(reading context.Context) (committing context.Context, release func(
 
 // lookup implements table.Config.Schemas.
 func (o *options) lookup(ctx context.Context, id client.SchemaID, fetch source.Fetch) (columns.Registered, error) {
-	result, err := o.Schema(ctx, cli.SchemaQuery{ID: id, Fetched: fetch.At, Broker: fetch.Broker, Resumed: fetch.Resumed})
+	query := records.SchemaQuery{ID: id, Fetched: fetch.At, Broker: fetch.Broker, Resumed: fetch.Resumed}
+	result, err := o.schemas.Schema(ctx, o.session.Cluster, query)
 	found := columns.Registered(result)
 	switch {
-	case err == nil, errors.Is(err, cli.ErrRegistryDenied):
+	case err == nil, errors.Is(err, records.ErrRegistryDenied):
 		return found, err
-	case errors.Is(err, cli.ErrInvalidSchema):
+	case errors.Is(err, records.ErrInvalidSchema):
 		return found, fmt.Errorf("%w: %w", columns.ErrInvalidSchema, err)
-	case o.Registry() == "":
+	case o.schemas.Registry() == "":
 		return found, table.ClusterError(client.SchemasTopic, err)
 	}
 	return found, &table.Outage{Of: "the schema registry", Err: err}

@@ -76,7 +76,7 @@ func (o *writeAllOptions) writeAll(cmd *cobra.Command, args []string) error {
 
 func (o *writeAllOptions) printReports(cmd *cobra.Command, pool *table.Pool) error {
 	reports, _ := pool.Reports()
-	return o.Print(reports, func() {
+	return o.session.Print(reports, func() {
 		for _, r := range reports {
 			if r.Problem == "" || r.Rows > 0 {
 				fmt.Fprintf(cmd.OutOrStdout(), "wrote %s to %s\n", counted(r.Rows, "row"), r.Table)

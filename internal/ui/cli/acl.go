@@ -13,11 +13,12 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func aclCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "acl", Short: "Manage access control lists (ACLs)",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "acl", Short: "Manage access control lists (ACLs)",
 		Long: "Manage the ACLs that authorize client requests. A principal is a user name, Group:NAME, or * for all users. A " +
 			"resource name that ends in * matches by prefix."}, o)
 	cmd.AddCommand(aclList(o), aclChange(o, auth.Allow), aclChange(o, auth.Deny), aclRemove(o), aclMode(o))
@@ -72,10 +73,10 @@ func (r *resources) filters(who auth.Principal) (filters []kmsg.DeleteACLsReques
 	return filters
 }
 
-func aclList(o *options) *cobra.Command {
+func aclList(o *session.Options) *cobra.Command {
 	var of string
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the ACLs", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.ACLs(ctx, of)
 			if err != nil {
 				return err
@@ -84,13 +85,13 @@ func aclList(o *options) *cobra.Command {
 			for _, r := range rows {
 				lines = append(lines, []string{r.Permission, r.Principal, r.Host, r.Operation, r.Resource})
 			}
-			return s.print(rows, func() { s.table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
+			return s.Print(rows, func() { s.Table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
 		})}
 	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs of this principal")
 	return cmd
 }
 
-func aclChange(o *options, permission auth.Permission) *cobra.Command {
+func aclChange(o *session.Options, permission auth.Permission) *cobra.Command {
 	var on resources
 	var host string
 	verb := strings.ToLower(permission.String())
@@ -101,12 +102,12 @@ func aclChange(o *options, permission auth.Permission) *cobra.Command {
 	cmd := &cobra.Command{Use: verb + " PRINCIPAL OPERATION,...", Short: short, Args: cobra.ExactArgs(2),
 		Example: fmt.Sprintf("  chronik acl %s alice read,describe --topic 'orders-*' --group billing\n"+
 			"  chronik acl %[1]s Group:payments write --topic payments", verb),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			acls, err := aclsOf(&on, args, host, permission)
 			if err != nil {
 				return err
 			}
-			s.note(s.PrincipalNote(ctx, acls[0].Principal))
+			s.Note(s.PrincipalNote(ctx, acls[0].Principal))
 			return s.CreateACLs(ctx, acls)
 		})}
 	on.flags(cmd)
@@ -135,10 +136,10 @@ func aclsOf(on *resources, args []string, host string, permission auth.Permissio
 	return acls, nil
 }
 
-func aclRemove(o *options) *cobra.Command {
+func aclRemove(o *session.Options) *cobra.Command {
 	var on resources
 	cmd := &cobra.Command{Use: "remove PRINCIPAL", Short: "Remove all of a principal's ACLs, or those on the given resources", Args: cobra.ExactArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			req := kmsg.NewPtrDeleteACLsRequest()
 			for _, who := range client.StoredPrincipals(args[0]) {
 				req.Filters = append(req.Filters, on.filters(who)...)
@@ -159,19 +160,19 @@ func aclRemove(o *options) *cobra.Command {
 			if removed == 0 {
 				return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", client.Principal(args[0]), args[0])
 			}
-			fmt.Fprintf(s.errs, "%d removed\n", removed)
+			fmt.Fprintf(s.Errs, "%d removed\n", removed)
 			return nil
 		})}
 	on.flags(cmd)
 	return cmd
 }
 
-func aclMode(o *options) *cobra.Command {
+func aclMode(o *session.Options) *cobra.Command {
 	var super []string
 	cmd := &cobra.Command{Use: "mode off|trial|enforce", Short: "Set the authorization mode", Args: cobra.ExactArgs(1),
 		Long: "Set the authorization mode. In trial mode, requests that the ACLs would deny are logged but still " +
 			"allowed. Only a super user can turn on enforcement.",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 			r := kmsg.NewIncrementalAlterConfigsRequestResource()
 			r.ResourceType = kmsg.ConfigResourceTypeBroker
@@ -199,7 +200,7 @@ func aclMode(o *options) *cobra.Command {
 			if err := client.ResponseError(resp.Resources[0].ErrorCode, resp.Resources[0].ErrorMessage); err != nil {
 				return err
 			}
-			s.note(s.ModeNote(ctx, mode))
+			s.Note(s.ModeNote(ctx, mode))
 			return nil
 		})}
 	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, who bypass all ACLs; quote a name that contains commas: '"CN=a,O=b"'`)

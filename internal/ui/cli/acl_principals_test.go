@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func privateFile(t *testing.T, name, text string) string {
@@ -53,7 +54,7 @@ func TestALinkNamesADenialThatMatchesNobody(t *testing.T) {
 	must(t, "", "acl", "mode", "enforce", "--super-users", "ANONYMOUS")
 	must(t, "", "topic", "create", "pay")
 	must(t, "", "apply", "--execute", "-f", privateFile(t, "f", roleDenial))
-	source := privateFile(t, "old.properties", "bootstrap.servers="+os.Getenv(BrokersVariable))
+	source := privateFile(t, "old.properties", "bootstrap.servers="+os.Getenv(session.BrokersVariable))
 	single(t, func(cfg *config.Node) { cfg.LinksDir = filepath.Dir(source) })
 	must(t, "", "acl", "mode", "enforce", "--super-users", "ANONYMOUS")
 	code, out, errs := chronik(t, "", "link", "create", "old", "--topics", "pay", "--acls", "--execute")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // The commands that lead from a node with its first administrator to enforced ACLs.
@@ -22,8 +23,8 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 	admins := file("admins", "# the first\nadmin:open sesame")
 	single(t, func(cfg *config.Node) { cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", admins })
 	as := func(user, password string) {
-		t.Setenv(UserVariable, user)
-		t.Setenv(PasswordVariable, file(user, password))
+		t.Setenv(session.UserVariable, user)
+		t.Setenv(session.PasswordVariable, file(user, password))
 	}
 	as("admin", "wrong")
 	if code, _, errs := chronik(t, "", "topic", "list"); code == 0 || !strings.Contains(errs, `refuses the user "admin"`) {

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/ui/clusterfile"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // applying has the flags of chronik apply.
@@ -34,9 +35,9 @@ const driftText = "the cluster differs from the file"
 var errDrift = errors.New(driftText)
 
 func applyCommand() *cobra.Command {
-	o := &options{}
+	o := &session.Options{}
 	var a applying
-	cmd := connected(&cobra.Command{Use: "apply -f FILE", Short: "Apply topics, policies, configs, users, ACLs and quotas from a YAML file", Args: cobra.NoArgs,
+	cmd := session.AddFlags(&cobra.Command{Use: "apply -f FILE", Short: "Apply topics, policies, configs, users, ACLs and quotas from a YAML file", Args: cobra.NoArgs,
 		Long: "Compare the cluster's topics, policies, configs, users, ACLs and quotas with a YAML file, and apply the " +
 			"differences with --execute. Topics are never deleted. Use chronik export to generate the file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -47,10 +48,10 @@ func applyCommand() *cobra.Command {
 			if err != nil {
 				return unchanged(err)
 			}
-			bar := newProgressBar(cmd.ErrOrStderr())
-			defer bar.close()
+			bar := session.NewProgressBar(cmd.ErrOrStderr())
+			defer bar.Close()
 			cmd.SetErr(bar)
-			s, ctx, done, err := o.open(cmd, true)
+			s, ctx, done, err := o.Open(cmd, true)
 			if err != nil {
 				return err
 			}
@@ -112,7 +113,7 @@ func (a *applying) parse(stdin io.Reader) (*clusterfile.File, error) {
 	}
 	var sources []clusterfile.Source
 	for _, path := range paths {
-		text, err := readInput(path, stdin)
+		text, err := session.ReadInput(path, stdin)
 		if err != nil {
 			return nil, err
 		}
@@ -121,7 +122,7 @@ func (a *applying) parse(stdin io.Reader) (*clusterfile.File, error) {
 		}
 		sources = append(sources, clusterfile.Source{Path: path, Text: text})
 	}
-	fromFile := func(path string) (string, error) { return readPassword(path, nil) }
+	fromFile := func(path string) (string, error) { return session.ReadPassword(path, nil) }
 	return clusterfile.Parse(sources, clusterfile.Secrets{Getenv: os.Getenv, ReadFile: fromFile})
 }
 
@@ -135,8 +136,11 @@ func (a *applying) allowed() (risks []clusterfile.Risk) {
 	return risks
 }
 
-func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File, bar *progressBar) error {
-	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: s.ownName(), PlanReplicas: s.planReplicas, Progress: bar.show}
+func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfile.File, bar *session.ProgressBar) error {
+	planner := func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error) {
+		return planReplicas(ctx, s, topic, replicas)
+	}
+	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: ownName(s), PlanReplicas: planner, Progress: bar.Show}
 	state, err := cluster.Read(ctx, file)
 	if err != nil {
 		return unchanged(err)
@@ -145,20 +149,20 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File, 
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)
 	}
-	if err := s.showPlan(plan); err != nil {
+	if err := showPlan(s, plan); err != nil {
 		return err
 	}
 	count := len(plan.Changes())
 	switch {
 	case count == 0:
-		fmt.Fprintln(s.errs, "the cluster matches the file")
+		fmt.Fprintln(s.Errs, "the cluster matches the file")
 		return nil
 	case a.detailedCode:
 		return errDrift
 	case a.check:
 		return errors.New(driftText)
 	case !a.execute:
-		fmt.Fprintln(s.errs, "nothing was changed: --execute makes these changes")
+		fmt.Fprintln(s.Errs, "nothing was changed: --execute makes these changes")
 		return nil
 	}
 	if err := plan.Refuse(a.allowed()...); err != nil {
@@ -167,16 +171,16 @@ func (a *applying) run(ctx context.Context, s *session, file *clusterfile.File, 
 	if made, err := plan.Execute(ctx, cluster); err != nil {
 		return fmt.Errorf("stopped after %d of %d changes; the next run resumes from there:\n%w", made, count, err)
 	}
-	fmt.Fprintln(s.errs, "all changes were made")
+	fmt.Fprintln(s.Errs, "all changes were made")
 	return nil
 }
 
 // ownName returns the user of this session. It can't know how --certificate-names shortens a name.
-func (s *session) ownName() string {
-	if s.user != "" {
-		return s.user
+func ownName(s *session.Session) string {
+	if s.User != "" {
+		return s.User
 	}
-	if secure := s.dialer.secure; secure != nil && len(secure.Certificates) > 0 {
+	if secure := s.Dialer.Secure; secure != nil && len(secure.Certificates) > 0 {
 		if name, err := certs.Subject(secure.Certificates[0].Leaf.RawSubject); err == nil {
 			return name
 		}
@@ -184,23 +188,23 @@ func (s *session) ownName() string {
 	return auth.Anonymous.Name()
 }
 
-func (s *session) showPlan(plan *clusterfile.Plan) error {
+func showPlan(s *session.Session, plan *clusterfile.Plan) error {
 	for _, text := range plan.Notes {
-		s.note(text)
+		s.Note(text)
 	}
 	for _, text := range plan.Warnings {
-		s.warn(text)
+		s.Warn(text)
 	}
 	changes := plan.Changes()
-	return s.print(changes, func() {
+	return s.Print(changes, func() {
 		for _, c := range changes {
-			fmt.Fprintln(s.out, c)
+			fmt.Fprintln(s.Out, c)
 		}
 	})
 }
 
 // planReplicas returns the moves of chronik reassign plan TOPIC -r REPLICAS, except that pinned replicas stay.
-func (s *session) planReplicas(ctx context.Context, topic string, replicas int) (moves kadm.AlterPartitionAssignmentsReq, err error) {
+func planReplicas(ctx context.Context, s *session.Session, topic string, replicas int) (moves kadm.AlterPartitionAssignmentsReq, err error) {
 	if err := refuseProxyMode(ctx, s.Cluster); err != nil {
 		return nil, err
 	}
@@ -225,11 +229,11 @@ func (s *session) planReplicas(ctx context.Context, topic string, replicas int) 
 		return nil, err
 	}
 
-	pinned, err := s.isPinned(ctx, topic)
+	pinned, err := isPinned(ctx, s, topic)
 	if err != nil {
 		return nil, err
 	}
-	planned, err := s.spreadOverRacks(ctx, parts, nodes, spreadRules{replication: replicas, pinned: pinned})
+	planned, err := spreadOverRacks(ctx, s, parts, nodes, spreadRules{replication: replicas, pinned: pinned})
 	for _, p := range planned.Partitions {
 		moves.Assign(p.Topic, p.Partition, p.Replicas)
 	}
@@ -237,10 +241,10 @@ func (s *session) planReplicas(ctx context.Context, topic string, replicas int) 
 }
 
 func exportCommand() *cobra.Command {
-	o := &options{}
-	return connected(&cobra.Command{Use: "export", Short: "Export topics, policies, configs, users, ACLs and quotas as YAML for chronik apply", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+	o := &session.Options{}
+	return session.AddFlags(&cobra.Command{Use: "export", Short: "Export topics, policies, configs, users, ACLs and quotas as YAML for chronik apply", Args: cobra.NoArgs,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			cluster := &clusterfile.Cluster{Cluster: s.Cluster}
-			return cluster.Export(ctx, s.out, s.output == "json")
+			return cluster.Export(ctx, s.Out, s.Output == "json")
 		})}, o)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // applied runs chronik apply on a text, and checks its exit code and a part of its output.
@@ -28,8 +29,8 @@ func savedSecret(t *testing.T, text string) string {
 }
 
 func logInAs(t *testing.T, user, password string) {
-	t.Setenv(UserVariable, user)
-	t.Setenv(PasswordVariable, savedSecret(t, password))
+	t.Setenv(session.UserVariable, user)
+	t.Setenv(session.PasswordVariable, savedSecret(t, password))
 }
 
 func TestTheManualsFileIsAppliedAndExported(t *testing.T) {

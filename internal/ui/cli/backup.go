@@ -19,24 +19,25 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // remoteVariable gives --remote-url its default, as it does for a server.
 const remoteVariable = "CHRONIK_REMOTE_URL"
 
 func backupCommand() *cobra.Command {
-	o := &options{}
+	o := &session.Options{}
 	cmd := &cobra.Command{Use: "backup", Short: "Create, list, verify and delete online backups"}
 	cmd.AddCommand(backupCreate(o), backupList(o), backupVerify(o), backupDelete(o))
-	return connected(cmd, o)
+	return session.AddFlags(cmd, o)
 }
 
 // executeAndWait sends a command to the cluster, and then polls done until it reports completion or has
 // been failing for twice --timeout. confirm, if it is not nil, runs first, and its error stops the command.
-func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand,
-	confirm func(context.Context, *session) error, done func(context.Context, *session) (bool, error),
+func executeAndWait(o *session.Options, cmd *cobra.Command, what adminapi.BucketCommand,
+	confirm func(context.Context, *session.Session) error, done func(context.Context, *session.Session) (bool, error),
 ) error {
-	s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
+	s, ctx, end, err := o.Open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.ResponseTimeout, 10*time.Second), 15*time.Minute)))
 	if err != nil {
 		return err
 	}
@@ -46,18 +47,18 @@ func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand
 			return err
 		}
 	}
-	limited, cancel := context.WithTimeout(ctx, o.timeout)
+	limited, cancel := context.WithTimeout(ctx, o.ResponseTimeout)
 	err = s.Execute(limited, what)
 	if cancel(); err != nil {
 		return err
 	}
 	for answered, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, time.Second) {
-		limited, cancel := context.WithTimeout(ctx, o.timeout)
+		limited, cancel := context.WithTimeout(ctx, o.ResponseTimeout)
 		over, err := done(limited, s)
 		if cancel(); err == nil {
 			answered = time.Now()
 		}
-		if over || time.Since(answered) > 2*o.timeout {
+		if over || time.Since(answered) > 2*o.ResponseTimeout {
 			return err
 		}
 		if clock.Sleep(ctx, clock.System{}, pause) != nil {
@@ -66,19 +67,19 @@ func (o *options) executeAndWait(cmd *cobra.Command, what adminapi.BucketCommand
 	}
 }
 
-func backupCreate(o *options) *cobra.Command {
+func backupCreate(o *session.Options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{Use: "create NAME", Short: "Back up all topics, groups, configs, users and ACLs to object storage", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := objformat.CheckBackupName(args[0]); err != nil {
 				return err
 			}
-			return o.executeAndWait(cmd, adminapi.BucketCommand{Create: args[0]}, nil, func(ctx context.Context, s *session) (bool, error) {
+			return executeAndWait(o, cmd, adminapi.BucketCommand{Create: args[0]}, nil, func(ctx context.Context, s *session.Session) (bool, error) {
 				if !wait {
-					fmt.Fprintf(s.errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
+					fmt.Fprintf(s.Errs, "backup %s has begun; chronik backup list shows when it is done\n", args[0])
 					return true, nil
 				}
-				s.waits.set("the backup " + args[0] + " to complete")
+				s.Waits.Set("the backup " + args[0] + " to complete")
 				return backupEnded(ctx, s, args[0])
 			})
 		}}
@@ -86,7 +87,7 @@ func backupCreate(o *options) *cobra.Command {
 	return cmd
 }
 
-func backupEnded(ctx context.Context, s *session, name string) (bool, error) {
+func backupEnded(ctx context.Context, s *session.Session, name string) (bool, error) {
 	st, err := s.DescribeBucket(ctx)
 	if err != nil {
 		return false, err
@@ -100,14 +101,14 @@ func backupEnded(ctx context.Context, s *session, name string) (bool, error) {
 		case b.State == objformat.Failed:
 			return true, fmt.Errorf("backup %s has failed: %s", name, b.Note)
 		}
-		s.note(b.Note)
+		s.Note(b.Note)
 		return false, nil
 	}
 	return false, fmt.Errorf("backup %s was deleted", name)
 }
 
-func printBackups(s *session, all []objformat.Backup) error {
-	return s.print(append([]objformat.Backup{}, all...), func() {
+func printBackups(s *session.Session, all []objformat.Backup) error {
+	return s.Print(append([]objformat.Backup{}, all...), func() {
 		var lines [][]string
 		for _, b := range all {
 			size := "-"
@@ -116,12 +117,12 @@ func printBackups(s *session, all []objformat.Backup) error {
 			}
 			lines = append(lines, []string{b.Name, b.Began.Format(time.RFC3339), string(b.State), size, client.OrDash(b.Note)})
 		}
-		s.table("NAME BEGAN STATE SIZE NOTE", lines)
+		s.Table("NAME BEGAN STATE SIZE NOTE", lines)
 	})
 }
 
 // inBucket opens the object storage at address and runs work on it, with a session that is not connected to a cluster.
-func (o *options) inBucket(cmd *cobra.Command, address string, work func(context.Context, *session, objstore.Store) error) error {
+func inBucket(o *session.Options, cmd *cobra.Command, address string, work func(context.Context, *session.Session, objstore.Store) error) error {
 	if address == "" {
 		return errors.New("--remote-url is missing: pass the nodes' object storage URL, or set " + remoteVariable)
 	}
@@ -129,18 +130,18 @@ func (o *options) inBucket(cmd *cobra.Command, address string, work func(context
 	if err != nil {
 		return fmt.Errorf("--remote-url: %w", err)
 	}
-	if err := o.checkOutput(); err != nil {
+	if err := o.CheckOutput(); err != nil {
 		return err
 	}
-	client := &objstore.Client{Store: store, Clock: clock.System{}, Timeout: max(o.timeout, time.Second)}
+	client := &objstore.Client{Store: store, Clock: clock.System{}, Timeout: max(o.ResponseTimeout, time.Second)}
 	defer client.Close()
-	defer announce(cmd.ErrOrStderr(), always("downloads from object storage"))()
-	return work(cmp.Or(cmd.Context(), context.Background()), &session{options: o, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr()}, client)
+	defer session.Announce(cmd.ErrOrStderr(), session.Always("downloads from object storage"))()
+	return work(cmp.Or(cmd.Context(), context.Background()), &session.Session{Options: o, Out: cmd.OutOrStdout(), Errs: cmd.ErrOrStderr()}, client)
 }
 
-func backupList(o *options) *cobra.Command {
+func backupList(o *session.Options) *cobra.Command {
 	var address string
-	ofCluster := o.run(func(ctx context.Context, s *session, _ []string) error {
+	ofCluster := o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 		st, err := s.DescribeBucket(ctx)
 		if err != nil {
 			return err
@@ -149,7 +150,7 @@ func backupList(o *options) *cobra.Command {
 			return errors.New("the backups are unknown: " + st.Unlisted)
 		}
 		for _, p := range client.BucketProblems(st.BucketUsage) {
-			s.note(p)
+			s.Note(p)
 		}
 		return printBackups(s, st.Backups)
 	})
@@ -158,7 +159,7 @@ func backupList(o *options) *cobra.Command {
 			if address == "" {
 				return ofCluster(cmd, args)
 			}
-			return o.inBucket(cmd, address, func(ctx context.Context, s *session, store objstore.Store) error {
+			return inBucket(o, cmd, address, func(ctx context.Context, s *session.Session, store objstore.Store) error {
 				all, err := objformat.DescribeBackups(ctx, store)
 				if err == nil && len(all) == 0 {
 					err = objformat.CheckUsed(ctx, store)
@@ -173,29 +174,29 @@ func backupList(o *options) *cobra.Command {
 	return cmd
 }
 
-func backupDelete(o *options) *cobra.Command {
-	var do consent
+func backupDelete(o *session.Options) *cobra.Command {
+	var do session.Consent
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a backup and the objects that nothing else references", Args: cobra.ExactArgs(1),
-		Long: "Delete a backup and the objects that nothing else references. A backup in progress is cancelled. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			if !s.mayAct(&do) {
-				fmt.Fprintf(s.errs, "backup %s would be deleted\n", args[0])
-				return errNotExecuted
+		Long: "Delete a backup and the objects that nothing else references. A backup in progress is cancelled. " + session.ConsentHelp,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			if !s.MayAct(&do) {
+				fmt.Fprintf(s.Errs, "backup %s would be deleted\n", args[0])
+				return session.ErrNotExecuted
 			}
 			err := s.Execute(ctx, adminapi.BucketCommand{Delete: args[0]})
 			if err == nil {
-				fmt.Fprintf(s.errs, "%s deleted\n", args[0])
+				fmt.Fprintf(s.Errs, "%s deleted\n", args[0])
 			}
 			return err
 		})}
-	do.flag(cmd.Flags())
+	do.Flag(cmd.Flags())
 	return cmd
 }
 
-func topicRestore(o *options) *cobra.Command {
+func topicRestore(o *session.Options) *cobra.Command {
 	var what adminapi.BucketCommand
 	var configs []string
-	var do consent
+	var do session.Consent
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Restore a topic from a backup, or undelete a tiered topic within seven days", Args: cobra.ExactArgs(1),
 		Long: "Restore a topic from a backup, or undelete a tiered topic within seven days. The command first warns if " +
@@ -213,13 +214,13 @@ func topicRestore(o *options) *cobra.Command {
 				what.Configs[name] = *value
 			}
 			name := cmp.Or(what.As, what.Restore)
-			confirm := func(ctx context.Context, s *session) error { return s.mayRestore(ctx, what, &do) }
-			return o.executeAndWait(cmd, what, confirm, func(ctx context.Context, s *session) (bool, error) {
+			confirm := func(ctx context.Context, s *session.Session) error { return mayRestore(ctx, s, what, &do) }
+			return executeAndWait(o, cmd, what, confirm, func(ctx context.Context, s *session.Session) (bool, error) {
 				if !wait {
-					fmt.Fprintf(s.errs, "%s created; each partition serves clients once it has its records\n", name)
+					fmt.Fprintf(s.Errs, "%s created; each partition serves clients once it has its records\n", name)
 					return true, nil
 				}
-				s.waits.set("the partitions of " + name + " to be restored")
+				s.Waits.Set("the partitions of " + name + " to be restored")
 				return topicRestored(ctx, s, name)
 			})
 		}}
@@ -227,37 +228,37 @@ func topicRestore(o *options) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "override a backed-up topic config, as name=value; may be repeated")
 	cmd.Flags().StringVar(&what.As, "as", "", "restore the topic under this name")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all partitions are restored")
-	do.flag(cmd.Flags())
+	do.Flag(cmd.Flags())
 	return cmd
 }
 
 // mayRestore warns if retention will delete restored records, and returns an error if the restore must not
 // begin. A failed preview does not stop it, because even a corrupt backup is worth restoring.
-func (s *session) mayRestore(ctx context.Context, what adminapi.BucketCommand, do *consent) error {
+func mayRestore(ctx context.Context, s *session.Session, what adminapi.BucketCommand, do *session.Consent) error {
 	const advice = "a restore with -c retention.ms=-1 -c retention.bytes=-1 keeps them"
-	limited, cancel := context.WithTimeout(ctx, s.timeout)
+	limited, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	expiring, err := s.PreviewRestore(limited, what)
 	for _, e := range expiring {
-		s.warn(e.String() + "; " + advice)
+		s.Warn(e.String() + "; " + advice)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return errors.New("interrupted: nothing was restored")
-	case do.given && !do.yes:
+	case do.Given && !do.Yes:
 		if err == nil && len(expiring) == 0 {
-			s.note("retention would keep the restored records")
+			s.Note("retention would keep the restored records")
 		}
-		return cmp.Or(err, errNotExecuted)
-	case !do.given && s.typed && len(expiring) > 0:
-		return errNotExecuted
+		return cmp.Or(err, session.ErrNotExecuted)
+	case !do.Given && s.Typed && len(expiring) > 0:
+		return session.ErrNotExecuted
 	case err != nil:
-		s.note("could not check whether retention will delete restored records; " + advice)
+		s.Note("could not check whether retention will delete restored records; " + advice)
 	}
 	return nil
 }
 
-func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
+func topicRestored(ctx context.Context, s *session.Session, name string) (bool, error) {
 	ends, unready := s.Admin.ListEndOffsets(ctx, name)
 	unready = cmp.Or(unready, ends.Error())
 	st, err := s.DescribeTopicInBucket(ctx, name)
@@ -274,11 +275,11 @@ func topicRestored(ctx context.Context, s *session, name string) (bool, error) {
 	case unready == nil && len(st.Losses) > 0:
 		return true, fmt.Errorf("%s is restored only in part: %s", name, lossesOf(name, st))
 	case unready == nil:
-		fmt.Fprintf(s.errs, "%s restored\n", name)
+		fmt.Fprintf(s.Errs, "%s restored\n", name)
 		return true, nil
 	}
 	for _, p := range client.BucketProblems(st) {
-		s.note(p)
+		s.Note(p)
 	}
 	if st.Restoring > 0 {
 		return false, nil

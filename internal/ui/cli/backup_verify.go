@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // verified is the result of backup verify.
@@ -31,10 +32,10 @@ type verified struct {
 // backupCheck is one run of backup verify.
 type backupCheck struct {
 	name    string
-	cluster *session // nil without --repair
+	cluster *session.Session // nil without --repair
 }
 
-func backupVerify(o *options) *cobra.Command {
+func backupVerify(o *session.Options) *cobra.Command {
 	var address string
 	var repair bool
 	cmd := &cobra.Command{Use: "verify NAME", Short: "Download a backup from object storage and verify every byte; needs no cluster", Args: cobra.ExactArgs(1),
@@ -45,17 +46,17 @@ func backupVerify(o *options) *cobra.Command {
 			}
 
 			if repair {
-				s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.timeout, 10*time.Second), 15*time.Minute)))
+				s, ctx, end, err := o.Open(cmd, true, kgo.RequestTimeoutOverhead(min(max(o.ResponseTimeout, 10*time.Second), 15*time.Minute)))
 				if err != nil {
 					return err
 				}
 				defer end()
 
-				s.waits.set("the backup to be verified and repaired")
+				s.Waits.Set("the backup to be verified and repaired")
 				cmd.SetContext(ctx) // The session catches Ctrl-C, which must end the downloads too.
 				check.cluster = s
 			}
-			return o.inBucket(cmd, cmp.Or(address, os.Getenv(remoteVariable)), check.run)
+			return inBucket(o, cmd, cmp.Or(address, os.Getenv(remoteVariable)), check.run)
 		}}
 	cmd.Flags().StringVar(&address, "remote-url", "", "the object storage URL; "+remoteVariable+" sets the default")
 	cmd.Flags().BoolVar(&repair, "repair", false, "have the running cluster upload corrupt or missing objects again, if it still has their records")
@@ -63,7 +64,7 @@ func backupVerify(o *options) *cobra.Command {
 }
 
 // run returns nil if the backup is intact, or has been repaired completely.
-func (c backupCheck) run(ctx context.Context, s *session, store objstore.Store) error {
+func (c backupCheck) run(ctx context.Context, s *session.Session, store objstore.Store) error {
 	m, err := objformat.ManifestOf(ctx, store, c.name)
 	if err != nil {
 		return err
@@ -79,9 +80,9 @@ func (c backupCheck) run(ctx context.Context, s *session, store objstore.Store) 
 		return fmt.Errorf("interrupted after %d repairs, before the whole backup was verified", len(v.Repaired))
 	}
 
-	err = s.print(v, func() {
+	err = s.Print(v, func() {
 		findings := strings.Join(slices.Concat(v.Repaired, v.Faults), "\n")
-		fmt.Fprintf(s.out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, client.Size(v.Bytes), cmp.Or(findings, "no damage found"))
+		fmt.Fprintf(s.Out, "%d topics, %d partitions, %s\n%s\n", v.Topics, v.Partitions, client.Size(v.Bytes), cmp.Or(findings, "no damage found"))
 	})
 	if len(v.Faults) == 0 {
 		return err
@@ -125,7 +126,7 @@ func (c backupCheck) repairer(ctx context.Context, topic string, partition int32
 		return nil
 	}
 	return func(offset int64) error {
-		ctx, cancel := context.WithTimeout(ctx, c.cluster.timeout)
+		ctx, cancel := context.WithTimeout(ctx, c.cluster.ResponseTimeout)
 		defer cancel()
 		return c.cluster.RepairObject(ctx, c.name, adminapi.BackupObject{Topic: topic, Partition: partition, Offset: offset})
 	}

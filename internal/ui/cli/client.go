@@ -11,16 +11,17 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func clientCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "client", Short: "Find the clients behind a load"}, o)
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "client", Short: "Find the clients behind a load"}, o)
 	cmd.AddCommand(clientList(o))
 	return cmd
 }
 
-func clientList(o *options) *cobra.Command {
+func clientList(o *session.Options) *cobra.Command {
 	var q adminapi.ClientQuery
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the clients of the last minute, the busiest first",
 		Long: "List the clients of all nodes with their load in the last minute, including clients that have disconnected. " +
@@ -28,7 +29,7 @@ func clientList(o *options) *cobra.Command {
 			"your own user's clients. If a node does not report its clients, the others are listed, and the exit code is 1.",
 		Example: "  chronik client list\n  chronik client list --sort disk\n  chronik client list --topic orders --by user",
 		Args:    cobra.NoArgs,
-		RunE:    o.run(func(ctx context.Context, s *session, _ []string) error { return s.listClients(ctx, q) }),
+		RunE:    o.Run(func(ctx context.Context, s *session.Session, _ []string) error { return listClients(ctx, s, q) }),
 	}
 
 	flags := cmd.Flags()
@@ -59,7 +60,7 @@ func checkClientQuery(q adminapi.ClientQuery) error {
 	return nil
 }
 
-func (s *session) listClients(ctx context.Context, q adminapi.ClientQuery) error {
+func listClients(ctx context.Context, s *session.Session, q adminapi.ClientQuery) error {
 	if err := checkClientQuery(q); err != nil {
 		return err
 	}
@@ -68,20 +69,20 @@ func (s *session) listClients(ctx context.Context, q adminapi.ClientQuery) error
 	if err != nil {
 		return err
 	}
-	if err := s.print(list, func() { s.printClients(list) }); err != nil {
+	if err := s.Print(list, func() { printClients(s, list) }); err != nil {
 		return err
 	}
 
 	if list.OwnOnly {
-		s.note(client.OwnClientsOnly)
+		s.Note(client.OwnClientsOnly)
 	}
 	if list.Truncated {
-		s.note("there are more clients: raise --limit, or use a filter")
+		s.Note("there are more clients: raise --limit, or use a filter")
 	}
 	return client.MissingClients(list)
 }
 
-func (s *session) printClients(list *adminapi.ClientList) {
+func printClients(s *session.Session, list *adminapi.ClientList) {
 	period := client.Period(list.Seconds)
 	text := func(name string) string { return client.OrDash(client.Escaped(name)) }
 
@@ -99,5 +100,5 @@ func (s *session) printClients(list *adminapi.ClientList) {
 			fmt.Sprint(c.Errors), period.Delay(c.ThrottleMs), text(strings.Join(topics, ",")),
 		})
 	}
-	s.table("USER CLIENT-ID ADDRESS LIBRARY CONNS NEW/S REQ/S IN/S OUT/S DISK/S ERRORS THROTTLE TOPICS", lines)
+	s.Table("USER CLIENT-ID ADDRESS LIBRARY CONNS NEW/S REQ/S IN/S OUT/S DISK/S ERRORS THROTTLE TOPICS", lines)
 }

@@ -12,11 +12,12 @@ import (
 
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func clusterCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "cluster", Short: "Check cluster health, drain and remove nodes, or run a local cluster"}, o)
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "cluster", Short: "Check cluster health, drain and remove nodes, or run a local cluster"}, o)
 	cmd.AddCommand(clusterStatus(o), clusterAudit(o), clusterRestartReady(o), clusterDrain(o), clusterRemove(o),
 		withUnclean(o, clusterElect(o)), clusterBalance(o), clusterExplain(o))
 	cmd.AddCommand(clusterAbandonDisk(o), clusterUpCommand())
@@ -36,27 +37,27 @@ func refuseProxyMode(ctx context.Context, c *client.Cluster) error {
 	return err
 }
 
-func clusterRemove(o *options) *cobra.Command {
-	var do consent
+func clusterRemove(o *session.Options) *cobra.Command {
+	var do session.Consent
 	cmd := &cobra.Command{Use: "remove NODE", Short: "Permanently remove a stopped node", Args: cobra.ExactArgs(1),
 		Long: "Permanently remove a stopped node from the cluster. It must not host any replicas, so drain it " +
 			"first (chronik cluster drain). The cluster rejects the node's data directory afterwards. The node id can be " +
-			"reused with an empty directory. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+			"reused with an empty directory. " + session.ConsentHelp,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			id, err := parseNode(args[0])
 			if err != nil {
 				return err
 			}
-			if !s.mayAct(&do) {
-				return s.showRemove(ctx, id)
+			if !s.MayAct(&do) {
+				return showRemove(ctx, s, id)
 			}
 			if err := s.Remove(ctx, id); err != nil {
 				return err
 			}
-			fmt.Fprintf(s.errs, "node %d was removed from the cluster\n", id)
+			fmt.Fprintf(s.Errs, "node %d was removed from the cluster\n", id)
 			return nil
 		})}
-	do.flag(cmd.Flags())
+	do.Flag(cmd.Flags())
 	return cmd
 }
 
@@ -66,7 +67,7 @@ type removeRow struct {
 	Replicas int   `json:"replicas"`
 }
 
-func (s *session) showRemove(ctx context.Context, id int32) error {
+func showRemove(ctx context.Context, s *session.Session, id int32) error {
 	topics, err := s.Admin.ListTopicsWithInternal(ctx)
 	if err != nil {
 		return err
@@ -77,16 +78,16 @@ func (s *session) showRemove(ctx context.Context, id int32) error {
 			row.Replicas++
 		}
 	})
-	return errors.Join(s.print(row, func() {
-		s.table("NODE REPLICAS", [][]string{{fmt.Sprint(row.Node), fmt.Sprint(row.Replicas)}})
-	}), errNotExecuted)
+	return errors.Join(s.Print(row, func() {
+		s.Table("NODE REPLICAS", [][]string{{fmt.Sprint(row.Node), fmt.Sprint(row.Replicas)}})
+	}), session.ErrNotExecuted)
 }
 
-func clusterElect(o *options) *cobra.Command {
+func clusterElect(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "elect [TOPIC...]", Short: "Run a preferred or unclean leader election",
 		Long: "Transfer each partition's leadership to its preferred leader, which is its first replica. If no topics " +
 			"are given, the election covers all partitions.",
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			var set kadm.TopicsSet
 			if len(names) > 0 {
 				topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
@@ -117,7 +118,7 @@ func clusterElect(o *options) *cobra.Command {
 					}
 				}
 			}
-			fmt.Fprintf(s.errs, "%d leaderships moved\n", moved)
+			fmt.Fprintf(s.Errs, "%d leaderships moved\n", moved)
 			return errors.Join(errs...)
 		})}
 }

@@ -14,25 +14,26 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 var errOpen = errors.New("the audit found security problems or expiring certificates")
 
-func clusterAudit(o *options) *cobra.Command {
+func clusterAudit(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "audit", Short: "Audit the cluster's security settings", Args: cobra.NoArgs,
 		Long: "Report unauthenticated ports, unencrypted listeners, unenforced ACLs, ACLs that match nobody, well-known passwords, expiring " +
 			"certificates and super users, each with a suggested action. Run it as a super user. The exit code is 0 if " +
 			"no problem is found.",
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			r, err := diagnose.RunAudit(ctx, s.Cluster)
 			if err == nil {
-				err = s.auditPasswords(ctx, r)
+				err = auditPasswords(ctx, s, r)
 			}
 			if err != nil {
 				return err
 			}
-			r.Certificates(s.dialer.certificates(), time.Now())
-			if err := s.print(r, func() { s.printFindings(r.Findings) }); err != nil {
+			r.Certificates(s.Dialer.Certificates(), time.Now())
+			if err := s.Print(r, func() { printFindings(s, r.Findings) }); err != nil {
 				return err
 			}
 			if !r.Secure() {
@@ -47,8 +48,8 @@ var knownPasswords = []string{"a long password", "admin-secret", "password", "ch
 
 // auditPasswords tries the well-known passwords for the super users, if this command has authenticated
 // with SASL itself.
-func (s *session) auditPasswords(ctx context.Context, a *diagnose.Audit) error {
-	if s.user == "" && s.token == nil && s.kerberos == nil {
+func auditPasswords(ctx context.Context, s *session.Session, a *diagnose.Audit) error {
+	if s.User == "" && s.Token == nil && s.Kerberos == nil {
 		return nil
 	}
 	users, err := s.Users(ctx)
@@ -60,7 +61,7 @@ func (s *session) auditPasswords(ctx context.Context, a *diagnose.Audit) error {
 			continue
 		}
 		for _, password := range append([]string{u.User}, knownPasswords...) {
-			if s.opens(ctx, u.User, password) {
+			if opens(ctx, s, u.User, password) {
 				a.Bad("chronik user create "+u.User, "the super user %s has a well-known password", u.User)
 				break
 			}
@@ -70,8 +71,8 @@ func (s *session) auditPasswords(ctx context.Context, a *diagnose.Audit) error {
 }
 
 // opens reports whether SCRAM authentication succeeds with the given user and password.
-func (s *session) opens(ctx context.Context, user, password string) bool {
-	cl, err := kgo.NewClient(kgo.Dialer(s.dialer.dial), kgo.SeedBrokers(config.SplitList(s.brokers)...),
+func opens(ctx context.Context, s *session.Session, user, password string) bool {
+	cl, err := kgo.NewClient(kgo.Dialer(s.Dialer.Dial), kgo.SeedBrokers(config.SplitList(s.Brokers)...),
 		kgo.ClientID(adminapi.CommandLineClient), kgo.RequestRetries(0),
 		kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism(), scram.Auth{User: user, Pass: password}.AsSha256Mechanism()))
 	if err != nil {

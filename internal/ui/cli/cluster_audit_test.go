@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // The audit lists the open ports of a new node, and finds no fault in one that was closed by the
@@ -45,8 +46,8 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 		}
 		admins := file("admins", "admin:u7Gk2nQw")
 		t.Setenv("CHRONIK_CLIENT_CERTS_DIR", dir+"/ca")
-		t.Setenv(UserVariable, "admin")
-		t.Setenv(PasswordVariable, file("password", "u7Gk2nQw"))
+		t.Setenv(session.UserVariable, "admin")
+		t.Setenv(session.PasswordVariable, file("password", "u7Gk2nQw"))
 		single(t, func(cfg *config.Node) {
 			cfg.KafkaAddr, cfg.RaftAddr, cfg.CertsDir, cfg.BootstrapUserFile = "sasl_ssl://127.0.0.1:0",
 				fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)), dir+"/certs", admins

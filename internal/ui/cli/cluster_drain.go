@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // lookAgain is the polling interval of commands that wait for the cluster.
@@ -40,7 +41,7 @@ func pause(ctx context.Context) error {
 	}
 }
 
-func clusterDrain(o *options) *cobra.Command {
+func clusterDrain(o *session.Options) *cobra.Command {
 	var cancel, wait bool
 	cmd := &cobra.Command{Use: "drain NODE", Short: "Move all leaders and replicas off a node, so that it can be removed", Args: cobra.ExactArgs(1),
 		Long: "Transfer a node's leaderships and reassign its replicas to other nodes. No new replicas or leaders are " +
@@ -51,7 +52,7 @@ func clusterDrain(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, ctx, done, err := o.open(cmd, wait)
+			s, ctx, done, err := o.Open(cmd, wait)
 			if err != nil {
 				return err
 			}
@@ -60,7 +61,7 @@ func clusterDrain(o *options) *cobra.Command {
 				if err := s.Configure(ctx, fmt.Sprint(id), config.Drain, nil); err != nil {
 					return err
 				}
-				fmt.Fprintf(s.errs, "node %d takes part again; partitions come back to it by themselves, unless balancing is paused\n", id)
+				fmt.Fprintf(s.Errs, "node %d takes part again; partitions come back to it by themselves, unless balancing is paused\n", id)
 				return nil
 			}
 			yes := "true"
@@ -68,10 +69,10 @@ func clusterDrain(o *options) *cobra.Command {
 				return err
 			}
 			if !wait {
-				fmt.Fprintf(s.errs, "node %d is being emptied: chronik cluster status shows how far that is\n", id)
+				fmt.Fprintf(s.Errs, "node %d is being emptied: chronik cluster status shows how far that is\n", id)
 				return nil
 			}
-			return s.awaitEmpty(ctx, id, connectionFlags(cmd))
+			return awaitEmpty(ctx, s, id, connectionFlags(cmd))
 		}}
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the drain and return the node to service")
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until the node is drained, showing progress")
@@ -83,7 +84,7 @@ func clusterDrain(o *options) *cobra.Command {
 const stillLooks = 3
 
 // awaitEmpty waits until a node is drained, and prints the progress. flags are added to the commands that it suggests.
-func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) error {
+func awaitEmpty(ctx context.Context, s *session.Session, id int32, flags []string) error {
 	if err := refuseProxyMode(ctx, s.Cluster); err != nil {
 		return fmt.Errorf("node %d is draining, and may still hold replicas: %w", id, err)
 	}
@@ -108,12 +109,12 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 		}
 		say := fmt.Sprintf("%d replicas left on node %d", left, id)
 		if left == 0 && denied {
-			fmt.Fprintf(s.errs, "node %d is empty of the topics that you may describe. Its disk and its vote on the metadata were not checked, "+
+			fmt.Fprintf(s.Errs, "node %d is empty of the topics that you may describe. Its disk and its vote on the metadata were not checked, "+
 				"because you may not describe the cluster. chronik cluster remove %[1]d refuses while it holds partitions\n", id)
 			return nil
 		}
 		if left == 0 {
-			if err := s.awaitVote(ctx, id, flags); !errors.Is(err, errHolds) {
+			if err := awaitVote(ctx, s, id, flags); !errors.Is(err, errHolds) {
 				return err
 			}
 			say = fmt.Sprintf("node %d keeps replicas until cancelled or retargeted reassignments have finished: see "+
@@ -121,14 +122,14 @@ func (s *session) awaitEmpty(ctx context.Context, id int32, flags []string) erro
 		}
 		if say != said {
 			said, still, wasStuck = say, 0, false
-			fmt.Fprintln(s.errs, say)
+			fmt.Fprintln(s.Errs, say)
 		} else if still++; still%stillLooks == 0 && !denied {
 			why, stuck := holdUp(ctx, s, id, flags)
 			if stuck && wasStuck { // a single stuck result may be caused by a restart
 				return fmt.Errorf("node %d can't be drained: %s", id, why)
 			}
 			if why != reason && !stuck {
-				fmt.Fprintln(s.errs, "waiting: "+why)
+				fmt.Fprintln(s.Errs, "waiting: "+why)
 			}
 			reason, wasStuck = why, stuck
 		}
@@ -147,7 +148,7 @@ var errHolds = errors.New("its disk still holds replicas")
 
 // awaitVote confirms that a node is drained, and waits until the metadata quorum no longer needs it. Two
 // consecutive checks must pass, because the voter list does not show a membership change in progress.
-func (s *session) awaitVote(ctx context.Context, id int32, flags []string) error {
+func awaitVote(ctx context.Context, s *session.Session, id int32, flags []string) error {
 	for look, good := 1, false; ; look++ {
 		o, err := diagnose.ReadOverview(ctx, s.Cluster)
 		if err == nil && o.Partial {
@@ -164,15 +165,15 @@ func (s *session) awaitVote(ctx context.Context, id int32, flags []string) error
 		switch {
 		case !needed && good:
 			for _, f := range o.RackDependencies() {
-				fmt.Fprintf(s.errs, "note: %s\n  %s\n", f.What, f.WithFlags(flags).Do)
+				fmt.Fprintf(s.Errs, "note: %s\n  %s\n", f.What, f.WithFlags(flags).Do)
 			}
-			fmt.Fprintf(s.errs, "node %d is empty: stop it, and run: chronik cluster remove %d --execute\n", id, id)
+			fmt.Fprintf(s.Errs, "node %d is empty: stop it, and run: chronik cluster remove %d --execute\n", id, id)
 			return nil
 		case needed && look >= voteLooks:
 			return fmt.Errorf("node %d is empty, but the metadata quorum has no majority without it: start the other "+
 				"nodes or add one, and run the command again", id)
 		case needed && look == 1:
-			fmt.Fprintf(s.errs, "waiting for another node to replace node %d in the metadata quorum\n", id)
+			fmt.Fprintf(s.Errs, "waiting for another node to replace node %d in the metadata quorum\n", id)
 		}
 		good = !needed
 		if err := pause(ctx); err != nil {
@@ -182,8 +183,8 @@ func (s *session) awaitVote(ctx context.Context, id int32, flags []string) error
 }
 
 // holdUp describes what the drain of a node is waiting for. stuck means that waiting does not help.
-func holdUp(ctx context.Context, s *session, id int32, flags []string) (why string, stuck bool) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+func holdUp(ctx context.Context, s *session.Session, id int32, flags []string) (why string, stuck bool) {
+	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	o, err := diagnose.ReadOverview(ctx, s.Cluster)
 	if err != nil {
@@ -206,7 +207,7 @@ func holdUp(ctx context.Context, s *session, id int32, flags []string) (why stri
 	return cmp.Or(strings.Join(lines, "\n"), "the next reassignments have not started yet"), stuck
 }
 
-func clusterRestartReady(o *options) *cobra.Command {
+func clusterRestartReady(o *session.Options) *cobra.Command {
 	var wait bool
 	var rack string
 	cmd := &cobra.Command{Use: "restart-ready [NODE]",
@@ -230,13 +231,13 @@ func clusterRestartReady(o *options) *cobra.Command {
 				}
 				node = id
 			}
-			s, ctx, done, err := o.open(cmd, wait)
+			s, ctx, done, err := o.Open(cmd, wait)
 			if err != nil {
 				return err
 			}
 			defer done()
 
-			return s.restartReady(ctx, wait, func(view *diagnose.Overview) (string, []string, error) {
+			return restartReady(ctx, s, wait, func(view *diagnose.Overview) (string, []string, error) {
 				if wholeRack {
 					return view.RackStoppable(rack)
 				}
@@ -252,7 +253,7 @@ func clusterRestartReady(o *options) *cobra.Command {
 type stopCheck func(*diagnose.Overview) (reason string, remarks []string, err error)
 
 // restartReady checks twice, because a node that has just restarted may briefly appear to be in sync.
-func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) error {
+func restartReady(ctx context.Context, s *session.Session, wait bool, check stopCheck) error {
 	said := ""
 	for good := 0; good < 2; {
 		view, err := diagnose.ReadOverview(ctx, s.Cluster)
@@ -267,7 +268,7 @@ func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) 
 		case reason == "":
 			if good++; good == 2 {
 				for _, r := range remarks {
-					fmt.Fprintln(s.errs, "note: "+r)
+					fmt.Fprintln(s.Errs, "note: "+r)
 				}
 				return nil
 			}
@@ -276,7 +277,7 @@ func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) 
 		default:
 			good = 0
 			if reason != said {
-				fmt.Fprintln(s.errs, "waiting: "+reason)
+				fmt.Fprintln(s.Errs, "waiting: "+reason)
 			}
 			said = reason
 		}
@@ -287,27 +288,27 @@ func (s *session) restartReady(ctx context.Context, wait bool, check stopCheck) 
 	return nil
 }
 
-func clusterBalance(o *options) *cobra.Command {
+func clusterBalance(o *session.Options) *cobra.Command {
 	var stop, resume, postponed bool
 	cmd := &cobra.Command{Use: "balance", Short: "Show, pause or resume automatic partition balancing", Args: cobra.NoArgs,
 		Long: "Show the reassignments that the balancer plans next, and why. An uneven load must last for " +
 			"auto.partition.balance.delay.ms before data are copied for it; --postponed lists the reassignments that " +
 			"wait. --pause stops balancing for the whole cluster; reassignments in progress still finish, and drains " +
 			"continue.",
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			if stop || resume {
 				value := fmt.Sprint(!stop)
 				if err := s.Configure(ctx, "", config.PartitionBalance, &value); err != nil {
 					return err
 				}
-				fmt.Fprintln(s.errs, map[bool]string{true: "partitions stay where they are", false: "partitions move by themselves"}[stop])
+				fmt.Fprintln(s.Errs, map[bool]string{true: "partitions stay where they are", false: "partitions move by themselves"}[stop])
 				return nil
 			}
 			view, err := diagnose.ReadOverview(ctx, s.Cluster)
 			if err != nil {
 				return err
 			}
-			return s.printPlan(view, postponed)
+			return printPlan(s, view, postponed)
 		})}
 	cmd.Flags().BoolVar(&stop, "pause", false, "pause automatic balancing")
 	cmd.Flags().BoolVar(&resume, "resume", false, "resume automatic balancing")
@@ -317,7 +318,7 @@ func clusterBalance(o *options) *cobra.Command {
 }
 
 // printPlan lists the next moves, or the postponed ones, and sums up both.
-func (s *session) printPlan(view *diagnose.Overview, postponed bool) error {
+func printPlan(s *session.Session, view *diagnose.Overview, postponed bool) error {
 	rows, bytes, stuck := view.Plan()
 	forecast := view.Forecast(bytes, client.Size)
 	listed := rows
@@ -325,39 +326,39 @@ func (s *session) printPlan(view *diagnose.Overview, postponed bool) error {
 		listed = forecast.Postponed
 	}
 
-	err := s.print(listed, func() {
+	err := s.Print(listed, func() {
 		var lines [][]string
 		for _, r := range listed {
 			lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.From), client.List(r.To), client.Size(r.Bytes), r.Why})
 		}
-		s.table("TOPIC PARTITION FROM TO SIZE WHY", lines)
+		s.Table("TOPIC PARTITION FROM TO SIZE WHY", lines)
 		if view.Paused {
-			fmt.Fprintln(s.errs, "this waits for: chronik cluster balance --resume")
+			fmt.Fprintln(s.Errs, "this waits for: chronik cluster balance --resume")
 		}
 		if !postponed {
-			fmt.Fprintf(s.errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
+			fmt.Fprintf(s.Errs, "%d moves, %s to copy; %d under way\n", len(rows), client.Size(bytes), len(view.Moving))
 		}
 		for _, text := range stuck {
-			fmt.Fprintln(s.errs, "stuck: "+text)
+			fmt.Fprintln(s.Errs, "stuck: "+text)
 		}
 	})
 
 	// These lines go to standard error beside JSON too, where an empty list would suggest that nothing is left to do.
 	for _, text := range forecast.Notes {
-		fmt.Fprintln(s.errs, text)
+		fmt.Fprintln(s.Errs, text)
 	}
 	switch {
 	case len(forecast.Postponed) > 0 && postponed:
-		fmt.Fprintf(s.errs, "to start now, set the broker config %s to 0 until the moves have ended\n", config.PartitionBalanceDelay)
+		fmt.Fprintf(s.Errs, "to start now, set the broker config %s to 0 until the moves have ended\n", config.PartitionBalanceDelay)
 	case len(forecast.Postponed) > 0:
-		fmt.Fprintln(s.errs, "chronik cluster balance --postponed lists what waits")
+		fmt.Fprintln(s.Errs, "chronik cluster balance --postponed lists what waits")
 	}
 	return err
 }
 
-func clusterExplain(o *options) *cobra.Command {
+func clusterExplain(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "explain TOPIC PARTITION", Short: "Explain a partition's replica placement", Args: cobra.ExactArgs(2),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			index, err := strconv.ParseInt(args[1], 10, 32)
 			if err != nil {
 				return fmt.Errorf("%q is not a partition: give its number", args[1])
@@ -368,12 +369,12 @@ func clusterExplain(o *options) *cobra.Command {
 			}
 			lines := placement.Explain(view.PlanningState(), args[0], int32(index))
 			if lines == nil {
-				s.noteMissingTopics(ctx, args[0])
+				s.NoteMissingTopics(ctx, args[0])
 				return fmt.Errorf("there is no partition %s", client.PartitionName(args[0], int32(index)))
 			}
-			return s.print(lines, func() {
+			return s.Print(lines, func() {
 				for _, l := range lines {
-					fmt.Fprintln(s.out, l)
+					fmt.Fprintln(s.Out, l)
 				}
 			})
 		})}

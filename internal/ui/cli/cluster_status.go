@@ -9,15 +9,16 @@ import (
 
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 var errUnhealthy = errors.New("the cluster has faults")
 
-func clusterStatus(o *options) *cobra.Command {
+func clusterStatus(o *session.Options) *cobra.Command {
 	var cmd *cobra.Command
 	cmd = &cobra.Command{Use: "status", Short: "Show cluster health: nodes, problems and suggested actions", Args: cobra.NoArgs,
 		Long: "Show cluster health: nodes, problems and suggested actions. The exit code is 0 if there is no problem.",
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			view, err := diagnose.Status(ctx, s.Cluster)
 			if err != nil {
 				return err
@@ -26,7 +27,7 @@ func clusterStatus(o *options) *cobra.Command {
 			for i, f := range r.Findings {
 				r.Findings[i] = f.WithFlags(connectionFlags(cmd))
 			}
-			if err := s.print(r, func() { s.printStatus(r) }); err != nil {
+			if err := s.Print(r, func() { printStatus(s, r) }); err != nil {
 				return err
 			}
 			if !r.Healthy {
@@ -54,7 +55,7 @@ func connectionFlags(cmd *cobra.Command) (flags []string) {
 	return flags
 }
 
-func (s *session) printStatus(r *diagnose.Report) {
+func printStatus(s *session.Session, r *diagnose.Report) {
 	var lines [][]string
 	for _, n := range r.Nodes {
 		votes := "-"
@@ -64,26 +65,26 @@ func (s *session) printStatus(r *diagnose.Report) {
 		lines = append(lines, []string{fmt.Sprint(n.ID), n.State(), client.OrDash(n.Version), client.OrDash(n.Rack), votes,
 			fmt.Sprint(n.Leads), fmt.Sprint(n.Replicas), n.Disk(), n.Address})
 	}
-	s.table("NODE STATE VERSION RACK VOTES LEADS REPLICAS DISK ADDRESS", lines)
-	fmt.Fprintf(s.out, "\n%d partitions: %d without a leader, %d lack a replica, %d moving\n", r.Partitions, r.Leaderless, r.UnderReplicated, r.Moving)
+	s.Table("NODE STATE VERSION RACK VOTES LEADS REPLICAS DISK ADDRESS", lines)
+	fmt.Fprintf(s.Out, "\n%d partitions: %d without a leader, %d lack a replica, %d moving\n", r.Partitions, r.Leaderless, r.UnderReplicated, r.Moving)
 	if r.Bucket != nil {
-		fmt.Fprintln(s.out, r.Bucket.Summary())
+		fmt.Fprintln(s.Out, r.Bucket.Summary())
 	}
 	for _, l := range r.Links {
-		fmt.Fprintln(s.out, l.Summary())
+		fmt.Fprintln(s.Out, l.Summary())
 	}
-	s.printFindings(r.Findings)
+	printFindings(s, r.Findings)
 }
 
-func (s *session) printFindings(findings []diagnose.Finding) {
+func printFindings(s *session.Session, findings []diagnose.Finding) {
 	for _, f := range findings {
 		mark := "note: "
 		if f.Bad {
 			mark = "FAULT: "
 		}
-		fmt.Fprintf(s.out, "\n%s%s\n", mark, f.What)
+		fmt.Fprintf(s.Out, "\n%s%s\n", mark, f.What)
 		if f.Do != "" {
-			fmt.Fprintf(s.out, "  %s\n", f.Do)
+			fmt.Fprintf(s.Out, "  %s\n", f.Do)
 		}
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // withUnclean adds --unclean and its flags to `cluster elect`.
-func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
+func withUnclean(o *session.Options, cmd *cobra.Command) *cobra.Command {
 	var unclean bool
 	var order adminapi.UncleanOrder
 	var partitions []int32
@@ -42,9 +43,9 @@ func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
 		case len(partitions) > 0 && len(topics) != 1:
 			return errors.New("--partition needs exactly one topic")
 		case !f.Changed("timeout"):
-			o.timeout *= 2 // the cluster first waits for ordinary elections
+			o.ResponseTimeout *= 2 // the cluster first waits for ordinary elections
 		}
-		return o.run(func(ctx context.Context, s *session, _ []string) error {
+		return o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			answer, err := electUnclean(ctx, s, topics, partitions, order)
 			if err != nil {
 				return err
@@ -55,10 +56,10 @@ func withUnclean(o *options, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-func electUnclean(ctx context.Context, s *session, topics []string, partitions []int32,
+func electUnclean(ctx context.Context, s *session.Session, topics []string, partitions []int32,
 	order adminapi.UncleanOrder) (answer adminapi.UncleanAnswer, err error) {
 	req := kmsg.NewPtrElectLeadersRequest()
-	req.ElectionType, req.TimeoutMillis = 1, int32(min(s.timeout.Milliseconds(), math.MaxInt32))
+	req.ElectionType, req.TimeoutMillis = 1, int32(min(s.ResponseTimeout.Milliseconds(), math.MaxInt32))
 	req.UnknownTags.Set(adminapi.UncleanTag, []byte{order.Byte()})
 	if len(topics) > 0 {
 		all, err := s.Admin.ListTopicsWithInternal(ctx, topics...)
@@ -111,7 +112,7 @@ func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRe
 	return answer, err
 }
 
-func showUnclean(s *session, answer adminapi.UncleanAnswer, execute bool) (err error) {
+func showUnclean(s *session.Session, answer adminapi.UncleanAnswer, execute bool) (err error) {
 	var rows [][]string
 	for _, e := range answer.Partitions {
 		result := fmt.Sprintf("keeps at least the records below offset %d", e.End)
@@ -139,14 +140,14 @@ func showUnclean(s *session, answer adminapi.UncleanAnswer, execute bool) (err e
 	case answer.Error != "":
 		err = errors.New(answer.Error)
 	case len(rows) == 0:
-		fmt.Fprintln(s.errs, "nothing to do: the partitions have leaders")
+		fmt.Fprintln(s.Errs, "nothing to do: the partitions have leaders")
 	case !execute:
-		s.note("records that exist only on the replicas under GIVES-UP are permanently lost, even if their nodes return")
-		err = errors.Join(err, errNotExecuted)
+		s.Note("records that exist only on the replicas under GIVES-UP are permanently lost, even if their nodes return")
+		err = errors.Join(err, session.ErrNotExecuted)
 	}
-	return errors.Join(s.print(append([]adminapi.UncleanElection{}, answer.Partitions...), func() {
+	return errors.Join(s.Print(append([]adminapi.UncleanElection{}, answer.Partitions...), func() {
 		if len(rows) > 0 {
-			s.table("TOPIC PARTITION NODE GIVES-UP RESULT", rows)
+			s.Table("TOPIC PARTITION NODE GIVES-UP RESULT", rows)
 		}
 	}), err)
 }

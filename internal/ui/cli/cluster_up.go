@@ -26,6 +26,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/daemon"
 	"github.com/chronik-go/chronik/internal/ui/procattr"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func clusterUpCommand() *cobra.Command {
@@ -119,7 +120,7 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 		}
 		wg.Go(func() { c.keep(ctx) })
 	}
-	quiet := announce(errs, always("the nodes to become ready; their logs are in "+o.dir))
+	quiet := session.Announce(errs, session.Always("the nodes to become ready; their logs are in "+o.dir))
 	err = awaitReady(ctx, o)
 	quiet()
 	if err == nil {

@@ -1,36 +1,38 @@
 package cli
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
 
-// TopicCommands is the first help group. A command from another package joins it by setting its GroupID.
-const TopicCommands = "Topic and Client Commands"
+	"github.com/chronik-go/chronik/internal/ui/records"
+	"github.com/chronik-go/chronik/internal/ui/session"
+)
 
 // addCommands registers the top-level commands, each in its help group.
 func addCommands(root *cobra.Command) {
-	addGroup(root, TopicCommands,
-		completing(topicCommand()),
-		completing(produceCommand()),
-		completing(consumeCommand()),
-		completing(groupCommand()),
-		completing(clientCommand()),
-		completing(txnCommand()),
-		completing(schemaCommand()),
+	addGroup(root, session.TopicCommands,
+		session.AddCompletion(topicCommand()),
+		session.AddCompletion(records.ProduceCommand()),
+		session.AddCompletion(records.ConsumeCommand()),
+		session.AddCompletion(groupCommand()),
+		session.AddCompletion(clientCommand()),
+		session.AddCompletion(txnCommand()),
+		session.AddCompletion(records.SchemaCommand()),
 	)
 	addGroup(root, "Cluster Commands",
 		serverCommand(),
-		completing(clusterCommand()),
+		session.AddCompletion(clusterCommand()),
 		readyCommand(),
-		completing(configCommand()),
-		completing(reassignCommand()),
+		session.AddCompletion(configCommand()),
+		session.AddCompletion(reassignCommand()),
 		applyCommand(),
 		exportCommand(),
 		debugCommand(),
 	)
 	addGroup(root, "Security Commands",
 		certCommand(),
-		completing(userCommand()),
-		completing(aclCommand()),
-		completing(quotaCommand()),
+		session.AddCompletion(userCommand()),
+		session.AddCompletion(aclCommand()),
+		session.AddCompletion(quotaCommand()),
 		policyCommand(),
 		loginCommand(),
 		logoutCommand(),
@@ -38,8 +40,8 @@ func addCommands(root *cobra.Command) {
 		tokenCommand(),
 	)
 	addGroup(root, "Migration and Disaster Recovery Commands",
-		completing(linkCommand()),
-		completing(backupCommand()),
+		session.AddCompletion(linkCommand()),
+		session.AddCompletion(backupCommand()),
 		recoverCommand(),
 		logCommand(),
 	)

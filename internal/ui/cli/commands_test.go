@@ -23,6 +23,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/console"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // single starts a node in this process, and sets its address for the commands. It returns the
@@ -80,7 +81,7 @@ func reach(t *testing.T, brokers string) {
 	if _, ok := found.Load(t); ok {
 		found.Store(t, brokers)
 	} else {
-		t.Setenv(BrokersVariable, brokers)
+		t.Setenv(session.BrokersVariable, brokers)
 	}
 }
 
@@ -89,7 +90,7 @@ func brokersOf(t *testing.T) string {
 	if brokers, ok := found.Load(t); ok {
 		return brokers.(string)
 	}
-	return os.Getenv(BrokersVariable)
+	return os.Getenv(session.BrokersVariable)
 }
 
 // takesBrokers says for each top-level command whether it has the flags of a connection, such as --brokers.
@@ -228,7 +229,7 @@ func TestUntilEndEndsWithoutALastRecord(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "c", "-p", "2", "-c", "cleanup.policy=compact", "-c", "segment.ms=1", "-c", "delete.retention.ms=0",
 		"-c", "min.cleanable.dirty.ratio=0.01")
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -378,7 +379,7 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 	must(t, "", "topic", "create", "g", "-p", "2")
 	must(t, "a\nb\nc\n", "produce", "g", "-p", "0")
 	must(t, "d\ne\n", "produce", "g", "-p", "1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("g"),
+	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("g"),
 		kgo.ClientID("reader"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.DisableAutoCommit())
 	if err != nil {
 		t.Fatal(err)

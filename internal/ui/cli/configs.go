@@ -13,35 +13,36 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func configCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "config", Short: "Show and alter dynamic broker and group configs",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "config", Short: "Show and alter dynamic broker and group configs",
 		Long: "Show and alter broker and group configs at runtime. Config names are the same as in Kafka. " + client.OwnersHelp +
 			" For topics, use chronik topic describe and chronik topic alter."}, o)
 	cmd.AddCommand(configShow(o), configAlter(o))
 	return cmd
 }
 
-func configShow(o *options) *cobra.Command {
+func configShow(o *session.Options) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{Use: "show WHAT [NAME...]", Short: "Show broker or group configs", Args: cobra.MinimumNArgs(1),
 		Long:    "Show a broker's or group's configs and their sources: all that are set, or only the named ones. " + client.OwnersHelp,
 		Example: "  chronik config show broker:1\n  chronik config show broker:1 log.retention.ms\n  chronik config show group:readers --all",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			of, err := s.Owner(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if of.Table == config.Groups {
-				s.noteSimilar(ctx, groupKind, of.Name)
+				s.NoteSimilar(ctx, session.GroupKind, of.Name)
 			}
 			rows, err := s.Configs(ctx, of, args[1:], all)
 			if err != nil {
 				return err
 			}
-			return s.print(rows, func() {
+			return s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					value := "(none)"
@@ -50,33 +51,33 @@ func configShow(o *options) *cobra.Command {
 					}
 					lines = append(lines, []string{r.Name, value, r.Source})
 				}
-				s.table("CONFIG VALUE SOURCE", lines)
+				s.Table("CONFIG VALUE SOURCE", lines)
 			})
 		})}
 	cmd.Flags().BoolVar(&all, "all", false, "also show configs that have their default value")
 	return cmd
 }
 
-func configAlter(o *options) *cobra.Command {
+func configAlter(o *session.Options) *cobra.Command {
 	var e edits
 	cmd := &cobra.Command{Use: "alter WHAT --set NAME=VALUE", Short: "Alter per-broker, cluster-wide or group configs", Args: cobra.ExactArgs(1),
 		Long: "Alter per-broker, cluster-wide or group configs. Changes take effect immediately, without a restart. " + client.OwnersHelp +
 			" Some changes lose data, such as lowering retention, keeping fewer backups, or removing a group's delivery delay. " + alterHelp,
 		Example: "  chronik config alter brokers --set log.retention.ms=3d\n  chronik config alter broker:1 --unset " +
 			"log.retention.ms\n  chronik config alter group:readers --set consumer.session.timeout.ms=60s",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			of, err := s.Owner(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if of.Table == config.Groups {
-				s.noteSimilar(ctx, groupKind, of.Name)
+				s.NoteSimilar(ctx, session.GroupKind, of.Name)
 			}
 			changes, err := e.list(s, of.Table)
 			if err != nil {
 				return err
 			}
-			err = s.mayAlter(ctx, &e, func(ctx context.Context) ([]client.Alteration, error) {
+			err = mayAlter(ctx, s, &e, func(ctx context.Context) ([]client.Alteration, error) {
 				return s.OwnerAlterations(ctx, of, changes)
 			})
 			if err != nil {
@@ -88,9 +89,9 @@ func configAlter(o *options) *cobra.Command {
 			s.NoteInert(of.Table, changes)
 			s.NoteUnkept(ctx, of.Name, changes)
 			if e.dry {
-				fmt.Fprintf(s.errs, "%s could be altered\n", of)
+				fmt.Fprintf(s.Errs, "%s could be altered\n", of)
 			} else {
-				fmt.Fprintf(s.errs, "%s altered\n", of)
+				fmt.Fprintf(s.Errs, "%s altered\n", of)
 			}
 			return nil
 		})}
@@ -102,7 +103,7 @@ func configAlter(o *options) *cobra.Command {
 type edits struct {
 	set, unset, add, remove []string
 	dry                     bool
-	do                      consent
+	do                      session.Consent
 }
 
 func (e *edits) flags(f *pflag.FlagSet) {
@@ -111,11 +112,11 @@ func (e *edits) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&e.add, "append", nil, "add values to a list, name=value; may be repeated")
 	f.StringArrayVar(&e.remove, "subtract", nil, "remove values from a list, name=value; may be repeated")
 	f.BoolVar(&e.dry, "dry-run", false, "validate the request without applying it")
-	e.do.flag(f)
+	e.do.Flag(f)
 }
 
 // list returns the changes that the flags ask for.
-func (e *edits) list(s *session, table *config.Table) (changes []kadm.AlterConfig, err error) {
+func (e *edits) list(s *session.Session, table *config.Table) (changes []kadm.AlterConfig, err error) {
 	for _, group := range []struct {
 		args []string
 		op   kadm.IncrementalOp

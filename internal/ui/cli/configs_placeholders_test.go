@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // fromProvider gives a node one broker config, whose value comes from an environment variable through a placeholder.
@@ -36,7 +37,7 @@ func TestAMirrorKeepsWhatItsSourceKeeps(t *testing.T) {
 	bothWays(t, "log.retention.ms", "-1", func(t *testing.T, edit func(*config.Node)) {
 		single(t, edit)
 		must(t, "", "topic", "create", "ledger", "-p", "1")
-		source := privateFile(t, "old.properties", "bootstrap.servers="+os.Getenv(BrokersVariable))
+		source := privateFile(t, "old.properties", "bootstrap.servers="+os.Getenv(session.BrokersVariable))
 
 		single(t, func(cfg *config.Node) { cfg.LinksDir = filepath.Dir(source) })
 		must(t, "", "link", "create", "old", "--topics", "ledger", "--execute")

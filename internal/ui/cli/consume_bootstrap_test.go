@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // relay returns another address of a broker, and a function that closes it and its connections.
@@ -65,7 +66,7 @@ func TestConsumeEndsAfterItsBootstrapServerIsGone(t *testing.T) {
 		}
 		return nil
 	})
-	addr, stop := relay(t, os.Getenv(BrokersVariable))
+	addr, stop := relay(t, os.Getenv(session.BrokersVariable))
 	out, errs := &watchedOutput{before: stop}, &strings.Builder{}
 	args := []string{"consume", "t", "--until-end", "--brokers", addr, "--timeout", bound.String()}
 	if code := Execute(args, strings.NewReader(""), out, errs); code != 0 || out.String() != "last\n" {

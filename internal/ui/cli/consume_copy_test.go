@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // A partition that ends with a transaction's marker has no record before its end. New records of
@@ -23,7 +24,7 @@ func TestConsumeEndsWhileAnotherPartitionIsWritten(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "2")
 	client := func(opts ...kgo.Opt) *kgo.Client {
-		cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(os.Getenv(BrokersVariable)),
+		cl, err := kgo.NewClient(append(opts, kgo.SeedBrokers(os.Getenv(session.BrokersVariable)),
 			kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("t"))...)
 		if err != nil {
 			t.Fatal(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 	"github.com/chronik-go/chronik/internal/ui/worker"
 )
 
@@ -143,7 +144,7 @@ func TestARejectedRenewalStopsTheCommandAtOnce(t *testing.T) {
 		_, err := os.Stat(filepath.Join(os.Getenv("SCRATCH"), "began"))
 		return err
 	})
-	cl, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -243,7 +244,7 @@ func TestAQueueNeverLooksEmptyWhileJobsPileUpBehindAKey(t *testing.T) {
 	long.Test(t)
 	startQueue(t, "")
 	printsWords(t, 0, "", "", "config alter group:w --set share.order=key")
-	cl := clientOf(t, os.Getenv(BrokersVariable), kgo.ProducerLinger(0))
+	cl := clientOf(t, os.Getenv(session.BrokersVariable), kgo.ProducerLinger(0))
 	send := func() {
 		if err := cl.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Key: []byte("ann")}).FirstErr(); err != nil {
 			t.Error(err)
@@ -254,7 +255,7 @@ func TestAQueueNeverLooksEmptyWhileJobsPileUpBehindAKey(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var watchers sync.WaitGroup
 	for range 8 {
-		cluster := &client.Cluster{Client: clientOf(t, os.Getenv(BrokersVariable))}
+		cluster := &client.Cluster{Client: clientOf(t, os.Getenv(session.BrokersVariable))}
 		watchers.Go(func() {
 			for ctx.Err() == nil {
 				queue, _ := cluster.Queue(ctx, "w")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func flip(t *testing.T, file string, at int64) {
@@ -36,7 +37,7 @@ func openLeft(t *testing.T, dir string) *node.Node {
 	case <-time.After(bound):
 		t.Fatal("the node is not ready")
 	}
-	t.Setenv(BrokersVariable, n.KafkaAddr())
+	t.Setenv(session.BrokersVariable, n.KafkaAddr())
 	return n
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/bundle"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func debugCommand() *cobra.Command {
@@ -22,14 +23,14 @@ func debugCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return b.run(cmd) }}
 	cmd.Flags().StringVar(&b.path, "out", "", "the file to create, or - for standard output; default: chronik-debug-TIME.zip")
 	config.DurationVar(cmd.Flags(), &b.cpuProfile, "cpu-profile", 5*time.Second, "how long to profile the nodes' CPU use; 0 omits these profiles")
-	debug := connected(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, &b.options)
+	debug := session.AddFlags(&cobra.Command{Use: "debug", Short: "Collect diagnostics for a bug report"}, &b.Options)
 	debug.AddCommand(cmd)
 	return debug
 }
 
 // bundling has the flags of chronik debug bundle.
 type bundling struct {
-	options
+	session.Options
 	path       string
 	cpuProfile time.Duration
 }
@@ -53,25 +54,25 @@ func (b *bundling) run(cmd *cobra.Command) error {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return errors.Join(err, os.Remove(b.path))
 	}
-	s := session{options: &b.options, out: cmd.OutOrStdout()}
-	return s.print(map[string]any{"file": b.path, "missing": missing}, func() { fmt.Fprintln(s.out, b.path) })
+	s := session.Session{Options: &b.Options, Out: cmd.OutOrStdout()}
+	return s.Print(map[string]any{"file": b.path, "missing": missing}, func() { fmt.Fprintln(s.Out, b.path) })
 }
 
 // write collects the archive, and returns the reasons for its missing parts.
 func (b *bundling) write(cmd *cobra.Command, out io.Writer) (missing []string, err error) {
-	s, ctx, done, err := b.open(cmd, true)
+	s, ctx, done, err := b.Open(cmd, true)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	s.waits.set("the logs, metrics and profiles of the nodes")
+	s.Waits.Set("the logs, metrics and profiles of the nodes")
 	collected, err := bundle.Collect(ctx, s.Cluster, b.cpuProfile)
 	if err != nil {
 		return nil, err
 	}
 	for _, reason := range collected.Missing {
-		s.warn("the archive lacks " + reason)
+		s.Warn("the archive lacks " + reason)
 	}
-	s.note("the archive has addresses and the names of topics, groups and users: look through it before you publish it")
+	s.Note("the archive has addresses and the names of topics, groups and users: look through it before you publish it")
 	return collected.Missing, collected.WriteZip(out)
 }

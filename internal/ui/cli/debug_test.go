@@ -20,6 +20,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // bundled runs chronik debug bundle, and returns the archive's files with the profiles decompressed.
@@ -210,8 +211,8 @@ func TestADebugBundleNeedsAnAdministrator(t *testing.T) {
 		t.Errorf("the archive: %v, %v", info, err)
 	}
 
-	t.Setenv(UserVariable, "")
-	t.Setenv(PasswordVariable, "")
+	t.Setenv(session.UserVariable, "")
+	t.Setenv(session.PasswordVariable, "")
 	single(t, func(cfg *config.Node) { cfg.Kafka[config.AuthorizerMode] = config.AuthorizerEnforce })
 	file = "-"
 	collects(1, "needs an administrator")

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // openUnlessCovered is enforcing with allow.everyone.if.no.acl.found=true.
@@ -34,11 +35,11 @@ func enforcing(t *testing.T, edit ...func(*config.Node)) (as func(user string)) 
 		c.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
 		c.BootstrapUserFile = filepath.Join(dir, "admins")
 	})...)
-	t.Setenv(PasswordVariable, filepath.Join(dir, "password"))
-	t.Setenv(UserVariable, "admin")
+	t.Setenv(session.PasswordVariable, filepath.Join(dir, "password"))
+	t.Setenv(session.UserVariable, "admin")
 	must(t, "open sesame\n", "user", "create", "ann", "--from", "-")
 	must(t, "", "acl", "mode", "enforce")
-	return func(user string) { t.Setenv(UserVariable, user) }
+	return func(user string) { t.Setenv(session.UserVariable, user) }
 }
 
 func TestAForbiddenGroupOrTopicHidesNoOtherGroup(t *testing.T) {
@@ -48,7 +49,7 @@ func TestAForbiddenGroupOrTopicHidesNoOtherGroup(t *testing.T) {
 	admin := kgo.SASL(scram.Auth{User: "admin", Pass: "open sesame"}.AsSha512Mechanism())
 	for _, kind := range nodetest.GroupTypes {
 		for prefix, topic := range map[string]string{"a-": "t", "b-": "t", "c-": "secret"} {
-			nodetest.JoinGroup(t, os.Getenv(BrokersVariable), kind, prefix+kind, topic, admin)
+			nodetest.JoinGroup(t, os.Getenv(session.BrokersVariable), kind, prefix+kind, topic, admin)
 		}
 	}
 	must(t, "", "acl", "allow", "bob", "all", "--group", "b-*", "--topic", "secret")

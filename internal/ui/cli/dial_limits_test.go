@@ -9,13 +9,14 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func TestCommandsWaitAtTheConnectionLimitAndNameIt(t *testing.T) {
 	const limit = 4
 	single(t, func(c *config.Node) { c.Limits.MaxConnectionsPerAddr = limit })
 	for range limit {
-		conn, err := net.Dial("tcp", os.Getenv(BrokersVariable))
+		conn, err := net.Dial("tcp", os.Getenv(session.BrokersVariable))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -9,12 +9,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/sim"
+	"github.com/chronik-go/chronik/internal/table/command"
 	"github.com/chronik-go/chronik/internal/testutil/docpage"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
-
-// TableCommand returns chronik table, whose package imports this one. The external test package sets it.
-var TableCommand func() *cobra.Command
 
 // TestDocs fails when docs/command-line.md differs from the commands that exist. With
 // CHRONIK_WRITE_DOCS it writes the page.
@@ -35,7 +33,7 @@ func TestDocs(t *testing.T) {
 			add(c)
 		}
 	}
-	add(rootCommand(sim.Command(), TableCommand()))
+	add(rootCommand(sim.Command(), command.New()))
 	page, err := template.ParseFiles("testdata/command-line.md")
 	if err != nil {
 		t.Fatal(err)

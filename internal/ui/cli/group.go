@@ -15,31 +15,32 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/importer"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func groupCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "group", Short: "Manage consumer, share and streams groups and their offsets"}, o)
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "group", Short: "Manage consumer, share and streams groups and their offsets"}, o)
 	cmd.AddCommand(groupList(o), groupLags(o), groupDescribe(o), groupOffsets(o), groupSeek(o), groupRequeue(o), groupDelete(o), groupDeleteOffsets(o))
 	return cmd
 }
 
-func groupList(o *options) *cobra.Command {
+func groupList(o *session.Options) *cobra.Command {
 	var states, types []string
 	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List groups",
 		Long: "List all groups, or those that match a pattern. " + patternHelp,
-		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, patterns []string) error {
 			rows, failed := s.Groups(ctx, states, types)
 			fits := matcher(patterns...)
 			rows = slices.DeleteFunc(rows, func(g client.Group) bool { return !fits(g.Group) })
-			s.noteFilteredGroups(ctx, len(rows))
-			err := s.print(rows, func() {
+			s.NoteFilteredGroups(ctx, len(rows))
+			err := s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.Group, client.OrDash(r.Type), client.OrDash(r.State),
 						client.OrDash(r.ProtocolType), fmt.Sprint(r.Coordinator)})
 				}
-				s.table("GROUP TYPE STATE PROTOCOL COORDINATOR", lines)
+				s.Table("GROUP TYPE STATE PROTOCOL COORDINATOR", lines)
 			})
 			return errors.Join(failed, err)
 		})}
@@ -48,10 +49,10 @@ func groupList(o *options) *cobra.Command {
 	return cmd
 }
 
-func groupDescribe(o *options) *cobra.Command {
+func groupDescribe(o *session.Options) *cobra.Command {
 	var rebalances bool
 	cmd := &cobra.Command{Use: "describe GROUP...", Short: "Show group members, assignments, lag and the last rebalances", Args: cobra.MinimumNArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			out, err := s.DescribeGroups(ctx, names)
 			if len(out) == 0 {
 				return err
@@ -59,20 +60,20 @@ func groupDescribe(o *options) *cobra.Command {
 			s.AddKeyStatuses(ctx, out)
 
 			// A script would take the rows of a further table for partitions.
-			file, isFile := s.out.(*os.File)
-			readByHand := isFile && leadsTerminal(file)
-			if rebalances || readByHand || s.output == "json" {
+			file, isFile := s.Out.(*os.File)
+			readByHand := isFile && session.LeadsTerminal(file)
+			if rebalances || readByHand || s.Output == "json" {
 				for i := range out {
 					s.AddRebalances(ctx, &out[i])
 				}
 			}
 
-			return errors.Join(err, s.print(out, func() {
+			return errors.Join(err, s.Print(out, func() {
 				for i, d := range out {
 					if i > 0 {
-						fmt.Fprintln(s.out)
+						fmt.Fprintln(s.Out)
 					}
-					s.showGroup(d)
+					showGroup(s, d)
 				}
 			}))
 		})}
@@ -80,7 +81,7 @@ func groupDescribe(o *options) *cobra.Command {
 	return cmd
 }
 
-func (s *session) showGroup(d client.GroupDetail) {
+func showGroup(s *session.Session, d client.GroupDetail) {
 	lag := fmt.Sprint(d.TotalLag)
 	if d.TotalLag < 0 {
 		lag = "unknown"
@@ -93,27 +94,27 @@ func (s *session) showGroup(d client.GroupDetail) {
 	} else if d.Type == client.StreamsGroup {
 		what = "streams group"
 	}
-	fmt.Fprintf(s.out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State,
+	fmt.Fprintf(s.Out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State,
 		client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
 	if waiting := d.Waiting(); waiting != "" {
-		fmt.Fprintln(s.out, "waiting:", waiting)
+		fmt.Fprintln(s.Out, "waiting:", waiting)
 	}
 	for _, status := range d.Statuses {
-		fmt.Fprintln(s.out, "status:", status)
+		fmt.Fprintln(s.Out, "status:", status)
 	}
 	var lines [][]string
 	for _, m := range d.Members {
 		lines = append(lines, []string{m.Member, client.OrDash(m.Instance), client.OrDash(m.Client), client.OrDash(m.Host), fmt.Sprint(m.Assigned)})
 	}
 	if len(lines) > 0 {
-		s.table("MEMBER INSTANCE CLIENT HOST PARTITIONS", lines)
+		s.Table("MEMBER INSTANCE CLIENT HOST PARTITIONS", lines)
 	}
 	lines = nil
 	for _, t := range d.Tasks {
 		lines = append(lines, []string{t.Name(), t.Role, client.Number(t.Lag), client.OrDash(t.Client), t.Member})
 	}
 	if len(lines) > 0 {
-		s.table("TASK ROLE LAG CLIENT MEMBER", lines)
+		s.Table("TASK ROLE LAG CLIENT MEMBER", lines)
 	}
 	lines = nil
 	for _, p := range d.Partitions {
@@ -124,19 +125,19 @@ func (s *session) showGroup(d client.GroupDetail) {
 			client.Number(p.Lag), client.OrDash(p.Member), client.OrDash(p.Error)})
 	}
 	if len(lines) > 0 {
-		s.table(head, lines)
+		s.Table(head, lines)
 	}
-	s.showRebalances(d.Rebalances)
+	showRebalances(s, d.Rebalances)
 }
 
-func (s *session) showRebalances(all []client.Rebalance) {
+func showRebalances(s *session.Session, all []client.Rebalance) {
 	var lines [][]string
 	for _, r := range all {
 		lines = append(lines, []string{r.Time.Format(time.RFC3339), fmt.Sprint(r.Epoch),
 			client.OrDash(r.Client), client.OrDash(r.Host), client.OrDash(r.Member), r.Why()})
 	}
 	if len(lines) > 0 {
-		s.table("REBALANCED EPOCH CLIENT HOST MEMBER REASON", lines)
+		s.Table("REBALANCED EPOCH CLIENT HOST MEMBER REASON", lines)
 	}
 }
 
@@ -148,15 +149,15 @@ type committedRow struct {
 	Metadata  string `json:"metadata"`
 }
 
-func groupOffsets(o *options) *cobra.Command {
+func groupOffsets(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "offsets GROUP", Short: "Show a group's committed offsets, or a share group's start offsets", Args: cobra.ExactArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			all, _, err := s.GroupOffsets(ctx, args[0])
 			if err != nil {
 				return err
 			}
 			if len(all) == 0 {
-				s.noteMissing(ctx, groupKind, args[0])
+				s.NoteMissing(ctx, session.GroupKind, args[0])
 			}
 			rows := []committedRow{}
 			var errs []error
@@ -167,19 +168,19 @@ func groupOffsets(o *options) *cobra.Command {
 				}
 				rows = append(rows, committedRow{r.Topic, r.Partition, r.At, r.LeaderEpoch, r.Metadata})
 			}
-			err = s.print(rows, func() {
+			err = s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), fmt.Sprint(r.Offset),
 						client.Number(int64(r.Epoch)), client.OrDash(r.Metadata)})
 				}
-				s.table("TOPIC PARTITION OFFSET EPOCH METADATA", lines)
+				s.Table("TOPIC PARTITION OFFSET EPOCH METADATA", lines)
 			})
 			return errors.Join(append(errs, err)...)
 		})}
 }
 
-func groupSeek(o *options) *cobra.Command {
+func groupSeek(o *session.Options) *cobra.Command {
 	var topics []string
 	var to, other, file string
 	var by int64
@@ -194,13 +195,13 @@ func groupSeek(o *options) *cobra.Command {
 		Example: "  chronik group reset-offsets billing --to earliest --execute      # Kafka's --to-earliest\n" +
 			"  chronik group reset-offsets billing --to 2026-01-31 -t orders    # Kafka's --to-datetime\n" +
 			"  chronik group reset-offsets billing --by -100                    # Kafka's --shift-by",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			g, err := s.Seeker(ctx, args[0], share)
 			if err != nil {
 				return err
 			}
 			if len(g.Offsets) == 0 {
-				s.noteSimilar(ctx, groupKind, g.Group)
+				s.NoteSimilar(ctx, session.GroupKind, g.Group)
 			}
 			var rows []client.Seek
 			given, err := givenOffsets(ctx, s, other, file)
@@ -212,23 +213,23 @@ func groupSeek(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := s.print(rows, func() {
+			if err := s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.Number(r.From), fmt.Sprint(r.To)})
 				}
-				s.table("TOPIC PARTITION FROM TO", lines)
+				s.Table("TOPIC PARTITION FROM TO", lines)
 			}); err != nil {
 				return err
 			}
 			if !execute {
-				fmt.Fprintln(s.errs, "nothing was changed: --execute does it")
+				fmt.Fprintln(s.Errs, "nothing was changed: --execute does it")
 				return nil
 			}
 			if err := s.Seek(ctx, g, rows); err != nil {
 				return err
 			}
-			fmt.Fprintf(s.errs, "%d offsets of group %s moved\n", len(rows), args[0])
+			fmt.Fprintf(s.Errs, "%d offsets of group %s moved\n", len(rows), args[0])
 			return nil
 		})}
 	f := cmd.Flags()
@@ -247,17 +248,17 @@ func groupSeek(o *options) *cobra.Command {
 }
 
 // givenOffsets returns the offsets of a group or in a file, and nil if neither is named.
-func givenOffsets(ctx context.Context, s *session, group, file string) (all kadm.Offsets, err error) {
+func givenOffsets(ctx context.Context, s *session.Session, group, file string) (all kadm.Offsets, err error) {
 	switch {
 	case group != "":
 		committed, _, err := s.GroupOffsets(ctx, group)
 		if err = cmp.Or(err, committed.Error()); err != nil || len(committed) == 0 {
-			s.noteSimilar(ctx, groupKind, group)
+			s.NoteSimilar(ctx, session.GroupKind, group)
 			return nil, fmt.Errorf("group %s: %w", group, cmp.Or(err, errors.New("it has no offsets: chronik group list shows all groups")))
 		}
 		return committed.Offsets(), nil
 	case file != "":
-		raw, err := readInput(config.ExpandHome(file), s.in)
+		raw, err := session.ReadInput(config.ExpandHome(file), s.In)
 		if err != nil {
 			return nil, err
 		}
@@ -268,24 +269,24 @@ func givenOffsets(ctx context.Context, s *session, group, file string) (all kadm
 	return all, nil
 }
 
-func groupDelete(o *options) *cobra.Command {
+func groupDelete(o *session.Options) *cobra.Command {
 	var do deletion
 	var emptyFor time.Duration
 	var cmd *cobra.Command
 	cmd = &cobra.Command{Use: "delete GROUP...", Short: "Delete groups and their offsets", Args: cobra.MinimumNArgs(1),
-		Long: "Delete groups and their offsets. The groups must have no members. " + consentHelp,
+		Long: "Delete groups and their offsets. The groups must have no members. " + session.ConsentHelp,
 		Example: "  chronik group delete --match 'job-*' --empty-for 24h             # a dry run\n" +
 			"  chronik group delete --match 'job-*' --empty-for 24h --execute",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			names, err := do.names(ctx, s, args, groupNames)
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			names, err := do.names(ctx, s, args, session.GroupNames)
 			if len(names) == 0 {
 				return err
 			}
 			if cmd.Flags().Changed("empty-for") {
-				return s.deleteIdleGroups(ctx, names, emptyFor, do.yes)
+				return deleteIdleGroups(ctx, s, names, emptyFor, do.Yes)
 			}
-			if !s.mayAct(&do.consent) {
-				return s.showDeleteGroups(ctx, names)
+			if !s.MayAct(&do.Consent) {
+				return showDeleteGroups(ctx, s, names)
 			}
 			all, err := s.Admin.DeleteGroups(ctx, names...)
 			if err != nil {
@@ -297,7 +298,7 @@ func groupDelete(o *options) *cobra.Command {
 					errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
 					continue
 				}
-				fmt.Fprintf(s.errs, "%s deleted\n", r.Group)
+				fmt.Fprintf(s.Errs, "%s deleted\n", r.Group)
 			}
 			return errors.Join(errs...)
 		})}
@@ -308,12 +309,12 @@ func groupDelete(o *options) *cobra.Command {
 }
 
 // showDeleteGroups shows the offsets that would be deleted with the groups.
-func (s *session) showDeleteGroups(ctx context.Context, names []string) error {
+func showDeleteGroups(ctx context.Context, s *session.Session, names []string) error {
 	groups, err := s.DescribeGroups(ctx, names)
 	if err != nil {
 		return err
 	}
-	return errors.Join(s.print(groups, func() {
+	return errors.Join(s.Print(groups, func() {
 		var lines [][]string
 		for _, g := range groups {
 			offsets := 0
@@ -324,6 +325,6 @@ func (s *session) showDeleteGroups(ctx context.Context, names []string) error {
 			}
 			lines = append(lines, []string{g.Group, client.OrDash(g.State), fmt.Sprint(len(g.Members)), fmt.Sprint(offsets)})
 		}
-		s.table("GROUP STATE MEMBERS OFFSETS", lines)
-	}), errNotExecuted)
+		s.Table("GROUP STATE MEMBERS OFFSETS", lines)
+	}), session.ErrNotExecuted)
 }

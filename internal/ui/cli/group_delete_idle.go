@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // groupsPerDeletion is how many groups one request deletes.
 const groupsPerDeletion = 500
 
 // deleteIdleGroups deletes those of the named groups that have been idle for the given time, or only shows them.
-func (s *session) deleteIdleGroups(ctx context.Context, names []string, least time.Duration, execute bool) error {
+func deleteIdleGroups(ctx context.Context, s *session.Session, names []string, least time.Duration, execute bool) error {
 	if least < 0 {
 		return errors.New("--empty-for must not be negative")
 	}
@@ -25,32 +26,32 @@ func (s *session) deleteIdleGroups(ctx context.Context, names []string, least ti
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(s.errs, "%d of %d groups have been empty for long enough\n", len(idle), len(names))
+	fmt.Fprintf(s.Errs, "%d of %d groups have been empty for long enough\n", len(idle), len(names))
 
-	err = s.print(idle, func() {
+	err = s.Print(idle, func() {
 		var lines [][]string
 		for _, g := range idle {
 			lines = append(lines, []string{g.Group, g.Type, (time.Duration(g.EmptySeconds) * time.Second).String()})
 		}
-		s.table("GROUP TYPE EMPTY", lines)
+		s.Table("GROUP TYPE EMPTY", lines)
 	})
 	switch {
 	case err != nil || len(idle) == 0:
 		return err
 	case !execute:
-		return errNotExecuted
+		return session.ErrNotExecuted
 	}
 
-	deleted, err := s.deleteInBatches(ctx, idle)
-	fmt.Fprintf(s.errs, "%d groups deleted\n", deleted)
+	deleted, err := deleteInBatches(ctx, s, idle)
+	fmt.Fprintf(s.Errs, "%d groups deleted\n", deleted)
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		s.note("repeat the command to delete the others, or raise --timeout")
+		s.Note("repeat the command to delete the others, or raise --timeout")
 	}
 	return err
 }
 
 // deleteInBatches deletes groups, and keeps those that a member has joined meanwhile.
-func (s *session) deleteInBatches(ctx context.Context, groups []client.IdleGroup) (deleted int, _ error) {
+func deleteInBatches(ctx context.Context, s *session.Session, groups []client.IdleGroup) (deleted int, _ error) {
 	var errs []error
 	for batch := range slices.Chunk(groups, groupsPerDeletion) {
 		var names []string
@@ -64,7 +65,7 @@ func (s *session) deleteInBatches(ctx context.Context, groups []client.IdleGroup
 			case r.Err == nil, errors.Is(r.Err, kerr.GroupIDNotFound):
 				deleted++
 			case errors.Is(r.Err, kerr.NonEmptyGroup):
-				s.note(fmt.Sprintf("group %q is in use again, and stays", r.Group))
+				s.Note(fmt.Sprintf("group %q is in use again, and stays", r.Group))
 			default:
 				errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
 			}

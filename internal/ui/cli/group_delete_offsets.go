@@ -6,15 +6,17 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-func groupDeleteOffsets(o *options) *cobra.Command {
+func groupDeleteOffsets(o *session.Options) *cobra.Command {
 	var topics []string
 	var execute bool
 	cmd := &cobra.Command{Use: "delete-offsets GROUP --topic NAME", Short: "Delete a group's offsets for one topic", Args: cobra.ExactArgs(1),
 		Long: "Delete a group's offsets for a topic that it no longer reads, so that the topic stops counting towards its lag. No member " +
 			"may subscribe to the topic, and a share group must have no members. Without --execute the command only shows the offsets.",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			if len(topics) != 1 {
 				return errors.New("name one topic with --topic")
 			}
@@ -28,16 +30,16 @@ func groupDeleteOffsets(o *options) *cobra.Command {
 				rows = append(rows, committedRow{at.Topic, at.Partition, at.At, at.LeaderEpoch, at.Metadata})
 				lines = append(lines, []string{at.Topic, fmt.Sprint(at.Partition), fmt.Sprint(at.At)})
 			}
-			if err := s.print(rows, func() { s.table("TOPIC PARTITION OFFSET", lines) }); err != nil {
+			if err := s.Print(rows, func() { s.Table("TOPIC PARTITION OFFSET", lines) }); err != nil {
 				return err
 			}
 			if !execute {
-				return errNotExecuted
+				return session.ErrNotExecuted
 			}
 			if err := s.DeleteOffsets(ctx, found); err != nil {
 				return err
 			}
-			fmt.Fprintf(s.errs, "offsets of group %s in %s deleted\n", found.Group, found.Topic)
+			fmt.Fprintf(s.Errs, "offsets of group %s in %s deleted\n", found.Group, found.Topic)
 			return nil
 		})}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "the topic whose offsets to delete")

@@ -14,13 +14,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func TestConsumerGroupsFromTheCommandLine(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "a", "-p", "2")
 	must(t, "one\ntwo\nthree\n", "produce", "a", "-p", "1")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +66,7 @@ func TestLagIsUnknownUntilAConsumerCommits(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "a", "-p", "2") // partition 0 stays empty
 	must(t, "one\ntwo\nthree\n", "produce", "a", "-p", "1")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("a"),
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.ConsumerGroup("app"), kgo.ConsumeTopics("a"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.DisableAutoCommit())
 	if err != nil {
 		t.Fatal(err)

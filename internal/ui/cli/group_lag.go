@@ -8,13 +8,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-func groupLags(o *options) *cobra.Command {
+func groupLags(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "lag [GROUP...]", Short: "Show consumer lag by group and topic",
 		Long: "Show consumer lag by group and topic: the number of records not yet committed or, in a share group, " +
 			"finished. All groups are shown by default. Use chronik group describe for per-partition lag.",
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			var errs []error
 			if len(names) == 0 {
 				all, err := s.Groups(ctx, nil, nil)
@@ -24,7 +25,7 @@ func groupLags(o *options) *cobra.Command {
 						names = append(names, g.Group)
 					}
 				}
-				s.noteFilteredGroups(ctx, len(names))
+				s.NoteFilteredGroups(ctx, len(names))
 			}
 			rows, lines := []client.GroupLag{}, [][]string{}
 			if len(names) > 0 {
@@ -35,7 +36,7 @@ func groupLags(o *options) *cobra.Command {
 					rows, lines = append(rows, row), append(lines, lagLines(row)...)
 				}
 			}
-			return errors.Join(append(errs, s.print(rows, func() { s.table("GROUP STATE MEMBERS TOPIC PARTITIONS LAG", lines) }))...)
+			return errors.Join(append(errs, s.Print(rows, func() { s.Table("GROUP STATE MEMBERS TOPIC PARTITIONS LAG", lines) }))...)
 		})}
 }
 

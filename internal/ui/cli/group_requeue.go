@@ -10,9 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-func groupRequeue(o *options) *cobra.Command {
+func groupRequeue(o *session.Options) *cobra.Command {
 	var execute bool
 	cmd := &cobra.Command{Use: "requeue GROUP", Short: "Requeue jobs from a share group's dead-letter queue (DLQ)", Args: cobra.ExactArgs(1),
 		Long: "Produce the jobs in a share group's dead-letter queue to their original topics, where every group " +
@@ -20,7 +21,7 @@ func groupRequeue(o *options) *cobra.Command {
 			client.RequeuedSuffix + " tracks which records were requeued, so a second run skips them. Without " +
 			"--execute the command only counts them.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			s, ctx, done, err := o.open(cmd, true, client.RequeueOptions()...)
+			s, ctx, done, err := o.Open(cmd, true, client.RequeueOptions()...)
 			if err != nil {
 				return err
 			}
@@ -29,37 +30,37 @@ func groupRequeue(o *options) *cobra.Command {
 			if execute {
 				producer = s.Client
 			}
-			s.waits.set("the dead-letter records of " + args[0])
+			s.Waits.Set("the dead-letter records of " + args[0])
 			counts, err := s.Requeue(ctx, args[0], producer)
-			s.noteMisspelt(ctx, cmd, err)
+			s.NoteMisspelt(ctx, cmd, err)
 			if err != nil && len(counts.Jobs) == 0 {
 				return err
 			}
-			return errors.Join(err, s.showRequeued(counts, execute))
+			return errors.Join(err, showRequeued(s, counts, execute))
 		}}
 	cmd.Flags().BoolVar(&execute, "execute", false, "requeue the jobs instead of counting them")
 	return cmd
 }
 
-func (s *session) showRequeued(counts client.Requeued, executed bool) error {
-	err := s.print(counts, func() {
+func showRequeued(s *session.Session, counts client.Requeued, executed bool) error {
+	err := s.Print(counts, func() {
 		var lines [][]string
 		for _, topic := range slices.Sorted(maps.Keys(counts.Jobs)) {
 			lines = append(lines, []string{topic, fmt.Sprint(counts.Jobs[topic])})
 		}
 		if len(lines) > 0 {
-			s.table("TOPIC JOBS", lines)
+			s.Table("TOPIC JOBS", lines)
 		}
 	})
 	if counts.Gone > 0 {
-		s.note(fmt.Sprintf("%d dead-letter records were skipped: the original job is deleted and they hold no copy, or "+
+		s.Note(fmt.Sprintf("%d dead-letter records were skipped: the original job is deleted and they hold no copy, or "+
 			"the group no longer consumes its topic", counts.Gone))
 	}
 	switch {
 	case len(counts.Jobs) == 0:
-		fmt.Fprintf(s.errs, "%s has no job of this group to queue again\n", counts.Letters)
+		fmt.Fprintf(s.Errs, "%s has no job of this group to queue again\n", counts.Letters)
 	case !executed:
-		fmt.Fprintln(s.errs, errNotExecuted)
+		fmt.Fprintln(s.Errs, session.ErrNotExecuted)
 	}
 	return err
 }

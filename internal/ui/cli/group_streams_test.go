@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func TestStreamsGroupsFromTheCommandLine(t *testing.T) {
@@ -18,7 +19,7 @@ func TestStreamsGroupsFromTheCommandLine(t *testing.T) {
 	must(t, "a\nb\nc\n", "produce", "in", "-p", "1")
 	must(t, "", "group", "seek", "app", "-t", "in,small", "--to", "start", "--execute")
 	must(t, "", "config", "alter", "group:app", "--set", "streams.initial.rebalance.delay.ms=0", "--set", "streams.rack.aware.assignment.tags=zone")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,14 +5,15 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // docs/cluster-links.md has the operator switch the consumers when the description says "lag 0". A
 // partition without a leader may have unread records.
 func TestAGroupWithAnUnknownLagDoesNotShowLagZero(t *testing.T) {
 	var out strings.Builder
-	s := &session{options: &options{}, out: &out}
-	s.showGroup(client.GroupDetail{Group: "shop", TotalLag: -1, Unknown: 1, Partitions: []client.PartitionLag{
+	s := &session.Session{Options: &session.Options{}, Out: &out}
+	showGroup(s, client.GroupDetail{Group: "shop", TotalLag: -1, Unknown: 1, Partitions: []client.PartitionLag{
 		{Topic: "orders", Committed: 5, End: 5},
 		{Topic: "orders", Partition: 1, Committed: 3, End: -1, Lag: -1, Error: "LEADER_NOT_AVAILABLE"},
 	}})

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // answers runs a command, which must end with the code and print the text, apart from its spacing.
@@ -124,7 +125,7 @@ func TestDescribeSaysThatWorkersGetNoSession(t *testing.T) {
 	single(t, func(c *config.Node) { c.Kafka[config.ShareMaxSessions] = "1" })
 	must(t, "", "topic", "create", "jobs", "-p", "1")
 	must(t, "", "group", "seek", "w", "--share", "-t", "jobs", "--to", "start", "--execute")
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)))
+	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,7 +152,7 @@ func TestTheStatusNamesEachReasonForWhichLettersWait(t *testing.T) {
 	for _, group := range []string{"a", "b"} {
 		must(t, "", "config", "alter", "group:"+group, "--set", "share.auto.offset.reset=earliest",
 			"--set", config.DeadLetterTopic+"=dlq."+group)
-		worker, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.ShareGroup(group), kgo.ConsumeTopics("t"))
+		worker, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.ShareGroup(group), kgo.ConsumeTopics("t"))
 		if err != nil {
 			t.Fatal(err)
 		}

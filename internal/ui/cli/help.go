@@ -8,12 +8,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/base/flaghelp"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // connectionSection lists the flags that all commands for a running cluster share.
 var connectionSection = flaghelp.Section{
 	Title: "Connection Flags",
-	Names: "brokers profile timeout certs-dir tls user password-file token-file allow-plain " + strings.Join(kerberosFlags, " "),
+	Names: "brokers profile timeout certs-dir tls user password-file token-file allow-plain " + strings.Join(session.KerberosFlags, " "),
 }
 
 // aliases has further names of commands, from Kafka's tools and rpk.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/base/flaghelp"
+	"github.com/chronik-go/chronik/internal/table/command"
 )
 
 func TestEachAliasLeadsToItsCommand(t *testing.T) {
@@ -24,14 +25,14 @@ func TestEachAliasLeadsToItsCommand(t *testing.T) {
 
 func TestHelpHasSections(t *testing.T) {
 	entry := regexp.MustCompile(`(?m)^ +(?:-\w, )?(?:--)?([a-z-]+)`)
-	for command, sections := range map[string][]flaghelp.Section{
+	for path, sections := range map[string][]flaghelp.Section{
 		"":           {{Title: "Additional Commands", Names: "completion help profile version"}}, // Every other command has a group.
 		"consume":    {connectionSection},
 		"group seek": {connectionSection},
 		"server":     {{Title: "Flags", Names: "check config version"}}, // Every other flag has a section.
 	} {
 		var help strings.Builder
-		Main(strings.Fields(command+" --help"), &help, &help, TableCommand())
+		Main(strings.Fields(path+" --help"), &help, &help, command.New())
 		for _, s := range sections {
 			_, text, _ := strings.Cut(help.String(), "\n"+s.Title+":\n")
 			text, _, _ = strings.Cut(text, "\n\n")
@@ -41,7 +42,7 @@ func TestHelpHasSections(t *testing.T) {
 			}
 			slices.Sort(got)
 			if want := slices.Sorted(strings.FieldsSeq(s.Names)); !slices.Equal(got, want) {
-				t.Errorf("chronik %s --help lists %v under %s, want %v", command, got, s.Title, want)
+				t.Errorf("chronik %s --help lists %v under %s, want %v", path, got, s.Title, want)
 			}
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/kerberos/kerberostest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/profile"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func TestCommandsLogInWithKerberos(t *testing.T) {
@@ -26,7 +27,7 @@ func TestCommandsLogInWithKerberos(t *testing.T) {
 	})
 
 	password := " --user admin --password-file " + privateFile(t, "password", "u7Gk2nQw")
-	must(t, "", "profile", "set", "k", "-b", os.Getenv(BrokersVariable), "--kerberos")
+	must(t, "", "profile", "set", "k", "-b", os.Getenv(session.BrokersVariable), "--kerberos")
 	for line, want := range map[string]string{
 		"whoami --kerberos":             "User:alice\nauthentication  kerberos",
 		"whoami --profile k":            "User:alice\nauthentication  kerberos",

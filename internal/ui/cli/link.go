@@ -16,14 +16,15 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func linkCommand() *cobra.Command {
-	o := &options{}
+	o := &session.Options{}
 	cmd := &cobra.Command{Use: "link", Short: "Mirror topics and offsets from another cluster, for migration or disaster recovery"}
 	cmd.AddCommand(linkCreate(o), linkStatus(o), linkVerify(o), linkPromote(o), linkAdopt(o), linkDelete(o),
 		linkSwitch(o, "pause", "Pause replication; mirror topics stay readable"), linkSwitch(o, "resume", "Resume replication"))
-	return connected(cmd, o)
+	return session.AddFlags(cmd, o)
 }
 
 // sourceTime is how long a node may wait for the source before it answers a command.
@@ -31,7 +32,7 @@ const sourceTime = 30 * time.Second
 
 // linkAction returns the function of a command whose arguments are a link and topics. Its work has no
 // time limit as a whole.
-func (o *options) linkAction(what *adminapi.LinkCommand, work func(context.Context, *session) error) func(*cobra.Command, []string) error {
+func linkAction(o *session.Options, what *adminapi.LinkCommand, work func(context.Context, *session.Session) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		what.Verb, what.Name, what.Topics = cmd.Name(), args[0], slices.Compact(slices.Sorted(slices.Values(args[1:])))
 		if cmd.Flag("all") != nil && what.All == (len(what.Topics) > 0) {
@@ -40,34 +41,34 @@ func (o *options) linkAction(what *adminapi.LinkCommand, work func(context.Conte
 		if err := metadata.CheckLinkName(what.Name); err != nil {
 			return err
 		}
-		s, ctx, end, err := o.open(cmd, true, kgo.RequestTimeoutOverhead(sourceTime+5*time.Second))
+		s, ctx, end, err := o.Open(cmd, true, kgo.RequestTimeoutOverhead(sourceTime+5*time.Second))
 		if err != nil {
 			return err
 		}
 		defer end()
-		s.waits.set("the link " + what.Name + " and its source cluster")
+		s.Waits.Set("the link " + what.Name + " and its source cluster")
 		return work(ctx, s)
 	}
 }
 
-func sendLinkCommand(ctx context.Context, s *session, what adminapi.LinkCommand) (*adminapi.LinkResult, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout+sourceTime)
+func sendLinkCommand(ctx context.Context, s *session.Session, what adminapi.LinkCommand) (*adminapi.LinkResult, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout+sourceTime)
 	defer cancel()
 	result, err := s.ExecuteLinkCommand(ctx, what)
 	for i := 0; err == nil && i < len(result.Notes); i++ {
-		s.note(result.Notes[i])
+		s.Note(result.Notes[i])
 	}
 	return result, err
 }
 
 // executeAndPrint sends a command, and prints the topics that it concerns.
-func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Context, *session) error {
-	return func(ctx context.Context, s *session) error {
+func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Context, *session.Session) error {
+	return func(ctx context.Context, s *session.Session) error {
 		result, err := sendLinkCommand(ctx, s, *what)
 		if err != nil {
 			return err
 		}
-		err = s.print(result, func() {
+		err = s.Print(result, func() {
 			var lines [][]string
 			for _, t := range result.Topics {
 				size := "-"
@@ -77,13 +78,13 @@ func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Conte
 				lines = append(lines, []string{t.Name, fmt.Sprint(t.Partitions), size})
 			}
 			if lines != nil {
-				s.table("TOPIC PARTITIONS OFFSETS", lines)
+				s.Table("TOPIC PARTITIONS OFFSETS", lines)
 			}
 		})
 		if what.Execute {
-			fmt.Fprintf(s.errs, "link %s %s\n", what.Name, done)
+			fmt.Fprintf(s.Errs, "link %s %s\n", what.Name, done)
 		} else {
-			fmt.Fprintln(s.errs, errNotExecuted)
+			fmt.Fprintln(s.Errs, session.ErrNotExecuted)
 		}
 		return err
 	}
@@ -94,7 +95,7 @@ func executeFlag(cmd *cobra.Command, what *adminapi.LinkCommand) *cobra.Command 
 	return cmd
 }
 
-func linkCreate(o *options) *cobra.Command {
+func linkCreate(o *session.Options) *cobra.Command {
 	var what adminapi.LinkCommand
 	var rate string
 	cmd := &cobra.Command{Use: "create NAME", Short: "Create or reconfigure a link to the source cluster in " +
@@ -105,7 +106,7 @@ func linkCreate(o *options) *cobra.Command {
 			}
 			return what.Settings.Check()
 		},
-		RunE: o.linkAction(&what, executeAndPrint(&what, "is set up; chronik link status shows its progress"))}
+		RunE: linkAction(o, &what, executeAndPrint(&what, "is set up; chronik link status shows its progress"))}
 	f := cmd.Flags()
 	f.StringVar(&what.Settings.Topics, "topics", "",
 		"a regular expression that matches whole topic names, including topics created later")
@@ -116,49 +117,49 @@ func linkCreate(o *options) *cobra.Command {
 	return executeFlag(cmd, &what)
 }
 
-func linkSwitch(o *options, verb, short string) *cobra.Command {
+func linkSwitch(o *session.Options, verb, short string) *cobra.Command {
 	what := adminapi.LinkCommand{Execute: true}
-	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: o.linkAction(&what, executeAndPrint(&what, verb+"d"))}
+	return &cobra.Command{Use: verb + " NAME", Short: short, Args: cobra.ExactArgs(1), RunE: linkAction(o, &what, executeAndPrint(&what, verb+"d"))}
 }
 
-func linkDelete(o *options) *cobra.Command {
+func linkDelete(o *session.Options) *cobra.Command {
 	var what adminapi.LinkCommand
 	return executeFlag(&cobra.Command{Use: "delete NAME", Short: "Delete a link that has no mirror topics; promoted " +
 		"topics and ACLs are kept", Args: cobra.ExactArgs(1),
-		RunE: o.linkAction(&what, executeAndPrint(&what, "deleted"))}, &what)
+		RunE: linkAction(o, &what, executeAndPrint(&what, "deleted"))}, &what)
 }
 
-func linkAdopt(o *options) *cobra.Command {
+func linkAdopt(o *session.Options) *cobra.Command {
 	var what adminapi.LinkCommand
 	cmd := &cobra.Command{Use: "adopt NAME [TOPIC...]", Short: "Turn topics into mirrors of their promoted copies " +
 		"(failback), without a full copy", Args: cobra.MinimumNArgs(1),
-		RunE: o.linkAction(&what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
+		RunE: linkAction(o, &what, executeAndPrint(&what, "copies these topics, which are read-only here"))}
 	cmd.Flags().BoolVar(&what.All, "all", false, "all topics that have a promoted copy on the source cluster")
 	return executeFlag(cmd, &what)
 }
 
-func linkStatus(o *options) *cobra.Command {
+func linkStatus(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "status [NAME]", Short: "Show mirror topics, replication lag, and what is not mirrored", Args: cobra.MaximumNArgs(1),
 		Long: "Show mirror topics, replication lag, and what is not mirrored. With a link name, -o json includes each partition.",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			links, err := s.DescribeLinks(ctx, cmp.Or(args...))
 			if err != nil {
 				return err
 			}
-			return s.print(links, func() {
+			return s.Print(links, func() {
 				if len(links) == 0 {
-					fmt.Fprintln(s.out, "there are no links")
+					fmt.Fprintln(s.Out, "there are no links")
 				}
 				for _, l := range links {
-					fmt.Fprintf(s.out, "%s\n\n", l.Summary())
+					fmt.Fprintf(s.Out, "%s\n\n", l.Summary())
 					printMirrors(s, l)
-					s.printFindings(diagnose.LinkFindings(l))
+					printFindings(s, diagnose.LinkFindings(l))
 				}
 			})
 		})}
 }
 
-func printMirrors(s *session, l client.Link) {
+func printMirrors(s *session.Session, l client.Link) {
 	var lines [][]string
 	for _, m := range l.Mirrors {
 		lag, age := fmt.Sprint(m.Lag), client.LagTime(m.Progress).String()
@@ -170,5 +171,5 @@ func printMirrors(s *session, l client.Link) {
 		}
 		lines = append(lines, []string{m.Name, l.State(m), lag, age, client.OrDash(cmp.Or(m.Failure, m.Waits, m.Note))})
 	}
-	s.table("TOPIC STATE LAG AGE NOTE", lines)
+	s.Table("TOPIC STATE LAG AGE NOTE", lines)
 }

@@ -15,9 +15,10 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-func linkPromote(o *options) *cobra.Command {
+func linkPromote(o *session.Options) *cobra.Command {
 	var what adminapi.LinkCommand
 	cmd := &cobra.Command{Use: "promote NAME [TOPIC...]", Short: "Make mirror topics writable once they have caught up " +
 		"with their stopped source", Args: cobra.MinimumNArgs(1),
@@ -27,7 +28,7 @@ func linkPromote(o *options) *cobra.Command {
 			}
 			return nil
 		},
-		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error { return promote(ctx, s, what) })}
+		RunE: linkAction(o, &what, func(ctx context.Context, s *session.Session) error { return promote(ctx, s, what) })}
 	f := cmd.Flags()
 	f.BoolVar(&what.All, "all", false, "all mirrors of the link")
 	f.BoolVar(&what.Force, "force", false, "fail over without contacting the source; unreplicated records are lost, "+
@@ -38,18 +39,18 @@ func linkPromote(o *options) *cobra.Command {
 }
 
 // insist retries try until it succeeds or --timeout has elapsed.
-func insist[T any](ctx context.Context, s *session, try func() (T, error)) (T, error) {
+func insist[T any](ctx context.Context, s *session.Session, try func() (T, error)) (T, error) {
 	for began := time.Now(); ; {
 		v, err := try()
-		if err == nil || time.Since(began) > s.timeout || clock.Sleep(ctx, clock.System{}, 300*time.Millisecond) != nil {
+		if err == nil || time.Since(began) > s.ResponseTimeout || clock.Sleep(ctx, clock.System{}, 300*time.Millisecond) != nil {
 			return v, err
 		}
 	}
 }
 
 // describeLink describes a link with only the given topics, which must be sorted. An empty list selects all topics.
-func describeLink(ctx context.Context, s *session, name string, topics []string) (client.Link, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+func describeLink(ctx context.Context, s *session.Session, name string, topics []string) (client.Link, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	links, err := s.DescribeLinks(ctx, name)
 	if err != nil {
@@ -68,7 +69,7 @@ func describeLink(ctx context.Context, s *session, name string, topics []string)
 	return l, nil
 }
 
-func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
+func promote(ctx context.Context, s *session.Session, what adminapi.LinkCommand) error {
 	result, err := sendLinkCommand(ctx, s, what)
 	if err != nil {
 		return err
@@ -81,7 +82,7 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 	underWay := func(m adminapi.MirrorStatus) bool {
 		return m.Version < versions[m.Name] || m.Stage == metadata.Draining || m.Stage == metadata.Promoting
 	}
-	s.waits.set("the mirrors to catch up and become writable")
+	s.Waits.Set("the mirrors to catch up and become writable")
 	for began := time.Now(); ; {
 		l, err := insist(ctx, s, func() (client.Link, error) { return describeLink(ctx, s, what.Name, names) })
 		if err != nil {
@@ -93,7 +94,7 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 			awaited = nil
 		}
 		for _, note := range l.PromotionNotes(awaited) {
-			s.note(note)
+			s.Note(note)
 		}
 		if done {
 			return printPromotion(s, l, what)
@@ -102,8 +103,8 @@ func promote(ctx context.Context, s *session, what adminapi.LinkCommand) error {
 	}
 }
 
-func printPromotion(s *session, l client.Link, what adminapi.LinkCommand) error {
-	err := s.print(l.Mirrors, func() {
+func printPromotion(s *session.Session, l client.Link, what adminapi.LinkCommand) error {
+	err := s.Print(l.Mirrors, func() {
 		if printMirrors(s, l); !what.Force {
 			return
 		}
@@ -117,16 +118,16 @@ func printPromotion(s *session, l client.Link, what adminapi.LinkCommand) error 
 				lines = append(lines, line)
 			}
 		}
-		fmt.Fprint(s.out, "\nThe source's records from the offset LOST-FROM on are lost: AT-LEAST so many, written WITHIN this time before the promotion.\n\n")
-		s.table("TOPIC PARTITION LOST-FROM AT-LEAST WITHIN ABORTED-TRANSACTIONS", lines)
+		fmt.Fprint(s.Out, "\nThe source's records from the offset LOST-FROM on are lost: AT-LEAST so many, written WITHIN this time before the promotion.\n\n")
+		s.Table("TOPIC PARTITION LOST-FROM AT-LEAST WITHIN ABORTED-TRANSACTIONS", lines)
 	})
 	for _, m := range l.Mirrors {
 		if m.Missed > 0 {
-			s.note(fmt.Sprintf("groups skip %d offsets of %s, which the source deleted before they were copied", m.Missed, m.Name))
+			s.Note(fmt.Sprintf("groups skip %d offsets of %s, which the source deleted before they were copied", m.Missed, m.Name))
 		}
 	}
 	if !what.Execute {
-		fmt.Fprintln(s.errs, errNotExecuted)
+		fmt.Fprintln(s.Errs, session.ErrNotExecuted)
 		for _, m := range l.Mirrors {
 			if !what.Force && l.State(m) == "failed" {
 				err = errors.Join(err, fmt.Errorf("%s has failed, so only --force promotes it", m.Name))

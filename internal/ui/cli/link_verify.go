@@ -13,6 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // comparedTopic is a line of link verify.
@@ -35,13 +36,13 @@ func (t comparedTopic) check(state string) error {
 	return nil
 }
 
-func linkVerify(o *options) *cobra.Command {
+func linkVerify(o *session.Options) *cobra.Command {
 	var what adminapi.LinkCommand
 	return &cobra.Command{Use: "verify NAME [TOPIC...]", Short: "Compare every mirrored record with the source cluster", Args: cobra.MinimumNArgs(1),
 		Long: "Compare every mirrored record with the source cluster: offset, key, value, headers, timestamp, and " +
 			"whether it was aborted. The nodes read both sides up to the first open transaction. The clusters compact " +
 			"independently, so in a compacted topic, records found on one side only are just counted.",
-		RunE: o.linkAction(&what, func(ctx context.Context, s *session) error {
+		RunE: linkAction(o, &what, func(ctx context.Context, s *session.Session) error {
 			l, err := describeLink(ctx, s, what.Name, what.Topics)
 			if err != nil {
 				return err
@@ -53,7 +54,7 @@ func linkVerify(o *options) *cobra.Command {
 			}
 			all := []comparedTopic{}
 			for _, m := range l.Mirrors {
-				s.waits.set("the nodes to compare " + m.Name + " with its source")
+				s.Waits.Set("the nodes to compare " + m.Name + " with its source")
 				t, err := compareTopic(ctx, s, what, m)
 				if err != nil {
 					return err
@@ -62,11 +63,11 @@ func linkVerify(o *options) *cobra.Command {
 				all, lines = append(all, t), append(lines, []string{t.Topic, fmt.Sprint(t.Equal), fmt.Sprint(t.Compacted),
 					fmt.Sprint(t.Lag), cmp.Or(t.Difference, "none")})
 			}
-			return cmp.Or(s.print(all, func() { s.table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), result)
+			return cmp.Or(s.Print(all, func() { s.Table("TOPIC EQUAL COMPACTED LAG DIFFERENCE", lines) }), result)
 		})}
 }
 
-func compareTopic(ctx context.Context, s *session, what adminapi.LinkCommand, m adminapi.MirrorStatus) (comparedTopic, error) {
+func compareTopic(ctx context.Context, s *session.Session, what adminapi.LinkCommand, m adminapi.MirrorStatus) (comparedTopic, error) {
 	var mu sync.Mutex
 	t := comparedTopic{Topic: m.Name}
 	if !m.ReadOnly() {

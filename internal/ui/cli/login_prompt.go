@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // promptForLogin tells the person where to log in. code is empty in the browser flow, which also opens a browser if the
@@ -17,7 +19,7 @@ func promptForLogin(out io.Writer, address, code string) {
 	}
 	fmt.Fprintf(out, "Open %s\nin a browser on this machine\n", address)
 
-	if file, ok := out.(*os.File); !ok || !leadsTerminal(file) {
+	if file, ok := out.(*os.File); !ok || !session.LeadsTerminal(file) {
 		return
 	}
 	browser := browserCommand(address)

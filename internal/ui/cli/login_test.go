@@ -2,7 +2,6 @@ package cli
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"io"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/internal/ui/profile"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // ssoCluster is a node with TLS and single sign-on. The group payments, which has ann, may use the topic pay.
@@ -44,10 +44,10 @@ func startSSO(t *testing.T, edits ...func(*config.Node)) *ssoCluster {
 			edit(cfg)
 		}
 	})
-	c.brokers = os.Getenv(BrokersVariable)
+	c.brokers = os.Getenv(session.BrokersVariable)
 	must(t, "u7Gk2nQw", "profile", "set", "admin", "-b", c.brokers, "--certs-dir", c.ca, "--registry", c.registry, "--user", "admin", "--password-file", "-")
 	must(t, "", "profile", "use", "admin")
-	t.Setenv(BrokersVariable, "")
+	t.Setenv(session.BrokersVariable, "")
 	must(t, "", "acl", "mode", "enforce")
 	must(t, "", "topic", "create", "pay", "other", "-p", "1")
 	must(t, "", "acl", "allow", "Group:payments", "all", "--topic", "pay")
@@ -130,7 +130,7 @@ func TestATokenFileAuthenticates(t *testing.T) {
 	foreign := privateFile(t, "token", c.IDToken("another", "ann"))
 	c.Set(tokenstest.Options{Lifetime: -time.Hour})
 	direct := " -b " + c.brokers + " --certs-dir " + c.ca
-	t.Setenv(tokenVariable, file)
+	t.Setenv(session.TokenVariable, file)
 	converse(t,
 		exchange{"topic describe pay" + direct, 0, "*", ""},
 		exchange{"topic describe other", 0, "*", "profile admin"}, // A variable does not override a profile.
@@ -175,29 +175,6 @@ func TestAConsumerOutlivesItsTokensButNotItsLogin(t *testing.T) {
 	second := consume()
 	c.Disable("ann")
 	wants(second, "1", "run chronik login")
-}
-
-func TestATokenLeavesTheMachineOnlyEncrypted(t *testing.T) {
-	for _, c := range []struct {
-		options
-		addr string
-		sent bool
-	}{
-		{options{}, "h.test:1", false},
-		{options{}, "[::1]:1", true},
-		{options{tls: true}, "h.test:1", true},
-		{options{plain: true}, "h.test:1", true},
-	} {
-		c.token = func(context.Context) (string, error) { return "a.b.c", nil }
-		mechanisms, err := c.mechanisms()
-		if err != nil {
-			t.Fatal(err)
-		}
-		// This only builds the first message, and connects to nothing.
-		if _, message, err := mechanisms[0].Authenticate(t.Context(), c.addr); bytes.Contains(message, []byte("a.b.c")) != c.sent {
-			t.Errorf("%+v: %q, %v", c, message, err)
-		}
-	}
 }
 
 func TestRunningCommandsOutlastAnOutageOfTheProvider(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 const patternHelp = "In a pattern, * matches any text and ? matches one character. Quote it to prevent shell expansion."
@@ -28,27 +30,27 @@ func matcher(patterns ...string) func(name string) bool {
 // deletion has the flags of a command that deletes by names or patterns. Patterns need a flag,
 // because the name of a group may have any character.
 type deletion struct {
-	consent
+	session.Consent
 	match bool
 }
 
 func (d *deletion) flags(cmd *cobra.Command) {
-	d.flag(cmd.Flags())
+	d.Flag(cmd.Flags())
 	cmd.Flags().BoolVar(&d.match, "match", false,
 		"treat names as patterns such as 'test-*'; requires --execute, even in scripts. Names that begin with _ "+
 			"match only patterns that begin with _")
 }
 
 // names returns the names to delete: the arguments themselves or, with --match, the names that match them, if any.
-func (d *deletion) names(ctx context.Context, s *session, args []string, list func(context.Context, *kadm.Client) ([]string,
+func (d *deletion) names(ctx context.Context, s *session.Session, args []string, list func(context.Context, *kadm.Client) ([]string,
 	error)) (names []string, err error) {
 	if !d.match {
 		if strings.ContainsAny(strings.Join(args, ""), "*?") {
-			s.note("names are matched literally: use --match for patterns")
+			s.Note("names are matched literally: use --match for patterns")
 		}
 		return args, nil
 	}
-	d.given = true // without --execute the names are only shown
+	d.Given = true // without --execute the names are only shown
 	all, err := list(ctx, s.Admin)
 	if err != nil {
 		return nil, err
@@ -61,7 +63,7 @@ func (d *deletion) names(ctx context.Context, s *session, args []string, list fu
 			}
 		}
 		if len(names) == before {
-			s.note("nothing matches " + pattern)
+			s.Note("nothing matches " + pattern)
 		}
 	}
 	slices.Sort(names)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/daemon/pod"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // podTimeout is how long the chart's commands try to get a conclusive view of the cluster.
@@ -22,8 +23,8 @@ const podTimeout = 30 * time.Second
 // podCommand returns the commands that the Helm chart runs in its containers. They are hidden, because
 // they are not meant for users.
 func podCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "pod", Short: "Internal commands used by the Helm chart", Hidden: true}, o)
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "pod", Short: "Internal commands used by the Helm chart", Hidden: true}, o)
 	for _, step := range []*cobra.Command{podPrepare(), podHold(o), podCheck(o), podAwait(o), podReplace()} {
 		step.Hidden = true
 		cmd.AddCommand(step)
@@ -33,9 +34,9 @@ func podCommand() *cobra.Command {
 
 // conclusiveView fetches the cluster's state, and fails if that does not show which nodes the quorums
 // depend on. It reconnects each time, because pod addresses change.
-func (o *options) conclusiveView(cmd *cobra.Command) (*diagnose.Overview, error) {
-	o.filePassword = "" // Kubernetes may have updated the mounted Secret.
-	s, ctx, done, err := o.open(cmd, false)
+func conclusiveView(o *session.Options, cmd *cobra.Command) (*diagnose.Overview, error) {
+	o.FilePassword = "" // Kubernetes may have updated the mounted Secret.
+	s, ctx, done, err := o.Open(cmd, false)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func podPrepare() *cobra.Command {
 	cmd := &cobra.Command{Use: "prepare DIR", Short: "Write a node's startup files", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if admin != "" {
-				password, err := readPassword(passwordFile, cmd.InOrStdin())
+				password, err := session.ReadPassword(passwordFile, cmd.InOrStdin())
 				if err != nil {
 					return err
 				}
@@ -87,7 +88,7 @@ func podPrepare() *cobra.Command {
 	return cmd
 }
 
-func podHold(o *options) *cobra.Command {
+func podHold(o *session.Options) *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{Use: "hold", Short: "Wait until this pod's node can stop without loss of quorum", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -98,20 +99,20 @@ func podHold(o *options) *cobra.Command {
 			ctx, cancel := context.WithTimeout(cmd.Context(), limit)
 			defer cancel()
 			cmd.SetContext(ctx)
-			return o.hold(cmd, node)
+			return holdPod(o, cmd, node)
 		}}
 	cmd.Flags().DurationVar(&limit, "for", time.Minute, "the maximum time to wait")
 	return cmd
 }
 
-// hold waits until the node can stop without loss of quorum. It needs two consecutive successful checks,
+// holdPod waits until the node can stop without loss of quorum. It needs two consecutive successful checks,
 // because the cluster takes a moment to notice that a node has stopped. Kubernetes shows its error as an
 // event, and stops the node in any case.
-func (o *options) hold(cmd *cobra.Command, node int32) error {
+func holdPod(o *session.Options, cmd *cobra.Command, node int32) error {
 	answered := time.Now()
 	reason := "the cluster has not answered"
-	for good := 0; !o.outOfService(cmd.Context()); {
-		view, err := o.conclusiveView(cmd)
+	for good := 0; !outOfService(cmd.Context(), o); {
+		view, err := conclusiveView(o, cmd)
 		switch {
 		case errors.Is(err, diagnose.ErrProxyMode), err != nil && time.Since(answered) > podTimeout:
 			return fmt.Errorf("node %d stops unchecked: %w", node, err)
@@ -134,20 +135,20 @@ func (o *options) hold(cmd *cobra.Command, node int32) error {
 
 // outOfService says whether the pod's own node does not listen, or has lost its DNS name because the Helm
 // release is being uninstalled.
-func (o *options) outOfService(ctx context.Context) bool {
-	conn, err := (&net.Dialer{Timeout: o.timeout}).DialContext(ctx, "tcp", o.brokers)
+func outOfService(ctx context.Context, o *session.Options) bool {
+	conn, err := (&net.Dialer{Timeout: o.ResponseTimeout}).DialContext(ctx, "tcp", o.Brokers)
 	if err == nil {
 		conn.Close()
 	}
 	return noSuchHost(err) || errors.Is(err, syscall.ECONNREFUSED)
 }
 
-func podAwait(o *options) *cobra.Command {
+func podAwait(o *session.Options) *cobra.Command {
 	var nodes int32
 	cmd := &cobra.Command{Use: "await", Short: "Wait until all nodes have joined, or until the Job's deadline", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			for {
-				view, err := o.conclusiveView(cmd)
+				view, err := conclusiveView(o, cmd)
 				for id := int32(1); err == nil && id <= nodes; id++ {
 					if !view.Has(id) {
 						err = fmt.Errorf("node %d has not joined", id)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // releaseChange is what an upgrade or a rollback of the Helm chart is about to do.
@@ -25,7 +26,7 @@ type releaseChange struct {
 	settings  string  // the text of chronik.toml afterwards
 }
 
-func podCheck(o *options) *cobra.Command {
+func podCheck(o *session.Options) *cobra.Command {
 	var c releaseChange
 	var advice string
 	cmd := &cobra.Command{Use: "check", Short: "Fail if a Helm upgrade would cause loss of quorum", Args: cobra.NoArgs,
@@ -49,7 +50,7 @@ func podCheck(o *options) *cobra.Command {
 	return cmd
 }
 
-func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
+func (c *releaseChange) check(cmd *cobra.Command, o *session.Options) error {
 	if err := checkPodSettings(c.settings); err != nil {
 		return fmt.Errorf("no pod could start with the values settings and kafkaConfig: %w", err)
 	}
@@ -62,7 +63,7 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	var unknown error
 	for end := time.Now().Add(podTimeout); time.Now().Before(end); {
 		var view *diagnose.Overview
-		if view, unknown = o.conclusiveView(cmd); unknown == nil {
+		if view, unknown = conclusiveView(o, cmd); unknown == nil {
 			if objection = c.evaluate(view); objection == nil {
 				cmd.Println("the cluster keeps its majorities")
 				return nil
@@ -81,7 +82,7 @@ func (c *releaseChange) check(cmd *cobra.Command, o *options) error {
 	if c.shrinks || mayExist(ctx, fmt.Sprintf("%s-%d.%s", c.set, c.Nodes+1, c.domain)) {
 		return fmt.Errorf("the cluster does not tell whether the nodes above %d are drained: %w", c.Nodes, unknown)
 	}
-	if objection := c.AgainstBlindly(o.listening(ctx)); objection != nil {
+	if objection := c.AgainstBlindly(listening(ctx, o)); objection != nil {
 		return errors.New(objection.Text)
 	}
 	// The upgrade is allowed, because it may repair the cluster, or create the credentials that were just rejected.
@@ -101,13 +102,13 @@ func (c *releaseChange) evaluate(view *diagnose.Overview) *diagnose.Objection {
 
 // listening reports for each address in --brokers whether it accepts connections. The chart lists the pods in that flag
 // in order.
-func (o *options) listening(ctx context.Context) []bool {
-	addrs := strings.Split(o.brokers, ",")
+func listening(ctx context.Context, o *session.Options) []bool {
+	addrs := strings.Split(o.Brokers, ",")
 	up := make([]bool, len(addrs))
 	var dials sync.WaitGroup
 	for i, addr := range addrs {
 		dials.Go(func() {
-			if conn, err := (&net.Dialer{Timeout: o.timeout}).DialContext(ctx, "tcp", addr); err == nil {
+			if conn, err := (&net.Dialer{Timeout: o.ResponseTimeout}).DialContext(ctx, "tcp", addr); err == nil {
 				up[i] = true
 				conn.Close()
 			}

@@ -12,21 +12,22 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func policyCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "policy", Short: "Manage topic policies",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "policy", Short: "Manage topic policies",
 		Long: "Manage topic policies, which set rules and budgets for the topics with a prefix. The prefix * stands for " +
 			"all topics. Changes need alter on the cluster."}, o)
 	cmd.AddCommand(policyList(o), policyDescribe(o), policySet(o), policyDelete(o))
 	return cmd
 }
 
-func policyList(o *options) *cobra.Command {
+func policyList(o *session.Options) *cobra.Command {
 	var q adminapi.PolicyQuery
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List the policies and their usage", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			reports, err := s.Policies(ctx, q)
 			if err != nil {
 				return err
@@ -39,24 +40,24 @@ func policyList(o *options) *cobra.Command {
 					client.OrDash(client.ByteBudget(r)), fmt.Sprint(len(r.Violations)),
 				})
 			}
-			return s.print(reports, func() { s.table("PREFIX OWNER TOPICS PARTITIONS BYTES VIOLATIONS", lines) })
+			return s.Print(reports, func() { s.Table("PREFIX OWNER TOPICS PARTITIONS BYTES VIOLATIONS", lines) })
 		})}
 	cmd.Flags().StringVar(&q.Topic, "topic", "", "only the policies that apply to a topic of this name")
 	return cmd
 }
 
-func policyDescribe(o *options) *cobra.Command {
+func policyDescribe(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "describe PREFIX", Short: "Show a policy, and the topics that break it", Args: cobra.ExactArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			report, err := s.policyReport(ctx, args[0])
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			report, err := policyReport(ctx, s, args[0])
 			if err != nil {
 				return err
 			}
-			return s.print(report, func() { s.printPolicy(report) })
+			return s.Print(report, func() { printPolicy(s, report) })
 		})}
 }
 
-func (s *session) policyReport(ctx context.Context, prefix string) (policy.Report, error) {
+func policyReport(ctx context.Context, s *session.Session, prefix string) (policy.Report, error) {
 	reports, err := s.Policies(ctx, adminapi.PolicyQuery{})
 	if err != nil {
 		return policy.Report{}, err
@@ -69,10 +70,10 @@ func (s *session) policyReport(ctx context.Context, prefix string) (policy.Repor
 	return reports[i], nil
 }
 
-func (s *session) printPolicy(r policy.Report) {
+func printPolicy(s *session.Session, r policy.Report) {
 	line := func(name, value string) {
 		if value != "" {
-			fmt.Fprintf(s.out, "%-24s%s\n", name, value)
+			fmt.Fprintf(s.Out, "%-24s%s\n", name, value)
 		}
 	}
 	line("prefix", r.Prefix)
@@ -80,7 +81,7 @@ func (s *session) printPolicy(r policy.Report) {
 		line(f.Name, f.Show(r.Policy))
 	}
 
-	fmt.Fprintln(s.out)
+	fmt.Fprintln(s.Out)
 	line("topics", fmt.Sprint(r.Usage.Topics))
 	if r.Usage.Exempt > 0 {
 		line("exempt topics", fmt.Sprint(r.Usage.Exempt))
@@ -95,11 +96,11 @@ func (s *session) printPolicy(r policy.Report) {
 	for _, v := range r.Violations {
 		lines = append(lines, []string{client.OrDash(v.Topic), v.Rule, v.Detail})
 	}
-	fmt.Fprintln(s.out)
-	s.table("TOPIC RULE VIOLATION", lines)
+	fmt.Fprintln(s.Out)
+	s.Table("TOPIC RULE VIOLATION", lines)
 }
 
-func policySet(o *options) *cobra.Command {
+func policySet(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "set PREFIX", Short: "Create a policy, or change parts of it", Args: cobra.ExactArgs(1),
 		Long: "Create a policy, or change the parts that the flags name. An empty value removes a rule, as in --max-bytes '' or " +
 			"--max retention.ms=. Existing topics are not changed.",
@@ -115,7 +116,9 @@ func policySet(o *options) *cobra.Command {
 		}
 	}
 
-	cmd.RunE = o.run(func(ctx context.Context, s *session, args []string) error { return s.setPolicy(ctx, args[0], typed) })
+	cmd.RunE = o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+		return setPolicy(ctx, s, args[0], typed)
+	})
 	return cmd
 }
 
@@ -134,7 +137,7 @@ func (f textsFlag) Set(text string) error {
 }
 
 // setPolicy changes the fields for which typed has values.
-func (s *session) setPolicy(ctx context.Context, prefix string, typed map[string]*[]string) error {
+func setPolicy(ctx context.Context, s *session.Session, prefix string, typed map[string]*[]string) error {
 	stored, err := s.StoredPolicies(ctx, "")
 	if err != nil {
 		return err
@@ -157,23 +160,23 @@ func (s *session) setPolicy(ctx context.Context, prefix string, typed map[string
 		return err
 	}
 	for _, text := range warnings {
-		s.warn(text)
+		s.Warn(text)
 	}
 
-	report, err := s.policyReport(ctx, prefix)
+	report, err := policyReport(ctx, s, prefix)
 	if err != nil {
 		return fmt.Errorf("the policy was set, but can't be shown: %w", err)
 	}
-	return s.print(report, func() { s.printPolicy(report) })
+	return s.Print(report, func() { printPolicy(s, report) })
 }
 
-func policyDelete(o *options) *cobra.Command {
+func policyDelete(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			if _, err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}, false); err != nil {
 				return err
 			}
-			fmt.Fprintf(s.errs, "the policy for %s was deleted\n", args[0])
+			fmt.Fprintf(s.Errs, "the policy for %s was deleted\n", args[0])
 			return nil
 		})}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // windows returns a text as Windows saves it: in UTF-16 with a byte-order mark.
@@ -34,7 +35,7 @@ func TestCopiesOfTopicsAreExact(t *testing.T) {
 	long.TestOrRace(t)
 	single(t)
 	must(t, "", "topic", "create", "from", "to", "spread", "-p", "3", "-c", "retention.ms=-1")
-	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("from"))
+	client, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.DefaultProduceTopic("from"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -155,9 +156,9 @@ func TestFilesFromWindows(t *testing.T) {
 	}
 	users := file("users", windows("admin:öffne dich\r\n"))
 	single(t, func(cfg *config.Node) { cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", users })
-	t.Setenv(UserVariable, "admin")
+	t.Setenv(session.UserVariable, "admin")
 	for name, text := range map[string]string{"marked": "\ufefföffne dich\r\n", "UTF-16": windows("öffne dich\r\n")} {
-		t.Setenv(PasswordVariable, file("password", text))
+		t.Setenv(session.PasswordVariable, file("password", text))
 		if code, _, errs := chronik(t, "", "topic", "list"); code != 0 {
 			t.Errorf("%s: %s", name, errs)
 		}

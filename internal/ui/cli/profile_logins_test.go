@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/profile"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func TestProfilesKeepClustersAndLogins(t *testing.T) {
@@ -18,20 +19,20 @@ func TestProfilesKeepClustersAndLogins(t *testing.T) {
 	}
 	t.Setenv(profile.DirVariable, dir)
 	single(t, func(cfg *config.Node) { cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", admins })
-	must(t, "open sesame\n", "profile", "set", "prod", "-b", os.Getenv(BrokersVariable), "--user", "admin", "--password-file", "-")
+	must(t, "open sesame\n", "profile", "set", "prod", "-b", os.Getenv(session.BrokersVariable), "--user", "admin", "--password-file", "-")
 	single(t) // another cluster, which takes no logins
-	other := os.Getenv(BrokersVariable)
+	other := os.Getenv(session.BrokersVariable)
 	converse(t,
 		exchange{"topic create there --profile prod", 0, "", "created"},
 		exchange{"topic list --profile prod --user eve", 1, "", "must be used together"},
 		exchange{"topic list --profile none", 1, "", "no profile none"},
 		exchange{"profile set ../x -b " + other, 1, "", "not a valid profile name"},
-		exchange{"profile use prod", 0, "", BrokersVariable},
+		exchange{"profile use prod", 0, "", session.BrokersVariable},
 		exchange{"topic list -o json", 0, "[]", ""})
 	if t.Failed() {
 		return // the next commands would go to the default address
 	}
-	t.Setenv(BrokersVariable, "")
+	t.Setenv(session.BrokersVariable, "")
 	converse(t,
 		exchange{"topic describe there", 0, "*", "using the profile prod"},
 		exchange{"topic list -o json -b " + other, 0, "[]", ""})

@@ -12,6 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/profile"
+	"github.com/chronik-go/chronik/internal/ui/records"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // emptyRegistry counts its requests, and those with a password.
@@ -33,7 +35,7 @@ func twoRegistries(t *testing.T) (prod, other *emptyRegistry) {
 		t.Cleanup(s.Close)
 		g.addr = s.Listener.Addr().String()
 	}
-	for _, variable := range []string{BrokersVariable, profileVariable, registryVariable} {
+	for _, variable := range []string{session.BrokersVariable, session.ProfileVariable, session.RegistryVariable} {
 		t.Setenv(variable, "")
 	}
 	t.Setenv(profile.DirVariable, t.TempDir())
@@ -53,17 +55,17 @@ func runQuietly(cmd *cobra.Command, args string) error {
 
 func TestAProfileStaysAwayFromAnotherRegistry(t *testing.T) {
 	prod, other := twoRegistries(t)
-	if err := runQuietly(schemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil || other.logins.Load() > 0 {
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil || other.logins.Load() > 0 {
 		t.Errorf("the other registry got the password %d times: %v", other.logins.Load(), err)
 	}
-	if err := runQuietly(consumeCommand(), "t --timeout 1s --registry "+other.addr); err == nil || !strings.Contains(err.Error(), "--profile prod") {
+	if err := runQuietly(records.ConsumeCommand(), "t --timeout 1s --registry "+other.addr); err == nil || !strings.Contains(err.Error(), "--profile prod") {
 		t.Errorf("with the profile's brokers and another registry: %v", err)
 	}
-	t.Setenv(registryVariable, other.addr)
-	if err := runQuietly(schemaCommand(), "list --timeout 1m"); err != nil || prod.requests.Load() > 0 {
+	t.Setenv(session.RegistryVariable, other.addr)
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err != nil || prod.requests.Load() > 0 {
 		t.Errorf("a command for the other registry made %d requests to the profile's: %v", prod.requests.Load(), err)
 	}
-	if err := runQuietly(schemaCommand(), "list --timeout 1m --profile prod"); err != nil || prod.logins.Load() == 0 {
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --profile prod"); err != nil || prod.logins.Load() == 0 {
 		t.Errorf("the profile's registry got no password: %v", err)
 	}
 }
@@ -71,25 +73,25 @@ func TestAProfileStaysAwayFromAnotherRegistry(t *testing.T) {
 // A script that sets one of the variables may be started in a shell that has the other.
 func TestVariablesThatNameTwoClustersAreRefused(t *testing.T) {
 	prod, other := twoRegistries(t)
-	t.Setenv(profileVariable, "prod")
-	t.Setenv(BrokersVariable, other.addr)
+	t.Setenv(session.ProfileVariable, "prod")
+	t.Setenv(session.BrokersVariable, other.addr)
 	if err := runQuietly(topicCommand(), "delete t --execute --timeout 1s"); err == nil || !strings.Contains(err.Error(), "--profile prod") {
 		t.Errorf("the script's cluster is %s: %v", other.addr, err)
 	}
-	t.Setenv(BrokersVariable, prod.addr)
-	if err := runQuietly(schemaCommand(), "list --timeout 1m"); err != nil {
+	t.Setenv(session.BrokersVariable, prod.addr)
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err != nil {
 		t.Errorf("with variables that agree: %v", err)
 	}
 }
 
 func TestVariablesThatNameTwoRegistriesAreRefused(t *testing.T) {
 	_, other := twoRegistries(t)
-	t.Setenv(profileVariable, "prod")
-	t.Setenv(registryVariable, other.addr)
-	if err := runQuietly(schemaCommand(), "list --timeout 1m"); err == nil || other.requests.Load() > 0 {
+	t.Setenv(session.ProfileVariable, "prod")
+	t.Setenv(session.RegistryVariable, other.addr)
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err == nil || other.requests.Load() > 0 {
 		t.Errorf("a command for prod made %d requests to the other registry: %v", other.requests.Load(), err)
 	}
-	if err := runQuietly(schemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil {
+	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil {
 		t.Errorf("with the flag: %v", err)
 	}
 }

@@ -9,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func quotaCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "quota", Short: "Manage client quotas",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "quota", Short: "Manage client quotas",
 		Long: "Manage client quotas, which apply per node. WHO is user:NAME, client:ID, both separated by a comma, or " +
 			"ip:ADDRESS. The name * sets the default quota, which applies separately to everyone without a quota of " +
 			"their own."}, o)
@@ -21,9 +22,9 @@ func quotaCommand() *cobra.Command {
 	return cmd
 }
 
-func quotaList(o *options) *cobra.Command {
+func quotaList(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List all quotas", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.Quotas(ctx, nil)
 			if err != nil {
 				return err
@@ -38,18 +39,18 @@ func quotaList(o *options) *cobra.Command {
 				}
 				lines = append(lines, []string{q.Who.String(), strings.Join(what, " ")})
 			}
-			return s.print(rows, func() { s.table("WHO QUOTAS", lines) })
+			return s.Print(rows, func() { s.Table("WHO QUOTAS", lines) })
 		})}
 }
 
-func quotaSet(o *options) *cobra.Command {
+func quotaSet(o *session.Options) *cobra.Command {
 	long := "Set quotas for WHO. NAME=none removes one.\n\n"
 	for _, k := range client.QuotaKinds {
 		long += fmt.Sprintf("  %-12s %s\n", k.Name, k.Unit+map[bool]string{true: ", for ip:"}[k.Key == client.ConnectionQuota])
 	}
 	return &cobra.Command{Use: "set WHO NAME=VALUE...", Short: "Set and remove quotas", Long: long, Args: cobra.MinimumNArgs(2),
 		Example: "  chronik quota set user:ann produce=10MiB fetch=20MiB\n  chronik quota set 'client:*' requests=50%\n  chronik quota set user:ann fetch=none",
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			who, err := client.ParseEntity(args[0])
 			if err != nil {
 				return err
@@ -70,7 +71,7 @@ func quotaSet(o *options) *cobra.Command {
 }
 
 // parseQuota reads NAME=VALUE. The value of none is nil.
-func parseQuota(s *session, text string) (key string, value *float64, err error) {
+func parseQuota(s *session.Session, text string) (key string, value *float64, err error) {
 	name, typed, ok := strings.Cut(text, "=")
 	i := slices.IndexFunc(client.QuotaKinds, func(k client.QuotaKind) bool { return name == k.Name || name == k.Key })
 	if !ok || i < 0 {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // readyCommand is for health checks where there is no other HTTP client, such as in a container
@@ -31,7 +32,7 @@ func readyCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			defer announce(cmd.ErrOrStderr(), always(addr+" to respond"))()
+			defer session.Announce(cmd.ErrOrStderr(), session.Always(addr+" to respond"))()
 			return askReady(ctx, addr)
 		},
 	}

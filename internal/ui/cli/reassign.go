@@ -18,11 +18,12 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func reassignCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "reassign", Short: "Reassign partition replicas between nodes",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "reassign", Short: "Reassign partition replicas between nodes",
 		Long: "Reassign partition replicas between nodes. plan generates a plan, start executes it, status shows " +
 			"progress, throttle limits replication traffic, and cancel restores the original replicas."}, o)
 	cmd.AddCommand(reassignPlan(o), reassignStart(o), reassignStatus(o), reassignThrottle(o), reassignCancel(o))
@@ -42,14 +43,14 @@ type planElement struct {
 	Replicas  []int32 `json:"replicas"`
 }
 
-func reassignPlan(o *options) *cobra.Command {
+func reassignPlan(o *session.Options) *cobra.Command {
 	var brokers []int32
 	var replication int
 	cmd := &cobra.Command{Use: "plan TOPIC... [--to 1,2,3]",
 		Short: "Generate a reassignment plan that spreads topics evenly over nodes", Args: cobra.MinimumNArgs(1),
 		Long: "Generate a reassignment plan (JSON) that spreads the partitions of topics evenly over racks and nodes. It moves " +
 			"as few replicas as possible.",
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
 			if err != nil {
 				return err
@@ -70,7 +71,7 @@ func reassignPlan(o *options) *cobra.Command {
 				parts = append(parts, t.Partitions.Sorted()...)
 			}
 			if replication <= 0 {
-				if err := s.keepTargets(ctx, parts, named); err != nil {
+				if err := keepTargets(ctx, s, parts, named); err != nil {
 					return err
 				}
 			}
@@ -79,12 +80,12 @@ func reassignPlan(o *options) *cobra.Command {
 					return err
 				}
 			}
-			p, err := s.spreadOverRacks(ctx, parts, brokers, spreadRules{replication: replication})
+			p, err := spreadOverRacks(ctx, s, parts, brokers, spreadRules{replication: replication})
 			if err != nil {
 				return err
 			}
 			s.Note(config.ReplicationCaveat(strings.Join(names, " "), replication))
-			e := json.NewEncoder(s.out)
+			e := json.NewEncoder(s.Out)
 			e.SetIndent("", "  ")
 			return e.Encode(p)
 		})}
@@ -96,7 +97,7 @@ func reassignPlan(o *options) *cobra.Command {
 // keepTargets sets the replicas of the partitions in parts to their reassignment targets. In
 // single-endpoint mode every partition appears to have one replica on a single node. It then fails unless
 // the cluster has listed all replicas and the user has named the target nodes.
-func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail, named bool) error {
+func keepTargets(ctx context.Context, s *session.Session, parts []kadm.PartitionDetail, named bool) error {
 	var set kadm.TopicsSet
 	for _, p := range parts {
 		set.Add(p.Topic, p.Partition)
@@ -117,7 +118,7 @@ func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail,
 		return nil
 	}
 	if err := refuseProxyMode(ctx, s.Cluster); errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		fmt.Fprintln(s.errs, "you may not describe the cluster: if its one node stands for several (single-endpoint "+
+		fmt.Fprintln(s.Errs, "you may not describe the cluster: if its one node stands for several (single-endpoint "+
 			"mode), this plan leaves each partition one replica; give --to and --replication-factor then")
 	} else if err != nil {
 		return fmt.Errorf("give %s, because %w", missing, err)
@@ -125,7 +126,7 @@ func (s *session) keepTargets(ctx context.Context, parts []kadm.PartitionDetail,
 	return nil
 }
 
-func reassignStart(o *options) *cobra.Command {
+func reassignStart(o *session.Options) *cobra.Command {
 	var file, topic string
 	var partition int32
 	var replicas []int32
@@ -137,7 +138,7 @@ func reassignStart(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			s, ctx, done, err := o.open(cmd, wait)
+			s, ctx, done, err := o.Open(cmd, wait)
 			if err != nil {
 				return err
 			}
@@ -148,7 +149,7 @@ func reassignStart(o *options) *cobra.Command {
 				req.Assign(e.Topic, e.Partition, e.Replicas)
 				set.Add(e.Topic, e.Partition)
 			}
-			if err := s.checkPlan(ctx, p, file == "" && !cmd.Flags().Changed("partition")); err != nil {
+			if err := checkPlan(ctx, s, p, file == "" && !cmd.Flags().Changed("partition")); err != nil {
 				return err
 			}
 			if throttle != "" {
@@ -156,25 +157,25 @@ func reassignStart(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				rows, err := s.moves(ctx, p)
+				rows, err := plannedMoves(ctx, s, p)
 				if err != nil {
 					return err
 				}
-				if err := s.throttle(ctx, rows, rate); err != nil {
+				if err := setThrottle(ctx, s, rows, rate); err != nil {
 					return err
 				}
 			}
 			if err := s.Reassign(ctx, req); err != nil {
 				return withStarted(err, len(p.Partitions))
 			}
-			fmt.Fprintf(s.errs, "started to move %d partitions\n", len(p.Partitions))
+			fmt.Fprintf(s.Errs, "started to move %d partitions\n", len(p.Partitions))
 			if i := slices.IndexFunc(p.Partitions, func(e planElement) bool { return len(e.Replicas) == 2 }); i >= 0 {
 				s.Note(config.ReplicationCaveat(p.Partitions[i].Topic, 2))
 			}
 			if !wait {
 				return nil
 			}
-			if err := s.awaitReassigned(ctx, set); err != nil || throttle == "" {
+			if err := awaitReassigned(ctx, s, set); err != nil || throttle == "" {
 				return err
 			}
 			others, err := s.Moving(ctx, nil)
@@ -182,12 +183,12 @@ func reassignStart(o *options) *cobra.Command {
 				return err
 			}
 			if len(others) > 0 {
-				fmt.Fprintf(s.errs,
+				fmt.Fprintf(s.Errs,
 					"%d other partitions are still moving, so the throttle stays; remove it with: chronik reassign "+
 						"throttle none\n", len(others))
 				return nil
 			}
-			return s.unthrottle(ctx)
+			return removeThrottle(ctx, s)
 		}}
 	f := cmd.Flags()
 	f.StringVar(&file, "plan", "", "a plan file from chronik reassign plan; - reads standard input")
@@ -208,7 +209,7 @@ func readPlan(file string, stdin io.Reader, topic string, partition int32, repli
 	if file == "" {
 		return plan{Partitions: []planElement{{topic, partition, replicas}}}, nil
 	}
-	raw, err := readInput(file, stdin)
+	raw, err := session.ReadInput(file, stdin)
 	if err != nil {
 		return plan{}, err
 	}
@@ -219,8 +220,8 @@ func readPlan(file string, stdin io.Reader, topic string, partition int32, repli
 	return p, nil
 }
 
-// moves returns the reassignments that Cluster.Moving will list once the plan has been started.
-func (s *session) moves(ctx context.Context, p plan) ([]client.Move, error) {
+// plannedMoves returns the reassignments that Cluster.Moving will list once the plan has been started.
+func plannedMoves(ctx context.Context, s *session.Session, p plan) ([]client.Move, error) {
 	var rows []client.Move
 	for _, e := range p.Partitions {
 		topics, err := s.Admin.ListTopicsWithInternal(ctx, e.Topic)
@@ -247,9 +248,9 @@ func (s *session) moves(ctx context.Context, p plan) ([]client.Move, error) {
 	return rows, nil
 }
 
-func reassignStatus(o *options) *cobra.Command {
+func reassignStatus(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "status", Short: "Show reassignments in progress", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.Moving(ctx, nil)
 			if err != nil {
 				return err
@@ -257,19 +258,19 @@ func reassignStatus(o *options) *cobra.Command {
 			if len(rows) > 0 {
 				s.Measure(ctx, rows)
 			}
-			return s.print(rows, func() {
+			return s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.List(r.Replicas),
 						client.List(r.Adding), client.List(r.Removing), r.Progress()})
 				}
-				s.table("TOPIC PARTITION REPLICAS ADDING REMOVING COPIED", lines)
+				s.Table("TOPIC PARTITION REPLICAS ADDING REMOVING COPIED", lines)
 			})
 		})}
 }
 
 // awaitReassigned waits until no partition of set is moving, and prints the progress.
-func (s *session) awaitReassigned(ctx context.Context, set kadm.TopicsSet) error {
+func awaitReassigned(ctx context.Context, s *session.Session, set kadm.TopicsSet) error {
 	said := ""
 	for {
 		rows, err := s.Moving(ctx, set)
@@ -289,7 +290,7 @@ func (s *session) awaitReassigned(ctx context.Context, set kadm.TopicsSet) error
 		}
 		if say != said {
 			said = say
-			fmt.Fprintln(s.errs, say)
+			fmt.Fprintln(s.Errs, say)
 		}
 		if len(rows) == 0 {
 			return nil
@@ -302,15 +303,15 @@ func (s *session) awaitReassigned(ctx context.Context, set kadm.TopicsSet) error
 	}
 }
 
-func reassignCancel(o *options) *cobra.Command {
+func reassignCancel(o *session.Options) *cobra.Command {
 	var topics []string
 	cmd := &cobra.Command{Use: "cancel", Short: "Cancel reassignments and restore the original replicas", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			rows, err := s.Moving(ctx, nil)
 			if err != nil {
 				return err
 			}
-			s.noteMissingTopics(ctx, topics...)
+			s.NoteMissingTopics(ctx, topics...)
 			var req kadm.AlterPartitionAssignmentsReq
 			n := 0
 			for _, r := range rows {
@@ -320,13 +321,13 @@ func reassignCancel(o *options) *cobra.Command {
 				}
 			}
 			if n == 0 {
-				fmt.Fprintln(s.errs, "nothing is moving")
+				fmt.Fprintln(s.Errs, "nothing is moving")
 				return nil
 			}
 			if err := s.Reassign(ctx, req); err != nil {
 				return err
 			}
-			fmt.Fprintf(s.errs, "%d reassignments cancelled\n", n)
+			fmt.Fprintf(s.Errs, "%d reassignments cancelled\n", n)
 			return nil
 		})}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all reassignments in progress")
@@ -335,7 +336,7 @@ func reassignCancel(o *options) *cobra.Command {
 
 // withoutAvoided leaves out the nodes that lack a listener of the others, unless the partitions
 // need them for their replicas.
-func withoutAvoided(ctx context.Context, s *session, nodes []int32, parts []kadm.PartitionDetail, replication int) ([]int32, error) {
+func withoutAvoided(ctx context.Context, s *session.Session, nodes []int32, parts []kadm.PartitionDetail, replication int) ([]int32, error) {
 	var o diagnose.Overview
 	if err := diagnose.ListNodes(ctx, s.Cluster, &o); err != nil {
 		return nil, err

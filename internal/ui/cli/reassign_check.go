@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // This file checks a plan against the cluster before any of it starts. The cluster decides on each partition by itself,
@@ -17,12 +18,12 @@ import (
 
 // checkPlan returns the mistakes of a plan. It skips what the user may not describe, and leaves that to the cluster.
 // If defaulted is set, the plan has one entry, whose partition the user did not name.
-func (s *session) checkPlan(ctx context.Context, p plan, defaulted bool) error {
+func checkPlan(ctx context.Context, s *session.Session, p plan, defaulted bool) error {
 	var set kadm.TopicsSet
 	for _, e := range p.Partitions {
 		set.Add(e.Topic, e.Partition)
 	}
-	s.noteMissingTopics(ctx, set.Topics()...)
+	s.NoteMissingTopics(ctx, set.Topics()...)
 
 	topics, err := s.Admin.ListTopicsWithInternal(ctx, set.Topics()...)
 	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {

@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // spreadRules says what a plan does to each partition.
@@ -23,7 +24,7 @@ type spreadRules struct {
 }
 
 // isPinned reports whether a topic has config.ReplicasPinned.
-func (s *session) isPinned(ctx context.Context, topic string) (bool, error) {
+func isPinned(ctx context.Context, s *session.Session, topic string) (bool, error) {
 	var value string
 	err := s.DescribeEach(ctx, kmsg.ConfigResourceTypeTopic, []string{topic}, func(_ string, configs client.Described) {
 		value = configs.From(kmsg.ConfigSourceDynamicTopicConfig)[config.ReplicasPinned]
@@ -32,7 +33,7 @@ func (s *session) isPinned(ctx context.Context, topic string) (bool, error) {
 }
 
 // spreadOverRacks is spread with the racks of the cluster's nodes.
-func (s *session) spreadOverRacks(ctx context.Context, parts []kadm.PartitionDetail, nodes []int32, rules spreadRules) (plan, error) {
+func spreadOverRacks(ctx context.Context, s *session.Session, parts []kadm.PartitionDetail, nodes []int32, rules spreadRules) (plan, error) {
 	known, err := diagnose.Nodes(ctx, s.Cluster)
 	if err != nil {
 		return plan{}, err

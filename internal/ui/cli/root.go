@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/ui/session"
 	"github.com/chronik-go/chronik/internal/ui/sso"
 )
 
@@ -26,13 +27,11 @@ func Execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
-	stderr = concurrent(stderr)
+	stderr = session.Concurrent(stderr)
 	root.SetErr(stderr)
-	ctx, cancel := context.WithCancelCause(context.Background())
+	ctx, reached, cancel := session.Track(context.Background())
 	defer cancel(nil)
-	reached := &connection{}
-	ctx = context.WithValue(ctx, connectionKey{}, reached)
-	cmd, err := root.ExecuteContextC(context.WithValue(ctx, abortKey{}, cancel))
+	cmd, err := root.ExecuteContextC(ctx)
 	if code, ok := errors.AsType[exitCode](err); ok {
 		return int(code)
 	}
@@ -40,7 +39,7 @@ func Execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 		err = errors.Join(cause, err)
 	}
 	if err != nil {
-		fmt.Fprintf(stderr, "chronik: %v\n", reached.withMissingPermissions(cmd, err))
+		fmt.Fprintf(stderr, "chronik: %v\n", reached.WithMissingPermissions(cmd, err, needsOf))
 		if errors.Is(err, errDrift) {
 			return driftCode
 		}
@@ -53,15 +52,6 @@ func Execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*
 type exitCode int
 
 func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
-
-type abortKey struct{}
-
-// abort stops the command that owns ctx as Ctrl-C does, and makes it fail with the cause.
-func abort(ctx context.Context, cause error) {
-	if cancel, ok := ctx.Value(abortKey{}).(context.CancelCauseFunc); ok {
-		cancel(cause)
-	}
-}
 
 // rootCommand returns the chronik command with all others below it.
 func rootCommand(more ...*cobra.Command) *cobra.Command {

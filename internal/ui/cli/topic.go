@@ -16,46 +16,47 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func topicCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "topic", Short: "Create, describe, alter and delete topics"}, o)
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "topic", Short: "Create, describe, alter and delete topics"}, o)
 	cmd.AddCommand(topicList(o), topicCreate(o), topicDescribe(o), topicAlter(o), topicGrow(o), topicTrim(o), topicDelete(o), topicRestore(o))
 	return cmd
 }
 
-func topicList(o *options) *cobra.Command {
+func topicList(o *session.Options) *cobra.Command {
 	var internal bool
 	cmd := &cobra.Command{Use: "list [PATTERN...]", Aliases: []string{"ls"}, Short: "List topics",
 		Long: "List all topics, or those that match a pattern. " + patternHelp,
-		RunE: o.run(func(ctx context.Context, s *session, patterns []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, patterns []string) error {
 			rows, err := s.Topics(ctx, internal)
 			if err != nil {
 				return err
 			}
 			fits := matcher(patterns...)
 			rows = slices.DeleteFunc(rows, func(t client.Topic) bool { return !fits(t.Name) })
-			s.noteFiltered(ctx, len(rows), "topics", client.OnTopic(auth.Describe, auth.Wildcard))
-			return s.print(rows, func() {
+			s.NoteFiltered(ctx, len(rows), "topics", client.OnTopic(auth.Describe, auth.Wildcard))
+			return s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.Name, strconv.Itoa(r.Partitions), strconv.Itoa(r.Replication), strconv.Itoa(r.Leaderless)})
 				}
-				s.table("TOPIC PARTITIONS REPLICATION LEADERLESS", lines)
+				s.Table("TOPIC PARTITIONS REPLICATION LEADERLESS", lines)
 			})
 		})}
 	cmd.Flags().BoolVar(&internal, "internal", false, "also list internal topics")
 	return cmd
 }
 
-func topicCreate(o *options) *cobra.Command {
+func topicCreate(o *session.Options) *cobra.Command {
 	var partitions int32
 	var replication int16
 	var configs []string
 	var dry, mayExist bool
 	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			set, err := pairs(configs)
 			if err != nil {
 				return err
@@ -79,18 +80,18 @@ func topicCreate(o *options) *cobra.Command {
 			var errs []error
 			for _, r := range all.Sorted() {
 				if r.Err == nil && r.NumPartitions < 0 { // The response has the counts only with describe-configs (KIP-525).
-					r.NumPartitions, r.ReplicationFactor = s.createdCounts(ctx, r.Topic, partitions, replication, dry)
+					r.NumPartitions, r.ReplicationFactor = createdCounts(ctx, s, r.Topic, partitions, replication, dry)
 				}
 
 				switch {
 				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
-					fmt.Fprintf(s.errs, "%s exists, and stays as it is\n", r.Topic)
+					fmt.Fprintf(s.Errs, "%s exists, and stays as it is\n", r.Topic)
 				case r.Err != nil:
 					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.CreateRefusal(r.Err, r.ErrMessage)))
 				case dry:
-					fmt.Fprintf(s.errs, "%s could be created\n", r.Topic)
+					fmt.Fprintf(s.Errs, "%s could be created\n", r.Topic)
 				default:
-					fmt.Fprintln(s.errs, createdLine(r))
+					fmt.Fprintln(s.Errs, createdLine(r))
 				}
 				if r.Err == nil {
 					s.Note(config.ReplicationCaveat(r.Topic, int(r.ReplicationFactor)))
@@ -109,7 +110,7 @@ func topicCreate(o *options) *cobra.Command {
 
 // createdCounts returns the partitions and the replication factor of a new topic from its metadata. If the user may not
 // describe it, or after a dry run, it returns those that were requested.
-func (s *session) createdCounts(ctx context.Context, name string, partitions int32, replication int16, dry bool) (int32, int16) {
+func createdCounts(ctx context.Context, s *session.Session, name string, partitions int32, replication int16, dry bool) (int32, int16) {
 	if dry {
 		return partitions, replication
 	}
@@ -148,24 +149,24 @@ func pairs(args []string) (map[string]*string, error) {
 	return out, nil
 }
 
-func topicDescribe(o *options) *cobra.Command {
+func topicDescribe(o *session.Options) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{Use: "describe TOPIC...", Short: "Show topics with their partitions and configs", Args: cobra.MinimumNArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			details, err := s.DescribePermittedTopics(ctx, names, all)
 			if len(details) == 0 {
 				return err
 			}
 
-			err = errors.Join(err, s.reportHiddenConfigs(ctx, details, all))
+			err = errors.Join(err, reportHiddenConfigs(ctx, s, details, all))
 
-			return errors.Join(err, s.print(details, func() {
+			return errors.Join(err, s.Print(details, func() {
 				for i, d := range details {
 					if i > 0 {
-						fmt.Fprintln(s.out)
+						fmt.Fprintln(s.Out)
 					}
-					s.showTopic(d)
-					s.showTiers(ctx, d)
+					showTopic(s, d)
+					showTiers(ctx, s, d)
 				}
 			}))
 		})}
@@ -175,7 +176,7 @@ func topicDescribe(o *options) *cobra.Command {
 
 // reportHiddenConfigs names the topics whose configs the user may not see. That is an error if they are required, and
 // otherwise a note.
-func (s *session) reportHiddenConfigs(ctx context.Context, details []client.TopicDetail, required bool) error {
+func reportHiddenConfigs(ctx context.Context, s *session.Session, details []client.TopicDetail, required bool) error {
 	var names client.Named
 	var needs []client.Need
 	for _, d := range details {
@@ -192,18 +193,18 @@ func (s *session) reportHiddenConfigs(ctx context.Context, details []client.Topi
 	if required {
 		return fmt.Errorf("%s: %w", hidden, kerr.TopicAuthorizationFailed)
 	}
-	s.note(hidden + ". " + s.ExplainDenial(ctx, kerr.TopicAuthorizationFailed, needs...))
+	s.Note(hidden + ". " + s.ExplainDenial(ctx, kerr.TopicAuthorizationFailed, needs...))
 	return nil
 }
 
-func (s *session) showTopic(d client.TopicDetail) {
-	fmt.Fprintf(s.out, "topic %s, id %s, %d partitions\n", d.Name, d.ID, len(d.Partitions))
+func showTopic(s *session.Session, d client.TopicDetail) {
+	fmt.Fprintf(s.Out, "topic %s, id %s, %d partitions\n", d.Name, d.ID, len(d.Partitions))
 	for _, c := range d.Configs {
 		value := "(none)"
 		if c.Value != nil {
 			value = *c.Value
 		}
-		fmt.Fprintf(s.out, "  %s=%s\n", c.Name, value)
+		fmt.Fprintf(s.Out, "  %s=%s\n", c.Name, value)
 	}
 	var lines [][]string
 	for _, p := range d.Partitions {
@@ -215,11 +216,11 @@ func (s *session) showTopic(d client.TopicDetail) {
 			client.List(p.Replicas), client.List(p.ISR), client.List(p.Offline),
 			client.Number(p.Start), client.Number(p.End), client.Number(records), client.Number(p.Bytes)})
 	}
-	s.table("PARTITION LEADER EPOCH REPLICAS ISR OFFLINE START END RECORDS BYTES", lines)
+	s.Table("PARTITION LEADER EPOCH REPLICAS ISR OFFLINE START END RECORDS BYTES", lines)
 }
 
 // showTiers says where the records of a tiered topic are.
-func (s *session) showTiers(ctx context.Context, d client.TopicDetail) {
+func showTiers(ctx context.Context, s *session.Session, d client.TopicDetail) {
 	if !slices.ContainsFunc(d.Configs, func(c client.Config) bool {
 		return c.Name == config.RemoteEnable && c.Value != nil && strings.EqualFold(*c.Value, "true")
 	}) {
@@ -237,15 +238,15 @@ func (s *session) showTiers(ctx context.Context, d client.TopicDetail) {
 		}
 		lines = append(lines, line)
 	}
-	fmt.Fprintln(s.out, "BYTES counts only what a node has. The offsets of the tiers:")
-	s.table("PARTITION FIRST-LOCAL LAST-UPLOADED", lines)
+	fmt.Fprintln(s.Out, "BYTES counts only what a node has. The offsets of the tiers:")
+	s.Table("PARTITION FIRST-LOCAL LAST-UPLOADED", lines)
 }
 
-func topicAlter(o *options) *cobra.Command {
+func topicAlter(o *session.Options) *cobra.Command {
 	var e edits
 	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Alter topic configs", Args: cobra.MinimumNArgs(1),
 		Long: "Alter topic configs. Lowering retention or changing the cleanup policy can delete records. " + alterHelp,
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			changes, err := e.list(s, config.Topics)
 			if err != nil {
 				return err
@@ -254,7 +255,7 @@ func topicAlter(o *options) *cobra.Command {
 			if e.dry {
 				alter = s.Admin.ValidateAlterTopicConfigs
 			}
-			err = s.mayAlter(ctx, &e, func(ctx context.Context) ([]client.Alteration, error) {
+			err = mayAlter(ctx, s, &e, func(ctx context.Context) ([]client.Alteration, error) {
 				return s.Alterations(ctx, changes, names)
 			})
 			if err != nil {
@@ -271,9 +272,9 @@ func topicAlter(o *options) *cobra.Command {
 				case r.Err != nil:
 					errs = append(errs, fmt.Errorf("%s: %w", r.Name, client.Refusal(r.Err, r.ErrMessage)))
 				case e.dry:
-					fmt.Fprintf(s.errs, "%s could be altered\n", r.Name)
+					fmt.Fprintf(s.Errs, "%s could be altered\n", r.Name)
 				default:
-					fmt.Fprintf(s.errs, "%s altered\n", r.Name)
+					fmt.Fprintf(s.Errs, "%s altered\n", r.Name)
 				}
 			}
 			return errors.Join(errs...)

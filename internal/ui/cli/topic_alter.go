@@ -6,32 +6,33 @@ import (
 	"errors"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 const alterHelp = "At a terminal the command only shows such a change, unless you pass --execute. In a script it warns and applies it."
 
 // mayAlter returns an error if the config changes that preview returns must not be sent. With
 // --dry-run it only notes their losses.
-func (s *session) mayAlter(ctx context.Context, e *edits, preview func(context.Context) ([]client.Alteration, error)) error {
+func mayAlter(ctx context.Context, s *session.Session, e *edits, preview func(context.Context) ([]client.Alteration, error)) error {
 	if e.dry {
-		ctx, cancel := context.WithTimeout(ctx, s.timeout/3) // The validation needs the rest of the timeout.
+		ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout/3) // The validation needs the rest of the timeout.
 		defer cancel()
 		rows, _ := preview(ctx) // The validation reports the errors.
 		if ctx.Err() != nil {
-			s.warn("the check for data loss timed out")
+			s.Warn("the check for data loss timed out")
 		}
 		for _, loss := range lossesIn(rows) {
-			s.note(loss)
+			s.Note(loss)
 		}
 		return nil
 	}
 	var rows []client.Alteration
-	err := s.mayRisk(ctx, &e.do, func(ctx context.Context) (_ []string, err error) {
+	err := s.MayRisk(ctx, &e.do, func(ctx context.Context) (_ []string, err error) {
 		rows, err = preview(ctx)
 		return lossesIn(rows), err
 	})
-	if errors.Is(err, errNotExecuted) {
-		return s.showAlter(rows)
+	if errors.Is(err, session.ErrNotExecuted) {
+		return showAlter(s, rows)
 	}
 	return err
 }
@@ -45,14 +46,14 @@ func lossesIn(rows []client.Alteration) (losses []string) {
 	return losses
 }
 
-func (s *session) showAlter(rows []client.Alteration) error {
+func showAlter(s *session.Session, rows []client.Alteration) error {
 	value := func(v *string) string {
 		if v == nil {
 			return "(default)"
 		}
 		return client.OrDash(*v)
 	}
-	return errors.Join(s.print(rows, func() {
+	return errors.Join(s.Print(rows, func() {
 		var lines [][]string
 		heads := ""
 		for _, r := range rows {
@@ -62,6 +63,6 @@ func (s *session) showAlter(rows []client.Alteration) error {
 			}
 			lines, heads = append(lines, line), head
 		}
-		s.table(heads, lines)
-	}), errNotExecuted)
+		s.Table(heads, lines)
+	}), session.ErrNotExecuted)
 }

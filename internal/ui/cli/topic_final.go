@@ -11,30 +11,31 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // This file has the commands on topics whose effect can't be undone (see consent).
 
-func topicGrow(o *options) *cobra.Command {
+func topicGrow(o *session.Options) *cobra.Command {
 	var to int
 	var dry bool
-	var do consent
+	var do session.Consent
 	cmd := &cobra.Command{Use: "grow TOPIC... --partitions N", Short: "Increase the partition count of topics", Args: cobra.MinimumNArgs(1),
 		Long: "Increase the partition count of topics. Keys then map to different partitions, so per-key ordering is " +
-			"not preserved across the change. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+			"not preserved across the change. " + session.ConsentHelp,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			if to < 1 {
 				return errors.New("--partitions is missing: give the number of partitions that the topic should have")
 			}
 			for _, name := range names {
 				for _, warning := range s.OrderWarnings(ctx, name) {
-					fmt.Fprintln(s.errs, "warning:", warning)
+					fmt.Fprintln(s.Errs, "warning:", warning)
 				}
 			}
 			grow := s.Admin.ValidateUpdatePartitions
 			if !dry {
-				if !s.mayAct(&do) {
-					return s.showGrow(ctx, names, to)
+				if !s.MayAct(&do) {
+					return showGrow(ctx, s, names, to)
 				}
 				grow = s.Admin.UpdatePartitions
 			}
@@ -48,16 +49,16 @@ func topicGrow(o *options) *cobra.Command {
 				case r.Err != nil:
 					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
 				case dry:
-					fmt.Fprintf(s.errs, "%s could have %d partitions\n", r.Topic, to)
+					fmt.Fprintf(s.Errs, "%s could have %d partitions\n", r.Topic, to)
 				default:
-					fmt.Fprintf(s.errs, "%s has %d partitions\n", r.Topic, to)
+					fmt.Fprintf(s.Errs, "%s has %d partitions\n", r.Topic, to)
 				}
 			}
 			return errors.Join(errs...)
 		})}
 	cmd.Flags().IntVarP(&to, "partitions", "p", 0, "the new total number of partitions")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "validate the request without applying it")
-	do.flag(cmd.Flags())
+	do.Flag(cmd.Flags())
 	return cmd
 }
 
@@ -68,7 +69,7 @@ type growRow struct {
 	To   int    `json:"to"`
 }
 
-func (s *session) showGrow(ctx context.Context, names []string, to int) error {
+func showGrow(ctx context.Context, s *session.Session, names []string, to int) error {
 	topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
 	if err != nil {
 		return err
@@ -80,13 +81,13 @@ func (s *session) showGrow(ctx context.Context, names []string, to int) error {
 		}
 		rows = append(rows, growRow{t.Topic, len(t.Partitions), to})
 	}
-	return errors.Join(s.print(rows, func() {
+	return errors.Join(s.Print(rows, func() {
 		var lines [][]string
 		for _, r := range rows {
 			lines = append(lines, []string{r.Name, strconv.Itoa(r.From), strconv.Itoa(r.To)})
 		}
-		s.table("TOPIC PARTITIONS TO", lines)
-	}), errNotExecuted)
+		s.Table("TOPIC PARTITIONS TO", lines)
+	}), session.ErrNotExecuted)
 }
 
 // trimRow is a partition after a trim.
@@ -103,13 +104,13 @@ type trimPlan struct {
 	End     int64 `json:"end_offset"`
 }
 
-func topicTrim(o *options) *cobra.Command {
+func topicTrim(o *session.Options) *cobra.Command {
 	var before string
 	var partitions []int32
-	var do consent
+	var do session.Consent
 	cmd := &cobra.Command{Use: "trim TOPIC --before POSITION", Short: "Delete a topic's oldest records", Args: cobra.ExactArgs(1),
-		Long: "Delete a topic's oldest records, up to a position in each partition. " + consentHelp + " " + client.PositionHelp + ".",
-		RunE: o.run(func(ctx context.Context, s *session, names []string) error {
+		Long: "Delete a topic's oldest records, up to a position in each partition. " + session.ConsentHelp + " " + client.PositionHelp + ".",
+		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			if before == "" {
 				return errors.New("--before is missing: give the position up to which records should be deleted. " + client.PositionHelp)
 			}
@@ -120,32 +121,32 @@ func topicTrim(o *options) *cobra.Command {
 			if err := s.TruncationProtection(ctx, found.Topic); err != nil {
 				return err
 			}
-			if !s.mayAct(&do) {
-				return s.showTrim(found)
+			if !s.MayAct(&do) {
+				return showTrim(s, found)
 			}
-			return s.trim(ctx, found)
+			return trimTopic(ctx, s, found)
 		})}
 	cmd.Flags().StringVar(&before, "before", "", "delete the records before this position")
 	cmd.Flags().Int32SliceVar(&partitions, "partition", nil, "only these partitions")
-	do.flag(cmd.Flags())
+	do.Flag(cmd.Flags())
 	return cmd
 }
 
-func (s *session) showTrim(found client.TopicPosition) error {
+func showTrim(s *session.Session, found client.TopicPosition) error {
 	rows := []trimPlan{}
 	for _, p := range found.All {
 		rows = append(rows, trimPlan{trimRow{p.Partition, p.Log.Start}, p.At, p.At - p.Log.Start, p.Log.End})
 	}
-	return errors.Join(s.print(rows, func() {
+	return errors.Join(s.Print(rows, func() {
 		var lines [][]string
 		for _, r := range rows {
 			lines = append(lines, []string{fmt.Sprint(r.Partition), fmt.Sprint(r.Start), fmt.Sprint(r.Before), fmt.Sprint(r.Offsets), fmt.Sprint(r.End)})
 		}
-		s.table("PARTITION START NEW-START DELETED END", lines)
-	}), errNotExecuted)
+		s.Table("PARTITION START NEW-START DELETED END", lines)
+	}), session.ErrNotExecuted)
 }
 
-func (s *session) trim(ctx context.Context, found client.TopicPosition) error {
+func trimTopic(ctx context.Context, s *session.Session, found client.TopicPosition) error {
 	at := kadm.Offsets{}
 	for _, p := range found.All {
 		at.AddOffset(found.Topic, p.Partition, p.At, -1)
@@ -166,27 +167,27 @@ func (s *session) trim(ctx context.Context, found client.TopicPosition) error {
 		}
 		rows = append(rows, trimRow{r.Partition, r.LowWatermark})
 	}
-	errs = append(errs, s.print(rows, func() {
+	errs = append(errs, s.Print(rows, func() {
 		var lines [][]string
 		for _, r := range rows {
 			lines = append(lines, []string{fmt.Sprint(r.Partition), fmt.Sprint(r.Start)})
 		}
-		s.table("PARTITION START", lines)
+		s.Table("PARTITION START", lines)
 	}))
 	return errors.Join(errs...)
 }
 
-func topicDelete(o *options) *cobra.Command {
+func topicDelete(o *session.Options) *cobra.Command {
 	var do deletion
 	cmd := &cobra.Command{Use: "delete TOPIC...", Short: "Delete topics and all their records", Args: cobra.MinimumNArgs(1),
-		Long: "Delete topics and all their records. " + consentHelp,
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
-			names, err := do.names(ctx, s, args, topicNames)
+		Long: "Delete topics and all their records. " + session.ConsentHelp,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			names, err := do.names(ctx, s, args, session.TopicNames)
 			if len(names) == 0 {
 				return err
 			}
-			if !s.mayAct(&do.consent) {
-				return errors.Join(s.showDelete(ctx, names), s.deletionProtections(ctx, names))
+			if !s.MayAct(&do.Consent) {
+				return errors.Join(showDelete(ctx, s, names), deletionProtections(ctx, s, names))
 			}
 			all, err := s.Admin.DeleteTopics(ctx, names...)
 			if err != nil {
@@ -198,7 +199,7 @@ func topicDelete(o *options) *cobra.Command {
 					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
 					continue
 				}
-				fmt.Fprintf(s.errs, "%s deleted\n", r.Topic)
+				fmt.Fprintf(s.Errs, "%s deleted\n", r.Topic)
 			}
 			return errors.Join(errs...)
 		})}
@@ -207,7 +208,7 @@ func topicDelete(o *options) *cobra.Command {
 }
 
 // deletionProtections returns an error for each topic that its policy protects from deletion.
-func (s *session) deletionProtections(ctx context.Context, names []string) error {
+func deletionProtections(ctx context.Context, s *session.Session, names []string) error {
 	var errs []error
 	for _, name := range names {
 		errs = append(errs, s.DeletionProtection(ctx, name))
@@ -223,7 +224,7 @@ type deleteRow struct {
 	Bytes      int64  `json:"bytes"`   // of one replica of each partition; -1: unknown
 }
 
-func (s *session) showDelete(ctx context.Context, names []string) error {
+func showDelete(ctx context.Context, s *session.Session, names []string) error {
 	details, err := s.DescribePermittedTopics(ctx, names, false)
 	if err != nil {
 		return err
@@ -245,11 +246,11 @@ func (s *session) showDelete(ctx context.Context, names []string) error {
 		}
 		rows = append(rows, row)
 	}
-	return errors.Join(s.print(rows, func() {
+	return errors.Join(s.Print(rows, func() {
 		var lines [][]string
 		for _, r := range rows {
 			lines = append(lines, []string{r.Name, strconv.Itoa(r.Partitions), client.Number(r.Records), client.Number(r.Bytes)})
 		}
-		s.table("TOPIC PARTITIONS RECORDS BYTES", lines)
-	}), errNotExecuted)
+		s.Table("TOPIC PARTITIONS RECORDS BYTES", lines)
+	}), session.ErrNotExecuted)
 }

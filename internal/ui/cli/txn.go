@@ -14,35 +14,36 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func txnCommand() *cobra.Command {
-	o := &options{}
-	cmd := connected(&cobra.Command{Use: "txn", Short: "Inspect transactions and abort hanging ones",
+	o := &session.Options{}
+	cmd := session.AddFlags(&cobra.Command{Use: "txn", Short: "Inspect transactions and abort hanging ones",
 		Long: "Inspect transactions and abort hanging ones. A read_committed consumer can't read past a partition's " +
 			"oldest open transaction."}, o)
 	cmd.AddCommand(txnList(o), txnDescribe(o), txnAbort(o), txnFindHanging(o))
 	return cmd
 }
 
-func txnList(o *options) *cobra.Command {
+func txnList(o *session.Options) *cobra.Command {
 	var states []string
 	var longer time.Duration
 	cmd := &cobra.Command{Use: "list", Aliases: []string{"ls"}, Short: "List transactional ids", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			req := kmsg.NewPtrListTransactionsRequest()
 			req.StateFilters, req.DurationFilterMillis = states, -1
 			if longer > 0 {
 				req.DurationFilterMillis = longer.Milliseconds()
 			}
 			rows, err := s.Transactions(ctx, req)
-			s.noteFiltered(ctx, len(rows), "transactional ids", client.Need{Operation: auth.Describe, Type: auth.TransactionalID, Name: auth.Wildcard})
-			return errors.Join(s.print(rows, func() {
+			s.NoteFiltered(ctx, len(rows), "transactional ids", client.Need{Operation: auth.Describe, Type: auth.TransactionalID, Name: auth.Wildcard})
+			return errors.Join(s.Print(rows, func() {
 				var lines [][]string
 				for _, r := range rows {
 					lines = append(lines, []string{r.ID, r.State, fmt.Sprint(r.ProducerID), fmt.Sprint(r.Node)})
 				}
-				s.table("ID STATE PRODUCER COORDINATOR", lines)
+				s.Table("ID STATE PRODUCER COORDINATOR", lines)
 			}), err)
 		})}
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only ids whose transaction is in one of these states, such as Ongoing or Empty")
@@ -50,9 +51,9 @@ func txnList(o *options) *cobra.Command {
 	return cmd
 }
 
-func txnDescribe(o *options) *cobra.Command {
+func txnDescribe(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "describe ID...", Short: "Describe transactions and their partitions", Args: cobra.MinimumNArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, ids []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, ids []string) error {
 			var out []client.TransactionDetail
 			for _, id := range ids {
 				d, err := s.DescribeTransaction(ctx, id)
@@ -61,27 +62,27 @@ func txnDescribe(o *options) *cobra.Command {
 				}
 				out = append(out, d)
 			}
-			return s.print(out, func() {
+			return s.Print(out, func() {
 				for _, d := range out {
 					started := "no open transaction"
 					if d.Started != nil {
 						started = "open since " + *d.Started
 					}
-					fmt.Fprintf(s.out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
+					fmt.Fprintf(s.Out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
 					for _, p := range d.Partitions {
 						if p.Missing {
-							fmt.Fprintf(s.out, "  %s-%d does not exist any more, and the transaction's records there "+
+							fmt.Fprintf(s.Out, "  %s-%d does not exist any more, and the transaction's records there "+
 								"are lost: create the topic, and write them again\n", p.Topic, p.Partition)
 							continue
 						}
-						fmt.Fprintf(s.out, "  %s-%d\n", p.Topic, p.Partition)
+						fmt.Fprintf(s.Out, "  %s-%d\n", p.Topic, p.Partition)
 					}
 				}
 			})
 		})}
 }
 
-func txnAbort(o *options) *cobra.Command {
+func txnAbort(o *session.Options) *cobra.Command {
 	var topic string
 	var partition int32
 	var start int64
@@ -92,12 +93,12 @@ func txnAbort(o *options) *cobra.Command {
 			"if no producer uses it.",
 		Example: "  chronik txn abort payments-1\n  chronik txn abort --topic orders --partition 3 --start-offset 4711",
 		Args:    cobra.MaximumNArgs(1),
-		RunE: o.run(func(ctx context.Context, s *session, args []string) error {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			switch {
 			case len(args) == 1 && topic == "":
 				return s.Fence(ctx, args[0])
 			case len(args) == 0 && topic != "" && partition >= 0 && start >= 0:
-				return client.Needing(s.abortHanging(ctx, topic, partition, start), client.OnCluster(auth.Alter))
+				return client.Needing(abortHanging(ctx, s, topic, partition, start), client.OnCluster(auth.Alter))
 			}
 			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
 		})}
@@ -109,7 +110,7 @@ func txnAbort(o *options) *cobra.Command {
 }
 
 // abortHanging writes an abort marker for the transaction that begins at an offset.
-func (s *session) abortHanging(ctx context.Context, topic string, partition int32, start int64) error {
+func abortHanging(ctx context.Context, s *session.Session, topic string, partition int32, start int64) error {
 	producers, err := s.OpenProducers(ctx, topic, []int32{partition})
 	if err != nil {
 		return err
@@ -141,7 +142,7 @@ func (s *session) abortHanging(ctx context.Context, topic string, partition int3
 	return fmt.Errorf("no open transaction begins at offset %d of %s-%d: chronik txn find-hanging lists them", start, topic, partition)
 }
 
-func txnFindHanging(o *options) *cobra.Command {
+func txnFindHanging(o *session.Options) *cobra.Command {
 	var topics []string
 	var longer time.Duration
 	cmd := &cobra.Command{Use: "find-hanging", Short: "Find hanging transactions",
@@ -150,8 +151,8 @@ func txnFindHanging(o *options) *cobra.Command {
 			"You need the describe permission on all transactional ids. Otherwise live transactions that you may not " +
 			"describe are listed too.",
 		Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
-			s.noteMissingTopics(ctx, topics...)
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
+			s.NoteMissingTopics(ctx, topics...)
 			rows, err := s.Hanging(ctx, topics, longer)
 			if err != nil {
 				return err
@@ -160,7 +161,7 @@ func txnFindHanging(o *options) *cobra.Command {
 			for _, p := range rows {
 				lines = append(lines, []string{p.Topic, fmt.Sprint(p.Partition), strconv.FormatInt(p.Start, 10), fmt.Sprint(p.ProducerID), p.LastWrite})
 			}
-			return s.print(rows, func() { s.table("TOPIC PARTITION START_OFFSET PRODUCER LAST_WRITE", lines) })
+			return s.Print(rows, func() { s.Table("TOPIC PARTITION START_OFFSET PRODUCER LAST_WRITE", lines) })
 		})}
 	cmd.Flags().StringSliceVarP(&topics, "topic", "t", nil, "search only these topics")
 	config.DurationVar(cmd.Flags(), &longer, "longer-than", time.Minute, "list only transactions that have been idle for longer than this")

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // onAnswer is called with the key of each answer that a client has read, before it is used.
@@ -29,7 +30,7 @@ func searcher(t *testing.T, key kmsg.Key, between func()) (*client.Cluster, cont
 	single(t)
 	must(t, "", "topic", "create", "t")
 	connect := func(opt kgo.Opt) *kgo.Client {
-		c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(BrokersVariable)), opt)
+		c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), opt)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func clientOf(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
@@ -43,8 +44,8 @@ func TestTheSearchForHangingTransactionsNeedsNoReadOnInternalTopics(t *testing.T
 	single(t, func(cfg *config.Node) {
 		cfg.KafkaAddr, cfg.BootstrapUserFile = "sasl_plaintext://127.0.0.1:0", file("admins", "admin:open sesame")
 	})
-	t.Setenv(UserVariable, "admin")
-	t.Setenv(PasswordVariable, file("admin", "open sesame"))
+	t.Setenv(session.UserVariable, "admin")
+	t.Setenv(session.PasswordVariable, file("admin", "open sesame"))
 	must(t, "", "topic", "create", "t")
 	must(t, "", "group", "seek", "g", "--topic", "t", "--to", "start", "--execute")
 	password := strings.TrimSpace(must(t, "", "user", "create", "watch"))
@@ -54,10 +55,10 @@ func TestTheSearchForHangingTransactionsNeedsNoReadOnInternalTopics(t *testing.T
 	// To this user, a transaction whose id is hidden looks like one that hangs.
 	must(t, "", "acl", "deny", "watch", "describe", "--transactional-id", "hidden")
 	admin := kgo.SASL(scram.Auth{User: "admin", Pass: "open sesame"}.AsSha512Mechanism())
-	beginOld(t, clientOf(t, os.Getenv(BrokersVariable), admin, kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute)))
+	beginOld(t, clientOf(t, os.Getenv(session.BrokersVariable), admin, kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute)))
 
-	t.Setenv(UserVariable, "watch")
-	t.Setenv(PasswordVariable, file("watch", password))
+	t.Setenv(session.UserVariable, "watch")
+	t.Setenv(session.PasswordVariable, file("watch", password))
 	var code int
 	var out, errs string
 	for late := time.Now().Add(bound); time.Now().Before(late); time.Sleep(50 * time.Millisecond) {

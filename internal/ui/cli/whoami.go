@@ -11,12 +11,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 func whoamiCommand() *cobra.Command {
-	o := &options{}
-	return connected(&cobra.Command{Use: "whoami", Short: "Show your principal, groups and token expiry, as the cluster sees them", Args: cobra.NoArgs,
-		RunE: o.run(func(ctx context.Context, s *session, _ []string) error {
+	o := &session.Options{}
+	return session.AddFlags(&cobra.Command{Use: "whoami", Short: "Show your principal, groups and token expiry, as the cluster sees them", Args: cobra.NoArgs,
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error {
 			caller, err := s.WhoAmI(ctx)
 			if err != nil {
 				return err
@@ -24,17 +25,17 @@ func whoamiCommand() *cobra.Command {
 			if caller.Groups == nil {
 				caller.Groups = []string{}
 			}
-			s.note(groupsNote(caller))
-			return s.print(caller, func() { s.printCaller(caller) })
+			s.Note(groupsNote(caller))
+			return s.Print(caller, func() { printCaller(s, caller) })
 		})}, o)
 }
 
-func (s *session) printCaller(c *adminapi.Caller) {
+func printCaller(s *session.Session, c *adminapi.Caller) {
 	line := func(name, value string) {
 		if strings.ContainsFunc(value, unicode.IsControl) {
 			value = strconv.Quote(value)
 		}
-		fmt.Fprintf(s.out, "%-16s%s\n", name, value)
+		fmt.Fprintf(s.Out, "%-16s%s\n", name, value)
 	}
 	line("principal", string(c.Principal))
 	line("authentication", c.Method)

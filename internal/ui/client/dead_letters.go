@@ -13,6 +13,7 @@ import (
 // ErrNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka or a node of release 0.4.0.
 var ErrNoDeadLetterStatus = errors.New("the node does not report on dead letters")
 
+// DeadLetterStatus asks the cluster about the dead letters of share groups. The error may be ErrNoDeadLetterStatus.
 func (s *Cluster) DeadLetterStatus(ctx context.Context, q adminapi.DeadLetterQuery) (*adminapi.DeadLetterStatus, error) {
 	return describeTagged[adminapi.DeadLetterStatus](ctx, s, adminapi.DeadLetterTag, q, ErrNoDeadLetterStatus)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
+// LoginsDisabled is the warning for a cluster whose logins need ACLs, and which does not enforce them.
 const LoginsDisabled = "single sign-on is disabled while ACLs are not enforced"
 
 // modeNoteWait limits how long an unresponsive node delays a command that has already succeeded.

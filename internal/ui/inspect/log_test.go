@@ -16,7 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
-	"github.com/chronik-go/chronik/internal/ui/cli"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // contentOf returns the content of every file below dir.
@@ -61,7 +61,7 @@ func openLeft(t *testing.T, dir string) *node.Node {
 	case <-time.After(bound):
 		t.Fatal("the node is not ready")
 	}
-	t.Setenv(cli.BrokersVariable, n.KafkaAddr())
+	t.Setenv(session.BrokersVariable, n.KafkaAddr())
 	return n
 }
 

@@ -1,0 +1,129 @@
+package records
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/chronik-go/chronik/internal/storage/record"
+)
+
+// The first release accepted batches whose records can't be parsed, or have wrong offsets. The
+// client leaves such records out silently, which looks like the gaps of compaction and
+// transactions. So a reader with --until-end fetches the batches of each gap itself.
+
+// unreadableError names a batch of which the client does not return all records.
+type unreadableError struct {
+	tp          record.TopicPartition
+	first, last int64
+}
+
+func (e *unreadableError) Error() string {
+	return fmt.Sprintf("%s-%d: the batch of offsets %d to %d holds records that can't be read, as their producer sent "+
+		"them\nTo skip the batch, use --partition %d --from %d",
+		e.tp.Topic, e.tp.Partition, e.first, e.last, e.tp.Partition, e.last+1)
+}
+
+// checkGap returns an error if the client has left out unreadable records before rec, or if that
+// can't be found out within --timeout.
+func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
+	if !r.c.untilEnd {
+		return nil
+	}
+	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
+	to := min(rec.Offset, r.ends[tp]) // 0 if the partition is finished
+	var failing time.Time
+	for at := max(r.next[tp], r.checked[tp]); at < to; {
+		next, err := r.checkBatches(ctx, tp, at)
+		var bad *unreadableError
+		switch {
+		case errors.As(err, &bad) && bad.first < to, errors.Is(err, errDeletedUnread):
+			return err
+		case next > at:
+			at = next
+			r.checked[tp] = next
+			failing = time.Time{}
+			continue
+		case failing.IsZero():
+			failing = time.Now()
+		case time.Since(failing) >= max(r.c.ResponseTimeout, time.Second):
+			return fmt.Errorf("stopped after %d records: %s-%d at offset %d: %w\nTo wait longer, give --timeout", r.printed,
+				tp.Topic, tp.Partition, at, cmp.Or(err, errNoBatch))
+		}
+		select {
+		case <-time.After(quietFor):
+		case <-ctx.Done():
+			return fmt.Errorf("stopped after %d records, before the requested end", r.printed)
+		}
+	}
+	return nil
+}
+
+// forgetDeleted makes checkGap recheck the partitions whose log start offset has moved past the reader's position.
+// Batches that it found readable may have been deleted before the client fetched them.
+func (r *reader) forgetDeleted(fetches kgo.Fetches) {
+	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
+		if tp := (record.TopicPartition{Topic: p.Topic, Partition: p.Partition}); p.LogStartOffset > r.next[tp] {
+			delete(r.checked, tp)
+		}
+	})
+}
+
+var errNoBatch = errors.New("the leader sends no records")
+
+// checkBatches fetches once from at, and returns the offset up to which the batches are readable.
+func (r *reader) checkBatches(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
+	topics, err := r.s.Admin.ListTopics(ctx, tp.Topic)
+	if err != nil {
+		return at, err
+	}
+	p, ok := topics[tp.Topic].Partitions[tp.Partition]
+	if !ok || p.Leader < 0 {
+		return at, errNoLeader
+	}
+	part, err := r.probe(ctx, r.probeRequest(p, at))
+	if part == nil {
+		return at, err
+	}
+	switch err := kerr.ErrorForCode(part.ErrorCode); {
+	case errors.Is(err, kerr.OffsetOutOfRange): // records were deleted in the meantime
+		return r.behindDeleted(ctx, tp, at)
+	case err != nil:
+		return at, err
+	}
+	next, bad := readable(tp, part.RecordBatches, at)
+	if bad != nil {
+		return max(next, bad.first), bad
+	}
+	return next, nil
+}
+
+// readable checks the batches fetched from the offset at. It returns the end of the readable ones,
+// and an error for the first unreadable batch. Batches in Kafka's older formats count as readable.
+func readable(tp record.TopicPartition, batches []byte, at int64) (int64, *unreadableError) {
+	decompressor := kgo.DefaultDecompressor()
+	for len(batches) >= record.LogOverhead {
+		size := record.LogOverhead + int64(binary.BigEndian.Uint32(batches[record.LogOverhead-4:]))
+		if size > int64(len(batches)) {
+			break // a response may end within a batch
+		}
+		batch := batches[:size]
+		batches = batches[size:]
+		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true},
+			&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, decompressor, nil)
+		if h, err := record.CheckHeader(batch); err == nil && h.LastOffset() >= at {
+			if len(got.Records) != int(h.Count) || next != h.LastOffset()+1 || h.Count > 0 && got.Records[0].Offset < h.BaseOffset {
+				return at, &unreadableError{tp, h.BaseOffset, h.LastOffset()}
+			}
+		}
+		at = max(at, next)
+	}
+	return at, nil
+}

@@ -1,0 +1,97 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+
+	"github.com/spf13/pflag"
+)
+
+// Consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
+// command only shows its planned changes, until the flag is given. In a script it acts without the
+// flag, with a warning, because scripts that are older than the flag must go on working.
+type Consent struct {
+	Given bool // the flag was given, as true or false
+	Yes   bool
+}
+
+var _ pflag.Value = (*Consent)(nil)
+
+func (c *Consent) String() string { return strconv.FormatBool(c.Yes) }
+func (c *Consent) Type() string   { return "bool" }
+
+// Set implements pflag.Value.
+func (c *Consent) Set(text string) (err error) {
+	c.Given = true
+	c.Yes, err = strconv.ParseBool(text)
+	return err
+}
+
+// ConsentHelp explains --execute in the help of a command.
+const ConsentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you pass --execute. " +
+	"In a script it acts immediately, unless you pass --execute=false."
+
+// Flag adds --execute to the flags of a command.
+func (c *Consent) Flag(f *pflag.FlagSet) {
+	f.VarPF(c, "execute", "", "apply the change; --execute=false is a dry run").NoOptDefVal = "true"
+}
+
+// ErrNotExecuted is the error of a command that has only shown its plan.
+var ErrNotExecuted = errors.New("nothing was changed: --execute does it")
+
+// MayAct reports whether a command may make its change. Otherwise it only shows the change.
+func (s *Session) MayAct(c *Consent) bool {
+	switch {
+	case c.Given:
+		return c.Yes
+	case s.Typed:
+		return false
+	}
+	fmt.Fprintln(s.Errs, "warning: this can't be undone. Scripts should give --execute; at a terminal the command only shows its plan without it")
+	return true
+}
+
+// MayRisk is MayAct for a command that is often harmless. preview returns a sentence for each loss
+// that the command would cause, which is printed as a warning. The error is ErrNotExecuted if the
+// command must only show its plan. A script goes on even if the preview fails.
+func (s *Session) MayRisk(ctx context.Context, c *Consent, preview func(context.Context) ([]string, error)) error {
+	if c.Yes {
+		return nil
+	}
+	script := !c.Given && !s.Typed
+	timeout := s.ResponseTimeout
+	if script {
+		timeout /= 3 // The change itself needs the rest of the timeout.
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	losses, err := preview(ctx)
+	for _, loss := range losses {
+		s.Warn(loss)
+	}
+	switch {
+	case script && ctx.Err() != nil:
+		s.Warn("the check for data loss timed out")
+	case script:
+	case err != nil:
+		return err
+	case c.Given || len(losses) > 0:
+		return ErrNotExecuted
+	}
+	return nil
+}
+
+// Warn prints a warning to standard error.
+func (s *Session) Warn(text string) { fmt.Fprintln(s.Errs, "warning: "+text) }
+
+// TypedByHand reports whether a person typed the command: its input is a terminal, and it leads its
+// own process group. Interactive shells give each command a process group; the commands of a script
+// that was started at a terminal share the script's.
+func TypedByHand(in io.Reader) bool {
+	f, ok := in.(*os.File)
+	return ok && LeadsTerminal(f)
+}
