@@ -270,8 +270,8 @@ func (c *Controller) configLayers(img *metadata.Image) config.Layers {
 // Drains reports whether these broker configs mark a node as drained.
 func Drains(configs map[string]string) bool { return strings.EqualFold(configs[config.Drain], "true") }
 
-// checkDrain rejects to drain a node unless other nodes have the disk space and memory for its replicas. others lists
-// the other nodes that the same request drains.
+// checkDrain rejects the drain of a node unless other nodes have the disk space and memory for its replicas. others
+// lists the other nodes that the same request drains.
 func (r *round) checkDrain(node int32, others []int32) *Error {
 	live := []int32{}
 	for _, n := range r.placer().nodes {

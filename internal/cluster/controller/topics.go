@@ -112,7 +112,7 @@ func (r *round) undoDryRun(partitions int) {
 	r.cachedPlacer = nil
 }
 
-// rejectExisting rejects to create a topic again. The text is Kafka's, because scripts match it.
+// rejectExisting rejects the creation of a topic that exists. The text is Kafka's, because scripts match it.
 func rejectExisting(topic string) *Error {
 	return reject(ErrTopicExists, "Topic '%s' already exists.", topic)
 }
@@ -257,7 +257,7 @@ func (r *round) placeAutomatically(d *decision, t *controllerpb.AskCreateTopics_
 }
 
 // checkCount checks the limits on partitions for a topic that will have total partitions, of which
-// countAdded are new. The cluster's limit does not reject the topics that consumer groups and
+// added are new. The cluster's limit does not reject the topics that consumer groups and
 // transactions need.
 func (r *round) checkCount(topic string, total, added int) *Error {
 	limits := &r.cfg.Limits

@@ -21,7 +21,8 @@
 //   - A chunk is one message with records from another replica, and a session is the number that pairs chunks with
 //     their requests (package catchup).
 //   - A replica's horizon is the offset below which it may have removed tombstones too early, while another replica
-//     still had the deleted records. It is 0 unless release 0.2.0 has compacted the partition: see horizon.go.
+//     still had the deleted records. It is 0 unless release 0.2.0 has compacted the partition, or an upgrade has found
+//     an older release's record of compaction lost: see horizon.go.
 package integrity
 
 import (

@@ -64,8 +64,8 @@ const UnknownTime = math.MaxInt64
 type Cleaning struct {
 	// Holes is the offset below which batches may be missing between others.
 	Holes int64
-	// Horizon is an offset above every tombstone that an earlier release removed too early (rule 13
-	// in docs/internals/raft.md), or 0.
+	// Horizon is an offset above every tombstone that an earlier release removed too early, or 0.
+	// Package integrity explains how it restricts repairs.
 	Horizon int64
 	// Clean is Kafka's first dirty offset.
 	Clean int64
