@@ -31,6 +31,8 @@ def on_files(files, config):
 def on_page_markdown(markdown, page, config, files):
     if page.file.src_uri.startswith("internals/"):
         page.meta["search"] = {"boost": 0.3}  # Users' pages come first in search results.
+    if page.file.src_uri == "README.md":
+        page.meta["hide"] = ["toc"]  # The index's headings are those of the navigation.
 
     lines = []
     for line, is_code in reindent_lists(markdown.splitlines()):

@@ -25,6 +25,7 @@ func documentedNode(memory int64, features bool) *Node {
 	n.Peers = Peers{{ID: 2}, {ID: 3}}
 	if features {
 		n.Remote.URL = "file:bucket"
+		n.RemoteReplicationURL = "file:replication"
 		n.HTTP.Addr = "localhost:8082"
 		n.Registry.Addr = "localhost:8081"
 		n.OIDC.GroupsClaim = "groups"
