@@ -27,7 +27,9 @@ type folder struct {
 
 // folders are the folders of internal/, in the order of their imports: a package may import all earlier folders.
 var folders = []folder{
-	{"testutil", map[string][]string{"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil, "testenv": nil}},
+	{"testutil", map[string][]string{
+		"docpage": nil, "freeport": nil, "leaktest": nil, "long": nil, "numbered": nil, "poll": nil, "retried": nil, "testenv": nil,
+	}},
 	{"base", map[string][]string{
 		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "flaghelp": nil, "iosched": {"vfs", "waits"},
 		"loglines": nil,
@@ -205,7 +207,9 @@ var public = map[string][]string{
 }
 
 // testOnly are the packages that only tests may import.
-var testOnly = []string{"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long", "testutil/poll", "testutil/testenv"}
+var testOnly = []string{
+	"testutil/docpage", "testutil/freeport", "testutil/leaktest", "testutil/long", "testutil/poll", "testutil/retried", "testutil/testenv",
+}
 
 // upwardTests are the test files that may import some packages of a later folder. They check the advice that the
 // command line gives for the state of real nodes, and the help of all commands.

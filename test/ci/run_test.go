@@ -12,6 +12,7 @@ import (
 const setUp = `
 mkdir .ci && cp "$SCRIPT" .ci/run
 printf 'long:\n\ttrue\nfuzz:\n\ttest -z "$(BROKEN)"\n' >Makefile
+printf 'idle:\n\techo TestA >>$$CI_RETRIED_FILE; echo TestB >>$$CI_RETRIED_FILE\n' >>Makefile
 git init -q && git config user.name test && git config user.email test@example.com
 git add . && git commit -qm first && echo ready`
 
@@ -34,6 +35,9 @@ func TestARunResumesOnlyForTheSameCommit(t *testing.T) {
 		{`.ci/run --resume long fuzz`, `ok +earlier  long\nok +\d+ s  fuzz \(it has both`},
 		{`.ci/run --status`, `fuzz +\w{12} ok in \d+ s \(it has both failed and passed`},
 		{`.ci/run long`, `ok +\d+ s  long`},
+		{`.ci/run idle long`, `ok +\d+ s  idle \(2 retried after a failure: TestA, TestB\)\nok +\d+ s  long\n`},
+		{`.ci/run --resume idle`, `ok +earlier  idle \(2 retried`},
+		{`.ci/run --status`, `idle +\w{12} ok in \d+ s \(2 retried after a failure: TestA, TestB\)\n`},
 		{`.ci/run --help`, `--resume \[STEP`},
 		{`ONLY=a .ci/run mutants; .ci/run --status`, `(?s)not be recorded, because of:\nONLY=a.*mutants +not run`},
 		{`echo >>Makefile; .ci/run --resume long`, `Commit or undo.*\n M Makefile`},

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -127,6 +128,8 @@ func run(ctx context.Context, o options) (err error) {
 func report(o options, rows []row) error {
 	t := newTable(rows)
 	fmt.Print(t.text())
+	retried.Report(t.retried...)
+
 	if o.docs != "" {
 		if err := t.writeInto(o.docs); err != nil {
 			return err

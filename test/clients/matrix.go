@@ -157,7 +157,12 @@ func (p *program) secondRun(o options, c *cluster, first []row) []row {
 	p.round += "-2"
 	p.outcome = nil
 	c.runAll(o, 1, []*program{p})
-	return p.rows(c.ctx, o.ci, c)
+
+	second := p.rows(c.ctx, o.ci, c)
+	for i := range second {
+		second[i].retried = first[i].failed()
+	}
+	return second
 }
 
 // inSlots calls do for every program. Those that must run alone come first. The others run in as many slots as given,

@@ -22,6 +22,7 @@ type row struct {
 	notes           []string // features that the client does not support
 	failures        []string
 	skipped         string // why it was skipped, or ""
+	retried         bool   // it has failed in a first run, and these are the results of the second
 }
 
 // ran reports whether the program got as far as using the cluster.
@@ -148,6 +149,7 @@ func withLogins(rows, logins []row) []row {
 		}
 		r := &rows[i]
 		r.login = fmt.Sprintf("%s, %d/%d", l.login, l.ok, l.cases)
+		r.retried = r.retried || l.retried
 		for _, n := range l.notes {
 			r.addNote(n)
 		}
@@ -161,12 +163,17 @@ func withLogins(rows, logins []row) []row {
 type table struct {
 	rows                    []row
 	passed, failed, skipped int
+	retried                 []string // the clients that have needed a second run
 }
 
 func newTable(rows []row) *table {
 	t := &table{rows: rows}
 	slices.SortStableFunc(t.rows, func(a, b row) int { return strings.Compare(a.client, b.client) })
 	for _, r := range rows {
+		if r.retried {
+			t.retried = append(t.retried, r.client)
+		}
+
 		switch r.result() {
 		case "skipped":
 			t.skipped++
@@ -194,7 +201,11 @@ func (t *table) text() string {
 		fmt.Fprintf(w, "%s\t%s\t%d of %d\t%s\t%s\t%s\n", r.client, r.version, r.ok, r.cases, r.login, r.result(), note)
 	}
 	w.Flush()
-	fmt.Fprintf(&b, "clients: %d passed, %d failed, %d skipped\n", t.passed, t.failed, t.skipped)
+	fmt.Fprintf(&b, "clients: %d passed, %d failed, %d skipped", t.passed, t.failed, t.skipped)
+	if len(t.retried) > 0 {
+		fmt.Fprintf(&b, "; %d needed a second run", len(t.retried))
+	}
+	b.WriteString("\n")
 	return b.String()
 }
 

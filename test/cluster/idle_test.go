@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
 )
@@ -71,6 +72,7 @@ func idlesOnce(t *testing.T, c *cluster, length time.Duration) {
 			return
 		}
 		t.Logf("leaderships taken and terms of all nodes were %v and are %v", before, after)
+		retried.Report(t.Name())
 		if stoodStill(t, c) == stood {
 			i++
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 )
 
 // What random clients do one after the other must be answered as Kafka answers it, except for the
@@ -72,7 +73,11 @@ func TestSequencesAreAnsweredAsByKafka(t *testing.T) {
 // or -1. On a busy machine a timeout can pass too early, so what differs is played again with
 // longer ones. used gets the indexes of the differences that are allowed.
 func (s *sequence) differs(kind int, addr string, used *sync.Map) (at int, ours string, err error) {
-	for _, moment := range []time.Duration{150 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second, 6 * time.Second} {
+	for attempt, moment := range []time.Duration{150 * time.Millisecond, 600 * time.Millisecond, 2 * time.Second, 6 * time.Second} {
+		if attempt == 1 {
+			retried.Report(fmt.Sprintf("sequence %s %s at step %d", kinds[kind].name, s.name, at+1))
+		}
+
 		played, err := s.on(kind, addr, moment)
 		if err != nil {
 			return 0, "", err

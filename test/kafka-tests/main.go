@@ -35,6 +35,7 @@ import (
 	"regexp"
 	"runtime"
 
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -126,6 +127,12 @@ func run(ctx context.Context, opts options) error {
 
 	r := evaluate(seen, against)
 	r.print(os.Stdout)
+	for _, m := range seen.selected {
+		if _, ranAgain := seen.second[m]; ranAgain {
+			retried.Report(m.class + "." + m.name)
+		}
+	}
+
 	if !r.ok() {
 		return fmt.Errorf("the results are not as expected; the logs are in %s", dir)
 	}

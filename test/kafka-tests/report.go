@@ -147,7 +147,10 @@ func (v report) print(w io.Writer) {
 	printList(w, "Not as expected:", v.problems)
 
 	fmt.Fprintf(w, "\nscore: %s\n", v.score)
-	if v.ok() {
+	switch {
+	case v.ok() && len(v.retried) > 0:
+		fmt.Fprintf(w, "The results are as expected, but %d of them only at the second attempt.\n", len(v.retried))
+	case v.ok():
 		fmt.Fprintln(w, "Every failure and every skip was expected.")
 	}
 }

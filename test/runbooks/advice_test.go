@@ -12,6 +12,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -152,6 +153,7 @@ func TestAdviceAfterACrashWithWriteCaching(t *testing.T) {
 		if strings.Contains(out, "write.caching") || attempt == 5 {
 			break
 		}
+		retried.Report(t.Name())
 		c.bringUp(c.Node(3))
 	}
 	c.follow(c.advice("no leader.*orders-0", "write.caching.*node 3.*unclean"))

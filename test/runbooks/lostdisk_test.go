@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/testutil/long"
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -55,6 +56,9 @@ func TestAnEmptyNodeThatIsExpectedFoundsNoCluster(t *testing.T) {
 	for attempt := 1; !strings.Contains(n.Tail(), "expects this node in the cluster"); attempt++ {
 		if attempt > 3 { // on a busy machine the others may come too late
 			t.Fatal("it has founded a cluster")
+		}
+		if attempt > 1 {
+			retried.Report(t.Name())
 		}
 		n.Kill()
 		c.wipe(n)

@@ -26,6 +26,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/testutil/retried"
 	"github.com/chronik-go/chronik/test/mutants"
 )
 
@@ -109,7 +110,9 @@ func run(ctx context.Context, o options) (bool, error) {
 	}
 	fmt.Printf("%d of %d mutants share one compilation\n", len(copies[0].switches), len(list))
 	if o.baseline {
-		if err := copies[0].passes(ctx, list); err != nil {
+		ranAgain, err := copies[0].passes(ctx, list)
+		defer retried.Report(ranAgain...) // This belongs at the end, below the table.
+		if err != nil {
 			return false, err
 		}
 		fmt.Printf("the tests pass without a mutant (%s)\n", time.Since(began).Round(time.Second))

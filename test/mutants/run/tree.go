@@ -72,13 +72,14 @@ func copyTree(root string, o options) (*tree, error) {
 func (t *tree) remove() { _ = os.RemoveAll(t.dir) }
 
 // passes runs the tests that must catch the mutants on the unchanged tree. A test that fails is run
-// once more by itself, because a test may fail on a busy machine.
-func (t *tree) passes(ctx context.Context, list []*mutants.Mutant) error {
+// once more by itself, because a test may fail on a busy machine. passes returns the names of those.
+func (t *tree) passes(ctx context.Context, list []*mutants.Mutant) (ranAgain []string, err error) {
 	var errs []error
 	for _, c := range union(list) {
 		r := t.test(ctx, c, 2*t.timeout)
 		if r.failed != "" {
 			fmt.Printf("%s of %s failed without a mutant; running it once more\n", r.failed, c.Package)
+			ranAgain = append(ranAgain, name(c.Package, r))
 			again := c
 			again.Tests = []string{r.failed}
 			if r = t.test(ctx, again, t.timeout); r.err == nil && r.failed == "" {
@@ -89,7 +90,7 @@ func (t *tree) passes(ctx context.Context, list []*mutants.Mutant) error {
 			errs = append(errs, fmt.Errorf("without a mutant, %s: %s %w\n%s", c.Package, r.failed, cmp.Or(r.err, errors.New("fails")), r.tail))
 		}
 	}
-	return errors.Join(errs...)
+	return ranAgain, errors.Join(errs...)
 }
 
 // union merges the catches that have the same package and environment.
