@@ -2,11 +2,15 @@ package console
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 func TestAMistakenSearchExportsNoEmptyFile(t *testing.T) {
@@ -21,4 +25,27 @@ func TestAMistakenSearchExportsNoEmptyFile(t *testing.T) {
 			t.Errorf("%s: %d\n%s", find, status, body)
 		}
 	}
+}
+
+func TestAnExportOutlastsItsIDTokenButNotItsSession(t *testing.T) {
+	s := serveSSO(t, 1)
+	s.signIn()
+	c := &Console{node: s.node}
+	tokenExpired := &httpserver.Visitor{Valid: func() bool { return false }}
+	write := func(session *ssoSession) error {
+		file := &attachment{w: httptest.NewRecorder(), r: &request{console: c, visitor: tokenExpired, sso: session}}
+		_, err := file.Write([]byte("row"))
+		return err
+	}
+
+	session := c.openSSO(s.cookies()[0].Value)
+	if err := write(session); err != nil {
+		t.Errorf("the export has ended with the ID token: %v", err)
+	}
+	if write(nil) == nil {
+		t.Error("an export has outlasted a bearer token, which has no session")
+	}
+
+	s.ask("POST", "/logout", url.Values{})
+	poll.Until(t, bound, "the logout ends the export", func() bool { return write(session) != nil })
 }
