@@ -53,3 +53,15 @@ func TestADefaultFormatVersionIsOverridden(t *testing.T) {
 	check(t, os.WriteFile(w.lake.PropertiesFile(), append(properties, "table-default.format-version=3\n"...), 0o600))
 	w.catchUp("")
 }
+
+func TestATableRemembersItsGroupPrefix(t *testing.T) {
+	w := newWorld(t)
+	w.produce(1, 0)
+	w.catchUp("--group-prefix lake2-")
+	w.produce(1, 0)
+	w.catchUp("")
+
+	w.must("group describe lake2-"+name, "lag 0")
+	w.fails("group describe table-" + name)
+	w.must(status, "lake2-"+name)
+}

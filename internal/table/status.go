@@ -60,7 +60,7 @@ func Describe(ctx context.Context, cluster *client.Cluster, catalog iceberg.Cata
 		return nil, err
 	}
 	s := &Status{
-		Table: name.String(), Location: t.Location, Topic: v.checkpoint.Topic, Group: groupOf(name),
+		Table: name.String(), Location: t.Location, Topic: v.checkpoint.Topic, Group: groupOf(name, t.Properties),
 		Rows: count(t.Current(), "total-records"), Files: count(t.Current(), "total-data-files"), Bytes: count(t.Current(), "total-files-size"),
 		Undecoded: v.checkpoint.Undecoded, Continued: v.checkpoint.Gaps, Partitions: []PartitionStatus{},
 	}

@@ -142,7 +142,7 @@ func (c *formats) of(ctx context.Context, r *kgo.Record) (*format, []byte, error
 	switch {
 	case hasFrame && !isLatest(id): // Registries count from 1, and many binary numbers begin with five zeros.
 		return c.ofFrame(ctx, r.Topic, id, framed)
-	case c.encoding == registered:
+	case c.encoding == registered, c.encoding == ownSubject:
 		return &format{err: errNotFramed}, nil, nil
 	case c.encoding == plainJSON:
 		latest := client.SchemaID{Subject: cmp.Or(c.subject, c.part.Subject(r.Topic))}
@@ -194,6 +194,8 @@ func (c *formats) ofID(ctx context.Context, topic string, id client.SchemaID, in
 		return nil, fmt.Errorf("%w: register one under the subject %s, or give another --value-subject or --value-format", ErrNoSubject, id.Subject)
 	case found.Schema == nil:
 		return &format{err: fmt.Errorf("the registry has no schema %s", id)}, nil
+	case c.encoding == ownSubject && !found.belongsTo(topic, id.Subject):
+		return &format{err: fmt.Errorf("schema %s is not known to be of the subject %s", id, id.Subject)}, nil
 	case known != nil && known.source == f.source:
 		f = known
 	case isLatest(id):

@@ -24,6 +24,7 @@ type Encoding string
 const (
 	auto       Encoding = "auto"     // Each record's bytes decide.
 	registered Encoding = "registry" // Records name their schemas, which may be of any subject.
+	ownSubject Encoding = "subject"  // Records name their schemas, which must be of the topic's subject.
 	plainJSON  Encoding = "json"     // JSON has the fields of a subject's latest schema.
 	plainText  Encoding = "string"
 	plainBytes Encoding = "bytes"
@@ -39,7 +40,7 @@ var numbers = map[Encoding]*typed.Format{
 }
 
 // Encodings lists the values of Encoding for people.
-const Encodings = "auto, registry, json, string, bytes, short, int, long, float, double"
+const Encodings = "auto, registry, subject, json, string, bytes, short, int, long, float, double"
 
 // Settings are the user's choices for a table. The zero value has the defaults.
 type Settings struct {

@@ -116,3 +116,17 @@ func TestAStrayWideSchemaLeavesRoomForAnyOther(t *testing.T) {
 	}
 	f.expect("", "", "...more than 2000 columns: drop unused ones")
 }
+
+func TestTheFormatSubjectTakesColumnsOnlyFromTheTopicsSubject(t *testing.T) {
+	f := newFixture(t)
+	f.open(Layout{Schema: Initial(), Settings: Settings{Value: "subject"}})
+	f.subject = "customers-value"
+	f.add(f.encode(record("Stray", "stray", `"int"`), `{"stray":1}`), []byte(envelope))
+	f.subject = ""
+	f.add(f.encode(record("Own", "own", `"int"`), `{"own":2}`))
+
+	batch := f.expect("...is not known to be of the subject -value", "...names no registered schema", "own=2")
+	if added := batch.Layout.Schema.NumFields() - Initial().NumFields(); added != 1 {
+		t.Errorf("%d columns were added", added)
+	}
+}

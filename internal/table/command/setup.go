@@ -20,6 +20,7 @@ var propertyFlags = map[string]string{
 	"value-subject":      columns.ValueSubjectProperty,
 	"expire-snapshots":   iceberg.ExpireProperty,
 	"max-metadata-bytes": iceberg.MetadataBytesProperty,
+	"group-prefix":       table.GroupPrefixProperty,
 }
 
 // setupFlags are the flags whose values are recorded in a table.
@@ -39,6 +40,7 @@ func (s *setupFlags) register(f *pflag.FlagSet) {
 	f.String("value-subject", "", "give plain JSON values the columns of this `subject`'s latest schema")
 	f.Bool("expire-snapshots", true, "expire old snapshots; false leaves that to the catalog, as S3 Tables expects")
 	f.Uint64("max-metadata-bytes", 0, "expire snapshots early to keep the table's metadata file below this size, such as 1000000")
+	f.String("group-prefix", table.DefaultGroupPrefix, "begin the name of the consumer group that shows a table's lag with this `text`")
 	f.StringArrayVar(&s.properties, "property", nil, "set a table property, as `NAME=VALUE`; may be repeated")
 }
 
