@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -241,12 +242,25 @@ func clusterRestartReady(o *session.Options) *cobra.Command {
 				if wholeRack {
 					return view.RackStoppable(rack)
 				}
+				if reason := mistakenIssuerHere(view); node < 0 && reason != "" {
+					return reason, nil, nil
+				}
 				return view.Stoppable(node)
 			})
 		}}
 	cmd.Flags().BoolVar(&wait, "wait", false, "wait until it is safe to stop the node")
 	cmd.Flags().StringVar(&rack, "rack", "", "check whether all nodes of this rack can be stopped at once")
 	return cmd
+}
+
+// mistakenIssuerHere returns the reason why the node in whose environment the command runs must hold up a rollout, or "".
+// The Helm chart's startup probe runs there.
+func mistakenIssuerHere(view *diagnose.Overview) string {
+	own, err := parseNode(os.Getenv("CHRONIK_NODE_ID"))
+	if err != nil {
+		return "" // The command does not run beside a node.
+	}
+	return view.ReplacesWorkingIssuer(own)
 }
 
 // stopCheck has the results of client.Overview.Stoppable.

@@ -79,4 +79,30 @@ func (o *Overview) keysAgainstStopping(node int32) (reason string, remarks []str
 	return "", remarks
 }
 
+// ReplacesWorkingIssuer returns a reason against going on with a rollout that has reached a node, or "". There is one if
+// the node lacks an issuer's keys, and no longer trusts an issuer whose keys another node has. A mistyped issuer does
+// that, but neither its correction nor an outage of the provider does.
+func (o *Overview) ReplacesWorkingIssuer(node int32) string {
+	updated := o.node(node)
+	if updated == nil {
+		return ""
+	}
+	lacking := slices.IndexFunc(updated.signingKeys, lacksKeys)
+	if lacking < 0 {
+		return ""
+	}
+
+	working := o.nodesByIssuer(func(k adminapi.SigningKeys) bool { return !lacksKeys(k) })
+	for _, trusted := range updated.signingKeys {
+		delete(working, trusted.Issuer)
+	}
+	if len(working) == 0 {
+		return ""
+	}
+
+	replaced := slices.Min(slices.Collect(maps.Keys(working)))
+	return fmt.Sprintf("node %d has no signing keys of %s, and no longer trusts %s: check its issuer",
+		node, updated.signingKeys[lacking].Issuer, replaced)
+}
+
 func lostByRestart(k adminapi.SigningKeys) bool { return staleKeys(k) && !k.Stored }

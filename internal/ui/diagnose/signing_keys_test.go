@@ -48,3 +48,33 @@ func TestANodeWithoutSigningKeysStopsARollout(t *testing.T) {
 		}
 	}
 }
+
+func TestAMistypedIssuerStopsARolloutAtItsFirstNode(t *testing.T) {
+	type keys = []adminapi.SigningKeys
+	working := adminapi.SigningKeys{Issuer: "a", Keys: 1}
+	unreachable := adminapi.SigningKeys{Issuer: "a", Failing: true}
+	mistyped := adminapi.SigningKeys{Issuer: "b", Failing: true}
+	next := adminapi.SigningKeys{Issuer: "c", Keys: 1}
+
+	for name, c := range map[string]struct {
+		own, other keys
+		stops      bool
+	}{
+		"a mistyped issuer":           {keys{mistyped}, keys{working}, true},
+		"its correction":              {keys{working}, keys{mistyped}, false},
+		"a move to another provider":  {keys{next}, keys{working}, false},
+		"a new node during an outage": {keys{unreachable}, keys{working}, false},
+		"an additional issuer":        {keys{working, mistyped}, keys{working}, false},
+		"the first issuer":            {keys{mistyped}, nil, false},
+		"the removal of all issuers":  {nil, keys{working}, false},
+		"no keys to lose":             {keys{mistyped}, keys{unreachable}, false},
+	} {
+		o := &Overview{nodes: []*Node{{ID: 1, signingKeys: c.own}, {ID: 2, signingKeys: c.other}}}
+		if reason := o.ReplacesWorkingIssuer(1); (reason != "") != c.stops {
+			t.Errorf("%s: the reason is %q", name, reason)
+		}
+		if reason := o.ReplacesWorkingIssuer(3); reason != "" {
+			t.Errorf("%s: an unknown node has the reason %q", name, reason)
+		}
+	}
+}
