@@ -1,6 +1,9 @@
 package client
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestAQueueIsEmptyOnlyIfEveryPartitionSaysSo(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -23,5 +26,14 @@ func TestAQueueIsEmptyOnlyIfEveryPartitionSaysSo(t *testing.T) {
 func TestBlockedJobsWithoutAScheduledOneAreNoEmptyQueue(t *testing.T) {
 	if (Queue{{Topic: "t", Lag: 5, Blocked: 5}}).Empty(map[string]int{"t": 1}) {
 		t.Error("the queue counts as empty")
+	}
+}
+
+func TestAQueueHasANoteForEachLimitExceptLocks(t *testing.T) {
+	q := Queue{{Topic: "t"}, {Topic: "t", Partition: 1, Limit: "retries"}, {Topic: "t", Partition: 2, Limit: "locks"}}
+
+	notes := q.LimitNotes("senders")
+	if len(notes) != 1 || !strings.Contains(notes[0].What, `"senders" is held back in t-1 by the limit on retries`) {
+		t.Errorf("the notes are %+v", notes)
 	}
 }

@@ -34,17 +34,37 @@ func limitOf(tags *kmsg.Tags) string {
 	return string(name)
 }
 
-// limitStatuses returns a status for each limit that a share group has reached.
-func limitStatuses(partitions []PartitionLag) (statuses []string) {
+// partitionsByLimit returns the partitions in which a share group has reached each limit.
+func partitionsByLimit(partitions []PartitionLag) map[string]Named {
 	limited := map[string]Named{}
 	for _, p := range partitions {
 		if p.Limit != "" {
 			limited[p.Limit] = append(limited[p.Limit], PartitionName(p.Topic, p.Partition))
 		}
 	}
+	return limited
+}
+
+// limitStatuses returns a status for each limit that a share group has reached.
+func limitStatuses(partitions []PartitionLag) (statuses []string) {
+	limited := partitionsByLimit(partitions)
 	for _, limit := range slices.Sorted(maps.Keys(limited)) {
 		why := cmp.Or(queueLimits[limit], "a later release of this program explains it")
 		statuses = append(statuses, fmt.Sprintf("jobs of %s are held back by the limit on %s: %s.", limited[limit], limit, why))
 	}
 	return statuses
+}
+
+// LimitNotes returns a note for each limit that holds back a group's jobs. It leaves out the limit on locks, which a
+// healthy queue reaches whenever its workers are busy.
+func (q Queue) LimitNotes(group string) (notes []QueueNote) {
+	limited := partitionsByLimit(q)
+	delete(limited, "locks")
+	for _, limit := range slices.Sorted(maps.Keys(limited)) {
+		notes = append(notes, QueueNote{
+			What:   fmt.Sprintf("share group %q is held back in %s by the limit on %s", group, limited[limit], limit),
+			Advice: "chronik group describe explains the limit.",
+		})
+	}
+	return notes
 }

@@ -32,7 +32,8 @@ func checkQueues(ctx context.Context, s *client.Cluster) []Finding {
 	var j checker
 	queues, err := s.Queues(ctx, names)
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
-		for _, note := range queues[name].Notes(name) {
+		queue := queues[name]
+		for _, note := range slices.Concat(queue.Notes(name), queue.LimitNotes(name)) {
 			j.note(suggestion{advice: note.Advice}, "%s", note.What)
 		}
 	}
