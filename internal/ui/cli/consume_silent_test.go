@@ -65,7 +65,7 @@ func singleBehindFilter(t *testing.T, key kmsg.Key, pass func(request []byte) bo
 func TestConsumePrintsTheRecordsOfItsProbesOnce(t *testing.T) {
 	held, release := context.WithTimeout(t.Context(), bound)
 	defer release()
-	probe := binary.BigEndian.AppendUint32(make([]byte, 8), 1<<20) // no wait, no minimum, at most 1 MiB
+	probe := binary.BigEndian.AppendUint32(make([]byte, 8), 16<<10) // no wait, no minimum, at first 16 KiB
 	singleBehindFilter(t, kmsg.Fetch, func(fetch []byte) bool {
 		if !bytes.Contains(fetch, probe) {
 			<-held.Done()

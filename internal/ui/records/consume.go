@@ -189,7 +189,8 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		patience := kgo.RequestTimeoutOverhead(min(max(c.ResponseTimeout, 10*time.Second), 15*time.Minute))
 		// Probes (see tail.go) would queue behind the fetches of a shared client, so fetches get a client of their own.
 		// Probes use the session's client, whose lookups keep the brokers' addresses current.
-		r.source, err = c.Connect(ctx, s.Dialer, s.Errs, append(slices.Clone(s.Client.Opts()), patience))
+		r.sizer = newFetchSizer()
+		r.source, err = c.Connect(ctx, s.Dialer, s.Errs, append(slices.Clone(s.Client.Opts()), patience, kgo.WithHooks(r.sizer)))
 		if err != nil {
 			return err
 		}
@@ -220,6 +221,7 @@ type reader struct {
 	c        *consuming
 	s        *session.Session
 	source   *kgo.Client // fetches the records: the session's client, or with --until-end another
+	sizer    *fetchSizer // with --until-end, limits the responses whose records are decompressed
 	out      *bufio.Writer
 	line     []byte // is used again for each record
 	printed  int

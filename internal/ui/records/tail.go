@@ -97,11 +97,13 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 	at := r.next[tp]
 	end := r.ends[tp]
 	request := r.probeRequest(p, at)
+	request.MaxBytes = min(request.MaxBytes, r.sizer.limit())
 	part, err := r.probe(ctx, request)
 	if part == nil {
 		return false, err
 	}
 	got, next := request.Records(part)
+	r.sizer.observeProbe(len(part.RecordBatches), got.Records)
 	switch {
 	case errors.Is(got.Err, kerr.OffsetOutOfRange): // records were deleted in the meantime
 		if next, err = r.behindDeleted(ctx, tp, at); err != nil {
