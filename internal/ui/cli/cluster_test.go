@@ -177,6 +177,18 @@ func TestRestartReadySeesAStoppedNodeBehindASingleEndpoint(t *testing.T) {
 	}
 }
 
+func TestTheChartsHookSeesTheNodesBehindASingleEndpoint(t *testing.T) {
+	nodes := nodetest.Start(t, 3, nil, func(c *config.Node) { c.ProxyMode = true })
+	reach(t, nodes[0].KafkaAddr())
+	must(t, "", "cluster", "restart-ready", "--wait")
+
+	code, _, errs := chronik(t, "", "pod", "check", "--nodes=2", "--shrinks")
+	if code == 0 || !strings.Contains(errs, "node 3 would be stopped for good") {
+		t.Errorf("the exit code of a scale-down is %d: %s", code, errs)
+	}
+	must(t, "", "pod", "check", "--nodes=3", "--shrinks")
+}
+
 // The sound partitions of a topic can be saved and trimmed while another has no leader.
 func TestNamedPartitionsNeedOnlyTheirOwnLeaders(t *testing.T) {
 	long.TestOrRace(t)
