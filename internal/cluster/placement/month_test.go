@@ -202,7 +202,7 @@ func (l *timeline) drawWorkload(r *rand.Rand) {
 func TestAMonthOfOrdinaryChangesCopiesLittle(t *testing.T) {
 	long.Test(t)
 	var worst float64
-	for seed := range seeds.All() {
+	for seed := range seeds().All() {
 		r := rand.New(rand.NewPCG(seed, 7))
 		l := newTimeline(t, zoned([]int{4, 6, 7, 9, 12, 6}[seed%6]))
 		if seed%2 == 1 {

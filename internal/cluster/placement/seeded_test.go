@@ -11,8 +11,9 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
-// seeds select the clusters of each seeded test.
-var seeds = testenv.Seeds(0, 12)
+// seeds selects the clusters of each seeded test. It is a function because the cache of go test ignores environment
+// variables that are read before the tests start.
+func seeds() testenv.SeedRange { return testenv.Seeds(0, 12) }
 
 const tebibyte = 1 << 40
 
@@ -119,7 +120,7 @@ func drawCluster(t *testing.T, seed uint64) (s *State, racks int) {
 func TestSeededClustersReachTheirSharesWithFewBytesMoved(t *testing.T) {
 	long.Test(t)
 	var worstDeviation, worstCopied float64
-	for seed := range seeds.All() {
+	for seed := range seeds().All() {
 		s, racks := drawCluster(t, seed)
 		fractions := s.fairFractions(racks)
 		var bytes, necessary float64
@@ -179,7 +180,7 @@ func (s *State) wantEvenLeaders(t *testing.T) {
 
 func TestSeededClustersSpreadTheLeadersOfEachTopic(t *testing.T) {
 	long.Test(t)
-	for seed := range seeds.All() {
+	for seed := range seeds().All() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			nodes := []int{6, 9, 13, 24, 50, 100}[seed%6]
