@@ -61,7 +61,7 @@ func (s *Script) Close() {
 }
 
 // told are parts of the lines of the trace that a scenario shows.
-var told = []string{"catching up", "snapshot staged", "snapshot installed", "fenced", "must stop", "power cut within a step", "VIOLATION"}
+var told = []string{"catching up", "snapshot staged", "snapshot installed", "fenced", "must stop", "power cut within a step", " VIOLATION"}
 
 // chance matches the attributes of a line that depend on how many elections and Raft groups there
 // were. Scenarios must not depend on those.
