@@ -63,17 +63,8 @@ type attachment struct {
 	begun      bool
 }
 
-// allowed reports whether the download may go on. It outlasts the ID token of a single sign-on session, because a response
-// that has begun can't store refreshed tokens in the browser. A logout still ends it, and so does exportTime.
-func (a *attachment) allowed() bool {
-	if a.r.sso != nil && a.r.user == "" {
-		return a.r.console.lasts(a.r.sso)
-	}
-	return a.r.console.still(a.r)
-}
-
 func (a *attachment) Write(b []byte) (int, error) {
-	if !a.allowed() {
+	if !a.r.console.still(a.r) {
 		return 0, failure{http.StatusUnauthorized, errors.New("the session has ended")}
 	}
 	if !a.begun {

@@ -27,25 +27,25 @@ func TestAMistakenSearchExportsNoEmptyFile(t *testing.T) {
 	}
 }
 
-func TestAnExportOutlastsItsIDTokenButNotItsSession(t *testing.T) {
+func TestAnExportEndsWithItsIDTokenOrItsSession(t *testing.T) {
 	s := serveSSO(t, 1)
 	s.signIn()
 	c := &Console{node: s.node}
-	tokenExpired := &httpserver.Visitor{Valid: func() bool { return false }}
-	write := func(session *ssoSession) error {
-		file := &attachment{w: httptest.NewRecorder(), r: &request{console: c, visitor: tokenExpired, sso: session}}
+	session := c.openSSO(s.cookies()[0].Value)
+	write := func(tokenValid bool) error {
+		visitor := &httpserver.Visitor{Valid: func() bool { return tokenValid }}
+		file := &attachment{w: httptest.NewRecorder(), r: &request{console: c, visitor: visitor, sso: session}}
 		_, err := file.Write([]byte("row"))
 		return err
 	}
 
-	session := c.openSSO(s.cookies()[0].Value)
-	if err := write(session); err != nil {
-		t.Errorf("the export has ended with the ID token: %v", err)
+	if err := write(true); err != nil {
+		t.Errorf("the export has ended early: %v", err)
 	}
-	if write(nil) == nil {
-		t.Error("an export has outlasted a bearer token, which has no session")
+	if write(false) == nil {
+		t.Error("the export still reads with the groups of an expired token")
 	}
 
 	s.ask("POST", "/logout", url.Values{})
-	poll.Until(t, bound, "the logout ends the export", func() bool { return write(session) != nil })
+	poll.Until(t, bound, "the logout ends the export", func() bool { return write(true) != nil })
 }
