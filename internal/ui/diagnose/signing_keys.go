@@ -80,29 +80,32 @@ func (o *Overview) keysAgainstStopping(node int32) (reason string, remarks []str
 }
 
 // ReplacesWorkingIssuer returns a reason against going on with a rollout that has reached a node, or "". There is one if
-// the node lacks an issuer's keys, and no longer trusts an issuer whose keys another node has. A mistyped issuer does
-// that, but neither its correction nor an outage of the provider does.
+// the node trusts an issuer without keys in place of one whose keys another node has. A mistyped issuer does that, but
+// neither its correction nor an outage of an issuer that both nodes trust does.
 func (o *Overview) ReplacesWorkingIssuer(node int32) string {
 	updated := o.node(node)
 	if updated == nil {
 		return ""
 	}
-	lacking := slices.IndexFunc(updated.signingKeys, lacksKeys)
-	if lacking < 0 {
-		return ""
-	}
 
-	working := o.nodesByIssuer(func(k adminapi.SigningKeys) bool { return !lacksKeys(k) })
-	for _, trusted := range updated.signingKeys {
-		delete(working, trusted.Issuer)
+	for _, other := range o.nodes {
+		added := updated.issuersUnknownTo(other)
+		removed := other.issuersUnknownTo(updated)
+		lacking := slices.IndexFunc(added, lacksKeys)
+		working := slices.IndexFunc(removed, func(k adminapi.SigningKeys) bool { return !lacksKeys(k) })
+		if lacking >= 0 && working >= 0 {
+			return fmt.Sprintf("node %d has no signing keys of %s, and no longer trusts %s: check its issuer",
+				node, added[lacking].Issuer, removed[working].Issuer)
+		}
 	}
-	if len(working) == 0 {
-		return ""
-	}
+	return ""
+}
 
-	replaced := slices.Min(slices.Collect(maps.Keys(working)))
-	return fmt.Sprintf("node %d has no signing keys of %s, and no longer trusts %s: check its issuer",
-		node, updated.signingKeys[lacking].Issuer, replaced)
+// issuersUnknownTo returns the node's keys of the issuers that another node does not trust.
+func (n *Node) issuersUnknownTo(other *Node) []adminapi.SigningKeys {
+	return slices.DeleteFunc(slices.Clone(n.signingKeys), func(own adminapi.SigningKeys) bool {
+		return slices.ContainsFunc(other.signingKeys, func(k adminapi.SigningKeys) bool { return k.Issuer == own.Issuer })
+	})
 }
 
 func lostByRestart(k adminapi.SigningKeys) bool { return staleKeys(k) && !k.Stored }

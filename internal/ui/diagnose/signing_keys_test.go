@@ -68,6 +68,9 @@ func TestAMistypedIssuerStopsARolloutAtItsFirstNode(t *testing.T) {
 		"the first issuer":            {keys{mistyped}, nil, false},
 		"the removal of all issuers":  {nil, keys{working}, false},
 		"no keys to lose":             {keys{mistyped}, keys{unreachable}, false},
+		"a removal beside an outage":  {keys{unreachable}, keys{unreachable, next}, false},
+		"a new node during a removal": {keys{unreachable}, keys{working, next}, false},
+		"a mistake beside an outage":  {keys{unreachable, mistyped}, keys{unreachable, next}, true},
 	} {
 		o := &Overview{nodes: []*Node{{ID: 1, signingKeys: c.own}, {ID: 2, signingKeys: c.other}}}
 		if reason := o.ReplacesWorkingIssuer(1); (reason != "") != c.stops {
