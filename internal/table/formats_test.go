@@ -79,6 +79,20 @@ func TestSubjectsDecideHowValuesAreDecoded(t *testing.T) {
 	}
 }
 
+func TestASchemaCountsAsSoonAsTheTopicsSubjectHasIt(t *testing.T) {
+	w, registry := newWorldWithRegistry(t)
+	w.registerAs(registry, "other-value", "total")
+	w.produceValues(seven(1))
+
+	p := w.spawn(write + "--every 100ms --value-format subject --registry " + registry)
+	p.says("the table has 1")
+	w.registerAs(registry, "orders-value", "total")
+	w.produceValues(seven(1))
+
+	p.says("the table has 2")
+	w.expectAmounts(amounts{Bytes: seven(1)}, amounts{Total: 7})
+}
+
 func TestUnknownIDsCauseFewRequestsAndHideNoSchemaOfTheTopic(t *testing.T) {
 	w, registry := newWorldWithRegistry(t)
 	w.registerAs(registry, "orders-value", "total")

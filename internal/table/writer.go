@@ -80,7 +80,8 @@ type writer struct {
 	base     version // the version of the table that the pending rows continue
 	reader   *source.Reader
 	pending  *columns.Builder
-	until    *source.State // the topic at the start, with UntilEnd
+	settings columns.Settings // of the pending rows
+	until    *source.State    // the topic at the start, with UntilEnd
 	progress Progress
 	// groupFailed says that the user has been told of a failing offset commit.
 	groupFailed bool
@@ -143,6 +144,7 @@ func (w *writer) beginBatch() error {
 		return err
 	}
 
+	w.settings = layout.Settings
 	w.pending, err = columns.New(layout, w.lookup)
 	if err == nil && w.takesTurns {
 		w.pending.Limit = turnBytes

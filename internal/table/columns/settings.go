@@ -51,6 +51,12 @@ type Settings struct {
 	ValueSubject string
 }
 
+// Rejects reports whether a schema may leave a topic's records undecoded, because the subject does not have it.
+func (s Settings) Rejects(found Registered, topic, subject string) bool {
+	needsOwnSubject := s.Key == ownSubject || s.Value == ownSubject
+	return needsOwnSubject && found.Schema != nil && !found.belongsTo(topic, subject)
+}
+
 // ParseSettings reads a table's properties.
 func ParseSettings(properties map[string]string) (Settings, error) {
 	portable, err := strconv.ParseBool(cmp.Or(properties[PortableProperty], "false"))
