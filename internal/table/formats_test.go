@@ -14,8 +14,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -93,17 +95,63 @@ func TestASchemaCountsAsSoonAsTheTopicsSubjectHasIt(t *testing.T) {
 	w.expectAmounts(amounts{Bytes: seven(1)}, amounts{Total: 7})
 }
 
-func TestUnknownIDsCauseFewRequestsAndHideNoSchemaOfTheTopic(t *testing.T) {
-	w, registry := newWorldWithRegistry(t)
-	w.registerAs(registry, "orders-value", "total")
-
+// countRequests returns a proxy for a registry, and the number of its requests.
+func countRequests(t *testing.T, registry string) (*httptest.Server, *atomic.Int64) {
 	var requests atomic.Int64
 	forward := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: registry})
 	counting := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
 		forward.ServeHTTP(w, r)
 	}))
-	defer counting.Close()
+	t.Cleanup(counting.Close)
+	return counting, &requests
+}
+
+func TestSchemasOfOtherSubjectsCauseFewRequestsForEachFetch(t *testing.T) {
+	const schemas, rounds = 100, 8
+	w, registry := newWorldWithRegistry(t)
+	w.registerAs(registry, "other-value", "total")
+	values := []string{seven(1)}
+	for id := uint32(2); id <= schemas; id++ {
+		body := fmt.Sprintf(`{"schema":%q}`, orderSchema(fmt.Sprint("field", id)))
+		resp, err := http.Post(fmt.Sprintf("http://%s/subjects/other%d/versions", registry, id), "application/json", strings.NewReader(body))
+		check(t, err)
+		check(t, resp.Body.Close())
+		if resp.StatusCode != http.StatusOK {
+			t.Fatal(resp.Status)
+		}
+		values = append(values, seven(id))
+	}
+	slices.Reverse(values)
+
+	counting, requests := countRequests(t, registry)
+	began := time.Now()
+	p := w.spawn(write + "--every 100ms --value-format subject --registry " + counting.URL)
+	for round := range rounds {
+		w.produceValues(values...)
+		p.says(fmt.Sprint("the table has ", (round+1)*schemas))
+	}
+
+	// A schema takes three requests, and is cached for ten seconds.
+	refreshes := 1 + int64(time.Since(began)/(10*time.Second))
+	if n := requests.Load(); n > refreshes*3*schemas+rounds*70 {
+		t.Errorf("the registry has got %d requests", n)
+	}
+
+	// The limit hides no schema that the topic's subject gets.
+	w.registerAs(registry, "orders-value", "total")
+	w.produceValues(seven(1))
+	p.says(fmt.Sprint("the table has ", rounds*schemas+1))
+	if !slices.Contains(readRows[amounts](w, w.lake.Data(name)), amounts{Total: 7}) {
+		t.Error("the value with the subject's schema is not decoded")
+	}
+}
+
+func TestUnknownIDsCauseFewRequestsAndHideNoSchemaOfTheTopic(t *testing.T) {
+	w, registry := newWorldWithRegistry(t)
+	w.registerAs(registry, "orders-value", "total")
+
+	counting, requests := countRequests(t, registry)
 
 	var values []string
 	for id := range uint32(2000) {
@@ -158,7 +206,7 @@ func TestASchemaIDThatIsReusedWithinABatchFillsItsOwnColumn(t *testing.T) {
 	field := "total"
 	cfg := w.config(w.client())
 	cfg.UntilEnd = false
-	cfg.Schemas = func(_ context.Context, id client.SchemaID, _ source.Fetch) (columns.Registered, error) {
+	cfg.Schemas = func(_ context.Context, id client.SchemaID, _ source.Fetch, _ bool) (columns.Registered, error) {
 		parsed, err := schema.Parse(orderSchema(field), "")
 		return columns.Registered{Schema: parsed, Subjects: []string{id.Subject}}, err
 	}

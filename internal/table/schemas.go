@@ -29,12 +29,10 @@ func (s *schemaWait) covers(partition int32, offset int64) bool {
 
 // lookup is the columns.Lookup for the record that is being added.
 func (w *writer) lookup(ctx context.Context, id client.SchemaID) (columns.Registered, error) {
-	found, err := w.Schemas(ctx, id, w.fetch)
+	found, err := w.Schemas(ctx, id, w.fetch, false)
 	if err == nil && id.ID > 0 && w.settings.Rejects(found, w.Topic.Name, id.Subject) {
 		// The subject may have got the schema since it was cached, so only an answer from after this fetch counts.
-		fresh := w.fetch
-		fresh.Resumed = fresh.At
-		found, err = w.Schemas(ctx, id, fresh)
+		found, err = w.Schemas(ctx, id, w.fetch, true)
 	}
 
 	if found.Schema != nil || err != nil || w.SchemaWait == 0 {

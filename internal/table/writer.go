@@ -28,8 +28,8 @@ type Config struct {
 	Table   iceberg.Name
 	Setup   Setup
 	// Schemas is a columns.Lookup that must know all schemas that were registered before the record's fetch. It returns an
-	// *Outage if the writer should wait.
-	Schemas func(ctx context.Context, id client.SchemaID, fetch source.Fetch) (columns.Registered, error)
+	// *Outage if the writer should wait. With recheck, the subjects must be from after the fetch too.
+	Schemas func(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error)
 	// SchemaWait is how long a record on a standby waits for the link to copy its schema.
 	SchemaWait time.Duration
 	// Every is the time between commits.

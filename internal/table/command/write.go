@@ -162,8 +162,8 @@ func outlast(reading context.Context) (committing context.Context, release func(
 }
 
 // lookup implements table.Config.Schemas.
-func (o *options) lookup(ctx context.Context, id client.SchemaID, fetch source.Fetch) (columns.Registered, error) {
-	query := records.SchemaQuery{ID: id, Fetched: fetch.At, Broker: fetch.Broker, Resumed: fetch.Resumed}
+func (o *options) lookup(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
+	query := records.SchemaQuery{ID: id, Fetched: fetch.At, Broker: fetch.Broker, Resumed: fetch.Resumed, Recheck: recheck}
 	result, err := o.schemas.Schema(ctx, o.session.Cluster, query)
 	found := columns.Registered(result)
 	switch {

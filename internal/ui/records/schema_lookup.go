@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,6 +43,8 @@ type SchemaQuery struct {
 	Broker  int32
 	// Resumed is the end of the last interruption of reading, during which the cluster may have been restored.
 	Resumed time.Time
+	// Recheck asks whether the subject has got the schema since it was cached.
+	Recheck bool
 }
 
 func (q SchemaQuery) wantsLatest() bool { return q.ID.GUID == "" && q.ID.ID == 0 }
@@ -91,13 +94,15 @@ func (r lookupResult) holdsFor(q SchemaQuery) bool {
 	if r.asked.After(q.Fetched) {
 		return true
 	}
-	return r.exists() && r.asked.After(q.Resumed) && q.Fetched.Sub(r.asked) < schemaMaxAge
+	return r.exists() && !q.Recheck && r.asked.After(q.Resumed) && q.Fetched.Sub(r.asked) < schemaMaxAge
 }
 
 // recentMisses has the unknown ids and GUIDs that the records of one subject have named within a missWindow.
 type recentMisses struct {
 	since time.Time
 	ids   map[client.SchemaID]bool
+	// rechecked has the ids of other subjects' schemas. They have a limit of their own, so that they hide no new schema.
+	rechecked map[client.SchemaID]bool
 
 	// Once there are too many, only the subject's own ids are looked up.
 	own    map[int32]resolver.Identity // by version
@@ -161,7 +166,7 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q SchemaQuery) (Fou
 	}
 	misses := l.misses[q.ID.Subject]
 	if misses == nil || time.Since(misses.since) > missWindow {
-		misses = &recentMisses{since: time.Now(), ids: map[client.SchemaID]bool{}}
+		misses = &recentMisses{since: time.Now(), ids: map[client.SchemaID]bool{}, rechecked: map[client.SchemaID]bool{}}
 		l.misses[q.ID.Subject] = misses
 	}
 
@@ -170,6 +175,16 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q SchemaQuery) (Fou
 		isOwn, err := l.subjectHas(ctx, q, misses)
 		if !isOwn {
 			return FoundSchema{}, err
+		}
+	}
+
+	if q.Recheck && len(misses.rechecked) < freeMisses {
+		misses.rechecked[q.ID] = true
+	}
+	if q.Recheck && last.exists() && !misses.rechecked[q.ID] {
+		isOwn, err := l.subjectHas(ctx, q, misses)
+		if !isOwn {
+			return last.FoundSchema, cmp.Or(err, last.invalid)
 		}
 	}
 
