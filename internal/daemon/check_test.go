@@ -64,6 +64,8 @@ func TestCheckAndStartAgree(t *testing.T) {
 		"--remote-url=file:bucket?regoin=x":                                refused,
 		"--remote-url=s3://b?endpoint=http://127.0.0.1:9&credentials=none": refused,
 		"--restore-from=ftp://b --restore --remote-url=file:bucket":        refused,
+		"--remote-replication-url=file:replication?regoin=x":               refused,
+		"--remote-replication-url=file:replication --rack=a":               accepted,
 		"--certs-dir=none": refused,
 		"--certs-dir=two --node-id=1 --raft-addr=127.0.0.1:0": refused,
 		"--client-ca=none --certs-dir=two":                    refused,
