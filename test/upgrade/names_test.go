@@ -55,6 +55,7 @@ func (c *cluster) keepMetrics(before map[string]bool) {
 func TestLogFieldsKeepTheirNames(t *testing.T) {
 	needsBuilds(t)
 	before, now := logFields(t, older.tree), logFields(t, newer.tree)
+	addAuditFields(t, newer.tree, now)
 	all := map[string]bool{}
 	for _, fields := range now {
 		maps.Copy(all, fields)

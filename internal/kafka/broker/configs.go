@@ -227,11 +227,11 @@ func (warned caveats) of(log *slog.Logger, resource string, before, after map[st
 		}
 
 		warned[caveat] = true
-		message := "a config is not used as it was set"
 		if name == config.RemoteReplication {
-			message = "remote replication is enabled"
+			log.Warn("remote replication is enabled", "resource", resource, "why", caveat)
+		} else {
+			log.Warn("a config is not used as it was set", "resource", resource, "why", caveat)
 		}
-		log.Warn(message, "resource", resource, "why", caveat)
 	}
 }
 
