@@ -98,6 +98,7 @@ func (p *poller) poll() bool {
 	}
 	least := min(req.MinBytes, req.MaxBytes)
 	began, calm, delays, held := w.Clock.Now(), !k.p.Paused && k.p.Slow == 0, k.p.Delays, k.muted.held
+	led := p.leadsAll(k.p)
 	var took time.Duration
 	resp, err := k.Ask(req, func(kmsg.Response) { took = w.Clock.Now().Sub(began) })
 	if err != nil {
@@ -122,10 +123,26 @@ func (p *poller) poll() bool {
 	case !left && n < int(least) && early && calm:
 		w.Fail("node %d answers a fetch after %v of %v with %d bytes of at least %d, and there are no more records: "+
 			"a client would ask again at once, in a loop", k.p.Node.ID, took, wait, n, least)
-	case owed && took >= late && calm:
+	case owed && took >= late && calm && led:
 		w.Fail("node %d waits %v with %d bytes of at least %d, although there were more records", k.p.Node.ID, took, n, least)
 	}
 	return true
+}
+
+// leadsAll reports whether a node leads all polled partitions. A former leader asks its successor before it responds,
+// which takes the fetch's whole wait if that call is lost.
+func (p *poller) leadsAll(node *engine.Process) bool {
+	if node.Dead || node.Core == nil {
+		return false
+	}
+
+	led := 0
+	for _, replica := range node.Core.RaftGroups().Replicas() {
+		if replica.IsLeader() && p.polledPart(replica.Topic(), replica.Partition()) != nil {
+			led++
+		}
+	}
+	return led >= len(p.parts)
 }
 
 func fetchPart(req *kmsg.FetchRequest, topic string, index int32, at int64, limit int32) {
