@@ -1,12 +1,14 @@
 package clients
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/sim/checks"
+	"github.com/chronik-go/chronik/internal/sim/engine"
 )
 
 // A busy run has no faults but slow disks and transfers of leadership, and its producers are faster
@@ -33,6 +35,7 @@ func (p *producer) flood() {
 	next := w.Clock.Now()
 	for {
 		if p.conn == nil || p.conn.broken {
+			p.leader = 0 // A client refreshes its metadata after it has lost its connection.
 			p.connect()
 			continue
 		}
@@ -57,6 +60,11 @@ func (p *producer) flood() {
 func (p *producer) inOrder(at *attempt) {
 	w := p.w
 	p.drop(at.b)
+	if at.a.err != nil && slices.ContainsFunc(w.Nodes, isUnhealthy) {
+		// A slow disk can degrade a node. It then evicts such producers, after it has responded to their earlier requests.
+		w.Counts["batches of floods cut off by an eviction"]++
+		return
+	}
 	if at.a.err != nil {
 		w.Fail("%s: a cluster that is only busy cut the connection that batch %d was sent on: %v", p.Partition, at.b.ID, at.a.err)
 		return
@@ -81,4 +89,8 @@ func (p *producer) inOrder(at *attempt) {
 	}
 	p.unknownOutcome = false
 	p.stored = r.BaseOffset + int64(at.b.Count)
+}
+
+func isUnhealthy(n *engine.Node) bool {
+	return n.Up() && n.Process.Core != nil && n.Process.Core.Health().Unhealthy()
 }
