@@ -32,8 +32,8 @@ func TestClientsAtTheirDefaults(t *testing.T) {
 	r.expect(true, "a record", "chronik consume orders --until-end --kerberos-keytab alice.keytab -b "+addr)
 	r.expect(true, "GSSAPI as alice@"+home, "cat audit.log")
 
-	r.addPrincipal("modern@"+home, "modern.keytab", "-e aes256-cts-hmac-sha384-192:normal")
-	r.admin(home, "ktadd -k node.keytab -e aes256-cts-hmac-sha384-192:normal kafka/localhost")
+	r.AddPrincipal("modern@"+home, "modern.keytab", "-e aes256-cts-hmac-sha384-192:normal")
+	r.Admin(home, "ktadd -k node.keytab -e aes256-cts-hmac-sha384-192:normal kafka/localhost")
 	r.expect(true, "User:modern", "chronik whoami --kerberos-keytab modern.keytab -b "+addr)
 	r.kinit("modern", "modern.keytab")
 	r.expect(true, "orders", kcat(addr)+"-L")
@@ -41,7 +41,7 @@ func TestClientsAtTheirDefaults(t *testing.T) {
 
 func TestTLSAndReauthenticationBehindASingleEndpoint(t *testing.T) {
 	r := newRig(t)
-	r.addPrincipal("kafka/127.0.0.1@"+home, "node.keytab")
+	r.AddPrincipal("kafka/127.0.0.1@"+home, "node.keytab")
 	endpoint, err := harness.NewBalancer()
 	harness.Check(t, err)
 	defer endpoint.Close()

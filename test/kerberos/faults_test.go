@@ -70,22 +70,22 @@ func TestForeignTickets(t *testing.T) {
 	_, addr := r.startNode(`--kafka-config=sasl.kerberos.principal.to.local.rules=RULE:[1:$1@$0](Bob@PARTNER\.TEST)s/@.*/-partner/L,DEFAULT`)
 	whoami := "chronik whoami -b " + addr + " --kerberos-keytab "
 
-	r.addPrincipal("Bob@"+partner, "bob.keytab")
+	r.AddPrincipal("Bob@"+partner, "bob.keytab")
 	r.expect(true, "User:bob-partner", whoami+"bob.keytab")
 
 	// The trusted realm has an alice too.
-	r.addPrincipal("alice@"+partner, "namesake.keytab")
+	r.AddPrincipal("alice@"+partner, "namesake.keytab")
 	r.expect(false, "gives the principal no user name", whoami+"namesake.keytab")
 	r.kinit("alice@"+partner, "namesake.keytab")
 	r.expect(false, "gives the principal no user name", kcat(addr)+"-L")
 
 	r.expect(false, "the KDC does not know that service", whoami+"alice.keytab --kerberos-service kafak")
-	r.addPrincipal("host/localhost@"+home, "node.keytab")
+	r.AddPrincipal("host/localhost@"+home, "node.keytab")
 	r.expect(false, "wrong service name", whoami+"alice.keytab --kerberos-service host")
 
 	// This ticket is for another realm's node of the same name.
-	r.addPrincipal("kafka/localhost@"+partner, "other.keytab")
-	t.Setenv("KRB5_CONFIG", r.krb5Conf("foreign.conf", partner))
+	r.AddPrincipal("kafka/localhost@"+partner, "other.keytab")
+	t.Setenv("KRB5_CONFIG", r.WriteKrb5Conf("foreign.conf", partner))
 	r.expect(false, "wrong service name", whoami+"bob.keytab")
 }
 
@@ -95,19 +95,19 @@ func TestARotatedKey(t *testing.T) {
 	r.kinit("alice", "alice.keytab")
 	r.expect(true, "1 brokers", kcat(addr)+"-L")
 
-	r.admin(home, "ktadd -k new.keytab kafka/localhost")
+	r.Admin(home, "ktadd -k new.keytab kafka/localhost")
 	if out, err := r.java(addr, "orders", aliceByKeytab, 0); err == nil || !strings.Contains(out, "export the keytab again") {
 		t.Errorf("Java with the node's old keytab: %v\n%s", err, out)
 	}
 
-	r.admin(home, "ktadd -norandkey -k node.keytab kafka/localhost")
+	r.Admin(home, "ktadd -norandkey -k node.keytab kafka/localhost")
 	r.expect(true, "User:alice", "chronik whoami --kerberos-keytab alice.keytab -b "+addr)
 	r.expect(true, "1 brokers", kcat(addr)+"-L") // It still has the ticket for the old key.
 
 	harness.Check(t, os.Rename(r.path("new.keytab"), r.path("node.keytab")))
 	r.expect(false, "a key that has been replaced", kcat(addr)+"-L")
 
-	r.admin(home, "cpw -randkey alice")
+	r.Admin(home, "cpw -randkey alice")
 	r.expect(false, "the client's keytab does not match", "chronik whoami --kerberos-keytab alice.keytab -b "+addr)
 }
 
@@ -115,13 +115,13 @@ func TestAStoppedKDC(t *testing.T) {
 	r := newRig(t)
 	r.kinit("alice", "alice.keytab")
 	r.must("kvno", "kafka/localhost")
-	r.kdcs[home].Kill()
+	r.KillKDC(home)
 
 	_, addr := r.startNode()
 	r.expect(true, "1 brokers", kcat(addr)+"-L")
 	r.expect(true, "User:alice", "chronik whoami --kerberos -b "+addr)
 	r.expect(false, "no Kerberos KDC can be reached", "chronik whoami --kerberos-keytab alice.keytab -b "+addr)
 
-	r.startKDC(home)
+	r.StartKDC(home)
 	r.expect(true, "User:alice", "chronik whoami --kerberos-keytab alice.keytab -b "+addr)
 }

@@ -20,7 +20,7 @@ import (
 
 // startKafka starts an Apache Kafka with a listener that requires Kerberos. Only mover has permissions there.
 func (r *rig) startKafka() (broker *harness.Node, addr string) {
-	r.addPrincipal("kafka/127.0.0.1@"+home, "kafka.keytab")
+	r.AddPrincipal("kafka/127.0.0.1@"+home, "kafka.keytab")
 	properties := fmt.Sprintf(`sasl.enabled.mechanisms=GSSAPI
 sasl.kerberos.service.name=kafka
 super.users=User:ANONYMOUS;User:mover
@@ -85,7 +85,7 @@ func TestAnAuthorizationIDIsIgnoredAsByKafka(t *testing.T) {
 
 func TestALinkFromAKafkaThatRequiresKerberos(t *testing.T) {
 	r := newRig(t)
-	r.addPrincipal("mover@"+home, "mover.keytab")
+	r.AddPrincipal("mover@"+home, "mover.keytab")
 	broker, source := r.startKafka()
 	r.kinit("mover", "mover.keytab")
 	r.expect(true, "", "chronik topic create orders cached -p 1 -r 1 --timeout 2m --kerberos-keytab mover.keytab -b "+source)
@@ -111,7 +111,7 @@ func TestALinkFromAKafkaThatRequiresKerberos(t *testing.T) {
 	}
 
 	// The link has to log in again while the KDC is down.
-	r.kdcs[home].Kill()
+	r.KillKDC(home)
 	broker.Kill()
 	harness.Check(t, broker.Start())
 	r.awaitPort(source)
@@ -126,6 +126,6 @@ func TestALinkFromAKafkaThatRequiresKerberos(t *testing.T) {
 		out, _ := r.run("chronik", "link", "status", "orders", "-b", c.Nodes[0].Kafka)
 		return strings.Contains(out, "no Kerberos KDC can be reached")
 	})
-	r.startKDC(home)
+	r.StartKDC(home)
 	awaitRecords("orders", 3)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/kerberos/kerberostest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/kerberos/kdc"
 )
 
 const (
@@ -36,43 +37,27 @@ func TestMain(m *testing.M) {
 
 // rig has two realms. Its files are in one directory, and the environment points all programs to them.
 type rig struct {
+	*kdc.Realms
 	t      *testing.T
 	dir    string
 	source string // the directory of this package
 	script string // test/kafka/kafka.sh
-	kdcs   map[string]*harness.Node
-	addrs  map[string]string
 }
 
 func newRig(t *testing.T) *rig {
 	source, err := os.Getwd()
 	harness.Check(t, err)
-	addrs := harness.AddrsForTest(t, 2)
-	r := &rig{
-		t: t, dir: t.TempDir(), source: source, script: filepath.Join(source, "../kafka/kafka.sh"),
-		kdcs: map[string]*harness.Node{}, addrs: map[string]string{home: addrs[0], partner: addrs[1]},
-	}
+	r := &rig{t: t, dir: t.TempDir(), source: source, script: filepath.Join(source, "../kafka/kafka.sh")}
 
-	hostname, err := os.Hostname()
-	harness.Check(t, err)
-	hosts := r.write("hosts", "127.0.0.1 localhost "+hostname+"\n")
-	conf := r.krb5Conf("krb5.conf", home)
-	t.Setenv("KRB5_CONFIG", conf)
-	t.Setenv("KRB5_KDC_PROFILE", r.kdcConf())
-	t.Setenv("KRB5CCNAME", "FILE:"+r.path("cache"))
-	t.Setenv("KRB5RCACHEDIR", r.dir)
+	r.Realms = kdc.Start(t, r.dir, home, partner)
 	t.Setenv("CHRONIK_PROFILES_DIR", r.path("profiles"))
-	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 -Djava.security.krb5.conf="+conf+" -Djdk.net.hosts.file="+hosts)
+	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 "+strings.Join(r.JavaOptions, " "))
 
 	for _, realm := range []string{home, partner} {
-		r.must("kdb5_util", "-r", realm, "-P", "a master password", "create", "-s")
-		r.admin(realm, "addprinc -pw trust krbtgt/"+home+"@"+partner)
-		r.kdcs[realm] = harness.NewNode(harness.Config{LogFile: r.path(realm + ".log"), Command: []string{"krb5kdc", "-n", "-r", realm}})
-		t.Cleanup(r.kdcs[realm].Kill)
-		r.startKDC(realm)
+		r.Admin(realm, "addprinc -pw trust krbtgt/"+home+"@"+partner)
 	}
-	r.addPrincipal("kafka/localhost@"+home, "node.keytab")
-	r.addPrincipal("alice@"+home, "alice.keytab")
+	r.AddPrincipal("kafka/localhost@"+home, "node.keytab")
+	r.AddPrincipal("alice@"+home, "alice.keytab")
 	return r
 }
 
@@ -81,41 +66,6 @@ func (r *rig) path(name string) string { return filepath.Join(r.dir, name) }
 func (r *rig) write(name, text string) (path string) {
 	harness.Check(r.t, os.WriteFile(r.path(name), []byte(text), 0o600))
 	return r.path(name)
-}
-
-// krb5Conf writes the configuration of clients that expect the nodes in a realm.
-func (r *rig) krb5Conf(name, realmOfNodes string) (path string) {
-	text := `[libdefaults]
-default_realm = ` + home + `
-dns_lookup_kdc = false
-dns_lookup_realm = false
-dns_uri_lookup = false
-dns_canonicalize_hostname = false
-rdns = false
-qualify_shortname = ""
-[domain_realm]
-localhost = ` + realmOfNodes + `
-127.0.0.1 = ` + realmOfNodes + `
-[realms]
-`
-	for realm, addr := range r.addrs {
-		text += fmt.Sprintf("%s = {\nkdc = %s\n}\n", realm, addr)
-	}
-	return r.write(name, text)
-}
-
-func (r *rig) kdcConf() (path string) {
-	text := "[logging]\ndefault = STDERR\n[realms]\n"
-	for realm, addr := range r.addrs {
-		text += fmt.Sprintf("%s = {\nkdc_listen = %s\nkdc_tcp_listen = %[2]s\ndatabase_name = %[3]s.db\nkey_stash_file = %[3]s.stash\n"+
-			"default_principal_flags = +preauth\n}\n", realm, addr, r.path(realm))
-	}
-	return r.write("kdc.conf", text)
-}
-
-func (r *rig) startKDC(realm string) {
-	harness.Check(r.t, r.kdcs[realm].Start())
-	r.awaitPort(r.addrs[realm])
 }
 
 func (r *rig) awaitPort(addr string) {
@@ -128,21 +78,10 @@ func (r *rig) awaitPort(addr string) {
 	})
 }
 
-func (r *rig) admin(realm, query string) {
-	r.must("kadmin.local", append([]string{"-r", realm}, strings.Fields(query)...)...)
-}
-
-// addPrincipal creates a principal, and adds its keys to a keytab. options are those of ktadd.
-func (r *rig) addPrincipal(name, keytab string, options ...string) {
-	_, realm, _ := strings.Cut(name, "@")
-	r.admin(realm, "addprinc -randkey "+name)
-	r.admin(realm, "ktadd -k "+keytab+" "+strings.Join(options, " ")+" "+name)
-}
-
 // keyOf returns the KDC's key of a principal in the home realm, with which a test can issue tickets itself.
 func (r *rig) keyOf(name string) (key kerberostest.Key) {
 	path := filepath.Join(r.t.TempDir(), "keytab")
-	r.admin(home, "ktadd -norandkey -k "+path+" "+name)
+	r.Admin(home, "ktadd -norandkey -k "+path+" "+name)
 	file, err := keytab.Load(path)
 	harness.Check(r.t, err)
 	for _, entry := range file.Entries {
