@@ -193,9 +193,11 @@ monitoring: ## alert rules and dashboard with a real Prometheus: each alert must
 	GO="$(GO)" sh test/monitoring/run.sh
 
 chaos-production: MINUTES = 60
-chaos-production: ## nine secured nodes go through an upgrade, a lost rack and a restore in MINUTES; LOGS=new directory (needs Linux, root, Java, Maven and Python)
+chaos-production: ## nine secured nodes go through an upgrade, a lost rack and a restore in MINUTES; LOGS=new directory (needs Debian, root, Java, Maven and Python)
+	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	$(FOR_MINUTES) CHRONIK_PRODUCTION_FROM=$(PREVIOUS_RELEASE) CHRONIK_PRODUCTION_DIR="$(abspath $(LOGS))" \
-	  sh test/monitoring/run.sh $(GO) test ./test/chaos/production -count=1 -v -timeout 0
+	  CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" \
+	  sh test/kerberos/run.sh sh test/monitoring/run.sh $(GO) test ./test/chaos/production -count=1 -v -timeout 0
 
 kubernetes: ## the Helm chart on a real control plane; ONLY=pattern runs some tests (needs Linux, root, and micromamba or conda)
 	GO="$(GO)" bash test/kubernetes/run.sh $(if $(ONLY),-test.run '$(ONLY)')

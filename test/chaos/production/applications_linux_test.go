@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/test/harness"
@@ -22,44 +24,63 @@ const (
 
 var applications = []string{java, librdkafka, franzGo}
 
-// startApplications starts all clients. The function that it returns kills them, and waits for them.
-func (p *profile) startApplications() (stop func()) {
+// clientGroup runs clients until it is stopped.
+type clientGroup struct {
+	t       *testing.T
+	ctx     context.Context
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func newClientGroup(t *testing.T) *clientGroup {
+	g := &clientGroup{t: t}
+	g.ctx, g.cancel = context.WithCancel(t.Context())
+	t.Cleanup(g.stop)
+	return g
+}
+
+// start runs a client, which fails the test if it ends by itself.
+func (g *clientGroup) start(name string, run func(context.Context) error) {
+	g.running.Go(func() {
+		err := run(g.ctx)
+		if g.ctx.Err() == nil {
+			g.t.Errorf("%s %s has a fatal error: %v", time.Now().Format(time.TimeOnly), name, err)
+		}
+	})
+}
+
+// stop kills the clients, and waits for them.
+func (g *clientGroup) stop() {
+	g.cancel()
+	g.running.Wait()
+}
+
+// startApplications starts the three applications and the careless client.
+func (p *profile) startApplications() {
+	programs := map[string][]string{
+		java:       p.javaCommand(),
+		librdkafka: {p.installLibrdkafka(), "testdata/application.py"},
+	}
+	for name, command := range programs {
+		p.clients.start(name, func(ctx context.Context) error { return p.runProgram(ctx, name, command) })
+	}
+
+	app := newGoApplication(p, franzGo)
+	p.clients.start("franz-go's producer", app.produce)
+	p.clients.start("franz-go's consumer", app.consume)
+	p.clients.start("franz-go's transactions", app.transfer)
+	p.clients.start("franz-go's worker", app.work)
+	p.clients.start("the careless client", app.beCareless)
+}
+
+// javaCommand returns the command of the Java application, with further options of the JVM.
+func (p *profile) javaCommand(options ...string) []string {
 	jars, err := harness.Jars(p.t.Context(), "java", "4.4.0")
 	harness.Check(p.t, err)
-	python := p.installLibrdkafka()
-	app := newGoApplication(p)
 
-	ctx, cancel := context.WithCancel(p.t.Context())
-	var running sync.WaitGroup
-	stop = func() {
-		cancel()
-		running.Wait()
-	}
-	p.t.Cleanup(stop)
-
-	programs := map[string][]string{
-		java: {"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars,
-			"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS",
-			"testdata/Application.java"},
-		librdkafka: {python, "testdata/application.py"},
-	}
-	for name, run := range map[string]func(context.Context) error{
-		java:                      func(ctx context.Context) error { return p.runProgram(ctx, java, programs[java]) },
-		librdkafka:                func(ctx context.Context) error { return p.runProgram(ctx, librdkafka, programs[librdkafka]) },
-		"franz-go's producer":     app.produce,
-		"franz-go's consumer":     app.consume,
-		"franz-go's transactions": app.transfer,
-		"franz-go's worker":       app.work,
-		"the careless client":     app.beCareless,
-	} {
-		running.Go(func() {
-			err := run(ctx)
-			if ctx.Err() == nil {
-				p.t.Errorf("%s %s has a fatal error: %v", time.Now().Format(time.TimeOnly), name, err)
-			}
-		})
-	}
-	return stop
+	jvm := []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars,
+		"-Dorg.slf4j.simpleLogger.showDateTime=true", "-Dorg.slf4j.simpleLogger.dateTimeFormat=HH:mm:ss.SSS"}
+	return slices.Concat(jvm, options, []string{"testdata/Application.java"})
 }
 
 // installLibrdkafka returns a Python with the version of confluent-kafka that the client tests use.

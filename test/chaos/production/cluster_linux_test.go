@@ -76,6 +76,7 @@ func (c *cluster) addMachine(id int, rack, raftAddr, server string, flags ...str
 			"--peers", strings.Join(c.peers, ","), "--rack", rack,
 			"--certs-dir", m.certs, "--bootstrap-user-file", c.path("admins"),
 			"--metrics-token-file", c.path("metrics.token"), "--trust-local=false",
+			"--audit-log", c.path(name + ".audit"),
 			"--memory-limit", fmt.Sprint(memoryLimit), "--auto-create-topics=false",
 			"--remote-url", "file://" + c.path("bucket"),
 			// With a small write-ahead log, this light load fills its cache and reuses its files within the hour.
@@ -93,7 +94,7 @@ func (c *cluster) addMachine(id int, rack, raftAddr, server string, flags ...str
 }
 
 func (c *cluster) issueCertificate(m *machine) {
-	c.must("cert node %d 127.0.0.1 --out %s", m.ID, filepath.Base(m.certs))
+	c.must("cert node %d 127.0.0.1 localhost --out %s", m.ID, filepath.Base(m.certs))
 }
 
 func (c *cluster) mountVolume(m *machine) {
@@ -142,6 +143,22 @@ func (c *cluster) inRack(rack string) []*machine {
 
 func (c *cluster) path(name string) string { return filepath.Join(c.dir, name) }
 
+// linesOfNodes returns the lines of the files with an extension, log or audit, of all nodes that the cluster ever had.
+func (c *cluster) linesOfNodes(extension string) (lines []string) {
+	files, err := filepath.Glob(c.path(c.name + "-*." + extension))
+	harness.Check(c.t, err)
+
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		harness.Check(c.t, err)
+
+		// A node may be writing the last line.
+		all := strings.Split(string(text), "\n")
+		lines = append(lines, all[:len(all)-1]...)
+	}
+	return lines
+}
+
 // environment returns the variables with which the CLI and the applications connect as a user.
 func (c *cluster) environment(user string) []string {
 	return []string{
@@ -166,7 +183,13 @@ func (c *cluster) run(user string, args ...string) (string, error) {
 // must runs a command line as the super user. It must succeed at the first attempt.
 func (c *cluster) must(format string, args ...any) string {
 	c.t.Helper()
-	out, err := c.run("admin", strings.Fields(fmt.Sprintf(format, args...))...)
+	return c.mustAs(admin, format, args...)
+}
+
+// mustAs is must for another user.
+func (c *cluster) mustAs(user, format string, args ...any) string {
+	c.t.Helper()
+	out, err := c.run(user, strings.Fields(fmt.Sprintf(format, args...))...)
 	harness.Check(c.t, err)
 	return out
 }
@@ -181,7 +204,7 @@ func (c *cluster) await(check func() error) {
 func (c *cluster) awaitHealthy() (status string) {
 	c.t.Helper()
 	c.await(func() (err error) {
-		status, err = c.run("admin", "cluster", "status")
+		status, err = c.run(admin, "cluster", "status")
 		return err
 	})
 	return status

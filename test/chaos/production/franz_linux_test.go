@@ -26,20 +26,22 @@ const (
 	eventBytes    = 25_000
 )
 
-// goApplication does with franz-go what the programs in testdata do. It also writes the tiered topic.
+// goApplication has the franz-go clients of one user. Those in this file do what the programs in testdata do, and also
+// write the tiered topic.
 type goApplication struct {
 	*profile
+	user     string
 	tls      *tls.Config
 	log      *os.File
 	sequence atomic.Int64
 }
 
-func newGoApplication(p *profile) *goApplication {
-	log, err := os.Create(p.path(franzGo + ".log"))
+func newGoApplication(p *profile, user string) *goApplication {
+	log, err := os.Create(p.path(user + ".log"))
 	harness.Check(p.t, err)
 	p.t.Cleanup(func() { log.Close() })
 
-	return &goApplication{profile: p, tls: p.clientTLS(), log: log}
+	return &goApplication{profile: p, user: user, tls: p.clientTLS(), log: log}
 }
 
 // clientTLS returns a config that trusts the present CAs.
@@ -59,17 +61,18 @@ func (a *goApplication) connect(ctx context.Context, user string, opts ...kgo.Op
 	return kgo.NewClient(slices.Concat(connection, opts)...)
 }
 
-// newClient returns a client with the manual's timeouts for fast failover.
+// newClient returns a client with the manual's timeouts for fast failover, which opts may override.
 func (a *goApplication) newClient(ctx context.Context, role string, opts ...kgo.Opt) (*kgo.Client, error) {
 	prefix := func() string { return time.Now().Format("15:04:05.000 ") + role + " " }
-	return a.connect(ctx, franzGo, append(opts,
+	usual := []kgo.Opt{
 		kgo.WithLogger(kgo.BasicLogger(a.log, kgo.LogLevelInfo, prefix)),
-		kgo.ProduceRequestTimeout(2*time.Second),
-		kgo.RequestTimeoutOverhead(1500*time.Millisecond),
+		kgo.ProduceRequestTimeout(2 * time.Second),
+		kgo.RequestTimeoutOverhead(1500 * time.Millisecond),
 		kgo.FetchMaxWait(time.Second),
 		kgo.DialTimeout(time.Second),
 		kgo.MetadataMinAge(time.Second),
-	)...)
+	}
+	return a.connect(ctx, a.user, append(usual, opts...)...)
 }
 
 // newRecord reports a record as sent. Every second one has the same key, so that the topics are skewed.
@@ -79,14 +82,31 @@ func (a *goApplication) newRecord(topic string, n int) *kgo.Record {
 		key = fmt.Sprint(n)
 	}
 
-	r := kgo.KeyStringRecord(key, newValue(franzGo, a.sequence.Add(1)))
+	r := kgo.KeyStringRecord(key, newValue(a.user, a.sequence.Add(1)))
 	r.Topic = topic
 	a.reportRecord(sent, r)
 	return r
 }
 
 func (a *goApplication) reportRecord(what action, r *kgo.Record) {
-	a.report(franzGo, what, record{topic: r.Topic, value: string(r.Value), partition: r.Partition, offset: r.Offset})
+	a.report(a.user, what, record{topic: r.Topic, value: string(r.Value), partition: r.Partition, offset: r.Offset})
+}
+
+// reporter returns a function that reports an action for each record.
+func (a *goApplication) reporter(what action) func(*kgo.Record) {
+	return func(r *kgo.Record) { a.reportRecord(what, r) }
+}
+
+// padded gives a record a header of so many bytes, which can't be compressed.
+func padded(r *kgo.Record, size int) *kgo.Record {
+	r.Headers = []kgo.RecordHeader{{Key: "padding", Value: randomBytes(size)}}
+	return r
+}
+
+func randomBytes(size int) []byte {
+	data := make([]byte, size)
+	rand.Read(data)
+	return data
 }
 
 func (a *goApplication) produce(ctx context.Context) error {
@@ -110,28 +130,23 @@ func (a *goApplication) produce(ctx context.Context) error {
 		if n%3 == 0 {
 			client.Produce(ctx, a.newRecord(jobsTopic, n), done)
 		}
-
-		padding := make([]byte, eventBytes)
-		rand.Read(padding)
-		event := a.newRecord(eventsTopic, n)
-		event.Headers = []kgo.RecordHeader{{Key: "padding", Value: padding}}
-		client.Produce(ctx, event, done)
+		client.Produce(ctx, padded(a.newRecord(eventsTopic, n), eventBytes), done)
 	}
 	return context.Cause(ctx)
 }
 
 func (a *goApplication) consume(ctx context.Context) error {
-	return a.receive(ctx, consumed, kgo.ConsumerGroup(franzGo+"-readers"), kgo.ConsumeTopics(ordersTopic, debitsTopic),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	return a.receive(ctx, "consumer", a.reporter(consumed),
+		kgo.ConsumerGroup(franzGo+"-readers"), kgo.ConsumeTopics(ordersTopic, debitsTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 }
 
 // work accepts each job with the next poll.
 func (a *goApplication) work(ctx context.Context) error {
-	return a.receive(ctx, worked, kgo.ShareGroup(franzGo+"-workers"), kgo.ConsumeTopics(jobsTopic))
+	return a.receive(ctx, "worker", a.reporter(worked), kgo.ShareGroup(franzGo+"-workers"), kgo.ConsumeTopics(jobsTopic))
 }
 
-func (a *goApplication) receive(ctx context.Context, what action, opts ...kgo.Opt) error {
-	client, err := a.newClient(ctx, string(what), opts...)
+func (a *goApplication) receive(ctx context.Context, role string, handle func(*kgo.Record), opts ...kgo.Opt) error {
+	client, err := a.newClient(ctx, role, opts...)
 	if err != nil {
 		return err
 	}
@@ -139,7 +154,7 @@ func (a *goApplication) receive(ctx context.Context, what action, opts ...kgo.Op
 
 	for {
 		fetches := client.PollFetches(ctx)
-		fetches.EachRecord(func(r *kgo.Record) { a.reportRecord(what, r) })
+		fetches.EachRecord(handle)
 
 		for _, failure := range fetches.Errors() {
 			var rejoins *kgo.ErrGroupSession
@@ -147,7 +162,7 @@ func (a *goApplication) receive(ctx context.Context, what action, opts ...kgo.Op
 			if !recovers {
 				return failure.Err
 			}
-			a.t.Logf("franz-go reports, and continues: %v", failure)
+			a.t.Logf("%s reports, and continues: %v", a.user, failure)
 		}
 	}
 }

@@ -9,11 +9,14 @@ import (
 
 // The applications' topics.
 const (
-	ordersTopic  = "orders"  // read by each application's consumer group, and by the table writer
-	jobsTopic    = "jobs"    // processed by each application's share group
-	debitsTopic  = "debits"  // has the first half of each transaction, and is read by the consumer groups
-	creditsTopic = "credits" // has the second half
-	eventsTopic  = "events"  // tiered, and read only by a replay
+	ordersTopic  = "orders"         // read by each application's consumer group, and by the table writer
+	jobsTopic    = "jobs"           // processed by each application's share group
+	debitsTopic  = "debits"         // has the first half of each transaction, and is read by the consumer groups
+	creditsTopic = "credits"        // has the second half
+	eventsTopic  = "events"         // tiered, and read by the batching consumer and a replay
+	sinkTopic    = "sink"           // written by the Flink-like sink
+	cardsTopic   = "payments.cards" // under a policy, and used by the Kerberos client
+	bulkTopic    = "bulk"           // has remote replication
 )
 
 // action is what an application reports about a record. Its value is the word in the application's output.
@@ -53,14 +56,42 @@ func (e *entry) durable() bool { return e.outcome == acked || e.outcome == commi
 
 // ledger collects what the applications report. It is safe for concurrent use.
 type ledger struct {
-	applications []string
-
 	mu      sync.Mutex
-	entries map[string]*entry // by value
+	entries map[string]*entry   // by value
+	readers map[string][]string // by topic
+	writers []writer
 }
 
+type writer struct{ application, topic string }
+
+// newLedger returns a ledger for applications that each write and read orders, jobs and debits.
 func newLedger(applications ...string) *ledger {
-	return &ledger{applications: applications, entries: map[string]*entry{}}
+	l := &ledger{entries: map[string]*entry{}, readers: map[string][]string{}}
+	for _, application := range applications {
+		l.expectWriter(application, ordersTopic, jobsTopic, debitsTopic)
+		l.expectReader(application, ordersTopic, jobsTopic, debitsTopic)
+	}
+	return l
+}
+
+// expectWriter notes that an application keeps writing to topics.
+func (l *ledger) expectWriter(application string, topics ...string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, topic := range topics {
+		l.writers = append(l.writers, writer{application, topic})
+	}
+}
+
+// expectReader notes that an application must receive all records of topics.
+func (l *ledger) expectReader(application string, topics ...string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	for _, topic := range topics {
+		l.readers[topic] = append(l.readers[topic], application)
+	}
 }
 
 // report notes an application's action. A delivery may be reported before its record, because each application has its
@@ -112,13 +143,12 @@ func newValue(application string, sequence int64) string {
 	return fmt.Sprintf("%s/%d/%d", application, sequence, time.Now().UnixMilli())
 }
 
-// servedUpTo returns nil once every record that was sent before a time has its outcome, and has reached all applications.
-// Each application must also have written to each of its topics since.
+// servedUpTo returns nil once every record that was sent before a time has its outcome, and has reached its readers.
+// Each writer must also have written to each of its topics since.
 func (l *ledger) servedUpTo(at time.Time) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	type writer struct{ application, topic string }
 	active := map[writer]bool{}
 	for _, e := range l.entries {
 		switch {
@@ -128,8 +158,8 @@ func (l *ledger) servedUpTo(at time.Time) error {
 			}
 		case e.outcome == sent:
 			return fmt.Errorf("%s in %s has no outcome", e.value, e.topic)
-		case e.durable() && e.topic != eventsTopic:
-			for _, application := range l.applications {
+		case e.durable():
+			for _, application := range l.readers[e.topic] {
 				if e.receivedAt[application].IsZero() {
 					return fmt.Errorf("%s has not received %+v", application, e.record)
 				}
@@ -137,11 +167,9 @@ func (l *ledger) servedUpTo(at time.Time) error {
 		}
 	}
 
-	for _, application := range l.applications {
-		for _, topic := range []string{ordersTopic, jobsTopic, debitsTopic} {
-			if !active[writer{application, topic}] {
-				return fmt.Errorf("%s writes nothing to %s", application, topic)
-			}
+	for _, w := range l.writers {
+		if !active[w] {
+			return fmt.Errorf("%s writes nothing to %s", w.application, w.topic)
 		}
 	}
 	return nil

@@ -150,8 +150,11 @@ func (p *profile) measureUsage() (usage []float64) {
 	return usage
 }
 
-// diskUsage returns the bytes on the average node's volume.
+// diskUsage returns the bytes on the average node's volume, between two nightly jobs.
 func (p *profile) diskUsage() float64 {
+	p.nightlyJob <- struct{}{}
+	defer func() { <-p.nightlyJob }()
+
 	var total float64
 	for _, m := range p.machines {
 		var fs syscall.Statfs_t

@@ -10,6 +10,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
 	"github.com/chronik-go/chronik/test/harness"
+	"github.com/chronik-go/chronik/test/kerberos/kdc"
 	"github.com/chronik-go/chronik/test/volume"
 )
 
@@ -19,6 +20,9 @@ const (
 	// envDir names a new directory that keeps the logs and Prometheus's data after the test.
 	envDir = "CHRONIK_PRODUCTION_DIR"
 )
+
+// tieredConfigs have a topic keep only its latest records on the nodes.
+const tieredConfigs = "-c remote.storage.enable=true -c local.retention.ms=30s -c segment.bytes=1MiB"
 
 func TestMain(m *testing.M) {
 	volume.ServeIfChild()
@@ -34,6 +38,19 @@ type profile struct {
 	ledger  *ledger
 	monitor *monitor
 
+	clients  *clientGroup
+	operator *goApplication // the super user's
+	// nightlyJob is a lock that a job holds until the nodes have had time to delete the scratch topic's files. Unlike a
+	// mutex, a channel does not let the next job overtake a waiting measurement.
+	nightlyJob chan struct{}
+
+	realms   *kdc.Realms
+	bucket   *replicationBucket
+	newFlags []string // those that the previous release does not know
+
+	audited  []auditedChange
+	balancer balancerState // at the end of the last step
+
 	// table has a row of waits for each step. It covers the records that were sent before measuredUpTo.
 	table        []string
 	measuredUpTo time.Time
@@ -46,22 +63,30 @@ func TestProduction(t *testing.T) {
 	p := newProfile(t)
 	p.configure()
 	p.monitor = startMonitor(p.cluster)
-	stopApplications := p.startApplications()
+	p.operator = newGoApplication(p, admin)
+	p.startApplications()
+	p.startWorkloads()
 	p.startTableWriter()
 
 	p.began = time.Now()
 	p.awaitServed(p.began)
+	p.awaitBalanced()
+
+	nightlyJobs := newClientGroup(t)
+	nightlyJobs.start("the nightly job", newGoApplication(p, nightly).runNightlyJobs)
 	p.measuredUpTo = time.Now()
 	defer p.printWaits()
 
 	p.step("steady load on the previous release", func() { p.hold(p.length / 30) })
 	p.step("upgrade node by node", p.upgrade)
 	p.step("restart rack by rack", p.restartRacks)
+	p.step("add a policy, Kerberos and remote replication", p.startNewFeatures)
 	p.step("rotate the certificates and the CA", p.rotateCertificates)
 	p.step("steady load", func() { p.hold(p.length / 6) })
 	early := p.measureUsage()
 
 	p.step("replay a tiered topic", p.replay)
+	p.step("lose the bucket for remote replication", p.loseReplicationBucket)
 	p.step("lose a rack", p.loseRack)
 	p.step("the rack returns", p.returnRack)
 	p.step("replace a disk", p.replaceDisk)
@@ -73,11 +98,13 @@ func TestProduction(t *testing.T) {
 		p.checkUsageLevelsOff(early)
 		backup = p.awaitScheduledBackup()
 	})
+	nightlyJobs.stop()
 	p.checkStatus()
 	p.checkLogs()
+	p.checkAuditLog()
 	p.monitor.checkAlerts(p.began)
 
-	stopApplications()
+	p.clients.stop()
 	p.checkRecords(p.cluster, time.Now())
 	p.checkTable()
 	p.restore(backup)
@@ -102,25 +129,27 @@ func newProfile(t *testing.T) *profile {
 	harness.Check(t, os.MkdirAll(filepath.Join(dir, "bucket"), 0o755))
 	harness.Check(t, harness.Run(cli, "cert", "ca", "--ca-dir", filepath.Join(dir, "ca")))
 	for name, secret := range map[string]string{
-		"admins":        "admin:" + password,
+		"admins":        admin + ":" + password,
 		"password":      password,
 		"metrics.token": strings.Repeat("0123456789abcdef", 4),
 	} {
 		harness.Check(t, os.WriteFile(filepath.Join(dir, name), []byte(secret), 0o600))
 	}
 
-	return &profile{
-		cluster: startCluster(t, dir, "node", cli, previous.Server, 3),
-		server:  server,
-		length:  testenv.Duration(time.Hour),
-		ledger:  newLedger(applications...),
-	}
+	// The cleanups run in reverse order, so the clients stop first, and the services last.
+	p := &profile{server: server, length: testenv.Duration(time.Hour), ledger: newLedger(applications...)}
+	p.startServices(t, filepath.Join(dir, "kerberos"))
+	p.cluster = startCluster(t, dir, "node", cli, previous.Server, 3)
+	p.clients = newClientGroup(t)
+	p.nightlyJob = make(chan struct{}, 1)
+	return p
 }
 
 // configure creates the topics, users and ACLs, and schedules the backups.
 func (p *profile) configure() {
 	p.awaitHealthy()
 	p.must("acl mode enforce")
+	p.createOperators()
 
 	// The Java client never reloads its trust store, so it gets the next CA from the start.
 	p.must("cert ca --replace")
@@ -131,7 +160,7 @@ func (p *profile) configure() {
 	for _, topic := range []string{jobsTopic, debitsTopic, creditsTopic, carelessTopic} {
 		p.must("topic create %s -p 6 -r 3 -c retention.ms=30d", topic)
 	}
-	p.must("topic create %s -p 6 -r 3 -c remote.storage.enable=true -c local.retention.ms=30s -c segment.bytes=1MiB", eventsTopic)
+	p.must("topic create %s -p 6 -r 3 %s", eventsTopic, tieredConfigs)
 
 	for _, user := range applications {
 		p.must("user create %s --from password", user)
@@ -148,7 +177,8 @@ func (p *profile) configure() {
 	p.must("acl allow %s read --group %[1]s-*", careless)
 }
 
-// step runs one step, waits until the applications have caught up with it, and notes their longest waits.
+// step runs one step, waits until the applications have caught up with it, and notes their longest waits. The balancer
+// must rest meanwhile. A step that calls for moves ends with awaitBalanced.
 func (p *profile) step(name string, do func()) {
 	from := time.Now()
 	p.t.Logf("%s %s", from.Format(time.TimeOnly), name)
@@ -156,6 +186,7 @@ func (p *profile) step(name string, do func()) {
 
 	to := time.Now()
 	p.awaitServed(to)
+	p.checkBalancerRested(name)
 
 	row := fmt.Sprintf("| %s | %v |", name, to.Sub(from).Round(time.Second))
 	for _, application := range applications {

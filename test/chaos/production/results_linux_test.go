@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,17 +33,11 @@ func (p *profile) checkStatus() {
 
 // checkLogs counts the nodes' warnings. No step is a reason for an error, or for a message that a peer can't decode.
 func (p *profile) checkLogs() {
-	files, err := filepath.Glob(p.path(p.name + "-*.log"))
-	harness.Check(p.t, err)
-
 	problem := regexp.MustCompile(`level=(WARN|ERROR) msg=("[^"]*"|\S+)`)
 	counts := map[string]int{}
-	for _, file := range files {
-		log, err := os.ReadFile(file)
-		harness.Check(p.t, err)
-
-		for _, message := range problem.FindAll(log, -1) {
-			counts[string(message)]++
+	for _, line := range p.linesOfNodes("log") {
+		if message := problem.FindString(line); message != "" {
+			counts[message]++
 		}
 	}
 
@@ -60,7 +52,7 @@ func (p *profile) checkLogs() {
 
 // checkRecords checks that a cluster has all records that were acknowledged before a time, and no wrong ones.
 func (p *profile) checkRecords(c *cluster, before time.Time) {
-	for _, topic := range []string{ordersTopic, jobsTopic, eventsTopic} {
+	for _, topic := range []string{ordersTopic, jobsTopic, eventsTopic, cardsTopic, bulkTopic} {
 		stored := c.read(topic)
 		harness.Check(p.t, p.ledger.checkTopic(topic, stored, before))
 		p.t.Logf("%s has %d records, as acknowledged", topic, len(stored))
@@ -70,7 +62,11 @@ func (p *profile) checkRecords(c *cluster, before time.Time) {
 	c.await(func() error {
 		debits := c.read(debitsTopic)
 		credits := c.read(creditsTopic)
-		return errors.Join(p.ledger.checkTopic(debitsTopic, debits, before), checkAtomicity(debits, credits))
+		return errors.Join(
+			p.ledger.checkTopic(debitsTopic, debits, before),
+			checkAtomicity(debits, credits),
+			p.ledger.checkTopic(sinkTopic, c.read(sinkTopic), before),
+		)
 	})
 }
 
@@ -164,7 +160,8 @@ func (p *profile) restore(backup scheduledBackup) {
 	}
 
 	began := time.Now()
-	restored := startCluster(p.t, p.dir, "restored", p.cli, p.server, 1, "--restore="+backup.name, "--take-over")
+	flags := append([]string{"--restore=" + backup.name, "--take-over"}, p.newFlags...)
+	restored := startCluster(p.t, p.dir, "restored", p.cli, p.server, 1, flags...)
 	restored.awaitHealthy()
 	p.t.Logf("the restore took %v", time.Since(began).Round(time.Second))
 
@@ -179,4 +176,7 @@ func (p *profile) restore(backup scheduledBackup) {
 	if _, err := restored.run(careless, "consume", ordersTopic, "--until-end"); err == nil {
 		p.t.Error("the restored cluster does not enforce the ACLs")
 	}
+
+	restored.checkPolicyBinds()
+	restored.mustAs(team, "topic create %srefunds -p 6 -r 3 -c retention.ms=30d", teamPrefix)
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/auth/audit"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/test/harness"
 )
 
@@ -27,7 +29,12 @@ func (p *profile) upgrade() {
 	p.awaitHealthy()
 }
 
+// restartRacks gives the nodes the flags that the previous release does not know.
 func (p *profile) restartRacks() {
+	for _, m := range p.machines {
+		m.Use("", p.newFlags...)
+	}
+
 	for _, rack := range racks {
 		p.must("cluster restart-ready --rack %s --wait", rack)
 		p.stop(p.inRack(rack)...)
@@ -100,7 +107,7 @@ func (p *profile) loseRack() {
 		harness.Check(p.t, m.Signal(syscall.SIGSTOP))
 	}
 
-	p.hold(p.length / 6)
+	p.hold(min(p.length/6, 10*time.Minute)) // After 15 minutes, the balancer would rebuild the replicas.
 	if p.full() {
 		p.monitor.awaitAlert("ChronikNodeDown", len(lost))
 		p.monitor.awaitAlert("ChronikPartitionsUnderReplicated", 1)
@@ -134,7 +141,7 @@ func (p *profile) addNodes() {
 	var added []*machine
 	for _, rack := range racks {
 		raftAddr := harness.AddrsForTest(p.t, 1)[0]
-		added = append(added, p.addMachine(len(p.machines)+1, rack, raftAddr, p.server))
+		added = append(added, p.addMachine(len(p.machines)+1, rack, raftAddr, p.server, p.newFlags...))
 	}
 	p.start(added...)
 	p.monitor.updateTargets()
@@ -146,6 +153,7 @@ func (p *profile) addNodes() {
 		}
 		return nil
 	})
+	p.awaitBalanced()
 	p.awaitHealthy()
 }
 
@@ -153,14 +161,17 @@ func (p *profile) addNodes() {
 func (p *profile) drainNodes() {
 	for _, rack := range racks {
 		m := p.inRack(rack)[2]
-		p.must("cluster drain %d --wait", m.ID)
+		p.mustAs(drainOperator, "cluster drain %d --wait", m.ID)
+		p.expectAudit(drainOperator, audit.ConfigChanged, fmt.Sprint("name=", m.ID), "config="+config.Drain)
 
 		p.machines = slices.DeleteFunc(p.machines, func(other *machine) bool { return other == m })
 		p.monitor.updateTargets()
 		p.stop(m)
 
-		p.must("cluster remove %d --execute", m.ID)
+		p.mustAs(removeOperator, "cluster remove %d --execute", m.ID)
+		p.expectAudit(removeOperator, audit.NodeRemoved, fmt.Sprint("node=", m.ID))
 		p.destroy(m)
 	}
+	p.awaitBalanced()
 	p.awaitHealthy()
 }

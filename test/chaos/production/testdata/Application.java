@@ -13,9 +13,14 @@ import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Produces, consumes, runs transactions and works on a queue with the Java client. It exits at the first fatal error. */
+/**
+ * Produces, consumes, runs transactions and works on a queue with the Java client. It exits at the first fatal error.
+ * With the system property keytab, it authenticates with Kerberos, and only produces and consumes one topic.
+ */
 public class Application {
     static final String NAME = System.getenv("CHRONIK_USER");
+    static final String KEYTAB = System.getProperty("keytab");
+    static final String CARDS = "payments.cards";
     static final AtomicLong sequence = new AtomicLong();
 
     interface Role {
@@ -23,7 +28,10 @@ public class Application {
     }
 
     public static void main(String[] args) {
-        for (Role role : List.<Role>of(Application::produce, Application::consume, Application::work, Application::transfer)) {
+        List<Role> roles = KEYTAB == null
+            ? List.<Role>of(Application::produce, () -> consume("orders", "debits"), Application::work, Application::transfer)
+            : List.<Role>of(Application::produceCards, () -> consume(CARDS));
+        for (Role role : roles) {
             new Thread(() -> {
                 try {
                     role.run();
@@ -41,15 +49,22 @@ public class Application {
     }
 
     static Map<String, Object> config(Map<String, Object> own) throws Exception {
-        String password = Files.readString(Path.of(System.getenv("CHRONIK_PASSWORD_FILE")));
         Map<String, Object> config = new HashMap<>(own);
         config.put("bootstrap.servers", System.getenv("CHRONIK_BROKERS"));
         config.put("security.protocol", "SASL_SSL");
         config.put("ssl.truststore.type", "PEM");
         config.put("ssl.truststore.location", System.getenv("CHRONIK_CLIENT_CERTS_DIR") + "/ca.crt");
-        config.put("sasl.mechanism", "SCRAM-SHA-512");
-        config.put("sasl.jaas.config",
-            "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";".formatted(NAME, password));
+        if (KEYTAB == null) {
+            String password = Files.readString(Path.of(System.getenv("CHRONIK_PASSWORD_FILE")));
+            config.put("sasl.mechanism", "SCRAM-SHA-512");
+            config.put("sasl.jaas.config",
+                "org.apache.kafka.common.security.scram.ScramLoginModule required username=\"%s\" password=\"%s\";".formatted(NAME, password));
+        } else {
+            config.put("sasl.mechanism", "GSSAPI");
+            config.put("sasl.kerberos.service.name", "kafka");
+            config.put("sasl.jaas.config",
+                "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true keyTab=\"%s\" principal=\"%s\";".formatted(KEYTAB, NAME));
+        }
 
         // These are the manual's timeouts for fast failover.
         config.put("request.timeout.ms", "3000");
@@ -79,6 +94,14 @@ public class Application {
         }
     }
 
+    static void produceCards() throws Exception {
+        var producer = new KafkaProducer<>(config(Map.of()), new StringSerializer(), new StringSerializer());
+        for (int n = 0; ; n++) {
+            send(producer, newRecord(CARDS, n));
+            Thread.sleep(500);
+        }
+    }
+
     static void send(KafkaProducer<String, String> producer, ProducerRecord<String, String> record) {
         producer.send(record, (stored, e) -> {
             if (e != null) {
@@ -88,10 +111,10 @@ public class Application {
         });
     }
 
-    static void consume() throws Exception {
+    static void consume(String... topics) throws Exception {
         var config = config(Map.of("group.id", NAME + "-readers", "auto.offset.reset", "earliest", "isolation.level", "read_committed"));
         var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
-        consumer.subscribe(List.of("orders", "debits"));
+        consumer.subscribe(List.of(topics));
         while (true) {
             for (var record : consumer.poll(Duration.ofSeconds(1))) {
                 report("consumed", record.topic(), record.value(), record.partition(), record.offset());
