@@ -12,7 +12,7 @@ func TestTheLedgerFindsEachViolation(t *testing.T) {
 		return record{topic: ordersTopic, value: fmt.Sprintf("java/%d/1000", sequence), offset: offset}
 	}
 	l := newLedger("java")
-	for sequence, outcome := range []action{sent, acked, aborted, sent} {
+	for sequence, outcome := range []action{sent, acked, aborted, inDoubt} {
 		if err := l.report("java", outcome, order(sequence, 1), time.UnixMilli(1500)); err != nil {
 			t.Fatal(err)
 		}

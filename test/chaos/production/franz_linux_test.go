@@ -7,6 +7,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"slices"
 	"sync"
@@ -178,7 +179,7 @@ func (a *goApplication) transfer(ctx context.Context) error {
 	for n := 1; pause(ctx, time.Second); n++ {
 		debit := a.newRecord(debitsTopic, n)
 		credit := &kgo.Record{Topic: creditsTopic, Key: debit.Key, Value: debit.Value}
-		if err := client.BeginTransaction(); err != nil {
+		if err := untilAnswered(ctx, client.BeginTransaction); err != nil {
 			return err
 		}
 
@@ -186,17 +187,34 @@ func (a *goApplication) transfer(ctx context.Context) error {
 		if err != nil {
 			a.t.Logf("franz-go aborts a transaction: %v", err)
 		}
-		outcome := committed
-		if err != nil || n%5 == 0 {
-			outcome = aborted
-		}
 
-		if err := client.EndTransaction(ctx, outcome == committed); err != nil {
+		commit := err == nil && n%5 != 0
+		outcome, err := a.endTransaction(ctx, client, commit)
+		if err != nil {
 			return err
 		}
 		a.reportRecord(outcome, debit)
 	}
 	return nil
+}
+
+// endTransaction commits or aborts, and returns the outcome.
+//
+// franz-go 1.22 gives up if it asks two stopped nodes in a row for the coordinator, which can happen while a rack is down.
+// Its documentation then has the application abort, without learning whether the commit took effect.
+func (a *goApplication) endTransaction(ctx context.Context, client *kgo.Client, commit bool) (action, error) {
+	abort := func() error { return client.EndTransaction(ctx, kgo.TryAbort) }
+	if !commit {
+		return aborted, untilAnswered(ctx, abort)
+	}
+
+	err := client.EndTransaction(ctx, kgo.TryCommit)
+	if network, ok := errors.AsType[*net.OpError](err); !ok || network.Op != "dial" {
+		return committed, err
+	}
+
+	a.t.Logf("franz-go gives up a commit: %v", err)
+	return inDoubt, untilAnswered(ctx, abort)
 }
 
 // produceAndWait is ProduceSync, except that it returns when ctx ends even if a record is in flight.

@@ -27,6 +27,7 @@ const (
 	acked     action = "acked"     // The record has an offset.
 	committed action = "committed" // Its transaction is committed.
 	aborted   action = "aborted"   // Its transaction is aborted.
+	inDoubt   action = "in-doubt"  // Its transaction has ended, but the commit got no response.
 	consumed  action = "consumed"  // The application's consumer group has received it.
 	worked    action = "worked"    // The application's share group has received it.
 )
@@ -107,7 +108,7 @@ func (l *ledger) report(application string, what action, r record, now time.Time
 
 	switch what {
 	case sent:
-	case acked, committed, aborted:
+	case acked, committed, aborted, inDoubt:
 		e.record = r
 		e.outcome = what
 		e.endedAt = now
