@@ -13,6 +13,15 @@ import (
 // compiled, and their files to be there.
 var warmUpMix = []string{"fleet", "produce", "fleet-500", "produce-100b", "latency-20k", "consume", "produce-100p", "e2e", "lz4", "connections", "latency"}
 
+// warmUpRows returns the mix for a comparison of some rows. It has share groups only if those rows do.
+func warmUpRows(measured []row) ([]row, error) {
+	names := warmUpMix
+	if slices.ContainsFunc(measured, func(r row) bool { return strings.HasPrefix(r.name, "queue") }) {
+		names = slices.Concat([]string{"queue", "queue-e2e"}, names)
+	}
+	return chosen(strings.Join(names, ","))
+}
+
 // warmUpOf returns how long a system is warmed.
 func (c *comparison) warmUpOf(s *system) time.Duration {
 	if s.column == theirs {
@@ -33,27 +42,25 @@ func (c *comparison) warm(ctx context.Context, s *system) error {
 
 	d := c.warmUpOf(s)
 	c.logf("warming %s for %v", s.name, d)
-	mix := warmUpMix
-	if slices.ContainsFunc(c.rows, func(r row) bool { return strings.HasPrefix(r.name, "queue") }) {
-		mix = slices.Concat([]string{"queue", "queue-e2e", "queue-1p"}, mix)
+	mix, err := warmUpRows(c.rows)
+	if err != nil {
+		return err
 	}
+
 	for end, i := time.Now().Add(d), 0; time.Now().Before(end); i++ {
-		rows, err := chosen(mix[i%len(mix)])
-		if err != nil {
-			return err
-		}
-		rows[0].tls = s.tls
-		turns := slices.DeleteFunc(c.columnsOf(rows[0]), func(t turn) bool { return t.system != s })
+		r := mix[i%len(mix)]
+		r.tls = s.tls
+		turns := slices.DeleteFunc(c.columnsOf(r), func(t turn) bool { return t.system != s })
 		if len(turns) == 0 {
 			continue // not for this system
 		}
 		t := turns[i/len(mix)%len(turns)]
-		_, err = c.turn(ctx, t, rows[0], map[string]string{"duration": "4s"})
+		_, err = c.turn(ctx, t, r, map[string]string{"duration": "4s"})
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		if err != nil {
-			c.fail(t.column, rows[0].name+" while warming up", err)
+			c.fail(t.column, r.name+" while warming up", err)
 		}
 	}
 	return nil

@@ -18,3 +18,12 @@ func TestLatencyIsSteadyOnceItStopsFalling(t *testing.T) {
 		}
 	}
 }
+
+func TestEachRowHasAWarmUp(t *testing.T) {
+	for _, r := range rows {
+		mix, err := warmUpRows([]row{r})
+		if err != nil || len(mix) == 0 {
+			t.Errorf("%s is warmed with %d rows: %v", r.name, len(mix), err)
+		}
+	}
+}
