@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 )
@@ -123,7 +124,8 @@ func joinNode(w *Nemesis, _ *rand.Rand) bool {
 // are too few to hold all replicas, another node joins first.
 func drainNode(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()
-	few := len(w.Members) <= int(w.Workload.Replication)
+	// The internal topics may have more replicas than the others.
+	few := len(w.Members) <= config.InternalReplication(int(w.Workload.Replication), len(w.Members))
 	if w.changing() || w.damagedMember() != nil || img == nil || few && !w.mayAdd() {
 		return false
 	}
