@@ -3,7 +3,12 @@ package powercut
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
 	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -71,6 +76,29 @@ func (c *cluster) chronik(args ...string) {
 	c.must(harness.Run(c.cli, args...))
 }
 
+// freeze stops a server. Its system calls may still be under way, but it no longer learns their results.
+func (c *cluster) freeze(n *harness.Node) {
+	c.t.Helper()
+	c.must(n.Signal(syscall.SIGSTOP))
+
+	// One thread takes the signal and then stops the others. They keep running while it waits for the disk.
+	deadline := time.Now().Add(bound)
+	for !hasStoppedThread(n.PID()) {
+		if time.Now().After(deadline) {
+			c.t.Fatalf("node %d does not stop", n.ID)
+		}
+		runtime.Gosched()
+	}
+}
+
+func hasStoppedThread(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)) // The pattern is valid.
+	return slices.ContainsFunc(threads, func(file string) bool {
+		status, err := os.ReadFile(file)
+		return err == nil && strings.Contains(string(status), "T (stopped)")
+	})
+}
+
 // cutPower cuts the power of nodes at the same time, and leaves them ready to be started. Without
 // freeze, the servers outlive their disks for a moment, and must acknowledge no further write.
 func (c *cluster) cutPower(freeze bool, nodes ...*harness.Node) {
@@ -80,7 +108,7 @@ func (c *cluster) cutPower(freeze bool, nodes ...*harness.Node) {
 			c.t.Fatalf("node %d has exited by itself", n.ID)
 		}
 		if freeze {
-			c.must(n.Signal(syscall.SIGSTOP))
+			c.freeze(n)
 		}
 	}
 	errs := make([]error, len(nodes))

@@ -46,6 +46,10 @@ func (d disk) mount() error {
 
 func (d disk) unmount() error { return harness.Run("umount", d.dir) }
 
+// syncFailsInShutdown reports whether a sync that a shutdown interrupts returns an error. On ext4 it can succeed although
+// its data is lost. No process survives a real power cut to see that result, so no server may see it here.
+func syncFailsInShutdown(fileSystem string) bool { return fileSystem != "ext4" }
+
 // shutDown stops the file system at once, so that it loses all unsynced data.
 func (d disk) shutDown() error {
 	root, err := os.Open(d.dir)

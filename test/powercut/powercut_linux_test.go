@@ -102,7 +102,8 @@ func runRounds(c *cluster) {
 	l.awaitProgress()
 	for i := range *rounds {
 		outage := outages[i%len(outages)]
-		r := round{cluster: c, rng: rng, pace: l.stream, freeze: rng.IntN(3) > 0}
+		freeze := rng.IntN(3) > 0 || !syncFailsInShutdown(c.fileSystem)
+		r := round{cluster: c, rng: rng, pace: l.stream, freeze: freeze}
 		large := i%3 != 2
 		c.t.Logf("seed %d, round %d: %s (frozen: %v, large records: %v)", seed, i+1, outage.name, r.freeze, large)
 		if large {
