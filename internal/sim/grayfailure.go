@@ -16,7 +16,9 @@ import (
 const (
 	// mitigatedWithin is the guarantee: after this time, no client task takes longer than maxTaskLatency.
 	mitigatedWithin = 10 * time.Second
-	maxTaskLatency  = 140 * ms
+	// maxTaskLatency allows for a transaction's requests and one retry backoff of 100 ms. The healthy nodes share the
+	// leaderships out, and so may redirect a client later, as they do when a node has stopped.
+	maxTaskLatency = 160 * ms
 	// promptRecord bounds the latency of every record if GrayFailure.Prompt is set.
 	promptRecord        = 5 * time.Second
 	grayFailureDuration = mitigatedWithin + 4*time.Second
