@@ -128,12 +128,23 @@ func (w *Model) checkWanted(topic string, index int32, now []int32) {
 			last = append(last, m)
 		}
 	}
+
+	isOn := func(wanted []int32) bool { return satisfies(topic, now, wanted) }
 	switch {
 	case open || slices.ContainsFunc(last, func(m *Move) bool { return m.Cancel }):
-		if !slices.ContainsFunc(asked, func(m *Move) bool { return m.before == nil || slices.Equal(m.to, now) || slices.Equal(m.before, now) }) {
+		if !slices.ContainsFunc(asked, func(m *Move) bool { return m.before == nil || isOn(m.to) || isOn(m.before) }) {
 			w.Fail("%s-%d: its replicas are on %v in the end, which no reassignment wanted", topic, index, now)
 		}
-	case !slices.ContainsFunc(last, func(m *Move) bool { return slices.Equal(m.to, now) }):
+	case !slices.ContainsFunc(last, func(m *Move) bool { return isOn(m.to) }):
 		w.Fail("%s-%d: its replicas are on %v in the end, the last reassignment wanted %v", topic, index, now, last[len(last)-1].to)
 	}
+}
+
+// satisfies reports whether a partition is on the wanted nodes. An internal topic gets a third replica by itself.
+func satisfies(topic string, now, wanted []int32) bool {
+	grown := metadata.IsInternal(topic) && len(wanted) == 2 && len(now) == 3
+	if grown {
+		return slices.Contains(now, wanted[0]) && slices.Contains(now, wanted[1])
+	}
+	return slices.Equal(now, wanted)
 }

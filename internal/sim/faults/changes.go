@@ -124,9 +124,9 @@ func joinNode(w *Nemesis, _ *rand.Rand) bool {
 // are too few to hold all replicas, another node joins first.
 func drainNode(w *Nemesis, r *rand.Rand) bool {
 	img := w.LatestImage()
-	// The internal topics may have more replicas than the others.
-	few := len(w.Members) <= config.InternalReplication(int(w.Workload.Replication), len(w.Members))
-	if w.changing() || w.damagedMember() != nil || img == nil || few && !w.mayAdd() {
+	few := !w.hasSpareNode(len(w.Members))
+	canAddSpare := w.mayAdd() && w.hasSpareNode(len(w.Members)+1)
+	if w.changing() || w.damagedMember() != nil || img == nil || few && !canAddSpare {
 		return false
 	}
 	n := w.Members[r.IntN(len(w.Members))]
@@ -143,6 +143,12 @@ func drainNode(w *Nemesis, r *rand.Rand) bool {
 		o.drain(again)
 	})
 	return true
+}
+
+// hasSpareNode reports whether a cluster of so many nodes can hold all replicas without one of them. The internal topics
+// may have more replicas than the others.
+func (w *Nemesis) hasSpareNode(nodes int) bool {
+	return nodes > config.InternalReplication(int(w.Workload.Replication), nodes)
 }
 
 // FinishChange waits until the present change is over, for a limited time.
