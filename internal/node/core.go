@@ -99,6 +99,9 @@ type CoreConfig struct {
 	CleanerMemory func(bytes int64)
 	// Usage returns the resource usage of the node's process. It must not block.
 	Usage func() health.Usage
+	// UnseenSyncLatency returns the part of a sync's latency that the log can't measure. Only the simulator sets it,
+	// because its time stands still during a sync.
+	UnseenSyncLatency func() time.Duration
 	// Diagnostics fetches the files of a debug bundle.
 	Diagnostics broker.Diagnostics
 	// RealThreads is false in the simulator, whose goroutines must not be locked to threads.

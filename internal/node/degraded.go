@@ -24,7 +24,7 @@ func (c *Core) openHealth() {
 		Threshold:  c.degradedThreshold,
 		Usage:      c.usage,
 		Stalled:    c.env.WAL.Stalled,
-		CatchingUp: c.env.WAL.CatchingUp,
+		CatchingUp: c.catchingUp,
 		Probe: func() (processor, disk time.Duration) {
 			shards, appliers := c.raft.Probe()
 			return shards, max(c.env.WAL.Probe(), appliers)
@@ -38,6 +38,15 @@ func (c *Core) openHealth() {
 		Forwarder: c.env.Peers, Clock: c.env.Clock, Succeeded: c.view.Succeeded,
 		Failing: func(node int32) bool { return !c.view.Live(node) || c.isDegraded(node) },
 	}
+}
+
+// catchingUp is health.Config.CatchingUp.
+func (c *Core) catchingUp() (busy bool, sync time.Duration) {
+	busy, sync = c.env.WAL.CatchingUp()
+	if c.env.UnseenSyncLatency != nil {
+		sync += c.env.UnseenSyncLatency()
+	}
+	return busy, sync
 }
 
 func (c *Core) isDegraded(node int32) bool { return c.Health().IsDegraded(node) }

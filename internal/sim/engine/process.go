@@ -63,6 +63,7 @@ func (p *Process) open() error {
 		Stores: nodepkg.Stores{Own: p.linkTo(w.Config.Store), Foreign: p.linkTo(w.Config.ForeignStore),
 			Replication: p.linkTo(w.Config.ReplicationStore)},
 		Tune: p.tuning(), Usage: p.usage, Invite: p.invite, Opened: func(c *nodepkg.Core) { p.Core = c },
+		UnseenSyncLatency: p.slowSync,
 	})
 	if err != nil || p.Dead {
 		return err

@@ -31,6 +31,14 @@ func (s *Slowness) delay(a *actor, now time.Time) time.Duration {
 	return 0
 }
 
+// slowSync is node.CoreConfig.UnseenSyncLatency.
+func (p *Process) slowSync() time.Duration {
+	if !p.Node.w.Clock.Now().Before(p.Slowness.Until) {
+		return 0
+	}
+	return p.Slowness.Sync
+}
+
 // usage is node.CoreConfig.Usage.
 func (p *Process) usage() health.Usage {
 	return health.Usage{DiskBytes: p.Slowness.DiskBytes * uint64(p.Node.uptime()/time.Second)}
