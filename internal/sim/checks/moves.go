@@ -142,8 +142,8 @@ func (w *Model) checkWanted(topic string, index int32, now []int32) {
 
 // satisfies reports whether a partition is on the wanted nodes. An internal topic gets a third replica by itself.
 func satisfies(topic string, now, wanted []int32) bool {
-	grown := metadata.IsInternal(topic) && len(wanted) == 2 && len(now) == 3
-	if grown {
+	internal := metadata.IsInternal(topic) || topic == metadata.SchemasTopic
+	if internal && len(wanted) == 2 && len(now) == 3 {
 		return slices.Contains(now, wanted[0]) && slices.Contains(now, wanted[1])
 	}
 	return slices.Equal(now, wanted)

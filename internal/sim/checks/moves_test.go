@@ -15,6 +15,7 @@ func TestOnlyInternalTopicsMayOutgrowAReassignment(t *testing.T) {
 		{"orders", []int32{1, 2}, []int32{1, 2}, true},
 		{"orders", []int32{1, 2, 3}, []int32{1, 2}, false},
 		{metadata.OffsetsTopic, []int32{1, 2, 3}, []int32{1, 3}, true},
+		{metadata.SchemasTopic, []int32{1, 2, 3}, []int32{2, 3}, true},
 		{metadata.OffsetsTopic, []int32{1, 2, 3}, []int32{1, 4}, false},
 		{metadata.OffsetsTopic, []int32{1, 2, 3, 4}, []int32{1, 2, 3}, false},
 	} {
