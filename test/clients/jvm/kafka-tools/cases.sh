@@ -24,7 +24,7 @@ topics() {
   tool TopicCommand --alter --topic "$t" --partitions 5
   eventually 'PartitionCount: 5' tool TopicCommand --describe --topic "$t"
   if tool TopicCommand --alter --topic "$t" --partitions 2 >/dev/null; then echo "partitions were taken away"; return 1; fi
-  has 'InvalidPartitionsException: .*5 partitions'
+  has 'InvalidPartitionsException: .*currently has 5 partition'
   eventually '^$' unavailable "$t"
   tool TopicCommand --create --topic "$t.placed" --replica-assignment 2:3:1,1:2:3
   eventually 'Partition: 0.*Replicas: 2,3,1' tool TopicCommand --describe --topic "$t.placed"
