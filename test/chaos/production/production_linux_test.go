@@ -50,6 +50,7 @@ type profile struct {
 
 	audited  []auditedChange
 	balancer balancerState // at the end of the last step
+	upgraded bool
 
 	// table has a row of waits for each step. It covers the records that were sent before measuredUpTo.
 	table        []string
@@ -186,7 +187,9 @@ func (p *profile) step(name string, do func()) {
 
 	to := time.Now()
 	p.awaitServed(to)
-	p.checkBalancerRested(name)
+	if p.upgraded { // The previous release copies data as soon as the load is uneven.
+		p.checkBalancerRested(name)
+	}
 
 	row := fmt.Sprintf("| %s | %v |", name, to.Sub(from).Round(time.Second))
 	for _, application := range applications {

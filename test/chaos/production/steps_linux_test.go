@@ -26,7 +26,9 @@ func (p *profile) upgrade() {
 		p.start(m)
 	}
 	p.must("cluster restart-ready --wait")
+	p.awaitBalanced()
 	p.awaitHealthy()
+	p.upgraded = true
 }
 
 // restartRacks gives the nodes the flags that the previous release does not know.
