@@ -111,3 +111,25 @@ func TestACopyGoesOnBetweenBudgetsThatOpenInTurns(t *testing.T) {
 		t.Fatalf("%d answers, %v, at offset %d", r.n, r.err, c.nodes[1].p.current().State().End)
 	}
 }
+
+// The leader offers another snapshot after each failed attempt, which with a full disk is many times a second.
+func TestANewAttemptDoesNotEscapeTheFollowersThrottle(t *testing.T) {
+	rate := int64(1)
+	c, _ := throttledCopy(t, "follower", &rate)
+	budget := c.nodes[1].m.catchup.Throttle.Follower
+	before, _ := budget.Spent()
+
+	for range 5 {
+		c.stage(1, 0)
+		c.advance(100 * time.Millisecond)
+	}
+	if after, _ := budget.Spent(); after != before {
+		t.Fatalf("%d bytes were fetched in spite of the throttle", after-before)
+	}
+
+	c.throttleable = false
+	_, r := c.stage(1, 0)
+	if c.advance(100 * time.Millisecond); r.n != 1 || r.err != nil {
+		t.Fatalf("the group needs the replica: %d answers, %v", r.n, r.err)
+	}
+}

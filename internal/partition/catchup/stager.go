@@ -45,6 +45,10 @@ type Stager struct {
 	cfg   *Config
 	inbox Inbox
 
+	// throttleable says that the Raft group commits without this replica, which may therefore be throttled. It outlasts
+	// an attempt, or each new one would fetch a chunk in spite of this node's throttle. Only the manager's step uses it.
+	throttleable bool
+
 	mu      sync.Mutex
 	closed  bool
 	attempt *attempt
@@ -85,12 +89,10 @@ type attempt struct {
 	copying   bool  // with full: the first chunk has come
 	horizon   int64 // with copying: Chunk.Horizon of the first chunk
 
-	// throttleable says that the Raft group commits without this replica, which may therefore be throttled.
-	// leaderThrottles says that the source does throttle it. A throttled attempt needs no slot.
-	throttleable    bool
+	// leaderThrottles says that the source throttles this replica. A throttled attempt needs no slot.
 	leaderThrottles bool
 	throttledUntil  time.Time // when this node's own throttle is asked again
-	inquireAt       time.Time // when throttleable becomes stale, so that inquire asks the source again
+	inquireAt       time.Time // when Stager.throttleable becomes stale, so that inquire asks again
 }
 
 // NewStager returns a stager without an attempt.
@@ -257,7 +259,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	c, left, received := s.inbox.Take()
 	if received && c.From == inquiry { // an inquiry's response may be stale, so it can only lift the throttle
 		needed := c.Status == Deferred && !c.Throttleable
-		a.throttleable, received = a.throttleable && !needed, false
+		s.throttleable, received = s.throttleable && !needed, false
 	}
 	if received {
 		a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks

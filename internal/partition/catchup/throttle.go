@@ -10,7 +10,7 @@ import (
 const inquiryInterval = time.Second
 
 // receivesThrottled says whether follower.replication.throttled.rate is configured for this
-// replica. It applies to an attempt only if that is throttleable.
+// replica. It applies only while the replica is throttleable.
 func (s *Stager) receivesThrottled() bool {
 	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
 }
@@ -19,14 +19,14 @@ func (s *Stager) receivesThrottled() bool {
 // read the records. Such an attempt may take very long, and the slots are for replicas without
 // which a Raft group can't commit.
 func (s *Stager) needsSlot(a *attempt) bool {
-	throttled := a.throttleable && (a.leaderThrottles || s.receivesThrottled())
+	throttled := s.throttleable && (a.leaderThrottles || s.receivesThrottled())
 	return !throttled && !a.unavailable
 }
 
 // takeFlags notes a chunk's status and throttling, and frees the attempt's slot if it needs none.
 func (s *Stager) takeFlags(a *attempt, c *Chunk, now time.Time) {
 	a.inquireAt = now.Add(inquiryInterval)
-	a.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
+	s.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
 	if s.needsSlot(a) {
 		return
 	}
@@ -42,7 +42,7 @@ func (s *Stager) takeFlags(a *attempt, c *Chunk, now time.Time) {
 // heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
 // step for when that is allowed.
 func (s *Stager) heldBack(a *attempt, now time.Time) bool {
-	if !a.throttleable || !s.receivesThrottled() {
+	if !s.throttleable || !s.receivesThrottled() {
 		return false
 	}
 	wait := s.cfg.Node.Throttle.Follower.Wait(now)
