@@ -7,7 +7,8 @@ from unittest import mock
 
 import kafka
 from kafka.admin import ConfigResource
-from kafka.errors import MessageSizeTooLargeError
+from kafka.cluster import ClusterMetadata
+from kafka.errors import KafkaConnectionError, MessageSizeTooLargeError
 from kafka.net.transport import KafkaSSLTransport
 from kafka.structs import OffsetAndMetadata, TopicPartition
 
@@ -27,6 +28,18 @@ def secured(login):
 
 
 COMMON.update(secured(matrix.LOGIN))
+
+
+async def refresh_despite_resets(cluster, node_id=None, refresh=ClusterMetadata.refresh_metadata):
+    """3.0.12 stops refreshing its metadata if a node dies during a TLS handshake, because its loop only catches a KafkaError.
+    docs/compatibility.md describes that. Without this, the cases that kill nodes would fail by chance."""
+    try:
+        await refresh(cluster, node_id)
+    except OSError as e:
+        raise KafkaConnectionError(str(e)) from e
+
+
+ClusterMetadata.refresh_metadata = refresh_despite_resets
 
 
 class Producer:
