@@ -89,7 +89,8 @@ func (s site) wantOutcome(to kmsg.ProduceRequestTopic, b *batches.Builder, want 
 }
 
 func TestAGuardedTopicRefusesWholeBatchesOnEveryNode(t *testing.T) {
-	s := start(t, 3)
+	// Only proxy mode always forwards. Otherwise a node redirects the client, for example just after its start.
+	s := start(t, 3, func(c *config.Node) { c.ProxyMode = true })
 	for node := range 3 { // Two of them forward the batches.
 		to := s.guardedTopic(fmt.Sprint("t", node), config.TopicNameStrategy, 0)
 		s := s.through(node)
