@@ -54,11 +54,12 @@ func plainScript(r *rig) round {
 	return func(ctx context.Context) error { return r.authenticate(ctx, "bystander", link{}, mechanism) }
 }
 
-// largeTokens are devices on slow links that reconnect together. Their tokens list 200 groups, as Entra ID's may.
+// largeTokens are devices on slow links that reconnect together. Their tokens list 800 groups, which takes 42 kB.
+// So a hundred of them fill the memory for large authentication requests.
 func largeTokens(n, rate int) func(*rig) {
 	return func(r *rig) {
 		var groups []string
-		for range 200 {
+		for range 800 {
 			groups = append(groups, uuid.NewString())
 		}
 		claims := tokenstest.Claims("device", time.Now(), time.Hour)

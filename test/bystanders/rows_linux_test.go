@@ -36,7 +36,7 @@ var rows = []row{
 	{name: "leaked-connections", load: leakedConnections, bystander: newProducers, reached: evicted},
 	{name: "reconnecting-clients", setup: setup{tls: true}, load: reconnectingClients(16), bystander: newProducers},
 	{name: "outdated-passwords", setup: setup{tls: true, plain: true}, load: outdatedPasswords(200), bystander: plainScript, reached: passwordsWaited},
-	{name: "large-tokens", setup: setup{tls: true, tokens: true}, load: largeTokens(300, 4*kB), bystander: newProducers, reached: tokensWaited},
+	{name: "large-tokens", setup: setup{tls: true, tokens: true}, load: largeTokens(300, 16*kB), bystander: newProducers, reached: tokensWaited},
 	{name: "group-listers", load: groupListers(40), bystander: committer},
 	{name: "large-responses", load: slowConfigReaders(30, 100*kB), bystander: configReader, reached: spooled},
 
