@@ -22,6 +22,13 @@ func TestAnElasticCacheExceedsItsBaseOnlyForPartsInUse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := NewElasticCache(store, clock.System{}, base, 1<<20)
 		defer c.Close()
+
+		// size takes the lock, because a timer trims the cache.
+		size := func() (parts int, bytes int64) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return len(c.parts), c.bytes
+		}
 		// download returns the size of the cache after it has fetched a chunk.
 		download := func(r request) int64 {
 			_, err := c.try(r)
@@ -32,7 +39,8 @@ func TestAnElasticCacheExceedsItsBaseOnlyForPartsInUse(t *testing.T) {
 			if _, err := c.try(r); err != nil {
 				t.Fatal(err)
 			}
-			return c.bytes
+			_, bytes := size()
+			return bytes
 		}
 
 		for i := range int64(chunks) {
@@ -45,14 +53,14 @@ func TestAnElasticCacheExceedsItsBaseOnlyForPartsInUse(t *testing.T) {
 		for i := range int64(chunks) {
 			download(chunk(i))
 		}
-		if len(c.parts) != chunks {
-			t.Errorf("only %d of %d readers still have their chunk", len(c.parts), chunks)
+		if parts, _ := size(); parts != chunks {
+			t.Errorf("only %d of %d readers still have their chunk", parts, chunks)
 		}
 
 		time.Sleep(2 * unreadTime)
 		synctest.Wait()
-		if c.bytes > base {
-			t.Errorf("%d bytes stay after the readers have left", c.bytes)
+		if _, bytes := size(); bytes > base {
+			t.Errorf("%d bytes stay after the readers have left", bytes)
 		}
 	})
 }
