@@ -187,12 +187,19 @@ func chronik(bin string, flags []string, overTLS bool) *system {
 	}}
 }
 
+// autotunedSockets lets the kernel size Kafka's socket buffers, as it does Chronik's. Kafka's defaults of 64 and 100 KiB
+// hardly hold one packet of the loopback interface, so the kernel drops packets, and producers stall for seconds.
+const autotunedSockets = `socket.receive.buffer.bytes=-1
+socket.send.buffer.bytes=-1
+replica.socket.receive.buffer.bytes=-1
+`
+
 // kafka makes clusters of Apache Kafka with test/kafka/kafka.sh, which gets its jars from the Maven
 // registry.
 func kafka(overTLS bool) *system {
 	s := &system{name: "Kafka", column: theirs, tls: overTLS, ready: awaitBrokers}
 	s.make = func(ctx context.Context, dir string) (*harness.Cluster, error) {
-		const properties = "group.share.min.heartbeat.interval.ms=500\nssl.cipher.suites=" + cipherSuite
+		const properties = autotunedSockets + "group.share.min.heartbeat.interval.ms=500\nssl.cipher.suites=" + cipherSuite
 		c, version, err := harness.NewKafka(ctx, dir, 3, overTLS, properties, "KAFKA_HEAP=1g")
 		if s.version = version; err != nil {
 			err = fmt.Errorf("%w: %w", errLeftOut, err)
