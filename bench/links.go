@@ -43,7 +43,7 @@ func onLink(run func(*linked, context.Context) error) func(*bench, context.Conte
 		}
 		l := &linked{bench: b, source: &bench{options: b.options}, dir: filepath.Join(filepath.Dir(b.cluster.Nodes[0].Dir), "source")}
 		defer os.RemoveAll(l.dir)
-		from, _, err := harness.NewKafka(ctx, l.dir, 1, false, steadyWrites, "KAFKA_HEAP=1g")
+		from, _, err := harness.NewKafka(ctx, l.dir, 1, false, autotunedSockets+steadyWrites, "KAFKA_HEAP=1g")
 		if err != nil {
 			return err
 		}
@@ -113,6 +113,8 @@ chronik.producer.compression.type = %s
 chronik.producer.batch.size = 262144
 chronik.producer.linger.ms = 10
 chronik.producer.request.timeout.ms = 110000
+chronik.producer.send.buffer.bytes = -1
+kafka.consumer.receive.buffer.bytes = -1
 kafka.consumer.request.timeout.ms = 300000
 chronik.session.timeout.ms = 300000
 offset-syncs.topic.location = target
