@@ -1,6 +1,7 @@
 package iosched
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -9,7 +10,8 @@ import (
 // Owner issues the I/O of one set of files that share locks, such as those of a replica.
 type Owner struct {
 	scheduler *Scheduler
-	boosts    int // guarded by Scheduler.mu
+	boosts    int         // guarded by Scheduler.mu
+	streamed  atomic.Bool // the kernel has been allowed to read ahead in one of the files
 }
 
 // NewOwner returns an Owner, which needs no closing.

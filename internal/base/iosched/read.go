@@ -45,7 +45,12 @@ func (o *Owner) Stream(class Class, f vfs.File, from, to, size int64, read func(
 	if !s.fast() {
 		end := min(scheduledReadAheadEnd(from, to), size)
 		cold = o.Load(class, f, from, end)
-		return cold, read()
+		if !o.streamed.Load() {
+			return cold, read()
+		}
+
+		readAhead, err := o.endKernelReadAhead(class, f, end, min(to+ReadAhead, size), read)
+		return cold || readAhead, err
 	}
 
 	// On a fast disk the kernel does it. The read skips the queue only if the read-ahead will not need the disk either.
@@ -58,15 +63,32 @@ func (o *Owner) Stream(class Class, f vfs.File, from, to, size int64, read func(
 	s.begin(op)
 	defer s.end(op)
 
+	o.streamed.Store(true)
 	pages.AllowReadAhead()
 	return true, read()
 }
 
+// endKernelReadAhead calls read, and returns its error. It reports whether the kernel has read ahead within
+// [from, limit) meanwhile, and then ends that read-ahead.
+//
+// No advice stops a read-ahead that has begun while the disk was fast: whenever a reader arrives at one of its windows,
+// the kernel requests the next. That ends only at a window whose first page is cached already.
+func (o *Owner) endKernelReadAhead(class Class, f vfs.File, from, limit int64, read func() error) (readAhead bool, err error) {
+	before := firstMissing(f, from, limit)
+	err = read()
+	after := firstMissing(f, before, limit)
+	if after <= before {
+		return false, err
+	}
+
+	o.Load(class, f, after, min(after+fullPiece, limit))
+	return true, err
+}
+
 // scheduledReadAheadEnd returns up to where Stream loads a file for a read of [from, to).
 //
-// Stream stays one read ahead of the reader, and assumes that the next read is as long as this one. That also ends a
-// read-ahead that the kernel has begun, because the kernel finds its pages cached. The result is the next multiple of
-// fullPiece after that, so that small reads do not cause small transfers.
+// Stream stays one read ahead of the reader, and assumes that the next read is as long as this one. The result is the
+// next multiple of fullPiece after that, so that small reads do not cause small transfers.
 func scheduledReadAheadEnd(from, to int64) int64 {
 	nextRead := min(to-from, ReadAhead/2)
 	wholePieces := (to + nextRead) / fullPiece

@@ -3,6 +3,7 @@ package iosched
 import (
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
@@ -42,5 +43,53 @@ func TestOnlyReadsFromTheDiskAreScheduled(t *testing.T) {
 	}
 	if vfs.Resident(f, to+minPiece, 1) {
 		t.Error("the kernel has read ahead")
+	}
+}
+
+// This test can fail only on a disk whose read_ahead_kb exceeds the scheduler's own read-ahead for small reads.
+func TestTheKernelStopsReadingAheadWhenADiskTurnsSlow(t *testing.T) {
+	const size, readBytes = 64 << 20, 64 << 10
+	const turnsSlow, settled = 16 << 20, 32 << 20
+
+	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "segment"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Sync(); err != nil {
+		t.Fatal(err)
+	}
+	if !vfs.Resident(f, 0, size) || !vfs.Evict(f, size) {
+		t.Skip("the file system does not report its cached pages, or keeps its files in memory")
+	}
+
+	var s Scheduler
+	o := s.NewOwner()
+	buf := make([]byte, readBytes)
+	replay := func(from, to int64, probe time.Duration) (scheduled int64) {
+		before := s.Stats()[ColdRead].Bytes
+		for at := from; at < to; at += readBytes {
+			s.window = window{probes: []time.Duration{probe}, probeAt: time.Now().Add(time.Hour)}
+
+			_, err := o.Stream(ColdRead, f, at, at+readBytes, size, func() error {
+				_, err := f.ReadAt(buf, at)
+				return err
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		return s.Stats()[ColdRead].Bytes - before
+	}
+
+	replay(0, turnsSlow, fastProbe/2)
+	replay(turnsSlow, settled, 2*fastProbe)
+	scheduled := replay(settled, size, 2*fastProbe)
+
+	if want := int64(size - settled - ReadAhead); scheduled < want {
+		t.Errorf("the scheduler has read %d bytes, and the kernel the rest; want %d or more", scheduled, want)
 	}
 }
