@@ -11,6 +11,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// readAheadKiB is Linux's default. A loop device may have twenty times that, and a replay then delays Kafka's writes more.
+const readAheadKiB = 128
+
 // Other programs do the mounting and unmounting. If the child did that I/O itself and were killed meanwhile, it would
 // wait forever for its own FUSE server.
 
@@ -59,9 +62,13 @@ func configure(dir string) error {
 		return err
 	}
 
-	err = errors.Join(setWriteback(device, "max_bytes", MaxDirtyBytes), setWriteback(device, "strict_limit", 1))
+	err = errors.Join(setBackingDevice(device, "max_bytes", MaxDirtyBytes), setBackingDevice(device, "strict_limit", 1))
 	if err != nil {
 		return fmt.Errorf("limiting dirty pages needs Linux 6.2 and a writable /sys: %w", err)
+	}
+
+	if err := setBackingDevice(device, "read_ahead_kb", readAheadKiB); err != nil {
+		return err
 	}
 
 	// Kafka rejects a data directory that has foreign directories.
@@ -76,7 +83,7 @@ func unmount(dir string) error {
 	}
 
 	// The loop device's next user would inherit these settings.
-	err = errors.Join(setWriteback(device, "strict_limit", 0), setWriteback(device, "max_ratio", 100))
+	err = errors.Join(setBackingDevice(device, "strict_limit", 0), setBackingDevice(device, "max_ratio", 100))
 
 	return errors.Join(err, run("umount", "--lazy", dir))
 }
@@ -94,7 +101,7 @@ func mountedDevice(dir string) (string, error) {
 	return filepath.EvalSymlinks(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(own.Dev), unix.Minor(own.Dev)))
 }
 
-// setWriteback changes a setting of the device's writeback, in Linux's sysfs class bdi.
-func setWriteback(device, setting string, value int) error {
+// setBackingDevice changes a setting of the device in Linux's sysfs class bdi.
+func setBackingDevice(device, setting string, value int) error {
 	return os.WriteFile(filepath.Join(device, "bdi", setting), []byte(strconv.Itoa(value)), 0)
 }
