@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readAheadKiB is Linux's default. A loop device may have twenty times that, and a replay then delays Kafka's writes more.
+// readAheadKiB is Linux's default. That of a loop device depends on the machine, and may be twenty times as large.
 const readAheadKiB = 128
 
 // Other programs do the mounting and unmounting. If the child did that I/O itself and were killed meanwhile, it would
