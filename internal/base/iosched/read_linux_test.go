@@ -8,17 +8,26 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
-func TestOnlyReadsFromTheDiskAreScheduled(t *testing.T) {
-	const size, from, to = 8 << 20, 1000, 1 << 20
+// writtenFile returns a file of size bytes that are not synced yet. It is closed when the test ends.
+func writtenFile(t *testing.T, size int) vfs.File {
+	t.Helper()
 
 	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "segment"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close()
+	t.Cleanup(func() { f.Close() })
+
 	if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
 		t.Fatal(err)
 	}
+	return f
+}
+
+func TestOnlyReadsFromTheDiskAreScheduled(t *testing.T) {
+	const size, from, to = 8 << 20, 1000, 1 << 20
+
+	f := writtenFile(t, size)
 	if !vfs.Resident(f, 0, size) {
 		t.Skip("the file system does not report its cached pages")
 	}
@@ -51,14 +60,7 @@ func TestTheKernelStopsReadingAheadWhenADiskTurnsSlow(t *testing.T) {
 	const size, readBytes = 64 << 20, 64 << 10
 	const turnsSlow, settled = 16 << 20, 32 << 20
 
-	f, err := vfs.OS{}.Create(filepath.Join(t.TempDir(), "segment"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	if _, err := f.WriteAt(make([]byte, size), 0); err != nil {
-		t.Fatal(err)
-	}
+	f := writtenFile(t, size)
 	if err := f.Sync(); err != nil {
 		t.Fatal(err)
 	}
