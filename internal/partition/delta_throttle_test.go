@@ -1,17 +1,19 @@
 package partition
 
 import (
+	"errors"
 	"fmt"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/throttle"
+	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/partition/store"
 )
 
-// throttledCopy returns a cluster with one slot, in which node 1 catches up at *rate bytes a
-// second. side is the one that throttles: "leader", "follower" or "both".
-func throttledCopy(t *testing.T, side string, rate *int64) (*cluster, *stageResult) {
-	c := newCluster(t, 2, func(c *cluster) { c.limits.Staging, c.throttleable = 1, true })
+// setThrottle limits catch-ups to *rate bytes a second. side is the one that throttles: "leader", "follower" or "both".
+func (c *cluster) setThrottle(side string, rate *int64) {
 	read := func() int64 { return *rate }
 	for i, nd := range c.nodes {
 		nd.m.catchup.Throttle = &throttle.Replication{
@@ -27,6 +29,12 @@ func throttledCopy(t *testing.T, side string, rate *int64) (*cluster, *stageResu
 			},
 		}
 	}
+}
+
+// throttledCopy returns a cluster with one slot, in which node 1 catches up under a throttle; see setThrottle.
+func throttledCopy(t *testing.T, side string, rate *int64) (*cluster, *stageResult) {
+	c := newCluster(t, 2, func(c *cluster) { c.limits.Staging, c.throttleable = 1, true })
+	c.setThrottle(side, rate)
 	c.elect(0, false)
 	c.fill(30)
 	_, r := c.stage(1, 0)
@@ -86,11 +94,18 @@ func TestRetentionWaitsForAFollowerThatThrottlesItself(t *testing.T) {
 	rate := int64(0)
 	c, _ := throttledCopy(t, "follower", &rate)
 	c.advance(time.Minute)
+	c.expectRetentionAtEndOf(c.nodes[1])
+}
+
+// expectRetentionAtEndOf checks that the leader's retention keeps all records that a follower lacks.
+func (c *cluster) expectRetentionAtEndOf(follower *node) {
+	c.t.Helper()
+
 	cfg := c.cfg
 	cfg.Segment.RetentionBytes = 1
-	has := c.nodes[1].p.current().State().End
+	has := follower.p.current().State().End
 	if got := c.leader.p.upkeep.retention(c.clk.Now(), &cfg); got != has {
-		t.Fatalf("retention at %d, and the follower at %d", got, has)
+		c.t.Fatalf("retention at %d, and the follower at %d", got, has)
 	}
 }
 
@@ -113,23 +128,66 @@ func TestACopyGoesOnBetweenBudgetsThatOpenInTurns(t *testing.T) {
 }
 
 // The leader offers another snapshot after each failed attempt, which with a full disk is many times a second.
-func TestANewAttemptDoesNotEscapeTheFollowersThrottle(t *testing.T) {
+func TestAFullDiskDoesNotLetAFollowerExceedItsThrottle(t *testing.T) {
 	rate := int64(1)
-	c, _ := throttledCopy(t, "follower", &rate)
-	budget := c.nodes[1].m.catchup.Throttle.Follower
-	before, _ := budget.Spent()
+	c := newCluster(t, 2, func(c *cluster) { c.limits.Staging, c.throttleable = 1, true })
+	c.setThrottle("follower", &rate)
+	c.elect(0, false)
+	c.fill(30)
 
-	for range 5 {
-		c.stage(1, 0)
-		c.advance(100 * time.Millisecond)
-	}
-	if after, _ := budget.Spent(); after != before {
-		t.Fatalf("%d bytes were fetched in spite of the throttle", after-before)
-	}
+	f := c.nodes[1]
+	budget := f.m.catchup.Throttle.Follower
+	budget.Wait(c.clk.Now()) // This makes it read its rate.
 
-	c.throttleable = false
+	full := f.fs.Inject(vfs.Fault{Ops: vfs.OpWrite, Count: -1, Err: syscall.ENOSPC})
 	_, r := c.stage(1, 0)
-	if c.advance(100 * time.Millisecond); r.n != 1 || r.err != nil {
+	if c.advance(2 * time.Second); !errors.Is(r.err, store.ErrStorage) {
+		t.Fatalf("the first attempt: %d answers, %v", r.n, r.err)
+	}
+
+	before, _ := budget.Spent()
+	_, r = c.stage(1, 0)
+	c.advance(time.Minute)
+	if after, _ := budget.Spent(); after != before || f.m.slots != 1 {
+		t.Fatalf("%d bytes were fetched in spite of the throttle, and %d slots are free", after-before, f.m.slots)
+	}
+
+	full.Remove()
+	c.throttleable = false
+	if c.advance(3 * time.Second); r.n != 1 || r.err != nil {
 		t.Fatalf("the group needs the replica: %d answers, %v", r.n, r.err)
+	}
+}
+
+func TestANewLeadersRetentionWaitsForAFollowerThatThrottlesItself(t *testing.T) {
+	rate := int64(0)
+	c := newCluster(t, 3, func(c *cluster) { c.throttleable = true })
+	c.setThrottle("follower", &rate)
+	c.elect(0, false)
+	c.fill(30)
+	c.nodes[2].apply()
+	c.stage(1, 0)
+	c.advance(2 * time.Second)
+
+	c.elect(2, false)
+	c.stage(1, 2)
+	c.advance(5 * time.Second)
+	c.expectRetentionAtEndOf(c.nodes[1])
+}
+
+// The leader keeps an offered state for only 30 seconds, so a follower must fetch it at once.
+func TestAFollowersThrottleDoesNotDelayTheState(t *testing.T) {
+	rate := int64(1)
+	c := largeStateCluster(t)
+	c.throttleable = true
+	c.setThrottle("follower", &rate)
+	c.stage(1, 0)
+	c.advance(2 * time.Second)
+
+	_, r := c.stage(1, 0)
+	c.advance(2 * time.Minute)
+	rate = throttle.Unlimited
+	if c.advance(10 * time.Second); r.n != 1 || r.err != nil {
+		t.Fatalf("%d answers, %v", r.n, r.err)
 	}
 }

@@ -121,7 +121,7 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 	if err != nil {
 		return false, fmt.Errorf("%w: batches from %d to %d for [%d, %d): %w", ErrMalformed, first, c.End, c.From, a.target.End, err)
 	}
-	if s.throttleable && s.receivesThrottled() {
+	if a.throttleable && s.receivesThrottled() {
 		s.cfg.Node.Throttle.Follower.Spend(len(c.Batches) + chunkHeader)
 	}
 	switch {
@@ -202,7 +202,7 @@ func (s *Stager) append(g *store.Generation, a *attempt, batches []byte, end int
 // writeBack waits until the disk has the appended batches, so the disk paces the catch-up. The caller must not hold
 // Generation.Appending, for which the applier may wait.
 func (s *Stager) writeBack(g *store.Generation, a *attempt) error {
-	g.Writeback(ioClass(s.throttleable), false)
+	g.Writeback(ioClass(a.throttleable), false)
 	if a.unflushed < flushBytes {
 		return nil
 	}

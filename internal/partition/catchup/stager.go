@@ -45,9 +45,9 @@ type Stager struct {
 	cfg   *Config
 	inbox Inbox
 
-	// throttleable says that the Raft group commits without this replica, which may therefore be throttled. It outlasts
-	// an attempt, or each new one would fetch a chunk in spite of this node's throttle. Only the manager's step uses it.
-	throttleable bool
+	// failedThrottleable says that an attempt has failed to write while it was throttleable; see resumeThrottle. Only
+	// the manager's step uses it.
+	failedThrottleable bool
 
 	mu      sync.Mutex
 	closed  bool
@@ -89,10 +89,12 @@ type attempt struct {
 	copying   bool  // with full: the first chunk has come
 	horizon   int64 // with copying: Chunk.Horizon of the first chunk
 
-	// leaderThrottles says that the source throttles this replica. A throttled attempt needs no slot.
+	// throttleable says that the Raft group commits without this replica, which may therefore be throttled.
+	// leaderThrottles says that the source does throttle it. A throttled attempt needs no slot.
+	throttleable    bool
 	leaderThrottles bool
 	throttledUntil  time.Time // when this node's own throttle is asked again
-	inquireAt       time.Time // when Stager.throttleable becomes stale, so that inquire asks again
+	inquireAt       time.Time // when throttleable becomes stale, so that inquire asks the source again
 }
 
 // NewStager returns a stager without an attempt.
@@ -207,6 +209,7 @@ func (s *Stager) Step() (more bool) {
 	if err != nil {
 		if errors.Is(err, store.ErrStorage) {
 			s.cfg.Logger.Error("staging a snapshot", "index", a.target.Index, "error", err)
+			s.failedThrottleable = s.failedThrottleable || a.throttleable
 		}
 		s.end(a, err)
 	}
@@ -259,7 +262,7 @@ func (s *Stager) advance(g *store.Generation, a *attempt, now time.Time) (more b
 	c, left, received := s.inbox.Take()
 	if received && c.From == inquiry { // an inquiry's response may be stale, so it can only lift the throttle
 		needed := c.Status == Deferred && !c.Throttleable
-		s.throttleable, received = s.throttleable && !needed, false
+		a.throttleable, received = a.throttleable && !needed, false
 	}
 	if received {
 		a.arrived = s.cfg.Node.arrivals.from(a.source.Node).chunks
@@ -344,6 +347,8 @@ func (s *Stager) begin(g *store.Generation, a *attempt) error {
 		a.next, a.state = 0, nil
 		return nil
 	}
+	s.resumeThrottle(a)
+
 	end := g.State().End
 	a.start = max(a.start, a.target.Start)                               // the source may have said since that its log starts later
 	if a.target.Listed != nil && (a.full || end < a.start || end == 0) { // no file is worth keeping

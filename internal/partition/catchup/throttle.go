@@ -10,7 +10,7 @@ import (
 const inquiryInterval = time.Second
 
 // receivesThrottled says whether follower.replication.throttled.rate is configured for this
-// replica. It applies only while the replica is throttleable.
+// replica. It applies to an attempt only if that is throttleable.
 func (s *Stager) receivesThrottled() bool {
 	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
 }
@@ -19,14 +19,33 @@ func (s *Stager) receivesThrottled() bool {
 // read the records. Such an attempt may take very long, and the slots are for replicas without
 // which a Raft group can't commit.
 func (s *Stager) needsSlot(a *attempt) bool {
-	throttled := s.throttleable && (a.leaderThrottles || s.receivesThrottled())
+	throttled := a.throttleable && (a.leaderThrottles || s.receivesThrottled())
 	return !throttled && !a.unavailable
 }
 
 // takeFlags notes a chunk's status and throttling, and frees the attempt's slot if it needs none.
 func (s *Stager) takeFlags(a *attempt, c *Chunk, now time.Time) {
 	a.inquireAt = now.Add(inquiryInterval)
-	s.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
+	a.throttleable, a.leaderThrottles, a.unavailable = c.Throttleable, c.Throttled, c.Status == Unavailable
+	s.releaseSpareSlot(a)
+}
+
+// resumeThrottle throttles an attempt from its first request for records on, if the previous one has failed to write.
+// With a full disk that happens many times a second, and each attempt would fetch a chunk in spite of the throttle.
+//
+// Any other attempt does send its first request at once, because that makes the source's retention wait for it.
+func (s *Stager) resumeThrottle(a *attempt) {
+	if !s.failedThrottleable {
+		return
+	}
+
+	s.failedThrottleable = false
+	a.throttleable = true
+	s.releaseSpareSlot(a)
+}
+
+// releaseSpareSlot frees the attempt's slot if it needs none.
+func (s *Stager) releaseSpareSlot(a *attempt) {
 	if s.needsSlot(a) {
 		return
 	}
@@ -42,7 +61,7 @@ func (s *Stager) takeFlags(a *attempt, c *Chunk, now time.Time) {
 // heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
 // step for when that is allowed.
 func (s *Stager) heldBack(a *attempt, now time.Time) bool {
-	if !s.throttleable || !s.receivesThrottled() {
+	if !a.throttleable || !s.receivesThrottled() {
 		return false
 	}
 	wait := s.cfg.Node.Throttle.Follower.Wait(now)
