@@ -55,6 +55,13 @@ func (c *checked) from(pos int64) int64 {
 	return 0
 }
 
+// beginsWithin reports whether a range begins after the position from, and before to.
+func (c *checked) beginsWithin(from, to int64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.ContainsFunc(c.runs, func(r run) bool { return from < r.from && r.from < to })
+}
+
 func (c *checked) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

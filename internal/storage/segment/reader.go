@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
@@ -217,11 +218,25 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 		return read()
 	}
 
+	r.noticeEvictionAhead(f, pos, end)
+
 	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, r.index.End.Pos, read)
 	if cold {
 		r.seg.checked.forgetWithin(end, end+iosched.ReadAhead)
 	}
 	return err
+}
+
+// noticeEvictionAhead forgets verified bytes that the kernel's read-ahead may reload during a read of [pos, end). A large
+// read-ahead stays so far ahead of a replay that none of its reads is cold.
+//
+// The look at the page cache takes up to 65 µs, so it is only done for a reader that approaches another one's bytes.
+// Bytes that have been verified do not set off a read-ahead, because the kernel does that at their first read.
+func (r *reader) noticeEvictionAhead(f vfs.File, pos, end int64) {
+	limit := min(end+iosched.ReadAhead, r.index.End.Pos)
+	if r.seg.checked.beginsWithin(pos, limit) && !vfs.Resident(f, pos, limit-pos) {
+		r.seg.checked.forgetWithin(end, limit)
+	}
 }
 
 // scratch pools the buffers for blocks of which only a part is returned to the caller.

@@ -58,6 +58,37 @@ func TestASmallSpanVerifiesBytesThatCameBackFromTheDisk(t *testing.T) {
 	}
 }
 
+// With a large read_ahead_kb, a replay finds all its bytes cached while the kernel reloads others, megabytes ahead.
+func TestAReplayVerifiesBytesThatTheKernelHasReadFarAhead(t *testing.T) {
+	const verifiedBatch = 400
+	h := history(600, 16<<10)
+	verifiedPos := int64(len(slices.Concat(h[:verifiedBatch]...)))
+
+	r := onDisk(t, Config{})
+	r.append(h...).checkpoint().restart()
+	r.env.IO = new(iosched.Scheduler).NewOwner()
+	fetch := func(offset int64) ([]byte, error) {
+		got, _, _, err := r.send(Request{Offset: offset, Limit: all, MaxBytes: 256 << 10}, MinSpan)
+		return got, err
+	}
+
+	must(fetch(endOf(h[verifiedBatch-1])))
+	corruptEvicted(t, r, verifiedPos+100<<10)
+
+	file := must(r.segs[0].log.Acquire(false))
+	defer r.segs[0].log.Release()
+	readAhead := func(from, to int64) { r.env.IO.Load(iosched.ColdRead, file, from, to) }
+
+	readAhead(0, verifiedPos-1<<20)
+	must(fetch(0))
+	readAhead(0, r.Size())
+
+	got, err := fetch(endOf(h[verifiedBatch-1]))
+	if !bytes.HasPrefix(slices.Concat(h[verifiedBatch:]...), got) {
+		t.Errorf("the client gets %d bytes with a corrupt batch; error %v, flagged %v", len(got), err, r.Damage())
+	}
+}
+
 // A large span may begin in the page that an append has brought back.
 func TestAnAppendAfterAPauseMakesEarlierBytesUntrusted(t *testing.T) {
 	h := history(2, 2*MinSpan)
