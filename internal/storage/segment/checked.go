@@ -55,11 +55,17 @@ func (c *checked) from(pos int64) int64 {
 	return 0
 }
 
-// beginsWithin reports whether a range begins after the position from, and before to.
-func (c *checked) beginsWithin(from, to int64) bool {
+// between returns the ranges that begin after the position from and before to, cut off at to.
+func (c *checked) between(from, to int64) (found []run) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return slices.ContainsFunc(c.runs, func(r run) bool { return from < r.from && r.from < to })
+
+	for _, r := range c.runs {
+		if from < r.from && r.from < to {
+			found = append(found, run{r.from, min(r.to, to)})
+		}
+	}
+	return found
 }
 
 func (c *checked) forget() {

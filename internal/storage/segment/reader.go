@@ -210,6 +210,8 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 	}
 	defer r.seg.log.Release()
 
+	r.noticeEvictionAhead(f, pos, end)
+
 	if r.class == iosched.Scrub { // The scrubber would drop what was read ahead.
 		cold := r.log.env.IO.Load(r.class, f, pos, end)
 		if cold {
@@ -217,8 +219,6 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 		}
 		return read()
 	}
-
-	r.noticeEvictionAhead(f, pos, end)
 
 	cold, err := r.log.env.IO.Stream(r.class, f, pos, end, r.index.End.Pos, read)
 	if cold {
@@ -228,14 +228,16 @@ func (r *reader) scheduled(pos, end int64, read func() error) error {
 }
 
 // noticeEvictionAhead forgets verified bytes that the kernel's read-ahead may reload during a read of [pos, end). A large
-// read-ahead stays so far ahead of a replay that none of its reads is cold.
+// read-ahead stays so far ahead of a reader that none of its reads is cold. The scrubber, too, can keep one going.
 //
 // The look at the page cache takes up to 65 µs, so it is only done for a reader that approaches another one's bytes.
 // Bytes that have been verified do not set off a read-ahead, because the kernel does that at their first read.
 func (r *reader) noticeEvictionAhead(f vfs.File, pos, end int64) {
 	limit := min(end+iosched.ReadAhead, r.index.End.Pos)
-	if r.seg.checked.beginsWithin(pos, limit) && !vfs.Resident(f, pos, limit-pos) {
-		r.seg.checked.forgetWithin(end, limit)
+	for _, ahead := range r.seg.checked.between(pos, limit) {
+		if !vfs.Resident(f, ahead.from, ahead.to-ahead.from) {
+			r.seg.checked.forgetWithin(ahead.from, ahead.to)
+		}
 	}
 }
 

@@ -58,34 +58,90 @@ func TestASmallSpanVerifiesBytesThatCameBackFromTheDisk(t *testing.T) {
 	}
 }
 
-// With a large read_ahead_kb, a replay finds all its bytes cached while the kernel reloads others, megabytes ahead.
-func TestAReplayVerifiesBytesThatTheKernelHasReadFarAhead(t *testing.T) {
+// withReadAhead returns a restarted log on the disk with an I/O scheduler. The function stands for the kernel's
+// read-ahead: it loads the first segment up to a position.
+func withReadAhead(t *testing.T, batches [][]byte) (r *replica, readAhead func(to int64)) {
+	r = onDisk(t, Config{})
+	r.append(batches...).checkpoint().restart()
+	r.env.IO = new(iosched.Scheduler).NewOwner()
+
+	return r, func(to int64) {
+		file := must(r.segs[0].log.Acquire(false))
+		defer r.segs[0].log.Release()
+		r.env.IO.Load(iosched.ColdRead, file, 0, to)
+	}
+}
+
+// smallFetch asks for far less than a large read-ahead loads.
+func smallFetch(offset int64) Request {
+	return Request{Offset: offset, Limit: all, MaxBytes: 256 << 10}
+}
+
+// With a large read_ahead_kb, a reader finds all its bytes cached while the kernel reloads others, megabytes ahead.
+func TestBytesThatTheKernelHasReadFarAheadAreVerified(t *testing.T) {
 	const verifiedBatch = 400
 	h := history(600, 16<<10)
+	verifiedOffset := endOf(h[verifiedBatch-1])
 	verifiedPos := int64(len(slices.Concat(h[:verifiedBatch]...)))
 
-	r := onDisk(t, Config{})
-	r.append(h...).checkpoint().restart()
-	r.env.IO = new(iosched.Scheduler).NewOwner()
-	fetch := func(offset int64) ([]byte, error) {
-		got, _, _, err := r.send(Request{Offset: offset, Limit: all, MaxBytes: 256 << 10}, MinSpan)
+	fetch := func(r *replica, offset int64) ([]byte, error) {
+		got, _, _, err := r.send(smallFetch(offset), MinSpan)
 		return got, err
 	}
+	readers := map[string]func(r *replica){
+		"a replay": func(r *replica) { must(fetch(r, 0)) },
+		"the scrubber": func(r *replica) {
+			scrubber := r.Scrub(0, all)
+			must(scrubber.Step(256 << 10)) // The first step checks only the index.
+			must(scrubber.Step(256 << 10))
+		},
+	}
 
-	must(fetch(endOf(h[verifiedBatch-1])))
-	corruptEvicted(t, r, verifiedPos+100<<10)
+	for name, read := range readers {
+		t.Run(name, func(t *testing.T) {
+			r, readAhead := withReadAhead(t, h)
+			must(fetch(r, verifiedOffset))
+			corruptEvicted(t, r, verifiedPos+100<<10)
 
-	file := must(r.segs[0].log.Acquire(false))
-	defer r.segs[0].log.Release()
-	readAhead := func(from, to int64) { r.env.IO.Load(iosched.ColdRead, file, from, to) }
+			readAhead(verifiedPos - 1<<20)
+			read(r)
+			readAhead(r.Size())
 
-	readAhead(0, verifiedPos-1<<20)
-	must(fetch(0))
-	readAhead(0, r.Size())
+			got, err := fetch(r, verifiedOffset)
+			if !bytes.HasPrefix(slices.Concat(h[verifiedBatch:]...), got) {
+				t.Errorf("the client gets %d bytes with a corrupt batch; error %v, flagged %v", len(got), err, r.Damage())
+			}
+		})
+	}
+}
 
-	got, err := fetch(endOf(h[verifiedBatch-1]))
-	if !bytes.HasPrefix(slices.Concat(h[verifiedBatch:]...), got) {
-		t.Errorf("the client gets %d bytes with a corrupt batch; error %v, flagged %v", len(got), err, r.Damage())
+// The second consumer begins 2.5 MiB earlier, and the pages beyond the first one's read-ahead are not cached.
+func TestASecondReplayTrustsWhatTheFirstHasVerified(t *testing.T) {
+	const fetches = 40
+	h := history(1200, 16<<10)
+	r, readAhead := withReadAhead(t, h)
+	corruptEvicted(t, r, r.Size()-1) // No fetch gets that far.
+
+	first := endOf(h[160])
+	var second int64
+	verified := 0
+	for i := range int64(fetches) {
+		readAhead(5<<20 + i*256<<10)
+
+		_, next, _, err := r.send(smallFetch(first), MinSpan)
+		check(err)
+		first = next
+
+		_, next, trusted, err := r.send(smallFetch(second), MinSpan)
+		check(err)
+		second = next
+		if !trusted {
+			verified++
+		}
+	}
+
+	if verified > fetches/2 {
+		t.Errorf("the second consumer has verified %d of %d fetches", verified, fetches)
 	}
 }
 
