@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -36,7 +37,7 @@ func coldConsumers(n int) func(*rig) {
 		r.crowd.add(1, func(m *member) error {
 			return m.loop(func() error {
 				time.Sleep(20 * time.Millisecond)
-				return evictSegments(r.cluster.Node(1).Dir)
+				return evictSegments(r.cluster.Node(1).Dir, "backlog")
 			})
 		})
 		r.crowd.add(n, func(m *member) error {
@@ -54,11 +55,11 @@ func coldConsumers(n int) func(*rig) {
 	}
 }
 
-// evictSegments removes the large segments below dir from the page cache. That spares the bystander's.
-func evictSegments(dir string) error {
+// evictSegments removes a topic's segments in a node's directory from the page cache. That spares the bystander's.
+func evictSegments(dir, topic string) error {
 	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err == nil && filepath.Ext(path) == ".log" {
-			err = evictIfLarge(path)
+		if err == nil && filepath.Ext(path) == ".log" && strings.Contains(path[len(dir):], topic) {
+			err = evict(path)
 		}
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
@@ -67,16 +68,12 @@ func evictSegments(dir string) error {
 	})
 }
 
-func evictIfLarge(path string) error {
+func evict(path string) error {
 	file, err := os.Open(path)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 
-	info, err := file.Stat()
-	if err != nil || info.Size() < MB {
-		return err
-	}
 	return unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
 }
