@@ -34,7 +34,7 @@ var folders = []folder{
 		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "flaghelp": nil, "iosched": {"vfs", "waits"},
 		"loglines": nil,
 		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
-		"throttle": nil, "version": nil, "vfs": nil, "waits": {"clock"},
+		"throttle": nil, "uuids": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
 	{"config", map[string][]string{".": nil, "charset": {"."}}},
 	{"storage", map[string][]string{

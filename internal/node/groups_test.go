@@ -11,8 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -422,7 +422,7 @@ func TestGroupsStayWhereTheirClusterHasThem(t *testing.T) {
 	}{"new": {want: kafka}, "formed by an earlier version": {uuid.New(), earlier}} {
 		t.Run(name, func(t *testing.T) {
 			n := newTestNode(t, 1, quickGroups, func(c *config.Node) { c.Kafka["offsets.topic.num.partitions"] = "50" })
-			if c.dir != uuid.Nil {
+			if c.dir != uuid.Nil() {
 				if err := n.fs.MkdirAll(n.cfg.DataDir); err != nil {
 					t.Fatal(err)
 				}

@@ -4,8 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
@@ -92,7 +91,7 @@ func (p *peers) hello(from transport.PeerInfo) transport.PeerInfo {
 	p.receiveInvitation(from)
 	in := p.node.formation.Answer()
 	info := transport.PeerInfo{ClusterID: in.ClusterID, Payload: binary.AppendUvarint(nil, in.Incarnation)}
-	if from.Dir == uuid.Nil {
+	if from.Dir == uuid.Nil() {
 		info.Payload = append(info.Payload, p.invitation()...)
 	} else if incarnation, ok := parseProbe(from); ok {
 		info.Payload = append(info.Payload, p.respondToProbe(from, incarnation)...)

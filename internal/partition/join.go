@@ -4,8 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"sync"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"

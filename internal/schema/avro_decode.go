@@ -11,8 +11,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/avro"
 )
 

@@ -9,8 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 var errTooComplex = errors.New("the value is too large or too complex to be fitted to the schema")

@@ -19,8 +19,7 @@ import (
 	"strings"
 	"sync"
 	"unicode"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 const (

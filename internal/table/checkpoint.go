@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
@@ -86,7 +85,7 @@ func parseCheckpoint(text string) (c checkpoint, err error) {
 	switch {
 	case c.Version > checkpointVersion:
 		return c, fmt.Errorf("its position has version %d, which a newer release has written: upgrade this command", c.Version)
-	case err != nil, c.Version < 1, c.Commit == uuid.Nil, n == 0, len(c.Epochs) != n, len(c.Checksums) != n, slices.Min(c.Offsets) < 0:
+	case err != nil, c.Version < 1, c.Commit == uuid.Nil(), n == 0, len(c.Epochs) != n, len(c.Checksums) != n, slices.Min(c.Offsets) < 0:
 		return c, fmt.Errorf("its %s is invalid: roll the table back, or write a new one (%.100q)", positionKey, text)
 	}
 	return c, nil

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -60,7 +60,7 @@ func largeTokens(n, rate int) func(*rig) {
 	return func(r *rig) {
 		var groups []string
 		for range 800 {
-			groups = append(groups, uuid.NewString())
+			groups = append(groups, uuid.New().String())
 		}
 		claims := tokenstest.Claims("device", time.Now(), time.Hour)
 		claims["groups"] = groups

@@ -3,9 +3,9 @@ package controller
 import (
 	"context"
 	"fmt"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -148,7 +148,7 @@ func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, valida
 
 	what := &controllerpb.Ask_CreateTopics{CreateTopics: ask}
 	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(topics))
-	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
+	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil() })
 }
 
 // DeleteTopics deletes topics by id or name. It may be called on any node.
@@ -156,7 +156,7 @@ func (c *Controller) DeleteTopics(ctx context.Context, keys []TopicKey) []TopicR
 	ask := &controllerpb.AskDeleteTopics{Topics: make([]*controllerpb.AskDeleteTopics_Key, len(keys))}
 	for i, k := range keys {
 		ask.Topics[i] = &controllerpb.AskDeleteTopics_Key{Name: k.Name}
-		if k.ID != uuid.Nil {
+		if k.ID != uuid.Nil() {
 			ask.Topics[i].Id = k.ID[:]
 		}
 	}
@@ -179,7 +179,7 @@ func (c *Controller) CreatePartitions(ctx context.Context, topics []NewPartition
 
 	what := &controllerpb.Ask_CreatePartitions{CreatePartitions: ask}
 	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, len(topics))
-	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil })
+	return topicResults(len(topics), ans, err, func(i int) (string, uuid.UUID) { return topics[i].Name, uuid.Nil() })
 }
 
 // AlterConfigs changes configurations. Each resource gets all of its changes or none. It may be
@@ -305,7 +305,7 @@ func topicResults(n int, ans *controllerpb.Answer, err error, key func(i int) (s
 		if item.Name != "" {
 			result.Name = item.Name
 		}
-		if id, err := uuid.FromBytes(item.Id); err == nil {
+		if id, err := uuids.FromBytes(item.Id); err == nil {
 			result.ID = id
 		}
 	}

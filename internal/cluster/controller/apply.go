@@ -5,9 +5,9 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -49,7 +49,7 @@ func applyBatch(b *metadata.Builder, index uint64, batch *controllerpb.Batch) (r
 func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (rejection, corruption error) {
 	var request uuid.UUID
 	if len(cmd.Request) > 0 {
-		id, err := uuid.FromBytes(cmd.Request)
+		id, err := uuids.FromBytes(cmd.Request)
 		if err != nil {
 			return nil, fmt.Errorf("request id: %w", err)
 		}
@@ -100,7 +100,7 @@ func applyCommand(b *metadata.Builder, cmd *controllerpb.Command) (rejection, co
 			"run the version that the other nodes run")
 	}
 
-	if rejection == nil && corruption == nil && request != uuid.Nil {
+	if rejection == nil && corruption == nil && request != uuid.Nil() {
 		b.MarkRequest(request, cmd.Done)
 	}
 	return rejection, corruption
@@ -137,8 +137,8 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (reje
 	names := make(map[string]bool, len(topics))
 	ids := make(map[uuid.UUID]bool, len(topics))
 	for i, t := range op.Topics {
-		id, err := uuid.FromBytes(t.Id)
-		if err != nil || id == uuid.Nil || t.Name == "" || len(t.Partitions) == 0 {
+		id, err := uuids.FromBytes(t.Id)
+		if err != nil || id == uuid.Nil() || t.Name == "" || len(t.Partitions) == 0 {
 			return nil, fmt.Errorf("topic %q with id %x and %d partitions", t.Name, t.Id, len(t.Partitions))
 		}
 		if b.Topic(t.Name) != nil || names[t.Name] {
@@ -224,7 +224,7 @@ func newPartitions(b *metadata.Builder, first int32, placements []*controllerpb.
 func applyDeleteTopics(b *metadata.Builder, op *controllerpb.DeleteTopics) (rejection, corruption error) {
 	topics := make([]*metadata.Topic, len(op.Ids))
 	for i, raw := range op.Ids {
-		id, err := uuid.FromBytes(raw)
+		id, err := uuids.FromBytes(raw)
 		if err != nil {
 			return nil, fmt.Errorf("topic id: %w", err)
 		}
@@ -249,7 +249,7 @@ func applyCreatePartitions(b *metadata.Builder, op *controllerpb.CreatePartition
 	topics := make([]*metadata.Topic, len(op.Topics))
 	seen := make(map[uuid.UUID]bool, len(topics))
 	for i, more := range op.Topics {
-		id, err := uuid.FromBytes(more.Id)
+		id, err := uuids.FromBytes(more.Id)
 		if err != nil || seen[id] || len(more.Partitions) == 0 {
 			return nil, fmt.Errorf("topic %x: twice, or %d new partitions", more.Id, len(more.Partitions))
 		}
@@ -282,7 +282,7 @@ func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (rejectio
 	for _, u := range op.Updates {
 		switch {
 		case len(u.Topic) > 0:
-			id, err := uuid.FromBytes(u.Topic)
+			id, err := uuids.FromBytes(u.Topic)
 			if err != nil {
 				return nil, fmt.Errorf("topic id: %w", err)
 			}

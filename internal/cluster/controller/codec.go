@@ -9,10 +9,11 @@ import (
 	"hash/crc32"
 	"maps"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -238,7 +239,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 
 	dirs := make([]uuid.UUID, len(in.Dirs))
 	for i, d := range in.Dirs {
-		dir, err := uuid.FromBytes(d)
+		dir, err := uuids.FromBytes(d)
 		if err != nil {
 			return nil, fmt.Errorf("directory %d: %w", i, err)
 		}
@@ -253,7 +254,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	}
 
 	for _, pr := range in.Requests {
-		id, err := uuid.FromBytes(pr.Id)
+		id, err := uuids.FromBytes(pr.Id)
 		if err != nil {
 			return nil, fmt.Errorf("request: %w", err)
 		}
@@ -261,7 +262,7 @@ func imageFromProto(in *controllerpb.Image) (*metadata.Image, error) {
 	}
 
 	for _, raw := range in.Retired {
-		dir, err := uuid.FromBytes(raw)
+		dir, err := uuids.FromBytes(raw)
 		if err != nil {
 			return nil, fmt.Errorf("directory of a removed node: %w", err)
 		}
@@ -303,11 +304,11 @@ func withGroupsAndTopics(img *metadata.Image, in *controllerpb.Image, dirs []uui
 // putTopic adds a topic to b. raftGroups is the set of Raft group ids that earlier topics use, and putTopic adds this
 // topic's ids to it.
 func putTopic(b *metadata.Builder, raftGroups map[uint64]bool, pt *controllerpb.Image_Topic, dirs []uuid.UUID) error {
-	id, err := uuid.FromBytes(pt.Id)
+	id, err := uuids.FromBytes(pt.Id)
 	if err != nil {
 		return err
 	}
-	if pt.Name == "" || id == uuid.Nil || b.Topic(pt.Name) != nil || b.TopicByID(id) != nil || len(pt.Partitions) == 0 {
+	if pt.Name == "" || id == uuid.Nil() || b.Topic(pt.Name) != nil || b.TopicByID(id) != nil || len(pt.Partitions) == 0 {
 		return fmt.Errorf("no name or partitions, or its name or id %s is there twice", id)
 	}
 
@@ -421,8 +422,8 @@ func nodeFromProto(n *controllerpb.Node) (*metadata.Node, error) {
 	if n == nil {
 		return nil, fmt.Errorf("node missing")
 	}
-	dir, err := uuid.FromBytes(n.Dir)
-	if err != nil || dir == uuid.Nil || n.Id < 0 {
+	dir, err := uuids.FromBytes(n.Dir)
+	if err != nil || dir == uuid.Nil() || n.Id < 0 {
 		return nil, fmt.Errorf("node %d has data directory %x: %w", n.Id, n.Dir, cmp.Or(err, fmt.Errorf("not an identity")))
 	}
 

@@ -3,9 +3,9 @@ package controller
 import (
 	"fmt"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -40,8 +40,8 @@ type decision struct {
 // newDecision prepares a request for the queue. It rejects a request without a valid id, of an unknown kind, or with
 // more than maxItems items.
 func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
-	id, err := uuid.FromBytes(a.Id)
-	if err != nil || id == uuid.Nil {
+	id, err := uuids.FromBytes(a.Id)
+	if err != nil || id == uuid.Nil() {
 		return nil, reject(ErrInvalidRequest, "request id %x", a.Id)
 	}
 

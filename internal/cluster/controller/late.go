@@ -2,8 +2,8 @@ package controller
 
 import (
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"

@@ -5,8 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"

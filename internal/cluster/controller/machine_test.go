@@ -9,10 +9,11 @@ import (
 	"runtime"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -385,7 +386,7 @@ func (f *foreign) Done(err error) { f.err = err }
 
 func TestRequestMarksAreBounded(t *testing.T) {
 	b := metadata.NewBuilder(testImage(1))
-	id := func(i int) uuid.UUID { return uuid.NewSHA1(uuid.Nil, fmt.Append(nil, i)) }
+	id := func(i int) uuid.UUID { return uuids.Derive(uuid.Nil(), fmt.Append(nil, i)) }
 	for i := range 2000 {
 		b.MarkRequest(id(i), []byte{1})
 	}

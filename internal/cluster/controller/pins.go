@@ -4,8 +4,7 @@ import (
 	"maps"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/config"
 )

@@ -3,9 +3,9 @@ package controller
 import (
 	"cmp"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
@@ -365,7 +365,7 @@ func (r *round) findTopic(key *controllerpb.AskDeleteTopics_Key) (*metadata.Topi
 		return nil, reject(ErrUnknownTopic, "there is no topic %q", key.Name)
 	}
 
-	if id, err := uuid.FromBytes(key.Id); err == nil {
+	if id, err := uuids.FromBytes(key.Id); err == nil {
 		if t := r.builder.TopicByID(id); t != nil {
 			return t, nil
 		}
@@ -494,7 +494,7 @@ func checkIncrease(t *controllerpb.AskCreatePartitions_Topic, have *metadata.Top
 // deriveTopicID computes a topic's id from the request that creates it, so that a repeated request gets
 // the same id.
 func deriveTopicID(request uuid.UUID, topic string) uuid.UUID {
-	return uuid.NewSHA1(request, []byte(topic))
+	return uuids.Derive(request, []byte(topic))
 }
 
 // topicItem returns the result item that describes an existing topic.

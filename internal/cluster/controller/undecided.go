@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/google/uuid"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
@@ -55,7 +55,7 @@ func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 func describeChange(img *metadata.Image, cmd *controllerpb.Command) (out []string) {
 	add := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	topic := func(id []byte) string {
-		if id, err := uuid.FromBytes(id); err == nil && img.TopicsByID.At(id) != nil {
+		if id, err := uuids.FromBytes(id); err == nil && img.TopicsByID.At(id) != nil {
 			return img.TopicsByID.At(id).Name
 		}
 		return fmt.Sprintf("%x", id)

@@ -2,8 +2,7 @@ package metadata
 
 import (
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/config"
 )

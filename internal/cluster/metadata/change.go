@@ -2,8 +2,7 @@ package metadata
 
 import (
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Change is a change of a partition's replicas that is not complete: a reassignment, the replacement of a lost

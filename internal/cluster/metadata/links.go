@@ -6,8 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
 )

@@ -4,8 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"uuid"
 
-	"github.com/google/uuid"
+	"github.com/chronik-go/chronik/internal/base/uuids"
 )
 
 // The bounds of Image.Requests: the number of requests, and the bytes of their bit sets.
@@ -41,14 +42,12 @@ func NewRequestID(index uint64, rand io.Reader) (id uuid.UUID, err error) {
 	}
 	binary.BigEndian.PutUint32(id[:], uint32(index>>16))
 	binary.BigEndian.PutUint16(id[4:], uint16(index))
-	id[6] = id[6]&0x0f | requestVersion<<4
-	id[8] = id[8]&0x3f | 0x80
-	return id, nil
+	return uuids.WithVersion(id, requestVersion), nil
 }
 
 // began returns the metadata index at which a request began. ok is false if the id does not encode an index.
 func began(id uuid.UUID) (index uint64, ok bool) {
-	return binary.BigEndian.Uint64(id[:]) >> 16, id.Version() == requestVersion
+	return binary.BigEndian.Uint64(id[:]) >> 16, uuids.Version(id) == requestVersion
 }
 
 // Request returns the mark of a request, if it is still remembered.

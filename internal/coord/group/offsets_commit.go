@@ -3,8 +3,7 @@ package group
 import (
 	"errors"
 	"math"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"

@@ -5,8 +5,7 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
@@ -140,7 +139,7 @@ func (s *shard) afterRead(f func()) {
 
 // goneTopic is the id for an offset of an earlier release whose topic has been deleted. No topic
 // has this id.
-var goneTopic = uuid.Max
+var goneTopic = uuid.Max()
 
 // identifyTopics adds topic ids to the offsets that earlier releases wrote with only the topic's
 // name, and writes these offsets again. It reads the metadata first: this node's image may be older

@@ -3,8 +3,8 @@ package group
 import (
 	"encoding/binary"
 	"fmt"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/coord"

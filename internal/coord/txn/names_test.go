@@ -3,8 +3,7 @@ package txn
 import (
 	"slices"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // manyPartitions returns a transaction with 100,000 partitions of the topic t, which was created
@@ -19,7 +18,7 @@ func manyPartitions() txnMetadata {
 
 func TestPartitionsAreVerifiedByName(t *testing.T) {
 	f := manyPartitions()
-	if !f.hasByName([]Partition{{"t", uuid.Max, 99_999}, {Topic: "t"}, {Topic: "u", Index: -1}}) {
+	if !f.hasByName([]Partition{{"t", uuid.Max(), 99_999}, {Topic: "t"}, {Topic: "u", Index: -1}}) {
 		t.Error("a partition of the transaction is not found")
 	}
 	for _, p := range []Partition{{Topic: "t", Index: -1}, {Topic: "t", Index: 100_000}, {Topic: "s"}, {Topic: "v"}} {
@@ -31,7 +30,7 @@ func TestPartitionsAreVerifiedByName(t *testing.T) {
 
 // One request may verify many partitions, and the shard's lock is held meanwhile.
 func BenchmarkVerifyingManyPartitions(b *testing.B) {
-	f, asked := manyPartitions(), slices.Repeat([]Partition{{"t", uuid.Max, 99_999}}, 30_000)
+	f, asked := manyPartitions(), slices.Repeat([]Partition{{"t", uuid.Max(), 99_999}}, 30_000)
 	for b.Loop() {
 		if !f.hasByName(asked) {
 			b.Fatal("a partition of the transaction is not found")

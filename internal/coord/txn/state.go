@@ -6,8 +6,7 @@ import (
 	"math"
 	"slices"
 	"sort"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // State is the phase of a transactional id's transaction. The values are Kafka's.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -103,7 +103,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	log := b.changesOf(rc)
 	defer log.end()
 	asked := namesOf(ask, func(k controller.TopicKey) string {
-		return loggedTopic(img, k.ID != uuid.Nil, k.Name, k.ID)
+		return loggedTopic(img, k.ID != uuid.Nil(), k.Name, k.ID)
 	})
 	log.announceList("topics", asked)
 
@@ -150,7 +150,7 @@ func deletedName(img *metadata.Image, t *kmsg.DeleteTopicsRequestTopic) (name st
 func (b *Broker) imageWithIDs(ctx context.Context, topics []kmsg.DeleteTopicsRequestTopic) (img *metadata.Image, unknown error) {
 	img = b.env.Cluster.Image()
 	lacks := func(t kmsg.DeleteTopicsRequestTopic) bool {
-		return t.Topic == nil && t.TopicID != uuid.Nil && img.TopicsByID.At(t.TopicID) == nil
+		return t.Topic == nil && t.TopicID != uuid.Nil() && img.TopicsByID.At(t.TopicID) == nil
 	}
 	if slices.ContainsFunc(topics, lacks) {
 		latest, err := b.env.Controller.Read(ctx)
@@ -195,7 +195,7 @@ func findDuplicates(topics []kmsg.DeleteTopicsRequestTopic, img *metadata.Image)
 	count := make(map[key]int, len(topics))
 	for i, t := range topics {
 		k := key{id: t.TopicID}
-		if t.Topic != nil && k.id == uuid.Nil {
+		if t.Topic != nil && k.id == uuid.Nil() {
 			k.name = *t.Topic
 			if known := img.Topics.At(k.name); known != nil {
 				k = key{id: known.ID}

@@ -3,11 +3,12 @@ package broker
 import (
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -123,7 +124,7 @@ func (c lateNode) Image() *metadata.Image { return c.old }
 // neither permissions nor whether the topic is internal.
 func TestDeleteTopicsOnANodeThatIsBehind(t *testing.T) {
 	offsets := metadata.OffsetsTopic
-	idOf := func(name string) uuid.UUID { return uuid.NewSHA1(uuid.Nil, []byte(name)) }
+	idOf := func(name string) uuid.UUID { return uuids.Derive(uuid.Nil(), []byte(name)) }
 	for name, test := range map[string]struct {
 		topic  kmsg.DeleteTopicsRequestTopic
 		policy *auth.Policy

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -186,7 +186,7 @@ func TestEveryAPINeedsWhatItsRowSays(t *testing.T) {
 		case *kmsg.OffsetFetchRequest:
 			r.Groups[0].MemberID = nil
 		case *kmsg.DeleteTopicsRequest:
-			r.Topics[0].TopicID = uuid.Nil // by its name
+			r.Topics[0].TopicID = uuid.Nil() // by its name
 		case *kmsg.AddPartitionsToTxnRequest:
 			version = 3 // later ones are for brokers
 		}

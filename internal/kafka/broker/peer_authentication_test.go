@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -123,7 +123,7 @@ func TestStrangersLearnNothingWhereverTheyAsk(t *testing.T) {
 					}
 					return strings.ReplaceAll(string(body), name, "NAME")
 				}
-				for _, id := range []uuid.UUID{uuid.Nil, guess} {
+				for _, id := range []uuid.UUID{uuid.Nil(), guess} {
 					if there, not := answer("secret", id), answer("absent", id); there != not {
 						t.Errorf("%s v%d at %s tells whether something exists:\n%q\n%q", request.APIName(a.key), version, d, there, not)
 					}

@@ -12,9 +12,9 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 	"weak"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/kafka/capacity"

@@ -9,11 +9,12 @@ import (
 	"sync"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/health"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -94,7 +95,7 @@ func (c *adminCluster) editLocked(f func(img *metadata.Image)) uint64 {
 }
 
 func (c *adminCluster) addTopic(img *metadata.Image, name string, parts int32, replicas ...int32) *metadata.Topic {
-	t := &metadata.Topic{Name: name, ID: uuid.NewSHA1(uuid.Nil, []byte(name)), Configs: map[string]string{}}
+	t := &metadata.Topic{Name: name, ID: uuids.Derive(uuid.Nil(), []byte(name)), Configs: map[string]string{}}
 	for i := range parts {
 		p := &metadata.Partition{Index: i, Group: img.NextGroup}
 		img.NextGroup++
@@ -250,7 +251,7 @@ func (c *adminCluster) DeleteTopics(_ context.Context, keys []controller.TopicKe
 	for i, k := range keys {
 		t := c.img.Topics.At(k.Name)
 		kind := controller.ErrUnknownTopic
-		if k.ID != uuid.Nil {
+		if k.ID != uuid.Nil() {
 			t, kind = c.img.TopicsByID.At(k.ID), controller.ErrUnknownTopicID
 		}
 		if t == nil {

@@ -2,8 +2,8 @@ package broker
 
 import (
 	"errors"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"

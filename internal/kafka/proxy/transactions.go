@@ -3,8 +3,7 @@ package proxy
 import (
 	"context"
 	"encoding/binary"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/rpc"

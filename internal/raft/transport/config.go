@@ -5,8 +5,8 @@ import (
 	"log/slog"
 	"net"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -264,7 +264,7 @@ type PeerInfo struct {
 // Founder is one of the nodes that bootstrap a cluster.
 type Founder struct {
 	NodeID int32
-	Dir    uuid.UUID // uuid.Nil if not known yet
+	Dir    uuid.UUID // uuid.Nil() if not known yet
 	Addr   string
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strconv"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	grpcpeer "google.golang.org/grpc/peer"

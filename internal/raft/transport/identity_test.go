@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -322,12 +322,12 @@ func TestMessagesOfARemovedNodeAreDropped(t *testing.T) {
 func TestSupersededStreamsLastFrameIsDiscarded(t *testing.T) {
 	b := newNode(t, 2)
 	key := slotKey{1, "bulk"}
-	sl, first, replaced := b.srv.take(key, uuid.Nil)
+	sl, first, replaced := b.srv.take(key, uuid.Nil())
 	delivered := 0
 	if err := sl.deliver(first, func() { delivered++ }); err != nil || delivered != 1 {
 		t.Fatalf("the owner: %v, %d delivered", err, delivered)
 	}
-	again, second, _ := b.srv.take(key, uuid.Nil)
+	again, second, _ := b.srv.take(key, uuid.Nil())
 	select {
 	case <-replaced:
 	default:

@@ -8,8 +8,8 @@ import (
 	"io"
 	"net"
 	"sync"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"

@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
@@ -20,6 +19,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/netlimit"
 	"github.com/chronik-go/chronik/internal/base/ratelog"
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
 )
 
@@ -207,11 +207,11 @@ func fromProto(n *peerpb.Node) (PeerInfo, error) {
 	p := PeerInfo{NodeID: n.GetNodeId(), ClusterID: n.GetClusterId(), Version: n.GetVersion(),
 		MinVersion: n.GetMinVersion(), Payload: n.GetPayload()}
 	var err error
-	if p.Dir, err = uuid.FromBytes(n.GetDir()); err != nil {
+	if p.Dir, err = uuids.FromBytes(n.GetDir()); err != nil {
 		return p, fmt.Errorf("the directory id of node %d: %w", p.NodeID, err)
 	}
 	for _, f := range n.GetFounding() {
-		dir, err := uuid.FromBytes(f.GetDir())
+		dir, err := uuids.FromBytes(f.GetDir())
 		if err != nil {
 			return p, fmt.Errorf("the directory id of founder %d: %w", f.GetNodeId(), err)
 		}

@@ -8,8 +8,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/schema"
 )

@@ -3,8 +3,7 @@ package guard
 import (
 	"encoding/binary"
 	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -32,12 +31,12 @@ func (r *Ref) read(frame []byte) bool {
 	case len(frame) > len(r.GUID) && frame[0] == 1:
 		r.GUID = uuid.UUID(frame[1:])
 	}
-	return r.GUID != uuid.Nil
+	return r.GUID != uuid.Nil()
 }
 
 // String returns the GUID or the id.
 func (r Ref) String() string {
-	if r.GUID != uuid.Nil {
+	if r.GUID != uuid.Nil() {
 		return r.GUID.String()
 	}
 	return fmt.Sprint(uint32(r.ID))

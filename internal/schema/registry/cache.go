@@ -3,8 +3,7 @@ package registry
 import (
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 const (

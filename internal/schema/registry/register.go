@@ -4,9 +4,9 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
@@ -207,7 +207,7 @@ func decideStorage(all *catalog.Catalog, v *catalog.Version) (decision, error) {
 	}
 	// Different schemas can have the same checksum, because it leaves out the type, and MD5 has collisions.
 	for guidTaken(all, v) {
-		v.GUID = uuid.NewSHA1(uuid.Nil, []byte(v.GUID+v.Text)).String()
+		v.GUID = uuids.Derive(uuid.Nil(), []byte(v.GUID+v.Text)).String()
 	}
 	record := catalog.Put(v)
 	if err := checkCapacity(all, record); err != nil {

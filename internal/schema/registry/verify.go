@@ -4,8 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/guard"
@@ -43,7 +42,7 @@ func versionsNamed(all *catalog.Catalog, claims []guard.Claim) [][]*catalog.Vers
 	for i, claim := range claims {
 		switch ref := claim.Ref; {
 		case byRef[ref] != nil: // Thousands of subjects may have one schema.
-		case ref.GUID != uuid.Nil:
+		case ref.GUID != uuid.Nil():
 			byRef[ref] = versionsWithGUID(all, ref.GUID.String())
 		default:
 			byRef[ref] = all.ByNumber(ref.ID)

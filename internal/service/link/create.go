@@ -4,8 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
@@ -75,7 +74,7 @@ func (c *command) listNewMirrors(ctx context.Context, md *sourceMetadata) error 
 	if len(topics) == 0 && len(c.notes) == 0 && c.createsLink() {
 		c.note("the source shows this user no topic that matches %q: write '.*' for all names, or 'a|b' for two", c.Settings.Topics)
 	}
-	if slices.ContainsFunc(topics, func(t controller.NewTopic) bool { return t.Mirror.Topic == uuid.Nil }) {
+	if slices.ContainsFunc(topics, func(t controller.NewTopic) bool { return t.Mirror.Topic == uuid.Nil() }) {
 		c.note("the source gives its topics no ids: if you delete one there and create it again, delete its mirror too")
 	}
 	if md.topics[metadata.SchemasTopic] != nil && !c.Settings.Selects()(metadata.SchemasTopic) {

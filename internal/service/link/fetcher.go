@@ -8,8 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -79,7 +79,7 @@ type fetchKey struct {
 
 // limitVersion limits a request to a Fetch version that uses topic names, if the key's topic has no id.
 func (k fetchKey) limitVersion(req *kmsg.FetchRequest) {
-	if k.topic == uuid.Nil {
+	if k.topic == uuid.Nil() {
 		req.Version = lastFetchByName
 	}
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -31,7 +31,7 @@ type sourceTopic struct {
 // isSourceOf reports whether t has the topic id that a mirror expects of its source. A mirror that was created before
 // the source had topic ids matches any topic.
 func (t *sourceTopic) isSourceOf(m *metadata.Mirror) bool {
-	return m.Topic == uuid.Nil || t.id == m.Topic
+	return m.Topic == uuid.Nil() || t.id == m.Topic
 }
 
 // leader is a partition at the source, with the address and epoch of its leader. addr is empty while it has no leader.

@@ -4,8 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -204,7 +203,9 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 // withoutAmbiguous filters out the mirrors whose source topic may have been deleted and recreated. For a source without
 // a topic id, that is ruled out only while all its partitions are being copied.
 func (d *driver) withoutAmbiguous(ctx context.Context, topics []*metadata.Topic) []*metadata.Topic {
-	lacksID := func(t *metadata.Topic) bool { return t.Mirror.Topic == uuid.Nil && t.Mirror.Stage == metadata.Copying }
+	lacksID := func(t *metadata.Topic) bool {
+		return t.Mirror.Topic == uuid.Nil() && t.Mirror.Stage == metadata.Copying
+	}
 	if !slices.ContainsFunc(topics, lacksID) {
 		return topics
 	}

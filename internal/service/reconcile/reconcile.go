@@ -25,8 +25,8 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/clock"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -39,7 +39,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 			out := c.read(w, req)
 			if out.ErrorCode != 0 || out.DivergingEpoch.EndOffset >= 0 || len(out.RecordBatches) > 0 || out.LogStartOffset != w.start || out.HighWatermark != w.end {
 				t := kmsg.FetchResponseTopic{TopicID: w.topic, Partitions: []kmsg.FetchResponseTopicPartition{out}}
-				if w.topic == uuid.Nil {
+				if w.topic == uuid.Nil() {
 					t.Topic = w.name
 				}
 				resp.Topics = append(resp.Topics, t)
@@ -57,7 +57,7 @@ func (c *conn) fetch(ctx context.Context, req *kmsg.FetchRequest) kmsg.Response 
 // divergence and the offset range. As an injected fault (see troubled), it may corrupt the first batch.
 func (c *conn) read(w *wanted, req *kmsg.FetchRequest) kmsg.FetchResponseTopicPartition {
 	topic := c.Topics[w.name]
-	if w.topic == uuid.Nil {
+	if w.topic == uuid.Nil() {
 		w.LastFetchedEpoch = -1
 	} else if topic != nil && topic.ID != w.topic {
 		topic = nil

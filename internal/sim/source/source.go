@@ -7,10 +7,10 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -95,11 +95,11 @@ func New(w *engine.Cluster, r *rand.Rand) *Source {
 func (s *Source) Create(name, policy string, start int64) *Partition {
 	s.made++
 	s.Topics[name] = &Topic{
-		ID:      uuid.NewSHA1(uuid.Nil, fmt.Append(nil, s.made)),
+		ID:      uuids.Derive(uuid.Nil(), fmt.Append(nil, s.made)),
 		Configs: map[string]string{"cleanup.policy": policy, "delete.retention.ms": "3600000"},
 	}
 	if s.WithoutIDs {
-		s.Topics[name].ID = uuid.Nil
+		s.Topics[name].ID = uuid.Nil()
 	}
 	return s.Grow(name, start)
 }

@@ -8,8 +8,7 @@ import (
 	"math"
 	"strconv"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )

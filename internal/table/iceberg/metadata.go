@@ -8,9 +8,9 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"uuid"
 
 	apache "github.com/apache/iceberg-go"
-	"github.com/google/uuid"
 )
 
 const (
@@ -91,7 +91,7 @@ func NewMetadata(location string, schema *apache.Schema, properties map[string]s
 	}
 	return toMetadata(map[string]any{
 		"format-version":        formatVersion,
-		"table-uuid":            uuid.NewString(),
+		"table-uuid":            uuid.New().String(),
 		"location":              location,
 		"last-updated-ms":       time.Now().UnixMilli(),
 		"last-column-id":        fresh.HighestFieldID(),

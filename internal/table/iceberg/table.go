@@ -7,9 +7,9 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"uuid"
 
 	apache "github.com/apache/iceberg-go"
-	"github.com/google/uuid"
 )
 
 // Table is one version of a table. Catalogs make it, and nobody changes it afterwards.
@@ -107,7 +107,7 @@ func (t *Table) folder(kind string) string {
 }
 
 func (t *Table) newLocation(kind, suffix string) string {
-	return t.folder(kind) + ownPrefix + uuid.NewString() + suffix
+	return t.folder(kind) + ownPrefix + uuid.New().String() + suffix
 }
 
 // owns reports whether this package has written a manifest or manifest list, and has done so for this table.

@@ -7,8 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // scalar is the serializer of a single value.
@@ -41,7 +40,10 @@ var scalars = []*scalar{
 	},
 	{
 		name: "uuid", size: 36, quoted: true, // Kafka writes a UUID as text.
-		decode: func(b []byte) (string, bool) { return string(b), uuid.Validate(string(b)) == nil },
+		decode: func(b []byte) (string, bool) {
+			_, err := uuid.Parse(string(b))
+			return string(b), err == nil
+		},
 		encode: func(text string) ([]byte, error) {
 			id, err := uuid.Parse(strings.TrimSpace(text))
 			return []byte(id.String()), err

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
@@ -172,7 +171,7 @@ func (f *Formation) Observe(p Peer, in Info) error {
 	if err := f.checkIdentity(p, in); err != nil {
 		return err
 	}
-	if in.Dir == uuid.Nil || f.formerDirs[p.Node][in.Dir] {
+	if in.Dir == uuid.Nil() || f.formerDirs[p.Node][in.Dir] {
 		// Two processes use the same node id. The answer is ignored, because a view must not go back to an earlier
 		// directory, or the decision would not be unique.
 		f.warn(p.Node, fmt.Sprintf("node %d at %s alternates between two data directories: "+
@@ -312,7 +311,7 @@ func (f *Formation) decision() (founders []Founder, incarnation uint64) {
 	// A new cluster needs a complete view, which every peer has announced as its own.
 	set := f.view()
 	for _, m := range set {
-		if m.Dir == uuid.Nil {
+		if m.Dir == uuid.Nil() {
 			return nil, 0
 		}
 	}

@@ -14,8 +14,7 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -642,7 +641,7 @@ func TestOpenForeignDirectories(t *testing.T) {
 		if err != nil && !strings.Contains(err.Error(), tc.says) {
 			t.Errorf("%s: %q does not say %q", tc.name, err, tc.says)
 		}
-		if err == nil && (id.Node != 1 || id.Dir == uuid.Nil) {
+		if err == nil && (id.Node != 1 || id.Dir == uuid.Nil()) {
 			t.Errorf("%s: %+v", tc.name, id)
 		}
 		if err != nil {

@@ -26,9 +26,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"uuid"
 
-	"github.com/google/uuid"
-
+	"github.com/chronik-go/chronik/internal/base/uuids"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
@@ -130,7 +130,7 @@ const dirVersion = 8
 // (coord.PartitionOf). It does if releases that know this rule created the data directories of all founders. The
 // founders never change and every node knows them, so all nodes agree, regardless of their releases.
 func (id Identity) KafkaGroups() bool {
-	ofEarlierRelease := func(f Founder) bool { return f.Dir.Version() != dirVersion }
+	ofEarlierRelease := func(f Founder) bool { return uuids.Version(f.Dir) != dirVersion }
 	return len(id.Founders) > 0 && !slices.ContainsFunc(id.Founders, ofEarlierRelease)
 }
 
@@ -241,11 +241,11 @@ func create(o OpenOptions, name string) (*Identity, error) {
 			"if this one held a node's data, put its %s back", ErrForeignDir, o.Dir, FileName, listed(names), FileName)
 	}
 
-	dir, err := uuid.NewRandomFromReader(o.Rand)
-	if err != nil {
+	var dir uuid.UUID
+	if _, err := io.ReadFull(o.Rand, dir[:]); err != nil {
 		return nil, fmt.Errorf("random numbers: %w", err)
 	}
-	dir[6] = dir[6]&0x0f | dirVersion<<4 // The version of a UUID is the high half of its seventh byte.
+	dir = uuids.WithVersion(dir, dirVersion)
 
 	id := &Identity{Format: FormatVersion, Dir: dir, Node: o.Node}
 	return id, write(o.FS, name, id)
@@ -336,7 +336,7 @@ func (id *Identity) check() error {
 	switch {
 	case id.Format != FormatVersion:
 		return fmt.Errorf("format %d", id.Format)
-	case id.Dir == uuid.Nil || id.Node < 0:
+	case id.Dir == uuid.Nil() || id.Node < 0:
 		return fmt.Errorf("node %d in directory %s", id.Node, id.Dir)
 	case id.ClusterID == "" && len(id.Founders) > 0:
 		return errors.New("founders without a cluster")

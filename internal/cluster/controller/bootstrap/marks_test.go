@@ -7,8 +7,7 @@ import (
 	"math/rand/v2"
 	"syscall"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )

@@ -3,8 +3,7 @@ package bootstrap
 import (
 	"bytes"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 )
 
 // Earlier releases read format 1, and ignore unknown fields. They would run in the old cluster, and

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/twmb/avro"
 
 	"github.com/chronik-go/chronik/internal/schema"
