@@ -27,7 +27,7 @@ docs: ## regenerate the generated pages in docs/
 	CHRONIK_WRITE_DOCS=1 $(GO) test ./internal/config ./internal/node ./internal/kafka/broker ./internal/ui/cli -run TestDocs -count=1
 
 SITE_TOOLS ?= $(HOME)/.cache/chronik-site
-site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.11)
+site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.15)
 	test -x "$(SITE_TOOLS)/bin/pip" || python3 -m venv "$(SITE_TOOLS)"
 	"$(SITE_TOOLS)/bin/pip" install -q --disable-pip-version-check -r deploy/site/requirements.txt
 	"$(SITE_TOOLS)/bin/mkdocs" build
