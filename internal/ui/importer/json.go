@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -21,46 +23,59 @@ import (
 // maxJSON bounds the text of one JSON value, in bytes. An escaped byte of a record takes six.
 const maxJSON = 7 * MaxRecord
 
+// lenient accepts repeated names, and the binary bytes that kcat writes into strings.
+var lenient = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+
 // values sends a record for each JSON value of a text, or for each element if the value is an
 // array. explain is the format of an error, for the value's number and the cause.
 func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record, error), explain string) error {
 	limited := &io.LimitedReader{R: r}
-	in, inArray := json.NewDecoder(limited), false
-	for n := 1; ; {
+	in := jsontext.NewDecoder(limited, lenient)
+	for n := 1; ; n++ {
 		limited.N = maxJSON
-		var raw json.RawMessage
-		var err error
-		more, next := in.More(), []byte{0}
-		_, _ = in.Buffered().Read(next) // More has passed the white space
-		if inArray && !more || !inArray && next[0] == '[' {
-			if _, err = in.Token(); err == nil {
-				inArray = !inArray
-				continue
-			}
-		} else {
-			err = in.Decode(&raw)
-		}
+		raw, err := nextValue(in)
+
 		var rec *kgo.Record
+		syntax, malformed := errors.AsType[*jsontext.SyntacticError](err)
 		switch {
 		case limited.N == 0:
 			err = errors.New("it is too large for a record")
-		case errors.Is(err, io.EOF) && inArray:
-			err = errors.New("the array does not end")
-		case errors.Is(err, io.EOF):
+		case err == io.EOF:
 			return nil
-		case err == nil && w.sent >= w.Skip:
-			rec, err = convert(raw)
-		}
-		if _, bad := errors.AsType[*json.SyntaxError](err); bad && n == 1 {
-			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv", err)
+		case malformed && syntax.Err == io.ErrUnexpectedEOF && in.StackDepth() > 0:
+			err = errors.New("the array does not end")
+		case malformed && syntax.Err != io.ErrUnexpectedEOF && n == 1:
+			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv", syntax.Err)
+		case err != nil:
+			err = cmp.Or(errors.Unwrap(err), err) // The decoder only adds its name and an offset in the converted text.
+		case w.sent >= w.Skip:
+			rec, err = convert(raw.Clone())
 		}
 		if err != nil {
 			return fmt.Errorf(explain, n, err)
 		}
+
 		if err := w.send(rec); err != nil {
 			return err
 		}
-		n++
+	}
+}
+
+// nextValue returns the next value of a text, or the next element of an array at its top level. The result is valid
+// until the next call.
+func nextValue(in *jsontext.Decoder) (jsontext.Value, error) {
+	for {
+		bracket := jsontext.KindBeginArray
+		if in.StackDepth() > 0 {
+			bracket = jsontext.KindEndArray
+		}
+		if in.PeekKind() != bracket {
+			return in.ReadValue()
+		}
+
+		if _, err := in.ReadToken(); err != nil {
+			return nil, err
+		}
 	}
 }
 

@@ -1,12 +1,49 @@
 package importer
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // kcat prints null for a key or a value that it could not decode.
 func TestWhatKcatCouldNotDecodeIsNoTombstone(t *testing.T) {
 	for _, rest := range []string{`"key":"k","payload":null,"payload_error":"no schema"}`, `"key":null,"key_error":"no schema","payload":"v"}`} {
 		if got, _, err := preview(t, `{"topic":"o","partition":0,"offset":0,`+rest, func(o *Options) { o.Format = JSON }); err == nil {
 			t.Errorf("%s gives %s", rest, got)
+		}
+	}
+}
+
+func TestArraysAreSplitWhateverSpacesSurroundThem(t *testing.T) {
+	const want = "{\"a\":1,\"a\":2} [3] 1e999"
+	for _, space := range []string{"", " ", "\r\n\t", strings.Repeat(" ", 10_000)} {
+		input := strings.ReplaceAll(`_[_{"a":1,"a":2}_,_[3]_]_[_]_[_1e999_]_`, "_", space)
+		got, _, err := preview(t, input, objects)
+
+		var values []string
+		for _, rec := range got {
+			values = append(values, valueOf(t, rec))
+		}
+		if err != nil || strings.Join(values, " ") != want {
+			t.Errorf("with %d spaces: %q, %v", len(space), values, err)
+		}
+	}
+}
+
+func TestMalformedJSONIsExplained(t *testing.T) {
+	for input, want := range map[string]string{
+		"[":        "object 1: the array does not end",
+		"[{}":      "object 2: the array does not end",
+		"[{}, ":    "object 2: the array does not end",
+		`{"a":`:    "object 1: unexpected EOF",
+		"[{} {}]":  "object 2: invalid character '{'",
+		"{}\n]":    "object 2: invalid character ']'",
+		"id,at\n":  "object 1: it is not JSON (invalid character 'i'",
+		"{}\n\x81": "object 2: line 2 is not cp1250",
+	} {
+		_, _, err := preview(t, input, func(o *Options) { o.Format, o.Encoding = Objects, "cp1250" })
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", input, err, want)
 		}
 	}
 }
