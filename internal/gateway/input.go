@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"cmp"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,7 +61,12 @@ func (in *input) add(r *notation.Message) error {
 // unreadable turns a parse error into an error response that names the record which was being read.
 func (in *input) unreadable(err error) error {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		err = fmt.Errorf("%s can't be a JSON %s in this format", strings.ToLower(cmp.Or(wrong.Field, "it")), wrong.Value)
+		field := strings.ToLower(cmp.Or(wrong.Field, "it"))
+		if corrupt, ok := errors.AsType[base64.CorruptInputError](wrong); ok {
+			err = fmt.Errorf("%s must be base64: %w", field, corrupt)
+		} else {
+			err = fmt.Errorf("%s can't be a JSON %s in this format", field, wrong.Value)
+		}
 	}
 	return malformed("record %d: %.300v", len(in.records)+1, err)
 }

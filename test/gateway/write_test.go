@@ -116,7 +116,7 @@ func TestBadRequestsWriteNothing(t *testing.T) {
 	}
 	s.format("xml").want("POST /topics/t", "{}", 415, "binary")
 	s.want("GET /topics/t/records?decode=true", "", 501, "--schema-registry-addr")
-	s.format("binary").want("POST /topics/t", `{"records":[{"value":"no base64"}]}`, 400, "base64")
+	s.format("binary").want("POST /topics/t", `{"records":[{"value":"no base64"}]}`, 400, "value must be base64")
 	s.with("Content-Encoding", "br").want("POST /topics/t/records", "x", 415, "gzip")
 	packed, whole := s.with("Content-Encoding", "gzip"), zipped("some text")
 	packed.want("POST /topics/t/records?key=a", whole[:len(whole)-3], 400, "incomplete")
