@@ -146,8 +146,8 @@ func serve(cfg *Config, ln *netlimit.Listener, g *guard, handler http.Handler) *
 		served = eitherListener{ln, &secureConfig{cfg.TLS, g.handshakeFailed}}
 	}
 	if cfg.LargeHeaders {
+		// Each parsed field takes about 100 bytes. The default MaxHeaderValueCount bounds the memory of tiny fields.
 		s.http.MaxHeaderBytes = config.LargeHeaderBytes
-		served = limitHeaderLines(&s.http, served)
 	}
 	go func() {
 		defer close(s.done)

@@ -393,27 +393,19 @@ func TestSSORoutesSayWhatIsMissing(t *testing.T) {
 
 func TestSSOAllowsLargeHeadersButNotManyFields(t *testing.T) {
 	s := serveSSO(t, 1)
-	many, _ := http.NewRequest("GET", s.addr+"/healthz", nil)
-	for i := range 6000 {
-		many.Header.Set(fmt.Sprint("X", i), "1")
-	}
 	if status, _ := s.ask("GET", "/healthz", nil, "Cookie", strings.Repeat("x", 70<<10)); status != http.StatusOK {
 		t.Errorf("a large cookie gets status %d", status)
 	}
-	if res, err := s.client.Do(many); err == nil { // The node may reset the connection, which has unread data.
-		res.Body.Close()
-		if res.StatusCode != http.StatusBadRequest {
-			t.Errorf("many fields get %s", res.Status)
-		}
+
+	many, _ := http.NewRequest("GET", s.addr+"/healthz", nil)
+	for i := range 501 {
+		many.Header.Set(fmt.Sprint("X", i), "1")
 	}
-	for range 2 { // The second request uses the same connection.
-		res, err := s.client.Post(s.addr+"/topics", "text/plain", strings.NewReader(strings.Repeat("\n", 50_000)))
-		s.must(err)
-		_, _ = io.Copy(io.Discard, res.Body)
-		res.Body.Close()
-		if res.StatusCode != http.StatusUnauthorized || res.Close {
-			t.Errorf("a body with many lines gets %s, closed=%t", res.Status, res.Close)
-		}
+	res, err := s.client.Do(many)
+	s.must(err)
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusRequestHeaderFieldsTooLarge {
+		t.Errorf("many fields get %s", res.Status)
 	}
 }
 
