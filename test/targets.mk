@@ -42,7 +42,7 @@ mutants: ## mutation tests: a test must catch each mutant; ONLY=id,id runs those
 	$(GO) run ./test/mutants/run $(if $(ONLY),-only $(ONLY)) $(if $(SAMPLE),-sample) $(if $(LIST),-list)
 
 upgrade: MINUTES = 0
-upgrade: RELEASES = $(PREVIOUS_RELEASE) $(if $(BRIEF),,4836abab 74af6e0f e2732a96 ca231d9d e197422 d31a3a6)
+upgrade: RELEASES = $(PREVIOUS_RELEASE) $(if $(BRIEF),,3d978c7c 4836abab 74af6e0f e2732a96 ca231d9d e197422 d31a3a6)
 upgrade: ## upgrade a cluster of each release under load, then further ones in every order for MINUTES; BRIEF=1 only the previous release
 	$(GO) test ./test/upgrade -run TestStoredDirectoriesOpen -count=1
 	for from in $(RELEASES); do CHRONIK_UPGRADE_FROM=$$from $(FOR_MINUTES) $(WITH_SEED) $(GO) test ./test/upgrade -count=1 -v -timeout 0 || exit 1; done

@@ -158,7 +158,7 @@ func (s *solo) manifestOf(cp wal.Checkpoint) (*manifest.Manifest, map[string]str
 // directory, and the power fails before each operation of the file system of this first start.
 func TestTheFirstStartAfterAnUpgradeMayFailAnywhere(t *testing.T) {
 	long.OneThread(t)
-	for _, release := range []string{"d31a3a6", "e197422", "ca231d9d", "e2732a96", "74af6e0f", "4836abab", "3d978c7c"} {
+	for _, release := range []string{"d31a3a6", "e197422", "ca231d9d", "e2732a96", "74af6e0f", "4836abab", "3d978c7c", "1ae45391"} {
 		t.Run(release, func(t *testing.T) {
 			in, err := os.Open("testdata/disks-" + release + ".zst")
 			if err != nil {

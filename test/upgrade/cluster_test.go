@@ -80,6 +80,16 @@ func newClusterOf(t *testing.T, b *build, dir string, size int, flags ...string)
 	return c
 }
 
+// addFlags adds to the flags that only one node has.
+func (c *cluster) addFlags(further func(*harness.Node) []string) {
+	earlier := c.own
+	if earlier == nil {
+		c.own = further
+		return
+	}
+	c.own = func(n *harness.Node) []string { return slices.Concat(earlier(n), further(n)) }
+}
+
 // use makes the next start of a node run the server of a release.
 func (c *cluster) use(n *harness.Node, b *build) {
 	flags := b.flags

@@ -19,7 +19,8 @@
 // schema validation and consistent backups. After each server they are as they were, and do further
 // work. From 0.6.0 on, further clusters have group ACLs, a login's profile, a fenced node and Iceberg
 // tables, which must survive both the upgrade and a rollback. From 0.7.0 on, so must three voters in
-// three racks, a pinned topic, stored signing keys and a partitioned table.
+// three racks, a pinned topic, stored signing keys and a partitioned table. From 0.8.0 on, so must a topic
+// policy, Kerberos and remote replication.
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
 // cluster of the other. A server of the old release refuses the directories that this build has
@@ -56,6 +57,7 @@ const (
 	v050
 	v060
 	v070
+	v080
 	unreleased
 
 	releaseBefore = unreleased - 1
@@ -69,6 +71,7 @@ var releases = [unreleased]struct{ version, commit string }{
 	v050: {"0.5.0", "74af6e0f"},
 	v060: {"0.6.0", "4836abab"},
 	v070: {"0.7.0", "3d978c7c"},
+	v080: {"0.8.0", "1ae45391"},
 }
 
 // releaseOf returns the release of a commit, given by its full hash.

@@ -138,7 +138,9 @@ func (r *round) goBack(kill bool) {
 	r.configs = r.cluster.configs() // The reassignment's throttle has been removed since the last check.
 
 	// Releases up to 0.7.0 keep Kafka's internal configs, but do not describe them.
-	maps.DeleteFunc(r.configs, func(name, _ string) bool { return strings.Contains(name, `" internal.`) })
+	if older.release <= v070 {
+		maps.DeleteFunc(r.configs, func(name, _ string) bool { return strings.Contains(name, `" internal.`) })
+	}
 
 	for _, n := range r.Nodes {
 		r.stop(n, kill)

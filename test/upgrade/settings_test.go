@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/auth/kerberos/kerberostest"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 )
 
@@ -45,7 +46,9 @@ func newServer(t *testing.T) *server {
 		"audit-log": filepath.Join(t.TempDir(), "audit.log"), "schema-registry-addr": fmt.Sprintf("127.0.0.1:%d", ports[3]),
 		"schema-registry-access": "everyone", "remote-url": "file://" + t.TempDir(), "links-dir": t.TempDir(), "take-over": "false",
 		"http-addr": fmt.Sprintf("127.0.0.1:%d", ports[4]), "http-access": "everyone", "kafka-env": "false",
-		"cluster-name": "shop", "http-cors-origins": "https://shop.example.com"}
+		"cluster-name": "shop", "http-cors-origins": "https://shop.example.com",
+		"remote-replication-url": "file://" + t.TempDir(), "kerberos-realm": kerberostest.Realm,
+		"kerberos-keytab": kerberostest.File(t, kerberostest.Keytab(t, kerberostest.NewKey("kafka/127.0.0.1")))}
 	secured := []string{"certs-dir", "client-ca", "peer-names", "bootstrap-user-file", "metrics-token-file"} // need secrets, or close the cluster to this test
 	restoring := []string{"restore", "restore-from", "restore-again"}                                        // need a backup, which features.finish has
 	out, err := exec.Command(older.server, "--help").CombinedOutput()

@@ -52,6 +52,7 @@ type acknowledged struct {
 	Printed       map[string]string // by the arguments of a chronik command
 	Features      *features
 	Pinned        bool // pinnedTopic exists, as it does from 0.7.0 on
+	Policy        bool // the policy is set, GSSAPI is enabled and remoteTopic exists, as from 0.8.0 on
 	// These are the fields of lonely.
 	Values map[string]map[int64]string
 	Latest map[string]string
@@ -119,6 +120,10 @@ func openDirectory(t *testing.T, this *build, archive string) {
 		source.serveHere(clock)
 		was.Features.attach(c, source)
 	}
+	var tickets *realm
+	if was.Policy {
+		tickets = c.addKerberos()
+	}
 	c.serveHere(clock)
 
 	records := storeAt(c, was.Filled)
@@ -129,6 +134,11 @@ func openDirectory(t *testing.T, this *build, archive string) {
 	was.Configs.keep(c)
 	if was.Pinned {
 		c.checkPinned(1, []int32{1})
+	}
+	if was.Policy {
+		c.checkPolicy(this)
+		tickets.check()
+		c.checkNumbered(remoteTopic, 1)
 	}
 	idempotent := &producers{c: c}
 	for _, b := range was.Batches {
@@ -182,7 +192,11 @@ func writeDirectory(t *testing.T, end string) {
 	}
 	c := newClusterOf(t, older, dir, 1, flags...)
 	n := c.Nodes[0]
-	was := acknowledged{Features: prepareFeatures(c)}
+	was := acknowledged{Features: prepareFeatures(c), Policy: older.release >= v080}
+	var tickets *realm
+	if was.Policy {
+		tickets = c.addKerberos()
+	}
 	c.startAll()
 	was.Filled = fill(c).at
 	commitOffsets(c, storedGroups)
@@ -191,6 +205,12 @@ func writeDirectory(t *testing.T, end string) {
 	was.Pinned = older.release >= v070
 	if was.Pinned {
 		c.createPinned()
+	}
+	if was.Policy {
+		c.setPolicy()
+		tickets.enable()
+		c.createRemote()
+		c.writeNumbered(remoteTopic, 1)
 	}
 
 	c.stop(n, false)
