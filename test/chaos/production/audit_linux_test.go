@@ -25,7 +25,6 @@ func (p *profile) createOperators() {
 		p.must("acl allow %s describe,alter-configs --topic *", user)
 	}
 
-	// The previous release logs these.
 	p.expectAudit(admin, audit.CredentialChanged, "user="+accessOperator)
 	p.expectAudit(admin, audit.ACLCreated, "User:"+accessOperator)
 }

@@ -7,7 +7,7 @@
 // consumer, a batching one, a sink that uses transactional ids as Flink does, and a nightly job that creates, fills and
 // deletes a scratch topic.
 //
-// The cluster begins on the previous release. After the upgrade it gets a topic policy, a Java client that authenticates
+// The cluster begins on the previous release. From the start it has a topic policy, a Java client that authenticates
 // at MIT's KDC, and a topic with remote replication through an S3 server.
 //
 // The test checks that:
@@ -16,7 +16,7 @@
 //   - transactions are atomic, and the table has one row for each record;
 //   - no application gets a fatal error, and no node logs an error while they run;
 //   - Prometheus fires the alerts for a lost rack, and no other critical alert;
-//   - the upgraded balancer moves replicas only for added and drained nodes, and for a scratch topic that lacks a rack;
+//   - the balancer moves replicas only for added and drained nodes, and for a scratch topic that lacks a rack;
 //   - the audit log names the user of each operator's change, and no other;
 //   - the policy lets its team create topics within its limits, and none beyond them;
 //   - remote replication goes directly while its bucket hangs, and through the bucket before and after;

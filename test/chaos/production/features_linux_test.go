@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/test/kerberos/kdc"
 )
 
-// This file has the features that the previous release lacks, so that they begin after the upgrade.
+// This file has the topic policy and Kerberos.
 
 const (
 	team       = "payments" // the user that creates the topics under the policy
@@ -33,13 +33,7 @@ func (p *profile) startServices(t *testing.T, kdcDir string) {
 	p.realms.AddPrincipal("kafka/localhost@"+realm, "node.keytab")
 
 	p.bucket = startReplicationBucket(t)
-	p.newFlags = []string{"--kerberos-keytab", kdcDir + "/node.keytab", "--remote-replication-url", p.bucket.url}
-}
-
-func (p *profile) startNewFeatures() {
-	p.setPolicy()
-	p.startKerberosClient()
-	p.startRemoteReplication()
+	p.serviceFlags = []string{"--kerberos-keytab", kdcDir + "/node.keytab", "--remote-replication-url", p.bucket.url}
 }
 
 // setPolicy lets a team create its own topics.

@@ -44,13 +44,12 @@ type profile struct {
 	// mutex, a channel does not let the next job overtake a waiting measurement.
 	nightlyJob chan struct{}
 
-	realms   *kdc.Realms
-	bucket   *replicationBucket
-	newFlags []string // those that the previous release does not know
+	realms       *kdc.Realms
+	bucket       *replicationBucket
+	serviceFlags []string // with which nodes use the KDC and the bucket
 
 	audited  []auditedChange
 	balancer balancerState // at the end of the last step
-	upgraded bool
 
 	// table has a row of waits for each step. It covers the records that were sent before measuredUpTo.
 	table        []string
@@ -68,6 +67,9 @@ func TestProduction(t *testing.T) {
 	p.startApplications()
 	p.startWorkloads()
 	p.startTableWriter()
+	p.setPolicy()
+	p.startKerberosClient()
+	p.startRemoteReplication()
 
 	p.began = time.Now()
 	p.awaitServed(p.began)
@@ -81,7 +83,6 @@ func TestProduction(t *testing.T) {
 	p.step("steady load on the previous release", func() { p.hold(p.length / 30) })
 	p.step("upgrade node by node", p.upgrade)
 	p.step("restart rack by rack", p.restartRacks)
-	p.step("add a policy, Kerberos and remote replication", p.startNewFeatures)
 	p.step("rotate the certificates and the CA", p.rotateCertificates)
 	p.step("steady load", func() { p.hold(p.length / 6) })
 	early := p.measureUsage()
@@ -140,7 +141,7 @@ func newProfile(t *testing.T) *profile {
 	// The cleanups run in reverse order, so the clients stop first, and the services last.
 	p := &profile{server: server, length: testenv.Duration(time.Hour), ledger: newLedger(applications...)}
 	p.startServices(t, filepath.Join(dir, "kerberos"))
-	p.cluster = startCluster(t, dir, "node", cli, previous.Server, 3)
+	p.cluster = startCluster(t, dir, "node", cli, previous.Server, 3, p.serviceFlags...)
 	p.clients = newClientGroup(t)
 	p.nightlyJob = make(chan struct{}, 1)
 	return p
@@ -187,9 +188,7 @@ func (p *profile) step(name string, do func()) {
 
 	to := time.Now()
 	p.awaitServed(to)
-	if p.upgraded { // The previous release copies data as soon as the load is uneven.
-		p.checkBalancerRested(name)
-	}
+	p.checkBalancerRested(name)
 
 	row := fmt.Sprintf("| %s | %v |", name, to.Sub(from).Round(time.Second))
 	for _, application := range applications {

@@ -160,7 +160,7 @@ func (p *profile) restore(backup scheduledBackup) {
 	}
 
 	began := time.Now()
-	flags := append([]string{"--restore=" + backup.name, "--take-over"}, p.newFlags...)
+	flags := append([]string{"--restore=" + backup.name, "--take-over"}, p.serviceFlags...)
 	restored := startCluster(p.t, p.dir, "restored", p.cli, p.server, 1, flags...)
 	restored.awaitHealthy()
 	p.t.Logf("the restore took %v", time.Since(began).Round(time.Second))

@@ -26,17 +26,11 @@ func (p *profile) upgrade() {
 		p.start(m)
 	}
 	p.must("cluster restart-ready --wait")
-	p.awaitBalanced()
 	p.awaitHealthy()
-	p.upgraded = true
+	p.checkPolicyBinds()
 }
 
-// restartRacks gives the nodes the flags that the previous release does not know.
 func (p *profile) restartRacks() {
-	for _, m := range p.machines {
-		m.Use("", p.newFlags...)
-	}
-
 	for _, rack := range racks {
 		p.must("cluster restart-ready --rack %s --wait", rack)
 		p.stop(p.inRack(rack)...)
@@ -143,7 +137,7 @@ func (p *profile) addNodes() {
 	var added []*machine
 	for _, rack := range racks {
 		raftAddr := harness.AddrsForTest(p.t, 1)[0]
-		added = append(added, p.addMachine(len(p.machines)+1, rack, raftAddr, p.server, p.newFlags...))
+		added = append(added, p.addMachine(len(p.machines)+1, rack, raftAddr, p.server, p.serviceFlags...))
 	}
 	p.start(added...)
 	p.monitor.updateTargets()
