@@ -8,7 +8,8 @@ helm=${HELM:-$(go env GOPATH)/bin/helm}
 temp=$(mktemp -d)
 trap 'rm -rf "$temp"' EXIT
 
-git archive "$(sed -n 's/^PREVIOUS_RELEASE = //p' Makefile)" deploy/helm/chronik | tar -x -C "$temp"
+# The chart has links to the files in deploy/monitoring.
+git archive "$(sed -n 's/^PREVIOUS_RELEASE = //p' Makefile)" deploy/helm/chronik deploy/monitoring | tar -x -C "$temp"
 earlier=$temp/deploy/helm/chronik
 tar -xzf "$chart" -C "$temp"
 cp "$earlier/Chart.yaml" "$temp/chronik/" # The versions are part of the labels.
@@ -34,3 +35,5 @@ same --set "$every_pod,priorityClassName=high,nodeSelector.pool=a,tolerations[0]
 same --set "$every_pod,$secured,tls.secretName=certs,oidc.issuer=https://login.example.com,oidc.clientId=chronik"
 same --set "$every_pod,$secured,tls.certManager.enabled=true,tls.certManager.issuerRef.name=ca,http.enabled=true,bucket.url=s3://b" \
   --set listeners.public.port=9094,listeners.public.protocol=sasl_ssl,listeners.public.external.host=kafka.example.com
+same --set "$every_pod,openShift=true,antiAffinity=hard,zones.spread=hard,zones.mustSurviveLoss=true" \
+  --set keytabSecretName=keys,bucket.replicationUrl=s3://replication
