@@ -43,7 +43,7 @@ func TestAStartUsesTheBallastToCopyEntries(t *testing.T) {
 	}
 	g.SetPlacer(oneExtent{})
 	for i := range uint64(entries) {
-		l.Append(wal.Write{Group: group, Entries: []raftpb.Entry{{Index: i + 2, Term: 1, Data: make([]byte, 1<<20)}}, Sync: true})
+		l.Append(wal.Write{Group: group, Entries: []*raftpb.Entry{{Index: new(i + 2), Term: new(uint64(1)), Data: make([]byte, 1<<20)}}, Sync: true})
 		l.Step()
 	}
 	disk.Kill()

@@ -16,7 +16,7 @@ import (
 
 // Apply implements multiraft.StateMachine: it carries out the leader's decisions. If it can't, the
 // replica is fenced.
-func (p *Partition) Apply(entries []raftpb.Entry) error {
+func (p *Partition) Apply(entries []*raftpb.Entry) error {
 	if fault := p.fault.Load(); fault != nil {
 		return *fault
 	}
@@ -32,7 +32,7 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 		appended, err := p.applyRun(run)
 		if err != nil {
 			p.applyFailed(err)
-			return fmt.Errorf("entry %d of term %d: %w", run[0].Index, run[0].Term, err)
+			return fmt.Errorf("entry %d of term %d: %w", run[0].GetIndex(), run[0].GetTerm(), err)
 		}
 		bytes += appended
 		if appended > 0 {
@@ -45,7 +45,7 @@ func (p *Partition) Apply(entries []raftpb.Entry) error {
 	}
 	if len(entries) > 0 {
 		p.manager.markDirty(p, bytes)
-		p.unstageUpTo(entries[len(entries)-1].Index)
+		p.unstageUpTo(entries[len(entries)-1].GetIndex())
 	}
 
 	after := p.visibleOffsets()
@@ -67,7 +67,7 @@ func (p *Partition) applyFailed(err error) {
 
 // applyEntry applies one entry, and returns the bytes that it has appended to the segments.
 func (p *Partition) applyEntry(e *raftpb.Entry) (bytes int, err error) {
-	if e.Type != raftpb.EntryNormal || len(e.Data) == 0 { // Raft's own entries only advance the applied index.
+	if e.GetType() != raftpb.EntryNormal || len(e.Data) == 0 { // Raft's own entries only advance the applied index.
 		p.commitState(e, nil, nil)
 		return 0, nil
 	}
@@ -137,7 +137,7 @@ func (p *Partition) appendBatches(e *raftpb.Entry) (bytes int, err error) {
 		return 0, nil
 	}
 
-	location := p.placed(e.Index, stored)
+	location := p.placed(e.GetIndex(), stored)
 	doubtful := !preparedHere && p.upkeep.olderEntries.possible()
 	add := func(suffix []byte) error { // suffix is all of missing, or the part that a full disk has rejected.
 		at := location
@@ -252,21 +252,21 @@ func (p *Partition) commitState(e *raftpb.Entry, batches []record.Header, c *com
 	defer p.mu.Unlock()
 
 	st := &p.applied
-	if e.Term != st.term {
+	if e.GetTerm() != st.term {
 		p.shares.priorTerm = st.term
 	}
-	st.index = e.Index
-	st.term = e.Term
+	st.index = e.GetIndex()
+	st.term = e.GetTerm()
 
 	for i := range batches {
-		p.commitBatch(&batches[i], e.Index)
+		p.commitBatch(&batches[i], e.GetIndex())
 	}
 	if c != nil {
 		p.commitCommand(c)
 	}
 
 	p.aging.count()
-	if p.overlay.term == e.Term {
+	if p.overlay.term == e.GetTerm() {
 		p.overlay.release(st.end)
 	}
 	p.publish()

@@ -56,7 +56,7 @@ func TestApplyFencesOnAnOffsetThatIsNotTheLogEnd(t *testing.T) {
 		c.flow()
 		b := makeBatch(t, batchSpec{})
 		record.SetOffset(b, base, 2)
-		err := c.leader.p.Apply([]raftpb.Entry{{Index: c.lastIndex() + 1, Term: c.term, Data: b}})
+		err := c.leader.p.Apply([]*raftpb.Entry{{Index: new(c.lastIndex() + 1), Term: new(c.term), Data: b}})
 		if !errors.Is(err, ErrDamaged) || !errors.Is(err, multiraft.ErrFenced) {
 			t.Fatalf("base %d: %v", base, err)
 		}
@@ -80,11 +80,11 @@ func TestApplyChecksCRCsBeforeAppending(t *testing.T) {
 	bad := bytes.Clone(e.Data)
 	bad[len(bad)-3] ^= 0xff
 	nd := c.nodes[1]
-	if err := nd.tryApply(e.Index - 1); err != nil {
+	if err := nd.tryApply(e.GetIndex() - 1); err != nil {
 		t.Fatal(err)
 	}
-	e.Data = bad
-	if err := nd.p.Apply([]raftpb.Entry{e}); !errors.Is(err, ErrDamaged) {
+	e = withData(e, bad)
+	if err := nd.p.Apply([]*raftpb.Entry{e}); !errors.Is(err, ErrDamaged) {
 		t.Fatalf("got %v", err)
 	}
 	if nd.p.current().State().End != 0 {
@@ -118,7 +118,7 @@ func TestBytesBehindTheCheckpointAreNotBelieved(t *testing.T) {
 	c.flow()
 	committed := makeBatch(t, batchSpec{records: 2, value: "committed"})
 	record.SetOffset(committed, 0, int32(c.term))
-	c.log[len(c.log)-1].Data = committed
+	c.log[len(c.log)-1] = withData(c.log[len(c.log)-1], committed)
 	nd := c.leader
 	nd.crash(1, true)
 	nd.apply()
@@ -131,8 +131,8 @@ func TestApplySkipsRaftsOwnEntries(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	i := c.lastIndex()
-	err := c.leader.p.Apply([]raftpb.Entry{
-		{Index: i + 1, Term: 2}, {Index: i + 2, Term: 2, Type: raftpb.EntryConfChangeV2, Data: []byte("not ours")},
+	err := c.leader.p.Apply([]*raftpb.Entry{
+		{Index: new(i + 1), Term: new(uint64(2))}, {Index: new(i + 2), Term: new(uint64(2)), Type: raftpb.EntryConfChangeV2.Enum(), Data: []byte("not ours")},
 	})
 	if index, _, _, _ := c.leader.p.Snapshot(); err != nil || index != i+2 || c.leader.p.HighWatermark() != 0 {
 		t.Fatalf("index %d, %v", index, err)
@@ -212,21 +212,19 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	c.send(batchSpec{records: 3})
 	c.propose(false)
 	own := c.pending[0].entry
-	if !p.prepared(&own) {
+	if !p.prepared(own) {
 		t.Fatal("the leader does not know its own bytes")
 	}
-	copied := own
-	copied.Data = slices.Clone(own.Data)
-	older := own
-	older.Term--
-	shorter := own
-	shorter.Data = own.Data[:len(own.Data)-1]
-	for name, e := range map[string]*raftEntry{"copy": &copied, "older term": &older, "shorter": &shorter} {
+	copied := withData(own, slices.Clone(own.Data))
+	older := withData(own, own.Data)
+	older.Term = new(own.GetTerm() - 1)
+	shorter := withData(own, own.Data[:len(own.Data)-1])
+	for name, e := range map[string]raftEntry{"copy": copied, "older term": older, "shorter": shorter} {
 		if p.prepared(e) {
 			t.Errorf("the %s passes for the leader's own bytes", name)
 		}
 	}
-	if c.nodes[1].p.prepared(&own) {
+	if c.nodes[1].p.prepared(own) {
 		t.Error("a follower trusts what it did not check")
 	}
 	copied.Data[len(copied.Data)-1] ^= 1
@@ -238,7 +236,7 @@ func TestOneCRCPassOnTheLeader(t *testing.T) {
 	d.send(batchSpec{records: 3})
 	d.propose(false)
 	d.depose(false) // as a leader it no longer is, it checks
-	if d.nodes[0].p.prepared(&own) {
+	if d.nodes[0].p.prepared(own) {
 		t.Error("a deposed leader trusts what it prepared")
 	}
 }

@@ -31,7 +31,7 @@ func (c *cluster) stage(follower, leader int) (*raftpb.Snapshot, *stageResult) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	snap := &raftpb.Snapshot{Data: data, Metadata: raftpb.SnapshotMetadata{Index: index, Term: term}}
+	snap := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term)}}
 	r := &stageResult{}
 	c.nodes[follower].p.Stage(snap, c.peer(follower, leader), func(err error) { r.n, r.err = r.n+1, err })
 	return snap, r
@@ -41,16 +41,16 @@ func (c *cluster) stage(follower, leader int) (*raftpb.Snapshot, *stageResult) {
 // log, and then installs the state.
 func (nd *node) install(snap *raftpb.Snapshot) error {
 	nd.mark(snap)
-	if err := nd.p.Install(*snap); err != nil {
+	if err := nd.p.Install(snap); err != nil {
 		return err
 	}
-	nd.applied = snap.Metadata.Index
+	nd.applied = snap.GetMetadata().GetIndex()
 	return nil
 }
 
 func (nd *node) mark(snap *raftpb.Snapshot) {
 	nd.syncCP(len(nd.cps)) // the mark's fsync covers what was written before it
-	nd.cp = wal.Checkpoint{Index: snap.Metadata.Index, Term: snap.Metadata.Term, State: snap.Data, Local: nd.p.LocalFor(snap.Metadata.Index)}
+	nd.cp = wal.Checkpoint{Index: snap.GetMetadata().GetIndex(), Term: snap.GetMetadata().GetTerm(), State: snap.Data, Local: nd.p.LocalFor(snap.GetMetadata().GetIndex())}
 }
 
 // fill commits n batches that only the leader applies. Each call has a producer of its own.

@@ -72,7 +72,7 @@ type history struct {
 
 type logged struct {
 	term, vote uint64
-	entries    []raftpb.Entry // from index 2 on
+	entries    []*raftpb.Entry // from index 2 on
 }
 
 func (h *history) now() logged { return h.states[len(h.states)-1] }
@@ -217,13 +217,13 @@ func setOffsets(batches []byte, end int64, epoch int32) int64 {
 // write queues entries of a term after the index keep. They replace the existing entries there.
 func (s *solo) write(keep, term uint64, data ...[]byte) {
 	old := s.now()
-	st := logged{term: term, vote: term % 3, entries: append([]raftpb.Entry(nil), old.entries[:keep-1]...)}
+	st := logged{term: term, vote: term % 3, entries: append([]*raftpb.Entry(nil), old.entries[:keep-1]...)}
 	end := st.end(keep)
 	for _, d := range data {
 		if !isCommand(d) {
 			end = setOffsets(d, end, int32(term))
 		}
-		st.entries = append(st.entries, raftpb.Entry{Index: uint64(len(st.entries)) + 2, Term: term, Data: d})
+		st.entries = append(st.entries, &raftpb.Entry{Index: new(uint64(len(st.entries)) + 2), Term: new(term), Data: d})
 	}
 	// A write may be split into blocks, and a power cut may lose the last ones.
 	s.states = append(s.states, logged{term: st.term, vote: st.vote, entries: old.entries})
@@ -232,7 +232,7 @@ func (s *solo) write(keep, term uint64, data ...[]byte) {
 	}
 	at := len(s.states) - 1
 	s.log.Append(wal.Write{
-		Group: soloLog, HardState: raftpb.HardState{Term: term, Vote: st.vote, Commit: min(s.committed, keep)}, Entries: st.entries[keep-1:], Sync: true,
+		Group: soloLog, HardState: &raftpb.HardState{Term: new(term), Vote: new(st.vote), Commit: new(min(s.committed, keep))}, Entries: st.entries[keep-1:], Sync: true,
 		Done: func(err error) {
 			if err == nil {
 				s.acked = max(s.acked, at)
@@ -241,7 +241,7 @@ func (s *solo) write(keep, term uint64, data ...[]byte) {
 	})
 	s.votes[1]++
 	vote := s.votes[1]
-	s.log.Append(wal.Write{Group: otherLog, HardState: raftpb.HardState{Term: vote, Commit: 1}, Sync: true, Done: func(err error) {
+	s.log.Append(wal.Write{Group: otherLog, HardState: &raftpb.HardState{Term: new(vote), Commit: new(uint64(1))}, Sync: true, Done: func(err error) {
 		if err == nil {
 			s.votes[0] = vote
 		}
@@ -339,8 +339,8 @@ func (s *solo) scrubbed(where string) {
 // matches finds the state in the history that the log has now. The history continues from there.
 func (s *solo) matches(where string) {
 	s.t.Helper()
-	if hs := s.log.Group(otherLog).HardState(); hs.Term < s.votes[0] || s.log.Group(otherLog).Damage() != nil {
-		s.t.Fatalf("%s: the other group is back in term %d of %d, damage %+v", where, hs.Term, s.votes[0], s.log.Group(otherLog).Damage())
+	if hs := s.log.Group(otherLog).HardState(); hs.GetTerm() < s.votes[0] || s.log.Group(otherLog).Damage() != nil {
+		s.t.Fatalf("%s: the other group is back in term %d of %d, damage %+v", where, hs.GetTerm(), s.votes[0], s.log.Group(otherLog).Damage())
 	}
 	g := s.group()
 	if d := g.Damage(); d != nil {
@@ -358,7 +358,7 @@ func (s *solo) matches(where string) {
 
 func (l logged) is(g *wal.Group) error {
 	hs, cp := g.HardState(), g.Checkpoint().Index
-	if hs.Term != l.term || hs.Vote != l.vote && l.vote != 0 {
+	if hs.GetTerm() != l.term || hs.GetVote() != l.vote && l.vote != 0 {
 		return fmt.Errorf("hard state %+v, want term %d, vote %d", hs, l.term, l.vote)
 	}
 	if last := uint64(len(l.entries)) + 1; g.LastIndex() != last {
@@ -366,7 +366,7 @@ func (l logged) is(g *wal.Group) error {
 	}
 	for i := cp + 1; i <= g.LastIndex(); i++ {
 		es, err := g.Entries(i, i+1, 1<<20)
-		if want := l.entries[i-2]; err != nil || es[0].Term != want.Term || !bytes.Equal(es[0].Data, want.Data) {
+		if want := l.entries[i-2]; err != nil || es[0].GetTerm() != want.GetTerm() || !bytes.Equal(es[0].Data, want.Data) {
 			return fmt.Errorf("entry %d is another one (%w)", i, err)
 		}
 	}

@@ -46,15 +46,15 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	st.replica, st.term, st.start, st.end = s.self+1, next.term, s.p.LogStart(), next.end(s.committed)
 	for i, d := range data {
 		st.end = setOffsets(d, st.end, int32(next.term))
-		next.entries = append(next.entries, raftpb.Entry{Index: uint64(len(next.entries)) + 2, Term: next.term, Data: d})
+		next.entries = append(next.entries, &raftpb.Entry{Index: new(uint64(len(next.entries)) + 2), Term: new(next.term), Data: d})
 		if whole && (i == 0 || rng.IntN(3) == 0) {
 			st.start = st.end
 		}
 	}
 	st.index, st.origin = uint64(len(next.entries))+1, st.end
-	snap := raftpb.Snapshot{Data: st.encode(), Metadata: raftpb.SnapshotMetadata{Index: st.index, Term: st.term}}
+	snap := &raftpb.Snapshot{Data: st.encode(), Metadata: &raftpb.SnapshotMetadata{Index: new(st.index), Term: new(st.term)}}
 	start := st.start
-	s.stage(&snap, func(r catchup.Request) catchup.Chunk {
+	s.stage(snap, func(r catchup.Request) catchup.Chunk {
 		if rng.IntN(8) == 0 { // the leader deletes records meanwhile
 			start = max(start, next.end(s.committed+rng.Uint64N(st.index-s.committed+1)))
 		}
@@ -64,7 +64,7 @@ func (s *solo) install(rng *rand.Rand, whole bool, data ...[]byte) {
 	s.states = append(s.states, logged{term: next.term, vote: next.vote, entries: old.entries}, next)
 	at := len(s.states) - 1
 	s.log.Append(wal.Write{
-		Group: soloLog, HardState: raftpb.HardState{Term: next.term, Vote: next.vote, Commit: st.index}, Sync: true,
+		Group: soloLog, HardState: &raftpb.HardState{Term: new(next.term), Vote: new(next.vote), Commit: new(st.index)}, Sync: true,
 		Install: &wal.Checkpoint{Index: st.index, Term: st.term, State: snap.Data, Local: s.p.LocalFor(st.index)},
 		Done: func(err error) {
 			if err == nil {

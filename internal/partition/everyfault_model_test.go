@@ -78,7 +78,7 @@ func newTrial(t *testing.T, fixture, name string) *trial {
 			x.nodes[i/6].clean()
 		}
 	}
-	x.place(extents, raftpb.Entry{Data: makeBatch(t, batchSpec{})})
+	x.place(extents, &raftpb.Entry{Data: makeBatch(t, batchSpec{})})
 	if fixture == cleanedLog {
 		for _, nd := range x.nodes {
 			nd.clean()
@@ -107,9 +107,9 @@ func (x *trial) newExtents() (list []*extent.File) {
 }
 
 // place writes an entry to the extents, as the write-ahead logs do.
-func (x *trial) place(extents []*extent.File, e raftpb.Entry) {
+func (x *trial) place(extents []*extent.File, e *raftpb.Entry) {
 	for i, f := range extents {
-		x.nodes[i].places[e.Index] = extent.Location{File: f, Off: f.Size()}
+		x.nodes[i].places[e.GetIndex()] = extent.Location{File: f, Off: f.Size()}
 		f.Stage(e.Data)
 		_, err := f.Write(extent.Direct)
 		must(x.t, err)

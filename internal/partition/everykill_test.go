@@ -102,7 +102,7 @@ func (s *solo) killAfter(ops int, do func()) (at string) {
 // syncLog makes the log durable with a vote of the other group, and so the last checkpoint as well.
 func (s *solo) syncLog() {
 	s.votes[1]++
-	s.log.Append(wal.Write{Group: otherLog, HardState: raftpb.HardState{Term: s.votes[1], Commit: 1}, Sync: true})
+	s.log.Append(wal.Write{Group: otherLog, HardState: &raftpb.HardState{Term: new(s.votes[1]), Commit: new(uint64(1))}, Sync: true})
 	for s.log.Step() {
 	}
 }

@@ -110,16 +110,16 @@ func TestACommittedEntryIsWholeAlthoughTheDiskWasFullInItsMiddle(t *testing.T) {
 			}
 			setOffsets(data, int64(i), 1)
 			all = append(all, data...)
-			e := raftpb.Entry{Index: uint64(i) + 2, Term: 1, Data: data}
-			s.log.Append(wal.Write{Group: soloLog, Entries: []raftpb.Entry{e}, Sync: true})
+			e := &raftpb.Entry{Index: new(uint64(i) + 2), Term: new(uint64(1)), Data: data}
+			s.log.Append(wal.Write{Group: soloLog, Entries: []*raftpb.Entry{e}, Sync: true})
 			s.work()
-			if s.group().Placed(e.Index).File == nil {
+			if s.group().Placed(e.GetIndex()).File == nil {
 				t.Fatal("the entry is in no extent")
 			}
 			if i == 1 {
 				s.fill(skip)
 			}
-			if err := s.p.Apply([]raftpb.Entry{e}); err != nil {
+			if err := s.p.Apply([]*raftpb.Entry{e}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -148,7 +148,7 @@ func TestASegmentInAReleasedExtentEndsAtItsAge(t *testing.T) {
 		if i > 100 {
 			t.Fatal("the group is not carried forward")
 		}
-		s.log.Append(wal.Write{Group: otherLog, Entries: []raftpb.Entry{{Index: i, Term: 1, Data: make([]byte, 40_000)}}, Sync: true})
+		s.log.Append(wal.Write{Group: otherLog, Entries: []*raftpb.Entry{{Index: new(i), Term: new(uint64(1)), Data: make([]byte, 40_000)}}, Sync: true})
 		s.log.Checkpoint(otherLog, wal.Checkpoint{Index: i, Term: 1}, nil)
 		s.work()
 	}

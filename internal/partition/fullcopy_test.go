@@ -178,7 +178,7 @@ func TestFollowerWhoseLogDiffersIsFetchedWhole(t *testing.T) {
 	if err := f.install(snap); err != nil {
 		t.Fatal(err)
 	}
-	if f.p.current().Number != snap.Metadata.Index {
+	if f.p.current().Number != snap.GetMetadata().GetIndex() {
 		t.Fatalf("generation %d", f.p.current().Number)
 	}
 	c.agree()
@@ -251,10 +251,10 @@ func TestPowerCutDuringCatchUpGivesOldStateOrNew(t *testing.T) {
 			check(oldCP, 12) // staged, raft has not taken it
 			f.mark(snap)
 			check(f.cp, 192) // marked, not installed
-			if err := f.p.Install(*snap); err != nil {
+			if err := f.p.Install(snap); err != nil {
 				t.Fatal(err)
 			}
-			f.applied = snap.Metadata.Index
+			f.applied = snap.GetMetadata().GetIndex()
 			for range 10 {
 				check(f.cp, 192)
 				f.m.Step()
@@ -533,7 +533,7 @@ func TestALostFirstFileOfAFullCopyOutlivesAFlush(t *testing.T) {
 	snap, r := c.stage(1, 0)
 	c.fetched(r)
 	f.mark(snap)
-	name := path.Join(f.p.store.Path(snap.Metadata.Index), "00000000000000000001.log")
+	name := path.Join(f.p.store.Path(snap.GetMetadata().GetIndex()), "00000000000000000001.log")
 	f.down(1, true)
 	if err := f.fs.Remove(name); err != nil {
 		t.Fatal(err)

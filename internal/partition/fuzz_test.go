@@ -165,7 +165,7 @@ func FuzzApply(f *testing.F) {
 			p := nd.p
 			index, end, logEnd, start := p.applied.index, p.applied.end, p.current().State().End, p.applied.start
 			state, bytesBefore := nd.encoded(), nd.contents()
-			err := p.Apply([]raftEntry{{Index: index + 1, Term: 2, Data: data}})
+			err := p.Apply([]raftEntry{{Index: new(index + 1), Term: new(uint64(2)), Data: data}})
 			switch {
 			case err != nil:
 				if !bytes.Equal(nd.encoded(), state) || p.current().State().End != logEnd || p.HighWatermark() != end || !bytes.Equal(nd.contents(), bytesBefore) {

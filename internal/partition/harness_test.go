@@ -38,7 +38,7 @@ type cluster struct {
 	limits       Limits
 	join         func(JoinRequest, func(int64, error)) // ManagerConfig.Join
 	nodes        []*node
-	log          []raftpb.Entry // committed, log[0] has index 2
+	log          []*raftpb.Entry // committed, log[0] has index 2
 	term         uint64
 	leader       *node
 	pending      []proposedEntry // proposed by the leader, not committed
@@ -54,7 +54,7 @@ type cluster struct {
 }
 
 type proposedEntry struct {
-	entry raftpb.Entry
+	entry *raftpb.Entry
 	bound []multiraft.Proposal
 	by    *node
 }
@@ -257,7 +257,12 @@ func (nd *node) Checkpoint(group uint64) (wal.Checkpoint, bool, error) {
 	return nd.cp, nd.known, nil
 }
 
-type raftEntry = raftpb.Entry
+type raftEntry = *raftpb.Entry
+
+// withData returns an entry that differs from e only in its data.
+func withData(e raftEntry, data []byte) raftEntry {
+	return &raftpb.Entry{Type: e.Type, Term: e.Term, Index: e.Index, Data: data}
+}
 
 type replicaOf struct{ nd *node }
 
@@ -360,7 +365,7 @@ func (c *cluster) elect(i int, keep bool) {
 	c.term++
 	nd := c.nodes[i]
 	c.leader = nd
-	c.log = append(c.log, raftpb.Entry{Index: c.lastIndex() + 1, Term: c.term})
+	c.log = append(c.log, &raftpb.Entry{Index: new(c.lastIndex() + 1), Term: new(c.term)})
 	nd.apply()
 	nd.p.LeaderReady(c.term)
 	nd.ready = true
@@ -409,7 +414,7 @@ func (c *cluster) propose(abort bool) {
 		}
 		nd.queue = rest
 		if len(data) > 0 {
-			e := raftpb.Entry{Index: c.lastIndex() + uint64(len(c.pending)) + 1, Term: c.term, Data: data}
+			e := &raftpb.Entry{Index: new(c.lastIndex() + uint64(len(c.pending)) + 1), Term: new(c.term), Data: data}
 			c.pending = append(c.pending, proposedEntry{entry: e, bound: bound, by: nd})
 		}
 	}
@@ -421,7 +426,7 @@ func (c *cluster) commit() { c.commitN(len(c.pending)) }
 func (c *cluster) commitN(n int) {
 	for _, f := range c.pending[:n] {
 		// Followers get copies: nobody shares a buffer across nodes.
-		f.entry.Data = append([]byte(nil), f.entry.Data...)
+		f.entry = withData(f.entry, append([]byte(nil), f.entry.Data...))
 		c.log = append(c.log, f.entry)
 		f.by.waiting = append(f.by.waiting, f)
 	}
@@ -437,7 +442,7 @@ func (nd *node) tryApply(upTo uint64) error {
 		return err
 	}
 	nd.applied = upTo
-	for len(nd.waiting) > 0 && nd.waiting[0].entry.Index <= upTo {
+	for len(nd.waiting) > 0 && nd.waiting[0].entry.GetIndex() <= upTo {
 		f := nd.waiting[0]
 		nd.waiting = nd.waiting[1:]
 		for _, p := range f.bound {

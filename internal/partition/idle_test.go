@@ -60,7 +60,7 @@ func idleManager(t testing.TB, n int) (*Manager, *clock.Sim, *vfs.Mem) {
 		q, _ := m.Lookup("t", int32(i))
 		q.LeaderReady(2)
 		b := makeBatch(t, batchSpec{records: 2, producer: 5, value: fmt.Sprint(i)})
-		if err := q.Apply([]raftEntry{{Index: 2, Term: 2, Data: b}}); err != nil {
+		if err := q.Apply([]raftEntry{{Index: new(uint64(2)), Term: new(uint64(2)), Data: b}}); err != nil {
 			t.Fatal(err)
 		}
 	}

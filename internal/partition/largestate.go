@@ -102,9 +102,7 @@ func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done fun
 	var listed int64
 	if large {
 		target.TakeState = func(b []byte) error {
-			whole := *snap
-			whole.Data = b
-			st, err := decodeSnapshot(whole)
+			st, err := decodeSnapshot(&raftpb.Snapshot{Metadata: snap.Metadata, Data: b})
 			if err != nil {
 				return err
 			}
@@ -112,7 +110,7 @@ func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done fun
 			return nil
 		}
 	} else {
-		st, err := decodeSnapshot(*snap)
+		st, err := decodeSnapshot(snap)
 		if err != nil {
 			done(err)
 			return
@@ -129,10 +127,10 @@ func (p *Partition) Stage(snap *raftpb.Snapshot, source multiraft.Peer, done fun
 	p.stager.Begin(target, source, done)
 }
 
-func decodeSnapshot(snap raftpb.Snapshot) (state, error) {
+func decodeSnapshot(snap *raftpb.Snapshot) (state, error) {
 	st, err := decodeState(snap.Data)
-	if err == nil && st.index != snap.Metadata.Index {
-		err = fmt.Errorf("%w: it is for index %d, the snapshot for %d", errState, st.index, snap.Metadata.Index)
+	if err == nil && st.index != snap.GetMetadata().GetIndex() {
+		err = fmt.Errorf("%w: it is for index %d, the snapshot for %d", errState, st.index, snap.GetMetadata().GetIndex())
 	}
 	return st, err
 }

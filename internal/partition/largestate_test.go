@@ -78,7 +78,7 @@ func TestAFollowerGetsAStateThatIsLargerThanAMessage(t *testing.T) {
 	c.nodes[1].crash(1, true) // the mark in the log has all of the state
 	c.knowsAll(c.nodes[1])
 	c.advance(2 * time.Minute)
-	if c.nodes[0].p.server.Offered(snap.Metadata.Index) != nil {
+	if c.nodes[0].p.server.Offered(snap.GetMetadata().GetIndex()) != nil {
 		t.Error("the leader still keeps the state")
 	}
 }
@@ -182,7 +182,7 @@ func TestTwoSlowFollowersGetTheirLargeStates(t *testing.T) {
 		return 1
 	}
 	for i, snap := range snaps {
-		ask := catchup.Request{Chunks: 1, Session: 1, State: snap.Metadata.Index, To: 1}
+		ask := catchup.Request{Chunks: 1, Session: 1, State: snap.GetMetadata().GetIndex(), To: 1}
 		c.peer(i, 0).Send(transport.KindDeltaRequest, ask.Encode())
 	}
 	c.advance(10 * time.Second)

@@ -12,6 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/base/throttle"
@@ -281,7 +283,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 			cp.Term = max(part.Recovery.Term, firstTerm-1) + metadata.RecoveryGap
 			cp.State = p.tier.emptyState(cp)
 		}
-		cp.ConfState.Voters = founders
+		cp.ConfState = &raftpb.ConfState{Voters: founders}
 	}
 	// A replica whose log is corrupt is fenced from the start, and needs no files. Opening them
 	// would cut off records that the log can't apply again. They may be the last copy, which an

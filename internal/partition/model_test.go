@@ -280,8 +280,8 @@ func (r *modelRun) rare() {
 		f := c.nodes[to]
 		snap, st := c.stage(to, l.id)
 		c.fetched(st)
-		if r.rng.IntN(3) > 0 && snap.Metadata.Index > f.applied {
-			for len(f.waiting) > 0 && f.waiting[0].entry.Index <= snap.Metadata.Index {
+		if r.rng.IntN(3) > 0 && snap.GetMetadata().GetIndex() > f.applied {
+			for len(f.waiting) > 0 && f.waiting[0].entry.GetIndex() <= snap.GetMetadata().GetIndex() {
 				for _, p := range f.waiting[0].bound {
 					p.Done(multiraft.ErrUnknownOutcome) // covered by a snapshot: rule 3 of docs/internals/raft.md
 				}

@@ -152,7 +152,7 @@ func (p *Partition) LocalFor(index uint64) []byte { return p.store.ManifestFor(i
 
 // Install implements multiraft.StateMachine. An error fences the replica, because the snapshot mark
 // is durable already.
-func (p *Partition) Install(snap raftpb.Snapshot) error {
+func (p *Partition) Install(snap *raftpb.Snapshot) error {
 	st, err := decodeSnapshot(snap)
 	if err != nil {
 		return err

@@ -147,7 +147,7 @@ func (p *Partition) prepared(e *raftpb.Entry) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	if p.overlay.term != e.Term || len(p.overlay.inFlight) == 0 {
+	if p.overlay.term != e.GetTerm() || len(p.overlay.inFlight) == 0 {
 		return false
 	}
 	oldest := &p.overlay.inFlight[0]

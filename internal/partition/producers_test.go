@@ -85,7 +85,7 @@ func TestProducersComeWithASnapshot(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		snap := &raftpb.Snapshot{Data: data, Metadata: raftpb.SnapshotMetadata{Index: index, Term: term}}
+		snap := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term)}}
 		r := &stageResult{}
 		f := c.nodes[1]
 		f.p.Stage(snap, c.peer(1, 0), func(err error) { r.n, r.err = r.n+1, err })

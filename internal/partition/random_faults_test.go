@@ -111,7 +111,7 @@ func (h *compactedRun) changeSource() {
 // applyWhileCopying has a replica apply entries that lie below the snapshot that it fetches.
 func (h *compactedRun) applyWhileCopying() {
 	nd := h.c.nodes[h.rng.IntN(3)]
-	if x := h.copies[nd.id]; x != nil && nd.applied+5 < x.snap.Metadata.Index {
+	if x := h.copies[nd.id]; x != nil && nd.applied+5 < x.snap.GetMetadata().GetIndex() {
 		if err := nd.tryApply(nd.applied + 1 + h.rng.Uint64N(4)); err != nil {
 			h.fail("node %d applies: %v", nd.id, err)
 		}

@@ -13,6 +13,7 @@ import (
 	"uuid"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -359,13 +360,13 @@ func (w realWire) Send(to int32, env transport.Envelope) {
 		return
 	}
 	if env.Kind == transport.KindRaft {
-		b, err := env.Raft.Marshal()
+		b, err := proto.Marshal(env.Raft)
 		if err != nil {
 			w.c.t.Error(err)
 			return
 		}
-		env.Raft = raftpb.Message{}
-		if err := env.Raft.Unmarshal(b); err != nil {
+		env.Raft = &raftpb.Message{}
+		if err := proto.Unmarshal(b, env.Raft); err != nil {
 			w.c.t.Error(err)
 			return
 		}

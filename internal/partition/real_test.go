@@ -387,7 +387,7 @@ func count(chunks, snaps *atomic.Int64) func(from, to int, env *transport.Envelo
 		switch {
 		case to == 2 && env.Kind == transport.KindDeltaChunk:
 			chunks.Add(1)
-		case to == 2 && env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap:
+		case to == 2 && env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap:
 			snaps.Add(1)
 		}
 	}

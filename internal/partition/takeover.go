@@ -54,7 +54,7 @@ func (r Reach) Compare(o Reach) int {
 
 // ReachOf returns the Reach of a replica whose log is at a position.
 func (p *Partition) ReachOf(s multiraft.Survivor, at multiraft.Position) (Reach, error) {
-	last, err := s.LastUnapplied(func(e raftpb.Entry) bool { return len(Batches(e)) > 0 })
+	last, err := s.LastUnapplied(func(e *raftpb.Entry) bool { return len(Batches(e)) > 0 })
 	if err != nil {
 		return Reach{}, err
 	}
@@ -84,7 +84,7 @@ type Tail struct {
 // TailOf returns the Tail of a replica.
 func (p *Partition) TailOf(s multiraft.Survivor) (Tail, error) {
 	var tail Tail
-	_, err := s.LastUnapplied(func(e raftpb.Entry) bool {
+	_, err := s.LastUnapplied(func(e *raftpb.Entry) bool {
 		if h, err := record.ParseHeader(Batches(e)); err == nil { // The batches of an entry have one epoch.
 			tail.Epochs = tail.Epochs.With(manifest.Epochs{{Epoch: h.LeaderEpoch, Start: h.BaseOffset}})
 		}
@@ -125,7 +125,7 @@ func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 			p.upkeep.saveDurably() // a restart must find the records to which the command refers
 			return nil
 		}
-		if below, err = s.FirstUncommitted(func(e raftpb.Entry) bool { return contradicts(g, e, end) }); err != nil {
+		if below, err = s.FirstUncommitted(func(e *raftpb.Entry) bool { return contradicts(g, e, end) }); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (p *Partition) TakeOver(s multiraft.Survivor, term uint64) error {
 
 // contradicts reports whether a batch of the entry e differs from the batch that the segments hold at the same offset.
 // The segments end at the offset end.
-func contradicts(g *store.Generation, e raftpb.Entry, end int64) bool {
+func contradicts(g *store.Generation, e *raftpb.Entry, end int64) bool {
 	return nil != record.Each(Batches(e), func(h record.Header, _ []byte) error {
 		if h.BaseOffset >= end {
 			return nil
@@ -172,17 +172,17 @@ func (p *Partition) adoptFetched(e *raftpb.Entry, end int64) error {
 	return err
 }
 
-// Batches returns the record batches of an entry, nil if it is of another kind.
-func Batches(e raftpb.Entry) []byte {
-	if e.Type != raftpb.EntryNormal || isCommand(e.Data) {
+// Batches returns the record batches of an entry, nil if it is nil or of another kind.
+func Batches(e *raftpb.Entry) []byte {
+	if e.GetType() != raftpb.EntryNormal || isCommand(e.GetData()) {
 		return nil
 	}
-	return e.Data
+	return e.GetData()
 }
 
 // Bounds returns the first offset of a replica that is not open, and the offset after its last record. It treats all
 // entries after the checkpoint as committed.
-func Bounds(cp wal.Checkpoint, entries []raftpb.Entry) (start, end int64, err error) {
+func Bounds(cp wal.Checkpoint, entries []*raftpb.Entry) (start, end int64, err error) {
 	s, err := decodeState(cp.State)
 	if err != nil {
 		return 0, 0, err

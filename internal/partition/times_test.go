@@ -20,7 +20,7 @@ import (
 func (c *cluster) accepted(b []byte) {
 	c.t.Helper()
 	record.SetOffset(b, c.leader.p.EndOffset(), int32(c.term))
-	c.log = append(c.log, raftpb.Entry{Index: c.lastIndex() + 1, Term: c.term, Data: b})
+	c.log = append(c.log, &raftpb.Entry{Index: new(c.lastIndex() + 1), Term: new(c.term), Data: b})
 	for _, nd := range c.nodes {
 		nd.apply()
 	}
@@ -236,7 +236,7 @@ func TestEntriesOfAnOlderLeaderMayComeAfterItsUpgrade(t *testing.T) {
 	accept := func(i int64) {
 		b := claiming(makeBatch(t, batchSpec{records: 100, ts: now + 1000*i}), now+1000*i)
 		record.SetOffset(b, 100*i, int32(c.term))
-		c.log = append(c.log, raftpb.Entry{Index: c.lastIndex() + 1, Term: c.term, Data: b})
+		c.log = append(c.log, &raftpb.Entry{Index: new(c.lastIndex() + 1), Term: new(c.term), Data: b})
 	}
 	accept(0)
 	behind.apply()

@@ -48,7 +48,7 @@ type savedFile struct {
 
 type savedState struct {
 	Term, Vote uint64
-	Entries    []raftpb.Entry
+	Entries    []*raftpb.Entry
 }
 
 // load returns the disk, with everything on it synced, and its history.

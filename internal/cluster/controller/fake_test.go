@@ -35,7 +35,7 @@ const (
 type fakeCluster struct {
 	t     testing.TB
 	mu    sync.Mutex
-	log   []raftpb.Entry
+	log   []*raftpb.Entry
 	term  uint64
 	lead  int32
 	nodes []*fakeNode
@@ -126,13 +126,13 @@ func (fc *fakeCluster) setLeader(node int32) {
 func (fc *fakeCluster) appendLocked(data []byte) {
 	index := uint64(2)
 	if n := len(fc.log); n > 0 {
-		index = fc.log[n-1].Index + 1
+		index = fc.log[n-1].GetIndex() + 1
 	}
-	e := raftpb.Entry{Index: index, Term: fc.term, Data: data}
+	e := &raftpb.Entry{Index: new(index), Term: new(fc.term), Data: data}
 	fc.log = append(fc.log, e)
 	fc.size = max(fc.size, len(data))
 	for _, n := range fc.nodes {
-		if err := n.machine.Apply([]raftpb.Entry{e}); err != nil {
+		if err := n.machine.Apply([]*raftpb.Entry{e}); err != nil {
 			fc.t.Errorf("node %d: %v", n.id, err)
 		}
 	}

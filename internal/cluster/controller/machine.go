@@ -220,7 +220,7 @@ func (s *StateMachine) LeaderReady(uint64) { s.watches.leadershipChanged() }
 func (s *StateMachine) LeaderLost(uint64) { s.watches.leadershipChanged() }
 
 // Apply implements multiraft.StateMachine. It publishes one image for all of entries.
-func (s *StateMachine) Apply(entries []raftpb.Entry) error {
+func (s *StateMachine) Apply(entries []*raftpb.Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -229,19 +229,19 @@ func (s *StateMachine) Apply(entries []raftpb.Entry) error {
 	b := metadata.NewBuilder(st.img)
 	next := &applied{index: st.index, term: st.term}
 	for i := range entries {
-		e := &entries[i]
-		if e.Index != next.index+1 {
-			return &CorruptError{What: "command", Index: e.Index, Reason: fmt.Sprintf("follows index %d", next.index)}
+		e := entries[i]
+		if e.GetIndex() != next.index+1 {
+			return &CorruptError{What: "command", Index: e.GetIndex(), Reason: fmt.Sprintf("follows index %d", next.index)}
 		}
-		if e.Type == raftpb.EntryNormal && len(e.Data) > 0 {
+		if e.GetType() == raftpb.EntryNormal && len(e.Data) > 0 {
 			if err := s.applyEntry(b, e); err != nil {
 				return err
 			}
 			s.sinceBytes.Add(int64(len(e.Data)))
 			s.size.Add(int64(len(e.Data)))
 		}
-		next.index = e.Index
-		next.term = e.Term
+		next.index = e.GetIndex()
+		next.term = e.GetTerm()
 	}
 
 	next.img = b.Build()
@@ -257,17 +257,17 @@ func (s *StateMachine) applyEntry(b *metadata.Builder, e *raftpb.Entry) error {
 	if err := decodeFrame(magicBatch, "command", e.Data, &batch); err != nil {
 		var ce *CorruptError
 		if errors.As(err, &ce) {
-			ce.Index = e.Index
+			ce.Index = e.GetIndex()
 		}
 		return err
 	}
 
-	rejection, corruption := applyBatch(b, e.Index, &batch)
+	rejection, corruption := applyBatch(b, e.GetIndex(), &batch)
 	if corruption != nil {
 		return corruption
 	}
 	if rejection != nil {
-		s.cfg.Logger.Debug("metadata command refused", "index", e.Index, "term", e.Term, "reason", rejection)
+		s.cfg.Logger.Debug("metadata command refused", "index", e.GetIndex(), "term", e.GetTerm(), "reason", rejection)
 	}
 
 	s.proposals.Lock()
@@ -332,23 +332,23 @@ func (s *StateMachine) Stage(snap *raftpb.Snapshot, _ multiraft.Peer, done func(
 }
 
 // Install implements multiraft.StateMachine.
-func (s *StateMachine) Install(snap raftpb.Snapshot) error {
+func (s *StateMachine) Install(snap *raftpb.Snapshot) error {
 	img, err := DecodeImage(snap.Data)
 	if err != nil {
 		return err
 	}
 
 	old := s.state.Load()
-	if snap.Metadata.Index < old.index || img.Index < old.img.Index {
+	if snap.GetMetadata().GetIndex() < old.index || img.Index < old.img.Index {
 		reason := fmt.Sprintf("the snapshot is older than the state, which is at %d", old.index)
-		return &CorruptError{What: "image", Index: snap.Metadata.Index, Reason: reason}
+		return &CorruptError{What: "image", Index: snap.GetMetadata().GetIndex(), Reason: reason}
 	}
 
 	img.Users = img.Users.Succeeding(old.img.Users)
-	s.checkpointed.Store(snap.Metadata.Index)
+	s.checkpointed.Store(snap.GetMetadata().GetIndex())
 	s.sinceBytes.Store(0)
 	s.size.Store(int64(len(snap.Data)))
-	s.publish(&applied{index: snap.Metadata.Index, term: snap.Metadata.Term, img: img})
+	s.publish(&applied{index: snap.GetMetadata().GetIndex(), term: snap.GetMetadata().GetTerm(), img: img})
 	return nil
 }
 

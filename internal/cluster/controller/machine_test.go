@@ -33,9 +33,9 @@ func newMachine(t testing.TB, cfg MachineConfig, img *metadata.Image) *StateMach
 	return m
 }
 
-func entry(t testing.TB, index, term uint64, batch *controllerpb.Batch) raftpb.Entry {
+func entry(t testing.TB, index, term uint64, batch *controllerpb.Batch) *raftpb.Entry {
 	t.Helper()
-	e := raftpb.Entry{Index: index, Term: term}
+	e := &raftpb.Entry{Index: new(index), Term: new(term)}
 	if batch != nil {
 		var err error
 		if e.Data, err = encodeFrame(magicBatch, batch); err != nil {
@@ -57,7 +57,7 @@ func producerBatch(base uint64, first, count int64) *controllerpb.Batch {
 
 // randomLog decides random requests, some of them from an outdated image, and returns the resulting
 // entries: accepted, refused and empty ones.
-func randomLog(t testing.TB, seed uint64, n int) []raftpb.Entry {
+func randomLog(t testing.TB, seed uint64, n int) []*raftpb.Entry {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	fc := newFakeCluster(t, testImage(4), 1)
 	c := fc.ctl(1)
@@ -117,7 +117,7 @@ func TestReplayIsDeterministic(t *testing.T) {
 				i += n
 				if replay >= 2 && rng.IntN(5) == 0 {
 					index, term, data, err := m.Snapshot()
-					if err != nil || index != log[i-1].Index || term != log[i-1].Term {
+					if err != nil || index != log[i-1].GetIndex() || term != log[i-1].GetTerm() {
 						t.Fatal(index, term, err)
 					}
 					if m, err = NewStateMachine(MachineConfig{}, index, term, data); err != nil {
@@ -141,23 +141,23 @@ func TestReplayIsDeterministic(t *testing.T) {
 
 func TestBatchFromAnotherStateIsRefused(t *testing.T) {
 	m := newMachine(t, MachineConfig{}, testImage(1))
-	outcome := func(e raftpb.Entry, batch *controllerpb.Batch) error {
+	outcome := func(e *raftpb.Entry, batch *controllerpb.Batch) error {
 		var got error
 		p, err := m.newProposal(batch, func(err error) { got = err })
 		if err != nil {
 			t.Fatal(err)
 		}
 		e.Data = p.data
-		if err := m.Apply([]raftpb.Entry{e}); err != nil {
+		if err := m.Apply([]*raftpb.Entry{e}); err != nil {
 			t.Fatal(err)
 		}
 		p.Done(nil)
 		return got
 	}
-	wantErr(t, "fresh", outcome(raftpb.Entry{Index: 2, Term: 1}, producerBatch(1, 0, 5)), nil)
-	wantErr(t, "old", outcome(raftpb.Entry{Index: 3, Term: 2}, producerBatch(1, 5, 5)), errStale)
-	wantErr(t, "wrong first id", outcome(raftpb.Entry{Index: 4, Term: 2}, producerBatch(2, 4, 5)), errStale)
-	wantErr(t, "fresh again", outcome(raftpb.Entry{Index: 5, Term: 2}, producerBatch(2, 5, 5)), nil)
+	wantErr(t, "fresh", outcome(&raftpb.Entry{Index: new(uint64(2)), Term: new(uint64(1))}, producerBatch(1, 0, 5)), nil)
+	wantErr(t, "old", outcome(&raftpb.Entry{Index: new(uint64(3)), Term: new(uint64(2))}, producerBatch(1, 5, 5)), errStale)
+	wantErr(t, "wrong first id", outcome(&raftpb.Entry{Index: new(uint64(4)), Term: new(uint64(2))}, producerBatch(2, 4, 5)), errStale)
+	wantErr(t, "fresh again", outcome(&raftpb.Entry{Index: new(uint64(5)), Term: new(uint64(2))}, producerBatch(2, 5, 5)), nil)
 	img := m.Image()
 	if img.NextProducerID != 10 || img.Index != 5 {
 		t.Errorf("next id %d at %d", img.NextProducerID, img.Index)
@@ -175,13 +175,15 @@ func TestDamagedEntryFences(t *testing.T) {
 	newer := append([]byte(nil), good.Data...)
 	newer[3] = 9
 	unknown := entry(t, 2, 1, &controllerpb.Batch{BaseIndex: 1, Commands: []*controllerpb.Command{{}}})
-	for name, e := range map[string]raftpb.Entry{
-		"flipped": {Index: 2, Term: 1, Data: flipped}, "newer": {Index: 2, Term: 1, Data: newer}, "short": {Index: 2, Term: 1, Data: []byte{1}},
-		"unknown operation": unknown, "gap": {Index: 3, Term: 1}, "again": {Index: 1, Term: 1},
+	for name, e := range map[string]*raftpb.Entry{
+		"flipped":           {Index: new(uint64(2)), Term: new(uint64(1)), Data: flipped},
+		"newer":             {Index: new(uint64(2)), Term: new(uint64(1)), Data: newer},
+		"short":             {Index: new(uint64(2)), Term: new(uint64(1)), Data: []byte{1}},
+		"unknown operation": unknown, "gap": {Index: new(uint64(3)), Term: new(uint64(1))}, "again": {Index: new(uint64(1)), Term: new(uint64(1))},
 	} {
 		m := newMachine(t, MachineConfig{}, testImage(1))
 		before := m.Image()
-		wantErr(t, name, m.Apply([]raftpb.Entry{e}), ErrCorrupt)
+		wantErr(t, name, m.Apply([]*raftpb.Entry{e}), ErrCorrupt)
 		if m.Image() != before {
 			t.Errorf("%s: published", name)
 		}
@@ -233,7 +235,7 @@ func TestWatchEndsAndStartsCurrent(t *testing.T) {
 	var a, b []uint64
 	cancelA := m.Watch(func(img *metadata.Image) { a = append(a, img.Index) })
 	apply := func(index uint64, id byte) {
-		if err := m.Apply([]raftpb.Entry{entry(t, index, 1, registerBatch(index-1, id, uint64(id)))}); err != nil {
+		if err := m.Apply([]*raftpb.Entry{entry(t, index, 1, registerBatch(index-1, id, uint64(id)))}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -261,7 +263,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	snap := raftpb.Snapshot{Data: data, Metadata: raftpb.SnapshotMetadata{Index: index, Term: term}}
+	snap := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term)}}
 	to, err := NewStateMachine(MachineConfig{}, 0, 0, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -272,7 +274,7 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	var seen *metadata.Image
 	to.Watch(func(img *metadata.Image) { seen = img })
 	staged := errors.New("not called")
-	to.Stage(&snap, multiraft.Peer{}, func(err error) { staged = err })
+	to.Stage(snap, multiraft.Peer{}, func(err error) { staged = err })
 	if staged != nil || to.Image().Index != 0 {
 		t.Fatalf("staging: %v, visible at %d", staged, to.Image().Index)
 	}
@@ -288,13 +290,13 @@ func TestSnapshotRoundTrip(t *testing.T) {
 	if i, tm := to.Applied(); i != index || tm != term {
 		t.Errorf("applied %d, %d", i, tm)
 	}
-	if err := to.Apply([]raftpb.Entry{{Index: index + 1, Term: term}}); err != nil {
+	if err := to.Apply([]*raftpb.Entry{{Index: new(index + 1), Term: new(term)}}); err != nil {
 		t.Error(err)
 	}
 	wantErr(t, "older snapshot", to.Install(snap), ErrCorrupt)
 	snap.Data = append([]byte(nil), data...)
 	snap.Data[len(data)/2] ^= 4
-	to.Stage(&snap, multiraft.Peer{}, func(err error) { staged = err })
+	to.Stage(snap, multiraft.Peer{}, func(err error) { staged = err })
 	wantErr(t, "damaged snapshot", staged, ErrCorrupt)
 	wantErr(t, "damaged snapshot", to.Install(snap), ErrCorrupt)
 }
@@ -327,7 +329,7 @@ func TestCheckpointsBoundTheLog(t *testing.T) {
 	index := uint64(1)
 	for range 25 { // by entries
 		index++
-		if err := m.Apply([]raftpb.Entry{{Index: index, Term: 1}}); err != nil {
+		if err := m.Apply([]*raftpb.Entry{{Index: new(index), Term: new(uint64(1))}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -345,7 +347,7 @@ func TestCheckpointsBoundTheLog(t *testing.T) {
 		index++
 		b := registerBatch(base, i, uint64(i))
 		b.Commands[0].GetRegisterNode().Node.RaftAddr = string(make([]byte, 300))
-		if err := m.Apply([]raftpb.Entry{entry(t, index, 1, b)}); err != nil {
+		if err := m.Apply([]*raftpb.Entry{entry(t, index, 1, b)}); err != nil {
 			t.Fatal(err)
 		}
 		base = index
@@ -481,7 +483,7 @@ func FuzzApplyCommand(f *testing.F) {
 		var errs [2]error
 		for i := range states {
 			m := newMachine(t, MachineConfig{}, img)
-			errs[i] = m.Apply([]raftpb.Entry{{Index: 2, Term: 1, Data: data}})
+			errs[i] = m.Apply([]*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(1)), Data: data}})
 			var err error
 			if _, _, states[i], err = m.Snapshot(); err != nil {
 				// Only text that is not UTF-8 can't be encoded, and a command can't contain such

@@ -78,7 +78,7 @@ func TestASnapshotKeepsTheAccountsOfUnchangedUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Install(raftpb.Snapshot{Data: data, Metadata: raftpb.SnapshotMetadata{Index: 2, Term: 1}}); err != nil {
+	if err := m.Install(&raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(2)), Term: new(uint64(1))}}); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]bool{"kept": true, "again": false} {

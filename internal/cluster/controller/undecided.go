@@ -18,7 +18,7 @@ const undecidedBytes = 8 << 20
 type EntryLog interface {
 	LastIndex() uint64
 	// Entries returns entries of [lo, hi), of about maxBytes together.
-	Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error)
+	Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error)
 }
 
 // Undecided describes the changes in this node's log that may not be committed yet, such as "remove node 3". With a
@@ -36,7 +36,7 @@ func (s *StateMachine) Undecided(log EntryLog) (changes []string) {
 	}
 
 	for _, e := range entries {
-		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+		if e.GetType() != raftpb.EntryNormal || len(e.Data) == 0 {
 			continue
 		}
 		var batch controllerpb.Batch

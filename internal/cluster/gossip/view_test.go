@@ -13,6 +13,8 @@ import (
 	"time"
 	"uuid"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -120,8 +122,7 @@ func replicas(t *testing.T, groups ...uint64) map[uint64]*multiraft.Replica {
 	})
 	out := map[uint64]*multiraft.Replica{}
 	for _, g := range groups {
-		cp := wal.Checkpoint{Index: 1, Term: 1}
-		cp.ConfState.Voters = []uint64{1, 2, 3}
+		cp := wal.Checkpoint{Index: 1, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}
 		if _, err := log.Create(g, cp, nil); err != nil {
 			t.Fatal(err)
 		}

@@ -31,8 +31,8 @@ func (c *linkCatchUp) observe(now time.Duration, unanswered []time.Duration) boo
 
 // Sending takes note of a Raft group's message to a peer.
 func (m *Monitor) Sending(to int32, env *transport.Envelope) {
-	entries := env.Raft.Entries
-	committed := len(entries) > 0 && entries[len(entries)-1].Index <= env.Raft.Commit
+	entries := env.Raft.GetEntries()
+	committed := len(entries) > 0 && entries[len(entries)-1].GetIndex() <= env.Raft.GetCommit()
 	catchUp := committed || env.Kind == transport.KindDeltaChunk
 	if !catchUp || env.PayloadBytes() < leastCatchUp {
 		return

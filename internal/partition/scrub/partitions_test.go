@@ -52,7 +52,7 @@ func newNode(t *testing.T, rate int64) *node {
 	n.log, err = wal.Open(wal.Options{FS: n.fs, Dir: "/wal", Clock: n.clk, FileBytes: 256 << 10})
 	n.must(err)
 	t.Cleanup(func() { _ = n.log.Close() })
-	_, err = n.log.Create(7, wal.Checkpoint{Index: 1, Term: 1, ConfState: raftpb.ConfState{Voters: []uint64{1}}}, nil)
+	_, err = n.log.Create(7, wal.Checkpoint{Index: 1, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil)
 	n.must(err)
 	quiet, cfg := slog.New(slog.DiscardHandler), partition.NewTopicConfig(nil, config.Layers{})
 	cfg.Segment.SegmentBytes = 256 << 10
@@ -103,7 +103,7 @@ func (l *leader) Peers() []multiraft.Peer { return l.followers }
 func (l *leader) Enqueue(p multiraft.Proposal) {
 	data, bound, _ := l.p.Prepare(2, []multiraft.Proposal{p}, 1<<20)
 	l.index++
-	err := l.p.Apply([]raftpb.Entry{{Index: l.index, Term: 2, Data: data}})
+	err := l.p.Apply([]*raftpb.Entry{{Index: new(l.index), Term: new(uint64(2)), Data: data}})
 	for _, p := range bound {
 		p.Done(err)
 	}
@@ -131,7 +131,7 @@ func (n *node) produce(l *leader, size int) {
 // appendToLog makes an entry of size bytes durable in the write-ahead log.
 func (n *node) appendToLog(size int) {
 	n.logIndex++
-	n.log.Append(wal.Write{Group: 7, Entries: []raftpb.Entry{{Index: n.logIndex, Term: 1, Data: make([]byte, size)}}, Sync: true})
+	n.log.Append(wal.Write{Group: 7, Entries: []*raftpb.Entry{{Index: new(n.logIndex), Term: new(uint64(1)), Data: make([]byte, size)}}, Sync: true})
 	for n.log.Step() {
 	}
 }

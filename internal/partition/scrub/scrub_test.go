@@ -26,11 +26,11 @@ func TestScrubberKeepsToItsRateAndInterval(t *testing.T) {
 		for log.Step() {
 		}
 	}
-	if _, err := log.Create(7, wal.Checkpoint{Index: 1, Term: 1, ConfState: raftpb.ConfState{Voters: []uint64{1}}}, nil); err != nil {
+	if _, err := log.Create(7, wal.Checkpoint{Index: 1, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil); err != nil {
 		t.Fatal(err)
 	}
 	for i := uint64(2); i < 14; i++ {
-		log.Append(wal.Write{Group: 7, Entries: []raftpb.Entry{{Index: i, Term: 1, Data: make([]byte, 256<<10)}}, Sync: true})
+		log.Append(wal.Write{Group: 7, Entries: []*raftpb.Entry{{Index: new(i), Term: new(uint64(1)), Data: make([]byte, 256<<10)}}, Sync: true})
 		step()
 	}
 	rate := int64(0)

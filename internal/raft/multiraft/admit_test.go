@@ -103,21 +103,21 @@ func TestPulsesMeasureTheRoundTrip(t *testing.T) {
 }
 
 func TestWhichAppendsTellAnUnreadFollowerTheCommitIndex(t *testing.T) {
-	small := raftpb.Entry{Data: []byte("x")}
+	small := &raftpb.Entry{Data: []byte("x")}
 	for name, c := range map[string]struct {
-		entries []raftpb.Entry
+		entries []*raftpb.Entry
 		tells   bool
 	}{
-		"small entries":       {[]raftpb.Entry{small, small}, false},
-		"a large entry":       {[]raftpb.Entry{{Data: make([]byte, bulkApplyBytes)}}, true},
+		"small entries":       {[]*raftpb.Entry{small, small}, false},
+		"a large entry":       {[]*raftpb.Entry{{Data: make([]byte, bulkApplyBytes)}}, true},
 		"a notice":            {nil, true},
-		"a confirmation":      {[]raftpb.Entry{small, {}}, true},
-		"a membership change": {[]raftpb.Entry{small, {Type: raftpb.EntryConfChangeV2, Data: []byte("x")}}, true},
+		"a confirmation":      {[]*raftpb.Entry{small, {}}, true},
+		"a membership change": {[]*raftpb.Entry{small, {Type: raftpb.EntryConfChangeV2.Enum(), Data: []byte("x")}}, true},
 	} {
 		n := notices{unread: []unreadFollower{{id: 2}}}
-		m := raftpb.Message{Type: raftpb.MsgApp, To: 2, Commit: 5, Entries: c.entries}
-		if n.withholdCommit(&m); (m.Commit == 5) != c.tells {
-			t.Errorf("%s: the commit index is %d", name, m.Commit)
+		m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), To: new(uint64(2)), Commit: new(uint64(5)), Entries: c.entries}
+		if n.withholdCommit(m); (m.GetCommit() == 5) != c.tells {
+			t.Errorf("%s: the commit index is %d", name, m.GetCommit())
 		}
 	}
 }
@@ -131,7 +131,7 @@ func TestAnUnreadFollowerNeedsNoNotices(t *testing.T) {
 	c.mustPropose(leader, "a")
 	c.tick(2)
 	c.seen = func(_, _ int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp && len(env.Raft.Entries) == 0 {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp && len(env.Raft.GetEntries()) == 0 {
 			t.Error("a notice was sent")
 		}
 	}

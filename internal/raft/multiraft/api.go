@@ -41,7 +41,7 @@ type StateMachine interface {
 	// data (the no-op of a term, membership changes), so that the applied index and term are known.
 	// Apply must not read a clock or configs, so that all replicas come to the same state. An error
 	// fences the replica. So it is for corruption, never for a command that is refused.
-	Apply(entries []raftpb.Entry) error
+	Apply(entries []*raftpb.Entry) error
 	// LeaderReady says that this replica leads term and has applied the term's no-op: it may serve
 	// and prepare.
 	LeaderReady(term uint64)
@@ -59,7 +59,7 @@ type StateMachine interface {
 	Stage(snap *raftpb.Snapshot, source Peer, done func(error))
 	// Install makes a staged snapshot the state. By then the log has a durable checkpoint for the
 	// snapshot, so after a crash the replica starts with this state.
-	Install(snap raftpb.Snapshot) error
+	Install(snap *raftpb.Snapshot) error
 	// Receive takes a message of a kind that only the state machine knows, from another replica. A
 	// partition, for example, asks its leader for segment bytes (transport.KindDeltaRequest).
 	Receive(env transport.Envelope, from Peer)

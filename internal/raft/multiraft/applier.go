@@ -18,8 +18,8 @@ type applier struct {
 // the state machine, or to answer a probe.
 type applyTask struct {
 	replica   *Replica
-	entries   []raftpb.Entry
-	responses []raftpb.Message // for the shard, once entries are applied or the snapshot is installed
+	entries   []*raftpb.Entry
+	responses []*raftpb.Message // for the shard, once entries are applied or the snapshot is installed
 	install   *raftpb.Snapshot
 	close     func() // called once the state machine is closed
 	probe     func() // if it is set, the task is only to call it, and replica is nil
@@ -76,19 +76,19 @@ func (a *applier) apply(t *applyTask) {
 	// ask for a checkpoint or a snapshot at their index.
 	noopTerm := noTerm
 	for i := range t.entries {
-		e := &t.entries[i]
-		if e.Type != raftpb.EntryNormal {
-			r.confPosted.Store(e.Index)
-			r.shard.post(event{replica: r, kind: evConf, entry: *e})
+		e := t.entries[i]
+		if e.GetType() != raftpb.EntryNormal {
+			r.confPosted.Store(e.GetIndex())
+			r.shard.post(event{replica: r, kind: evConf, entry: e})
 		} else if len(e.Data) == 0 {
-			noopTerm = e.Term
+			noopTerm = e.GetTerm()
 		}
 	}
 
 	err := safely(func() error { return r.sm.Apply(t.entries) })
-	last := t.entries[len(t.entries)-1].Index
+	last := t.entries[len(t.entries)-1].GetIndex()
 	if err != nil {
-		r.fence(fmt.Errorf("applying entries %d to %d: %w", t.entries[0].Index, last, err))
+		r.fence(fmt.Errorf("applying entries %d to %d: %w", t.entries[0].GetIndex(), last, err))
 		return
 	}
 
@@ -100,15 +100,15 @@ func (a *applier) apply(t *applyTask) {
 // install gives the state machine a task's snapshot, answers the waiters that it overtakes, and tells the shard.
 func (a *applier) install(t *applyTask) {
 	r := t.replica
-	metadata := &t.install.Metadata
+	metadata := t.install.GetMetadata()
 
-	err := safely(func() error { return r.sm.Install(*t.install) })
+	err := safely(func() error { return r.sm.Install(t.install) })
 	if err != nil {
-		r.fence(fmt.Errorf("installing the snapshot at index %d: %w", metadata.Index, err))
+		r.fence(fmt.Errorf("installing the snapshot at index %d: %w", metadata.GetIndex(), err))
 		return
 	}
 
-	r.applied.Store(metadata.Index)
-	r.waiters.covered(metadata.Index, metadata.Term)
-	r.shard.post(event{replica: r, kind: evInstalled, local: t.responses, index: metadata.Index})
+	r.applied.Store(metadata.GetIndex())
+	r.waiters.covered(metadata.GetIndex(), metadata.GetTerm())
+	r.shard.post(event{replica: r, kind: evInstalled, local: t.responses, index: metadata.GetIndex()})
 }

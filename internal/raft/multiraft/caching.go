@@ -53,18 +53,18 @@ type caching struct {
 type ballots struct {
 	term     uint64
 	granted  []uint64
-	doubtful []raftpb.Message
+	doubtful []*raftpb.Message
 	counted  bool // the doubtful votes were passed to raft
 }
 
 // within returns wal.Write.SyncWithin for entries, 0 if they must be synced.
-func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
+func (c *caching) within(r *Replica, entries []*raftpb.Entry) (d time.Duration) {
 	if c.sm == nil {
 		return 0
 	}
 	for i := range entries {
-		e := &entries[i]
-		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+		e := entries[i]
+		if e.GetType() != raftpb.EntryNormal || len(e.Data) == 0 {
 			return 0
 		}
 		// The entries belong to one topic, so SyncWithin returns either the same duration or 0 for each.
@@ -84,7 +84,7 @@ func (c *caching) within(r *Replica, entries []raftpb.Entry) (d time.Duration) {
 // while a corrupt or lost replica is replaced, and that replica never votes again. During a
 // membership change, the voter with the longest log may not know yet that it can campaign.
 func (r *Replica) allCanVote() bool {
-	if cs := r.confs.last(); len(cs.Learners) > 0 || len(cs.VotersOutgoing) > 0 {
+	if cs := r.confs.last(); len(cs.GetLearners()) > 0 || len(cs.GetVotersOutgoing()) > 0 {
 		return false
 	}
 	members := r.Members()
@@ -100,10 +100,10 @@ func (r *Replica) allCanVote() bool {
 // holdsSnapshot returns true if m offers a snapshot that may cover cached entries. It sends m once
 // they are durable.
 func (c *caching) holdsSnapshot(r *Replica, m *raftpb.Message) bool {
-	if m.Type != raftpb.MsgSnap || !c.used {
+	if m.GetType() != raftpb.MsgSnap || !c.used {
 		return false
 	}
-	offer := []raftpb.Message{*m}
+	offer := []*raftpb.Message{m}
 	r.svc.cfg.Log.Append(wal.Write{Group: r.logID, Sync: true, Done: func(err error) {
 		if err != nil {
 			r.logRefused(err)
@@ -122,49 +122,48 @@ func (sh *shard) mayCacheWith(node int32) bool {
 
 // tell sets the RejectHint of this replica's responses to the term of which it may have lost cached entries. If there
 // is such a term, a granted vote is sent as a rejection, so that a node of an earlier release does not count it.
-func (c *caching) tell(r *Replica, responses []raftpb.Message) {
+func (c *caching) tell(r *Replica, responses []*raftpb.Message) {
 	for i := range responses {
-		switch m := &responses[i]; {
-		case m.Reject:
+		switch m := responses[i]; {
+		case m.GetReject():
 		case isVote(m):
-			m.RejectHint = r.log.Forgot()
-			m.Reject = m.RejectHint != 0
-		case m.Type == raftpb.MsgAppResp && m.Index == 0 && r.view.Load().leader == 0:
-			m.RejectHint = r.log.Forgot() // raft's answer to the leader of an earlier term
+			m.RejectHint = new(r.log.Forgot())
+			m.Reject = new(m.GetRejectHint() != 0)
+		case m.GetType() == raftpb.MsgAppResp && m.GetIndex() == 0 && r.view.Load().leader == 0:
+			m.RejectHint = new(r.log.Forgot()) // raft's answer to the leader of an earlier term
 		}
 	}
 }
 
 func isVote(m *raftpb.Message) bool {
-	return m.Type == raftpb.MsgVoteResp || m.Type == raftpb.MsgPreVoteResp
+	return m.GetType() == raftpb.MsgVoteResp || m.GetType() == raftpb.MsgPreVoteResp
 }
 
 // vote gives raft a vote or pre-vote, unless it is doubtful and does not count yet.
-func (c *caching) vote(r *Replica, m raftpb.Message) {
-	forgot := m.RejectHint
-	if m.Reject && forgot == 0 {
+func (c *caching) vote(r *Replica, m *raftpb.Message) {
+	forgot := m.GetRejectHint()
+	if m.GetReject() && forgot == 0 {
 		r.step(m)
 		return
 	}
 
-	m.Reject = false
-	m.RejectHint = 0
+	m = &raftpb.Message{Type: m.Type, From: m.From, To: m.To, Term: m.Term} // the vote as granted
 	t := &c.votes
-	if m.Type == raftpb.MsgPreVoteResp {
+	if m.GetType() == raftpb.MsgPreVoteResp {
 		t = &c.preVotes
 	}
 	// A vote for a term beyond the next one responds to a request from before a power failure, in which this replica
 	// lost its latest term. That vote must not displace the ballots of the present election.
-	if m.Term < t.term || m.Term > r.rn.BasicStatus().Term+1 {
+	if m.GetTerm() < t.term || m.GetTerm() > r.rn.BasicStatus().GetTerm()+1 {
 		return
 	}
-	if m.Term > t.term {
-		*t = ballots{term: m.Term}
+	if m.GetTerm() > t.term {
+		*t = ballots{term: m.GetTerm()}
 	}
-	if !slices.Contains(t.granted, m.From) {
-		t.granted = append(t.granted, m.From)
+	if !slices.Contains(t.granted, m.GetFrom()) {
+		t.granted = append(t.granted, m.GetFrom())
 	}
-	t.doubtful = slices.DeleteFunc(t.doubtful, func(d raftpb.Message) bool { return d.From == m.From })
+	t.doubtful = slices.DeleteFunc(t.doubtful, func(d *raftpb.Message) bool { return d.GetFrom() == m.GetFrom() })
 	leaderless := func() bool { return r.rn.BasicStatus().Lead == 0 }
 	open := leaderless()
 	if last, _ := r.log.Term(r.log.LastIndex()); forgot != 0 && last <= forgot {
@@ -179,7 +178,7 @@ func (c *caching) vote(r *Replica, m raftpb.Message) {
 		}
 	}
 	if open && t.counted && !leaderless() {
-		if n := len(r.confs.last().Voters); len(t.granted) < n || len(t.doubtful) > n/2 {
+		if n := len(r.confs.last().GetVoters()); len(t.granted) < n || len(t.doubtful) > n/2 {
 			c.lossyTerm = t.term
 		}
 	}
@@ -189,7 +188,7 @@ func (c *caching) vote(r *Replica, m raftpb.Message) {
 func (c *caching) doubtfulCount(r *Replica, t *ballots) bool {
 	cs := r.confs.last()
 	var absent []int32
-	for _, id := range slices.Concat(cs.Voters, cs.VotersOutgoing) {
+	for _, id := range slices.Concat(cs.GetVoters(), cs.GetVotersOutgoing()) {
 		if node, _ := r.nodeOf(id); !slices.Contains(t.granted, id) && !slices.Contains(absent, node) {
 			absent = append(absent, node)
 		}
@@ -232,15 +231,15 @@ func (c *caching) leaderKnown() {
 func (r *Replica) NeedsAllVotes() bool { return r.caching.waiting.Load() }
 
 // answered gives raft a follower's answer to an append or a heartbeat.
-func (c *caching) answered(r *Replica, m raftpb.Message) {
-	if r.history.followerIsAhead(r, &m) {
+func (c *caching) answered(r *Replica, m *raftpb.Message) {
+	if r.history.followerIsAhead(r, m) {
 		return
 	}
 	st := r.view.Load()
 	r.step(m)
-	if st.isLeader && m.Term > st.term && !m.Reject && m.RejectHint != 0 {
+	if st.isLeader && m.GetTerm() > st.term && !m.GetReject() && m.GetRejectHint() != 0 {
 		// The follower may have lost cached entries, and its higher term has deposed this leader, which campaigns again
 		// at once. As in a leadership transfer, the others vote although they have just heard from a leader.
-		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: m.From, To: r.id, Term: m.Term})
+		r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(m.GetFrom()), To: new(r.id), Term: new(m.GetTerm())})
 	}
 }

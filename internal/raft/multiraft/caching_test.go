@@ -56,7 +56,9 @@ func newCachedCluster(t *testing.T, opts ...func(*cluster)) *cachedCluster {
 	c.with, c.without = c.others(c.lead)[0], c.others(c.lead)[1]
 	c.mustPropose(c.lead, "synced")
 	c.expect("synced")
-	c.cut = func(_, to int32, env *transport.Envelope) bool { return to == c.without && len(env.Raft.Entries) > 0 }
+	c.cut = func(_, to int32, env *transport.Envelope) bool {
+		return to == c.without && len(env.Raft.GetEntries()) > 0
+	}
 	c.mustPropose(c.lead, cached)
 	return c
 }
@@ -184,8 +186,8 @@ func TestADoubtfulVoteTravelsAsARefusal(t *testing.T) {
 	c.forget(c.with)
 	votes := 0
 	c.seen = func(from, _ int32, env *transport.Envelope) {
-		if m := env.Raft; from == c.with && m.Type == raftpb.MsgPreVoteResp {
-			if votes++; !m.Reject {
+		if m := env.Raft; from == c.with && m.GetType() == raftpb.MsgPreVoteResp {
+			if votes++; !m.GetReject() {
 				t.Errorf("sent %+v", m)
 			}
 		}
@@ -215,8 +217,8 @@ func TestEntriesAreSyncedBesideAnEarlierRelease(t *testing.T) {
 		lead := c.leader()
 		old = c.others(lead)[0]
 		c.cut = func(_, to int32, env *transport.Envelope) bool {
-			if to == old && isVote(&env.Raft) {
-				env.Raft.RejectHint = 0 // that release does not read it
+			if to == old && isVote(env.Raft) {
+				env.Raft.RejectHint = nil // that release does not read it
 			}
 			return false
 		}
@@ -249,7 +251,7 @@ func TestEntriesAreSyncedWhileAReplicaIsReplacedOrAdded(t *testing.T) {
 				c.replica(id).SetMembers(append(c.members(), Member{Replica: 99, Node: c.without}))
 			}
 		} else {
-			c.change(c.lead, raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 99}}})
+			c.change(c.lead, &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, 99)}})
 			c.tick(2)
 		}
 		c.mustPropose(c.lead, "later")
@@ -271,8 +273,8 @@ func TestASnapshotCoversNoEntryThatTheLeaderCanForget(t *testing.T) {
 	c.mustPropose(c.lead, cached)
 	var offered uint64
 	c.cut = func(_, _ int32, env *transport.Envelope) bool {
-		if s := env.Raft.Snapshot; s != nil {
-			offered = s.Metadata.Index
+		if s := env.Raft.GetSnapshot(); s != nil {
+			offered = s.GetMetadata().GetIndex()
 		}
 		return offered != 0
 	}

@@ -29,13 +29,13 @@ func (s *Service) BeginShutdown() { s.stopping.Store(true) }
 
 // explainTransfer adds the reason to a message that transfers the leadership.
 func (r *Replica) explainTransfer(m *raftpb.Message) {
-	if m.Type == raftpb.MsgTimeoutNow {
+	if m.GetType() == raftpb.MsgTimeoutNow {
 		m.Context = []byte{byte(r.succession.transfer)}
 	}
 }
 
 // transferOffered handles the message with which the leader transfers its leadership to this replica.
-func (r *Replica) transferOffered(m raftpb.Message, from Peer) {
+func (r *Replica) transferOffered(m *raftpb.Message, from Peer) {
 	why := leadership.Unspecified
 	if len(m.Context) > 0 && m.Context[0] < byte(leadership.Reasons) {
 		why = leadership.Reason(m.Context[0])
@@ -43,13 +43,13 @@ func (r *Replica) transferOffered(m raftpb.Message, from Peer) {
 	if r.svc.stopping.Load() && why != leadership.Shutdown {
 		return
 	}
-	if !r.lead.Accepts(r.observe(), m.From) {
+	if !r.lead.Accepts(r.observe(), m.GetFrom()) {
 		r.reportEligibility(from)
 		return
 	}
-	term := r.rn.BasicStatus().Term
+	term := r.rn.BasicStatus().GetTerm()
 	r.step(m)
-	if r.rn.BasicStatus().Term > term { // Raft ignores an outdated offer.
+	if r.rn.BasicStatus().GetTerm() > term { // Raft ignores an outdated offer.
 		r.succession.campaign = why
 	}
 }

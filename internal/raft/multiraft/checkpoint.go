@@ -72,24 +72,24 @@ type confHistory struct {
 // confRun says that state is the configuration from an index on, up to the next confRun.
 type confRun struct {
 	from  uint64
-	state raftpb.ConfState
+	state *raftpb.ConfState
 }
 
-func (h *confHistory) add(index uint64, cs raftpb.ConfState) {
+func (h *confHistory) add(index uint64, cs *raftpb.ConfState) {
 	h.runs = append(h.runs, confRun{from: index, state: cs})
 }
 
 // at returns the configuration at index. ok is false if it was trimmed.
-func (h *confHistory) at(index uint64) (cs raftpb.ConfState, ok bool) {
+func (h *confHistory) at(index uint64) (cs *raftpb.ConfState, ok bool) {
 	for i := len(h.runs) - 1; i >= 0; i-- {
 		if h.runs[i].from <= index {
 			return h.runs[i].state, true
 		}
 	}
-	return raftpb.ConfState{}, false
+	return nil, false
 }
 
-func (h *confHistory) last() raftpb.ConfState { return h.runs[len(h.runs)-1].state }
+func (h *confHistory) last() *raftpb.ConfState { return h.runs[len(h.runs)-1].state }
 
 // trim forgets the configurations before the one at index.
 func (h *confHistory) trim(index uint64) {
@@ -102,6 +102,6 @@ func (h *confHistory) trim(index uint64) {
 	h.runs = slices.Delete(h.runs, 0, keep)
 }
 
-func (h *confHistory) reset(index uint64, cs raftpb.ConfState) {
+func (h *confHistory) reset(index uint64, cs *raftpb.ConfState) {
 	h.runs = []confRun{{from: index, state: cs}}
 }

@@ -16,7 +16,7 @@ func TestCheckpointCarriesTheMembersOfItsIndex(t *testing.T) {
 	sm := c.sm(l)
 	before := wantState(sm)
 	done := false
-	r.ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 99}}}, func(err error) {
+	r.ProposeConfChange(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, 99)}}, func(err error) {
 		done = true
 		if err != nil {
 			t.Errorf("adding a learner: %v", err)
@@ -35,14 +35,14 @@ func TestCheckpointCarriesTheMembersOfItsIndex(t *testing.T) {
 	r.Checkpoint(before.index, before.term, before.data)
 	c.settle()
 	cp := c.nodes[l].log.Group(testGroup).Checkpoint()
-	if cp.Index != before.index || len(cp.ConfState.Voters) != 3 || len(cp.ConfState.Learners) != 0 {
+	if cp.Index != before.index || len(cp.ConfState.GetVoters()) != 3 || len(cp.ConfState.GetLearners()) != 0 {
 		t.Errorf("the checkpoint before the change: %+v", cp)
 	}
 	after := wantState(sm)
 	r.Checkpoint(after.index, after.term, after.data)
 	c.settle()
 	cp = c.nodes[l].log.Group(testGroup).Checkpoint()
-	if cp.Index != after.index || len(cp.ConfState.Voters) != 3 || len(cp.ConfState.Learners) != 1 {
+	if cp.Index != after.index || len(cp.ConfState.GetVoters()) != 3 || len(cp.ConfState.GetLearners()) != 1 {
 		t.Errorf("the checkpoint after the change: %+v", cp)
 	}
 }

@@ -42,7 +42,7 @@ func TestAConfirmedConfigurationSurvivesThePowerOfAll(t *testing.T) {
 		known := 0
 		for _, id := range c.order {
 			c.restart(id)
-			if c.nodes[id].log.Group(testGroup).HardState().Commit >= index {
+			if c.nodes[id].log.Group(testGroup).HardState().GetCommit() >= index {
 				known++
 			}
 		}

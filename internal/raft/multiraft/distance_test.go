@@ -37,14 +37,14 @@ func TestAllowedLatency(t *testing.T) {
 }
 
 func TestPartsOfAWriteCommitOnlyTheirOwnEntries(t *testing.T) {
-	w := wal.Write{HardState: raftpb.HardState{Term: 1, Commit: 4}, Done: func(error) {}}
+	w := wal.Write{HardState: &raftpb.HardState{Term: new(uint64(1)), Commit: new(uint64(4))}, Done: func(error) {}}
 	for i, size := range []int{20, 5, 5, 5, 1} {
-		w.Entries = append(w.Entries, raftpb.Entry{Index: uint64(i + 1), Data: make([]byte, size)})
+		w.Entries = append(w.Entries, &raftpb.Entry{Index: new(uint64(i + 1)), Data: make([]byte, size)})
 	}
 
 	var got string
 	splitWrite(w, 10, func(part wal.Write) {
-		got += fmt.Sprintf("[%d+%d commit %d %v]", part.Entries[0].Index, len(part.Entries), part.HardState.Commit, part.Done != nil)
+		got += fmt.Sprintf("[%d+%d commit %d %v]", part.Entries[0].GetIndex(), len(part.Entries), part.HardState.GetCommit(), part.Done != nil)
 	})
 
 	if want := "[1+1 commit 1 false][2+2 commit 3 false][4+2 commit 4 true]"; got != want {

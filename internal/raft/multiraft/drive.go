@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -74,10 +75,10 @@ func (r *Replica) receive(ev *event) {
 }
 
 // receiveRaft handles a message of the Raft protocol from a member.
-func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
-	fromLeader := m.Type == raftpb.MsgApp || m.Type == raftpb.MsgHeartbeat || m.Type == raftpb.MsgSnap
-	if fromLeader && m.Term >= r.hard.Term {
-		r.lead.HeardLeader(from.Node, m.Term)
+func (r *Replica) receiveRaft(m *raftpb.Message, from Peer) {
+	fromLeader := m.GetType() == raftpb.MsgApp || m.GetType() == raftpb.MsgHeartbeat || m.GetType() == raftpb.MsgSnap
+	if fromLeader && m.GetTerm() >= r.hard.GetTerm() {
+		r.lead.HeardLeader(from.Node, m.GetTerm())
 	}
 
 	// The first two checks fence the replica if the message shows that its log can't be trusted.
@@ -85,27 +86,27 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 	if lostEntries {
 		return
 	}
-	diverged := r.history.diverges(r, &m)
+	diverged := r.history.diverges(r, m)
 	if diverged {
 		return
 	}
-	answered := r.history.answersInPart(r, &m)
+	answered := r.history.answersInPart(r, m)
 	if answered {
 		return
 	}
 
-	switch m.Type {
+	switch m.GetType() {
 	case raftpb.MsgTimeoutNow: // the leader transfers its leadership
 		r.transferOffered(m, from)
 	case raftpb.MsgReadIndex:
-		r.commitRequested(m.From)
+		r.commitRequested(m.GetFrom())
 	case raftpb.MsgProp, raftpb.MsgReadIndexResp, raftpb.MsgTransferLeader:
 		// No replica forwards these here. A peer that does runs different software.
 	case raftpb.MsgSnap:
 		r.snapshotOffered(m, from)
 	case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:
-		r.lead.HeardFollower(m.From, r.confs.last().Voters)
-		r.heardReaders(&m)
+		r.lead.HeardFollower(m.GetFrom(), r.confs.last().GetVoters())
+		r.heardReaders(m)
 		r.caching.answered(r, m)
 		r.recordContact(m)
 	case raftpb.MsgVoteResp, raftpb.MsgPreVoteResp:
@@ -122,7 +123,7 @@ func (r *Replica) receiveRaft(m raftpb.Message, from Peer) {
 
 // step gives raft a message. Errors mean that raft has no use for it, for example because its
 // sender is unknown. Then it is dropped.
-func (r *Replica) step(m raftpb.Message) {
+func (r *Replica) step(m *raftpb.Message) {
 	err := r.rn.Step(m)
 	if err == nil {
 		return
@@ -130,14 +131,14 @@ func (r *Replica) step(m raftpb.Message) {
 
 	routine := errors.Is(err, raft.ErrStepPeerNotFound) || errors.Is(err, raft.ErrProposalDropped)
 	if !routine {
-		r.logger.Debug("message refused", "type", m.Type.String(), "error", err)
+		r.logger.Debug("message refused", "type", m.GetType().String(), "error", err)
 	}
 }
 
 // stepAll gives raft this replica's responses to itself.
-func (r *Replica) stepAll(ms []raftpb.Message) {
+func (r *Replica) stepAll(ms []*raftpb.Message) {
 	for _, m := range ms {
-		if isVote(&m) {
+		if isVote(m) {
 			r.caching.vote(r, m) // the replica's vote for itself
 		} else {
 			r.step(m)
@@ -151,9 +152,9 @@ func (r *Replica) stepAll(ms []raftpb.Message) {
 // A change at or below the last snapshot is skipped. A slow applier may still come to such entries,
 // but the snapshot's configuration is in force by then. Applied on top of it, an old change could
 // make a voter the learner that it once was.
-func (r *Replica) applyConf(e raftpb.Entry) {
-	if e.Index <= r.restored {
-		r.confApplied = e.Index
+func (r *Replica) applyConf(e *raftpb.Entry) {
+	if e.GetIndex() <= r.restored {
+		r.confApplied = e.GetIndex()
 		return
 	}
 
@@ -165,27 +166,33 @@ func (r *Replica) applyConf(e raftpb.Entry) {
 	if string(change.Context) == takeOverContext {
 		change = r.discardMembers(change.Changes[0])
 	} else if err := r.impossible(change); err != nil { // an earlier release has proposed it
-		r.logger.Error("ignoring a membership change that can't be carried out", "index", e.Index, "error", err)
-		change = raftpb.ConfChange{NodeID: raft.None}.AsV2() // raft ignores a change that names no replica
+		r.logger.Error("ignoring a membership change that can't be carried out", "index", e.GetIndex(), "error", err)
+		change = (&raftpb.ConfChange{NodeId: new(raft.None)}).AsV2() // raft ignores a change that names no replica
 	}
 
 	conf := r.rn.ApplyConfChange(change)
-	r.confs.add(e.Index, *conf)
-	r.setConf(e.Index, r.confs.last())
-	r.confApplied = e.Index
-	r.saveCommit(e.Index)
+	r.confs.add(e.GetIndex(), conf)
+	r.setConf(e.GetIndex(), r.confs.last())
+	r.confApplied = e.GetIndex()
+	r.saveCommit(e.GetIndex())
+}
+
+// encodeConfChange returns the data of a membership change's entry. It always has the transition, because the change that
+// leaves a joint configuration would otherwise have no data.
+func encodeConfChange(change *raftpb.ConfChangeV2) ([]byte, error) {
+	return proto.Marshal(&raftpb.ConfChangeV2{Transition: change.GetTransition().Enum(), Changes: change.Changes, Context: change.Context})
 }
 
 // decodeConfChange returns the membership change of an entry in either of raft's two formats.
-func decodeConfChange(e raftpb.Entry) (raftpb.ConfChangeV2, error) {
-	if e.Type == raftpb.EntryConfChange {
-		var change raftpb.ConfChange
-		err := change.Unmarshal(e.Data)
+func decodeConfChange(e *raftpb.Entry) (*raftpb.ConfChangeV2, error) {
+	if e.GetType() == raftpb.EntryConfChange {
+		change := &raftpb.ConfChange{}
+		err := proto.Unmarshal(e.Data, change)
 		return change.AsV2(), err
 	}
 
-	var change raftpb.ConfChangeV2
-	err := change.Unmarshal(e.Data)
+	change := &raftpb.ConfChangeV2{}
+	err := proto.Unmarshal(e.Data, change)
 	return change, err
 }
 
@@ -198,7 +205,7 @@ func decodeConfChange(e raftpb.Entry) (raftpb.ConfChangeV2, error) {
 // left, whose copies have been deleted. Other entries do not need this: the next leader finds out
 // that they are committed, provided that one can be elected.
 func (r *Replica) saveCommit(index uint64) {
-	if r.savedCommit >= index || r.hard.Commit < index {
+	if r.savedCommit >= index || r.hard.GetCommit() < index {
 		return
 	}
 	r.syncHardState()
@@ -206,7 +213,7 @@ func (r *Replica) saveCommit(index uint64) {
 
 // syncHardState writes term, vote and commit index to disk.
 func (r *Replica) syncHardState() {
-	r.savedCommit = r.hard.Commit
+	r.savedCommit = r.hard.GetCommit()
 	r.svc.cfg.Log.Append(wal.Write{Group: r.logID, HardState: r.hard, Sync: true, Done: func(err error) {
 		if err != nil {
 			r.logRefused(err)

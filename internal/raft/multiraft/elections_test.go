@@ -41,7 +41,7 @@ func TestStuckTransferDoesNotLoseProposals(t *testing.T) {
 	if to == l {
 		to = c.order[1]
 	}
-	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.Type == raftpb.MsgTimeoutNow }
+	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.GetType() == raftpb.MsgTimeoutNow }
 	c.replica(l).TransferLeadership(to)
 	o := c.propose(l, "b")
 	c.settle()
@@ -145,7 +145,7 @@ func TestAddLearnerCatchesUp(t *testing.T) {
 	}
 	var err error
 	settled := false
-	cc := raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: replicaOf(id)}}}
+	cc := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, replicaOf(id))}}
 	c.replica(l).ProposeConfChange(cc, func(e error) { settled, err = true, e })
 	c.tick(5)
 	if !settled || err != nil {

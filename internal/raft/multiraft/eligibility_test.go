@@ -159,8 +159,8 @@ func TestUnfitReplicaLeadsWhenNoOtherStays(t *testing.T) {
 	c.mustPropose(l, "a")
 	others := c.others(l)
 	stays := others[0]
-	c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
-		{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(l)}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
+	c.change(l, &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: []*raftpb.ConfChangeSingle{
+		confChange(raftpb.ConfChangeRemoveNode, replicaOf(l)), confChange(raftpb.ConfChangeRemoveNode, replicaOf(others[1]))}})
 	c.nodes[stays].svc.SetIneligible(true)
 	c.tick(2 * leadership.ReportTicks) // it has reported that
 	c.replica(l).TransferTo(replicaOf(stays))
@@ -168,12 +168,12 @@ func TestUnfitReplicaLeadsWhenNoOtherStays(t *testing.T) {
 	if got := c.leader(); got != stays {
 		t.Fatalf("node %d leads, want the only one that stays, %d", got, stays)
 	}
-	c.change(stays, raftpb.ConfChangeV2{})
+	c.change(stays, &raftpb.ConfChangeV2{})
 	c.mustPropose(stays, "b")
 }
 
 // change makes a membership change, and fails the test if that fails.
-func (c *cluster) change(leader int32, cc raftpb.ConfChangeV2) {
+func (c *cluster) change(leader int32, cc *raftpb.ConfChangeV2) {
 	c.t.Helper()
 	done, err := false, error(nil)
 	c.replica(leader).ProposeConfChange(cc, func(e error) { done, err = true, e })
@@ -249,12 +249,12 @@ func TestADamagedLeaderStepsDownForOutgoingVoters(t *testing.T) {
 		c := newCluster(t, 3)
 		l := c.leader()
 		others := c.others(l)
-		c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
-			{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[0])}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
+		c.change(l, &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: []*raftpb.ConfChangeSingle{
+			confChange(raftpb.ConfChangeRemoveNode, replicaOf(others[0])), confChange(raftpb.ConfChangeRemoveNode, replicaOf(others[1]))}})
 		c.replica(l).SetIneligible(true)
 		c.tick(3)
 		if behind {
-			c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.Type == raftpb.MsgApp }
+			c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.GetType() == raftpb.MsgApp }
 		}
 		c.propose(l, "a")
 		c.settle()
@@ -282,8 +282,8 @@ func TestADamagedLeaderStepsDownUnderLoad(t *testing.T) {
 	})
 	l := c.leader()
 	others := c.others(l)
-	c.change(l, raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
-		{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[0])}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(others[1])}}})
+	c.change(l, &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: []*raftpb.ConfChangeSingle{
+		confChange(raftpb.ConfChangeRemoveNode, replicaOf(others[0])), confChange(raftpb.ConfChangeRemoveNode, replicaOf(others[1]))}})
 	c.replica(l).SetIneligible(true)
 	for range 5 {
 		c.tick(3)

@@ -135,15 +135,16 @@ func (r *Replica) quarantineTick() {
 // Recovery after a restart can't tell a corrupt end of the log from a write that a power cut
 // interrupted. So this corruption is found only here. The lost entries may have been committed
 // because this replica acknowledged them. If it voted, a candidate without them could win.
-func (r *Replica) hasLostEntries(m raftpb.Message) bool {
-	if m.Type != raftpb.MsgHeartbeat || m.Term < r.hard.Term {
+func (r *Replica) hasLostEntries(m *raftpb.Message) bool {
+	if m.GetType() != raftpb.MsgHeartbeat || m.GetTerm() < r.hard.GetTerm() {
 		return false
 	}
 	last, err := r.store.LastIndex()
-	if err != nil || m.Commit <= last {
+	if err != nil || m.GetCommit() <= last {
 		return false
 	}
-	reason := fmt.Sprintf("the log ends at index %d, although this replica has acknowledged all entries up to %d to the leader of term %d", last, m.Commit, m.Term)
+	reason := fmt.Sprintf("the log ends at index %d, although this replica has acknowledged all entries up to %d to the leader of term %d",
+		last, m.GetCommit(), m.GetTerm())
 	// The corruption is recorded in the log, because after a restart there may be no leader to show
 	// it again.
 	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)

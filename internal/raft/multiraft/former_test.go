@@ -13,7 +13,7 @@ import (
 // jamAppends drops the appends from and to a node, and lets all its other messages pass.
 func (c *cluster) jamAppends(node int32) {
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		return (from == node || to == node) && env.Raft.Type == raftpb.MsgApp
+		return (from == node || to == node) && env.Raft.GetType() == raftpb.MsgApp
 	}
 }
 

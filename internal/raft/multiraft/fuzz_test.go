@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
@@ -13,22 +14,23 @@ import (
 // others with any body. They may fence the replica that they are for. They must not stop the
 // process or another Raft group.
 func FuzzEnvelopes(f *testing.F) {
-	msg := func(m raftpb.Message) []byte {
-		b, err := m.Marshal()
+	msg := func(m *raftpb.Message) []byte {
+		b, err := proto.Marshal(m)
 		if err != nil {
 			f.Fatal(err)
 		}
 		return b
 	}
-	for _, m := range []raftpb.Message{
-		{Type: raftpb.MsgHeartbeat, Term: 3, Commit: 1 << 40},
-		{Type: raftpb.MsgApp, Term: 3, LogTerm: 1, Index: 1, Commit: 2, Entries: []raftpb.Entry{{Term: 3, Index: 2, Data: []byte("x")}}},
-		{Type: raftpb.MsgApp, Term: 3, LogTerm: 1, Index: 1, Commit: 9,
-			Entries: []raftpb.Entry{{Term: 3, Index: 2, Type: raftpb.EntryConfChangeV2, Data: []byte{0xff}}}},
-		{Type: raftpb.MsgAppResp, Term: 1, Index: 1 << 50},
-		{Type: raftpb.MsgSnap, Term: 3, Snapshot: &raftpb.Snapshot{Metadata: raftpb.SnapshotMetadata{Index: 9, Term: 2,
-			ConfState: raftpb.ConfState{Voters: []uint64{99}}}}},
-		{Type: raftpb.MsgTimeoutNow, Term: 1},
+	for _, m := range []*raftpb.Message{
+		{Type: raftpb.MsgHeartbeat.Enum(), Term: new(uint64(3)), Commit: new(uint64(1 << 40))},
+		{Type: raftpb.MsgApp.Enum(), Term: new(uint64(3)), LogTerm: new(uint64(1)), Index: new(uint64(1)), Commit: new(uint64(2)),
+			Entries: []*raftpb.Entry{{Term: new(uint64(3)), Index: new(uint64(2)), Data: []byte("x")}}},
+		{Type: raftpb.MsgApp.Enum(), Term: new(uint64(3)), LogTerm: new(uint64(1)), Index: new(uint64(1)), Commit: new(uint64(9)),
+			Entries: []*raftpb.Entry{{Term: new(uint64(3)), Index: new(uint64(2)), Type: raftpb.EntryConfChangeV2.Enum(), Data: []byte{0xff}}}},
+		{Type: raftpb.MsgAppResp.Enum(), Term: new(uint64(1)), Index: new(uint64(1 << 50))},
+		{Type: raftpb.MsgSnap.Enum(), Term: new(uint64(3)), Snapshot: &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(9)), Term: new(uint64(2)),
+			ConfState: &raftpb.ConfState{Voters: []uint64{99}}}}},
+		{Type: raftpb.MsgTimeoutNow.Enum(), Term: new(uint64(1))},
 	} {
 		f.Add(byte(transport.KindRaft), msg(m), true)
 		f.Add(byte(transport.KindRaft), msg(m), false)
@@ -50,14 +52,15 @@ func FuzzEnvelopes(f *testing.F) {
 		from := c.others(victim)[0]
 		env := transport.Envelope{Kind: transport.Kind(kind), Group: testGroup, From: replicaOf(from), To: replicaOf(victim), Body: body}
 		if env.Kind == transport.KindRaft {
-			if env.Raft.Unmarshal(body) != nil {
+			env.Raft = &raftpb.Message{}
+			if proto.Unmarshal(body, env.Raft) != nil {
 				return
 			}
 			env.Body = nil
-			env.Raft.From, env.Raft.To = env.From, env.To
+			env.Raft.From, env.Raft.To = new(env.From), new(env.To)
 			if env.Raft.Snapshot != nil && len(env.Raft.Snapshot.Data) < 16 { // listSM could not decode it
-				env.Raft.Snapshot.Data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, env.Raft.Snapshot.Metadata.Index),
-					env.Raft.Snapshot.Metadata.Term)
+				env.Raft.Snapshot.Data = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, env.Raft.Snapshot.GetMetadata().GetIndex()),
+					env.Raft.Snapshot.GetMetadata().GetTerm())
 			}
 		}
 		c.nodes[victim].svc.HandleEnvelopes(from, []transport.Envelope{env})

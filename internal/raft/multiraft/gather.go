@@ -35,7 +35,7 @@ func (r *Replica) pipeline(term uint64) pipeline {
 		entries:     r.waiters.count(),
 		queuedBytes: r.queuedBytes.Load(),
 		writing:     r.written < r.waiters.lastIndex(term),
-		applying:    r.raftApplied < r.hard.Commit,
+		applying:    r.raftApplied < r.hard.GetCommit(),
 		overdue:     r.overdue,
 	}
 }
@@ -58,10 +58,10 @@ func (r *Replica) proposeAll() {
 }
 
 // noteWritten finds a leader's acknowledgement to itself among the responses to a write.
-func (r *Replica) noteWritten(responses []raftpb.Message) {
+func (r *Replica) noteWritten(responses []*raftpb.Message) {
 	for i := range responses {
-		if m := &responses[i]; m.Type == raftpb.MsgAppResp {
-			r.written = m.Index
+		if m := responses[i]; m.GetType() == raftpb.MsgAppResp {
+			r.written = m.GetIndex()
 		}
 	}
 }

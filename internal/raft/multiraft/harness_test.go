@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -74,10 +75,11 @@ func (s *listSM) Prepare(_ uint64, props []Proposal, maxBytes int) ([]byte, []Pr
 		if s.panicPrepare != "" && string(d) == s.panicPrepare {
 			panic("planted")
 		}
-		if n > 0 {
-			data = append(data, '|')
+		if n == 0 {
+			data = slices.Clip(d) // As in a partition, a single proposal is the entry.
+		} else {
+			data = append(append(data, '|'), d...)
 		}
-		data = append(data, d...)
 		n++
 	}
 	return data, props[:n], n
@@ -97,27 +99,27 @@ func (s *listSM) Place(data []byte, _ extent.Times, size int64) wal.Placement {
 
 func (s *listSM) Abort() { s.mu.Lock(); s.aborts++; s.mu.Unlock() }
 
-func (s *listSM) Apply(entries []raftpb.Entry) error {
+func (s *listSM) Apply(entries []*raftpb.Entry) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, e := range entries {
-		if s.index != 0 && e.Index != s.index+1 {
-			return fmt.Errorf("entry %d follows %d", e.Index, s.index)
+		if s.index != 0 && e.GetIndex() != s.index+1 {
+			return fmt.Errorf("entry %d follows %d", e.GetIndex(), s.index)
 		}
-		s.index, s.term = e.Index, e.Term
+		s.index, s.term = e.GetIndex(), e.GetTerm()
 		if s.onApply != nil {
 			var values []string
-			if e.Type == raftpb.EntryNormal && len(e.Data) > 0 {
+			if e.GetType() == raftpb.EntryNormal && len(e.Data) > 0 {
 				for _, v := range strings.Split(string(e.Data), "|") {
 					v, _, _ = strings.Cut(v, ":")
 					values = append(values, v)
 				}
 			}
 			s.applied = append(s.applied, values...)
-			s.onApply(e.Index, values)
+			s.onApply(e.GetIndex(), values)
 			continue
 		}
-		if e.Type == raftpb.EntryNormal && len(e.Data) > 0 {
+		if e.GetType() == raftpb.EntryNormal && len(e.Data) > 0 {
 			if s.failApply != nil {
 				return s.failApply
 			}
@@ -166,7 +168,7 @@ func (s *listSM) Stage(_ *raftpb.Snapshot, _ Peer, done func(error)) {
 	}
 }
 
-func (s *listSM) Install(snap raftpb.Snapshot) error {
+func (s *listSM) Install(snap *raftpb.Snapshot) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
@@ -204,7 +206,7 @@ type cluster struct {
 	cuts  uint64
 	cut   func(from, to int32, env *transport.Envelope) bool
 	seen  func(from, to int32, env *transport.Envelope)
-	conf  raftpb.ConfState
+	conf  *raftpb.ConfState
 	walOf func(*wal.Options)
 	tune  func(*Config)
 	// keepTimes is RegisterOptions.KeepTimes.
@@ -246,7 +248,7 @@ func newCluster(t *testing.T, n int, opts ...func(*cluster)) *cluster {
 		o(c)
 	}
 	for i := int32(1); i <= int32(n); i++ {
-		c.conf.Voters = append(c.conf.Voters, replicaOf(i))
+		c.conf = &raftpb.ConfState{Voters: append(c.conf.GetVoters(), replicaOf(i))}
 		c.order = append(c.order, i)
 	}
 	for _, id := range c.order {
@@ -414,15 +416,19 @@ func (c *cluster) step() (moved bool) {
 	return moved
 }
 
+func confChange(kind raftpb.ConfChangeType, replica uint64) *raftpb.ConfChangeSingle {
+	return &raftpb.ConfChangeSingle{Type: &kind, NodeId: &replica}
+}
+
 // wire returns a copy of an envelope that shares no memory with it, as if it had been sent.
 func (c *cluster) wire(env transport.Envelope) []transport.Envelope {
 	if env.Kind == transport.KindRaft {
-		b, err := env.Raft.Marshal()
+		b, err := proto.Marshal(env.Raft)
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		env.Raft = raftpb.Message{}
-		if err := env.Raft.Unmarshal(b); err != nil {
+		env.Raft = &raftpb.Message{}
+		if err := proto.Unmarshal(b, env.Raft); err != nil {
 			c.t.Fatal(err)
 		}
 	}

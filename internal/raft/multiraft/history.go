@@ -23,14 +23,15 @@ type history struct {
 
 // diverges fences the replica, and returns true, if a leader's message contradicts its log.
 func (h *history) diverges(r *Replica, m *raftpb.Message) bool {
-	if m.Term < r.hard.Term {
+	if m.GetTerm() < r.hard.GetTerm() {
 		return false
 	}
 	index := h.contradiction(r, m)
 	if index == 0 {
 		return false
 	}
-	reason := fmt.Sprintf("the leader of term %d lacks this replica's entry %d: the other replicas have lost cached records, or are earlier copies", m.Term, index)
+	reason := fmt.Sprintf("the leader of term %d lacks this replica's entry %d: the other replicas have lost cached records, or are earlier copies",
+		m.GetTerm(), index)
 	r.svc.cfg.Log.MarkDamaged(r.logID, wal.Damage{Reason: reason}, nil)
 	r.fence(&DamagedError{Group: r.raftGroup, Reason: reason})
 	return true
@@ -39,17 +40,17 @@ func (h *history) diverges(r *Replica, m *raftpb.Message) bool {
 // contradiction returns the index of an entry that m contradicts, 0 if there is none.
 func (h *history) contradiction(r *Replica, m *raftpb.Message) uint64 {
 	switch {
-	case m.Type == raftpb.MsgSnap && m.Snapshot != nil:
-		if md := &m.Snapshot.Metadata; h.committedOther(r, md.Index, md.Term) {
-			return md.Index
+	case m.GetType() == raftpb.MsgSnap && m.Snapshot != nil:
+		if md := m.Snapshot.GetMetadata(); h.committedOther(r, md.GetIndex(), md.GetTerm()) {
+			return md.GetIndex()
 		}
-	case m.Type == raftpb.MsgApp:
-		if h.committedOther(r, m.Index, m.LogTerm) {
-			return m.Index
+	case m.GetType() == raftpb.MsgApp:
+		if h.committedOther(r, m.GetIndex(), m.GetLogTerm()) {
+			return m.GetIndex()
 		}
 		for i := range m.Entries {
-			if e := &m.Entries[i]; h.committedOther(r, e.Index, e.Term) || h.inheritedOther(r, e) {
-				return e.Index
+			if e := m.Entries[i]; h.committedOther(r, e.GetIndex(), e.GetTerm()) || h.inheritedOther(r, e) {
+				return e.GetIndex()
 			}
 		}
 	}
@@ -59,13 +60,13 @@ func (h *history) contradiction(r *Replica, m *raftpb.Message) uint64 {
 // committedOther says whether the entry at index is committed here, and known to be of another
 // term.
 func (h *history) committedOther(r *Replica, index, term uint64) bool {
-	if index > r.hard.Commit {
+	if index > r.hard.GetCommit() {
 		return false
 	}
 	if own, err := r.log.Term(index); err == nil {
 		return own != term
 	}
-	latest, err := r.log.Term(r.hard.Commit)
+	latest, err := r.log.Term(r.hard.GetCommit())
 	return err == nil && term > latest
 }
 
@@ -73,13 +74,13 @@ func (h *history) committedOther(r *Replica, index, term uint64) bool {
 // but other data. It may read the disk on the shard (rule 10), which is rare: a leader must repeat
 // an entry from before the start.
 func (h *history) inheritedOther(r *Replica, e *raftpb.Entry) bool {
-	if e.Index > h.inherited {
+	if e.GetIndex() > h.inherited {
 		return false
 	}
-	if term, err := r.log.Term(e.Index); err != nil || term != e.Term {
+	if term, err := r.log.Term(e.GetIndex()); err != nil || term != e.GetTerm() {
 		return false
 	}
-	own, err := r.log.Entries(e.Index, e.Index+1, math.MaxUint64)
+	own, err := r.log.Entries(e.GetIndex(), e.GetIndex()+1, math.MaxUint64)
 	return err == nil && len(own) == 1 && !bytes.Equal(own[0].Data, e.Data)
 }
 
@@ -89,11 +90,15 @@ func (h *history) inheritedOther(r *Replica, e *raftpb.Entry) bool {
 // followerIsAhead. It does not wait for the log, so it must not cover entries that were committed
 // after the start.
 func (h *history) answersInPart(r *Replica, m *raftpb.Message) bool {
-	end := m.Index + uint64(len(m.Entries))
-	if m.Type != raftpb.MsgApp || m.Term != r.hard.Term || end >= h.committed || end < r.log.FirstIndex()-1 {
+	end := m.GetIndex() + uint64(len(m.Entries))
+	if m.GetType() != raftpb.MsgApp || m.GetTerm() != r.hard.GetTerm() || end >= h.committed || end < r.log.FirstIndex()-1 {
 		return false
 	}
-	r.send(raftpb.Message{Type: raftpb.MsgAppResp, From: r.id, To: m.From, Term: m.Term, Index: end, Commit: r.hard.Commit})
+
+	response := r.message(raftpb.MsgAppResp, m.GetFrom(), m.GetTerm())
+	response.Index = new(end)
+	response.Commit = r.hard.Commit
+	r.send(response)
 	return true
 }
 
@@ -101,12 +106,15 @@ func (h *history) answersInPart(r *Replica, m *raftpb.Message) bool {
 // count. The follower can't see where its leader's log ends. So the leader sends an empty append that claims an
 // impossible term for that entry. The follower detects the contradiction and fences itself (diverges).
 func (h *history) followerIsAhead(r *Replica, m *raftpb.Message) bool {
-	index := max(m.Index, m.Commit)
-	if m.Type != raftpb.MsgAppResp || m.Reject || index <= r.log.LastIndex() {
+	index := max(m.GetIndex(), m.GetCommit())
+	if m.GetType() != raftpb.MsgAppResp || m.GetReject() || index <= r.log.LastIndex() {
 		return false
 	}
-	if v := r.view.Load(); v.isLeader && v.term == m.Term {
-		r.send(raftpb.Message{Type: raftpb.MsgApp, From: r.id, To: m.From, Term: v.term, Index: index, LogTerm: v.term + 1})
+	if v := r.view.Load(); v.isLeader && v.term == m.GetTerm() {
+		claim := r.message(raftpb.MsgApp, m.GetFrom(), v.term)
+		claim.Index = new(index)
+		claim.LogTerm = new(v.term + 1)
+		r.send(claim)
 	}
 	return true
 }

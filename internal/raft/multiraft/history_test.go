@@ -52,7 +52,7 @@ func ledAgain(t *testing.T, writes int, lateProbe bool) {
 	}
 	var probe []inFlight
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if lateProbe && probe == nil && to == 3 && env.Raft.Type == raftpb.MsgApp {
+		if lateProbe && probe == nil && to == 3 && env.Raft.GetType() == raftpb.MsgApp {
 			probe = []inFlight{{from, to, *env}}
 		}
 		return to == 3 || from == 3
@@ -89,7 +89,7 @@ func TestAReplacedEntryIsNotAcknowledgedBeforeItIsOnDisk(t *testing.T) {
 	c.expect()
 	var late []inFlight
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if late == nil && to == old && len(env.Raft.Entries) > 0 {
+		if late == nil && to == old && len(env.Raft.GetEntries()) > 0 {
 			late = []inFlight{{from, to, *env}}
 		}
 		return from == old || to == old

@@ -1,6 +1,7 @@
 package multiraft
 
 import (
+	"encoding/hex"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -19,7 +20,7 @@ func TestJointConfigurationThatWasLeftIsNotNeededAfterARestart(t *testing.T) {
 		l = c.leader()
 	}
 	c.mustPropose(l, "first")
-	change := func(cc raftpb.ConfChangeV2) {
+	change := func(cc *raftpb.ConfChangeV2) {
 		t.Helper()
 		var err error
 		settled := false
@@ -33,9 +34,9 @@ func TestJointConfigurationThatWasLeftIsNotNeededAfterARestart(t *testing.T) {
 			t.Fatalf("settled %v, error %v", settled, err)
 		}
 	}
-	change(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{
-		{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(1)}, {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(2)}}})
-	change(raftpb.ConfChangeV2{})
+	change(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: []*raftpb.ConfChangeSingle{
+		confChange(raftpb.ConfChangeRemoveNode, replicaOf(1)), confChange(raftpb.ConfChangeRemoveNode, replicaOf(2))}})
+	change(&raftpb.ConfChangeV2{})
 	c.tick(20) // all replicas learn that it is committed; nothing else is written
 	for id := range int32(5) {
 		c.kill(id + 1)
@@ -47,4 +48,18 @@ func TestJointConfigurationThatWasLeftIsNotNeededAfterARestart(t *testing.T) {
 		t.Fatalf("node %d leads", l)
 	}
 	c.mustPropose(c.leader(), "after")
+}
+
+func TestMembershipChangesKeepTheirStoredBytes(t *testing.T) {
+	addVoter := []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddNode, 7)}
+	for want, change := range map[string]*raftpb.ConfChangeV2{
+		"0800":                   {},
+		"08001204080010071a0178": {Changes: addVoter, Context: []byte("x")},
+		"0802120408001007":       {Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: addVoter},
+	} {
+		data, err := encodeConfChange(change)
+		if got := hex.EncodeToString(data); got != want || err != nil {
+			t.Errorf("%v is stored as %s (%v), want %s", change, got, err, want)
+		}
+	}
 }

@@ -49,9 +49,9 @@ func (r *Replica) resign() {
 		return
 	}
 	for _, p := range r.progress() {
-		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.Commit {
+		if p.Replica != r.id && p.Active && !p.Learner && !p.Damaged && p.Match >= st.GetCommit() {
 			r.proposeAll()
-			r.resigning = &resignation{term: st.Term, successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
+			r.resigning = &resignation{term: st.GetTerm(), successor: p.Replica, at: r.tickCount + uint64(2*r.svc.cfg.ElectionTicks)}
 			r.resigning.advance(r)
 			return
 		}
@@ -73,7 +73,7 @@ func (r *Replica) resignIfLogHangs() {
 	// At most one such entry is proposed: either it stays uncommitted, or it is committed without this replica, which
 	// then resigns above.
 	if last, settled := r.settled(); !settled && last == r.commit.Load() {
-		r.step(raftpb.Message{Type: raftpb.MsgProp, From: r.id, Entries: []raftpb.Entry{{}}})
+		r.step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(r.id), Entries: []*raftpb.Entry{{}}})
 	}
 }
 
@@ -98,7 +98,7 @@ func (g *resignation) advance(r *Replica) {
 		return
 	}
 	st := r.rn.BasicStatus()
-	if !r.ineligible && !r.svc.logHangs.Load() || st.RaftState != raft.StateLeader || st.Term != g.term || st.LeadTransferee != raft.None {
+	if !r.ineligible && !r.svc.logHangs.Load() || st.RaftState != raft.StateLeader || st.GetTerm() != g.term || st.LeadTransferee != raft.None {
 		r.resigning = nil
 		return
 	}
@@ -110,7 +110,7 @@ func (g *resignation) advance(r *Replica) {
 	r.resigning = nil
 	r.announceStepDown()
 	// Package raft has no call for this. An answer of a later term deposes a leader.
-	r.step(raftpb.Message{Type: raftpb.MsgAppResp, From: g.successor, To: r.id, Term: st.Term + 1})
+	r.step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(g.successor), To: new(r.id), Term: new(st.GetTerm() + 1)})
 }
 
 // SetIneligible sets whether this replica is ineligible to lead because of its state machine's
@@ -228,7 +228,7 @@ func (r *Replica) observe() *leadership.Observation {
 		Now: r.tickCount, Health: r.health(),
 		Term: v.term, Leader: v.leader, Leads: v.isLeader, Serves: v.ready,
 		Role: roles[st.RaftState], Transferring: st.LeadTransferee != raft.None,
-		Voters: cs.Voters, Joint: len(cs.VotersOutgoing) > 0,
+		Voters: cs.GetVoters(), Joint: len(cs.GetVotersOutgoing()) > 0,
 		Members: r.Members(), Nodes: r.shard.peers, NodeHealth: r.shard.nodeHealth, Others: o.Others[:0],
 	}
 	if !v.isLeader {
@@ -260,7 +260,7 @@ func (r *Replica) act(d leadership.Decision) {
 	if d.Do.Has(leadership.KeepFollowers) {
 		for _, id := range o.Voters {
 			if id != r.id && o.StateOf(id) == leadership.Alive {
-				r.step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: id, To: r.id, Term: o.Term})
+				r.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(r.id), Term: new(o.Term)})
 			}
 		}
 	}
@@ -281,7 +281,7 @@ func (r *Replica) act(d leadership.Decision) {
 		r.succession.campaign = leadership.Degraded
 		// Package raft has no call for this. It is the message with which a leader transfers
 		// leadership.
-		r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: o.Leader, To: r.id, Term: o.Term})
+		r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(o.Leader), To: new(r.id), Term: new(o.Term)})
 	}
 	if d.Do.Has(leadership.Transfer) {
 		r.beginTransfer(d.To, d.Why)
@@ -318,7 +318,7 @@ func (r *Replica) beginTransfer(to uint64, why leadership.Reason) {
 
 	term := r.view.Load().term
 	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-		if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && st.Term == term {
+		if st := r.rn.BasicStatus(); st.RaftState == raft.StateLeader && st.GetTerm() == term {
 			r.transferAfterProposals(to, why, true)
 		}
 	}})

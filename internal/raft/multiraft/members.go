@@ -14,14 +14,14 @@ import (
 // isMember says whether a replica votes in the Raft group, or is a learner there.
 func (r *Replica) isMember(replica uint64) bool {
 	cs := r.confs.last()
-	return slices.Contains(slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext), replica)
+	return slices.Contains(slices.Concat(cs.GetVoters(), cs.GetVotersOutgoing(), cs.GetLearners(), cs.GetLearnersNext()), replica)
 }
 
 // votes says whether this replica is a voter, even if only until the end of the membership change
 // under way.
 func (r *Replica) votes() bool {
 	cs := r.confs.last()
-	return slices.Contains(cs.Voters, r.id) || slices.Contains(cs.VotersOutgoing, r.id)
+	return slices.Contains(cs.GetVoters(), r.id) || slices.Contains(cs.GetVotersOutgoing(), r.id)
 }
 
 // impossible returns why raft can't carry out a membership change on the current configuration, nil
@@ -30,13 +30,13 @@ func (r *Replica) votes() bool {
 // Raft takes any change into the log, and panics when it is applied: on every replica, and again
 // after each restart. The current configuration is the one on which a proposed change will be
 // applied, because raft takes no second change before the first is applied.
-func (r *Replica) impossible(cc raftpb.ConfChangeV2) error {
+func (r *Replica) impossible(cc *raftpb.ConfChangeV2) error {
 	_, err := configAfter(r.confs.last(), cc)
 	return err
 }
 
 // configAfter returns the configuration that a membership change leads to.
-func configAfter(cs raftpb.ConfState, cc raftpb.ConfChangeV2) (after tracker.Config, err error) {
+func configAfter(cs *raftpb.ConfState, cc *raftpb.ConfChangeV2) (after tracker.Config, err error) {
 	c := confchange.Changer{Tracker: tracker.MakeProgressTracker(1, 0), LastIndex: 1}
 	if c.Tracker.Config, c.Tracker.Progress, err = confchange.Restore(c, cs); err != nil {
 		return after, err
@@ -71,7 +71,7 @@ var errNeedsFenced = errors.New("the membership change needs the vote of a fence
 
 // needsFenced reports whether the voters after a change would include one of fencedPeers, and would have no active
 // majority without the fenced replicas.
-func (r *Replica) needsFenced(cc raftpb.ConfChangeV2) bool {
+func (r *Replica) needsFenced(cc *raftpb.ConfChangeV2) bool {
 	after, _ := configAfter(r.confs.last(), cc)
 	fenced, active := false, 0
 	for _, p := range r.progress() {
@@ -95,25 +95,25 @@ func (r *Replica) needsFenced(cc raftpb.ConfChangeV2) bool {
 
 // tellCommit adds the commit index and the term of its entry to refused votes, if this replica is
 // no longer a voter. Replicas of earlier releases ignore both.
-func (r *Replica) tellCommit(responses []raftpb.Message) {
+func (r *Replica) tellCommit(responses []*raftpb.Message) {
 	for i := range responses {
-		m := &responses[i]
-		if !isVote(m) || !m.Reject {
+		m := responses[i]
+		if !isVote(m) || !m.GetReject() {
 			continue
 		}
 		if r.votes() {
 			return
 		}
-		if term, err := r.store.Term(r.hard.Commit); err == nil {
-			m.Index, m.LogTerm = r.hard.Commit, term
+		if term, err := r.store.Term(r.hard.GetCommit()); err == nil {
+			m.Index, m.LogTerm = new(r.hard.GetCommit()), new(term)
 		}
 	}
 }
 
 // learnCommit takes the commit index from the refusal of a replica that has left the Raft group.
-func (r *Replica) learnCommit(m raftpb.Message) {
-	if m.Reject && r.view.Load().leader == 0 {
-		r.commitWithoutLeader(m.From, m.Term, m.Index, m.LogTerm)
+func (r *Replica) learnCommit(m *raftpb.Message) {
+	if m.GetReject() && r.view.Load().leader == 0 {
+		r.commitWithoutLeader(m.GetFrom(), m.GetTerm(), m.GetIndex(), m.GetLogTerm())
 	}
 }
 
@@ -126,20 +126,20 @@ func (r *Replica) learnCommit(m raftpb.Message) {
 // RejectHint. Replicas of earlier releases ignore both. A corrupt log refuses writes before the
 // replica is fenced, so it may still have an entry that the committed one has replaced.
 func (r *Replica) offerCommit(m *raftpb.Message) {
-	if m.Type != raftpb.MsgPreVote || r.log.Damage() != nil {
+	if m.GetType() != raftpb.MsgPreVote || r.log.Damage() != nil {
 		return
 	}
-	if term, err := r.store.Term(r.hard.Commit); err == nil {
-		m.Commit, m.RejectHint = r.hard.Commit, term
+	if term, err := r.store.Term(r.hard.GetCommit()); err == nil {
+		m.Commit, m.RejectHint = new(r.hard.GetCommit()), new(term)
 	}
 }
 
 // acceptCommit adopts the commit index of a pre-vote request, if this replica is no voter, or is in a joint
 // configuration and has no leader. Other voters do not, because it would end their own campaigns. A learner does not
 // wait until it has no leader: it has no election timeout at which to forget a silent leader.
-func (r *Replica) acceptCommit(m raftpb.Message) {
-	if joint := len(r.confs.last().VotersOutgoing) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
-		r.commitWithoutLeader(m.From, m.Term-1, m.Commit, m.RejectHint) // a pre-vote carries the candidate's next term
+func (r *Replica) acceptCommit(m *raftpb.Message) {
+	if joint := len(r.confs.last().GetVotersOutgoing()) > 0; !r.votes() || joint && r.view.Load().leader == 0 {
+		r.commitWithoutLeader(m.GetFrom(), m.GetTerm()-1, m.GetCommit(), m.GetRejectHint()) // a pre-vote carries the candidate's next term
 	}
 }
 
@@ -151,15 +151,15 @@ func (r *Replica) acceptCommit(m raftpb.Message) {
 // this leader at once. Unlike a heartbeat, that has raft check the entry's term too: raft may have
 // replaced the entry since the last Ready.
 func (r *Replica) commitWithoutLeader(from, term, index, entryTerm uint64) {
-	if index <= r.hard.Commit {
+	if index <= r.hard.GetCommit() {
 		return
 	}
 	if own, err := r.store.Term(index); err != nil || own != entryTerm {
 		return
 	}
 	r.logger.Info("learned a higher commit index from a replica that is not the leader", "replica", from, "index", index)
-	r.step(raftpb.Message{Type: raftpb.MsgApp, From: from, To: r.id, Term: max(term, r.rn.BasicStatus().Term),
-		Index: index, LogTerm: entryTerm, Commit: index})
+	r.step(&raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(from), To: new(r.id), Term: new(max(term, r.rn.BasicStatus().GetTerm())),
+		Index: new(index), LogTerm: new(entryTerm), Commit: new(index)})
 	if err := r.rn.ForgetLeader(); err != nil {
 		r.logger.Debug("the leader can't be forgotten", "error", err)
 	}

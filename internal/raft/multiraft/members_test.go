@@ -20,21 +20,21 @@ func TestAPowerCutAsTheJointConfigurationIsLeftDoesNotStopTheGroup(t *testing.T)
 		c.replica(2).TransferLeadership(1)
 		c.tick(5)
 	}
-	change := func(cc raftpb.ConfChangeV2) *outcome {
+	change := func(cc *raftpb.ConfChangeV2) *outcome {
 		o := &outcome{}
 		c.replica(1).ProposeConfChange(cc, func(err error) { o.done, o.err = true, err })
 		c.settle()
 		return o
 	}
-	o := change(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(2)}}})
+	o := change(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeRemoveNode, replicaOf(2))}})
 	if !o.done || o.err != nil {
 		t.Fatalf("joint configuration: %+v", o)
 	}
 	c.mustPropose(1, "a")
 
 	c.cut = func(from, _ int32, _ *transport.Envelope) bool { return from == 2 } // so that the next step is not committed yet
-	left := change(raftpb.ConfChangeV2{})
+	left := change(&raftpb.ConfChangeV2{})
 	c.noLog[1] = true // node 1's disk hangs from here on
 	c.propose(1, "b")
 	c.settle()
@@ -59,7 +59,7 @@ func TestAPowerCutAsTheJointConfigurationIsLeftDoesNotStopTheGroup(t *testing.T)
 	}
 	for _, id := range c.order {
 		st := c.replica(id).rn.Status()
-		t.Errorf("no leader in 30 election timeouts: node %d is %v of term %d, commit %d, last %d, %s", id, st.RaftState, st.Term, st.Commit,
+		t.Errorf("no leader in 30 election timeouts: node %d is %v of term %d, commit %d, last %d, %s", id, st.RaftState, st.GetTerm(), st.GetCommit(),
 			c.nodes[id].log.Group(testGroup).LastIndex(), st.Config.String())
 	}
 }
@@ -74,14 +74,14 @@ func TestAnAppendWithAMembershipChangeSaysThatTheOneBeforeIsCommitted(t *testing
 		c.tick(5)
 	}
 	r := c.replica(1)
-	change := func(cc raftpb.ConfChangeV2) (done *bool) {
+	change := func(cc *raftpb.ConfChangeV2) (done *bool) {
 		done = new(bool)
 		r.ProposeConfChange(cc, func(err error) { *done = err == nil })
 		return done
 	}
 	c.noLog[1] = true
-	joint := change(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(4)}}})
+	joint := change(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeRemoveNode, replicaOf(4))}})
 	c.settle()
 	c.nodes[1].log.Step() // the change is on the leader's disk; that it is committed can't be written any more
 	c.settle()
@@ -90,15 +90,15 @@ func TestAnAppendWithAMembershipChangeSaysThatTheOneBeforeIsCommitted(t *testing
 	}
 	first, sent := c.nodes[1].log.Group(testGroup).LastIndex(), 0
 	c.seen = func(from, to int32, env *transport.Envelope) {
-		for _, e := range env.Raft.Entries {
-			if from == 1 && e.Type != raftpb.EntryNormal && e.Index > first {
-				if sent++; env.Raft.Commit < first {
-					t.Errorf("node %d gets the change at %d with commit %d, and the change before is at %d", to, e.Index, env.Raft.Commit, first)
+		for _, e := range env.Raft.GetEntries() {
+			if from == 1 && e.GetType() != raftpb.EntryNormal && e.GetIndex() > first {
+				if sent++; env.Raft.GetCommit() < first {
+					t.Errorf("node %d gets the change at %d with commit %d, and the change before is at %d", to, e.GetIndex(), env.Raft.GetCommit(), first)
 				}
 			}
 		}
 	}
-	change(raftpb.ConfChangeV2{})
+	change(&raftpb.ConfChangeV2{})
 	c.settle()
 	if sent != 3 {
 		t.Errorf("the next change was sent %d times", sent)
@@ -110,12 +110,12 @@ func TestAnAppendWithAMembershipChangeSaysThatTheOneBeforeIsCommitted(t *testing
 func TestAnImpossibleChangeOfMembersIsRefused(t *testing.T) {
 	c := newCluster(t, 1)
 	l := c.leader()
-	for name, ch := range map[string]raftpb.ConfChangeSingle{
-		"the last voter is removed":    {Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(1)},
-		"the last voter votes no more": {Type: raftpb.ConfChangeAddLearnerNode, NodeID: replicaOf(1)},
+	for name, ch := range map[string]*raftpb.ConfChangeSingle{
+		"the last voter is removed":    confChange(raftpb.ConfChangeRemoveNode, replicaOf(1)),
+		"the last voter votes no more": confChange(raftpb.ConfChangeAddLearnerNode, replicaOf(1)),
 	} {
 		var err error
-		c.replica(l).ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{ch}}, func(e error) { err = e })
+		c.replica(l).ProposeConfChange(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{ch}}, func(e error) { err = e })
 		if c.settle(); err == nil {
 			t.Errorf("%s", name)
 		}
@@ -134,7 +134,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 		t.Helper()
 		r := c.replica(id)
 		for range 2 {
-			r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+			r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
 			if c.settle(); r.IsLeader() {
 				return
 			}
@@ -142,13 +142,13 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 		t.Fatalf("node %d is not elected", id)
 	}
 	elect(1)
-	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(6)}}}, func(error) {})
+	c.replica(1).ProposeConfChange(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeRemoveNode, replicaOf(6))}}, func(error) {})
 	c.expect()
 
 	// Only nodes 1 and 2 get the end of the joint configuration.
 	c.cut = func(_, to int32, _ *transport.Envelope) bool { return to > 2 }
-	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{}, func(error) {})
+	c.replica(1).ProposeConfChange(&raftpb.ConfChangeV2{}, func(error) {})
 	c.settle()
 	end := c.replica(2).log.LastIndex()
 	c.stop(1)
@@ -156,16 +156,16 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 	// Node 3 leads without it, but none of its appends arrives in time.
 	var late []transport.Envelope
 	c.cut = func(_, to int32, env *transport.Envelope) bool {
-		if to == 2 && env.Raft.Type == raftpb.MsgApp {
+		if to == 2 && env.Raft.GetType() == raftpb.MsgApp {
 			late = append(late, *env)
 		}
-		return to == 2 || env.Raft.Type == raftpb.MsgApp
+		return to == 2 || env.Raft.GetType() == raftpb.MsgApp
 	}
 	elect(3)
 
 	// Node 1 leads again and commits it. Node 6 gets nothing after it, and leaves.
 	c.cut = func(_, to int32, env *transport.Envelope) bool {
-		return to == 2 || to == 6 && len(env.Raft.Entries) > 0 && c.replica(6).log.LastIndex() == end
+		return to == 2 || to == 6 && len(env.Raft.GetEntries()) > 0 && c.replica(6).log.LastIndex() == end
 	}
 	c.restart(1)
 	c.settle()
@@ -178,7 +178,7 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 
 	var refusal []transport.Envelope
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if from == 6 && to == 2 && isVote(&env.Raft) {
+		if from == 6 && to == 2 && isVote(env.Raft) {
 			refusal = []transport.Envelope{*env}
 		}
 		return to == 2 || to == 6 && from != 2
@@ -207,27 +207,27 @@ func TestARefusalCommitsNoEntryThatWasJustReplaced(t *testing.T) {
 // the longest log. The others need its vote and can't get it, and by its own configuration it can't
 // be elected.
 func TestTheLongestLogLearnsOfAChangeFromACandidate(t *testing.T) {
-	one := func(typ raftpb.ConfChangeType, node int32) raftpb.ConfChangeSingle {
-		return raftpb.ConfChangeSingle{Type: typ, NodeID: replicaOf(node)}
+	one := func(typ raftpb.ConfChangeType, node int32) *raftpb.ConfChangeSingle {
+		return &raftpb.ConfChangeSingle{Type: new(typ), NodeId: new(replicaOf(node))}
 	}
-	joint := func(changes ...raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
-		return raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}
+	joint := func(changes ...*raftpb.ConfChangeSingle) *raftpb.ConfChangeV2 {
+		return &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: changes}
 	}
 	for _, tc := range []struct {
 		name  string
 		nodes int // the last one begins as a learner; node 1 leads
-		steps []raftpb.ConfChangeV2
+		steps []*raftpb.ConfChangeV2
 	}{
-		{"a promoted learner", 4, []raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 4), one(raftpb.ConfChangeRemoveNode, 2))}},
-		{"a joint configuration that has ended", 3, []raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 3)), {}}},
+		{"a promoted learner", 4, []*raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 4), one(raftpb.ConfChangeRemoveNode, 2))}},
+		{"a joint configuration that has ended", 3, []*raftpb.ConfChangeV2{joint(one(raftpb.ConfChangeAddNode, 3)), {}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, longest := newCluster(t, tc.nodes), int32(tc.nodes)
 			l := c.replica(1)
-			l.shard.post(event{replica: l, kind: evFunc, fn: func() { l.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+			l.shard.post(event{replica: l, kind: evFunc, fn: func() { l.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
 			c.settle()
-			learner := raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{one(raftpb.ConfChangeAddLearnerNode, longest)}}
-			steps := append([]raftpb.ConfChangeV2{learner}, tc.steps...)
+			learner := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{one(raftpb.ConfChangeAddLearnerNode, longest)}}
+			steps := append([]*raftpb.ConfChangeV2{learner}, tc.steps...)
 			for _, cc := range steps[:len(steps)-1] {
 				l.ProposeConfChange(cc, func(error) {})
 				c.tick(3)
@@ -237,9 +237,9 @@ func TestTheLongestLogLearnsOfAChangeFromACandidate(t *testing.T) {
 			last := l.log.LastIndex() + 1
 			c.cut = func(_, to int32, env *transport.Envelope) bool {
 				if to == longest {
-					return env.Raft.Commit >= last
+					return env.Raft.GetCommit() >= last
 				}
-				return slices.ContainsFunc(env.Raft.Entries, func(e raftpb.Entry) bool { return e.Index > last })
+				return slices.ContainsFunc(env.Raft.GetEntries(), func(e *raftpb.Entry) bool { return e.GetIndex() > last })
 			}
 			l.ProposeConfChange(steps[len(steps)-1], func(error) {})
 			c.step()
@@ -266,12 +266,12 @@ func TestACandidateWithADamagedLogCommitsNoReplacedEntry(t *testing.T) {
 	c := newCluster(t, 6)
 	elect := func(id int32) {
 		r := c.replica(id)
-		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow}) }})
+		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum()}) }})
 		c.settle()
 	}
 	elect(1)
-	c.replica(1).ProposeConfChange(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit,
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(6)}}}, func(error) {})
+	c.replica(1).ProposeConfChange(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(),
+		Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeRemoveNode, replicaOf(6))}}, func(error) {})
 	c.expect()
 
 	// Only nodes 1 and 2 get an entry. The others commit another in its place.
@@ -290,7 +290,7 @@ func TestACandidateWithADamagedLogCommitsNoReplacedEntry(t *testing.T) {
 	r := c.replica(2)
 	var replacement []transport.Envelope
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if to == 2 && len(env.Raft.Entries) > 0 {
+		if to == 2 && len(env.Raft.GetEntries()) > 0 {
 			replacement = []transport.Envelope{*env}
 			return true
 		}

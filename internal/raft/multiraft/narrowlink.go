@@ -32,7 +32,9 @@ const smallProbe = 1024
 // its answer would bring many more of them. Raft ignores the context, and so do earlier releases.
 var trimmedContext = []byte{1}
 
-func isTrimmedProbe(m *raftpb.Message) bool { return m.Type == raftpb.MsgApp && len(m.Context) > 0 }
+func isTrimmedProbe(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgApp && len(m.Context) > 0
+}
 
 // appendStart identifies where a leader's append begins.
 type appendStart struct{ term, index uint64 }
@@ -40,13 +42,13 @@ type appendStart struct{ term, index uint64 }
 // trimRepeatedProbe removes the entries from a probe if the last append to its follower began with them too. If that one
 // was lost, the answer to the empty probe makes raft send them again.
 func (r *Replica) trimRepeatedProbe(m *raftpb.Message) {
-	repeated := len(m.Entries) > 0 && r.lastAppends[m.To] == appendStart{m.Term, m.Index}
+	repeated := len(m.Entries) > 0 && r.lastAppends[m.GetTo()] == appendStart{m.GetTerm(), m.GetIndex()}
 	if !repeated || entryBytes(m.Entries) <= int64(r.svc.cfg.MaxEntryBytes/smallProbe) {
 		return
 	}
 
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
-		if id == m.To && pr.State == tracker.StateProbe {
+		if id == m.GetTo() && pr.State == tracker.StateProbe {
 			m.Entries = nil
 			m.Context = trimmedContext
 		}
@@ -62,7 +64,7 @@ func (r *Replica) noteAppend(m *raftpb.Message) {
 	if r.lastAppends == nil {
 		r.lastAppends = map[uint64]appendStart{}
 	}
-	r.lastAppends[m.To] = appendStart{m.Term, m.Index}
+	r.lastAppends[m.GetTo()] = appendStart{m.GetTerm(), m.GetIndex()}
 }
 
 // noteLoss records that a message to a replica was lost.

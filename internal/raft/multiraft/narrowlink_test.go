@@ -25,13 +25,13 @@ func (l *narrowLink) queued(node int32) (bytes int64) {
 	}
 
 	for i := range l.queue {
-		bytes += entryScale * entryBytes(l.queue[i].Raft.Entries)
+		bytes += entryScale * entryBytes(l.queue[i].Raft.GetEntries())
 	}
 	return bytes
 }
 
 func (l *narrowLink) take(_, to int32, env *transport.Envelope) bool {
-	if to != 3 || env.Raft.Type != raftpb.MsgApp {
+	if to != 3 || env.Raft.GetType() != raftpb.MsgApp {
 		return false
 	}
 
@@ -50,7 +50,7 @@ func (l *narrowLink) carry() {
 		l.queue = l.queue[1:]
 		l.c.nodes[3].svc.HandleEnvelopes(1, l.c.wire(env))
 
-		if entryBytes(env.Raft.Entries) > 0 {
+		if entryBytes(env.Raft.GetEntries()) > 0 {
 			l.carried++
 			return
 		}
@@ -78,7 +78,7 @@ func TestACatchUpSendsEachEntryOnceOverANarrowLink(t *testing.T) {
 	}
 	c.leader()
 
-	c.cut = func(_, to int32, env *transport.Envelope) bool { return to == 3 && env.Raft.Type == raftpb.MsgApp }
+	c.cut = func(_, to int32, env *transport.Envelope) bool { return to == 3 && env.Raft.GetType() == raftpb.MsgApp }
 	for range entries {
 		for _, r := range leaders {
 			r.Enqueue(&RawProposal{Data: []byte(strings.Repeat("x", 1<<20/entryScale)), OnDone: func(error) {}})
@@ -109,7 +109,7 @@ func TestASnapshotIsNotOfferedAgainWhileItIsQueued(t *testing.T) {
 
 	offers := 0
 	c.cut = func(_, _ int32, env *transport.Envelope) bool {
-		if env.Raft.Type != raftpb.MsgSnap {
+		if env.Raft.GetType() != raftpb.MsgSnap {
 			return false
 		}
 		offers++

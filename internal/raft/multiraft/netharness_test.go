@@ -26,7 +26,7 @@ import (
 type netCluster struct {
 	t     *testing.T
 	nodes map[int32]*netNode
-	conf  raftpb.ConfState
+	conf  *raftpb.ConfState
 
 	offload bool // transport.Config.Offload
 	tune    func(*Config)
@@ -95,7 +95,7 @@ func startNet(t *testing.T, count int, opts ...func(*netCluster)) *netCluster {
 	}
 	for id := int32(1); id <= int32(count); id++ {
 		c.nodes[id] = &netNode{c: c, id: id, addr: fmt.Sprintf("127.0.0.1:%d", ports[id-1]), disk: vfs.NewMem(uint64(id))}
-		c.conf.Voters = append(c.conf.Voters, replicaOf(id))
+		c.conf = &raftpb.ConfState{Voters: append(c.conf.GetVoters(), replicaOf(id))}
 	}
 	for _, o := range opts {
 		o(c)

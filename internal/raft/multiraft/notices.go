@@ -22,9 +22,9 @@ const noticeInterval = 5 * time.Millisecond
 
 // notices holds appends without entries that a leader has not sent yet.
 type notices struct {
-	held   []raftpb.Message // at most one for each follower
-	round  uint64           // noticeRounds.round when the first of them was held back
-	listed bool             // the replica is in noticeRounds.holding
+	held   []*raftpb.Message // at most one for each follower
+	round  uint64            // noticeRounds.round when the first of them was held back
+	listed bool              // the replica is in noticeRounds.holding
 
 	unread     []unreadFollower
 	hurryUntil uint64 // before this tick, no follower counts as unread
@@ -58,7 +58,7 @@ func (r *Replica) hurryNotices() {
 // holdBack keeps m if it only has the commit index, which a later append can carry. It returns
 // whether it has kept m.
 func (r *Replica) holdBack(m *raftpb.Message) bool {
-	isNotice := m.Type == raftpb.MsgApp && len(m.Entries) == 0
+	isNotice := m.GetType() == raftpb.MsgApp && len(m.Entries) == 0
 	if !isNotice || r.notices.tellAtOnce || !r.view.Load().ready {
 		return false
 	}
@@ -67,9 +67,9 @@ func (r *Replica) holdBack(m *raftpb.Message) bool {
 	if len(r.notices.held) == 0 {
 		r.notices.round = sh.notices.round
 	}
-	r.supersede(m.To)
-	r.notices.held = append(r.notices.held, *m)
-	if r.notices.unreadFollower(m.To) == nil {
+	r.supersede(m.GetTo())
+	r.notices.held = append(r.notices.held, m)
+	if r.notices.unreadFollower(m.GetTo()) == nil {
 		r.listNotices()
 	}
 	return true
@@ -87,7 +87,7 @@ func (r *Replica) listNotices() {
 
 // supersede drops the held notice for a follower, because a newer append replaces it.
 func (r *Replica) supersede(follower uint64) {
-	r.notices.held = slices.DeleteFunc(r.notices.held, func(m raftpb.Message) bool { return m.To == follower })
+	r.notices.held = slices.DeleteFunc(r.notices.held, func(m *raftpb.Message) bool { return m.GetTo() == follower })
 }
 
 func (sh *shard) awaitNotices() {
@@ -152,7 +152,7 @@ func (r *Replica) sendHeldNotices() {
 		return // the next leader sends its own notices
 	}
 	for _, m := range held {
-		if !r.notices.leaveToHeartbeat(&m) {
+		if !r.notices.leaveToHeartbeat(m) {
 			r.send(m)
 		}
 	}

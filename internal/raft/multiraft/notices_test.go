@@ -22,8 +22,8 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 			empty, full := 0, 0
 			c.seen = func(_, _ int32, env *transport.Envelope) {
 				switch {
-				case env.Kind != transport.KindRaft || env.Raft.Type != raftpb.MsgApp:
-				case len(env.Raft.Entries) == 0:
+				case env.Kind != transport.KindRaft || env.Raft.GetType() != raftpb.MsgApp:
+				case len(env.Raft.GetEntries()) == 0:
 					empty++
 				default:
 					full++
@@ -61,10 +61,10 @@ func TestCommitIndexTravelsWithTheNextAppend(t *testing.T) {
 func TestNoticesAreKeptForEachFollower(t *testing.T) {
 	c := newCluster(t, 3)
 	r := c.replica(c.leader())
-	app := func(to, commit uint64, entries ...raftpb.Entry) *raftpb.Message {
-		return &raftpb.Message{Type: raftpb.MsgApp, To: to, Commit: commit, Entries: entries}
+	app := func(to, commit uint64, entries ...*raftpb.Entry) *raftpb.Message {
+		return &raftpb.Message{Type: raftpb.MsgApp.Enum(), To: new(to), Commit: new(commit), Entries: entries}
 	}
-	if r.holdBack(app(1, 5, raftpb.Entry{})) || r.holdBack(&raftpb.Message{Type: raftpb.MsgHeartbeat, To: 1}) {
+	if r.holdBack(app(1, 5, &raftpb.Entry{})) || r.holdBack(&raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: new(uint64(1))}) {
 		t.Error("a message was held back that says more than what is committed")
 	}
 	for _, m := range []*raftpb.Message{app(1, 5), app(2, 5), app(1, 6)} {
@@ -72,11 +72,11 @@ func TestNoticesAreKeptForEachFollower(t *testing.T) {
 			t.Fatalf("%+v was not held back", m)
 		}
 	}
-	if got := fmt.Sprint(r.notices.held[0].To, r.notices.held[0].Commit, r.notices.held[1].To, r.notices.held[1].Commit, len(r.notices.held)); got != "2 5 1 6 2" {
+	if got := fmt.Sprint(r.notices.held[0].GetTo(), r.notices.held[0].GetCommit(), r.notices.held[1].GetTo(), r.notices.held[1].GetCommit(), len(r.notices.held)); got != "2 5 1 6 2" {
 		t.Errorf("held back: %s", got)
 	}
 	r.supersede(2)
-	if len(r.notices.held) != 1 || r.notices.held[0].To != 1 {
+	if len(r.notices.held) != 1 || r.notices.held[0].GetTo() != 1 {
 		t.Errorf("held back: %+v", r.notices.held)
 	}
 	r.notices.held = nil
@@ -111,8 +111,8 @@ func TestUnreadFollowersWaitForAHeartbeat(t *testing.T) {
 	c.sm(follower).unread = true
 	c.propose(leader, "tells the leader again")
 	c.settle()
-	learner := raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 99}
-	c.replica(leader).ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{learner}}, func(error) {})
+	learner := confChange(raftpb.ConfChangeAddLearnerNode, 99)
+	c.replica(leader).ProposeConfChange(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{learner}}, func(error) {})
 	c.settle()
 	if got := c.replica(follower).MemberIDs(); len(got) != 4 {
 		t.Errorf("a membership change has waited: the follower knows %v", got)

@@ -10,43 +10,48 @@ import (
 
 // This file sends raft's messages to other replicas, and gives its writes to the log.
 
+// message returns a message from this replica that raft has not made.
+func (r *Replica) message(kind raftpb.MessageType, to, term uint64) *raftpb.Message {
+	return &raftpb.Message{Type: &kind, From: new(r.id), To: &to, Term: &term}
+}
+
 // send sends one of raft's messages to another replica.
-func (r *Replica) send(m raftpb.Message) {
-	r.explainTransfer(&m)
-	isSnapshot := m.Type == raftpb.MsgSnap
+func (r *Replica) send(m *raftpb.Message) {
+	r.explainTransfer(m)
+	isSnapshot := m.GetType() == raftpb.MsgSnap
 	if isSnapshot {
-		r.snapshotEnds[m.To] = r.tickCount + snapshotTimeout
+		r.snapshotEnds[m.GetTo()] = r.tickCount + snapshotTimeout
 	}
 
-	node, sendable := r.nodeOf(m.To)
+	node, sendable := r.nodeOf(m.GetTo())
 	if sendable && isSnapshot {
-		sendable = r.adaptSnapshot(&m, node)
+		sendable = r.adaptSnapshot(m, node)
 	}
 	if !sendable {
-		r.reportUnsent(m.To, isSnapshot)
+		r.reportUnsent(m.GetTo(), isSnapshot)
 		return
 	}
 
-	r.trimRepeatedProbe(&m)
-	send, complete := r.throttleAppend(&m, node)
+	r.trimRepeatedProbe(m)
+	send, complete := r.throttleAppend(m, node)
 	if !complete {
-		r.reportUnsent(m.To, false)
+		r.reportUnsent(m.GetTo(), false)
 	}
 	if !send {
 		return
 	}
 
-	heldBack := r.caching.holdsSnapshot(r, &m)
+	heldBack := r.caching.holdsSnapshot(r, m)
 	if heldBack {
 		return
 	}
 
-	if m.Type == raftpb.MsgApp {
-		r.supersede(m.To)
-		r.noteAppend(&m)
+	if m.GetType() == raftpb.MsgApp {
+		r.supersede(m.GetTo())
+		r.noteAppend(m)
 	}
-	r.notices.withholdCommit(&m)
-	r.transmit(node, &m)
+	r.notices.withholdCommit(m)
+	r.transmit(node, m)
 }
 
 // adaptSnapshot gives a MsgSnap the form that node's version understands. It returns false if it can't.
@@ -63,15 +68,15 @@ func (r *Replica) adaptSnapshot(m *raftpb.Message, node int32) (ok bool) {
 
 	if err := r.translateSnapshot(m, version); err != nil {
 		r.logger.Error("a snapshot can't be sent to a node that runs an earlier version", "node", node, "error", err)
-		r.copyFails[m.To] = true
+		r.copyFails[m.GetTo()] = true
 		return false
 	}
 	return true
 }
 
-// transmit gives a message to the transport as it is. Any goroutine may call it.
+// transmit gives a message to the transport as it is, and nobody may change it afterwards. Any goroutine may call it.
 func (r *Replica) transmit(node int32, m *raftpb.Message) {
-	envelope := transport.Envelope{Kind: transport.KindRaft, Group: r.raftGroup, From: r.id, To: m.To, Raft: *m}
+	envelope := transport.Envelope{Kind: transport.KindRaft, Group: r.raftGroup, From: r.id, To: m.GetTo(), Raft: m}
 	r.svc.cfg.Sender.Send(node, envelope)
 }
 
@@ -104,11 +109,11 @@ func (r *Replica) appendLog(m *raftpb.Message) {
 	mustSync := newTermOrVote || m.Snapshot != nil
 	w := r.newWrite(m.Entries, mustSync)
 	if w.Sync {
-		r.savedCommit = r.hard.Commit
+		r.savedCommit = r.hard.GetCommit()
 	}
 
 	r.bind(m.Entries)
-	if m.Snapshot != nil && !raft.IsEmptySnap(*m.Snapshot) {
+	if !raft.IsEmptySnap(m.Snapshot) {
 		r.appendSnapshot(m, w)
 		return
 	}
@@ -140,20 +145,20 @@ func (r *Replica) appendLog(m *raftpb.Message) {
 
 // updateHardState adopts the hard state of a MsgStorageAppend, if it has one.
 func (r *Replica) updateHardState(m *raftpb.Message) (newTermOrVote bool) {
-	hs := raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
+	hs := &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	if raft.IsEmptyHardState(hs) {
 		return false
 	}
 
-	newTermOrVote = hs.Term != r.hard.Term || hs.Vote != r.hard.Vote
+	newTermOrVote = hs.GetTerm() != r.hard.GetTerm() || hs.GetVote() != r.hard.GetVote()
 	r.hard = hs
-	r.commit.Store(hs.Commit)
+	r.commit.Store(hs.GetCommit())
 	return newTermOrVote
 }
 
 // newWrite returns the write for entries, of which there may be none. Entries are synced unless mustSync is false and
 // they may be cached (caching.go).
-func (r *Replica) newWrite(entries []raftpb.Entry, mustSync bool) wal.Write {
+func (r *Replica) newWrite(entries []*raftpb.Entry, mustSync bool) wal.Write {
 	w := wal.Write{Group: r.logID, Topic: r.topic, Entries: entries, Sync: mustSync}
 	hasEntries := len(entries) > 0
 	if hasEntries && !mustSync {
@@ -168,7 +173,7 @@ func (r *Replica) newWrite(entries []raftpb.Entry, mustSync bool) wal.Write {
 		w.HardState = r.hard
 	}
 
-	alreadyCommitted := hasEntries && entries[len(entries)-1].Index <= r.hard.Commit
+	alreadyCommitted := hasEntries && entries[len(entries)-1].GetIndex() <= r.hard.GetCommit()
 	w.CatchUp = alreadyCommitted && !r.view.Load().isLeader
 	return w
 }
@@ -186,7 +191,9 @@ func splitWrite(w wal.Write, limit int, write func(wal.Write)) {
 
 		part := w
 		part.Entries = w.Entries[first:i:i]
-		part.HardState.Commit = min(w.HardState.Commit, e.Index-1)
+		if hs := w.HardState; hs.GetCommit() >= e.GetIndex() {
+			part.HardState = &raftpb.HardState{Term: hs.Term, Vote: hs.Vote, Commit: new(e.GetIndex() - 1)}
+		}
 		part.Done = nil
 		write(part)
 
@@ -201,16 +208,16 @@ func splitWrite(w wal.Write, limit int, write func(wal.Write)) {
 
 // brokenRule names the rule of the Raft paper (figures 2 and 3) that a write would break, or
 // returns "". hard is the state of the write before, and applied the last applied index.
-func brokenRule(hard raftpb.HardState, applied uint64, m *raftpb.Message) string {
-	changes := m.Term != noTerm // a write that leaves the hard state as it is has no term
+func brokenRule(hard *raftpb.HardState, applied uint64, m *raftpb.Message) string {
+	changes := m.GetTerm() != noTerm // a write that leaves the hard state as it is has no term
 	switch {
-	case changes && m.Term < hard.Term:
+	case changes && m.GetTerm() < hard.GetTerm():
 		return "the term goes back"
-	case changes && m.Term == hard.Term && hard.Vote != raft.None && m.Vote != hard.Vote:
+	case changes && m.GetTerm() == hard.GetTerm() && hard.GetVote() != raft.None && m.GetVote() != hard.GetVote():
 		return "a second vote in one term"
-	case changes && m.Commit < hard.Commit:
+	case changes && m.GetCommit() < hard.GetCommit():
 		return "the commit index goes back"
-	case len(m.Entries) > 0 && m.Entries[0].Index <= applied:
+	case len(m.Entries) > 0 && m.Entries[0].GetIndex() <= applied:
 		return "an applied entry is replaced"
 	}
 	return ""
@@ -220,14 +227,14 @@ func brokenRule(hard raftpb.HardState, applied uint64, m *raftpb.Message) string
 // Once that is durable, the applier installs the snapshot, after everything that it has to apply
 // before. Only then does raft get the responses.
 func (r *Replica) appendSnapshot(m *raftpb.Message, w wal.Write) {
-	md := m.Snapshot.Metadata
-	w.Install = &wal.Checkpoint{Index: md.Index, Term: md.Term, ConfState: md.ConfState, State: m.Snapshot.Data}
+	md := m.Snapshot.GetMetadata()
+	w.Install = &wal.Checkpoint{Index: md.GetIndex(), Term: md.GetTerm(), ConfState: md.GetConfState(), State: m.Snapshot.Data}
 	if keeper, ok := r.sm.(LocalKeeper); ok {
-		w.Install.Local = keeper.LocalFor(md.Index)
+		w.Install.Local = keeper.LocalFor(md.GetIndex())
 	}
 
 	r.installing = true
-	r.restored = md.Index
+	r.restored = md.GetIndex()
 
 	snap := m.Snapshot
 	responses := m.Responses
@@ -244,7 +251,7 @@ func (r *Replica) appendSnapshot(m *raftpb.Message, w wal.Write) {
 // deliver sends the responses to a durable write. Those to this replica itself go straight to its
 // shard and can't be lost. A fenced replica sends nothing, because it may no longer have the
 // entries that it would acknowledge (wal.Log.MarkDamaged).
-func (r *Replica) deliver(responses []raftpb.Message) {
+func (r *Replica) deliver(responses []*raftpb.Message) {
 	if r.fenced.Load() {
 		return
 	}
@@ -256,15 +263,15 @@ func (r *Replica) deliver(responses []raftpb.Message) {
 }
 
 // sendOthers sends the responses to other replicas, and returns those to this one in the same array.
-func (r *Replica) sendOthers(responses []raftpb.Message) (own []raftpb.Message) {
+func (r *Replica) sendOthers(responses []*raftpb.Message) (own []*raftpb.Message) {
 	own = responses[:0]
 	for _, m := range responses {
-		if m.To == r.id {
+		if m.GetTo() == r.id {
 			own = append(own, m)
 			continue
 		}
-		if node, ok := r.nodeOf(m.To); ok {
-			r.transmit(node, &m)
+		if node, ok := r.nodeOf(m.GetTo()); ok {
+			r.transmit(node, m)
 		}
 	}
 	return own

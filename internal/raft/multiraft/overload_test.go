@@ -56,7 +56,7 @@ func TestALearnerDoesNotEndTheWaitForSlowVoters(t *testing.T) {
 	c := newSleepersOf(t, 4)
 	l := c.leader()
 	learner := c.others(l)[0]
-	c.change(l, raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: replicaOf(learner)}}})
+	c.change(l, &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, replicaOf(learner))}})
 	c.mustPropose(l, "a")
 	term := c.replica(l).Term()
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
@@ -93,8 +93,8 @@ func TestLeaderThatIsRemovedIsReplacedAtOnce(t *testing.T) {
 	c := newSleepers(t)
 	l := c.leader()
 	c.tick(3)
-	for _, cc := range []raftpb.ConfChangeV2{
-		{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeRemoveNode, NodeID: replicaOf(l)}}}, {},
+	for _, cc := range []*raftpb.ConfChangeV2{
+		{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeRemoveNode, replicaOf(l))}}, {},
 	} {
 		var err error
 		c.replica(l).ProposeConfChange(cc, func(e error) { err = e })

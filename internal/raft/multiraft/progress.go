@@ -42,18 +42,18 @@ type contact struct {
 // recordContact records the time of a follower's answer, and until when the follower had caught up:
 //   - It has everything that the leader has: until now.
 //   - It has only the entries that the leader had at the previous answer: until that answer.
-func (r *Replica) recordContact(m raftpb.Message) {
+func (r *Replica) recordContact(m *raftpb.Message) {
 	if r.contacts == nil {
 		return
 	}
-	if st := r.rn.BasicStatus(); st.RaftState != raft.StateLeader || m.Term != st.Term {
+	if st := r.rn.BasicStatus(); st.RaftState != raft.StateLeader || m.GetTerm() != st.GetTerm() {
 		return
 	}
 	var match, end uint64
 	known := false
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
 		switch id {
-		case m.From:
+		case m.GetFrom():
 			match = pr.Match
 			known = true
 		case r.id:
@@ -63,7 +63,7 @@ func (r *Replica) recordContact(m raftpb.Message) {
 	if !known {
 		return
 	}
-	c := r.contacts[m.From]
+	c := r.contacts[m.GetFrom()]
 	now := r.svc.cfg.Clock.Now()
 	switch {
 	case match >= end:
@@ -73,7 +73,7 @@ func (r *Replica) recordContact(m raftpb.Message) {
 	}
 	c.heard = now
 	c.end = end
-	r.contacts[m.From] = c
+	r.contacts[m.GetFrom()] = c
 }
 
 // Progress calls done with the progress of all replicas, this one included, by ascending replica
@@ -154,7 +154,7 @@ func (r *Replica) Configuration(done func(c Configuration, err error)) {
 		cs := r.confs.last()
 		done(Configuration{
 			Term: v.term, Commit: r.commit.Load(), Self: r.id,
-			Voters: slices.Clone(cs.Voters), Outgoing: slices.Clone(cs.VotersOutgoing), Learners: slices.Clone(cs.Learners),
+			Voters: slices.Clone(cs.GetVoters()), Outgoing: slices.Clone(cs.GetVotersOutgoing()), Learners: slices.Clone(cs.GetLearners()),
 			Progress: r.progress(), Presumed: r.lead.Keeps(r.tickCount),
 		}, nil)
 	}})

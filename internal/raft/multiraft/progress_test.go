@@ -48,7 +48,7 @@ func TestLeaderKeepsTimesOfTheOthers(t *testing.T) {
 	// One replica is disconnected. The other one answers, but appends nothing more.
 	gone, slow := others[0], others[1]
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		return from == gone || to == gone || to == slow && len(env.Raft.Entries) > 0
+		return from == gone || to == gone || to == slow && len(env.Raft.GetEntries()) > 0
 	}
 	c.propose(l, "a")
 	step(4)

@@ -32,7 +32,7 @@ type prepared struct {
 var errConfDropped = errors.New("another membership change is under way")
 
 type confProposal struct {
-	cc   raftpb.ConfChangeV2
+	cc   *raftpb.ConfChangeV2
 	done func(error)
 }
 
@@ -121,7 +121,7 @@ func (r *Replica) Confirm(done func(error)) {
 // ProposeConfChange puts a membership change into the log, and calls done once it is applied here.
 // Only one change may be under way at a time: raft replaces a second one by an empty entry, and
 // done gets an error.
-func (r *Replica) ProposeConfChange(cc raftpb.ConfChangeV2, done func(error)) {
+func (r *Replica) ProposeConfChange(cc *raftpb.ConfChangeV2, done func(error)) {
 	enqueue := func() { r.confQueue = append(r.confQueue, confProposal{cc: cc, done: done}) }
 	r.shard.post(event{replica: r, kind: evFunc, fn: enqueue, refuse: done})
 }
@@ -130,8 +130,8 @@ func (r *Replica) ProposeConfChange(cc raftpb.ConfChangeV2, done func(error)) {
 // committed. A replica that is already a member stays as it is. In particular a voter stays a
 // voter, because the Raft group may need its vote for a majority.
 func (r *Replica) AddLearner(ctx context.Context, replica uint64, node int32) error {
-	cc := raftpb.ConfChangeV2{
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: replica}},
+	cc := &raftpb.ConfChangeV2{
+		Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(replica)}},
 		Context: binary.AppendVarint(nil, int64(node)),
 	}
 
@@ -202,7 +202,7 @@ func (r *Replica) proposeEntry() (size int64, dropped bool) {
 		return 0, false
 	}
 
-	if err := r.rn.Propose(data); err != nil {
+	if err := r.proposeData(raftpb.EntryNormal, data); err != nil {
 		r.sm.Abort()
 		// Only the proposals in the entry stay queued. Prepare has answered the others.
 		r.dequeue(taken, bound)
@@ -267,9 +267,9 @@ func (r *Replica) proposeConf() {
 		return
 	}
 
-	data, err := p.cc.Marshal()
+	data, err := encodeConfChange(p.cc)
 	if err == nil {
-		err = r.rn.ProposeConfChange(p.cc)
+		err = r.proposeData(raftpb.EntryConfChangeV2, data)
 	}
 	if err != nil {
 		p.done(r.notLeader())
@@ -310,13 +310,13 @@ func (r *Replica) proposeConfirm() {
 // bind adds a waiter for each entry that this replica has proposed. Raft has given the entries
 // their index and term by now. Every proposal is followed by a Ready before anything else is
 // stepped, so the new entries appear here in the order in which they were proposed.
-func (r *Replica) bind(entries []raftpb.Entry) {
+func (r *Replica) bind(entries []*raftpb.Entry) {
 	for i := range entries {
 		allBound := len(r.prepared) == 0 && len(r.confWaiters) == 0 && r.confirming == nil
 		if allBound {
 			return
 		}
-		r.bindEntry(&entries[i])
+		r.bindEntry(entries[i])
 	}
 
 	// A membership change whose waiter is left over is not among the entries: raft has put an empty
@@ -326,11 +326,11 @@ func (r *Replica) bind(entries []raftpb.Entry) {
 
 // bindEntry makes the oldest proposed request of the entry's kind, if there is one, a waiter for the entry.
 func (r *Replica) bindEntry(e *raftpb.Entry) {
-	isConfChange := e.Type != raftpb.EntryNormal
+	isConfChange := e.GetType() != raftpb.EntryNormal
 	isData := !isConfChange && len(e.Data) > 0
 	isEmpty := !isConfChange && len(e.Data) == 0
 
-	w := waiter{index: e.Index, term: e.Term}
+	w := waiter{index: e.GetIndex(), term: e.GetTerm()}
 	switch {
 	case isData && len(r.prepared) > 0:
 		w.bound = r.prepared[0].bound

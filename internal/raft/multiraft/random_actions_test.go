@@ -123,7 +123,7 @@ func (m *mayhem) deliver() {
 		m.queue = slices.Delete(m.queue, i, i+1)
 	}
 	m.seen(f.from, f.to, &f.env)
-	snap := f.env.Kind == transport.KindRaft && f.env.Raft.Type == raftpb.MsgSnap
+	snap := f.env.Kind == transport.KindRaft && f.env.Raft.GetType() == raftpb.MsgSnap
 	if m.rnd.IntN(40) == 0 || m.links[[2]int32{f.from, f.to}] || m.nodes[f.to].down || len(m.queue) > 3000 {
 		if !again && m.rnd.IntN(2) == 0 && !m.nodes[f.from].down {
 			m.nodes[f.from].svc.HandleDropped(f.to, f.env.Group, f.env.To, snap)
@@ -244,7 +244,7 @@ func (m *mayhem) upheaval(ids []int32) {
 			case 1: // without a pre-vote, as after a delayed message of a transfer
 				r := m.replica(id)
 				r.shard.post(event{replica: r, kind: evFunc, fn: func() {
-					r.step(raftpb.Message{Type: raftpb.MsgTimeoutNow, From: replicaOf(m.pick(m.order)), To: r.id, Term: r.hard.Term})
+					r.step(&raftpb.Message{Type: raftpb.MsgTimeoutNow.Enum(), From: new(replicaOf(m.pick(m.order))), To: new(r.id), Term: new(r.hard.GetTerm())})
 				}})
 			}
 		}
@@ -300,38 +300,38 @@ func (m *mayhem) change(ids []int32) {
 	}
 	id := replicaOf(m.pick(m.order))
 	for _, x := range ids {
-		if slices.Contains(m.replica(x).confs.last().Voters, id) || slices.Contains(m.replica(x).confs.last().VotersOutgoing, id) {
+		if slices.Contains(m.replica(x).confs.last().GetVoters(), id) || slices.Contains(m.replica(x).confs.last().GetVotersOutgoing(), id) {
 			return
 		}
 	}
 	typ := []raftpb.ConfChangeType{raftpb.ConfChangeAddLearnerNode, raftpb.ConfChangeRemoveNode}
-	cs := []raftpb.ConfChangeSingle{{Type: typ[m.rnd.IntN(2)], NodeID: id}}
-	m.proposeConf(ids, raftpb.ConfChangeV2{Changes: cs})
+	cs := []*raftpb.ConfChangeSingle{{Type: new(typ[m.rnd.IntN(2)]), NodeId: new(id)}}
+	m.proposeConf(ids, &raftpb.ConfChangeV2{Changes: cs})
 }
 
 func (m *mayhem) changeJoint(ids []int32) {
 	if m.rnd.IntN(2) == 0 {
-		m.proposeConf(ids, raftpb.ConfChangeV2{})
+		m.proposeConf(ids, &raftpb.ConfChangeV2{})
 		return
 	}
-	cc := raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit}
+	cc := &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum()}
 	stays := m.order[0] // one replica must stay; simple changes remove the last ones
 	for _, id := range m.order {
-		ch := raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: replicaOf(id)}
+		ch := confChange(raftpb.ConfChangeAddNode, replicaOf(id))
 		if id != stays && m.rnd.IntN(3) == 0 {
-			ch.Type = raftpb.ConfChangeRemoveNode
+			ch.Type = raftpb.ConfChangeRemoveNode.Enum()
 		}
 		cc.Changes = append(cc.Changes, ch)
 	}
 	m.proposeConf(ids, cc)
 }
 
-func (m *mayhem) proposeConf(ids []int32, cc raftpb.ConfChangeV2) {
+func (m *mayhem) proposeConf(ids []int32, cc *raftpb.ConfChangeV2) {
 	for _, id := range ids {
 		m.replica(id).ProposeConfChange(cc, func(err error) {
 			if err == nil {
 				m.tally.confs++
-				if cc.Transition == raftpb.ConfChangeTransitionJointExplicit {
+				if cc.GetTransition() == raftpb.ConfChangeTransitionJointExplicit {
 					m.tally.joints++
 				}
 			}

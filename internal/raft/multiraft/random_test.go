@@ -67,7 +67,7 @@ func runMayhem(t *testing.T, seed uint64) *mayhem {
 	m := newMayhem(t, seed)
 	m.seen = func(from, to int32, env *transport.Envelope) {
 		m.knowsTheOneBefore(from, env)
-		fmt.Fprint(m.trace, from, to, env.Kind, env.Raft.Type, env.Raft.Term, env.Raft.Index, env.Raft.Commit, len(env.Raft.Entries), ";")
+		fmt.Fprint(m.trace, from, to, env.Kind, env.Raft.GetType(), env.Raft.GetTerm(), env.Raft.GetIndex(), env.Raft.GetCommit(), len(env.Raft.GetEntries()), ";")
 	}
 	for range 5000 {
 		m.act()
@@ -80,25 +80,25 @@ func runMayhem(t *testing.T, seed uint64) *mayhem {
 // knowsTheOneBefore checks that an append with a membership change says that the change before is
 // committed.
 func (m *mayhem) knowsTheOneBefore(from int32, env *transport.Envelope) {
-	if env.Kind != transport.KindRaft || env.Raft.Type != raftpb.MsgApp || m.nodes[from].down {
+	if env.Kind != transport.KindRaft || env.Raft.GetType() != raftpb.MsgApp || m.nodes[from].down {
 		return
 	}
-	for _, e := range env.Raft.Entries {
-		if e.Type == raftpb.EntryNormal {
+	for _, e := range env.Raft.GetEntries() {
+		if e.GetType() == raftpb.EntryNormal {
 			continue
 		}
 		g := m.nodes[from].log.Group(testGroup)
-		if term, err := g.Term(e.Index); err != nil || term != e.Term {
+		if term, err := g.Term(e.GetIndex()); err != nil || term != e.GetTerm() {
 			return
 		}
-		for i := e.Index - 1; i >= g.FirstIndex(); i-- {
+		for i := e.GetIndex() - 1; i >= g.FirstIndex(); i-- {
 			es, err := g.Entries(i, i+1, 1)
 			if err != nil {
 				return
 			}
-			if es[0].Type != raftpb.EntryNormal {
-				if env.Raft.Commit < i {
-					m.t.Errorf("node %d sends the change at %d with commit %d, and the change before is at %d", from, e.Index, env.Raft.Commit, i)
+			if es[0].GetType() != raftpb.EntryNormal {
+				if env.Raft.GetCommit() < i {
+					m.t.Errorf("node %d sends the change at %d with commit %d, and the change before is at %d", from, e.GetIndex(), env.Raft.GetCommit(), i)
 				}
 				return
 			}
@@ -172,7 +172,7 @@ func newMayhem(t *testing.T, seed uint64) *mayhem {
 	for id := int32(1); id <= mayhemNodes; id++ {
 		c.order = append(c.order, id)
 		if id <= 3 {
-			c.conf.Voters = append(c.conf.Voters, replicaOf(id))
+			c.conf = &raftpb.ConfState{Voters: append(c.conf.GetVoters(), replicaOf(id))}
 		}
 	}
 	for _, id := range c.order {
@@ -301,9 +301,9 @@ func (m *mayhem) heal() {
 		}
 	}
 	m.tick(40)
-	want := []raftpb.ConfChangeSingle{}
+	want := []*raftpb.ConfChangeSingle{}
 	for _, id := range m.order {
-		want = append(want, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: replicaOf(id)})
+		want = append(want, confChange(raftpb.ConfChangeAddNode, replicaOf(id)))
 	}
 	var why error
 	for done, tries := false, 0; !done; tries++ {
@@ -312,9 +312,9 @@ func (m *mayhem) heal() {
 		}
 		// If there is still a joint configuration, it is left first. If there is none, raft refuses
 		// this change.
-		m.replica(m.mustLead()).ProposeConfChange(raftpb.ConfChangeV2{}, func(error) {})
+		m.replica(m.mustLead()).ProposeConfChange(&raftpb.ConfChangeV2{}, func(error) {})
 		m.tick(5)
-		m.replica(m.mustLead()).ProposeConfChange(raftpb.ConfChangeV2{Changes: want}, func(err error) { done, why = err == nil, err })
+		m.replica(m.mustLead()).ProposeConfChange(&raftpb.ConfChangeV2{Changes: want}, func(err error) { done, why = err == nil, err })
 		m.tick(5)
 	}
 	l := m.leader()
@@ -371,7 +371,7 @@ func (m *mayhem) describe() string {
 		st := r.rn.Status()
 		fmt.Fprintf(&b, "\nnode %d: %v term %d vote %d lead %d transferee %d commit %d applied %d told %d last %d first %d, "+
 			"%s, installing %v, staging %v, confs queued %d, %v", id,
-			st.RaftState, st.Term, st.Vote, st.Lead, st.LeadTransferee, st.Commit, r.AppliedIndex(), r.raftApplied,
+			st.RaftState, st.GetTerm(), st.GetVote(), st.Lead, st.LeadTransferee, st.GetCommit(), r.AppliedIndex(), r.raftApplied,
 			m.nodes[id].log.Group(testGroup).LastIndex(), m.nodes[id].log.Group(testGroup).FirstIndex(), st.Config.String(),
 			r.installing, r.staging != nil, len(r.confQueue), st.Progress)
 	}

@@ -7,8 +7,8 @@ import (
 
 // readQueue batches linearizable reads. All reads that arrive while a round is under way share the
 // next one. A round is one ReadIndex of raft: the leader asks a quorum whether it still leads. Each
-// round has a context of its own. Otherwise late answers to an old round could confirm a new one
-// (rule 17).
+// round has a context of its own. Otherwise raft's late answer to an expired round could confirm a
+// new one (rule 17).
 type readQueue struct {
 	queued    []func(error) // reads that wait for the next round
 	pending   []readBatch   // the round under way, at most one: a quorum has been asked

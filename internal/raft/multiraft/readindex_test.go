@@ -21,7 +21,7 @@ func TestAnswersToAnOldRoundConfirmNoNewRead(t *testing.T) {
 	}
 	var late []held
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if to == l && env.Raft.Type == raftpb.MsgHeartbeatResp && len(env.Raft.Context) > 0 {
+		if to == l && env.Raft.GetType() == raftpb.MsgHeartbeatResp && len(env.Raft.Context) > 0 {
 			late = append(late, held{from, *env})
 			return true
 		}

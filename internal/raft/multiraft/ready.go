@@ -40,7 +40,7 @@ func (r *Replica) canTakeReady() bool { return !r.installing && r.rn.HasReady() 
 // ready carries out one Ready of raft: it sends messages, and gives entries to the log and to the
 // applier.
 func (r *Replica) ready(rd raft.Ready) {
-	stateChanged := rd.SoftState != nil || rd.HardState.Term != noTerm
+	stateChanged := rd.SoftState != nil || rd.HardState.GetTerm() != noTerm
 	if stateChanged {
 		r.updateView()
 	}
@@ -48,8 +48,8 @@ func (r *Replica) ready(rd raft.Ready) {
 	afterSync := r.sendToPeers(rd.Messages)
 
 	for i := range rd.Messages {
-		m := &rd.Messages[i]
-		switch m.To {
+		m := rd.Messages[i]
+		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			// The responses are sent after the write. They also carry this replica's reports to its peers.
 			r.tellCommit(m.Responses)
@@ -71,13 +71,13 @@ func (r *Replica) ready(rd raft.Ready) {
 
 // sendToPeers sends a Ready's messages for other replicas. It returns those that must wait until the Ready's write
 // is durable.
-func (r *Replica) sendToPeers(messages []raftpb.Message) (afterSync []raftpb.Message) {
+func (r *Replica) sendToPeers(messages []*raftpb.Message) (afterSync []*raftpb.Message) {
 	for i := range messages {
-		m := &messages[i]
+		m := messages[i]
 		switch {
-		case raft.IsLocalMsgTarget(m.To):
+		case raft.IsLocalMsgTarget(m.GetTo()):
 		// The caller gives these to the log and to the applier.
-		case m.Type == raftpb.MsgVote:
+		case m.GetType() == raftpb.MsgVote:
 			// No vote is requested for a term that is not on disk here yet (Raft, figure 2). The
 			// library sends the requests at once, and holds back only the candidate's own vote.
 			// This could go wrong:
@@ -87,14 +87,14 @@ func (r *Replica) sendToPeers(messages []raftpb.Message) (afterSync []raftpb.Mes
 			//  3. It wins an election in the same term again, with another log.
 			//
 			// The new term is in the same Ready, as an append.
-			afterSync = append(afterSync, *m)
+			afterSync = append(afterSync, m)
 		default:
 			// Appends are sent before the local fsync. Only this replica's own acknowledgement of
 			// its entries waits for that.
 			r.offerCommit(m)
 			heldBack := r.holdBack(m)
 			if !heldBack {
-				r.send(*m)
+				r.send(m)
 			}
 		}
 	}
@@ -106,7 +106,7 @@ func (r *Replica) sendToPeers(messages []raftpb.Message) (afterSync []raftpb.Mes
 func (r *Replica) updateView() {
 	st := r.rn.BasicStatus()
 	old := r.view.Load()
-	v := &view{term: st.Term, leader: st.Lead, leaderNode: noNode, isLeader: st.RaftState == raft.StateLeader}
+	v := &view{term: st.GetTerm(), leader: st.Lead, leaderNode: noNode, isLeader: st.RaftState == raft.StateLeader}
 	if node, ok := r.nodeOf(st.Lead); ok {
 		v.leaderNode = node
 	}

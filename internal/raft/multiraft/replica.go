@@ -84,13 +84,13 @@ type published struct {
 	queuedBytes  atomic.Int64            // accepted by Enqueue and not prepared yet
 }
 
-func (p *published) setConf(index uint64, cs raftpb.ConfState) { p.conf.Store(&confRun{index, cs}) }
+func (p *published) setConf(index uint64, cs *raftpb.ConfState) { p.conf.Store(&confRun{index, cs}) }
 
 // MemberIDs returns the voters and learners of the last configuration that was applied. A replica
 // may be named twice. Members lacks the newest of them while the metadata image is outdated.
 func (p *published) MemberIDs() []uint64 {
-	cs := &p.conf.Load().state
-	return slices.Concat(cs.Voters, cs.VotersOutgoing, cs.Learners, cs.LearnersNext)
+	cs := p.conf.Load().state
+	return slices.Concat(cs.GetVoters(), cs.GetVotersOutgoing(), cs.GetLearners(), cs.GetLearnersNext())
 }
 
 // view is a replica's knowledge of its Raft group's leader.
@@ -121,7 +121,7 @@ type onShard struct {
 	// a sync. A new commit index waits for the next write.
 	//
 	// Invariant: Term and Commit never decrease, and a vote does not change within its term (brokenRule).
-	hard raftpb.HardState
+	hard *raftpb.HardState
 
 	// savedCommit is the commit index that was last given to the log with a sync, or that open found there.
 	// The sync may still be under way.
@@ -251,8 +251,8 @@ func newReplica(s *Service, log *wal.Group, o RegisterOptions) *Replica {
 	log.SetApplied(cp.Index)
 	r.applied.Store(cp.Index)
 	r.raftApplied = cp.Index
-	r.confs.reset(cp.Index, cp.ConfState)
-	r.setConf(cp.Index, cp.ConfState)
+	r.confs.reset(cp.Index, confOf(cp))
+	r.setConf(cp.Index, r.confs.last())
 	return r
 }
 
@@ -261,8 +261,8 @@ func (r *Replica) open() {
 	r.store = storage{replica: r, log: r.log}
 	hs, _, _ := r.store.InitialState()
 	r.hard = hs
-	r.savedCommit = hs.Commit
-	r.commit.Store(hs.Commit)
+	r.savedCommit = hs.GetCommit()
+	r.commit.Store(hs.GetCommit())
 
 	cfg := &r.svc.cfg
 	rn, err := raft.NewRawNode(&raft.Config{

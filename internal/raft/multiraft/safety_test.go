@@ -51,7 +51,7 @@ func TestATermIsNeverLedTwice(t *testing.T) {
 	}
 	c.noLog[1] = true
 	c.cut = func(_, to int32, env *transport.Envelope) bool {
-		return to == 3 && env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp
+		return to == 3 && env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp
 	}
 	c.campaign(1)
 	c.settle()
@@ -87,7 +87,7 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 		t.Helper()
 		var err error
 		settled := false
-		c.replica(l).ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: typ, NodeID: extra}}},
+		c.replica(l).ProposeConfChange(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: new(typ), NodeId: new(uint64(extra))}}},
 			func(e error) { settled, err = true, e })
 		for range 30 {
 			if c.tick(1); settled {
@@ -120,7 +120,7 @@ func TestOldMembershipChangeDoesNotUndoASnapshotsConfiguration(t *testing.T) {
 	if st.Config.String() != want.Config.String() {
 		t.Fatalf("the follower's configuration is %s, the leader's %s", st.Config.String(), want.Config.String())
 	}
-	if cs := c.replica(f).confs.last(); len(cs.Learners) != 0 {
+	if cs := c.replica(f).confs.last(); len(cs.GetLearners()) != 0 {
 		t.Fatalf("its next checkpoint would say %+v", cs)
 	}
 }
@@ -190,7 +190,7 @@ func TestSupersededStagingDoesNotEndTheNewerOne(t *testing.T) {
 	c, l, f, _ := behind(t)
 	offers := 0
 	c.seen = func(_, to int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && to == f {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && to == f {
 			offers++
 		}
 	}
@@ -349,7 +349,7 @@ func TestMembershipChangeWaitsForTheNoOp(t *testing.T) {
 	old := c.leader()
 	c.tick(3)
 	c.kill(old)
-	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.Type == raftpb.MsgApp }
+	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.GetType() == raftpb.MsgApp }
 	var next int32
 	for range 80 {
 		c.tick(1)
@@ -368,7 +368,7 @@ func TestMembershipChangeWaitsForTheNoOp(t *testing.T) {
 	var err error
 	settled := false
 	before := c.nodes[next].log.Group(testGroup).LastIndex()
-	c.replica(next).ProposeConfChange(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 40}}},
+	c.replica(next).ProposeConfChange(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, 40)}},
 		func(e error) { settled, err = true, e })
 	c.settle()
 	if got := c.nodes[next].log.Group(testGroup).LastIndex(); got != before || settled {
@@ -397,7 +397,7 @@ func TestRepeatedCampaignKeepsACandidacy(t *testing.T) {
 	c.noLog[rest[1]] = true
 	var held []inFlight
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgVoteResp {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgVoteResp {
 			held = append(held, inFlight{from, to, *env})
 			return true
 		}
@@ -464,9 +464,9 @@ func TestRefusedChangeIsNotTakenForRaftsOwn(t *testing.T) {
 	r := c.replica(l)
 	var refused error
 	settled := false
-	entries := []raftpb.Entry{
-		{Type: raftpb.EntryConfChangeV2, Index: 50, Term: 9},
-		{Type: raftpb.EntryNormal, Index: 51, Term: 9},
+	entries := []*raftpb.Entry{
+		{Type: raftpb.EntryConfChangeV2.Enum(), Index: new(uint64(50)), Term: new(uint64(9))},
+		{Type: raftpb.EntryNormal.Enum(), Index: new(uint64(51)), Term: new(uint64(9))},
 	}
 	r.confWaiters = append(r.confWaiters, confWaiter{data: []byte("change"), done: func(err error) { settled, refused = true, err }})
 	r.bind(entries)
@@ -516,7 +516,7 @@ func TestTransferAskedForRightAfterCheckQuorumIsMade(t *testing.T) {
 	to := c.others(l)[1]
 	r := c.replica(l)
 	r.guard(func() {
-		if err := r.rn.Step(raftpb.Message{Type: raftpb.MsgCheckQuorum, From: raft.LocalAppendThread}); err != nil {
+		if err := r.rn.Step(&raftpb.Message{Type: raftpb.MsgCheckQuorum.Enum(), From: new(uint64(raft.LocalAppendThread))}); err != nil {
 			t.Error(err)
 		}
 	})

@@ -329,10 +329,10 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 		}
 		ev := event{replica: r, kind: evMessage, node: from, env: *env}
 		if env.Kind == transport.KindRaft {
-			if env.Raft.From != env.From || env.Raft.To != env.To {
+			if env.Raft.GetFrom() != env.From || env.Raft.GetTo() != env.To {
 				continue
 			}
-			if n := entryBytes(env.Raft.Entries); n > 0 || isTrimmedProbe(&env.Raft) {
+			if n := entryBytes(env.Raft.Entries); n > 0 || isTrimmedProbe(env.Raft) {
 				if s.backlog.Load() > s.cfg.MaxAppendBacklog {
 					continue
 				}
@@ -361,7 +361,7 @@ func (s *Service) HandleEnvelopes(from int32, envs []transport.Envelope) {
 }
 
 // entryBytes returns the bytes of data in entries.
-func entryBytes(entries []raftpb.Entry) (n int64) {
+func entryBytes(entries []*raftpb.Entry) (n int64) {
 	for i := range entries {
 		n += int64(len(entries[i].Data))
 	}

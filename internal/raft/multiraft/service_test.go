@@ -201,7 +201,7 @@ func TestAppendsLeaveBeforeTheLocalFsync(t *testing.T) {
 	}
 	sent := 0
 	for _, m := range c.queue {
-		if m.env.Raft.Type == raftpb.MsgApp && len(m.env.Raft.Entries) == 1 {
+		if m.env.Raft.GetType() == raftpb.MsgApp && len(m.env.Raft.GetEntries()) == 1 {
 			sent++
 		}
 	}
@@ -285,7 +285,7 @@ func TestMessagesForOthersAreDropped(t *testing.T) {
 	term := c.replica(f).Term()
 	vote := func(from, to uint64, group uint64) transport.Envelope {
 		return transport.Envelope{Kind: transport.KindRaft, Group: group, From: from, To: to,
-			Raft: raftpb.Message{Type: raftpb.MsgApp, From: from, To: to, Term: term + 5}}
+			Raft: &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(from), To: new(to), Term: new(term + 5)}}
 	}
 	svc := c.nodes[f].svc
 	svc.HandleEnvelopes(l, []transport.Envelope{vote(replicaOf(l), replicaOf(f)+1, testGroup)}) // to another replica id of this node
@@ -334,7 +334,7 @@ func TestRestartFromCheckpoint(t *testing.T) {
 	c.kill(1)
 	c.restart(1)
 	cp := c.nodes[1].log.Group(testGroup).Checkpoint()
-	if cp.Index != index || !slices.Equal(cp.ConfState.Voters, c.conf.Voters) {
+	if cp.Index != index || !slices.Equal(cp.ConfState.GetVoters(), c.conf.GetVoters()) {
 		t.Fatalf("checkpoint %+v", cp)
 	}
 	c.leader()
@@ -391,7 +391,7 @@ func TestReadIndexNeedsAQuorum(t *testing.T) {
 	}
 	rounds := 0
 	c.seen = func(_, _ int32, env *transport.Envelope) {
-		if env.Raft.Type == raftpb.MsgHeartbeat && len(env.Raft.Context) > 0 {
+		if env.Raft.GetType() == raftpb.MsgHeartbeat && len(env.Raft.Context) > 0 {
 			rounds++
 		}
 	}
@@ -423,7 +423,7 @@ func TestLeaderServesOnlyAfterItsNoOp(t *testing.T) {
 	c.tick(3)
 	// Votes pass and appends do not, so the next leader can't apply its no-op.
 	c.kill(old)
-	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.Type == raftpb.MsgApp }
+	c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Raft.GetType() == raftpb.MsgApp }
 	var next int32
 	for range 60 {
 		c.tick(1)

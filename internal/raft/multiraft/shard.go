@@ -74,8 +74,8 @@ type event struct {
 	noopTerm uint64 // of evApplied: the term of the no-op among the entries, or noTerm
 	backlog  int64  // bytes of entries in env
 	env      transport.Envelope
-	local    []raftpb.Message
-	entry    raftpb.Entry
+	local    []*raftpb.Message
+	entry    *raftpb.Entry
 	proposal Proposal
 	fn       func()
 	refuse   func(error) // called instead of fn if the replica is stopped or fenced; may be nil
@@ -246,7 +246,7 @@ func (sh *shard) start(r *Replica) {
 		return
 	}
 
-	r.history = history{inherited: r.log.LastIndex(), committed: r.log.HardState().Commit}
+	r.history = history{inherited: r.log.LastIndex(), committed: r.log.HardState().GetCommit()}
 	r.guard(r.open)
 	sh.giveTicks(r)
 	sh.activate(r)

@@ -74,7 +74,7 @@ func (ev *event) wakes() bool {
 		return true
 	case transport.KindRaft:
 		// Answers to a leader's last messages may arrive when it sleeps already.
-		return ev.env.Raft.Type != raftpb.MsgAppResp && ev.env.Raft.Type != raftpb.MsgHeartbeatResp
+		return ev.env.Raft.GetType() != raftpb.MsgAppResp && ev.env.Raft.GetType() != raftpb.MsgHeartbeatResp
 	}
 	return false
 }

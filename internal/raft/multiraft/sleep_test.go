@@ -281,7 +281,7 @@ func TestGroupsThatMustStayAwake(t *testing.T) {
 		}, func(*cluster, int32) {}, false},
 		{"a follower lacks entries", nil, func(c *cluster, l int32) {
 			c.cut = func(_, to int32, env *transport.Envelope) bool {
-				return env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp && to != c.others(l)[0] && to != l
+				return env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp && to != c.others(l)[0] && to != l
 			}
 			c.mustPropose(l, "a")
 		}, false},

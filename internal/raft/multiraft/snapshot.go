@@ -50,31 +50,29 @@ const (
 
 // staging is a snapshot that this follower is fetching.
 type staging struct {
-	msg  raftpb.Message
+	msg  *raftpb.Message
 	from Peer
 }
 
 // snapshotOffered handles a MsgSnap on the follower.
-func (r *Replica) snapshotOffered(m raftpb.Message, from Peer) {
+func (r *Replica) snapshotOffered(m *raftpb.Message, from Peer) {
 	if m.Snapshot == nil {
 		return
 	}
-	index := m.Snapshot.Metadata.Index
-	if m.Term < r.hard.Term || index <= r.commit.Load() {
+	index := m.Snapshot.GetMetadata().GetIndex()
+	if m.GetTerm() < r.hard.GetTerm() || index <= r.commit.Load() {
 		r.step(m) // raft ignores it, and tells the leader how far this follower is
 		return
 	}
 	if r.installing {
 		return // once the earlier snapshot is installed, raft tells the leader how far this follower is
 	}
-	if s := r.staging; s != nil && s.msg.Snapshot.Metadata.Index >= index && s.from.Replica == m.From {
+	if s := r.staging; s != nil && s.msg.Snapshot.GetMetadata().GetIndex() >= index && s.from.Replica == m.GetFrom() {
 		return // it is being fetched
 	}
-	snap := *m.Snapshot // a copy, because a sender in the same process may share the original
-	m.Snapshot = &snap
 	s := &staging{msg: m, from: from}
 	r.staging = s
-	r.sm.Stage(&snap, s.from, func(err error) {
+	r.sm.Stage(m.Snapshot, s.from, func(err error) {
 		r.shard.post(event{replica: r, kind: evFunc, fn: func() { r.staged(s, err) }})
 	})
 }
@@ -83,13 +81,11 @@ func (r *Replica) snapshotOffered(m raftpb.Message, from Peer) {
 // node understands.
 func (r *Replica) translateSnapshot(m *raftpb.Message, version uint32) error {
 	t, ok := r.sm.(Translator)
-	if !ok || m.Type != raftpb.MsgSnap || m.Snapshot == nil {
+	if !ok || m.GetType() != raftpb.MsgSnap || m.Snapshot == nil {
 		return nil
 	}
 	data, err := t.SnapshotFor(version, m.Snapshot.Data)
-	snap := *m.Snapshot // raft keeps the original
-	snap.Data = data
-	m.Snapshot = &snap
+	m.Snapshot = &raftpb.Snapshot{Metadata: m.Snapshot.Metadata, Data: data} // raft keeps the original
 	return err
 }
 
@@ -145,9 +141,9 @@ func (r *Replica) snapshotReported(from uint64, body []byte) {
 }
 
 // snapshotInstalled resumes the replica once log and state machine have the snapshot at index.
-func (r *Replica) snapshotInstalled(index uint64, responses []raftpb.Message) {
+func (r *Replica) snapshotInstalled(index uint64, responses []*raftpb.Message) {
 	r.installing = false
-	r.confs.reset(index, r.store.log.Checkpoint().ConfState)
+	r.confs.reset(index, confOf(r.store.log.Checkpoint()))
 	r.setConf(index, r.confs.last())
 
 	own := r.sendOthers(responses) // the leader gets one of the responses

@@ -64,7 +64,7 @@ func TestFollowerBehindTheLogIsBroughtUpBySnapshot(t *testing.T) {
 	c, l, f, want := behind(t)
 	snaps := 0
 	c.seen = func(_, to int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && to == f {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && to == f {
 			snaps++
 		}
 	}
@@ -90,7 +90,7 @@ func TestAnInstalledSnapshotIsToldTheLeader(t *testing.T) {
 	c, l, f, _ := behind(t)
 	snaps := 0
 	c.seen = func(_, to int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && to == f {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && to == f {
 			snaps++
 		}
 	}
@@ -119,7 +119,7 @@ func TestAnInstalledSnapshotIsToldTheLeader(t *testing.T) {
 func TestASnapshotWhoseReplicaIsGoneIsNotInstalled(t *testing.T) {
 	c, _, f, _ := behind(t)
 	c.seen = func(_, to int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && to == f {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && to == f {
 			c.noLog[f] = true
 		}
 	}
@@ -159,7 +159,7 @@ func TestLostSnapshotIsOfferedAgain(t *testing.T) {
 	c, l, f, want := behind(t)
 	lost := 0
 	c.cut = func(_, to int32, env *transport.Envelope) bool {
-		if to == f && env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && lost < 2 {
+		if to == f && env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && lost < 2 {
 			lost++
 			return true
 		}
@@ -179,7 +179,7 @@ func TestDroppedSnapshotIsOfferedAgainAtOnce(t *testing.T) {
 	c, l, f, want := behind(t)
 	lost := 0
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if to == f && env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && lost < 1 {
+		if to == f && env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && lost < 1 {
 			lost++
 			c.nodes[from].svc.HandleDropped(to, env.Group, env.To, true)
 			return true
@@ -241,7 +241,7 @@ func TestColdEntriesAreSentWithoutSnapshot(t *testing.T) {
 		c.mustPropose(l, want[len(want)-1])
 	}
 	c.seen = func(_, _ int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap {
 			t.Error("a snapshot was sent although the log reaches back")
 		}
 	}
@@ -259,7 +259,7 @@ func TestSnapshotWaitsForTheFollowersVersion(t *testing.T) {
 	version := uint32(0)
 	c.replica(l).svc.cfg.PeerVersion = func(int32) uint32 { return version }
 	c.seen = func(_, _ int32, env *transport.Envelope) {
-		if env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap && version == 0 {
+		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && version == 0 {
 			t.Error("a snapshot was sent to a node whose version is unknown")
 		}
 	}

@@ -1,10 +1,12 @@
 package multiraft
 
 import (
+	"cmp"
 	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -23,21 +25,24 @@ import (
 type storage struct {
 	replica  *Replica
 	log      *wal.Group
-	missed   bool           // the last call of Entries has to wait for a prefetch or a send queue
-	wanted   []uint64       // the indexes to prefetch from, in turn; the first prefetch is under way
-	uncached []raftpb.Entry // entries that a prefetch has read and the log's cache has no space for; only set during fetched
+	missed   bool            // the last call of Entries has to wait for a prefetch or a send queue
+	wanted   []uint64        // the indexes to prefetch from, in turn; the first prefetch is under way
+	uncached []*raftpb.Entry // entries that a prefetch has read and the log's cache has no space for; only set during fetched
 }
 
 // InitialState implements raft.Storage. The checkpoint is committed, even if the stored commit index is lower.
-func (s *storage) InitialState() (raftpb.HardState, raftpb.ConfState, error) {
+func (s *storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 	hs := s.log.HardState()
 	cp := s.log.Checkpoint()
-	hs.Commit = max(hs.Commit, cp.Index)
-	return hs, cp.ConfState, nil
+	hs.Commit = new(max(hs.GetCommit(), cp.Index))
+	return hs, confOf(cp), nil
 }
 
+// confOf returns the configuration of a checkpoint. Raft takes no nil for one without members.
+func confOf(cp wal.Checkpoint) *raftpb.ConfState { return cmp.Or(cp.ConfState, &raftpb.ConfState{}) }
+
 // Entries implements raft.Storage. If it sets missed, ErrCompacted means only that raft must ask again later.
-func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
+func (s *storage) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	s.missed = false
 	if lo < s.log.FirstIndex() {
 		return nil, raft.ErrCompacted
@@ -60,7 +65,7 @@ func (s *storage) Entries(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 }
 
 // read is Entries for a range that the log still has.
-func (s *storage) read(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
+func (s *storage) read(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	if ents := s.fromUncached(lo, hi, maxSize); ents != nil {
 		return ents, nil
 	}
@@ -78,7 +83,7 @@ func (s *storage) read(lo, hi, maxSize uint64) ([]raftpb.Entry, error) {
 	// Read ahead. Otherwise a follower far behind would get the entries of only one prefetch for each heartbeat.
 	// There is no read-ahead while a prefetch runs, because throttled followers could evict each other's entries
 	// and have them read again without end.
-	next := ents[len(ents)-1].Index + 1
+	next := ents[len(ents)-1].GetIndex() + 1
 	prefetching := len(s.wanted) > 0
 	if !prefetching && s.needsPrefetch(next) {
 		s.prefetch(next)
@@ -93,12 +98,12 @@ func (s *storage) needsPrefetch(index uint64) bool {
 
 // fromUncached returns entries of [lo, hi) from uncached, at most maxSize bytes but at least one
 // entry. It returns nil if lo is not there.
-func (s *storage) fromUncached(lo, hi, maxSize uint64) []raftpb.Entry {
+func (s *storage) fromUncached(lo, hi, maxSize uint64) []*raftpb.Entry {
 	if len(s.uncached) == 0 {
 		return nil
 	}
-	first := s.uncached[0].Index
-	last := s.uncached[len(s.uncached)-1].Index
+	first := s.uncached[0].GetIndex()
+	last := s.uncached[len(s.uncached)-1].GetIndex()
 	if lo < first || lo > last {
 		return nil
 	}
@@ -106,8 +111,8 @@ func (s *storage) fromUncached(lo, hi, maxSize uint64) []raftpb.Entry {
 	ents := s.uncached[lo-first:]
 	count := 0
 	var size uint64
-	for count < len(ents) && ents[count].Index < hi {
-		size += uint64(ents[count].Size())
+	for count < len(ents) && ents[count].GetIndex() < hi {
+		size += uint64(proto.Size(ents[count]))
 		if size > maxSize && count > 0 {
 			break
 		}
@@ -136,7 +141,7 @@ func (s *storage) load(lo uint64) {
 	last := s.replica.raftApplied // applied entries are never replaced by others
 
 	s.log.Prefetch(s.prefetchClass(), lo, maxBytes, func() {
-		var uncached []raftpb.Entry
+		var uncached []*raftpb.Entry
 		if !s.log.Cached(lo) {
 			// The cache is full of unapplied entries, which can't leave it. Perhaps they can't be
 			// committed before this follower has caught up. So the entries that it needs are read
@@ -161,7 +166,7 @@ func (s *storage) loadNext() {
 
 // prefetchClass gives a prefetch a commit's priority if the voters that keep up are no majority.
 func (s *storage) prefetchClass() iosched.Class {
-	voters := len(s.replica.confs.last().Voters)
+	voters := len(s.replica.confs.last().GetVoters())
 	keepingUp := voters - len(s.replica.lag.nodes)
 	if keepingUp <= voters/2 {
 		return iosched.Commit
@@ -171,7 +176,7 @@ func (s *storage) prefetchClass() iosched.Class {
 
 // fetched has raft send again to the followers that waited for the prefetch at lo. It runs on the
 // shard.
-func (s *storage) fetched(lo uint64, uncached []raftpb.Entry) {
+func (s *storage) fetched(lo uint64, uncached []*raftpb.Entry) {
 	if d := s.log.Damage(); d != nil {
 		s.replica.fence(damaged(s.replica.raftGroup, *d))
 		return
@@ -202,17 +207,17 @@ func (s *storage) LastIndex() (uint64, error) { return s.log.LastIndex(), nil }
 func (s *storage) FirstIndex() (uint64, error) { return s.log.FirstIndex(), nil }
 
 // Snapshot implements raft.Storage. Its only error makes raft ask again later; any other would make raft panic.
-func (s *storage) Snapshot() (raftpb.Snapshot, error) {
+func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 	if s.missed {
 		s.missed = false
-		return raftpb.Snapshot{}, raft.ErrSnapshotTemporarilyUnavailable
+		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 
 	r := s.replica
 	index, term, data, err := r.sm.Snapshot()
 	if err != nil {
 		r.svc.cfg.Logger.Warn("no snapshot for a lagging follower", "topic", r.topic, "partition", r.partition, "error", err)
-		return raftpb.Snapshot{}, raft.ErrSnapshotTemporarilyUnavailable
+		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 
 	// The applier may have applied a configuration change that the shard has not handled yet. Then
@@ -221,9 +226,9 @@ func (s *storage) Snapshot() (raftpb.Snapshot, error) {
 	confKnown := inHistory && r.confPosted.Load() <= r.confApplied
 	stateIsEmpty := index == 0
 	if stateIsEmpty || !confKnown {
-		return raftpb.Snapshot{}, raft.ErrSnapshotTemporarilyUnavailable
+		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 
-	metadata := raftpb.SnapshotMetadata{ConfState: conf, Index: index, Term: term}
-	return raftpb.Snapshot{Data: data, Metadata: metadata}, nil
+	metadata := &raftpb.SnapshotMetadata{ConfState: conf, Index: new(index), Term: new(term)}
+	return &raftpb.Snapshot{Data: data, Metadata: metadata}, nil
 }

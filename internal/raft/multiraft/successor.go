@@ -20,9 +20,9 @@ func (r *Replica) HandOver(node int32) {
 
 // keepEarlyPreVote remembers a pre-vote request that raft ignores because this replica still has a leader. Followers
 // notice a failure at slightly different times, and the first candidate would otherwise wait for its next campaign.
-func (r *Replica) keepEarlyPreVote(m raftpb.Message) {
+func (r *Replica) keepEarlyPreVote(m *raftpb.Message) {
 	if v := r.view.Load(); v.leader != raft.None && !v.isLeader {
-		r.succession.earlyPreVote = &m
+		r.succession.earlyPreVote = m
 	}
 }
 
@@ -30,14 +30,14 @@ func (r *Replica) keepEarlyPreVote(m raftpb.Message) {
 func (r *Replica) answerEarlyPreVote() {
 	if m := r.succession.earlyPreVote; m != nil {
 		r.succession.earlyPreVote = nil
-		r.step(*m)
+		r.step(m)
 	}
 }
 
 // voterOn returns the voter on a node, or 0.
 func (r *Replica) voterOn(node int32) uint64 {
 	for _, m := range r.Members() {
-		if m.Node == node && slices.Contains(r.confs.last().Voters, m.Replica) {
+		if m.Node == node && slices.Contains(r.confs.last().GetVoters(), m.Replica) {
 			return m.Replica
 		}
 	}

@@ -53,7 +53,7 @@ func (s Survivor) position() Position {
 	r.process() // gives the log the entries that raft has accepted
 
 	p := Position{
-		Term:      r.rn.BasicStatus().Term,
+		Term:      r.rn.BasicStatus().GetTerm(),
 		LastIndex: r.log.LastIndex(),
 		Copying:   r.staging != nil || r.installing,
 	}
@@ -63,7 +63,7 @@ func (s Survivor) position() Position {
 
 // FirstUncommitted returns the index of the first entry that matches and is not known to be
 // committed, math.MaxUint64 if there is none. It may read the disk.
-func (s Survivor) FirstUncommitted(match func(raftpb.Entry) bool) (uint64, error) {
+func (s Survivor) FirstUncommitted(match func(*raftpb.Entry) bool) (uint64, error) {
 	r := s.Replica
 	next := r.commit.Load() + 1
 	end := r.log.LastIndex() + 1
@@ -74,16 +74,16 @@ func (s Survivor) FirstUncommitted(match func(raftpb.Entry) bool) (uint64, error
 			return 0, err
 		}
 		if i := slices.IndexFunc(entries, match); i >= 0 {
-			return entries[i].Index, nil
+			return entries[i].GetIndex(), nil
 		}
 		next += uint64(len(entries))
 	}
 	return math.MaxUint64, nil
 }
 
-// LastUnapplied returns the last entry that matches, or the zero entry if that is applied or there
+// LastUnapplied returns the last entry that matches, or nil if that is applied or there
 // is none. It may read the disk.
-func (s Survivor) LastUnapplied(match func(raftpb.Entry) bool) (raftpb.Entry, error) {
+func (s Survivor) LastUnapplied(match func(*raftpb.Entry) bool) (*raftpb.Entry, error) {
 	r := s.Replica
 	for index := r.log.LastIndex(); index > r.AppliedIndex(); index-- {
 		entries, err := r.log.Entries(index, index+1, math.MaxUint64)
@@ -93,10 +93,10 @@ func (s Survivor) LastUnapplied(match func(raftpb.Entry) bool) (raftpb.Entry, er
 
 		// An entry that was applied meanwhile may have left the log, which is no error.
 		if err != nil && index > r.AppliedIndex() {
-			return raftpb.Entry{}, err
+			return nil, err
 		}
 	}
-	return raftpb.Entry{}, nil
+	return nil, nil
 }
 
 // TakeOver commits the entries below an index, and drops the others. It then appends two entries of term: an entry with
@@ -153,25 +153,25 @@ func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
 	last := min(at.LastIndex, below-1)
 	lastTerm, _ := r.log.Term(last)
 
-	alone := raftpb.ConfChangeV2{
+	alone := &raftpb.ConfChangeV2{
 		Context: []byte(takeOverContext),
-		Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddNode, NodeID: r.id}},
+		Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddNode.Enum(), NodeId: new(r.id)}},
 	}
-	change, _ := alone.Marshal() // it can't fail
-	entries := []raftpb.Entry{
-		{Term: term, Index: last + 1, Data: data},
-		{Term: term, Index: last + 2, Type: raftpb.EntryConfChangeV2, Data: change},
+	change, _ := encodeConfChange(alone) // it can't fail
+	entries := []*raftpb.Entry{
+		{Term: new(term), Index: new(last + 1), Data: data},
+		{Term: new(term), Index: new(last + 2), Type: raftpb.EntryConfChangeV2.Enum(), Data: change},
 	}
 
-	r.step(raftpb.Message{
-		Type:    raftpb.MsgApp,
-		From:    nobody,
-		To:      r.id,
-		Term:    max(term, at.Term), // raft ignores an append from a term below its own
-		Index:   last,
-		LogTerm: lastTerm,
+	r.step(&raftpb.Message{
+		Type:    raftpb.MsgApp.Enum(),
+		From:    new(uint64(nobody)),
+		To:      new(r.id),
+		Term:    new(max(term, at.Term)), // raft ignores an append from a term below its own
+		Index:   new(last),
+		LogTerm: new(lastTerm),
 		Entries: entries,
-		Commit:  last + uint64(len(entries)),
+		Commit:  new(last + uint64(len(entries))),
 	})
 
 	// Raft now takes the sender for its leader, which must not be published.
@@ -186,24 +186,24 @@ func (s Survivor) appendEntries(at Position, term, below uint64, data []byte) {
 //  3. Leave that one.
 //
 // It returns the last step for the caller to apply.
-func (r *Replica) discardMembers(add raftpb.ConfChangeSingle) raftpb.ConfChangeV2 {
+func (r *Replica) discardMembers(add *raftpb.ConfChangeSingle) *raftpb.ConfChangeV2 {
 	cs := r.confs.last()
-	if len(cs.Voters) == 0 { // a new replica, which has not got its first snapshot
-		return raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{add}}
+	if len(cs.GetVoters()) == 0 { // a new replica, which has not got its first snapshot
+		return &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{add}}
 	}
 
-	leaveJoint := raftpb.ConfChangeV2{}
-	if len(cs.VotersOutgoing) > 0 {
-		cs = *r.rn.ApplyConfChange(leaveJoint)
+	leaveJoint := &raftpb.ConfChangeV2{}
+	if len(cs.GetVotersOutgoing()) > 0 {
+		cs = r.rn.ApplyConfChange(leaveJoint)
 	}
 
-	changes := []raftpb.ConfChangeSingle{add}
-	for _, id := range slices.Concat(cs.Voters, cs.Learners) {
-		if id != add.NodeID {
-			changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+	changes := []*raftpb.ConfChangeSingle{add}
+	for _, id := range slices.Concat(cs.GetVoters(), cs.GetLearners()) {
+		if id != add.GetNodeId() {
+			changes = append(changes, &raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: new(id)})
 		}
 	}
-	r.rn.ApplyConfChange(raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes})
+	r.rn.ApplyConfChange(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: changes})
 
 	return leaveJoint
 }

@@ -58,10 +58,10 @@ func allowanceBody(kind byte, bytes int64) []byte {
 // remaining budget. send is false if nothing may be sent. complete is true if nothing was removed.
 func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete bool) {
 	t := r.svc.cfg.Throttle
-	if t == nil || m.Type != raftpb.MsgApp || len(m.Entries) == 0 {
+	if t == nil || m.GetType() != raftpb.MsgApp || len(m.Entries) == 0 {
 		return true, true
 	}
-	if cs := r.confs.last(); !slices.Contains(cs.Learners, m.To) {
+	if cs := r.confs.last(); !slices.Contains(cs.GetLearners(), m.GetTo()) {
 		return true, true
 	}
 	sends, receives := t.Sends(r.topic, r.partition), t.Receives(r.topic, r.partition, node)
@@ -72,14 +72,14 @@ func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete 
 	if sends {
 		most = t.Leader.Piece(most)
 	}
-	a := r.allowances[m.To]
+	a := r.allowances[m.GetTo()]
 	if receives {
 		if a.left <= 0 {
 			if r.tickCount >= a.askAgain {
 				a.askAgain = r.tickCount + allowanceTimeout
-				r.setAllowance(m.To, a)
+				r.setAllowance(m.GetTo(), a)
 				ask := min(int64(most), entryBytes(m.Entries)) - a.left
-				r.peer(m.To, node).Send(transport.KindAllowance, allowanceBody(askAllowance, max(1, min(ask, maxAllowance))))
+				r.peer(m.GetTo(), node).Send(transport.KindAllowance, allowanceBody(askAllowance, max(1, min(ask, maxAllowance))))
 			}
 			return false, false
 		}
@@ -94,7 +94,7 @@ func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete 
 	m.Entries = m.Entries[:n:n]
 	if receives {
 		a.left -= int64(size)
-		r.setAllowance(m.To, a)
+		r.setAllowance(m.GetTo(), a)
 	}
 	if sends {
 		t.Leader.Spend(size)
@@ -125,7 +125,7 @@ func (r *Replica) receiveAllowance(from Peer, body []byte) {
 		r.grantAllowance()
 	case giveAllowance:
 		cs := r.confs.last()
-		if !r.view.Load().isLeader || !slices.Contains(cs.Learners, from.Replica) {
+		if !r.view.Load().isLeader || !slices.Contains(cs.GetLearners(), from.Replica) {
 			return
 		}
 		a := r.allowances[from.Replica]
@@ -165,7 +165,7 @@ func (r *Replica) resumeSending(waiting func(replica uint64, pr raftProgress) bo
 	})
 	slices.Sort(to)
 	for _, id := range to {
-		r.step(raftpb.Message{Type: raftpb.MsgHeartbeatResp, From: id, To: r.id, Term: r.view.Load().term})
+		r.step(&raftpb.Message{Type: raftpb.MsgHeartbeatResp.Enum(), From: new(id), To: new(r.id), Term: new(r.view.Load().term)})
 	}
 }
 
@@ -176,7 +176,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 		return false
 	}
 	cs := r.confs.last()
-	if slices.Contains(cs.Learners, replica) {
+	if slices.Contains(cs.GetLearners(), replica) {
 		return true
 	}
 	last, _ := r.store.LastIndex()
@@ -191,7 +191,7 @@ func (r *Replica) commitsWithout(replica uint64) bool {
 		}
 	})
 	keepsUp[r.id] = !r.svc.logHangs.Load()
-	for _, voters := range [][]uint64{cs.Voters, cs.VotersOutgoing} {
+	for _, voters := range [][]uint64{cs.GetVoters(), cs.GetVotersOutgoing()} {
 		n := 0
 		for _, v := range voters {
 			if keepsUp[v] && v != replica {

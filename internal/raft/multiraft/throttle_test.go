@@ -38,8 +38,8 @@ func newThrottledLearner(t *testing.T, leader, follower int64) *throttledLearner
 				}}
 		}
 		c.seen = func(_, to int32, env *transport.Envelope) {
-			if to == 4 && env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp {
-				x.bytes += entryBytes(env.Raft.Entries)
+			if to == 4 && env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp {
+				x.bytes += entryBytes(env.Raft.GetEntries())
 			}
 		}
 	})
@@ -67,7 +67,7 @@ func (x *throttledLearner) change(leader int32, typ raftpb.ConfChangeType) {
 	x.t.Helper()
 	done := false
 	var err error
-	cc := raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: typ, NodeID: replicaOf(4)}}}
+	cc := &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: new(typ), NodeId: new(replicaOf(4))}}}
 	x.replica(leader).ProposeConfChange(cc, func(e error) { done, err = true, e })
 	for range 50 {
 		if done {

@@ -33,12 +33,12 @@ type unreadFollower struct {
 }
 
 // tellUnread adds unreadContext to this follower's acknowledgements if no consumer reads from it.
-func (r *Replica) tellUnread(responses []raftpb.Message) {
+func (r *Replica) tellUnread(responses []*raftpb.Message) {
 	if sm, ok := r.sm.(ReaderAware); !ok || !sm.Unread() {
 		return
 	}
 	for i := range responses {
-		if m := &responses[i]; m.Type == raftpb.MsgAppResp && !m.Reject && m.To != r.id {
+		if m := responses[i]; m.GetType() == raftpb.MsgAppResp && !m.GetReject() && m.GetTo() != r.id {
 			m.Context = unreadContext
 		}
 	}
@@ -51,8 +51,8 @@ func (r *Replica) RequestCommit() {
 	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
 		st := r.rn.BasicStatus()
 		follows := st.Lead != raft.None && st.Lead != r.id
-		if follows && st.Commit < r.log.LastIndex() {
-			r.send(raftpb.Message{Type: raftpb.MsgReadIndex, From: r.id, To: st.Lead, Term: st.Term})
+		if follows && st.GetCommit() < r.log.LastIndex() {
+			r.send(r.message(raftpb.MsgReadIndex, st.Lead, st.GetTerm()))
 		}
 	}})
 }
@@ -67,7 +67,9 @@ func (r *Replica) commitRequested(follower uint64) {
 	r.hurryNotices() // Acknowledgements that are under way still say that nobody reads the follower.
 	r.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr raftProgress) {
 		if id == follower {
-			r.send(raftpb.Message{Type: raftpb.MsgHeartbeat, From: r.id, To: id, Term: st.Term, Commit: min(st.Commit, pr.Match)})
+			heartbeat := r.message(raftpb.MsgHeartbeat, id, st.GetTerm())
+			heartbeat.Commit = new(min(st.GetCommit(), pr.Match))
+			r.send(heartbeat)
 		}
 	})
 }
@@ -75,20 +77,20 @@ func (r *Replica) commitRequested(follower uint64) {
 // heardReaders notes whether a follower's answer says that nobody reads it.
 func (r *Replica) heardReaders(m *raftpb.Message) {
 	n := &r.notices
-	if m.Type != raftpb.MsgAppResp {
+	if m.GetType() != raftpb.MsgAppResp {
 		return
 	}
 	if !slices.Equal(m.Context, unreadContext) || r.tickCount < n.hurryUntil {
-		n.unread = slices.DeleteFunc(n.unread, func(f unreadFollower) bool { return f.id == m.From })
+		n.unread = slices.DeleteFunc(n.unread, func(f unreadFollower) bool { return f.id == m.GetFrom() })
 		if len(n.held) > 0 { // Its notice may have been left for the tick.
 			r.listNotices()
 		}
 		return
 	}
-	if n.unreadFollower(m.From) == nil {
-		n.unread = append(n.unread, unreadFollower{id: m.From})
+	if n.unreadFollower(m.GetFrom()) == nil {
+		n.unread = append(n.unread, unreadFollower{id: m.GetFrom()})
 	}
-	n.unreadFollower(m.From).acked = m.Index
+	n.unreadFollower(m.GetFrom()).acked = m.GetIndex()
 }
 
 // unreadFollower returns nil unless the follower has said that nobody reads it.
@@ -103,13 +105,13 @@ func (n *notices) unreadFollower(id uint64) *unreadFollower {
 
 // withholdCommit removes the commit index from an append to an unread follower, if the next heartbeat may bring it.
 func (n *notices) withholdCommit(m *raftpb.Message) {
-	f := n.unreadFollower(m.To)
+	f := n.unreadFollower(m.GetTo())
 	if f == nil {
 		return
 	}
 	f.withheld += entryBytes(m.Entries)
-	if m.Type == raftpb.MsgApp && onlyData(m.Entries) && f.withheld < bulkApplyBytes {
-		m.Commit = 0
+	if m.GetType() == raftpb.MsgApp && onlyData(m.Entries) && f.withheld < bulkApplyBytes {
+		m.Commit = nil
 	} else {
 		f.withheld = 0
 	}
@@ -117,17 +119,17 @@ func (n *notices) withholdCommit(m *raftpb.Message) {
 
 // onlyData says whether there are entries, and all are the state machine's. A membership change or an empty entry must
 // reach the follower's disk together with the commit index (Replica.Confirm).
-func onlyData(entries []raftpb.Entry) bool {
-	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e raftpb.Entry) bool {
-		return e.Type != raftpb.EntryNormal || len(e.Data) == 0
+func onlyData(entries []*raftpb.Entry) bool {
+	return len(entries) > 0 && !slices.ContainsFunc(entries, func(e *raftpb.Entry) bool {
+		return e.GetType() != raftpb.EntryNormal || len(e.Data) == 0
 	})
 }
 
 // leaveToHeartbeat says whether a held notice can be dropped, because its follower has all entries. That is so only
 // once for each acknowledgement: raft also probes followers with empty appends, and repeats those.
 func (n *notices) leaveToHeartbeat(m *raftpb.Message) bool {
-	f := n.unreadFollower(m.To)
-	if f == nil || f.acked == 0 || f.acked != m.Index {
+	f := n.unreadFollower(m.GetTo())
+	if f == nil || f.acked == 0 || f.acked != m.GetIndex() {
 		return false
 	}
 	f.acked = 0

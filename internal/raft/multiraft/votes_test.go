@@ -16,9 +16,9 @@ func TestAVoteInAKnownTermSurvivesAPowerCut(t *testing.T) {
 	c := newCluster(t, 3)
 	c.settle()
 	const term = 5
-	var answers []raftpb.Message
+	var answers []*raftpb.Message
 	c.cut = func(from, _ int32, env *transport.Envelope) bool {
-		if from == 2 && env.Raft.Type == raftpb.MsgVoteResp {
+		if from == 2 && env.Raft.GetType() == raftpb.MsgVoteResp {
 			answers = append(answers, env.Raft)
 		}
 		return true
@@ -26,13 +26,13 @@ func TestAVoteInAKnownTermSurvivesAPowerCut(t *testing.T) {
 	ask := func(candidate int32, lastTerm, lastIndex uint64) bool {
 		t.Helper()
 		answers = nil
-		m := raftpb.Message{Type: raftpb.MsgVote, From: replicaOf(candidate), To: replicaOf(2), Term: term, LogTerm: lastTerm, Index: lastIndex}
-		c.nodes[2].svc.HandleEnvelopes(candidate, c.wire(transport.Envelope{Kind: transport.KindRaft, Group: testGroup, From: m.From, To: m.To, Raft: m}))
+		m := &raftpb.Message{Type: raftpb.MsgVote.Enum(), From: new(replicaOf(candidate)), To: new(replicaOf(2)), Term: new(uint64(term)), LogTerm: new(lastTerm), Index: new(lastIndex)}
+		c.nodes[2].svc.HandleEnvelopes(candidate, c.wire(transport.Envelope{Kind: transport.KindRaft, Group: testGroup, From: m.GetFrom(), To: m.GetTo(), Raft: m}))
 		c.settle()
-		if len(answers) != 1 || answers[0].Term != term {
+		if len(answers) != 1 || answers[0].GetTerm() != term {
 			t.Fatalf("node %d asked for a vote: %+v", candidate, answers)
 		}
-		return !answers[0].Reject
+		return !answers[0].GetReject()
 	}
 	if ask(1, 0, 0) {
 		t.Fatal("a vote for a log that is behind")
@@ -78,8 +78,8 @@ func TestProposalThatRaftDropsIsAnswered(t *testing.T) {
 	l := c.leader()
 	c.tick(3)
 	f := c.others(l)[0]
-	m := raftpb.Message{Type: raftpb.MsgHeartbeat, From: replicaOf(f), To: replicaOf(l), Term: c.replica(l).Term() + 1}
-	c.nodes[l].svc.HandleEnvelopes(f, c.wire(transport.Envelope{Kind: transport.KindRaft, Group: testGroup, From: m.From, To: m.To, Raft: m}))
+	m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(replicaOf(f)), To: new(replicaOf(l)), Term: new(c.replica(l).Term() + 1)}
+	c.nodes[l].svc.HandleEnvelopes(f, c.wire(transport.Envelope{Kind: transport.KindRaft, Group: testGroup, From: m.GetFrom(), To: m.GetTo(), Raft: m}))
 	var outcomes []*outcome
 	for _, v := range []string{"a", "b", "c"} {
 		outcomes = append(outcomes, c.propose(l, v)) // both come before the shard's next step
@@ -146,11 +146,11 @@ func TestALatePreVoteForALostTermStopsNoElection(t *testing.T) {
 	c.tick(40)
 	var late []inFlight
 	c.cut = func(from, to int32, env *transport.Envelope) bool {
-		if to != l || env.Raft.Type != raftpb.MsgPreVoteResp || env.Raft.Reject {
+		if to != l || env.Raft.GetType() != raftpb.MsgPreVoteResp || env.Raft.GetReject() {
 			return false
 		}
 		c.noLog[l] = true
-		if env.Raft.Term == term+2 {
+		if env.Raft.GetTerm() == term+2 {
 			late = append(late, inFlight{from, to, *env})
 		}
 		return len(late) > 0

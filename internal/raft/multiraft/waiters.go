@@ -119,21 +119,21 @@ func (l *waiterList) take(index, term uint64) []waiter {
 //   - The waiter is above the applied entries, with an older term than the last of them: its entry
 //     is lost, too, because terms never fall along a log. In an idle Raft group nothing else would
 //     tell the waiter.
-func (l *waiterList) applied(entries []raftpb.Entry) {
-	first := entries[0].Index
+func (l *waiterList) applied(entries []*raftpb.Entry) {
+	first := entries[0].GetIndex()
 	last := entries[len(entries)-1]
 
-	decided := l.take(last.Index, last.Term)
+	decided := l.take(last.GetIndex(), last.GetTerm())
 	for _, w := range decided {
 		switch {
 		case w.index < first:
 			w.done(ErrUnknownOutcome) // there is no entry to compare its term with
-		case w.index > last.Index:
-			w.lostTo(last.Term)
-		case entries[w.index-first].Term == w.term:
+		case w.index > last.GetIndex():
+			w.lostTo(last.GetTerm())
+		case entries[w.index-first].GetTerm() == w.term:
 			w.done(nil)
 		default:
-			w.lostTo(entries[w.index-first].Term)
+			w.lostTo(entries[w.index-first].GetTerm())
 		}
 	}
 }

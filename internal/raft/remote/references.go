@@ -5,9 +5,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -37,7 +37,7 @@ var (
 
 // Replace returns the envelope to send to a node in place of env. It changes none of env's bytes.
 func (s *Service) Replace(node int32, env transport.Envelope) transport.Envelope {
-	hasEntries := env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp && len(env.Raft.Entries) > 0
+	hasEntries := env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp && len(env.Raft.Entries) > 0
 	if !hasEntries || !s.cfg.Applies(env.Group, node) {
 		return env
 	}
@@ -60,7 +60,7 @@ type piece struct {
 
 // encodeAppend returns the body for an append, and the number of bytes that references replace in it. If that is 0,
 // there is no body.
-func encodeAppend(m raftpb.Message, find func(records []byte) (reference, bool)) (body []byte, replaced int) {
+func encodeAppend(m *raftpb.Message, find func(records []byte) (reference, bool)) (body []byte, replaced int) {
 	pieces := make([][]piece, len(m.Entries))
 	for i := range m.Entries {
 		pieces[i] = split(m.Entries[i].Data, find)
@@ -72,11 +72,16 @@ func encodeAppend(m raftpb.Message, find func(records []byte) (reference, bool))
 		return nil, 0
 	}
 
-	m.Entries = slices.Clone(m.Entries)
-	for i := range m.Entries {
-		m.Entries[i].Data = encodeEntry(m.Entries[i].Data, pieces[i])
+	// The log and the appends to other followers share m's entries, so they stay as they are. Zero fields are sent too.
+	encoded := &raftpb.Message{
+		Type: m.Type, To: m.To, From: m.From, Term: m.Term, LogTerm: new(m.GetLogTerm()), Index: new(m.GetIndex()),
+		Commit: new(m.GetCommit()), Vote: new(m.GetVote()), Reject: new(m.GetReject()), RejectHint: new(m.GetRejectHint()),
 	}
-	body, err := m.Marshal()
+	for i, e := range m.Entries {
+		data := encodeEntry(e.Data, pieces[i])
+		encoded.Entries = append(encoded.Entries, &raftpb.Entry{Type: e.GetType().Enum(), Term: e.Term, Index: e.Index, Data: data})
+	}
+	body, err := proto.Marshal(encoded)
 	if err != nil {
 		return nil, 0
 	}
@@ -140,8 +145,9 @@ func (s *Service) Expand(leader int32, env transport.Envelope) (transport.Envelo
 	return transport.Envelope{}, false
 }
 
-func decodeAppend(body []byte, resolve func(reference) ([]byte, bool)) (m raftpb.Message, err error) {
-	if err := m.Unmarshal(body); err != nil || m.Type != raftpb.MsgApp {
+func decodeAppend(body []byte, resolve func(reference) ([]byte, bool)) (m *raftpb.Message, err error) {
+	m = &raftpb.Message{}
+	if err := proto.Unmarshal(body, m); err != nil || m.GetType() != raftpb.MsgApp {
 		return m, errMalformed
 	}
 

@@ -3,11 +3,12 @@ package remote
 import (
 	"bytes"
 	"encoding/binary"
+	"encoding/hex"
 	"errors"
-	"reflect"
 	"slices"
 	"testing"
 
+	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -35,6 +36,9 @@ func inSection(section []byte) (find func([]byte) (reference, bool), resolve fun
 	return find, resolve
 }
 
+// describe prints the values of a message, whether its zero fields are set or not.
+func describe(m *raftpb.Message) string { return raft.DescribeMessage(m, hex.EncodeToString) }
+
 func FuzzAnExpandedAppendEqualsItsOriginal(f *testing.F) {
 	known := batchOf([]byte("records"))
 	unknown := batchOf([]byte("others"))
@@ -52,11 +56,15 @@ func FuzzAnExpandedAppendEqualsItsOriginal(f *testing.F) {
 			return
 		}
 
-		original := raftpb.Message{Type: raftpb.MsgApp, From: 1, To: 2, Term: 3, Index: 9, Commit: 8,
-			Entries: []raftpb.Entry{{Term: 3, Index: 10}, {Term: 3, Index: 11, Data: entry}, {Term: 3, Index: 12, Data: known}}}
+		original := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(3)), Index: new(uint64(9)), Commit: new(uint64(8)),
+			Entries: []*raftpb.Entry{
+				{Term: new(uint64(3)), Index: new(uint64(10))},
+				{Term: new(uint64(3)), Index: new(uint64(11)), Data: entry},
+				{Term: new(uint64(3)), Index: new(uint64(12)), Data: known},
+			}}
 		body, replaced := encodeAppend(original, find)
 		expanded, err := decodeAppend(body, resolve)
-		if err != nil || replaced < len("records") || !reflect.DeepEqual(expanded, original) {
+		if err != nil || replaced < len("records") || describe(expanded) != describe(original) {
 			t.Errorf("with %d bytes replaced, got %v, %v", replaced, expanded, err)
 		}
 	})
@@ -66,7 +74,7 @@ func TestOtherRecordsThanTheLeadersNeverReachTheLog(t *testing.T) {
 	find, _ := inSection([]byte("some records"))
 	_, resolve := inSection([]byte("some rumours"))
 
-	body, _ := encodeAppend(raftpb.Message{Type: raftpb.MsgApp, Entries: []raftpb.Entry{{Data: batchOf([]byte("records"))}}}, find)
+	body, _ := encodeAppend(&raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{Data: batchOf([]byte("records"))}}}, find)
 	if _, err := decodeAppend(body, resolve); !errors.Is(err, errDiffers) {
 		t.Errorf("got %v", err)
 	}

@@ -49,7 +49,7 @@ func (q *heldQueue) releaseThrough(number int) {
 	for ; q.released <= number; q.released++ {
 		for _, node := range []int32{1, 2} {
 			sent := q.s.Replace(node, transport.Envelope{Kind: transport.KindRaft, Group: q.raftGroup,
-				Raft: raftpb.Message{Type: raftpb.MsgApp, Entries: []raftpb.Entry{{Data: q.queue[0]}}}})
+				Raft: &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{Data: q.queue[0]}}}})
 			if sent.Kind != transport.KindRaft {
 				q.c.services[node].Expand(0, sent)
 			}

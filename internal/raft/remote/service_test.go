@@ -163,7 +163,7 @@ func (c *cluster) append(number int, batch []byte, latency time.Duration) {
 	batch[0]++ // The partition sets the offset.
 	for _, node := range []int32{1, 2} {
 		env := transport.Envelope{Kind: transport.KindRaft, Group: testGroup,
-			Raft: raftpb.Message{Type: raftpb.MsgApp, Entries: []raftpb.Entry{{Data: batch}}}}
+			Raft: &raftpb.Message{Type: raftpb.MsgApp.Enum(), Entries: []*raftpb.Entry{{Data: batch}}}}
 		sent := c.services[0].Replace(node, env)
 		if sent.Kind == transport.KindRaft {
 			continue

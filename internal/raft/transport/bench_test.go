@@ -84,9 +84,9 @@ func benchmarkAppends(b *testing.B, size int, secure func(*Config)) {
 	h.seen.Add(b.N)
 	for i := range b.N {
 		h.tokens <- struct{}{}
-		cl.Send(2, Envelope{Kind: KindRaft, Group: uint64(i%100 + 1), From: 1, To: 2, Raft: raftpb.Message{
-			Type: raftpb.MsgApp, From: 1, To: 2, Term: 3, LogTerm: 3, Index: uint64(i), Commit: uint64(i),
-			Entries: []raftpb.Entry{{Term: 3, Index: uint64(i + 1), Data: data}}}})
+		cl.Send(2, Envelope{Kind: KindRaft, Group: uint64(i%100 + 1), From: 1, To: 2, Raft: &raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(3)), LogTerm: new(uint64(3)), Index: new(uint64(i)), Commit: new(uint64(i)),
+			Entries: []*raftpb.Entry{{Term: new(uint64(3)), Index: new(uint64(i + 1)), Data: data}}}})
 	}
 	h.seen.Wait()
 	b.StopTimer()

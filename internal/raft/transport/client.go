@@ -131,7 +131,7 @@ func (c *Client) Send(node int32, env Envelope) {
 	}
 	if !env.sendable() {
 		c.pool.refusals.WarnKey("unsendable", "dropped a message that cannot be sent", "peer", node, "group", env.Group,
-			"kind", env.Kind, "type", env.Raft.Type, "bytes", env.size())
+			"kind", env.Kind, "type", env.Raft.GetType(), "bytes", env.size())
 		box.Refuse(env)
 		return
 	}

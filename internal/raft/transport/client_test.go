@@ -123,7 +123,7 @@ func TestTwoNodeMessagePassing(t *testing.T) {
 				wantControl = append(wantControl, e)
 			}
 		}
-		if !reflect.DeepEqual(bulk, wantBulk) || !reflect.DeepEqual(control, wantControl) {
+		if !sameEnvelopes(bulk, wantBulk) || !sameEnvelopes(control, wantControl) {
 			t.Errorf("node %d received something else", n.cfg.NodeID)
 		}
 		if d := n.rec.dropped(); len(d) != 0 {
@@ -148,7 +148,7 @@ func TestMessageThatCannotBeSentIsReported(t *testing.T) {
 	a.connect(b)
 	a.cl.Send(2, appendMsg(4, 2, 7, make([]byte, MaxBodyBytes+1)))
 	local := heartbeat(5, 2, 1)
-	local.Raft.Type = raftpb.MsgStorageAppend
+	local.Raft.Type = raftpb.MsgStorageAppend.Enum()
 	a.cl.Send(2, local)
 	poll.Until(t, bound, "both are reported", func() bool { return len(a.rec.dropped()) == 2 })
 	a.cl.Send(2, heartbeat(6, 2, 1))
@@ -184,9 +184,9 @@ func TestConcurrentSendsKeepOrder(t *testing.T) {
 	})
 	next := map[uint64]uint64{}
 	for _, e := range b.rec.received() {
-		n := e.Raft.Index
-		if e.Raft.Type == raftpb.MsgHeartbeat {
-			n = e.Raft.Term
+		n := e.Raft.GetIndex()
+		if e.Raft.GetType() == raftpb.MsgHeartbeat {
+			n = e.Raft.GetTerm()
 		}
 		if n != next[e.Group] {
 			t.Fatalf("group %d: message %d when %d was next", e.Group, n, next[e.Group])
@@ -428,10 +428,10 @@ func TestStalledPeerDoesNotBlockSend(t *testing.T) {
 	})
 	last := int64(-1)
 	for _, e := range b.rec.received() {
-		if int64(e.Raft.Index) <= last {
-			t.Fatalf("message %d after %d", e.Raft.Index, last)
+		if int64(e.Raft.GetIndex()) <= last {
+			t.Fatalf("message %d after %d", e.Raft.GetIndex(), last)
 		}
-		last = int64(e.Raft.Index)
+		last = int64(e.Raft.GetIndex())
 	}
 }
 

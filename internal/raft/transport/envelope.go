@@ -3,6 +3,7 @@ package transport
 import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 )
 
 // An envelope in a frame's header:
@@ -56,7 +57,7 @@ func crossesNetwork(t raftpb.MessageType) bool {
 func (e *Envelope) isBulk() bool {
 	switch e.Kind {
 	case KindRaft:
-		return e.Raft.Type == raftpb.MsgApp || e.Raft.Type == raftpb.MsgSnap || e.Raft.Type == raftpb.MsgProp
+		return e.Raft.GetType() == raftpb.MsgApp || e.Raft.GetType() == raftpb.MsgSnap || e.Raft.GetType() == raftpb.MsgProp
 	case KindDeltaChunk, KindProbe, KindReferences:
 		return true
 	default:
@@ -66,7 +67,7 @@ func (e *Envelope) isBulk() bool {
 
 // isSnapshot reports whether an envelope offers a snapshot. The loss of such an envelope must
 // always be reported.
-func (e *Envelope) isSnapshot() bool { return e.Kind == KindRaft && e.Raft.Type == raftpb.MsgSnap }
+func (e *Envelope) isSnapshot() bool { return e.Kind == KindRaft && e.Raft.GetType() == raftpb.MsgSnap }
 
 // size returns how many bytes an envelope counts for in limits.
 func (e *Envelope) size() int {
@@ -79,7 +80,7 @@ func (e *Envelope) size() int {
 		n += len(e.Raft.Entries[i].Data)
 	}
 	if s := e.Raft.Snapshot; s != nil {
-		n += len(s.Data) + 16*len(s.Metadata.ConfState.Voters)
+		n += len(s.Data) + 16*len(s.GetMetadata().GetConfState().GetVoters())
 	}
 	return n
 }
@@ -87,11 +88,11 @@ func (e *Envelope) size() int {
 // sendable reports whether appendEnvelope can encode e.
 func (e *Envelope) sendable() bool {
 	const entryHeaderBytes = 32 // at most: the flags and three numbers
-	if e.size() > MaxBodyBytes || len(e.Raft.Entries) > maxHeaderBytes/entryHeaderBytes {
+	if e.size() > MaxBodyBytes || len(e.Raft.GetEntries()) > maxHeaderBytes/entryHeaderBytes {
 		return false
 	}
 	if e.Kind == KindRaft {
-		return crossesNetwork(e.Raft.Type) && len(e.Raft.Responses) == 0
+		return crossesNetwork(e.Raft.GetType()) && len(e.Raft.Responses) == 0
 	}
 	return e.Kind > KindRaft && e.Kind < raftCode
 }
@@ -110,7 +111,7 @@ func encodeEnvelopes(w *frameWriter, envs []Envelope) (mem.BufferSlice, error) {
 func appendEnvelope(w *frameWriter, e *Envelope) error {
 	code := byte(e.Kind)
 	if e.Kind == KindRaft {
-		code = raftCode | byte(e.Raft.Type)
+		code = raftCode | byte(e.Raft.GetType())
 	}
 	w.byte(code)
 	w.uvarint(e.Group)
@@ -130,23 +131,23 @@ func raftMask(m *raftpb.Message) (mask uint64) {
 			mask |= bit
 		}
 	}
-	set(hasTerm, m.Term != 0)
-	set(hasIndex, m.Index != 0)
-	set(hasCommit, m.Commit != 0)
-	set(hasLogTerm, m.LogTerm != 0)
-	set(hasReject, m.Reject)
-	set(hasRejectHint, m.RejectHint != 0)
+	set(hasTerm, m.GetTerm() != 0)
+	set(hasIndex, m.GetIndex() != 0)
+	set(hasCommit, m.GetCommit() != 0)
+	set(hasLogTerm, m.GetLogTerm() != 0)
+	set(hasReject, m.GetReject())
+	set(hasRejectHint, m.GetRejectHint() != 0)
 	set(hasContext, len(m.Context) > 0)
 	set(hasEntries, len(m.Entries) > 0)
 	set(hasSnapshot, m.Snapshot != nil)
-	set(hasVote, m.Vote != 0)
+	set(hasVote, m.GetVote() != 0)
 	return mask
 }
 
 func appendRaft(w *frameWriter, env *Envelope) error {
-	m := &env.Raft
+	m := env.Raft
 	w.uvarint(raftMask(m))
-	for _, v := range [...]uint64{m.Term, m.Index, m.Commit, m.LogTerm, m.RejectHint} {
+	for _, v := range [...]uint64{m.GetTerm(), m.GetIndex(), m.GetCommit(), m.GetLogTerm(), m.GetRejectHint()} {
 		if v != 0 {
 			w.uvarint(v)
 		}
@@ -156,7 +157,7 @@ func appendRaft(w *frameWriter, env *Envelope) error {
 		w.data(m.Context)
 	}
 	if s := m.Snapshot; s != nil {
-		meta, err := s.Metadata.Marshal()
+		meta, err := proto.Marshal(raftpb.EnsureSnapshotMetadata(proto.CloneOf(s.Metadata))) // Zero fields are sent too.
 		if err != nil {
 			return err
 		}
@@ -165,32 +166,32 @@ func appendRaft(w *frameWriter, env *Envelope) error {
 		w.uvarint(uint64(len(s.Data)))
 		w.data(s.Data)
 	}
-	if m.Vote != 0 {
-		w.uvarint(m.Vote)
+	if m.GetVote() != 0 {
+		w.uvarint(m.GetVote())
 	}
 	if len(m.Entries) == 0 {
 		return nil
 	}
 	w.uvarint(uint64(len(m.Entries)))
-	term, index := m.Term, m.Index
+	term, index := m.GetTerm(), m.GetIndex()
 	for i := range m.Entries {
-		e := &m.Entries[i]
+		e := m.Entries[i]
 		index++
-		flags := byte(e.Type) & entryTypeMask
-		if e.Term != term {
+		flags := byte(e.GetType()) & entryTypeMask
+		if e.GetTerm() != term {
 			flags |= entryHasTerm
 		}
-		if e.Index != index {
+		if e.GetIndex() != index {
 			flags |= entryHasIndex
 		}
 		w.byte(flags)
-		if e.Term != term {
-			w.uvarint(e.Term)
-			term = e.Term
+		if e.GetTerm() != term {
+			w.uvarint(e.GetTerm())
+			term = e.GetTerm()
 		}
-		if e.Index != index {
-			w.uvarint(e.Index)
-			index = e.Index
+		if e.GetIndex() != index {
+			w.uvarint(e.GetIndex())
+			index = e.GetIndex()
 		}
 		w.uvarint(uint64(len(e.Data)))
 		if env.presummed {
@@ -264,12 +265,11 @@ func (d *envelopeDecoder) envelope(e *Envelope) error {
 		return nil
 	}
 	e.Kind = KindRaft
-	e.Raft.Type = raftpb.MessageType(code &^ raftCode)
-	e.Raft.From, e.Raft.To = e.From, e.To
-	if !crossesNetwork(e.Raft.Type) {
-		return frameErrorf("raft message type %d from another node", e.Raft.Type)
+	e.Raft = &raftpb.Message{Type: new(raftpb.MessageType(code &^ raftCode)), From: new(e.From), To: new(e.To)}
+	if !crossesNetwork(e.Raft.GetType()) {
+		return frameErrorf("raft message type %d from another node", e.Raft.GetType())
 	}
-	return d.raft(&e.Raft)
+	return d.raft(e.Raft)
 }
 
 // raft decodes a raft message in two steps:
@@ -287,14 +287,16 @@ func (d *envelopeDecoder) raft(m *raftpb.Message) error {
 	if mask >= maskBound {
 		return frameErrorf("raft message mask %#x", mask)
 	}
-	m.Reject = mask&hasReject != 0
+	if mask&hasReject != 0 {
+		m.Reject = new(true)
+	}
 	numbers := [...]struct {
 		bit uint64
-		p   *uint64
+		p   **uint64
 	}{{hasTerm, &m.Term}, {hasIndex, &m.Index}, {hasCommit, &m.Commit}, {hasLogTerm, &m.LogTerm}, {hasRejectHint, &m.RejectHint}}
 	for _, f := range numbers {
 		if mask&f.bit != 0 {
-			if *f.p, err = r.uvarint(); err != nil {
+			if *f.p, err = d.number(); err != nil {
 				return err
 			}
 		}
@@ -314,7 +316,7 @@ func (d *envelopeDecoder) raft(m *raftpb.Message) error {
 		claimed += snapLen
 	}
 	if mask&hasVote != 0 {
-		if m.Vote, err = r.uvarint(); err != nil {
+		if m.Vote, err = d.number(); err != nil {
 			return err
 		}
 	}
@@ -340,6 +342,12 @@ func (d *envelopeDecoder) raft(m *raftpb.Message) error {
 	return nil
 }
 
+// number reads an optional field of a raft message.
+func (d *envelopeDecoder) number() (*uint64, error) {
+	n, err := d.r.uvarint()
+	return &n, err
+}
+
 // snapshot reads a snapshot's metadata, and the length of its data.
 func (d *envelopeDecoder) snapshot(m *raftpb.Message, claimed int) (dataLen int, err error) {
 	n, err := d.r.uvarint()
@@ -350,8 +358,8 @@ func (d *envelopeDecoder) snapshot(m *raftpb.Message, claimed int) (dataLen int,
 	if err != nil {
 		return 0, err
 	}
-	m.Snapshot = &raftpb.Snapshot{}
-	if err := m.Snapshot.Metadata.Unmarshal(meta); err != nil {
+	m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{}}
+	if err := proto.Unmarshal(meta, m.Snapshot.Metadata); err != nil {
 		return 0, frameErrorf("snapshot metadata: %v", err)
 	}
 	return d.r.length(claimed)
@@ -368,8 +376,8 @@ func (d *envelopeDecoder) entries(m *raftpb.Message, claimed int) (int, error) {
 	if count == 0 || count > uint64(len(r.hdr)/minEntryBytes) {
 		return 0, frameErrorf("%d entries in %d header bytes", count, len(r.hdr))
 	}
-	m.Entries = make([]raftpb.Entry, count)
-	term, index := m.Term, m.Index
+	m.Entries = make([]*raftpb.Entry, count)
+	term, index := m.GetTerm(), m.GetIndex()
 	for i := range m.Entries {
 		flags, err := r.byte()
 		if err != nil {
@@ -395,7 +403,7 @@ func (d *envelopeDecoder) entries(m *raftpb.Message, claimed int) (int, error) {
 		}
 		claimed += n
 		d.lengths = append(d.lengths, n)
-		m.Entries[i] = raftpb.Entry{Term: term, Index: index, Type: raftpb.EntryType(flags & entryTypeMask)}
+		m.Entries[i] = &raftpb.Entry{Term: new(term), Index: new(index), Type: new(raftpb.EntryType(flags & entryTypeMask))}
 	}
 	return claimed, nil
 }

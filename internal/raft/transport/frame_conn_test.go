@@ -56,13 +56,13 @@ func arriveInOrder(t *testing.T, from, to *testNode) {
 	for _, e := range to.rec.received()[before:] {
 		if e.Group == 8 {
 			heartbeats++
-			if e.Raft.Term != uint64(heartbeats) {
-				t.Fatalf("heartbeat %d is number %d", e.Raft.Term, heartbeats)
+			if e.Raft.GetTerm() != uint64(heartbeats) {
+				t.Fatalf("heartbeat %d is number %d", e.Raft.GetTerm(), heartbeats)
 			}
 			continue
 		}
-		if e.Raft.Index != uint64(appends) || !bytes.Equal(e.Raft.Entries[0].Data, large[:sizes[appends]]) || string(e.Raft.Entries[1].Data) != "small" {
-			t.Fatalf("append %d is number %d, or has other bytes", e.Raft.Index, appends)
+		if e.Raft.GetIndex() != uint64(appends) || !bytes.Equal(e.Raft.Entries[0].Data, large[:sizes[appends]]) || string(e.Raft.Entries[1].Data) != "small" {
+			t.Fatalf("append %d is number %d, or has other bytes", e.Raft.GetIndex(), appends)
 		}
 		appends++
 	}

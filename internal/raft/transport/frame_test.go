@@ -8,22 +8,27 @@ import (
 	"math/rand"
 	"reflect"
 	"runtime"
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 )
 
 func sampleEnvelopes() []Envelope {
-	resp := raftpb.Message{Type: raftpb.MsgAppResp, From: 2, To: 1, Term: 3, Index: 90, LogTerm: 2, Reject: true, RejectHint: 40}
-	read := raftpb.Message{Type: raftpb.MsgReadIndex, From: 2, To: 1, Context: []byte("ctx-1"), Entries: []raftpb.Entry{{Data: []byte("unique")}}}
-	odd := raftpb.Message{Type: raftpb.MsgApp, From: 1, To: 2, Term: 9, LogTerm: 4, Index: 10, Commit: 8, Vote: 6, Entries: []raftpb.Entry{
-		{Term: 4, Index: 11, Data: bytes.Repeat([]byte{1}, 3000)},
-		{Term: 5, Index: 12, Type: raftpb.EntryConfChangeV2, Data: []byte("cc")},
-		{Term: 9, Index: 13},
-		{Term: 9, Index: 1 << 40, Data: bytes.Repeat([]byte{2}, 70000)},
-		{Term: 2, Index: 3, Type: raftpb.EntryConfChange},
-	}}
+	resp := &raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(3)),
+		Index: new(uint64(90)), LogTerm: new(uint64(2)), Reject: new(true), RejectHint: new(uint64(40))}
+	read := &raftpb.Message{Type: raftpb.MsgReadIndex.Enum(), From: new(uint64(2)), To: new(uint64(1)),
+		Context: []byte("ctx-1"), Entries: []*raftpb.Entry{{Data: []byte("unique")}}}
+	odd := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(uint64(2)), Term: new(uint64(9)),
+		LogTerm: new(uint64(4)), Index: new(uint64(10)), Commit: new(uint64(8)), Vote: new(uint64(6)), Entries: []*raftpb.Entry{
+			{Term: new(uint64(4)), Index: new(uint64(11)), Data: bytes.Repeat([]byte{1}, 3000)},
+			{Term: new(uint64(5)), Index: new(uint64(12)), Type: raftpb.EntryConfChangeV2.Enum(), Data: []byte("cc")},
+			{Term: new(uint64(9)), Index: new(uint64(13))},
+			{Term: new(uint64(9)), Index: new(uint64(1 << 40)), Data: bytes.Repeat([]byte{2}, 70000)},
+			{Term: new(uint64(2)), Index: new(uint64(3)), Type: raftpb.EntryConfChange.Enum()},
+		}}
 	return []Envelope{
 		heartbeat(7, 2, 3),
 		{Kind: KindRaft, Group: 1 << 60, From: 2, To: 1, Raft: resp},
@@ -35,6 +40,24 @@ func sampleEnvelopes() []Envelope {
 		{Kind: KindLeaders, Body: []byte("leaders")},
 		{Kind: KindDeltaRequest, Group: 9, From: 2, To: 1},
 	}
+}
+
+// sameEnvelopes compares the values of all fields. A field that is unset equals one that is zero.
+func sameEnvelopes(a, b []Envelope) bool {
+	values := func(e Envelope) []any {
+		m := e.Raft
+		meta := raftpb.EnsureSnapshotMetadata(proto.CloneOf(m.GetSnapshot().GetMetadata()))
+		all := []any{
+			e.Kind, e.Group, e.From, e.To, string(e.Body), m == nil, m.GetType(), m.GetFrom(), m.GetTo(), m.GetTerm(), m.GetLogTerm(),
+			m.GetIndex(), m.GetCommit(), m.GetVote(), m.GetReject(), m.GetRejectHint(), string(m.GetContext()),
+			m.GetSnapshot() == nil, string(m.GetSnapshot().GetData()), meta.String(),
+		}
+		for _, entry := range m.GetEntries() {
+			all = append(all, entry.GetType(), entry.GetTerm(), entry.GetIndex(), string(entry.Data))
+		}
+		return all
+	}
+	return slices.EqualFunc(a, b, func(x, y Envelope) bool { return slices.Equal(values(x), values(y)) })
 }
 
 func encode(t testing.TB, envs []Envelope) []byte {
@@ -68,9 +91,18 @@ func TestEnvelopesSurviveAFrame(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !reflect.DeepEqual(got, want) {
+		if !sameEnvelopes(got, want) {
 			t.Fatalf("seed %d: got %+v\nwant %+v", seed, got, want)
 		}
+	}
+}
+
+// The size and the checksum are those of peer protocol 8, as release 0.8.0 encodes it.
+func TestFramesKeepTheirBytes(t *testing.T) {
+	frame := encode(t, sampleEnvelopes())
+
+	if sum := crc32.ChecksumIEEE(frame); len(frame) != 153164 || sum != 0x8bf1676 {
+		t.Errorf("the frame has changed: %d bytes with the checksum %#x", len(frame), sum)
 	}
 }
 
@@ -106,7 +138,7 @@ func TestDecodedMessagesOutliveThePooledFrame(t *testing.T) {
 	for i := range dec.r.scratch {
 		dec.r.scratch[i] = 0xDB
 	}
-	if !reflect.DeepEqual(got, want) {
+	if !sameEnvelopes(got, want) {
 		t.Fatal("messages changed with the frame's buffers")
 	}
 }
@@ -271,7 +303,7 @@ func FuzzDecodeFrame(f *testing.F) {
 				}
 			}
 			got, err := again.decode(mem.BufferSlice{mem.SliceBuffer(encode(t, envs))})
-			if err != nil || len(got) != len(envs) || (len(envs) > 0 && !reflect.DeepEqual(got, envs)) {
+			if err != nil || !sameEnvelopes(got, envs) {
 				t.Fatalf("decoded %+v\nthen %+v, %v", envs, got, err)
 			}
 		}

@@ -230,19 +230,19 @@ func absentAddr(t *testing.T) string {
 
 func heartbeat(group, to, term uint64) Envelope {
 	return Envelope{Kind: KindRaft, Group: group, From: 1, To: to,
-		Raft: raftpb.Message{Type: raftpb.MsgHeartbeat, From: 1, To: to, Term: term, Commit: 7}}
+		Raft: &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(uint64(1)), To: new(to), Term: new(term), Commit: new(uint64(7))}}
 }
 
 func appendMsg(group, to, index uint64, data ...[]byte) Envelope {
-	m := raftpb.Message{Type: raftpb.MsgApp, From: 1, To: to, Term: 3, LogTerm: 3, Index: index, Commit: index}
+	m := &raftpb.Message{Type: raftpb.MsgApp.Enum(), From: new(uint64(1)), To: new(to), Term: new(uint64(3)), LogTerm: new(uint64(3)), Index: new(index), Commit: new(index)}
 	for i, d := range data {
-		m.Entries = append(m.Entries, raftpb.Entry{Term: 3, Index: index + 1 + uint64(i), Data: d})
+		m.Entries = append(m.Entries, &raftpb.Entry{Term: new(uint64(3)), Index: new(index + 1 + uint64(i)), Data: d})
 	}
 	return Envelope{Kind: KindRaft, Group: group, From: 1, To: to, Raft: m}
 }
 
 func snapMsg(group, to uint64) Envelope {
-	return Envelope{Kind: KindRaft, Group: group, From: 1, To: to, Raft: raftpb.Message{Type: raftpb.MsgSnap, From: 1, To: to,
-		Term: 3, Snapshot: &raftpb.Snapshot{Data: []byte("descriptor"), Metadata: raftpb.SnapshotMetadata{Index: 9, Term: 2,
-			ConfState: raftpb.ConfState{Voters: []uint64{1, 2, 3}}}}}}
+	return Envelope{Kind: KindRaft, Group: group, From: 1, To: to, Raft: &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(1)), To: new(to),
+		Term: new(uint64(3)), Snapshot: &raftpb.Snapshot{Data: []byte("descriptor"), Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(9)), Term: new(uint64(2)),
+			ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}}}}
 }

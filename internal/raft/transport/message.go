@@ -55,15 +55,15 @@ const (
 // then).
 //
 // From and To are replica ids, which the controller never assigns twice. A receiver drops an
-// envelope that is not addressed to the replica that it has. The receiver owns the bytes of entries
-// and Body once they are delivered. The sender must not change them after Send, because raft, the
-// WAL's cache and the applier may refer to the same bytes.
+// envelope that is not addressed to the replica that it has. The receiver owns Raft and Body once
+// they are delivered. The sender must not change them after Send. Raft, the WAL's cache and the
+// applier share the entries, so nobody changes those.
 type Envelope struct {
 	Kind     Kind
 	Group    uint64 // of raft; 0: between nodes
 	From, To uint64
-	Raft     raftpb.Message // for KindRaft; its From and To equal the envelope's
-	Body     []byte         // for every other kind; opaque to the transport
+	Raft     *raftpb.Message // nil unless Kind is KindRaft; its From and To equal the envelope's
+	Body     []byte          // for every other kind; opaque to the transport
 
 	entryCRC  uint32 // of the data of Raft's only entry, if presummed is set
 	presummed bool
@@ -96,8 +96,8 @@ type Handler interface {
 // PayloadBytes returns the size of the envelope's body and of its entries' data.
 func (e *Envelope) PayloadBytes() int {
 	n := len(e.Body)
-	for i := range e.Raft.Entries {
-		n += len(e.Raft.Entries[i].Data)
+	for _, entry := range e.Raft.GetEntries() {
+		n += len(entry.Data)
 	}
 	return n
 }

@@ -22,7 +22,7 @@ const (
 // presum computes the checksum of an append's only entry. Appends with several belong to a catch-up, which must not delay
 // the caller.
 func (e *Envelope) presum(checksum func([]byte) uint32) {
-	entries := e.Raft.Entries
+	entries := e.Raft.GetEntries()
 	if checksum != nil && len(entries) == 1 && len(entries[0].Data) >= presumFrom {
 		e.entryCRC = checksum(entries[0].Data)
 		e.presummed = true

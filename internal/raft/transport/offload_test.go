@@ -46,8 +46,8 @@ func TestOffloadedMessagesKeepTheirOrderBetweenNodesOfAnySize(t *testing.T) {
 
 		poll.Until(t, bound, "all messages arrive", func() bool { return len(b.rec.received()) == len(sent) })
 		for i, e := range b.rec.received() {
-			if e.Raft.Index != uint64(i) || !bytes.Equal(e.Raft.Entries[0].Data, sent[i]) {
-				t.Fatalf("%+v: message %d has index %d and %d bytes", c, i, e.Raft.Index, len(e.Raft.Entries[0].Data))
+			if e.Raft.GetIndex() != uint64(i) || !bytes.Equal(e.Raft.Entries[0].Data, sent[i]) {
+				t.Fatalf("%+v: message %d has index %d and %d bytes", c, i, e.Raft.GetIndex(), len(e.Raft.Entries[0].Data))
 			}
 		}
 	}

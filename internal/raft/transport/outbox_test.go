@@ -79,8 +79,8 @@ func TestOutboxFillsFramesInOrder(t *testing.T) {
 	for _, f := range b.frames {
 		sizes = append(sizes, len(f))
 		for _, e := range f {
-			if e.Raft.Index != next {
-				t.Fatalf("message %d came when %d was next", e.Raft.Index, next)
+			if e.Raft.GetIndex() != next {
+				t.Fatalf("message %d came when %d was next", e.Raft.GetIndex(), next)
 			}
 			next++
 		}

@@ -403,7 +403,9 @@ func (s *memberState) nextConfiguration(r RaftReplica) (conf multiraft.Configura
 func (s *memberState) propose(r RaftReplica, step memberStep) {
 	s.mu.Lock()
 	s.proposing = true
-	s.adding = slices.ContainsFunc(step.Change.Changes, func(c raftpb.ConfChangeSingle) bool { return c.Type == raftpb.ConfChangeAddLearnerNode })
+	s.adding = slices.ContainsFunc(step.Change.Changes, func(c *raftpb.ConfChangeSingle) bool {
+		return c.GetType() == raftpb.ConfChangeAddLearnerNode
+	})
 	s.mu.Unlock()
 	r.ProposeConfChange(step.Change, func(error) {
 		s.mu.Lock()

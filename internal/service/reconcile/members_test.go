@@ -118,7 +118,7 @@ type slowShard struct {
 
 func (r *slowShard) Configuration(done func(multiraft.Configuration, error)) { r.answer = done }
 
-func (r *slowShard) ProposeConfChange(_ raftpb.ConfChangeV2, done func(error)) { r.proposed = done }
+func (r *slowShard) ProposeConfChange(_ *raftpb.ConfChangeV2, done func(error)) { r.proposed = done }
 
 // The applier answers a proposal, and the shard answers a question for the configuration. So a
 // configuration from before a change can arrive after the change's outcome. If a step used it for a
@@ -151,7 +151,7 @@ func (r *promptLeader) Term() uint64             { return r.conf.Term }
 
 func (r *promptLeader) Configuration(done func(multiraft.Configuration, error)) { done(r.conf, nil) }
 
-func (r *promptLeader) ProposeConfChange(raftpb.ConfChangeV2, func(error)) { r.proposals++ }
+func (r *promptLeader) ProposeConfChange(*raftpb.ConfChangeV2, func(error)) { r.proposals++ }
 
 // No steps are taken while the metadata's members are those asked for. Learners may fail in that
 // time. If they then got votes by their earlier progress, the metadata would have no majority.

@@ -86,7 +86,7 @@ const (
 // memberStep is the next step of a change.
 type memberStep struct {
 	Kind    stepKind
-	Change  raftpb.ConfChangeV2
+	Change  *raftpb.ConfChangeV2
 	Replica uint64
 	// Why describes the action or the wait, for logs.
 	Why string
@@ -139,7 +139,7 @@ func leaveJoint(c multiraft.Configuration, goal memberGoal, caughtUp uint64) mem
 	if !stays || willing && slices.Contains(goal.Voters, to.Replica) && !slices.Contains(goal.Voters, c.Self) {
 		return memberStep{Kind: stepTransfer, Replica: to.Replica, Why: "this leader is to go"}
 	}
-	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration"}
+	return memberStep{Kind: stepPropose, Why: "leaving the joint configuration", Change: &raftpb.ConfChangeV2{}}
 }
 
 // successor chooses the target of a leadership transfer among the other voters of the new configuration. In order, it
@@ -172,7 +172,7 @@ func successor(c multiraft.Configuration, goal memberGoal) (best multiraft.Progr
 func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
 	for _, id := range c.Learners {
 		if !slices.Contains(goal.Learners, id) {
-			return proposeOne("removing a learner", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+			return proposeOne("removing a learner", confChange(raftpb.ConfChangeRemoveNode, id))
 		}
 	}
 	return addLearner(c, goal)
@@ -183,7 +183,7 @@ func settleLearners(c multiraft.Configuration, goal memberGoal) memberStep {
 func addLearner(c multiraft.Configuration, goal memberGoal) memberStep {
 	for _, id := range goal.Learners {
 		if !slices.Contains(c.Learners, id) && !slices.Contains(c.Voters, id) {
-			return proposeOne("adding a learner that stays one", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: id})
+			return proposeOne("adding a learner that stays one", confChange(raftpb.ConfChangeAddLearnerNode, id))
 		}
 	}
 	return memberStep{Kind: stepDone}
@@ -192,7 +192,7 @@ func addLearner(c multiraft.Configuration, goal memberGoal) memberStep {
 // enterJoint adds the new replicas as learners, waits for them, and then proposes the joint
 // configuration.
 func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, caughtUp uint64) memberStep {
-	var changes []raftpb.ConfChangeSingle
+	var changes []*raftpb.ConfChangeSingle
 	for _, id := range voters {
 		if slices.Contains(c.Voters, id) {
 			continue
@@ -201,9 +201,9 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 			if len(c.Learners) == 0 && goal.MayAddLearner != nil && !goal.MayAddLearner() {
 				return memberStep{Kind: stepWait, Why: "waiting until the new replicas of other partitions have caught up"}
 			}
-			return proposeOne("adding a learner", raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddLearnerNode, NodeID: id})
+			return proposeOne("adding a learner", confChange(raftpb.ConfChangeAddLearnerNode, id))
 		}
-		changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: id})
+		changes = append(changes, confChange(raftpb.ConfChangeAddNode, id))
 	}
 	if c.Presumed {
 		return awaitAnswers
@@ -216,12 +216,12 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	}
 	majority := len(voters)/2 + 1
 	for _, ch := range changes {
-		p, _ := progressOf(c, ch.NodeID)
+		p, _ := progressOf(c, ch.GetNodeId())
 		if !p.Active && goal.SkipsAbsent && keepUp > majority {
 			continue
 		}
 		if !p.Active || p.Match < caughtUp {
-			return memberStep{Kind: stepWait, Replica: ch.NodeID, Why: "a new replica catches up"}
+			return memberStep{Kind: stepWait, Replica: ch.GetNodeId(), Why: "a new replica catches up"}
 		}
 	}
 	// A majority of the new voters is needed as soon as the change is in the log. If that majority is unreachable, the
@@ -234,11 +234,11 @@ func enterJoint(c multiraft.Configuration, goal memberGoal, voters []uint64, cau
 	}
 	for _, id := range c.Voters {
 		if !slices.Contains(voters, id) {
-			changes = append(changes, raftpb.ConfChangeSingle{Type: raftpb.ConfChangeRemoveNode, NodeID: id})
+			changes = append(changes, confChange(raftpb.ConfChangeRemoveNode, id))
 		}
 	}
 	return memberStep{Kind: stepPropose, Why: "entering the joint configuration",
-		Change: raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit, Changes: changes}}
+		Change: &raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransitionJointExplicit.Enum(), Changes: changes}}
 }
 
 var (
@@ -263,6 +263,10 @@ func progressOf(c multiraft.Configuration, replica uint64) (multiraft.Progress, 
 	return c.Progress[i], true
 }
 
-func proposeOne(why string, ch raftpb.ConfChangeSingle) memberStep {
-	return memberStep{Kind: stepPropose, Why: why, Change: raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{ch}}}
+func proposeOne(why string, ch *raftpb.ConfChangeSingle) memberStep {
+	return memberStep{Kind: stepPropose, Why: why, Change: &raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{ch}}}
+}
+
+func confChange(kind raftpb.ConfChangeType, replica uint64) *raftpb.ConfChangeSingle {
+	return &raftpb.ConfChangeSingle{Type: &kind, NodeId: &replica}
 }

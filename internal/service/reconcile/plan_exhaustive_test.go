@@ -99,7 +99,7 @@ func leaving(c multiraft.Configuration, old, next []uint64, is func(multiraft.Pr
 func checkEntering(c multiraft.Configuration, goal []uint64, step memberStep) (fault string) {
 	may := count(c, c.Learners, keepsUp) == len(c.Learners) && count(c, goal, keepsUp) > len(goal)/2 &&
 		(count(c, goal, canRepair) > 0 || leaving(c, c.Voters, goal, soundAndActive) == 0)
-	if enters := step.Change.Transition == raftpb.ConfChangeTransitionJointExplicit; enters != may {
+	if enters := step.Change.GetTransition() == raftpb.ConfChangeTransitionJointExplicit; enters != may {
 		return fmt.Sprintf("enters the joint configuration: %t, want %t", enters, may)
 	}
 	return ""

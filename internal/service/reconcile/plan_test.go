@@ -29,7 +29,7 @@ func newRaftGroup(t *testing.T, voters ...uint64) *raftGroup {
 	g := &raftGroup{t: t, self: voters[0], commit: 100, match: map[uint64]uint64{}, dead: map[uint64]bool{}, unfit: map[uint64]bool{}}
 	tr := tracker.MakeProgressTracker(10, 0)
 	for _, v := range voters {
-		cfg, prs, err := (confchange.Changer{Tracker: tr, LastIndex: 100}).Simple(raftpb.ConfChangeSingle{Type: raftpb.ConfChangeAddNode, NodeID: v})
+		cfg, prs, err := (confchange.Changer{Tracker: tr, LastIndex: 100}).Simple(confChange(raftpb.ConfChangeAddNode, v))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -43,7 +43,7 @@ func newRaftGroup(t *testing.T, voters ...uint64) *raftGroup {
 func (g *raftGroup) configuration() multiraft.Configuration {
 	c := multiraft.Configuration{Term: 1, Commit: g.commit, Self: g.self}
 	cs := (&tracker.ProgressTracker{Config: g.cfg, Progress: g.prs}).ConfState()
-	c.Voters, c.Outgoing, c.Learners = cs.Voters, cs.VotersOutgoing, cs.Learners
+	c.Voters, c.Outgoing, c.Learners = cs.GetVoters(), cs.GetVotersOutgoing(), cs.GetLearners()
 	for id := range g.prs {
 		c.Progress = append(c.Progress, multiraft.Progress{Member: multiraft.Member{Replica: id}, Match: g.match[id], Active: !g.dead[id], Ineligible: g.unfit[id]})
 	}
@@ -68,7 +68,7 @@ func (g *raftGroup) quorate() bool {
 	return true
 }
 
-func (g *raftGroup) propose(cc raftpb.ConfChangeV2) {
+func (g *raftGroup) propose(cc *raftpb.ConfChangeV2) {
 	g.t.Helper()
 	ch := confchange.Changer{Tracker: tracker.ProgressTracker{Config: g.cfg, Progress: g.prs, MaxInflight: 10}, LastIndex: g.commit}
 	var err error
@@ -196,7 +196,7 @@ func TestPermissionIsForAllLearnersOfAGroup(t *testing.T) {
 // metadata.
 func TestLearnersOfTheGoalAreMembers(t *testing.T) {
 	g := newRaftGroup(t, 1, 2, 3)
-	g.propose(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 8}}})
+	g.propose(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{confChange(raftpb.ConfChangeAddLearnerNode, 8)}})
 	if s := g.run(memberGoal{Voters: []uint64{1, 2, 3}, Learners: []uint64{8, 9}}, 5); s.Kind != stepDone || len(g.cfg.Learners) != 2 {
 		t.Fatalf("%+v %v", s, g.cfg)
 	}

@@ -90,7 +90,7 @@ type RaftReplica interface {
 	SetMembers(members []multiraft.Member)
 	Configuration(done func(c multiraft.Configuration, err error))
 	ReadIndex(done func(error))
-	ProposeConfChange(change raftpb.ConfChangeV2, done func(error))
+	ProposeConfChange(change *raftpb.ConfChangeV2, done func(error))
 	TransferTo(replica uint64)
 }
 

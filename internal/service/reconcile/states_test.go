@@ -15,7 +15,7 @@ var stateNames = map[changeState]string{stateRequested: "asked", stateCatchingUp
 func inState(t *testing.T, state changeState) (*raftGroup, memberGoal) {
 	g, goal := newRaftGroup(t, 1, 2, 3), memberGoal{Voters: []uint64{1, 4, 5}}
 	if state == stateSettling { // a learner is left over from an earlier target
-		g.propose(raftpb.ConfChangeV2{Changes: []raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode, NodeID: 9}}})
+		g.propose(&raftpb.ConfChangeV2{Changes: []*raftpb.ConfChangeSingle{{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(9))}}})
 	}
 	for range 20 {
 		if stateOf(g.configuration(), goal) == state {

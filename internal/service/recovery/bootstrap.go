@@ -155,7 +155,7 @@ func Install(log *wal.Log, img *metadata.Image, term uint64) error {
 	if err != nil {
 		return err
 	}
-	cp := wal.Checkpoint{Index: img.Index, Term: term, State: state}
+	cp := wal.Checkpoint{Index: img.Index, Term: term, ConfState: &raftpb.ConfState{}, State: state}
 	for _, id := range slices.Sorted(maps.Keys(img.Nodes)) {
 		if n := img.Nodes[id]; n.Voter {
 			cp.ConfState.Voters = append(cp.ConfState.Voters, n.MetadataReplica)
@@ -166,7 +166,7 @@ func Install(log *wal.Log, img *metadata.Image, term uint64) error {
 	log.Append(wal.Write{
 		Group:     metadata.MetadataGroup,
 		Install:   &cp,
-		HardState: raftpb.HardState{Term: term, Commit: cp.Index},
+		HardState: &raftpb.HardState{Term: new(term), Commit: new(cp.Index)},
 		Sync:      true,
 	})
 	return nil

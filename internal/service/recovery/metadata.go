@@ -32,7 +32,7 @@ func readMetadata(log *wal.Log) (survivingMetadata, error) {
 	}
 	cp := g.Checkpoint()
 	end := g.LastIndex() + 1
-	var entries []raftpb.Entry
+	var entries []*raftpb.Entry
 	for next := cp.Index + 1; next < end; {
 		more, err := g.Entries(next, end, math.MaxUint64)
 		if err != nil {
@@ -41,11 +41,11 @@ func readMetadata(log *wal.Log) (survivingMetadata, error) {
 		entries = append(entries, more...)
 		next += uint64(len(more))
 	}
-	return replay(cp, entries, g.HardState().Term)
+	return replay(cp, entries, g.HardState().GetTerm())
 }
 
 // replay applies the entries that follow a checkpoint of the metadata. term is the current term in the Raft hard state.
-func replay(cp wal.Checkpoint, entries []raftpb.Entry, term uint64) (survivingMetadata, error) {
+func replay(cp wal.Checkpoint, entries []*raftpb.Entry, term uint64) (survivingMetadata, error) {
 	machine, err := controller.NewStateMachine(controller.MachineConfig{}, cp.Index, cp.Term, cp.State)
 	if err != nil {
 		return survivingMetadata{}, err

@@ -150,7 +150,7 @@ func (p *Plan) holdings(img *metadata.Image, logs map[uint64]Holding) []Holding 
 func readLogs(fsys vfs.FS, dir string) (*metadata.Image, map[uint64]Holding, error) {
 	var img *metadata.Image
 	logs := map[uint64]Holding{}
-	report, err := wal.Walk(fsys, dir, func(g *wal.GroupReport, read func() ([]raftpb.Entry, error)) error {
+	report, err := wal.Walk(fsys, dir, func(g *wal.GroupReport, read func() ([]*raftpb.Entry, error)) error {
 		entries, err := read()
 		if err != nil {
 			return err
@@ -159,7 +159,7 @@ func readLogs(fsys vfs.FS, dir string) (*metadata.Image, map[uint64]Holding, err
 		case g.Damage != nil:
 			logs[g.Group] = Holding{Damaged: true}
 		case g.Group == metadata.MetadataGroup:
-			m, err := replay(g.Checkpoint, entries, g.Hard.Term)
+			m, err := replay(g.Checkpoint, entries, g.Hard.GetTerm())
 			if err != nil {
 				return err
 			}

@@ -83,7 +83,7 @@ func (l *Ledger) Lose(img *metadata.Image, survivors []*engine.Node, topics []st
 	l.Losses++
 	flushed, logged := map[record.TopicPartition]int64{}, map[string]bool{}
 	for _, n := range survivors {
-		err := n.DurableLogs(topics, func(tp record.TopicPartition, cp wal.Checkpoint, entries []raftpb.Entry) {
+		err := n.DurableLogs(topics, func(tp record.TopicPartition, cp wal.Checkpoint, entries []*raftpb.Entry) {
 			if tp.Topic == move.Topic && tp.Partition == move.Partition && !slices.Contains(move.Nodes, n.ID) {
 				return
 			}

@@ -20,15 +20,15 @@ type vote struct{ group, replica, term uint64 }
 // CheckVote checks that no replica votes for two others in a term, even if it loses its disk (etcd
 // issue 16220).
 func (w *Model) CheckVote(env *transport.Envelope) {
-	m := &env.Raft
-	if m.Type != raftpb.MsgVoteResp || m.Reject {
+	m := env.Raft
+	if m.GetType() != raftpb.MsgVoteResp || m.GetReject() {
 		return
 	}
-	v := vote{env.Group, m.From, m.Term}
-	if to, ok := w.votes[v]; ok && to != m.To {
-		w.Fail("group %d: replica %d votes for both %d and %d in term %d", env.Group, m.From, to, m.To, m.Term)
+	v := vote{env.Group, m.GetFrom(), m.GetTerm()}
+	if to, ok := w.votes[v]; ok && to != m.GetTo() {
+		w.Fail("group %d: replica %d votes for both %d and %d in term %d", env.Group, m.GetFrom(), to, m.GetTo(), m.GetTerm())
 	}
-	w.votes[v] = m.To
+	w.votes[v] = m.GetTo()
 }
 
 // CheckMembers compares the metadata with the history of every node: a node that was removed is not

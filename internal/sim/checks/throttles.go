@@ -83,7 +83,7 @@ func catchUpBytes(env *transport.Envelope) (n int) {
 	switch {
 	case env.Kind == transport.KindDeltaChunk && len(env.Body) > chunkHead:
 		return len(env.Body)
-	case env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgApp:
+	case env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgApp:
 		for i := range env.Raft.Entries {
 			n += len(env.Raft.Entries[i].Data)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
@@ -226,7 +227,7 @@ func (n *Network) Changed(l *Link) {
 
 func isBulk(env *transport.Envelope) bool {
 	if env.Kind == transport.KindRaft {
-		return env.Raft.Type == raftpb.MsgApp || env.Raft.Type == raftpb.MsgSnap
+		return env.Raft.GetType() == raftpb.MsgApp || env.Raft.GetType() == raftpb.MsgSnap
 	}
 	return env.Kind == transport.KindDeltaChunk || env.Kind == transport.KindProbe || env.Kind == transport.KindReferences
 }
@@ -303,35 +304,7 @@ func (n *Network) flush(p, dest *Process, l *Link, stream int) {
 // cloneEnvelope copies everything that the sender may change later.
 func cloneEnvelope(env transport.Envelope) transport.Envelope {
 	env.Body = bytes.Clone(env.Body)
-	if env.Kind != transport.KindRaft {
-		return env
-	}
-	m := &env.Raft
-	m.Context, m.Responses = bytes.Clone(m.Context), nil
-	if len(m.Entries) > 0 {
-		size := 0
-		for i := range m.Entries {
-			size += len(m.Entries[i].Data)
-		}
-		data := make([]byte, 0, size)
-		entries := slices.Clone(m.Entries)
-		for i := range entries {
-			if d := entries[i].Data; len(d) > 0 {
-				at := len(data)
-				data = append(data, d...)
-				entries[i].Data = data[at:len(data):len(data)]
-			}
-		}
-		m.Entries = entries
-	}
-	if m.Snapshot != nil {
-		s := *m.Snapshot
-		s.Data = bytes.Clone(s.Data)
-		cs := &s.Metadata.ConfState
-		cs.Voters, cs.Learners = slices.Clone(cs.Voters), slices.Clone(cs.Learners)
-		cs.VotersOutgoing, cs.LearnersNext = slices.Clone(cs.VotersOutgoing), slices.Clone(cs.LearnersNext)
-		m.Snapshot = &s
-	}
+	env.Raft = proto.CloneOf(env.Raft)
 	return env
 }
 
@@ -365,7 +338,7 @@ func (n *Network) deliver(p, dest *Process, l *Link, envs []transport.Envelope) 
 
 // traceMessage adds a message that arrives to the trace.
 func (w *Cluster) traceMessage(l *Link, env *transport.Envelope) {
-	t, at, m := &w.trace, w.Clock.Now().Sub(Epoch), &env.Raft
+	t, at, m := &w.trace, w.Clock.Now().Sub(Epoch), env.Raft
 	t.Mix(uint64(at), uint64(l.From.ID)<<32|uint64(l.To.ID), env.Group, uint64(env.Kind), uint64(len(env.Body)))
 	if env.Kind != transport.KindRaft {
 		if t.sink != nil {
@@ -374,13 +347,14 @@ func (w *Cluster) traceMessage(l *Link, env *transport.Envelope) {
 		return
 	}
 	reject := uint64(0)
-	if m.Reject {
+	if m.GetReject() {
 		reject = 1
 	}
-	t.Mix(uint64(m.Type), m.Term, m.Index, m.LogTerm, m.Commit, uint64(len(m.Entries)), reject)
+	t.Mix(uint64(m.GetType()), m.GetTerm(), m.GetIndex(), m.GetLogTerm(), m.GetCommit(), uint64(len(m.Entries)), reject)
 	if t.sink != nil {
-		t.print(at, fmt.Sprintf("%d->%d g%d %v term %d index %d logterm %d commit %d entries %d reject %v", l.From.ID, l.To.ID, env.Group, m.Type, m.Term,
-			m.Index, m.LogTerm, m.Commit, len(m.Entries), m.Reject))
+		t.print(at, fmt.Sprintf("%d->%d g%d %v term %d index %d logterm %d commit %d entries %d reject %v",
+			l.From.ID, l.To.ID, env.Group, m.GetType(), m.GetTerm(),
+			m.GetIndex(), m.GetLogTerm(), m.GetCommit(), len(m.Entries), m.GetReject()))
 	}
 }
 
@@ -389,7 +363,7 @@ func (w *Cluster) traceMessage(l *Link, env *transport.Envelope) {
 func (n *Network) lose(p *Process, l *Link, env *transport.Envelope) {
 	w := n.w
 	w.Counts["messages lost"]++
-	snapshot := env.Kind == transport.KindRaft && env.Raft.Type == raftpb.MsgSnap
+	snapshot := env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap
 	if p.Dead {
 		return
 	}

@@ -52,7 +52,7 @@ func estranged(a, b *Process) bool {
 
 // DurableLogs calls visit for each partition log of the topics that a power cut would leave on the node's disk. It
 // passes the log's checkpoint and the entries after that checkpoint.
-func (n *Node) DurableLogs(topics []string, visit func(record.TopicPartition, wal.Checkpoint, []raftpb.Entry)) error {
+func (n *Node) DurableLogs(topics []string, visit func(record.TopicPartition, wal.Checkpoint, []*raftpb.Entry)) error {
 	disk, names := n.FS.CrashCloneWith(vfs.LoseUnsynced()), map[uint64]record.TopicPartition{}
 	for _, topic := range topics {
 		dirs, _ := disk.List(dataDir + "/topics/" + topic) // the node may have none of its replicas
@@ -62,7 +62,7 @@ func (n *Node) DurableLogs(topics []string, visit func(record.TopicPartition, wa
 			}
 		}
 	}
-	_, err := wal.Walk(disk, dataDir+"/wal", func(g *wal.GroupReport, read func() ([]raftpb.Entry, error)) error {
+	_, err := wal.Walk(disk, dataDir+"/wal", func(g *wal.GroupReport, read func() ([]*raftpb.Entry, error)) error {
 		entries, err := read()
 		if tp, ok := names[g.Group]; ok {
 			visit(tp, g.Checkpoint, entries)

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
@@ -23,9 +21,9 @@ func closedLog(t *testing.T) (Options, image) {
 		}
 	}
 	drain(l)
-	l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 7, Vote: 3, Commit: 1}, Entries: entries(2, 2, 7, 3000), Sync: true})
+	l.Append(Write{Group: 1, HardState: newHardState(7, 3, 1), Entries: entries(2, 2, 7, 3000), Sync: true})
 	drain(l)
-	l.Append(Write{Group: 2, HardState: raftpb.HardState{Term: 8, Vote: 2, Commit: 1}, Entries: entries(2, 2, 8, 3000), Sync: true})
+	l.Append(Write{Group: 2, HardState: newHardState(8, 2, 1), Entries: entries(2, 2, 8, 3000), Sync: true})
 	drain(l)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -156,7 +154,7 @@ func TestDamageLeavesTheVoteAlone(t *testing.T) {
 		if g.Damage() == nil {
 			t.Fatal("the damage was not found")
 		}
-		if hs := g.HardState(); hs.Term != 7 || hs.Vote != 3 {
+		if hs := g.HardState(); hs.GetTerm() != 7 || hs.GetVote() != 3 {
 			t.Fatalf("hard state %v", hs)
 		}
 		if l.Group(2).Damage() != nil {

@@ -150,8 +150,8 @@ func (l *Log) encodeState(it *item) (err error) {
 // encodeEntry adds the record of an item's i-th entry, and returns where its data is. The location is incomplete
 // until the block has a position (locateEntries).
 func (l *Log) encodeEntry(it *item, i int) loc {
-	e := &it.entries[i]
-	r := record{kind: KindEntry, flag: uint8(e.Type), group: it.group.count.id, index: e.Index, term: e.Term}
+	e := it.entries[i]
+	r := record{kind: KindEntry, flag: uint8(e.GetType()), group: it.group.count.id, index: e.GetIndex(), term: e.GetTerm()}
 	r.seq = l.nextSeq(it.group.count)
 
 	inExtent := it.places != nil && it.places[i].File != nil
@@ -168,7 +168,7 @@ func (l *Log) encodeEntry(it *item, i int) loc {
 	}
 	crc := it.blockChecksum(i)
 	off := l.wr.block.addSummed(r, e.Data, crc)
-	return loc{off: uint32(off), size: uint32(len(e.Data)) | uint32(e.Type)<<locTypeShift, crc: crc}
+	return loc{off: uint32(off), size: uint32(len(e.Data)) | uint32(e.GetType())<<locTypeShift, crc: crc}
 }
 
 // record adds a record of the item's group to the block. When the block is written, its position is

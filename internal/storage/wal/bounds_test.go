@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -25,7 +23,7 @@ func TestCarryingIdleGroupsCostsLittle(t *testing.T) {
 		if _, err := l.Create(id, firstState(), nil); err != nil {
 			t.Fatal(err)
 		}
-		l.Append(Write{Group: id, HardState: raftpb.HardState{Term: 5, Vote: 1, Commit: 1}, Entries: entries(2, 3, 5, 100), Sync: true})
+		l.Append(Write{Group: id, HardState: newHardState(5, 1, 1), Entries: entries(2, 3, 5, 100), Sync: true})
 	}
 	hot, err := l.Create(5000, firstState(), nil)
 	if err != nil {
@@ -83,7 +81,7 @@ func TestTwoHundredRestartsLeaveABoundedLog(t *testing.T) {
 			if busy && cycle < 50 {
 				l.Append(Write{Group: 1, Entries: entries(2+cycle, 2+cycle, 1, 100), Sync: true})
 			} else if busy { // a restart's usual write: a new term
-				l.Append(Write{Group: cycle%groups + 1, HardState: raftpb.HardState{Term: cycle, Commit: 1}, Sync: true})
+				l.Append(Write{Group: cycle%groups + 1, HardState: newHardState(cycle, 0, 1), Sync: true})
 			}
 			drain(l)
 			s := l.Stats()

@@ -196,7 +196,7 @@ func TestEvictedBuffersAreLetGo(t *testing.T) {
 			bufs = nil
 			// One more write, because the writer's reused slices still refer to the last one.
 			if way != "removed" {
-				l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 9}, Sync: true})
+				l.Append(Write{Group: 1, HardState: newHardState(9, 0, 0), Sync: true})
 				drain(l)
 			}
 			runtime.GC()
@@ -244,7 +244,7 @@ func TestPrefetchBringsColdEntriesIntoMemory(t *testing.T) {
 		fetch(lo)
 		reads := disk.Stats().Reads
 		got, err := g.Entries(lo, lo+8, 1<<20)
-		if err != nil || len(got) == 0 || got[0].Index != lo || !bytes.Equal(got[0].Data, want[lo-2].Data) {
+		if err != nil || len(got) == 0 || got[0].GetIndex() != lo || !bytes.Equal(got[0].Data, want[lo-2].Data) {
 			t.Fatalf("entry %d: %d, %v", lo, len(got), err)
 		}
 		if disk.Stats().Reads != reads {
@@ -260,11 +260,11 @@ func TestPrefetchBringsColdEntriesIntoMemory(t *testing.T) {
 	// A new leader replaces entries that were read ahead.
 	fetch(200)
 	l.Append(Write{Group: 1, Entries: entries(201, 203, 7, 10), Sync: true})
-	if got, err := g.Entries(201, 204, 1<<20); err != nil || len(got) != 3 || got[0].Term != 7 {
+	if got, err := g.Entries(201, 204, 1<<20); err != nil || len(got) != 3 || got[0].GetTerm() != 7 {
 		t.Fatalf("after truncation: %v, %v", got, err)
 	}
 	drain(l)
-	checkEntries(t, g, append(append([]raftpb.Entry(nil), want[:199]...), entries(201, 203, 7, 10)...))
+	checkEntries(t, g, append(append([]*raftpb.Entry(nil), want[:199]...), entries(201, 203, 7, 10)...))
 	// Above the last and below the first entry: done is called, and nothing is read.
 	for _, lo := range []uint64{0, 204, 1000} {
 		fetch(lo)

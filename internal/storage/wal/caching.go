@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"go.etcd.io/raft/v3"
+
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
@@ -67,8 +69,8 @@ func (m *mark) stage(g *Group, it *item) {
 		m.term = 0
 	case it.within > 0:
 		// The first cached write of a term is synced, to make the mark durable.
-		it.sync = m.term != g.hs.Term
-		m.term = g.hs.Term
+		it.sync = m.term != g.hs.GetTerm()
+		m.term = g.hs.GetTerm()
 		m.used = true
 	}
 
@@ -89,9 +91,8 @@ func (m *mark) recover(g *Group) {
 	m.forgot = m.term != 0 && g.runTerm(g.last) <= m.term
 
 	// The new term is not written here. Each Open sets it again, until a write has stored it.
-	if m.forgot && g.hs.Term <= m.term {
-		g.hs.Term = m.term + 1
-		g.hs.Vote = 0
+	if m.forgot && g.hs.GetTerm() <= m.term {
+		g.hs = newHardState(m.term+1, raft.None, g.hs.GetCommit())
 	}
 }
 

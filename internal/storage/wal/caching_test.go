@@ -43,7 +43,7 @@ func (c *cachedLog) write(term uint64, within time.Duration) {
 	c.t.Helper()
 	g, done := c.Group(7), 0
 	hs := g.HardState()
-	hs.Term = max(hs.Term, term)
+	hs.Term = new(max(hs.GetTerm(), term))
 	c.Append(Write{Group: 7, HardState: hs, Entries: entries(g.LastIndex()+1, g.LastIndex()+1, term, 12<<10),
 		Sync: within == 0, SyncWithin: within, Done: ok(c.t, &done)})
 	if c.Step(); done != 1 {
@@ -126,7 +126,7 @@ func TestAGroupKnowsWhenItMayHaveForgotten(t *testing.T) {
 			c.cutPower()
 			defer c.Close()
 			g := c.Group(7)
-			if last, forgot, term := g.LastIndex(), g.Forgot(), g.HardState().Term; last != test.last || forgot != test.forgot || term != test.term {
+			if last, forgot, term := g.LastIndex(), g.Forgot(), g.HardState().GetTerm(); last != test.last || forgot != test.forgot || term != test.term {
 				t.Errorf("last index %d, forgot %d, term %d; want %d, %d, %d", last, forgot, term, test.last, test.forgot, test.term)
 			}
 		})
@@ -237,8 +237,8 @@ func TestNoCachedWriteIsForgottenSilently(t *testing.T) {
 				case g.Damage() != nil || g.LastIndex() < want.synced:
 					t.Fatalf("%s: last index %d, synced %d, damage %v", at, g.LastIndex(), want.synced, g.Damage())
 				case g.LastIndex() >= want.last:
-				case g.Forgot() < want.term || g.HardState().Term <= want.term:
-					t.Fatalf("%s: last index %d of %d, forgot %d, term %d of %d", at, g.LastIndex(), want.last, g.Forgot(), g.HardState().Term, want.term)
+				case g.Forgot() < want.term || g.HardState().GetTerm() <= want.term:
+					t.Fatalf("%s: last index %d of %d, forgot %d, term %d of %d", at, g.LastIndex(), want.last, g.Forgot(), g.HardState().GetTerm(), want.term)
 				default:
 					lost++
 				}
@@ -257,11 +257,11 @@ func TestNoCachedWriteIsForgottenSilently(t *testing.T) {
 			case p < 13:
 				w := Write{Group: id, Sync: p < 2, SyncWithin: within}
 				if p == 0 {
-					hs.Term++
+					hs.Term = new(hs.GetTerm() + 1)
 				}
-				w.HardState, w.Entries = hs, entries(last+1, last+1+r.Uint64N(2), hs.Term, 16+r.IntN(5000))
+				w.HardState, w.Entries = hs, entries(last+1, last+1+r.Uint64N(2), hs.GetTerm(), 16+r.IntN(5000))
 				w.Done = func(error) {
-					s := state{w.Entries[len(w.Entries)-1].Index, hs.Term, done[id].synced}
+					s := state{w.Entries[len(w.Entries)-1].GetIndex(), hs.GetTerm(), done[id].synced}
 					if w.Sync {
 						s.synced = s.last
 					}
@@ -270,7 +270,7 @@ func TestNoCachedWriteIsForgottenSilently(t *testing.T) {
 				l.Append(w)
 			case p < 15:
 				if s := done[id]; s.last > 0 {
-					l.Checkpoint(id, Checkpoint{Index: s.last, Term: s.term, ConfState: raftpb.ConfState{Voters: []uint64{1}}}, nil)
+					l.Checkpoint(id, Checkpoint{Index: s.last, Term: s.term, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil)
 				}
 			case p < 17:
 				o.Clock.(*clock.Sim).Advance([]time.Duration{within, within, markFor}[r.IntN(3)])

@@ -152,25 +152,25 @@ func (p *prefetch) run(l *Log) {
 
 // addWindow keeps entries that were read from the files in memory, and returns the ticket for their eviction. added is
 // false if the entries have been replaced or compacted during the read.
-func (g *Group) addWindow(id uint64, entries []raftpb.Entry) (t ticket, added bool) {
+func (g *Group) addWindow(id uint64, entries []*raftpb.Entry) (t ticket, added bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
 	// Entries that were replaced during the read must not become visible again.
 	for len(entries) > 0 {
-		last := &entries[len(entries)-1]
-		if last.Index <= g.stable && g.runTerm(last.Index) == last.Term {
+		last := entries[len(entries)-1]
+		if last.GetIndex() <= g.stable && g.runTerm(last.GetIndex()) == last.GetTerm() {
 			break
 		}
 		entries = entries[:len(entries)-1]
 	}
-	if len(entries) == 0 || entries[0].Index < g.first || g.gone {
+	if len(entries) == 0 || entries[0].GetIndex() < g.first || g.gone {
 		return ticket{}, false
 	}
 
 	w := window{id: id, entries: entries}
 	for i := range entries {
-		w.bytes += entryBytes(&entries[i])
+		w.bytes += entryBytes(entries[i])
 	}
 	if len(g.cold) == coldWindows {
 		g.log.cache.bytes.Add(-g.cold[0].bytes)
@@ -178,7 +178,7 @@ func (g *Group) addWindow(id uint64, entries []raftpb.Entry) (t ticket, added bo
 	}
 	g.cold = append(g.cold, w)
 	g.log.cache.bytes.Add(w.bytes)
-	return ticket{g: g, index: entries[len(entries)-1].Index, window: w.id, bytes: w.bytes}, true
+	return ticket{g: g, index: entries[len(entries)-1].GetIndex(), window: w.id, bytes: w.bytes}, true
 }
 
 // span is a range of one file with consecutive entries, which one read fetches.
@@ -206,7 +206,7 @@ func (s *span) continuesWith(where loc, x *placed, maxBytes int64) bool {
 
 // readFile reads entries of [lo, hi) from the files. Errors are those of Entries. If markCorrupt is false, a corrupt live
 // entry does not make the group corrupt.
-func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, markCorrupt bool) ([]raftpb.Entry, error) {
+func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, markCorrupt bool) ([]*raftpb.Entry, error) {
 	spans, terms, err := g.planRead(lo, hi, maxBytes)
 	if err != nil {
 		return nil, err
@@ -218,7 +218,7 @@ func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, markCorru
 	}()
 	g.log.stats.coldReads.Add(1)
 
-	entries := make([]raftpb.Entry, 0, len(terms))
+	entries := make([]*raftpb.Entry, 0, len(terms))
 	for _, s := range spans {
 		buf, err := g.readSpan(class, &s, lo+uint64(len(entries)))
 		if err != nil {
@@ -234,7 +234,7 @@ func (g *Group) readFile(class iosched.Class, lo, hi, maxBytes uint64, markCorru
 				return nil, g.entryDamaged(s.name, int64(where.off), index, markCorrupt)
 			}
 
-			entry := raftpb.Entry{Term: terms[index-lo], Index: index, Type: raftpb.EntryType(where.typ())}
+			entry := &raftpb.Entry{Term: new(terms[index-lo]), Index: new(index), Type: new(raftpb.EntryType(where.typ()))}
 			if len(data) > 0 {
 				entry.Data = data
 			}

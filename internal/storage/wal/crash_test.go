@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/iosched"
@@ -28,9 +29,9 @@ type modelGroup struct {
 
 type groupState struct {
 	exists, removed bool
-	hs              raftpb.HardState
+	hs              *raftpb.HardState
 	cp              Checkpoint
-	entries         []raftpb.Entry // above cp.Index
+	entries         []*raftpb.Entry // above cp.Index
 }
 
 func (s groupState) last() uint64 { return s.cp.Index + uint64(len(s.entries)) }
@@ -40,14 +41,16 @@ type model struct {
 	rng    *rand.Rand
 	l      *Log
 	groups []*modelGroup
-	past   map[int]map[uint64]raftpb.Entry // for each group: entries that it has had, and may still have
+	past   map[int]map[uint64]*raftpb.Entry // for each group: entries that it has had, and may still have
 	ops    int
 	uneven bool // the first groups get most operations, so that the others have few records in the log
 }
 
 func (m *model) cur(i int) groupState {
 	g := m.groups[i]
-	return g.states[len(g.states)-1]
+	s := g.states[len(g.states)-1]
+	s.hs = newHardState(s.hs.GetTerm(), s.hs.GetVote(), s.hs.GetCommit()) // The caller changes it.
+	return s
 }
 
 // push adds the state after one more operation, and returns a Done that records it as acknowledged.
@@ -97,7 +100,7 @@ func (m *model) op() {
 	s := m.cur(i)
 	if !s.exists {
 		cp := Checkpoint{Index: uint64(m.rng.IntN(3)), Term: 1, State: []byte(fmt.Sprint("create", m.ops))}
-		n := groupState{exists: true, hs: raftpb.HardState{Term: cp.Term, Commit: cp.Index}, cp: cp}
+		n := groupState{exists: true, hs: newHardState(cp.Term, 0, cp.Index), cp: cp}
 		g, err := m.l.Create(id, cp, m.push(i, n))
 		if err != nil {
 			panic(err)
@@ -112,8 +115,8 @@ func (m *model) op() {
 		m.l.Remove(id, m.push(i, groupState{removed: true}))
 	case p < 12 && len(s.entries) > 0:
 		k := 1 + m.rng.IntN(len(s.entries))
-		s.cp = Checkpoint{Index: s.entries[k-1].Index, Term: s.entries[k-1].Term, State: []byte(fmt.Sprint("cp", m.ops)),
-			ConfState: raftpb.ConfState{Voters: []uint64{id, uint64(m.ops)}}}
+		s.cp = Checkpoint{Index: s.entries[k-1].GetIndex(), Term: s.entries[k-1].GetTerm(), State: []byte(fmt.Sprint("cp", m.ops)),
+			ConfState: &raftpb.ConfState{Voters: []uint64{id, uint64(m.ops)}}}
 		s.entries = s.entries[k:]
 		m.l.Group(id).SetApplied(s.cp.Index)
 		done := m.push(i, s)
@@ -122,14 +125,14 @@ func (m *model) op() {
 		}
 		m.l.Checkpoint(id, s.cp, done)
 	case p < 15:
-		s.hs.Term++
-		s.cp = Checkpoint{Index: s.last() + uint64(m.rng.IntN(5)), Term: s.hs.Term, State: []byte(fmt.Sprint("snap", m.ops))}
-		s.hs.Commit = s.cp.Index
-		s.entries = m.newEntries(s.cp.Index+1, s.hs.Term, m.rng.IntN(3))
+		s.hs.Term = new(s.hs.GetTerm() + 1)
+		s.cp = Checkpoint{Index: s.last() + uint64(m.rng.IntN(5)), Term: s.hs.GetTerm(), State: []byte(fmt.Sprint("snap", m.ops))}
+		s.hs.Commit = new(s.cp.Index)
+		s.entries = m.newEntries(s.cp.Index+1, s.hs.GetTerm(), m.rng.IntN(3))
 		m.parts(i, s, len(s.entries), 0)
 		m.l.Append(Write{Group: id, HardState: s.hs, Install: &s.cp, Entries: s.entries, Sync: true, Done: m.push(i, s)})
 	case p < 25:
-		s.hs.Commit = s.cp.Index + uint64(m.rng.IntN(len(s.entries)+1))
+		s.hs.Commit = new(s.cp.Index + uint64(m.rng.IntN(len(s.entries)+1)))
 		m.push(i, s) // without Sync, Done acknowledges nothing
 		m.l.Append(Write{Group: id, HardState: s.hs})
 	default:
@@ -137,13 +140,13 @@ func (m *model) op() {
 		keep := len(s.entries)
 		if keep > 0 && m.rng.IntN(8) == 0 { // a new term replaces the last entries
 			keep = m.rng.IntN(keep + 1)
-			s.hs.Term++
-			s.hs.Vote = uint64(m.rng.IntN(3))
-			s.hs.Commit = min(s.hs.Commit, s.cp.Index+uint64(keep))
+			s.hs.Term = new(s.hs.GetTerm() + 1)
+			s.hs.Vote = new(uint64(m.rng.IntN(3)))
+			s.hs.Commit = new(min(s.hs.GetCommit(), s.cp.Index+uint64(keep)))
 			w.HardState = s.hs
 		}
-		w.Entries = m.newEntries(s.cp.Index+uint64(keep)+1, s.hs.Term, 1+m.rng.IntN(4))
-		s.entries = append(append([]raftpb.Entry(nil), s.entries[:keep]...), w.Entries...)
+		w.Entries = m.newEntries(s.cp.Index+uint64(keep)+1, s.hs.GetTerm(), 1+m.rng.IntN(4))
+		s.entries = append(append([]*raftpb.Entry(nil), s.entries[:keep]...), w.Entries...)
 		m.parts(i, s, len(w.Entries), 1)
 		done := m.push(i, s)
 		if w.Sync {
@@ -158,7 +161,7 @@ func (m *model) parts(i int, s groupState, n, least int) {
 	for lost := n - least; lost > 0; lost-- {
 		p := s
 		p.entries = s.entries[:len(s.entries)-lost]
-		p.hs.Commit = min(p.hs.Commit, p.last())
+		p.hs = newHardState(s.hs.GetTerm(), s.hs.GetVote(), min(s.hs.GetCommit(), p.last()))
 		m.push(i, p)
 	}
 }
@@ -172,10 +175,10 @@ func (m *model) note() {
 			continue
 		}
 		if m.past[i] == nil {
-			m.past[i] = map[uint64]raftpb.Entry{}
+			m.past[i] = map[uint64]*raftpb.Entry{}
 		}
 		for _, e := range s.entries {
-			m.past[i][e.Index] = e
+			m.past[i][e.GetIndex()] = e
 		}
 		for k := range m.past[i] {
 			if k > s.last() {
@@ -219,13 +222,13 @@ func (m *model) readBack() error {
 			return fmt.Errorf("group %d: entries from %d of %d..%d, checkpoint %d: %d, %w", i+1, lo, first, s.last(), s.cp.Index, len(es), err)
 		}
 		for _, e := range es {
-			w, known := m.past[i][e.Index]
-			if e.Index != lo || known && (w.Term != e.Term || !bytes.Equal(w.Data, e.Data)) {
+			w, known := m.past[i][e.GetIndex()]
+			if e.GetIndex() != lo || known && (w.GetTerm() != e.GetTerm() || !bytes.Equal(w.Data, e.Data)) {
 				return fmt.Errorf("group %d: entry %d of term %d (%d bytes), want %d of term %d (%d bytes); first %d last %d cp %d",
-					i+1, e.Index, e.Term, len(e.Data), lo, w.Term, len(w.Data), first, s.last(), s.cp.Index)
+					i+1, e.GetIndex(), e.GetTerm(), len(e.Data), lo, w.GetTerm(), len(w.Data), first, s.last(), s.cp.Index)
 			}
-			if tm, err := g.Term(lo); err != nil || tm != e.Term {
-				return fmt.Errorf("group %d: term of %d: %d %w, want %d", i+1, lo, tm, err, e.Term)
+			if tm, err := g.Term(lo); err != nil || tm != e.GetTerm() {
+				return fmt.Errorf("group %d: term of %d: %d %w, want %d", i+1, lo, tm, err, e.GetTerm())
 			}
 			lo++
 		}
@@ -233,8 +236,8 @@ func (m *model) readBack() error {
 	return nil
 }
 
-func (m *model) newEntries(from, term uint64, n int) []raftpb.Entry {
-	var es []raftpb.Entry
+func (m *model) newEntries(from, term uint64, n int) []*raftpb.Entry {
+	var es []*raftpb.Entry
 	for j := range n {
 		size := m.rng.IntN(200)
 		if m.rng.IntN(10) == 0 {
@@ -247,7 +250,7 @@ func (m *model) newEntries(from, term uint64, n int) []raftpb.Entry {
 		if size == 0 {
 			data = nil
 		}
-		es = append(es, raftpb.Entry{Index: from + uint64(j), Term: term, Data: data})
+		es = append(es, &raftpb.Entry{Index: new(from + uint64(j)), Term: new(term), Data: data})
 	}
 	return es
 }
@@ -286,21 +289,20 @@ func sameState(l *Log, id uint64, s groupState) error {
 		return fmt.Errorf("damage %+v", *d)
 	}
 	hs, cp := g.HardState(), g.Checkpoint()
-	want := s.hs
-	want.Commit = max(want.Commit, s.cp.Index)
-	if hs.Term != want.Term || hs.Vote != want.Vote || hs.Commit != want.Commit {
+	want := newHardState(s.hs.GetTerm(), s.hs.GetVote(), max(s.hs.GetCommit(), s.cp.Index))
+	if !proto.Equal(hs, want) {
 		return fmt.Errorf("hard state %v, want %v", hs, want)
 	}
-	if cp.Index != s.cp.Index || cp.Term != s.cp.Term || !bytes.Equal(cp.State, s.cp.State) || len(cp.ConfState.Voters) != len(s.cp.ConfState.Voters) {
+	if cp.Index != s.cp.Index || cp.Term != s.cp.Term || !bytes.Equal(cp.State, s.cp.State) || len(cp.ConfState.GetVoters()) != len(s.cp.ConfState.GetVoters()) {
 		return fmt.Errorf("checkpoint %+v, want %+v", cp, s.cp)
 	}
 	if g.LastIndex() != s.last() || g.FirstIndex() > cp.Index+1 {
 		return fmt.Errorf("%d..%d, want last %d", g.FirstIndex(), g.LastIndex(), s.last())
 	}
 	for _, e := range s.entries {
-		got, err := g.Entries(e.Index, e.Index+1, 1)
-		if err != nil || len(got) != 1 || got[0].Term != e.Term || !bytes.Equal(got[0].Data, e.Data) {
-			return fmt.Errorf("entry %d: %v %w", e.Index, len(got), err)
+		got, err := g.Entries(e.GetIndex(), e.GetIndex()+1, 1)
+		if err != nil || len(got) != 1 || got[0].GetTerm() != e.GetTerm() || !bytes.Equal(got[0].Data, e.Data) {
+			return fmt.Errorf("entry %d: %v %w", e.GetIndex(), len(got), err)
 		}
 	}
 	if t, err := g.Term(cp.Index); err != nil || t != cp.Term {
@@ -388,7 +390,7 @@ func crashRun(t *testing.T, seed uint64, placed *uint64) (cuts, recycled int) {
 				lg.SetPlacer(halfKept{})
 			}
 		}
-		m.past = map[int]map[uint64]raftpb.Entry{}
+		m.past = map[int]map[uint64]*raftpb.Entry{}
 		for range rng.IntN(150) {
 			m.op()
 			m.note()

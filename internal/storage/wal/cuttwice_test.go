@@ -24,15 +24,15 @@ func TestASecondLeaderMayReplaceAnEntryBehindAnExtentThatASegmentHasTakenOver(t 
 	if !placed {
 		t.Fatal("no extent")
 	}
-	empty := raftpb.Entry{Index: 6, Term: 2} // with which each leader begins
-	l.Append(Write{Group: 1, Entries: append([]raftpb.Entry{empty}, entries(7, 7, 2, 1000)...), Sync: true, Done: ok(t, &n)})
+	empty := &raftpb.Entry{Index: new(uint64(6)), Term: new(uint64(2))} // with which each leader begins
+	l.Append(Write{Group: 1, Entries: append([]*raftpb.Entry{empty}, entries(7, 7, 2, 1000)...), Sync: true, Done: ok(t, &n)})
 	drain(l)
-	l.Append(Write{Group: 1, Entries: []raftpb.Entry{{Index: 7, Term: 3}}, Sync: true, Done: ok(t, &n)})
+	l.Append(Write{Group: 1, Entries: []*raftpb.Entry{{Index: new(uint64(7)), Term: new(uint64(3))}}, Sync: true, Done: ok(t, &n)})
 	drain(l)
 	if !at.File.TakeOver(4000) { // entries 2 to 5 are committed and applied
 		t.Fatal("the segment can't take over the extent")
 	}
-	l.Append(Write{Group: 1, Entries: []raftpb.Entry{{Index: 6, Term: 4}}, Sync: true, Done: ok(t, &n)})
+	l.Append(Write{Group: 1, Entries: []*raftpb.Entry{{Index: new(uint64(6)), Term: new(uint64(4))}}, Sync: true, Done: ok(t, &n)})
 	drain(l)
 	if err := l.Stats().Err; err != nil || n != 4 {
 		t.Errorf("%d of 4 writes are acknowledged, and the log has stopped: %v", n, err)
@@ -53,13 +53,13 @@ func TestALeaderMayReplaceEntriesThatWereLeftInTheLogBehindATakenExtent(t *testi
 		t.Fatal("no extent")
 	}
 	full := disk.Inject(vfs.Fault{Ops: vfs.OpWrite, Match: "*.lane", Count: -1, Err: syscall.ENOSPC})
-	l.Append(Write{Group: 1, Entries: append([]raftpb.Entry{{Index: 6, Term: 2}}, entries(7, 7, 2, 1000)...), Sync: true, Done: ok(t, &n)})
+	l.Append(Write{Group: 1, Entries: append([]*raftpb.Entry{{Index: new(uint64(6)), Term: new(uint64(2))}}, entries(7, 7, 2, 1000)...), Sync: true, Done: ok(t, &n)})
 	drain(l)
 	full.Remove()
 	if !at.File.TakeOver(4000) { // entries 2 to 5 are committed and applied
 		t.Fatal("the segment can't take over the extent")
 	}
-	l.Append(Write{Group: 1, Entries: []raftpb.Entry{{Index: 6, Term: 3}}, Sync: true, Done: ok(t, &n)})
+	l.Append(Write{Group: 1, Entries: []*raftpb.Entry{{Index: new(uint64(6)), Term: new(uint64(3))}}, Sync: true, Done: ok(t, &n)})
 	drain(l)
 	if err := l.Stats().Err; err != nil || n != 3 {
 		t.Errorf("%d of 3 writes are acknowledged, and the log has stopped: %v", n, err)

@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
@@ -409,13 +407,13 @@ func TestAGroupMarkedDamagedStaysSo(t *testing.T) {
 		if _, err := l.Create(id, firstState(), ok(t, &n)); err != nil {
 			t.Fatal(err)
 		}
-		l.Append(Write{Group: id, HardState: raftpb.HardState{Term: 5, Vote: 2, Commit: 9}, Entries: entries(2, 9, 5, 50), Sync: true, Done: ok(t, &n)})
+		l.Append(Write{Group: id, HardState: newHardState(5, 2, 9), Entries: entries(2, 9, 5, 50), Sync: true, Done: ok(t, &n)})
 	}
 	l.MarkDamaged(1, Damage{Reason: "it has forgotten something"}, ok(t, &n))
 	check := func(l *Log) {
 		t.Helper()
 		g := l.Group(1)
-		if d := g.Damage(); d == nil || d.Reason != "it has forgotten something" || g.HardState().Term != 5 || g.HardState().Vote != 2 || g.Checkpoint().Index != 1 {
+		if d := g.Damage(); d == nil || d.Reason != "it has forgotten something" || g.HardState().GetTerm() != 5 || g.HardState().GetVote() != 2 || g.Checkpoint().Index != 1 {
 			t.Fatalf("damage %v, %+v, checkpoint %d", d, g.HardState(), g.Checkpoint().Index)
 		}
 		var got error

@@ -69,7 +69,7 @@ func TestAFailedDiskStopsTheLogForGood(t *testing.T) {
 			}
 			before := disk.Stats()
 			l.Append(Write{Group: 1, Entries: entries(7, 7, 1, 50), Sync: true, Done: failed})
-			l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 9}, Done: failed})
+			l.Append(Write{Group: 1, HardState: newHardState(9, 0, 0), Done: failed})
 			for range 5 {
 				l.Step()
 				l.StepBackground()
@@ -288,7 +288,7 @@ func TestZerosNeverOvertakeABlock(t *testing.T) {
 			}
 		}
 	})
-	var want []raftpb.Entry
+	var want []*raftpb.Entry
 	for i := range uint64(120) {
 		es := entries(2+i, 2+i, 1, int(i%7)*20<<10+10)
 		want = append(want, es...)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 )
 
 // docs/internals/wal-format.md describes the byte layout. Change both together.
@@ -305,11 +306,11 @@ const (
 )
 
 // encodeHardState encodes hs, followed by the group's mark (see caching.go) unless the mark is 0.
-func encodeHardState(hs raftpb.HardState, mark uint64) []byte {
+func encodeHardState(hs *raftpb.HardState, mark uint64) []byte {
 	b := make([]byte, hardStateSize, hardStateSize+markSize)
-	le.PutUint64(b[0:], hs.Term)
-	le.PutUint64(b[8:], hs.Vote)
-	le.PutUint64(b[16:], hs.Commit)
+	le.PutUint64(b[0:], hs.GetTerm())
+	le.PutUint64(b[8:], hs.GetVote())
+	le.PutUint64(b[16:], hs.GetCommit())
 
 	if mark != 0 {
 		b = le.AppendUint64(b, mark)
@@ -325,11 +326,11 @@ func decodeMark(b []byte) uint64 {
 	return le.Uint64(b[hardStateSize:])
 }
 
-func decodeHardState(b []byte) (raftpb.HardState, bool) {
+func decodeHardState(b []byte) (*raftpb.HardState, bool) {
 	if len(b) < hardStateSize {
-		return raftpb.HardState{}, false
+		return nil, false
 	}
-	return raftpb.HardState{Term: le.Uint64(b), Vote: le.Uint64(b[8:]), Commit: le.Uint64(b[16:])}, true
+	return newHardState(le.Uint64(b), le.Uint64(b[8:]), le.Uint64(b[16:])), true
 }
 
 // A base is the body of a record with a checkpoint. It has these parts:
@@ -347,7 +348,7 @@ const (
 
 // encodeBase returns the base for a checkpoint. d is nil unless the group is corrupt.
 func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
-	conf, err := cp.ConfState.Marshal()
+	conf, err := proto.Marshal(raftpb.EnsureConfState(proto.CloneOf(cp.ConfState))) // The format has AutoLeave also if it is false.
 	if err != nil {
 		return nil, fmt.Errorf("wal: encode ConfState: %w", err)
 	}
@@ -372,7 +373,7 @@ func encodeBase(cp *Checkpoint, d *Damage) ([]byte, error) {
 // decodeBase decodes the output of encodeBase. The checkpoint keeps no reference to b. With an error it has the parts
 // that could be decoded.
 func decodeBase(b []byte, index, term uint64) (Checkpoint, *Damage, error) {
-	cp := Checkpoint{Index: index, Term: term}
+	cp := Checkpoint{Index: index, Term: term, ConfState: &raftpb.ConfState{}}
 	if len(b) < 2*lengthSize {
 		return cp, nil, fmt.Errorf("checkpoint body of %d bytes", len(b))
 	}
@@ -384,7 +385,7 @@ func decodeBase(b []byte, index, term uint64) (Checkpoint, *Damage, error) {
 	if confEnd > uint64(len(b)) {
 		return cp, nil, fmt.Errorf("checkpoint body is too short")
 	}
-	if err := cp.ConfState.Unmarshal(b[damageLen:confEnd]); err != nil {
+	if err := proto.Unmarshal(b[damageLen:confEnd], cp.ConfState); err != nil {
 		return cp, nil, fmt.Errorf("ConfState: %w", err)
 	}
 

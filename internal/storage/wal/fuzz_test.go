@@ -18,7 +18,7 @@ func FuzzBlock(f *testing.F) {
 	var dir []byte
 	for _, r := range []record{
 		{kind: KindEntry, bodyLen: 5, group: 7, seq: 1, index: 2, term: 1},
-		{kind: KindCheckpoint, group: 7, seq: 2, index: 2, term: 1, inline: encodeHardState(raftpb.HardState{Term: 3, Vote: 2, Commit: 1}, 0)},
+		{kind: KindCheckpoint, group: 7, seq: 2, index: 2, term: 1, inline: encodeHardState(newHardState(3, 2, 1), 0)},
 	} {
 		dir = appendRecord(dir, &r)
 	}
@@ -65,7 +65,7 @@ func FuzzBlock(f *testing.F) {
 // FuzzBase tests the decoder of a checkpoint record's body.
 func FuzzBase(f *testing.F) {
 	for _, d := range []*Damage{nil, {File: "0000000001.wal", Offset: 4096, Reason: "bits"}} {
-		b, err := encodeBase(&Checkpoint{ConfState: raftpb.ConfState{Voters: []uint64{1, 2, 3}}, State: []byte("state")}, d)
+		b, err := encodeBase(&Checkpoint{ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}, State: []byte("state")}, d)
 		if err != nil {
 			f.Fatal(err)
 		}

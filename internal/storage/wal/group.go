@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
 )
@@ -30,7 +31,7 @@ type Group struct {
 
 	// mu guards the fields below. Only the writer changes extent, extents and written, so it may read them without mu.
 	mu     sync.Mutex
-	hs     raftpb.HardState
+	hs     *raftpb.HardState // replaced, never changed: queued writes share it
 	mark   mark
 	cp     Checkpoint
 	damage *Damage
@@ -58,7 +59,7 @@ type Group struct {
 	// tail has the newest entries, [last+1-len(tail), last].
 	//
 	// Invariant: it has all readable entries above stable.
-	tail      []raftpb.Entry
+	tail      []*raftpb.Entry
 	tailBytes int64    // the sum of entryBytes over tail
 	cold      []window // older entries that Prefetch has read from the files
 	prefetch  *prefetch
@@ -136,24 +137,28 @@ type counter struct {
 // window is a range of entries that Prefetch has read.
 type window struct {
 	id      uint64
-	entries []raftpb.Entry
+	entries []*raftpb.Entry
 	bytes   int64
 }
 
 // entryOverhead is roughly how many bytes an entry takes in memory in addition to its data.
-const entryOverhead = 64
+const entryOverhead = 128
 
 func entryBytes(e *raftpb.Entry) int64 { return int64(len(e.Data)) + entryOverhead }
 
-// HardState returns term, vote and commit index as of the latest Append.
-func (g *Group) HardState() raftpb.HardState {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.hs
+func newHardState(term, vote, commit uint64) *raftpb.HardState {
+	return &raftpb.HardState{Term: &term, Vote: &vote, Commit: &commit}
 }
 
-// Checkpoint returns the latest checkpoint, which may not be written yet. Its State must not be
-// changed.
+// HardState returns a copy of term, vote and commit index as of the latest Append.
+func (g *Group) HardState() *raftpb.HardState {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return newHardState(g.hs.GetTerm(), g.hs.GetVote(), g.hs.GetCommit())
+}
+
+// Checkpoint returns the latest checkpoint, which may not be written yet. Its ConfState and State must
+// not be changed.
 func (g *Group) Checkpoint() Checkpoint {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -228,14 +233,14 @@ func (g *Group) Cached(lo uint64) bool {
 func (g *Group) tailFirst() uint64 { return g.last + 1 - uint64(len(g.tail)) }
 
 // cachedLocked returns the entries in memory from lo on, nil if lo is not in memory.
-func (g *Group) cachedLocked(lo uint64) []raftpb.Entry {
+func (g *Group) cachedLocked(lo uint64) []*raftpb.Entry {
 	if first := g.tailFirst(); lo >= first && lo <= g.last {
 		return g.tail[lo-first:]
 	}
 
 	for i := range g.cold {
 		entries := g.cold[i].entries
-		first := entries[0].Index
+		first := entries[0].GetIndex()
 		if lo >= first && lo < first+uint64(len(entries)) {
 			return entries[lo-first:]
 		}
@@ -244,29 +249,29 @@ func (g *Group) cachedLocked(lo uint64) []raftpb.Entry {
 }
 
 // limit returns the first entries that are below hi and have together at most maxBytes, but
-// at least one entry. The slice is a copy, the entries' data is shared.
-func limit(entries []raftpb.Entry, hi, maxBytes uint64) []raftpb.Entry {
+// at least one entry. The slice is a copy, and the entries are shared.
+func limit(entries []*raftpb.Entry, hi, maxBytes uint64) []*raftpb.Entry {
 	count := 0
 	var size uint64
-	for count < len(entries) && entries[count].Index < hi {
-		size += uint64(entries[count].Size())
+	for count < len(entries) && entries[count].GetIndex() < hi {
+		size += uint64(proto.Size(entries[count]))
 		if size > maxBytes && count > 0 {
 			break
 		}
 		count++
 	}
-	return append([]raftpb.Entry(nil), entries[:count]...)
+	return append([]*raftpb.Entry(nil), entries[:count]...)
 }
 
 // Entries returns entries of [lo, hi): at least one, and together at most maxBytes unless the first
 // one is larger. It may return fewer than maxBytes allows, since one call returns entries either
 // from memory or from the files. Reading files blocks the caller: see Cached and Prefetch. The
-// entries' data is shared and must not be changed.
+// entries are shared and must not be changed.
 //
 // Errors: raft.ErrCompacted; raft.ErrUnavailable; *CorruptionError if the file has changed since it
 // was written, which makes the group corrupt; or those of the file system. Entries below the
 // checkpoint that are corrupt, or that the disk can't read, count as compacted.
-func (g *Group) Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
+func (g *Group) Entries(lo, hi, maxBytes uint64) ([]*raftpb.Entry, error) {
 	entries, onDisk, err := g.readMemory(lo, hi, maxBytes)
 	if onDisk {
 		return g.readFile(iosched.Commit, lo, hi, maxBytes, true)
@@ -275,7 +280,7 @@ func (g *Group) Entries(lo, hi, maxBytes uint64) ([]raftpb.Entry, error) {
 }
 
 // readMemory is Entries without the files. onDisk says that the range is valid, but lo is not in memory.
-func (g *Group) readMemory(lo, hi, maxBytes uint64) (entries []raftpb.Entry, onDisk bool, err error) {
+func (g *Group) readMemory(lo, hi, maxBytes uint64) (entries []*raftpb.Entry, onDisk bool, err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -317,10 +322,10 @@ func (g *Group) dropTailBelow(index uint64) {
 }
 
 // releaseEntries frees the memory of a part of tail, which the caller then cuts off.
-func (g *Group) releaseEntries(entries []raftpb.Entry) {
+func (g *Group) releaseEntries(entries []*raftpb.Entry) {
 	for i := range entries {
-		g.account(-entryBytes(&entries[i]))
-		entries[i] = raftpb.Entry{} // the array stays in use, and would keep the data alive
+		g.account(-entryBytes(entries[i]))
+		entries[i] = nil // the array stays in use, and would keep the data alive
 	}
 }
 
@@ -328,7 +333,7 @@ func (g *Group) releaseEntries(entries []raftpb.Entry) {
 func (g *Group) dropCold(from uint64) {
 	keep := g.cold[:0]
 	for _, w := range g.cold {
-		if w.entries[len(w.entries)-1].Index >= from {
+		if w.entries[len(w.entries)-1].GetIndex() >= from {
 			g.log.cache.bytes.Add(-w.bytes)
 			continue
 		}
@@ -352,7 +357,7 @@ func (g *Group) raiseFirst(index uint64) {
 
 	g.dropTailBelow(index)
 	g.cold = slices.DeleteFunc(g.cold, func(w window) bool {
-		if w.entries[0].Index >= index {
+		if w.entries[0].GetIndex() >= index {
 			return false
 		}
 		g.log.cache.bytes.Add(-w.bytes)

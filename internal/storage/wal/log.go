@@ -87,12 +87,12 @@ type item struct {
 	groupID uint64
 	group   *Group     // nil if there is nothing to write: err is set, or a later checkpoint exists
 	tomb    *tombstone // of KindRemove
-	hs      raftpb.HardState
+	hs      *raftpb.HardState
 	mark    uint64 // written with hs: see caching.go
 	hasHS   bool
 	cp      *Checkpoint
 	damage  *Damage
-	entries []raftpb.Entry
+	entries []*raftpb.Entry
 	writeNo uint64 // number of the write among the staged writes of the group
 	sync    bool
 	probe   bool          // see Log.Probe
@@ -180,7 +180,7 @@ func (l *Log) Create(id uint64, cp Checkpoint, done func(error)) (*Group, error)
 		delete(l.removed, id)
 	}
 
-	g := &Group{id: id, log: l, count: count, hs: raftpb.HardState{Term: cp.Term, Commit: cp.Index}}
+	g := &Group{id: id, log: l, count: count, hs: newHardState(cp.Term, raft.None, cp.Index)}
 	g.resetTo(cp)
 	g.locFirst = cp.Index + 1
 	l.groups[id] = g
@@ -201,7 +201,7 @@ func (l *Log) Append(w Write) {
 	it := newWriteItem(w)
 	var bytes int64
 	for i := range w.Entries {
-		bytes += entryBytes(&w.Entries[i])
+		bytes += entryBytes(w.Entries[i])
 	}
 	l.digest(it, bytes)
 
@@ -228,7 +228,7 @@ func (l *Log) Append(w Write) {
 	l.mu.Unlock()
 
 	if accepted && len(w.Entries) > 0 {
-		l.cache.push(ticket{g: g, index: w.Entries[len(w.Entries)-1].Index, bytes: bytes})
+		l.cache.push(ticket{g: g, index: w.Entries[len(w.Entries)-1].GetIndex(), bytes: bytes})
 	}
 }
 

@@ -32,7 +32,7 @@ func TestEntriesThatLookLikeBlocksAreNoBlocks(t *testing.T) {
 				seq, off := firstSeq+i, block+int64(i+1)*blockAlign
 				putFrame(data[off-body:][:frameSize], frame{blockLen: frameSize, durable: mkPos(seq+1, 0), first: seq}, seq, off)
 			}
-			l.Append(Write{Group: 1, Entries: []raftpb.Entry{{Index: 2, Term: 1, Data: data}}, Sync: true})
+			l.Append(Write{Group: 1, Entries: []*raftpb.Entry{{Index: new(uint64(2)), Term: new(uint64(1)), Data: data}}, Sync: true})
 			drain(l)
 			if at := g.locs[0].position(); at != mkPos(1, body) {
 				t.Fatalf("the entry is at %x, not at %x", at, mkPos(1, body))

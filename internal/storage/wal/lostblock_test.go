@@ -4,8 +4,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
@@ -43,7 +41,7 @@ func TestTheLossOfAGroupsOldestRecordsIsNoticed(t *testing.T) {
 			func(l *Log) { l.Checkpoint(1, twenty, nil) },
 		},
 		"a vote before a snapshot": {
-			Write{HardState: raftpb.HardState{Term: 3, Vote: 2, Commit: 1}},
+			Write{HardState: newHardState(3, 2, 1)},
 			func(l *Log) { l.Append(Write{Group: 1, Install: &twenty, Sync: true}) },
 		},
 	} {

@@ -23,7 +23,7 @@ func TestWritesOutOfOrderAreRefused(t *testing.T) {
 	l.Checkpoint(1, Checkpoint{Index: 10, Term: 1}, nil)
 	drain(l)
 	torn := entries(21, 23, 1, 50)
-	torn[1].Index = 25
+	torn[1].Index = new(uint64(25))
 	for name, w := range map[string]Write{
 		"a gap":                        {Entries: entries(22, 22, 1, 50)},
 		"at the checkpoint":            {Entries: entries(10, 10, 1, 50)},

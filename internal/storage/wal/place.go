@@ -222,11 +222,11 @@ func (l *Log) place(it *item) {
 
 	busy := l.measure(g, it)
 	direct := it.sync && g.rate.piece() >= l.opt.ExtentBytes/directPiece // a cached write must not wait for the disk
-	l.cutExtents(g, it.entries[0].Index)
+	l.cutExtents(g, it.entries[0].GetIndex())
 
 	for i := range it.entries {
-		e := &it.entries[i]
-		if e.Type != raftpb.EntryNormal || len(e.Data) == 0 {
+		e := it.entries[i]
+		if e.GetType() != raftpb.EntryNormal || len(e.Data) == 0 {
 			continue
 		}
 		if g.extent == nil && !busy {
@@ -329,14 +329,14 @@ func (l *Log) put(g *Group, e *raftpb.Entry) extent.Location {
 		w.grown = append(w.grown, g)
 	}
 	w.added += int64(len(e.Data))
-	x.staged = append(x.staged, stagedEntry{index: e.Index, off: off})
+	x.staged = append(x.staged, stagedEntry{index: e.GetIndex(), off: off})
 
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if x.first == 0 {
-		x.first = e.Index
+		x.first = e.GetIndex()
 	}
-	x.last = e.Index
+	x.last = e.GetIndex()
 	return extent.Location{File: x.File, Off: off}
 }
 

@@ -10,8 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/extent"
@@ -529,7 +527,7 @@ func TestReplacedEntriesAreCutOff(t *testing.T) {
 		return info.Size
 	}
 	l.Append(Write{Group: 1, Entries: entries(6, 9, 1, 1000), Sync: true})
-	l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 2}, Entries: entries(6, 6, 2, 100), Sync: true, Done: func(err error) {
+	l.Append(Write{Group: 1, HardState: newHardState(2, 0, 0), Entries: entries(6, 6, 2, 100), Sync: true, Done: func(err error) {
 		if told = true; err != nil || size(disk) != 4000 {
 			t.Errorf("%v; the extent has %d bytes, want 4,000", err, size(disk))
 		}
@@ -540,7 +538,7 @@ func TestReplacedEntriesAreCutOff(t *testing.T) {
 	}
 	for kept := range uint64(1) << disk.Undecided() {
 		l, g := busyLog(t, disk.CrashCloneWith(vfs.Choose(kept)), 100_000)
-		if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().Term != 2 || g.Damage() != nil {
+		if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().GetTerm() != 2 || g.Damage() != nil {
 			t.Errorf("after power cut %b the log ends at %d, hard state %+v, damage %+v", kept, g.LastIndex(), g.HardState(), g.Damage())
 		}
 		l.Close()

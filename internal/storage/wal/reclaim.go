@@ -29,8 +29,8 @@ const (
 // carried is a group that the current Step carries forward.
 type carried struct {
 	g        *Group
-	from     uint64         // the first live index at the time of planning
-	fromDisk []raftpb.Entry // the live entries from there on that were not in memory
+	from     uint64          // the first live index at the time of planning
+	fromDisk []*raftpb.Entry // the live entries from there on that were not in memory
 }
 
 // pressure says how full the log is.
@@ -326,7 +326,7 @@ func (c *carried) capture(l *Log) *item {
 
 // liveEntries returns the group's live entries: those that planCarry has read, followed by those in memory. ok is false
 // if the two parts do not fit together any more. Group.mu must be held.
-func (c *carried) liveEntries() (entries []raftpb.Entry, ok bool) {
+func (c *carried) liveEntries() (entries []*raftpb.Entry, ok bool) {
 	g := c.g
 	first := g.cp.Index + 1
 	tailFirst := g.tailFirst()
@@ -341,7 +341,7 @@ func (c *carried) liveEntries() (entries []raftpb.Entry, ok bool) {
 	}
 	fromDisk := c.fromDisk[first-c.from : tailFirst-c.from]
 	for i := range fromDisk {
-		if fromDisk[i].Term != g.runTerm(fromDisk[i].Index) {
+		if fromDisk[i].GetTerm() != g.runTerm(fromDisk[i].GetIndex()) {
 			return nil, false
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
@@ -120,7 +120,7 @@ func TestAGroupMadeAnewHasNothingOfTheOldOne(t *testing.T) {
 	if _, err := l.Create(7, firstState(), nil); err != nil {
 		t.Fatal(err)
 	}
-	l.Append(Write{Group: 7, HardState: raftpb.HardState{Term: 9, Vote: 2, Commit: 4}, Entries: entries(2, 30, 9, 100), Sync: true})
+	l.Append(Write{Group: 7, HardState: newHardState(9, 2, 4), Entries: entries(2, 30, 9, 100), Sync: true})
 	l.Remove(7, nil)
 	if _, err := l.Create(7, Checkpoint{Index: 1, Term: 1, State: []byte("new")}, nil); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestAGroupMadeAnewHasNothingOfTheOldOne(t *testing.T) {
 		disk.Kill()
 		l = mustOpen(t, o)
 		g := l.Group(7)
-		if g == nil || g.Damage() != nil || g.LastIndex() != 3 || g.HardState() != (raftpb.HardState{Term: 1, Commit: 1}) || string(g.Checkpoint().State) != "new" {
+		if g == nil || g.Damage() != nil || g.LastIndex() != 3 || !proto.Equal(g.HardState(), newHardState(1, 0, 1)) || string(g.Checkpoint().State) != "new" {
 			t.Fatalf("%+v", g)
 		}
 		checkEntries(t, g, entries(2, 3, 1, 10))
@@ -151,7 +151,7 @@ func TestScanShowsEveryRecord(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 2, Vote: 1, Commit: 1}, Entries: entries(2, 4, 2, 3000), Sync: true})
+	l.Append(Write{Group: 1, HardState: newHardState(2, 1, 1), Entries: entries(2, 4, 2, 3000), Sync: true})
 	l.Checkpoint(1, Checkpoint{Index: 3, Term: 2, State: []byte("three")}, nil)
 	l.Append(Write{Group: 2, Install: &Checkpoint{Index: 10, Term: 2}, Sync: true})
 	l.Remove(2, nil)
@@ -174,9 +174,9 @@ func TestScanShowsEveryRecord(t *testing.T) {
 				if r.Group != 1 || r.Term != 2 || !slices.Equal(b, payload(r.Index, 2, 3000)) {
 					t.Errorf("%+v", r)
 				}
-			case r.Kind == KindCheckpoint && (r.Check == nil || string(r.Check.State) != "three" || r.Hard == nil || r.Hard.Term != 2):
+			case r.Kind == KindCheckpoint && (r.Check == nil || string(r.Check.State) != "three" || r.Hard == nil || r.Hard.GetTerm() != 2):
 				t.Errorf("%+v", r)
-			case r.Kind == KindHardState && (r.Hard == nil || r.Hard.Vote != 1):
+			case r.Kind == KindHardState && (r.Hard == nil || r.Hard.GetVote() != 1):
 				t.Errorf("%+v", r)
 			}
 			return nil

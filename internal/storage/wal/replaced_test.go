@@ -4,8 +4,6 @@ import (
 	"errors"
 	"testing"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
@@ -35,8 +33,8 @@ func TestAReplacedTailMayBeCut(t *testing.T) {
 			}
 			acknowledged := 0
 			l.Append(Write{Group: 1, Entries: entries(6, 9, 1, 1000), Sync: true}) // the old leader's
-			l.Append(Write{Group: 2, HardState: raftpb.HardState{Term: 7, Vote: 3}, Entries: entries(2, 4, 1, 100), Sync: true, Done: ok(t, &acknowledged)})
-			l.Append(Write{Group: 1, HardState: raftpb.HardState{Term: 2, Commit: 5}, Entries: entries(6, 6, 2, 100), Sync: true, Done: ok(t, &acknowledged)})
+			l.Append(Write{Group: 2, HardState: newHardState(7, 3, 0), Entries: entries(2, 4, 1, 100), Sync: true, Done: ok(t, &acknowledged)})
+			l.Append(Write{Group: 1, HardState: newHardState(2, 0, 5), Entries: entries(6, 6, 2, 100), Sync: true, Done: ok(t, &acknowledged)})
 			l.Step()
 			if acknowledged != 2 {
 				t.Fatal("not acknowledged")
@@ -52,10 +50,10 @@ func TestAReplacedTailMayBeCut(t *testing.T) {
 			end(disk)
 			l, g = busyLog(t, disk, 100_000)
 			defer l.Close()
-			if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().Term != 2 {
+			if term, _ := g.Term(6); g.LastIndex() != 6 || term != 2 || g.HardState().GetTerm() != 2 {
 				t.Errorf("group 1 has lost what was acknowledged: it ends at %d, hard state %+v", g.LastIndex(), g.HardState())
 			}
-			if g := l.Group(2); g.LastIndex() != 4 || g.HardState().Vote != 3 {
+			if g := l.Group(2); g.LastIndex() != 4 || g.HardState().GetVote() != 3 {
 				t.Errorf("another group has lost what was acknowledged: it ends at %d, hard state %+v", g.LastIndex(), g.HardState())
 			}
 		})

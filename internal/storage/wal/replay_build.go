@@ -75,7 +75,8 @@ func (g *replayedGroup) finish(firstFile uint32) {
 	g.finishLocs(firstReadable, firstFile)
 	g.finishTerms()
 	g.mark.recover(g.Group)
-	g.hs.Commit = max(min(g.hs.Commit, g.last), g.cp.Index)
+	commit := max(min(g.hs.GetCommit(), g.last), g.cp.Index)
+	g.hs = newHardState(g.hs.GetTerm(), g.hs.GetVote(), commit)
 	g.stable = g.last
 	g.applied = g.cp.Index
 	g.written.pin = g.needs()

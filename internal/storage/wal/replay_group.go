@@ -38,7 +38,7 @@ type fullState struct {
 	// These fields come from the KindFullBegin record.
 	at       pos
 	cp       Checkpoint
-	hs       raftpb.HardState
+	hs       *raftpb.HardState
 	mark     uint64
 	damage   *Damage // that the group had when it was carried forward
 	cpDamage *Damage // of this checkpoint's record
@@ -146,7 +146,7 @@ func (g *replayedGroup) applyHardState(file string, at pos, rec *record) {
 	g.setHardState(hs, decodeMark(rec.inline), at)
 }
 
-func (g *replayedGroup) setHardState(hs raftpb.HardState, mark uint64, at pos) {
+func (g *replayedGroup) setHardState(hs *raftpb.HardState, mark uint64, at pos) {
 	g.hs = hs
 	g.mark.term = mark
 	g.written.hsPos = at

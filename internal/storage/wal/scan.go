@@ -152,6 +152,6 @@ func (r *Record) decodeContent(rec *record, body []byte) {
 	}
 
 	if hs, ok := decodeHardState(rec.inline); ok {
-		r.Hard = &hs
+		r.Hard = hs
 	}
 }

@@ -50,11 +50,12 @@ func (g *Group) checkWrite(it *item) error {
 	}
 
 	for i := range it.entries {
-		e := &it.entries[i]
-		consecutive := e.Index == it.entries[0].Index+uint64(i)
-		joinsLog := e.Index > floor && e.Index <= last+uint64(i)+1
+		e := it.entries[i]
+		consecutive := e.GetIndex() == it.entries[0].GetIndex()+uint64(i)
+		joinsLog := e.GetIndex() > floor && e.GetIndex() <= last+uint64(i)+1
 		if !consecutive || !joinsLog || len(e.Data) > maxEntrySize {
-			return fmt.Errorf("%w: group %d: entry %d of %d bytes after %d, checkpoint %d", ErrOutOfOrder, g.id, e.Index, len(e.Data), last, floor)
+			return fmt.Errorf("%w: group %d: entry %d of %d bytes after %d, checkpoint %d",
+				ErrOutOfOrder, g.id, e.GetIndex(), len(e.Data), last, floor)
 		}
 	}
 	return nil
@@ -137,7 +138,7 @@ func (g *Group) resetTo(cp Checkpoint) {
 
 // stageEntries replaces the entries of the readers' view from the item's first index on.
 func (g *Group) stageEntries(it *item) {
-	from := it.entries[0].Index
+	from := it.entries[0].GetIndex()
 	replaces := from <= g.last
 	if replaces {
 		g.truncatedBy = it.writeNo
@@ -147,12 +148,12 @@ func (g *Group) stageEntries(it *item) {
 	}
 
 	for i := range it.entries {
-		e := &it.entries[i]
-		g.putTerm(e.Index, e.Term)
+		e := it.entries[i]
+		g.putTerm(e.GetIndex(), e.GetTerm())
 		g.account(entryBytes(e))
 	}
 	g.tail = append(g.tail, it.entries...)
-	g.last = it.entries[len(it.entries)-1].Index
+	g.last = it.entries[len(it.entries)-1].GetIndex()
 }
 
 // truncateTail removes the entries at or above from. The caller must then set last, on which tailFirst depends.

@@ -8,8 +8,6 @@ import (
 	"slices"
 	"testing"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
 )
 
@@ -62,14 +60,14 @@ func TestCommitNeverExceedsTheLog(t *testing.T) {
 	if _, err := l.Create(1, firstState(), nil); err != nil {
 		t.Fatal(err)
 	}
-	l.Append(Write{Group: 1, Entries: entries(2, 9, 1, 10), HardState: raftpb.HardState{Term: 1, Commit: 50}, Sync: true})
+	l.Append(Write{Group: 1, Entries: entries(2, 9, 1, 10), HardState: newHardState(1, 0, 50), Sync: true})
 	drain(l)
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
 	l = mustOpen(t, o)
 	defer l.Close()
-	if g := l.Group(1); g.HardState().Commit != 9 || g.LastIndex() != 9 {
-		t.Errorf("commit %d, last index %d, want 9", g.HardState().Commit, g.LastIndex())
+	if g := l.Group(1); g.HardState().GetCommit() != 9 || g.LastIndex() != 9 {
+		t.Errorf("commit %d, last index %d, want 9", g.HardState().GetCommit(), g.LastIndex())
 	}
 }

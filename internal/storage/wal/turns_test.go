@@ -50,7 +50,7 @@ func (s *saturated) write(topic string, bytes int, ids ...uint64) {
 		index := s.Group(id).LastIndex() + 1
 		s.Append(Write{
 			Group: id, Topic: topic, CatchUp: topic == "old", Sync: true, Done: s.done(id, index),
-			Entries: []raftpb.Entry{{Index: index, Term: 1, Data: make([]byte, bytes)}},
+			Entries: []*raftpb.Entry{{Index: new(index), Term: new(uint64(1)), Data: make([]byte, bytes)}},
 		})
 	}
 }
@@ -90,7 +90,7 @@ func TestGroupsTakeTurnsOnASaturatedDisk(t *testing.T) {
 		}, "1:2 | 2:2 | 2:checkpoint |"},
 		{"a vote takes its group to the front", func(s *saturated) {
 			s.write("old", 4000, 1, 2, 3)
-			s.Append(Write{Group: 3, HardState: raftpb.HardState{Term: 9, Commit: 1}, Sync: true, Done: s.done(3, "vote")})
+			s.Append(Write{Group: 3, HardState: newHardState(9, 0, 1), Sync: true, Done: s.done(3, "vote")})
 		}, "1:2 3:2 3:vote | 2:2 |"},
 	} {
 		s := newSaturated(t)

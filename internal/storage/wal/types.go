@@ -12,7 +12,7 @@ import (
 type Checkpoint struct {
 	Index     uint64
 	Term      uint64
-	ConfState raftpb.ConfState
+	ConfState *raftpb.ConfState // nil has no members
 	// State is the data that the state machine needs to restart at Index. The log does not
 	// interpret it.
 	State []byte
@@ -32,11 +32,11 @@ type Write struct {
 	Topic string
 	// CatchUp says that the entries are committed already, so that no quorum waits for them.
 	CatchUp bool
-	// HardState replaces term, vote and commit index, unless it is the zero value.
-	HardState raftpb.HardState
-	// Entries replace all entries from Entries[0].Index on. Their data must not be changed any
-	// more, because the log writes it to the file later, and keeps it in memory for readers.
-	Entries []raftpb.Entry
+	// HardState replaces term, vote and commit index, unless it is nil or empty. It must not be changed any more.
+	HardState *raftpb.HardState
+	// Entries replace all entries from Entries[0].Index on. They must not be changed any
+	// more, because the log writes them to the file later, and keeps them in memory for readers.
+	Entries []*raftpb.Entry
 	// Install, if set, replaces the checkpoint and all entries by those of a snapshot: the log then
 	// begins at Install.Index+1. It takes effect before Entries.
 	Install *Checkpoint

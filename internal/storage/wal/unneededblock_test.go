@@ -8,8 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
 
@@ -45,7 +43,7 @@ func TestAStartSurvivesAnUnneededBlockThatTheScrubberHasFound(t *testing.T) {
 			block := l.wr.end
 			l.Append(Write{Group: 1, Entries: entries(5, 5, 1, 100), Sync: true})
 			drain(l)
-			l.Append(Write{Group: 1, Entries: entries(6, 7, 1, 100), HardState: raftpb.HardState{Term: 2, Vote: 3, Commit: 6}, Sync: true})
+			l.Append(Write{Group: 1, Entries: entries(6, 7, 1, 100), HardState: newHardState(2, 3, 6), Sync: true})
 			l.Checkpoint(1, Checkpoint{Index: 5, Term: 1, ConfState: firstState().ConfState, State: []byte("state")}, nil)
 			drain(l)
 			addGroup()

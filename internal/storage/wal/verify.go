@@ -30,19 +30,19 @@ type Report struct {
 // GroupReport describes the log of one Raft group.
 type GroupReport struct {
 	Group       uint64
-	Hard        raftpb.HardState
+	Hard        *raftpb.HardState
 	Checkpoint  Checkpoint
 	First, Last uint64  // indexes of the first and the last entry
 	Damage      *Damage // nil if there is none
 	// Entries are those after the checkpoint, committed or not, if Verify was asked for them.
-	Entries []raftpb.Entry
+	Entries []*raftpb.Entry
 }
 
 // Verify reads a log directory as Open does, and changes nothing. It takes no lock, so while a
 // server uses the directory it may report a file that is being reused as corrupt. Errors are those
 // of the file system, and ErrNewerFormat. It returns the entries of those healthy groups whose ids are in read.
 func Verify(fsys vfs.FS, dir string, read ...uint64) (Report, error) {
-	return Walk(fsys, dir, func(g *GroupReport, entries func() ([]raftpb.Entry, error)) (err error) {
+	return Walk(fsys, dir, func(g *GroupReport, entries func() ([]*raftpb.Entry, error)) (err error) {
 		if slices.Contains(read, g.Group) {
 			g.Entries, err = entries()
 		}
@@ -52,7 +52,7 @@ func Verify(fsys vfs.FS, dir string, read ...uint64) (Report, error) {
 
 // Walk is Verify, and calls visit for each group. During that call, entries returns the entries
 // after the group's checkpoint, or none if the group is corrupt.
-func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]raftpb.Entry, error)) error) (rep Report, err error) {
+func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]*raftpb.Entry, error)) error) (rep Report, err error) {
 	names, err := fsys.List(dir)
 	if err != nil {
 		return rep, fmt.Errorf("wal: %w", err)
@@ -128,7 +128,7 @@ func Walk(fsys vfs.FS, dir string, visit func(g *GroupReport, entries func() ([]
 }
 
 // readAfterCheckpoint reads the entries after the checkpoint of a group that Walk has found.
-func (g *Group) readAfterCheckpoint() ([]raftpb.Entry, error) {
+func (g *Group) readAfterCheckpoint() ([]*raftpb.Entry, error) {
 	if g.damage != nil || g.last <= g.cp.Index {
 		return nil, nil
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 )
@@ -21,7 +21,7 @@ func TestAVoidBlockFreesNoFile(t *testing.T) {
 	if _, err := l.Create(1, firstState(), nil); err != nil {
 		t.Fatal(err)
 	}
-	want, hs := entries(2, 4, 2, 1000), raftpb.HardState{Term: 2, Vote: 3, Commit: 4}
+	want, hs := entries(2, 4, 2, 1000), newHardState(2, 3, 4)
 	l.Append(Write{Group: 1, HardState: hs, Entries: want, Sync: true})
 	if _, err := l.Create(2, firstState(), nil); err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestAVoidBlockFreesNoFile(t *testing.T) {
 			if g == nil {
 				t.Fatalf("power cut %d, start %d: the group is gone", seed, start)
 			}
-			if g.Damage() != nil || g.HardState() != hs || g.LastIndex() != 4 {
+			if g.Damage() != nil || !proto.Equal(g.HardState(), hs) || g.LastIndex() != 4 {
 				t.Fatalf("power cut %d, start %d: %+v, last entry %d, damage %+v", seed, start, g.HardState(), g.LastIndex(), g.Damage())
 			}
 			checkEntries(t, g, want[g.Checkpoint().Index-1:])

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
@@ -37,10 +38,10 @@ func drain(l *Log) {
 	}
 }
 
-func entries(from, to, term uint64, size int) []raftpb.Entry {
-	var es []raftpb.Entry
+func entries(from, to, term uint64, size int) []*raftpb.Entry {
+	var es []*raftpb.Entry
 	for i := from; i <= to; i++ {
-		es = append(es, raftpb.Entry{Index: i, Term: term, Data: payload(i, term, size)})
+		es = append(es, &raftpb.Entry{Index: new(i), Term: new(term), Data: payload(i, term, size)})
 	}
 	return es
 }
@@ -55,7 +56,7 @@ func payload(index, term uint64, size int) []byte {
 }
 
 func firstState() Checkpoint {
-	return Checkpoint{Index: 1, Term: 1, ConfState: raftpb.ConfState{Voters: []uint64{1, 2, 3}}, State: []byte("s")}
+	return Checkpoint{Index: 1, Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}, State: []byte("s")}
 }
 
 // ok returns a Done that counts its calls in n, and fails the test on an error.
@@ -68,24 +69,24 @@ func ok(t testing.TB, n *int) func(error) {
 	}
 }
 
-func checkEntries(t testing.TB, g *Group, want []raftpb.Entry) {
+func checkEntries(t testing.TB, g *Group, want []*raftpb.Entry) {
 	t.Helper()
 	if len(want) == 0 {
 		return
 	}
-	lo, hi := want[0].Index, want[len(want)-1].Index+1
+	lo, hi := want[0].GetIndex(), want[len(want)-1].GetIndex()+1
 	for lo < hi {
 		got, err := g.Entries(lo, hi, 1<<20)
 		if err != nil || len(got) == 0 {
 			t.Fatalf("group %d entries [%d,%d): %d, %v", g.id, lo, hi, len(got), err)
 		}
 		for _, e := range got {
-			w := want[e.Index-want[0].Index]
-			if e.Index != lo || e.Term != w.Term || e.Type != w.Type || !bytes.Equal(e.Data, w.Data) {
-				t.Fatalf("group %d entry %d (asked %d): term %d, %d bytes; want term %d, %d bytes", g.id, e.Index, lo, e.Term, len(e.Data), w.Term, len(w.Data))
+			w := want[e.GetIndex()-want[0].GetIndex()]
+			if e.GetIndex() != lo || e.GetTerm() != w.GetTerm() || e.GetType() != w.GetType() || !bytes.Equal(e.Data, w.Data) {
+				t.Fatalf("group %d entry %d (asked %d): term %d, %d bytes; want term %d, %d bytes", g.id, e.GetIndex(), lo, e.GetTerm(), len(e.Data), w.GetTerm(), len(w.Data))
 			}
-			if term, err := g.Term(e.Index); err != nil || term != e.Term {
-				t.Fatalf("term of %d: %d, %v", e.Index, term, err)
+			if term, err := g.Term(e.GetIndex()); err != nil || term != e.GetTerm() {
+				t.Fatalf("term of %d: %d, %v", e.GetIndex(), term, err)
 			}
 			lo++
 		}
@@ -104,9 +105,9 @@ func TestReopenGivesBackWhatWasWritten(t *testing.T) {
 		t.Fatalf("second create: %v", err)
 	}
 	es := entries(2, 40, 2, 3000)
-	es[3].Type = raftpb.EntryConfChangeV2
+	es[3].Type = raftpb.EntryConfChangeV2.Enum()
 	es[4].Data = nil
-	l.Append(Write{Group: 7, HardState: raftpb.HardState{Term: 2, Vote: 3, Commit: 1}, Entries: es, Sync: true, Done: ok(t, &n)})
+	l.Append(Write{Group: 7, HardState: newHardState(2, 3, 1), Entries: es, Sync: true, Done: ok(t, &n)})
 	checkEntries(t, g, es) // entries can be read before they are written
 	if n != 0 {
 		t.Fatal("done before a step")
@@ -116,8 +117,8 @@ func TestReopenGivesBackWhatWasWritten(t *testing.T) {
 		t.Fatalf("%d dones", n)
 	}
 	over := entries(30, 33, 3, 10)
-	l.Append(Write{Group: 7, Entries: over, HardState: raftpb.HardState{Term: 3, Vote: 1, Commit: 28}, Sync: true, Done: ok(t, &n)})
-	l.Checkpoint(7, Checkpoint{Index: 20, Term: 2, ConfState: raftpb.ConfState{Voters: []uint64{1}}, State: []byte("twenty")}, ok(t, &n))
+	l.Append(Write{Group: 7, Entries: over, HardState: newHardState(3, 1, 28), Sync: true, Done: ok(t, &n)})
+	l.Checkpoint(7, Checkpoint{Index: 20, Term: 2, ConfState: &raftpb.ConfState{Voters: []uint64{1}}, State: []byte("twenty")}, ok(t, &n))
 	l.Checkpoint(7, Checkpoint{Index: 10, Term: 2}, ok(t, &n))
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
@@ -131,16 +132,16 @@ func TestReopenGivesBackWhatWasWritten(t *testing.T) {
 		if g == nil || g.Damage() != nil {
 			t.Fatalf("group %v", g)
 		}
-		if hs := g.HardState(); hs != (raftpb.HardState{Term: 3, Vote: 1, Commit: 28}) {
+		if hs := g.HardState(); !proto.Equal(hs, newHardState(3, 1, 28)) {
 			t.Fatalf("hard state %v", hs)
 		}
-		if cp := g.Checkpoint(); cp.Index != 20 || string(cp.State) != "twenty" || len(cp.ConfState.Voters) != 1 {
+		if cp := g.Checkpoint(); cp.Index != 20 || string(cp.State) != "twenty" || len(cp.ConfState.GetVoters()) != 1 {
 			t.Fatalf("checkpoint %+v", cp)
 		}
 		if g.FirstIndex() != 2 || g.LastIndex() != 33 {
 			t.Fatalf("%d..%d", g.FirstIndex(), g.LastIndex())
 		}
-		checkEntries(t, g, append(append([]raftpb.Entry(nil), es[:28]...), over...))
+		checkEntries(t, g, append(append([]*raftpb.Entry(nil), es[:28]...), over...))
 		if _, err := g.Term(34); err != raft.ErrUnavailable {
 			t.Fatalf("term above: %v", err)
 		}
@@ -241,7 +242,7 @@ func TestBoundedDiskOneHotAndAThousandIdleGroups(t *testing.T) {
 		if _, err := l.Create(id, firstState(), nil); err != nil {
 			t.Fatal(err)
 		}
-		l.Append(Write{Group: id, HardState: raftpb.HardState{Term: 5, Vote: id%3 + 1, Commit: 1}, Entries: entries(2, 4, 5, 100), Sync: true})
+		l.Append(Write{Group: id, HardState: newHardState(5, id%3+1, 1), Entries: entries(2, 4, 5, 100), Sync: true})
 	}
 	hot, err := l.Create(5000, firstState(), nil)
 	if err != nil {
@@ -252,7 +253,7 @@ func TestBoundedDiskOneHotAndAThousandIdleGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	stuck := entries(2, 30, 4, 10<<10)
-	l.Append(Write{Group: 6000, Entries: stuck, HardState: raftpb.HardState{Term: 4, Vote: 1, Commit: 1}, Sync: true})
+	l.Append(Write{Group: 6000, Entries: stuck, HardState: newHardState(4, 1, 1), Sync: true})
 	drain(l)
 	var peak int64
 	next := uint64(2)
@@ -281,7 +282,7 @@ func TestBoundedDiskOneHotAndAThousandIdleGroups(t *testing.T) {
 	defer l.Close()
 	for id := uint64(1); id <= idle; id++ {
 		g := l.Group(id)
-		if g == nil || g.Damage() != nil || g.HardState() != (raftpb.HardState{Term: 5, Vote: id%3 + 1, Commit: 1}) || string(g.Checkpoint().State) != "s" {
+		if g == nil || g.Damage() != nil || !proto.Equal(g.HardState(), newHardState(5, id%3+1, 1)) || string(g.Checkpoint().State) != "s" {
 			t.Fatalf("idle group %d: %v", id, g)
 		}
 		checkEntries(t, g, entries(2, 4, 5, 100))
@@ -289,5 +290,13 @@ func TestBoundedDiskOneHotAndAThousandIdleGroups(t *testing.T) {
 	checkEntries(t, l.Group(6000), stuck)
 	if g := l.Group(5000); g.LastIndex() != next-1 || g.Damage() != nil {
 		t.Fatalf("hot group: %d, %v", g.LastIndex(), g.Damage())
+	}
+}
+
+func TestAConfigurationKeepsItsStoredBytes(t *testing.T) {
+	base, err := encodeBase(&Checkpoint{ConfState: &raftpb.ConfState{Voters: []uint64{1, 2}, Learners: []uint64{3}}}, nil)
+
+	if want := []byte{0x08, 1, 0x08, 2, 0x10, 3, 0x28, 0}; err != nil || !bytes.Contains(base, want) {
+		t.Errorf("the checkpoint is stored as %x (%v), which lacks %x", base, err, want)
 	}
 }

@@ -24,9 +24,9 @@ func (g *Group) publish(it *item, locs []loc) {
 	}
 
 	if len(locs) > 0 {
-		g.putLocs(it.entries[0].Index, locs)
+		g.putLocs(it.entries[0].GetIndex(), locs)
 		if it.writeNo >= g.truncatedBy { // no later write, which is still queued, has replaced these entries
-			g.stable = it.entries[len(it.entries)-1].Index
+			g.stable = it.entries[len(it.entries)-1].GetIndex()
 		}
 	}
 

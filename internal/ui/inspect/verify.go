@@ -123,8 +123,8 @@ func (v *verifier) wal(dir string, id *bootstrap.Identity, isNew bool) error {
 				continue
 			}
 		}
-		fmt.Fprintf(v.out, "ok       %s: term %d, vote %d, commit %d, checkpoint %d, entries %d to %d\n", name, g.Hard.Term,
-			g.Hard.Vote, g.Hard.Commit, g.Checkpoint.Index, g.First, g.Last)
+		fmt.Fprintf(v.out, "ok       %s: term %d, vote %d, commit %d, checkpoint %d, entries %d to %d\n", name, g.Hard.GetTerm(),
+			g.Hard.GetVote(), g.Hard.GetCommit(), g.Checkpoint.Index, g.First, g.Last)
 	}
 	return nil
 }

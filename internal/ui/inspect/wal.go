@@ -36,7 +36,7 @@ func (d *dumper) wal(dir, only string) error {
 		s := fmt.Sprintf("%s:%d  %s  group %d number %d  index %d term %d  %d bytes", filepath.Base(l.File), l.Byte, l.Kind,
 			l.Group, l.Number, l.Index, l.Term, l.Size)
 		if r.Hard != nil {
-			s += fmt.Sprintf("  (term %d, vote %d, commit %d)", r.Hard.Term, r.Hard.Vote, r.Hard.Commit)
+			s += fmt.Sprintf("  (term %d, vote %d, commit %d)", r.Hard.GetTerm(), r.Hard.GetVote(), r.Hard.GetCommit())
 		}
 		if r.Bad != "" {
 			s += "  DAMAGED: " + r.Bad

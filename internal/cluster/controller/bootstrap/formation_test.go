@@ -566,7 +566,7 @@ func TestGenesisVoters(t *testing.T) {
 			t.Fatal(err)
 		}
 		cs := g.Checkpoint.ConfState
-		if len(cs.Voters) != want || len(cs.Learners) != n-want || len(g.Members) != n {
+		if len(cs.GetVoters()) != want || len(cs.GetLearners()) != n-want || len(g.Members) != n {
 			t.Errorf("%d nodes: %+v", n, cs)
 		}
 		for _, node := range g.Image.Nodes {

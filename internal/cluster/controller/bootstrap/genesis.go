@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"fmt"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
@@ -42,7 +44,8 @@ func Derive(founders []Founder, self int32) (*Genesis, error) {
 
 	// The founders get their replica ids in order of node id, and the first ones vote.
 	voters := controller.Voters(len(set))
-	cs := &g.Checkpoint.ConfState
+	cs := &raftpb.ConfState{}
+	g.Checkpoint.ConfState = cs
 	for i, f := range set {
 		if i > 0 && set[i-1].Node == f.Node {
 			return nil, fmt.Errorf("bootstrap: node %d is there twice", f.Node)

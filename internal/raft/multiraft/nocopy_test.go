@@ -1,0 +1,36 @@
+package multiraft
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+)
+
+func TestAProposalReachesTheLogWithoutACopy(t *testing.T) {
+	c := newCluster(t, 3)
+	r := c.replica(c.leader())
+	data := []byte("records")
+
+	r.Enqueue(&RawProposal{Data: data, OnDone: func(error) {}})
+	c.settle()
+
+	last := r.log.LastIndex()
+	entries, err := r.log.Entries(last, last+1, 1<<20)
+	if err != nil || string(entries[0].Data) != "records" {
+		t.Fatalf("the log ends with %v, %v", entries, err)
+	}
+	if &entries[0].Data[0] != &data[0] {
+		t.Error("the log has a copy of the proposal")
+	}
+}
+
+func TestOtherEntriesAreClonedWhole(t *testing.T) {
+	entry := &raftpb.Entry{Term: new(uint64(2)), Index: new(uint64(0)), Data: []byte("records")}
+
+	clone := proto.CloneOf(entry)
+
+	if !proto.Equal(clone, entry) || &clone.Data[0] == &entry.Data[0] {
+		t.Errorf("the clone %v differs from %v, or shares its data", clone, entry)
+	}
+}
