@@ -1,10 +1,7 @@
 package gateway
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -151,45 +148,4 @@ func (x *exchange) discardBody() {
 	if x.r.Header.Get("Expect") == "" {
 		_, _ = io.CopyN(io.Discard, x.r.Body, 4*maxBody)
 	}
-}
-
-// reserveParser reserves the memory for parsing a JSON body: the decoder's buffer, which doubles as it grows, and the
-// value that is being read. The caller calls done afterwards.
-func (x *exchange) reserveParser(body []byte) (done func(), err error) {
-	size := 3 * len(body)
-	return func() { x.workMemory.reuse(size) }, x.workMemory.add(x.ctx, size)
-}
-
-// jsonDecoder returns a decoder that refuses unknown fields, because a misspelt "value" must not become a
-// tombstone.
-func jsonDecoder(body []byte) *json.Decoder {
-	in := json.NewDecoder(bytes.NewReader(body))
-	in.DisallowUnknownFields()
-	return in
-}
-
-// expectEnd returns an error if the decoder's input has trailing data.
-func expectEnd(in *json.Decoder) error {
-	if _, err := in.Token(); err != io.EOF {
-		return malformed("unexpected data after the JSON body, at byte %d", in.InputOffset())
-	}
-	return nil
-}
-
-// maxItems bounds the headers of a record, and the jobs or receipts of a request.
-const maxItems = 1000
-
-// short is a JSON array of up to maxItems elements. A longer one is refused before it takes memory.
-type short[T any] []T
-
-// UnmarshalJSON implements json.Unmarshaler.
-func (s *short[T]) UnmarshalJSON(text []byte) error {
-	if len(text) > 2*maxItems {
-		var counted []struct{}
-		_ = json.Unmarshal(text, &counted) // Elements of other types count too.
-		if len(counted) > maxItems {
-			return fmt.Errorf("a list has %d elements, but the limit is %d", len(counted), maxItems)
-		}
-	}
-	return jsonDecoder(text).Decode((*[]T)(s))
 }

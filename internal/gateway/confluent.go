@@ -2,7 +2,8 @@ package gateway
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"mime"
@@ -43,7 +44,7 @@ func serveProduce(x *exchange) error {
 	}
 	in := input{x: x, confluent: true}
 	key, value := givenSchema{part: keyPart}, givenSchema{part: valuePart}
-	fields := map[json.Token]any{"key_schema": &key.text, "key_schema_id": &key.id, "value_schema": &value.text, "value_schema_id": &value.id}
+	fields := map[string]any{"key_schema": &key.text, "key_schema_id": &key.id, "value_schema": &value.text, "value_schema_id": &value.id}
 	if err := in.readConfluent(body, form, index, fields); err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ type format struct {
 }
 
 // A recordReader reads the next record of a body.
-type recordReader func(*json.Decoder) (*notation.Message, error)
+type recordReader func(*jsontext.Decoder) (*notation.Message, error)
 
 func schemaFormat(of schema.Type) format {
 	return format{read: embedded(jsonValue, jsonValue), text: true, schema: of}
@@ -120,14 +121,14 @@ func embedded[T any](key, value func(T) []byte) recordReader {
 		Key   string
 		Value []byte
 	}
-	return func(from *json.Decoder) (*notation.Message, error) {
+	return func(from *jsontext.Decoder) (*notation.Message, error) {
 		var given *struct {
 			Key, Value T
 			Partition  *int32
 			Timestamp  *int64
 			Headers    short[header]
 		}
-		if err := from.Decode(&given); err != nil {
+		if err := json.UnmarshalDecode(from, &given); err != nil {
 			return nil, err
 		}
 		if given == nil {
@@ -157,32 +158,30 @@ func textValue(text *string) []byte {
 }
 
 // jsonValue returns valid JSON without white space, and nil for null.
-func jsonValue(raw json.RawMessage) []byte {
+func jsonValue(raw jsontext.Value) []byte {
 	if raw == nil || string(raw) == "null" {
 		return nil
 	}
 	if raw[0] == '"' || !bytes.ContainsAny(raw, " \t\r\n") {
 		return raw
 	}
-	compact := bytes.NewBuffer(make([]byte, 0, len(raw)))
-	_ = json.Compact(compact, raw)
-	return compact.Bytes()
+	_ = raw.Compact() // The decoder has validated and copied it.
+	return raw
 }
 
 var jsonString = regexp.MustCompile(`"(?:[^"\\]|\\.)*"`)
 
 // jsonKey is jsonValue with strings spelt as Jackson does, which writes the keys in Confluent's proxy. So Python's
 // "\u00e9" and JavaScript's "é" are one key, and stay in the partition that they had with that proxy.
-func jsonKey(raw json.RawMessage) []byte {
+func jsonKey(raw jsontext.Value) []byte {
 	key := jsonValue(raw)
 	if !slices.ContainsFunc(key, func(c byte) bool { return c == '\\' || c >= utf8.RuneSelf }) || !utf8.Valid(key) {
 		return key
 	}
 	return jsonString.ReplaceAllFunc(key, func(quoted []byte) []byte {
-		var text string
-		_ = json.Unmarshal(quoted, &text)
+		text, _ := jsontext.AppendUnquote(nil, quoted) // It replaces half of a surrogate pair.
 		out := []byte{'"'}
-		for _, unit := range utf16.Encode([]rune(text)) {
+		for _, unit := range utf16.Encode(bytes.Runes(text)) {
 			c := rune(unit)
 			if at := strings.IndexRune("\"\\\b\f\n\r\t", c); at >= 0 {
 				out = append(out, '\\', `"\bfnrt`[at])
@@ -200,7 +199,7 @@ var errEnvelope = malformed(`the body must be JSON of the form {"records":[{"val
 
 // readConfluent parses the body of a produce request. Unless index is anyPartition, all records are assigned to that
 // partition. schemas has the destination of each field that names a schema.
-func (in *input) readConfluent(body []byte, form format, index int32, schemas map[json.Token]any) error {
+func (in *input) readConfluent(body []byte, form format, index int32, schemas map[string]any) error {
 	done, err := in.x.reserveParser(body)
 	if err != nil {
 		return err
@@ -210,8 +209,9 @@ func (in *input) readConfluent(body []byte, form format, index int32, schemas ma
 	if !nextIs(from, '{') {
 		return errEnvelope
 	}
-	for from.More() {
-		switch name, _ := from.Token(); {
+	for more(from) {
+		token, _ := from.ReadToken() // After an error it matches no name.
+		switch name := token.String(); {
 		case name == "records":
 			if err := in.readList(from, form.read, index); err != nil {
 				return err
@@ -219,24 +219,24 @@ func (in *input) readConfluent(body []byte, form format, index int32, schemas ma
 		case schemas[name] == nil:
 			return errEnvelope
 		case form.schema == "": // The other formats ignore schemas.
-			if from.Decode(new(json.RawMessage)) != nil {
+			if from.SkipValue() != nil {
 				return errEnvelope
 			}
-		case from.Decode(schemas[name]) != nil:
+		case json.UnmarshalDecode(from, schemas[name]) != nil:
 			return malformed("%s is malformed: give a schema as a JSON string, and an id as a number", name)
 		}
 	}
 	if !nextIs(from, '}') {
 		return errEnvelope
 	}
-	return expectEnd(from)
+	return expectEnd(from, body)
 }
 
-func (in *input) readList(from *json.Decoder, decode recordReader, index int32) error {
+func (in *input) readList(from *jsontext.Decoder, decode recordReader, index int32) error {
 	if !nextIs(from, '[') {
 		return errEnvelope
 	}
-	for from.More() {
+	for more(from) {
 		r, err := decode(from)
 		if err != nil {
 			return in.unreadable(err)
@@ -252,9 +252,4 @@ func (in *input) readList(from *json.Decoder, decode recordReader, index int32) 
 		return errEnvelope
 	}
 	return nil
-}
-
-func nextIs(from *json.Decoder, want json.Delim) bool {
-	got, _ := from.Token()
-	return got == want
 }

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"net/http"
 	"net/url"
 	"slices"
@@ -134,15 +132,6 @@ func (x *exchange) retrying(attempt func() error) error {
 		err = attempt()
 	}
 	return err
-}
-
-// marshal returns a line of JSON. No type of this package fails to be encoded.
-func marshal(v any) []byte {
-	var b bytes.Buffer
-	out := json.NewEncoder(&b)
-	out.SetEscapeHTML(false)
-	_ = out.Encode(v)
-	return b.Bytes()
 }
 
 // answer sends a complete, non-streaming response.

@@ -3,10 +3,7 @@ package gateway
 import (
 	"bytes"
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
-	"errors"
-	"fmt"
+	"encoding/json/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -60,15 +57,7 @@ func (in *input) add(r *notation.Message) error {
 
 // unreadable turns a parse error into an error response that names the record which was being read.
 func (in *input) unreadable(err error) error {
-	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-		field := strings.ToLower(cmp.Or(wrong.Field, "it"))
-		if corrupt, ok := errors.AsType[base64.CorruptInputError](wrong); ok {
-			err = fmt.Errorf("%s must be base64: %w", field, corrupt)
-		} else {
-			err = fmt.Errorf("%s can't be a JSON %s in this format", field, wrong.Value)
-		}
-	}
-	return malformed("record %d: %.300v", len(in.records)+1, err)
+	return malformed("record %d: %.300v", len(in.records)+1, explainJSON(err))
 }
 
 func serveWrite(x *exchange) error {
@@ -186,12 +175,12 @@ func (in *input) readJSON(body []byte, common notation.Message) error {
 	}
 	defer done()
 	from := jsonDecoder(body)
-	for from.More() {
+	for more(from) {
 		var given struct {
 			notation.RecordInput
 			Headers short[notation.Header] `json:"headers"`
 		}
-		if err := from.Decode(&given); err != nil {
+		if err := json.UnmarshalDecode(from, &given); err != nil {
 			return malformed("%v (to write each line as a value, give input=lines)", in.unreadable(err))
 		}
 		given.Record.Headers = given.Headers
@@ -211,5 +200,5 @@ func (in *input) readJSON(body []byte, common notation.Message) error {
 			return err
 		}
 	}
-	return expectEnd(from)
+	return expectEnd(from, body)
 }

@@ -23,9 +23,10 @@ func standIn(large []byte) []byte {
 	return []byte{0xff}
 }
 
-// newItem returns the item for a record or a job. Unless large is nil, the record's value must be its standIn.
+// newItem returns the item for a record or a job. Unless large is nil, the record's value must be its standIn. The
+// encoder copies a record that is not passed as a pointer.
 func newItem(record any, large []byte) item {
-	line := bytes.TrimSuffix(marshal(record), []byte("\n"))
+	line := jsonOf(record)
 	if large == nil {
 		return item{head: line, size: len(line)}
 	}

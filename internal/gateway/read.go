@@ -107,7 +107,7 @@ func (r *reader) pageLimit() int {
 
 // add adds a record to a page of up to limit bytes, or returns errFull. The cursor must still be before the record.
 func (r *reader) add(out *page, limit int, rec shown) error {
-	it := newItem(rec, rec.large)
+	it := newItem(&rec, rec.large)
 	size := len(out.text) + it.size
 	if out.count > 0 && size > limit {
 		return errFull

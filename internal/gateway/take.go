@@ -197,7 +197,7 @@ func (t *takeRequest) add(lock receipt, attempt int16, r record.Record) error {
 	if err != nil {
 		return err
 	}
-	it := newItem(job{s, attempt, lock.String()}, s.large)
+	it := newItem(&job{s, attempt, lock.String()}, s.large)
 	if t.jobs.count == t.maxJobs || t.jobs.count > 0 && len(t.jobs.text)+it.size > maxBody {
 		return errFull
 	}

@@ -42,9 +42,3 @@ func (x *exchange) answerWrite(failure error, outcomes []outcome, show func([]ou
 	}
 	_ = x.send(tail) // The connection ends after an error.
 }
-
-// innerJSON returns the JSON of an object, a list or a string without its brackets or quotes.
-func innerJSON(v any) []byte {
-	line := marshal(v)
-	return line[1 : len(line)-len("}\n")]
-}
