@@ -138,19 +138,19 @@ func content(raw json.RawMessage) []byte {
 		} else if n < 0 {
 			n = len(rest)
 		}
-		var ascii string
-		_ = json.Unmarshal(slices.Concat(raw[:1], rest[:n], raw[:1]), &ascii) // no escape is cut
-		out, rest = append(out, ascii...), rest[n:]
+		out, _ = jsontext.AppendUnquote(out, slices.Concat(raw[:1], rest[:n], raw[:1])) // no escape is cut
+		rest = rest[n:]
 	}
 	return out
 }
 
+// knownFields refuses unknown fields, because a misspelt "value" must not become a tombstone.
+var knownFields = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
+
 // printed returns a record that chronik consume -o json or kcat -J has printed.
 func printed(raw json.RawMessage) (*kgo.Record, error) {
 	var own client.RecordInput
-	in := json.NewDecoder(bytes.NewReader(raw))
-	in.DisallowUnknownFields() // a misspelt "value" must not become a tombstone
-	err := in.Decode(&own)
+	err := jsonv2.Unmarshal(raw, &own, knownFields)
 	if err == nil {
 		return client.ToProduce(&own)
 	}

@@ -47,3 +47,18 @@ func TestMalformedJSONIsExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestCellsAreEscapedOnlyWhereJavaScriptNeedsIt(t *testing.T) {
+	const want = `{"id":"1","text":"<é&\u2028\u0001\t\\>"}`
+	if got, _, err := preview(t, "id,text\n1,<é&\u2028\x01\t\\>\n", nil); err != nil || valueOf(t, got[0]) != want {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// The hint depends on the text of the decoder's error.
+func TestHeadersAsRpkPrintsThemGetAHint(t *testing.T) {
+	_, _, err := preview(t, `{"value":"v","headers":[{"key":"a","value":"b"}]}`, func(o *Options) { o.Format = JSON })
+	if err == nil || !strings.Contains(err.Error(), `a header has "name" and "value"`) {
+		t.Error(err)
+	}
+}

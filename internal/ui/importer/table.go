@@ -3,7 +3,7 @@ package importer
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +23,9 @@ type table struct {
 	cells   int      // the number of cells in most rows
 	key, at int      // the indexes of the key and timestamp columns; -1: none
 	noted   []string // see inspectRow
+
+	text    bytes.Buffer // the JSON of the last row
+	encoder jsontext.Encoder
 }
 
 // rows sends a record for each row of a CSV table: RFC 4180, and the variants that spreadsheets
@@ -169,27 +172,7 @@ func (t *table) record(row []string, w *Reader) (*kgo.Record, error) {
 		return nil, fmt.Errorf("it has %d cells, and there are %d columns: a cell that contains the separator needs quotes around it", len(row), len(t.columns))
 	}
 	row = append(row, make([]string, len(t.columns)-len(row))...)
-	var value bytes.Buffer
-	out := json.NewEncoder(&value)
-	out.SetEscapeHTML(false)
-	for i, cell := range row {
-		if i == 0 {
-			value.WriteByte('{')
-		} else {
-			value.WriteByte(',')
-		}
-		for j, text := range []string{t.columns[i], cell} {
-			if err := out.Encode(text); err != nil {
-				return nil, err
-			}
-			value.Truncate(value.Len() - 1) // the newline
-			if j == 0 {
-				value.WriteByte(':')
-			}
-		}
-	}
-	value.WriteByte('}')
-	rec := &kgo.Record{Key: w.key(), Value: value.Bytes()}
+	rec := &kgo.Record{Key: w.key(), Value: t.object(row)}
 	if t.key >= 0 {
 		rec.Key = w.orNull([]byte(row[t.key]))
 	}
@@ -201,4 +184,20 @@ func (t *table) record(row []string, w *Reader) (*kgo.Record, error) {
 		rec.Timestamp = at
 	}
 	return rec, nil
+}
+
+// object returns the JSON of a row that has a cell for each column.
+func (t *table) object(row []string) []byte {
+	t.text.Reset()
+	t.encoder.Reset(&t.text, lenient, jsontext.EscapeForJS(true))
+
+	// The encoder accepts all strings, and the buffer can't fail.
+	_ = t.encoder.WriteToken(jsontext.BeginObject)
+	for i, cell := range row {
+		_ = t.encoder.WriteToken(jsontext.String(t.columns[i]))
+		_ = t.encoder.WriteToken(jsontext.String(cell))
+	}
+	_ = t.encoder.WriteToken(jsontext.EndObject)
+
+	return bytes.Clone(bytes.TrimSuffix(t.text.Bytes(), []byte("\n")))
 }
