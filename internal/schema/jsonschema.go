@@ -104,14 +104,14 @@ func (l *jsonImports) read(address, text string) (source *tree, doc any, err err
 	if l.weight > maxJSONWeight {
 		return nil, nil, errors.New("the schema has too many values for their depth: shorten its lists, or move them to its definitions")
 	}
-	doc, err = jsonschema.UnmarshalJSON(strings.NewReader(text))
+	doc = source.document()
 	if l.repairs {
 		repair(doc, cmp.Or(address, jsonBase))
 	}
 	if l.tuples {
 		convertTuples(doc)
 	}
-	return source, doc, err
+	return source, doc, nil
 }
 
 // measure adds a JSON value and all values inside it to the totals that read checks against the limits. path is the
@@ -425,11 +425,7 @@ func (s *jsonSchema) encode(b, value []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	doc, err := jsonschema.UnmarshalJSON(bytes.NewReader(value))
-	if err != nil {
-		return nil, err
-	}
-	err = s.check(doc)
+	err = s.check(v.document())
 	if _, invalid := errors.AsType[*jsonschema.ValidationError](err); invalid {
 		return nil, oneLine(err)
 	}

@@ -1,13 +1,17 @@
 package schema
 
 import (
+	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // maxTreeDepth bounds the levels of JSON. A nested Avro record takes three or four.
@@ -67,78 +71,110 @@ func (t *tree) set(key string, v *tree) {
 func textTree(s string) *tree { return &tree{kind: '"', text: s} }
 
 func parseTree(text string) (*tree, error) {
-	if !json.Valid([]byte(text)) {
-		return nil, fmt.Errorf("invalid JSON: %w", json.Unmarshal([]byte(text), new(struct{})))
+	in := jsontext.NewDecoder(bytes.NewBufferString(text), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	t, err := readTree(in, text)
+	if err == nil && strings.TrimLeft(text[in.InputOffset():], " \t\r\n") != "" {
+		return nil, errors.New("invalid JSON: there is more text after the value")
 	}
-	return (&treeReader{text}).value(0)
-}
-
-// treeReader reads JSON that is known to be valid.
-type treeReader struct{ rest string }
-
-func (r *treeReader) peek() byte {
-	r.rest = strings.TrimLeft(r.rest, " \t\r\n,:")
-	return r.rest[0]
-}
-
-func (r *treeReader) take(n int) (s string) {
-	s, r.rest = r.rest[:n], r.rest[n:]
-	return s
-}
-
-func (r *treeReader) string() string {
-	n := 1
-	for ; r.rest[n] != '"'; n++ {
-		if r.rest[n] == '\\' {
-			n++
-		}
+	if err == io.EOF {
+		return nil, errors.New("invalid JSON: it is empty")
 	}
-	quoted := r.take(n + 1)
-	if !strings.Contains(quoted, `\`) {
-		return quoted[1:n]
+	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
+		return nil, fmt.Errorf("invalid JSON: %w", syntax.Err)
 	}
-	var s string
-	_ = json.Unmarshal([]byte(quoted), &s) // parseTree has validated the JSON
-	return s
+	return t, err
 }
 
-func (r *treeReader) value(depth int) (*tree, error) {
-	t := &tree{kind: r.peek()}
-	switch t.kind {
-	case '"':
-		t.text = r.string()
-	case '{', '[':
-		if depth >= maxTreeDepth {
-			return nil, fmt.Errorf("the JSON is nested deeper than %d levels", maxTreeDepth)
-		}
-		for r.take(1); r.peek() != '}' && r.peek() != ']'; {
-			var key string
-			if t.kind == '{' {
-				key = r.string()
-			}
-			v, err := r.value(depth + 1)
-			if err != nil {
+// readTree reads the next value from a decoder of text.
+func readTree(in *jsontext.Decoder, text string) (t *tree, err error) {
+	t = &tree{kind: byte(in.PeekKind())}
+	if t.kind != '{' && t.kind != '[' {
+		t.text, err = readScalar(in, text)
+		return t, err
+	}
+	if in.StackDepth() >= maxTreeDepth {
+		return nil, fmt.Errorf("the JSON is nested deeper than %d levels", maxTreeDepth)
+	}
+
+	_, _ = in.ReadToken() // PeekKind has seen the bracket.
+	for in.PeekKind() != '}' && in.PeekKind() != ']' {
+		var key string
+		if t.kind == '{' {
+			if key, err = readScalar(in, text); err != nil {
 				return nil, err
 			}
-			if t.kind == '{' {
-				t.set(key, v)
-			} else {
-				t.items = append(t.items, v)
-			}
 		}
-		r.take(1)
-	case 'n', 't':
-		t.text = r.take(len("null"))
-	case 'f':
-		t.text = r.take(len("false"))
-	default:
-		t.kind, t.text = '0', r.take(len(r.rest)-len(strings.TrimLeft(r.rest, "+-.0123456789eE")))
-		_, exponent, _ := strings.Cut(strings.ToLower(t.text), "e")
-		if len(t.text) > 2*maxScale || len(strings.TrimLeft(exponent, "+-0")) > 3 {
-			return nil, errors.New("a number has more than 2,000 digits, or an exponent beyond 999")
+
+		v, err := readTree(in, text)
+		if err != nil {
+			return nil, err
+		}
+		if t.kind == '{' {
+			t.set(key, v)
+		} else {
+			t.items = append(t.items, v)
 		}
 	}
-	return t, nil
+	_, err = in.ReadToken()
+	return t, err
+}
+
+// readScalar returns the content of a string, or the JSON of a number or a literal. A string without escapes is a part
+// of text, and keeps bytes that are not UTF-8.
+func readScalar(in *jsontext.Decoder, text string) (string, error) {
+	raw, err := in.ReadValue()
+	if err != nil {
+		return "", err
+	}
+	end := int(in.InputOffset())
+	s := text[end-len(raw) : end]
+
+	switch {
+	case s[0] == '"' && strings.Contains(s, `\`):
+		content, _ := jsontext.AppendUnquote(nil, raw) // It replaces invalid characters.
+		return string(content), nil
+	case s[0] == '"':
+		return s[1 : len(s)-1], nil
+	case raw.Kind() == '0':
+		_, exponent, _ := strings.Cut(strings.ToLower(s), "e")
+		if len(s) > 2*maxScale || len(strings.TrimLeft(exponent, "+-0")) > 3 {
+			return "", errors.New("a number has more than 2,000 digits, or an exponent beyond 999")
+		}
+	}
+	return s, nil
+}
+
+// document returns the value in the types that the JSON Schema library works with.
+func (t *tree) document() any {
+	switch t.kind {
+	case '{':
+		object := make(map[string]any, len(t.keys))
+		for i, key := range t.keys {
+			object[asUTF8(key)] = t.items[i].document()
+		}
+		return object
+	case '[':
+		array := make([]any, len(t.items))
+		for i, item := range t.items {
+			array[i] = item.document()
+		}
+		return array
+	case '"':
+		return asUTF8(t.text)
+	case '0':
+		return json.Number(t.text)
+	case 'n':
+		return nil
+	}
+	return t.kind == 't'
+}
+
+// asUTF8 replaces each byte that is not UTF-8, as appendText does.
+func asUTF8(s string) string {
+	if utf8.ValidString(s) {
+		return s
+	}
+	return string([]rune(s))
 }
 
 // style says how a tree is written: with sorted keys, and with fractions as Java writes a double. With byValue, equal
