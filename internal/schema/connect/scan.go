@@ -2,6 +2,7 @@ package connect
 
 // The functions of this file split JSON without copying or validating it. They accept any bytes, and read as much as
 // they can of a text that is cut short or malformed. Their results are parts of their arguments, and keep the capacity.
+// Package jsontext stops at the first mistake, and takes about twice as long.
 
 // Trim removes the white space and the punctuation before a value.
 func Trim(b []byte) []byte {

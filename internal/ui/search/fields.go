@@ -2,7 +2,7 @@ package search
 
 import (
 	"bytes"
-	"encoding/json"
+	"encoding/json/jsontext"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -81,11 +81,11 @@ func decode(raw []byte) value {
 	case n > 1 && raw[n-1] == '"' && bytes.IndexByte(raw, '\\') < 0:
 		return value{raw[1 : n-1], words}
 	}
-	var s string
-	if json.Unmarshal(raw, &s) != nil {
+	text, err := jsontext.AppendUnquote(nil, raw) // It also reports the invalid characters that it has replaced.
+	if err != nil && !jsontext.Value(raw).IsValid(jsontext.AllowInvalidUTF8(true)) {
 		return value{}
 	}
-	return value{[]byte(s), words}
+	return value{text, words}
 }
 
 // unescape returns a copy of b, which need not be JSON, with JSON's escapes undone.

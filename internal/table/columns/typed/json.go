@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"math"
 	"strconv"
@@ -243,16 +244,6 @@ func unquote(quoted []byte) (_ []byte, ok bool) {
 	if bytes.IndexByte(quoted, '\\') < 0 {
 		return quoted[1 : len(quoted)-1], true
 	}
-	var text string
-	if err := json.Unmarshal(quoted, &text); err != nil {
-		return nil, false
-	}
-	// The library silently turns half of a pair into the replacement character, so these are counted.
-	content := []byte(text)
-	replacements := bytes.Count(content, []byte("\ufffd")) - bytes.Count(quoted, []byte("\ufffd"))
-	if replacements > 0 {
-		escapes := bytes.ToLower(bytes.ReplaceAll(quoted, []byte(`\\`), nil))
-		replacements -= bytes.Count(escapes, []byte(`\ufffd`))
-	}
-	return content, replacements == 0
+	content, err := jsontext.AppendUnquote(nil, quoted)
+	return content, err == nil
 }
