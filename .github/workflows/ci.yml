@@ -18,14 +18,11 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the upgrade test builds the previous release from the history
           persist-credentials: false
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
+      - uses: ./.github/actions/toolchains
       - name: Run the quick steps as root, which installs packages
         run: |
           sudo git config --system --add safe.directory "$PWD"

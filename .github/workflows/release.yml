@@ -13,13 +13,14 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v5
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # Go reads the version from the tags
           persist-credentials: false
-      - uses: actions/setup-go@v6
+      - uses: actions/setup-go@v7
         with:
-          go-version: stable # go.mod names the oldest Go that works, which lacks later security fixes
+          go-version: "1.27"
+          check-latest: true # go.mod names the oldest Go that works, which lacks later security fixes
           cache: false
       - run: make release
         env:
