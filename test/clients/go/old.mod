@@ -1,7 +1,7 @@
 // Versions of years ago that are still in use, for the same programs: build-and-run.sh builds them with the tag old.
 module github.com/chronik-go/chronik/test/clients/go
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/IBM/sarama v1.43.3
