@@ -26,7 +26,7 @@ pub type Offsets = BTreeMap<i32, i64>;
 
 /// The crate's version, which Cargo.toml pins, and that of the librdkafka in it.
 pub fn version() -> String {
-    format!("0.39.0 (librdkafka {})", rdkafka::util::get_rdkafka_version().1)
+    format!("0.40.0 (librdkafka {})", rdkafka::util::get_rdkafka_version().1)
 }
 
 /// Says on standard error what the client has to say.
