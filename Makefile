@@ -28,8 +28,7 @@ docs: ## regenerate the generated pages in docs/
 
 SITE_TOOLS ?= $(HOME)/.cache/chronik-site
 site: ## the manual as a web site in site/; fails on a broken link or a page that mkdocs.yml lacks (needs Python 3.15)
-	test -x "$(SITE_TOOLS)/bin/pip" || python3 -m venv "$(SITE_TOOLS)"
-	"$(SITE_TOOLS)/bin/pip" install -q --disable-pip-version-check -r deploy/site/requirements.txt
+	bash test/venv.sh "$(SITE_TOOLS)" deploy/site/requirements.txt
 	"$(SITE_TOOLS)/bin/mkdocs" build
 
 ##@ Packages, generated code and linters

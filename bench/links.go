@@ -124,7 +124,7 @@ sync.topic.acls.enabled = false
 `
 
 func (l *linked) mirrorMaker(ctx context.Context) (*harness.Node, error) {
-	jars, err := harness.Jars(ctx, "mirror-maker", "4.3.1")
+	jars, err := harness.Jars(ctx, "mirror-maker", "4.4.0")
 	file, text := filepath.Join(l.dir, "mirror-maker"),
 		fmt.Appendf(nil, mirrorMakerSettings, l.source.brokers[0], strings.Join(l.brokers, ","), l.replication, l.codec)
 	if err = cmp.Or(err, os.WriteFile(file, text, 0o600)); err != nil {

@@ -3,7 +3,7 @@ TOPICS ?= 10000
 
 ##@ Benchmarks
 
-bench: ## compare with Apache Kafka (needs Java 17 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
+bench: ## compare with Apache Kafka (needs Java 25 and Maven) and NATS: a table in Markdown; ROWS=name,name ROUNDS= DURATION= WARMUP= DIR= in MINUTES at most, or BENCH="flags workload"
 	$(GO) run ./bench $(if $(DIR),-dir $(DIR)) $(if $(DURATION),-duration $(DURATION)) $(if $(BENCH),$(BENCH),$(if $(ROWS),-rows $(ROWS)) $(if $(ROUNDS),-rounds $(ROUNDS)) $(if $(WARMUP),-warm-up $(WARMUP)) -limit $(MINUTES)m compare)
 
 VOLUME_ROWS = vol-alone,vol-replay,vol-quiet,vol-bulk,small:vol-bulk,vol-fleet,small:vol-wide,vol-catchup,vol-lag
@@ -46,9 +46,8 @@ bench-consumers: ## a live consumer's latency beside 300 slow and 300 waiting on
 bench-http: ## compare produce over HTTP with the Kafka protocol, and measure idle streams, in under a minute
 	CHRONIK_HTTP_SPEED=1 $(GO) test ./test/gateway -run TestSpeed -count=1 -v
 
-bench-tables: build ## compare chronik table write with a Python consumer that uses pyiceberg, and with fifty topics (needs Python 3.11); ROUNDS= DIR=
-	python3 -m venv "$(TABLE_TOOLS)/venv"
-	"$(TABLE_TOOLS)/venv/bin/pip" install -q -r bench/tables/requirements.txt
+bench-tables: build ## compare chronik table write with a Python consumer that uses pyiceberg, and with fifty topics (needs Python 3.14); ROUNDS= DIR=
+	bash test/venv.sh "$(TABLE_TOOLS)/venv" test/tables/requirements.txt -r bench/tables/requirements.txt
 	"$(TABLE_TOOLS)/venv/bin/python" bench/tables/compare.py bin/chronik $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DIR),--dir $(DIR))
 	"$(TABLE_TOOLS)/venv/bin/python" -B bench/tables/many.py bin/chronik $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DIR),--dir $(DIR))
 

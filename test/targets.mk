@@ -138,11 +138,12 @@ disaster-recovery: ## an application with all features goes through a restore, a
 
 AVRO_JARS ?= $(HOME)/.cache/chronik-avro
 avro-java: ## compare formatting and compatibility checks with Avro's Java library on 10,000 random schema pairs, from SEED (needs Java and Maven)
-	mvn -q -B -f test/avro/pom.xml dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
+	rm -rf $(AVRO_JARS)
+	mvn -q -B -f test/avro/pom.xml validate dependency:copy-dependencies -DoutputDirectory=$(AVRO_JARS)
 	$(GO) run ./test/avro -jars $(AVRO_JARS) -seed $(SEED)
 
 BUCKET_TESTS = $(GO) test -vet=off ./internal/storage/objstore ./test/runbooks -run 'Store|Bucket' -count=1
-VERSITYGW_VERSION = v1.8.0
+VERSITYGW_VERSION = v1.12.0
 tiered: ## tiered storage and backups with a real S3 server
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(BUCKET_TESTS)
@@ -152,17 +153,16 @@ remote-replication: ## remote replication with a real S3 server behind a slow pr
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" $(GO) test ./test/remote -count=1 -v -timeout 30m -run '$(ONLY)'
 
 TABLE_TOOLS ?= $(HOME)/.cache/chronik-tables
-tables: ## Spark, Iceberg's Java library, pyiceberg and DuckDB use our tables; ONLY=spark selects cases (needs Java, Maven and Python 3.11)
+tables: ## Spark, Iceberg's Java library, pyiceberg and DuckDB use our tables; ONLY=spark selects cases (needs Java, Maven and Python 3.14, and installs Java 17 for Spark)
 	GOBIN="$$($(GO) env GOPATH)/bin" $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
 	rm -rf "$(TABLE_TOOLS)/jars"
-	mvn -q -B -f test/tables/pom.xml dependency:copy-dependencies -DoutputDirectory="$(TABLE_TOOLS)/jars"
+	mvn -q -B -f test/tables/pom.xml validate dependency:copy-dependencies -DoutputDirectory="$(TABLE_TOOLS)/jars"
 	mvn -q -B -f test/tables/pom.xml dependency:copy -DoutputDirectory="$(TABLE_TOOLS)/jars/spark"
-	python3 -m venv "$(TABLE_TOOLS)/venv"
-	"$(TABLE_TOOLS)/venv/bin/pip" install -q -r test/tables/requirements.txt
+	bash test/venv.sh "$(TABLE_TOOLS)/venv" test/tables/requirements.txt
 	CHRONIK_VERSITYGW="$$($(GO) env GOPATH)/bin/versitygw" CHRONIK_TABLES="$(TABLE_TOOLS)" $(GO) test -vet=off ./test/tables -count=1 -v -timeout 30m
 
 FAKE_GCS_VERSION = v1.56.1
-AZURITE_VERSION = 3.33.0
+AZURITE_VERSION = 3.38.0
 EMULATORS ?= $(HOME)/.cache/chronik-emulators
 emulators: ## the same with emulators of Google's and Azure's object storage (needs Node)
 	GOBIN="$(EMULATORS)" $(GO) install github.com/fsouza/fake-gcs-server@$(FAKE_GCS_VERSION)

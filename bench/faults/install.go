@@ -34,7 +34,7 @@ func install(ctx context.Context, o *options, t table, dir string) error {
 	packages := map[string]string{"ip": "iproute2", "tc": "iproute2", "nft": "nftables", "strace": "strace"}
 	var steps [][]string
 	if t.python {
-		packages["python3"] = "python3-venv"
+		packages["python3"] = "Python 3.15"
 		cache, err := pythonCache()
 		if err != nil {
 			return err
@@ -42,13 +42,13 @@ func install(ctx context.Context, o *options, t table, dir string) error {
 		steps = append(steps, []string{"env", "CACHE=" + cache, "bash", pythonScript, pythonClient, "install"})
 	}
 	if t.java || strings.Contains(o.systems, kafka) {
-		packages["javac"] = "default-jdk-headless"
-		packages["mvn"] = "maven"
+		packages["javac"] = "JDK 25"
+		packages["mvn"] = "Maven 3.10"
 		steps = append(steps, []string{"bash", kafkaScript, "tool", "-version"})
 	}
 	for program, name := range packages {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%s is missing (Debian and Ubuntu: apt-get install %s)", program, name)
+			return fmt.Errorf("%s is missing: install %s", program, name)
 		}
 	}
 	for _, step := range steps {

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Records Kafka's answers anew, then compares Chronik's with them, in every version. Needs Java 17 and Maven.
+# Records Kafka's answers anew, then compares Chronik's with them, in every version. Needs Java 25 and Maven.
 # Those of an outage are recorded with a broker that is asked to stop, and must be the same with one that is killed.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Plays random sequences of clients on Apache Kafka and then on Chronik, and says where Chronik answers in another way. Needs Java 17 and Maven.
+# Plays random sequences of clients on Apache Kafka and then on Chronik, and says where Chronik answers in another way. Needs Java 25 and Maven.
 # COUNT: how many of each kind, default 100; FIRST: the seed of the first
 set -euo pipefail
 cd "$(dirname "$0")/../.."

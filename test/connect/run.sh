@@ -20,7 +20,7 @@ fi
 PATH=$(dirname "$(find_initdb)"):$PATH
 
 if [ ! -e "$tools/complete" ]; then
-  mvn -q -B dependency:copy-dependencies -Dkafka.version=$kafka -DoutputDirectory="$tools/libs"
+  mvn -q -B validate dependency:copy-dependencies -Dkafka.version=$kafka -DoutputDirectory="$tools/libs"
   mkdir -p "$tools/plugins"
   for connector in postgres jdbc; do
     mvn -q -B dependency:copy -Dkafka.version=$kafka -DoutputDirectory="$tools" \
@@ -34,7 +34,6 @@ install -D testdata/connect-distributed.sh "$tools/bin/connect-distributed.sh"
 
 # The tests in test/tables use the same Python environment.
 venv=${TABLE_TOOLS:-$HOME/.cache/chronik-tables}/venv
-[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
-"$venv/bin/pip" install -q -r ../tables/requirements.txt
+bash ../venv.sh "$venv" ../tables/requirements.txt
 
 PATH=$venv/bin:$PATH CHRONIK_CONNECT=$tools "${GO:-go}" test -vet=off -count=1 -v -timeout 30m .

@@ -5,15 +5,14 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 [ "$(id -u)" = 0 ] || { echo "make containers needs root" >&2; exit 2; }
 
-packages=(podman crun netavark aardvark-dns iptables iproute2 catatonit docker-compose python3-venv curl)
+packages=(podman crun netavark aardvark-dns iptables iproute2 catatonit docker-compose curl)
 if ! dpkg -s "${packages[@]}" >/dev/null 2>&1; then
   apt-get update -q
   apt-get install -y -q --no-install-recommends -o DPkg::Lock::Timeout=300 "${packages[@]}"
 fi
 venv=${XDG_CACHE_HOME:-$HOME/.cache}/chronik/containers
-[ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
-"$venv/bin/pip" install --quiet --disable-pip-version-check -r test/clients/python/confluent-kafka-python/requirements.txt \
-  pytest==9.2.0 testcontainers==4.15.0 pexpect==4.9.0
+bash test/venv.sh "$venv" test/clients/python/confluent-kafka-python/requirements.txt \
+  pytest==9.2.0 testcontainers==4.16.0 pexpect==4.9.0
 
 make image ENGINE=true # The build may need the network, so the images are loaded later.
 work=$(mktemp -d)

@@ -1,10 +1,8 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <!-- The jars that hold Apache Kafka's org.apache.kafka.tools.DumpLogSegments; run.sh copies them beside its other files. -->
   <modelVersion>4.0.0</modelVersion>
-  <groupId>chronik.test</groupId>
-  <artifactId>dumplogsegments</artifactId>
-  <version>1</version>
-  <packaging>pom</packaging>
+  <parent><groupId>chronik.test</groupId><artifactId>parent</artifactId><version>1</version></parent>
+  <artifactId>dumplogsegments</artifactId><packaging>pom</packaging>
   <dependencies>
     <dependency>
       <groupId>org.apache.kafka</groupId>
@@ -19,7 +17,6 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>1.7.36</version>
     </dependency>
   </dependencies>
 </project>

@@ -3,7 +3,7 @@
 # gen, then every .log is dumped with --deep-iteration, and the records are counted. The same of a
 # compacted topic and of __consumer_offsets (--offsets-decoder), which compact fills and a server compacts, and of __transaction_state
 # (--transaction-log-decoder).
-# Needs Java 17 and Maven (the jars come from the Maven registry, once); without them it says so and succeeds.
+# Needs Java 25 and Maven (the jars come from the Maven registry, once); without them it says so and succeeds.
 #   run.sh        ours
 #   run.sh kafka  a compacted topic and __consumer_offsets of Apache Kafka's own (../kafka/kafka.sh): the tool says the same of them
 #   KAFKA_VERSION: of the tool (default 4.4.0)   DUMP_DIR: where jars are kept (default: under the user's cache)
@@ -19,7 +19,7 @@ if [ ! -d "$jars" ]; then
   mkdir -p "$cache"
   for try in 1 2 3; do # a registry may not answer once
     rm -rf "$jars.part"
-    if mvn -q -B -f "$here/pom.xml" -Dkafka.version="$version" dependency:copy-dependencies -DoutputDirectory="$jars.part"; then break; fi
+    if mvn -q -B -f "$here/pom.xml" -Dkafka.version="$version" validate dependency:copy-dependencies -DoutputDirectory="$jars.part"; then break; fi
     [ "$try" != 3 ] || exit 1
     sleep 5
   done

@@ -25,7 +25,7 @@ type adapter struct {
 func prepareAdapter(ctx context.Context, source, dir string, classes []class, opts options) (*adapter, error) {
 	for _, program := range []string{"java", "javac", "mvn", "setsid"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return nil, fmt.Errorf("%w (Debian and Ubuntu: apt-get install default-jdk-headless maven util-linux)", err)
+			return nil, fmt.Errorf("%w (the tests need JDK 25, Maven 3.10 and util-linux)", err)
 		}
 	}
 
@@ -80,7 +80,7 @@ func fetchJars(ctx context.Context, pom string) ([]string, error) {
 	if _, err := os.Stat(dir); err != nil {
 		fmt.Println("Fetching Kafka's jars into", dir)
 		partial := dir + ".part"
-		err := execute(ctx, "mvn", "-q", "-B", "-f", pom, "dependency:copy-dependencies", "-DoutputDirectory="+partial)
+		err := execute(ctx, "mvn", "-q", "-B", "-f", pom, "validate", "dependency:copy-dependencies", "-DoutputDirectory="+partial)
 		if err != nil {
 			return nil, err
 		}

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs Apache Kafka, three KRaft brokers on loopback, to compare and to exchange records with. Needs Java 17 and Maven (the jars come from the Maven registry, once).
+# Runs Apache Kafka, three KRaft brokers on loopback, to compare and to exchange records with. Needs Java 25 and Maven (the jars come from the Maven registry, once).
 #   kafka.sh with COMMAND…   starts them, runs COMMAND with KAFKA_BROKERS, KAFKA_PIDS and KAFKA_DATA set, ends them and returns COMMAND's code
 #   kafka.sh prepare DIR     writes the settings and empty data directories of its brokers to DIR, starts none, and prints Kafka's version
 #   kafka.sh broker DIR I    becomes broker I of those, 1 to 3, which listens on port KAFKA_PORT + I - 1
@@ -23,12 +23,12 @@ for tool in java mvn; do
   command -v "$tool" >/dev/null || { echo "kafka.sh: SKIPPED, $tool is not installed"; exit 0; }
 done
 major=$(java -version 2>&1 | sed -n 's/.* version "\([0-9]*\).*/\1/p')
-[ "${major:-17}" -ge 17 ] || { echo "kafka.sh: SKIPPED, Java 17 is needed and java is older"; exit 0; }
+[ "${major:-25}" -ge 25 ] || { echo "kafka.sh: SKIPPED, Java 25 is needed and java is older"; exit 0; }
 jars=$cache/$version
 if [ ! -d "$jars" ]; then
   mkdir -p "$cache"
   rm -rf "$jars.part"
-  mvn -q -B -f "$here/pom.xml" -Dkafka.version="$version" dependency:copy-dependencies -DoutputDirectory="$jars.part" >&2
+  mvn -q -B -f "$here/pom.xml" -Dkafka.version="$version" validate dependency:copy-dependencies -DoutputDirectory="$jars.part" >&2
   mv "$jars.part" "$jars"
 fi
 jvm() { java -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$jars/*" "$@"; }

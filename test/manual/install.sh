@@ -52,9 +52,7 @@ node)
   ;;
 testcontainers)
   venv=$caches/testcontainers
-  [ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
-  "$venv/bin/pip" install --quiet --disable-pip-version-check -r python/confluent-kafka-python/requirements.txt \
-    pytest==9.2.0 testcontainers==4.15.0
+  bash ../venv.sh "$venv" python/confluent-kafka-python/requirements.txt pytest==9.2.0 testcontainers==4.16.0
   activate "$venv"
   ;;
 compose)

@@ -2,7 +2,7 @@
 # Installs what the checks of a release need, and no more: Debian's packages and Helm 4. Compiling Helm takes
 # minutes, so it comes from conda-forge if micromamba is there.
 set -euo pipefail
-helm=v4.3.2
+helm=v4.3.3
 
 missing=()
 for tool in skopeo:skopeo jq:jq unshare:util-linux ip:iproute2 adduser:adduser systemd-analyze:systemd rpm:rpm; do

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs Keycloak on the loopback interface until it is interrupted. It needs Java 17 and Maven, and keeps no data.
+# Runs Keycloak on the loopback interface until it is interrupted. It needs Java 25 and Maven, and keeps no data.
 #
 #   sh test/sso/keycloak.sh PORT CONSOLE_URL [TOKEN_SECONDS]
 #
@@ -13,7 +13,7 @@ usage="usage: keycloak.sh PORT CONSOLE_URL [TOKEN_SECONDS]"
 port=${1:?$usage}
 console=${2:?$usage}
 seconds=${3:-60}
-version=26.5.6
+version=26.7.3
 cache=${TMPDIR:-/tmp}/chronik-keycloak
 home=$cache/keycloak-$version
 

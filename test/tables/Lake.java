@@ -14,8 +14,8 @@ import org.apache.iceberg.jdbc.JdbcCatalog;
 import org.apache.iceberg.rest.*;
 import org.apache.iceberg.types.Types;
 import org.apache.iceberg.util.ByteBuffers;
-import org.eclipse.jetty.server.*;
-import org.eclipse.jetty.servlet.*;
+import org.eclipse.jetty.ee11.servlet.*;
+import org.eclipse.jetty.server.Server;
 
 /**
  * Serves Iceberg's own REST catalog on the loopback interface, and reads and maintains tables with its Java library.
@@ -83,7 +83,7 @@ public class Lake {
 
   /** Replaces all data files with one. */
   static void compact(Table table) throws Exception {
-    var writer = new GenericAppenderFactory(table.schema()).newDataWriter(newFile(table), FileFormat.PARQUET, null);
+    var writer = writers(table).build().newDataWriter(newFile(table), table.spec(), null);
     try (writer) {
       writer.write(read(IcebergGenerics.read(table)));
     }
@@ -96,7 +96,7 @@ public class Lake {
   static void deleteFirstRows(Table table) throws Exception {
     var delta = table.newRowDelta();
     for (var task : table.newScan().planFiles()) {
-      var writer = new GenericAppenderFactory(table.schema()).newPosDeleteWriter(newFile(table), FileFormat.PARQUET, null);
+      var writer = writers(table).build().newPositionDeleteWriter(newFile(table), table.spec(), null);
       try (writer) {
         writer.write(PositionDelete.<Record>create().set(task.file().location(), 0));
       }
@@ -109,11 +109,16 @@ public class Lake {
   static void deleteUnwanted(Table table) throws Exception {
     Schema text = table.schema().select("_text");
     int[] ids = {text.findField("_text").fieldId()};
-    var writer = new GenericAppenderFactory(table.schema(), table.spec(), ids, text, null).newEqDeleteWriter(newFile(table), FileFormat.PARQUET, null);
+    var factory = writers(table).equalityFieldIds(ids).equalityDeleteRowSchema(text).build();
+    var writer = factory.newEqualityDeleteWriter(newFile(table), table.spec(), null);
     try (writer) {
       writer.write(GenericRecord.create(text).copy("_text", "unwanted"));
     }
     table.newRowDelta().addDeletes(writer.toDeleteFile()).commit();
+  }
+
+  static GenericFileWriterFactory.Builder writers(Table table) {
+    return new GenericFileWriterFactory.Builder(table).dataFileFormat(FileFormat.PARQUET).deleteFileFormat(FileFormat.PARQUET);
   }
 
   static EncryptedOutputFile newFile(Table table) {

@@ -21,6 +21,15 @@ func TestOtherEnginesReadEveryValue(t *testing.T) {
 	if tools == "" {
 		t.Skip("make tables runs this: it needs CHRONIK_TABLES")
 	}
+
+	// Spark 4.1 cannot run on Java 25, which refuses its Hadoop's call of Subject.getSubject.
+	findJava := exec.CommandContext(t.Context(), "bash", "../java17.sh")
+	findJava.Stderr = os.Stderr
+	sparkJava, err := findJava.Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	endpoint, _ := buckettest.S3(t)
 	server := harness.BuildForTest(t, "chronik")
 	bin := harness.CLIBeside(server)
@@ -35,6 +44,7 @@ func TestOtherEnginesReadEveryValue(t *testing.T) {
 	python.Env = []string{
 		"PATH=" + os.Getenv("PATH"),
 		"HOME=" + t.TempDir(),
+		"JAVA_HOME=" + strings.TrimSpace(string(sparkJava)), // Only Spark reads it.
 		"LANG=C.UTF-8",
 		"PYTHONPYCACHEPREFIX=" + filepath.Join(tools, "pycache"),
 		"AWS_EC2_METADATA_DISABLED=true",

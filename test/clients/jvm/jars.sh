@@ -4,6 +4,6 @@ set -euo pipefail
 to=$CACHE/$2
 [ ! -d "$to" ] || exit 0
 rm -rf "$to.part"
-mvn -q -B -f "$1" -Dkafka.version="$2" dependency:copy-dependencies -DoutputDirectory="$to.part" >&2 ||
+mvn -q -B -f "$1" -Dkafka.version="$2" validate dependency:copy-dependencies -DoutputDirectory="$to.part" >&2 ||
   { echo "the jars of Apache Kafka $2 cannot be fetched" >&2; exit 77; }
 mv "$to.part" "$to"
