@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/schema"
@@ -109,7 +110,9 @@ func (m *maker) schema(seed uint64, depth int, space string) string {
 		return m.object(pick(`"type":"int" "logicalType":"date"|"type":"long" "logicalType":"timestamp-millis"|` +
 			`"type":"bytes" "logicalType":"decimal" "precision":9 "scale":` + pick("2|3")))
 	case "used":
-		return `"` + strings.TrimPrefix(pick(strings.Join(append(m.defined, "int"), "|")), pick("-|"+space+".")) + `"`
+		// Inside a namespace, Java does not find a type that has none.
+		names := slices.DeleteFunc(slices.Clone(m.defined), func(name string) bool { return space != "" && !strings.Contains(name, ".") })
+		return `"` + strings.TrimPrefix(pick(strings.Join(append(names, "int"), "|")), pick("-|"+space+".")) + `"`
 	case "array":
 		return m.object(append(parts, `"items":`+inner())...)
 	case "map":
