@@ -25,6 +25,9 @@ type Op struct {
 	Value *string // nil only for OpDelete
 }
 
+// MaxValueBytes is the length of the longest value that a response can carry: that of a string in Kafka's protocol.
+const MaxValueBytes = 1<<15 - 1
+
 // AlterTopic applies ops to the configs set on a topic and returns the result, which is valid, as a
 // new map. Appending and subtracting start from the effective value, as in Kafka. The error matches
 // ErrNullValue (a bad request), or ErrUnknownName or ErrInvalidValue (a bad config).
@@ -107,6 +110,10 @@ func alter(t *Table, set map[string]string, ops []Op, current func(*Def) string)
 				now = current(d)
 			}
 			next[op.Name] = mergeList(now, *op.Value, op.Kind == OpAppend)
+			if op.Kind == OpAppend && len(next[op.Name]) > MaxValueBytes {
+				reason := fmt.Sprintf("The value of %s would exceed the maximum value size of %d bytes.", op.Name, MaxValueBytes)
+				return nil, &Error{Name: op.Name, kind: ErrInvalidValue, Reason: reason}
+			}
 		default:
 			return nil, &Error{Name: op.Name, kind: ErrNullValue, Reason: fmt.Sprintf("Unknown config operation %d for %s", op.Kind, clip(op.Name))}
 		}

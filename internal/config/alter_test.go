@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -91,5 +92,22 @@ func TestRefusalsOfChangesHaveKafkasText(t *testing.T) {
 	_, err := AlterBroker(nil, []Op{{OpSet, "node.id", val("2")}}, Layers{})
 	if err == nil || !strings.HasPrefix(err.Error(), "Cannot update these configs dynamically: [node.id]") {
 		t.Errorf("a read-only config: %v", err)
+	}
+}
+
+func TestAppendsCannotExceedTheLongestValue(t *testing.T) {
+	const name = "leader.replication.throttled.replicas"
+	var replicas []string
+	for partition := range 4800 {
+		replicas = append(replicas, fmt.Sprintf("%d:1", partition))
+	}
+	set := map[string]string{name: strings.Join(replicas, ",")}
+
+	if _, err := AlterTopic(set, []Op{{OpAppend, name, val("0:2")}}, Layers{}); err != nil {
+		t.Errorf("an append that fits: %v", err)
+	}
+	more := strings.ReplaceAll(strings.Join(replicas[:100], ","), ":1", ":2")
+	if _, err := AlterTopic(set, []Op{{OpAppend, name, &more}}, Layers{}); !errors.Is(err, ErrInvalidValue) {
+		t.Errorf("an append beyond the limit: %v", err)
 	}
 }

@@ -1,21 +1,25 @@
 package txn
 
 import (
+	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 )
 
-// A transaction is refused further partitions while a batch still has room for its decision. One
-// long name stands for many topics.
+// A transaction is refused further partitions while a batch still has room for its decision. Long
+// names stand for many topics.
 func TestATransactionLeavesRoomForItsDecision(t *testing.T) {
 	w := newWorld(t, 1)
 	p := w.init("x", anew).ok()
 	w.join("x", p, false, 1).ok()
-	more := []Partition{{Topic: strings.Repeat("t", config.MaxBatchBytes-1000)}}
+	var more []Partition
+	for name := range slices.Chunk(make([]byte, config.MaxBatchBytes-1000), 30_000) {
+		const overhead = 9 // of a topic with one partition in the record
+		more = append(more, Partition{Topic: fmt.Sprintf("%0*d", len(name)-overhead, len(more))})
+	}
 	a := &answered[int64]{t: t}
 	w.nodes[0].Join(JoinRequest{ID: "x", ProducerID: p.id, Epoch: p.epoch, Partitions: more}, a.set)
 	a.is(ErrTooManyPartitions)

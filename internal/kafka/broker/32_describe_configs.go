@@ -71,6 +71,10 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 		if err == nil && !forwarded {
 			entries, err = b.describeConfigs(rc, img, in)
 		}
+		if tooLong := checkValueSizes(entries, req.IncludeSynonyms); tooLong != nil {
+			entries = nil
+			err = tooLong
+		}
 		switch {
 		case forwarded:
 			out = *answer
@@ -91,6 +95,25 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 		resp.Resources = append(resp.Resources, out)
 	}
 	return resp, nil
+}
+
+// checkValueSizes returns an error if a value is too long for a response, which could then describe no resource at all.
+// Such a value comes from a node's settings, or from appends that were stored without a limit.
+func checkValueSizes(entries []config.Entry, withSynonyms bool) error {
+	for _, e := range entries {
+		size := len(e.Value)
+		if withSynonyms {
+			for _, synonym := range e.Synonyms {
+				size = max(size, len(synonym.Value))
+			}
+		}
+
+		if size > config.MaxValueBytes && !e.Def.Secret {
+			return request.Coded(kerr.InvalidConfig, fmt.Sprintf("The value of %s has %d bytes, but Kafka's protocol allows %d. "+
+				"Shorten it, or ask for other configs by name.", e.Def.Name, size, config.MaxValueBytes))
+		}
+	}
+	return nil
 }
 
 // configsOfFront asks frontNode for the configs of the broker that clients in proxy mode see. Its

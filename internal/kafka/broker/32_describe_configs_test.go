@@ -2,8 +2,10 @@ package broker
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -172,4 +174,23 @@ func TestDescribeConfigsOtherResources(t *testing.T) {
 			t.Errorf("type %d: code %d", r.ResourceType, r.ErrorCode)
 		}
 	}
+}
+
+func TestAValueBeyondTheLongestStringFailsOnlyItsResource(t *testing.T) {
+	const name = "leader.replication.throttled.replicas"
+	c := newAdminCluster()
+	c.edit(func(img *metadata.Image) {
+		c.addTopic(img, "long", 1, 1).Configs = map[string]string{name: strings.Repeat("0:1,", 10_000) + "0:1"}
+		c.addTopic(img, "other", 1, 1)
+	})
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = append(req.Resources, describeResource(2, "long"), describeResource(2, "other"), describeResource(2, "long", "retention.ms"))
+
+	got := callAdmin[*kmsg.DescribeConfigsResponse](t, c.broker(t), 4, req).Resources
+
+	if got[0].ErrorCode != kerr.InvalidConfig.Code || !strings.Contains(*got[0].ErrorMessage, name) {
+		t.Errorf("the topic with the long value: error code %d", got[0].ErrorCode)
+	}
+	describedValue(t, got[1], "retention.ms")
+	describedValue(t, got[2], "retention.ms")
 }

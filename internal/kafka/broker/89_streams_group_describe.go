@@ -87,7 +87,7 @@ func (b *Broker) describeStreamsGroup(ctx context.Context, rc *request.Context, 
 		lines = append(lines, s.StatusDetail)
 	}
 	if lines != nil {
-		d.ErrorMessage = kmsg.StringPtr(strings.Join(lines, "\n"))
+		d.ErrorMessage = request.Message(strings.Join(lines, "\n"))
 	}
 	return &d.StreamsGroupDescribeResponseGroup, err
 }

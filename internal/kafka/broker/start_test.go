@@ -358,7 +358,7 @@ func TestHostileClaimsCostNothing(t *testing.T) {
 // consumer groups have two bytes for the length. A longer name would be read from them as a
 // different one, and its end as the next fields.
 func TestStringsAreAsLongAsKafkas(t *testing.T) {
-	long := strings.Repeat("g", wire.MaxString+1)
+	long := strings.Repeat("g", wire.MaxString)
 	join := kmsg.NewPtrJoinGroupRequest()
 	beat := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	beat.SubscribedTopicRegex = &long
@@ -374,13 +374,27 @@ func TestStringsAreAsLongAsKafkas(t *testing.T) {
 		{fetch, 13, func(s string) { fetch.ClusterID = &s }}, {groups, 6, func(s string) { groups.Groups = []string{"a", s} }},
 	} {
 		c.req.SetVersion(c.version)
-		for n, ok := range map[int]bool{wire.MaxString: true, wire.MaxString + 1: false} {
-			c.set(long[:n])
-			if _, _, err := apis[c.req.Key()].request.Walk(c.version, true, c.req.AppendTo(nil)); (err == nil) != ok {
-				t.Errorf("%T with a string of %d bytes: %v", c.req, n, err)
-			}
+		c.set(long)
+		body := c.req.AppendTo(nil)
+		shape := apis[c.req.Key()].request
+		if _, _, err := shape.Walk(c.version, true, body); err != nil {
+			t.Errorf("%T with the longest string: %v", c.req, err)
+		}
+		if _, _, err := shape.Walk(c.version, true, lengthened(body, long)); err == nil || !strings.Contains(err.Error(), "a string of more") {
+			t.Errorf("%T with a longer string: %v", c.req, err)
 		}
 	}
+}
+
+// lengthened adds a byte to the compact string s in a request, which kmsg refuses to do for the longest string.
+func lengthened(body []byte, s string) []byte {
+	compact := func(s string) []byte { return append(binary.AppendUvarint(nil, uint64(len(s)+1)), s...) }
+	tagged := func(s string) []byte {
+		return append(binary.AppendUvarint(nil, uint64(len(compact(s)))), compact(s)...)
+	}
+
+	body = bytes.Replace(body, tagged(s), tagged(s+"g"), 1)
+	return bytes.Replace(body, compact(s), compact(s+"g"), 1)
 }
 
 // The message of an error is a string too, and may contain text of the client.

@@ -54,7 +54,7 @@ func (c *produceCall) fill(out *kmsg.ProduceResponseTopicPartition, o *proxy.Out
 
 	c.env.CountRefusal(c.rc, o.Err)
 	out.ErrorCode = request.KnownError(o.Err, c.rc).Code
-	out.ErrorMessage = &o.Message
+	out.ErrorMessage = request.Message(o.Message)
 	if o.Err == kerr.TransactionAbortable && c.rc.Version < abortableVersion {
 		out.ErrorCode = kerr.InvalidTxnState.Code
 	}
@@ -62,7 +62,7 @@ func (c *produceCall) fill(out *kmsg.ProduceResponseTopicPartition, o *proxy.Out
 	for _, invalid := range o.Records {
 		entry := kmsg.NewProduceResponseTopicPartitionErrorRecord()
 		entry.RelativeOffset = invalid.Index
-		entry.ErrorMessage = kmsg.StringPtr(invalid.Message)
+		entry.ErrorMessage = request.Message(invalid.Message)
 		out.ErrorRecords = append(out.ErrorRecords, entry)
 	}
 

@@ -178,7 +178,12 @@ func MessageOf(err error) *string {
 	if err == nil {
 		return nil
 	}
-	s := err.Error()
+	return Message(err.Error())
+}
+
+// Message returns a text for the error message of a response. It cuts a long one, because a response can't be encoded
+// if one of its strings exceeds Kafka's limit.
+func Message(s string) *string {
 	if len(s) > maxMessage {
 		s = strings.ToValidUTF8(s[:maxMessage], "") + "..."
 	}

@@ -80,15 +80,11 @@ func (s *Cluster) Throttle(ctx context.Context, rows []Move, rate int64) error {
 	return err
 }
 
-// maxValue is the length of the longest value of a config, in bytes: that of the longest string in
-// Kafka's protocol.
-const maxValue = 1<<15 - 1
-
 // joined returns a list of replicas. If it is too long for a config, the throttle applies to all
 // replicas of the topic.
 func joined(set map[string]bool) string {
 	list := strings.Join(slices.Sorted(maps.Keys(set)), ",")
-	if len(list) > maxValue {
+	if len(list) > config.MaxValueBytes {
 		return "*"
 	}
 	return list

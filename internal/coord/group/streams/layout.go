@@ -26,8 +26,10 @@ const (
 	StatusMissingTags
 )
 
+// status cuts a long detail, because the names in it are the client's, and together may exceed a string's limit.
 func status(code int8, format string, args ...any) *Status {
-	return &Status{StatusCode: code, StatusDetail: fmt.Sprintf(format, args...)}
+	detail := fmt.Sprintf(format, args...)
+	return &Status{StatusCode: code, StatusDetail: fmt.Sprintf("%.2000s", detail)}
 }
 
 // These limits bound a group's memory, and the time for which computing its assignment blocks other groups.

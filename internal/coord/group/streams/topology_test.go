@@ -1,8 +1,11 @@
 package streams
 
 import (
+	"math"
 	"runtime"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
@@ -78,13 +81,27 @@ func TestInvalidTopologiesAreRefused(t *testing.T) {
 		"fixed changelog": func(s []Subtopology) { s[1].StateChangelogTopics[0].NumPartitions = 1 },
 		"negative count":  func(s []Subtopology) { s[1].RepartitionSourceTopics[0].NumPartitions = -1 },
 		"index":           func(s []Subtopology) { s[0].CopartitionGroups = []copartition{{SourceTopics: []int16{1}}} },
-		"too large":       func(s []Subtopology) { s[0].SourceTopics[0] = string(make([]byte, maxTopology)) },
+		"too large": func(s []Subtopology) {
+			s[0].SourceTopicRegex = slices.Repeat([]string{strings.Repeat("t", 1000)}, maxTopology/1000)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, 1)
 			change(w.topology.Subtopologies)
 			w.refused(w.request(w.add("a")), ErrInvalidTopology)
 		})
+	}
+}
+
+func TestAStatusFitsIntoAResponse(t *testing.T) {
+	w := newWorld(t, 1)
+	w.topology.Subtopologies[0].SourceTopics[0] = strings.Repeat("t", math.MaxInt16)
+	w.add("a")
+	w.rest()
+
+	problem := w.g.layout.problem
+	if problem == nil || problem.StatusCode != StatusMissingSources || len(problem.StatusDetail) > math.MaxInt16 {
+		t.Errorf("got %.100v", problem)
 	}
 }
 
