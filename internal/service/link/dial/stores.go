@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
+	"crypto/sha1"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -64,10 +65,10 @@ func isCertificate(der []byte) bool {
 // readJKS returns the first key with its certificate chain if withKey is set, and otherwise the trusted certificates.
 func readJKS(raw []byte, password, keyPassword string, withKey bool) (s store, err error) {
 	ks := keystore.New(keystore.WithOrderedAliases(), keystore.WithCaseExactAliases())
-	err = ks.Load(bytes.NewReader(raw), []byte(password))
-	// The password only verifies the checksum at the end of the file. Java also skips that check if there is no
-	// password.
-	if err != nil && (password != "" || len(ks.Aliases()) == 0) {
+	if password == "" {
+		raw = signedWithoutPassword(raw)
+	}
+	if err := ks.Load(bytes.NewReader(raw), []byte(password)); err != nil {
 		return s, err
 	}
 	for _, alias := range ks.Aliases() {
@@ -83,6 +84,16 @@ func readJKS(raw []byte, password, keyPassword string, withKey bool) (s store, e
 		return s, errors.New("a keystore needs a key, and a truststore a trusted certificate")
 	}
 	return s, nil
+}
+
+// signedWithoutPassword returns a JKS file whose checksum fits an empty password. The store's password only verifies
+// that checksum at the end of the file. Java skips the check if there is no password, but the library can't.
+func signedWithoutPassword(raw []byte) []byte {
+	const salt = "Mighty Aphrodite" // of the JKS format
+
+	content := raw[:max(len(raw)-sha1.Size, 0)]
+	sum := sha1.Sum(slices.Concat([]byte(salt), content))
+	return slices.Concat(content, sum[:])
 }
 
 func readJKSKey(ks keystore.KeyStore, alias, password string) (store, error) {
