@@ -362,7 +362,7 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 	began := time.Now()
 	defer func() { p.of.timeBudget -= time.Since(began) }()
 	if p.backtracking == nil {
-		compiled, err := regexp2.Compile(p.text, regexp2.ECMAScript|regexp2.Unicode)
+		compiled, err := regexp2.Compile(escapeLoneBrackets(p.text), regexp2.ECMAScript|regexp2.Unicode)
 		if err != nil { // Only the non-Unicode syntax accepts needless escapes.
 			compiled, err = regexp2.Compile(p.text, regexp2.ECMAScript)
 		}
@@ -374,6 +374,20 @@ func (p *pattern) backtrack(s string) (matches, ok bool) {
 	p.backtracking.MatchTimeout = p.of.timeBudget
 	matches, err := p.backtracking.MatchString(s)
 	return matches, err == nil
+}
+
+// patternToken matches an escape, a character class, a quantifier, or a bracket that belongs to none of them.
+var patternToken = regexp.MustCompile(`(?s)\\[pPu]\{[^}]*\}|\\.|\[(?:\\.|[^\]\\])*\]|\{\d+(?:,\d*)?\}|[\]{}]`)
+
+// escapeLoneBrackets escapes the brackets that stand for themselves. Java accepts most of them as they are, but
+// ECMAScript's Unicode syntax does not, and its other syntax has no \p{...}.
+func escapeLoneBrackets(pattern string) string {
+	return patternToken.ReplaceAllStringFunc(pattern, func(token string) string {
+		if len(token) == 1 {
+			return `\` + token
+		}
+		return token
+	})
 }
 
 // check returns why a value does not fit the schema, or why that can't be determined.
