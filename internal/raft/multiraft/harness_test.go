@@ -57,6 +57,8 @@ type listSM struct {
 	received  []transport.Envelope
 	closed    bool
 	unread    bool
+
+	staged, installed []byte // the data of the last snapshot in each call
 }
 
 func (s *listSM) Unread() bool { return s.unread }
@@ -154,8 +156,9 @@ func (s *listSM) decode(b []byte) {
 	}
 }
 
-func (s *listSM) Stage(_ *raftpb.Snapshot, _ Peer, done func(error)) {
+func (s *listSM) Stage(snap *raftpb.Snapshot, _ Peer, done func(error)) {
 	s.mu.Lock()
+	s.staged = snap.Data
 	hold, old := s.holdStage, s.stageDone
 	s.stageDone = done
 	replace := s.replaceStage
@@ -174,6 +177,7 @@ func (s *listSM) Install(snap *raftpb.Snapshot) error {
 	if s.closed {
 		return ErrStopped
 	}
+	s.installed = snap.Data
 	s.decode(snap.Data)
 	if s.onInstall != nil {
 		s.onInstall(s.index, s.applied)

@@ -34,3 +34,16 @@ func TestOtherEntriesAreClonedWhole(t *testing.T) {
 		t.Errorf("the clone %v differs from %v, or shares its data", clone, entry)
 	}
 }
+
+// A partition's state may take a large part of a node's memory, and no limit counts a copy of it.
+func TestASnapshotIsInstalledWithoutACopy(t *testing.T) {
+	c, l, f, want := behind(t)
+
+	c.restart(f)
+	c.mustPropose(l, "last")
+	c.expect(append(want, "last")...)
+
+	if sm := c.sm(f); &sm.installed[0] != &sm.staged[0] {
+		t.Errorf("raft has copied the %d bytes of the staged snapshot", len(sm.staged))
+	}
+}

@@ -102,11 +102,23 @@ func (r *Replica) staged(s *staging, err error) {
 		r.reportSnapshot(s.from, snapshotFailed)
 		return
 	}
+
+	// Raft would copy the data twice, and does not read it. So the data bypasses it, unless an installation
+	// delays the Ready.
+	data := s.msg.Snapshot.Data
+	if !r.installing {
+		s.msg.Snapshot.Data = nil
+	}
 	r.step(s.msg)
+
 	if r.canTakeReady() {
 		// Raft already uses the snapshot's configuration. So the snapshot is given to the log
 		// before any other event is handled.
-		r.ready(r.rn.Ready())
+		rd := r.rn.Ready()
+		if rd.Snapshot != nil { // The Ready's MsgStorageAppend has the same pointer.
+			rd.Snapshot.Data = data
+		}
+		r.ready(rd)
 	}
 	r.reportSnapshot(s.from, snapshotDone)
 }
