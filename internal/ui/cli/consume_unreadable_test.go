@@ -81,3 +81,23 @@ func changeSecondBatch(t *testing.T, topicDir string, at int, becomes byte) {
 		t.Fatal(err)
 	}
 }
+
+// The records before an unreadable batch arrive in the same response as the client's error.
+func TestConsumePrintsTheRecordsBeforeAnUnreadableBatch(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "data")
+	n := openLeft(t, dir)
+	must(t, "", "topic", "create", "old", "-p", "1")
+	for _, value := range []string{"a", "b", "c"} {
+		must(t, value, "produce", "old")
+	}
+	closeLeft(t, n)
+	changeSecondBatch(t, filepath.Join(dir, "topics", "old"), 0, 0x7e)
+	defer closeLeft(t, openLeft(t, dir))
+
+	if code, out, errs := chronik(t, "", "consume", "old", "--from", "start", "-n", "1"); code != 0 || out != "a\n" {
+		t.Errorf("code %d, printed %q, %s", code, out, errs)
+	}
+	if code, out, errs := chronik(t, "", "consume", "old", "--from", "start"); code != 1 || out != "a\n" || !strings.Contains(errs, "--from 2") {
+		t.Errorf("without an end: code %d, printed %q, %s", code, out, errs)
+	}
+}

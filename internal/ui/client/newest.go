@@ -353,7 +353,7 @@ func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *ta
 	}
 
 	got, next := request.Records(&parts[0])
-	if got.Err != nil {
+	if got.Err != nil && next <= at { // Otherwise the next fetch begins at the batch that can't be read.
 		return nil, 0, fmt.Errorf("%s-%d: %w", name, t.partition, got.Err)
 	}
 	return got.Records, next, nil

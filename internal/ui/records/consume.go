@@ -232,6 +232,7 @@ type reader struct {
 	failing  time.Time                       // with --until-end, since when a partition can't be read and no records come
 	checked  map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
 	probed   kgo.Fetches                     // with --until-end, the records that a probe has found, for the next poll
+	stuck    []stuckPartition                // the partitions in which the last poll has met a batch that can't be parsed
 }
 
 // commit commits the records printed since the last time for the group.
@@ -411,6 +412,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 		r.probed = nil
 		return probed, nil
 	}
+	if err := r.checkStuck(ctx); err != nil {
+		return nil, err
+	}
 	if r.c.untilEnd || r.c.group != "" {
 		limit := quietFor
 		if r.c.group != "" {
@@ -422,6 +426,9 @@ func (r *reader) poll(ctx context.Context) (kgo.Fetches, error) {
 	}
 	fetches := r.source.PollRecords(ctx, maxPoll)
 	for _, e := range fetches.Errors() {
+		if r.noteStuck(e) {
+			continue
+		}
 		if errors.Is(e.Err, kerr.InconsistentGroupProtocol) {
 			return nil, fmt.Errorf("%s is a group of another kind (for a share group, use --share): %w", r.c.group, e.Err)
 		}

@@ -6,6 +6,9 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,8 +19,8 @@ import (
 )
 
 // The first release accepted batches whose records can't be parsed, or have wrong offsets. The
-// client leaves such records out silently, which looks like the gaps of compaction and
-// transactions. So a reader with --until-end fetches the batches of each gap itself.
+// client stops at the former. The latter look like the gaps of compaction and transactions, so a
+// reader with --until-end fetches the batches of each gap itself.
 
 // unreadableError names a batch of which the client does not return all records.
 type unreadableError struct {
@@ -29,6 +32,46 @@ func (e *unreadableError) Error() string {
 	return fmt.Sprintf("%s-%d: the batch of offsets %d to %d holds records that can't be read, as their producer sent "+
 		"them\nTo skip the batch, use --partition %d --from %d",
 		e.tp.Topic, e.tp.Partition, e.first, e.last, e.tp.Partition, e.last+1)
+}
+
+// undecodedOffset finds the offset in the client's error for a batch that it can't parse. That error has no public type.
+var undecodedOffset = regexp.MustCompile(`unable to consume offset (\d+):`)
+
+// stuckPartition is a partition in which the client has stopped at a batch that it can't parse.
+type stuckPartition struct {
+	tp     record.TopicPartition
+	offset int64
+	err    error
+}
+
+// noteStuck returns true if a fetch has failed at such a batch. The records before it are printed first.
+func (r *reader) noteStuck(e kgo.FetchError) bool {
+	found := undecodedOffset.FindStringSubmatch(e.Err.Error())
+	if found == nil {
+		return false
+	}
+
+	offset, _ := strconv.ParseInt(found[1], 10, 64) // The client has printed an int64.
+	r.stuck = append(r.stuck, stuckPartition{record.TopicPartition{Topic: e.Topic, Partition: e.Partition}, offset, e.Err})
+	return true
+}
+
+// checkStuck returns an error if the client has stopped in a partition before the requested end.
+func (r *reader) checkStuck(ctx context.Context) error {
+	for _, s := range r.stuck {
+		if r.c.untilEnd && s.offset >= r.ends[s.tp] {
+			continue
+		}
+
+		_, err := r.checkBatches(ctx, s.tp, s.offset)
+		if bad, ok := errors.AsType[*unreadableError](err); ok {
+			return bad
+		}
+		return s.err
+	}
+
+	r.stuck = nil
+	return nil
 }
 
 // checkGap returns an error if the client has left out unreadable records before rec, or if that
@@ -88,7 +131,11 @@ func (r *reader) checkBatches(ctx context.Context, tp record.TopicPartition, at 
 	if !ok || p.Leader < 0 {
 		return at, errNoLeader
 	}
-	part, err := r.probe(ctx, r.probeRequest(p, at))
+	request := r.probeRequest(p, at)
+	if !r.c.untilEnd { // Only --until-end has noted the ids at the start.
+		request.TopicID = topics[tp.Topic].ID
+	}
+	part, err := r.probe(ctx, request)
 	if part == nil {
 		return at, err
 	}
@@ -119,7 +166,8 @@ func readable(tp record.TopicPartition, batches []byte, at int64) (int64, *unrea
 		got, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{KeepControlRecords: true},
 			&kmsg.FetchResponseTopicPartition{RecordBatches: batch}, decompressor, nil)
 		if h, err := record.CheckHeader(batch); err == nil && h.LastOffset() >= at {
-			if len(got.Records) != int(h.Count) || next != h.LastOffset()+1 || h.Count > 0 && got.Records[0].Offset < h.BaseOffset {
+			outside := func(rec *kgo.Record) bool { return rec.Offset < h.BaseOffset || rec.Offset > h.LastOffset() }
+			if got.Err != nil || len(got.Records) != int(h.Count) || slices.ContainsFunc(got.Records, outside) {
 				return at, &unreadableError{tp, h.BaseOffset, h.LastOffset()}
 			}
 		}

@@ -109,7 +109,7 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 		if next, err = r.behindDeleted(ctx, tp, at); err != nil {
 			return false, err
 		}
-	case got.Err != nil:
+	case part.ErrorCode != 0:
 		return false, got.Err
 	case len(got.Records) > 0 && got.Records[0].Offset < end:
 		r.probed = kgo.Fetches{{Topics: []kgo.FetchTopic{{Topic: tp.Topic, Partitions: []kgo.FetchPartition{got}}}}}
@@ -119,6 +119,9 @@ func (r *reader) skipTail(ctx context.Context, p kadm.PartitionDetail, tp record
 	}
 	if _, bad := readable(tp, part.RecordBatches, at); bad != nil && bad.first < end {
 		return false, bad
+	}
+	if got.Err != nil && next == at {
+		return false, got.Err
 	}
 	if next > at {
 		r.failing = time.Time{} // a long stretch without records may take more than --timeout
