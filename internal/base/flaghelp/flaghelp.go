@@ -20,6 +20,8 @@ func (s Section) has(name string) bool { return slices.Contains(strings.Fields(s
 
 // Print prints the flags that belong to no section, and then each section.
 func Print(out io.Writer, flags *pflag.FlagSet, sections ...Section) {
+	HideSwitchValues(flags)
+
 	sections = append([]Section{{Title: "Flags"}}, sections...)
 	sets := make([]pflag.FlagSet, len(sections))
 	flags.VisitAll(func(f *pflag.Flag) {
@@ -31,4 +33,13 @@ func Print(out io.Writer, flags *pflag.FlagSet, sections ...Section) {
 			fmt.Fprintf(out, "\n%s:\n%s", s.Title, sets[i].FlagUsages())
 		}
 	}
+}
+
+// HideSwitchValues makes pflag print switches without "[=true|false]". The flags work as before.
+func HideSwitchValues(flags *pflag.FlagSet) {
+	flags.VisitAll(func(f *pflag.Flag) {
+		if f.Value.Type() == "bool" {
+			f.Value = struct{ pflag.Value }{f.Value} // This hides IsBoolFlag, which only the help asks.
+		}
+	})
 }

@@ -1,11 +1,14 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/base/flaghelp"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -39,8 +42,10 @@ var aliases = map[string][]string{
 // organizeHelp groups the flags in the help of root and all commands below it.
 func organizeHelp(root *cobra.Command) {
 	standard := root.UsageFunc()
+	root.SetFlagErrorFunc(explainRange)
 	root.SetUsageFunc(func(cmd *cobra.Command) error {
 		if cmd.HasSubCommands() || cmd.Flag("brokers") == nil {
+			flaghelp.HideSwitchValues(cmd.Flags())
 			return standard(cmd)
 		}
 		printClientUsage(cmd.OutOrStderr(), cmd)
@@ -67,4 +72,16 @@ func printClientUsage(out io.Writer, cmd *cobra.Command) {
 	}
 	cmd.InheritedFlags() // This merges them into Flags.
 	flaghelp.Print(out, cmd.Flags(), connectionSection)
+}
+
+// explainRange restates the error for a number that is too large for its flag, of which pflag says that it is no integer.
+func explainRange(_ *cobra.Command, err error) error {
+	invalid, ok := errors.AsType[*pflag.InvalidValueError](err)
+	if !ok || !strings.HasSuffix(err.Error(), "must be an integer") {
+		return err
+	}
+	if _, isInteger := new(big.Int).SetString(invalid.GetValue(), 0); !isInteger {
+		return err
+	}
+	return fmt.Errorf("--%s: %s is out of range", invalid.GetFlag().Name, invalid.GetValue())
 }

@@ -47,3 +47,18 @@ func TestHelpHasSections(t *testing.T) {
 		}
 	}
 }
+
+func TestANumberThatIsTooLargeForItsFlagIsCalledThat(t *testing.T) {
+	_, _, errs := chronik(t, "", "topic", "create", "a", "--replication-factor", "40000")
+	if !strings.Contains(errs, "range") {
+		t.Errorf("40000 is an integer, but: %s", errs)
+	}
+}
+
+func TestHelpShowsSwitchesWithoutAValue(t *testing.T) {
+	for _, command := range [][]string{{"topic", "create"}, {"topic"}, {}} {
+		if help := must(t, "", append(command, "--help")...); strings.Contains(help, "[=true|false]") {
+			t.Errorf("the help of %v is:\n%s", command, help)
+		}
+	}
+}
