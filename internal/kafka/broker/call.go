@@ -184,6 +184,9 @@ func (c *call) encodeResponse(now time.Time, resp kmsg.Response) ([]payload.Part
 
 	parts, release := encode(resp)
 	size := bytesOf(parts)
+	if size == 0 { // kmsg encodes nothing then, and the client reports a response that is too short.
+		env.Logger.Error("a response has a string that is too long for Kafka's protocol", "api", kmsg.NameForKey(resp.Key()))
+	}
 	c.account(now, resp, size)
 	holdsRecords := rc.Records.Holds()
 	if rc.Reserved() == 0 && !holdsRecords && !readsFiles(parts) {
