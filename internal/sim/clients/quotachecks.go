@@ -65,11 +65,19 @@ func (k *Conn) awaitQuota() bool {
 	if k.p.Dead || k.broken {
 		return false
 	}
-	if w.Quotas == nil || w.Quotas.Unsure[k.p] {
+	if w.Quotas == nil {
 		return true
 	}
+
 	now := k.p.Clock().Now()
 	held, late := now.Sub(before), ms
+	if held > 0 {
+		k.muted.held++ // The poller must know of the delay, even if its length can't be checked.
+	}
+	if w.Quotas.Unsure[k.p] {
+		return true
+	}
+
 	if w.Counts[engine.FaultPrefix+"clock drift"] > 0 {
 		late += held / 2 // a timer does not notice that the clock has become faster
 	}
@@ -80,7 +88,6 @@ func (k *Conn) awaitQuota() bool {
 		w.Fail("node %d does not read a request of user %q with client id %q for %v, and the client had to wait for %v",
 			k.p.Node.ID, k.user, k.clientID, held, k.muted.most.Sub(before))
 	case held > 0:
-		k.muted.held++
 		w.Counts["requests delayed by quotas"]++
 	}
 	return true
