@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -79,4 +81,18 @@ func (f LeaderFetch) Records(response *kmsg.FetchResponseTopicPartition) (_ kgo.
 		opts.IsolationLevel = kgo.ReadCommitted()
 	}
 	return kgo.ProcessFetchPartition(opts, response, kgo.DefaultDecompressor(), nil)
+}
+
+var undecodedOffset = regexp.MustCompile(`unable to consume offset (\d+):`)
+
+// UnparsedAt reports whether a fetch has failed at a batch that the Kafka client can't parse, and the offset of that
+// batch. The client does not get past it. Its error has no public type, so the text is matched.
+func UnparsedAt(err error) (offset int64, ok bool) {
+	found := undecodedOffset.FindStringSubmatch(err.Error())
+	if found == nil {
+		return 0, false
+	}
+
+	offset, err = strconv.ParseInt(found[1], 10, 64)
+	return offset, err == nil
 }

@@ -126,8 +126,9 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 }
 
 // final says whether a topic can't be followed any more after an error: the user may not read it,
-// it was deleted, or its next record is too large.
+// it was deleted, or its next record is too large or can't be parsed.
 func final(err error) bool {
-	return refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
+	_, unparsed := client.UnparsedAt(err)
+	return unparsed || refused(err) || errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.UnknownTopicID) ||
 		errors.Is(err, kerr.MessageTooLarge)
 }

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // discoveryInterval is how soon a consumer notices new topics and partitions.
@@ -195,8 +197,11 @@ func (t *consumerTool) fatal(fetches kgo.Fetches) error {
 		if failed.Topic != "" {
 			err = fmt.Errorf("topic %s: %w", failed.Topic, err)
 		}
+		offset, unparsed := client.UnparsedAt(err)
 		switch code, isCode := errors.AsType[*kerr.Error](err); {
 		case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+		case unparsed:
+			return fmt.Errorf("%s-%d: the batch at offset %d holds records that can't be read", failed.Topic, failed.Partition, offset)
 		case isCode && !code.Retriable && code != kerr.UnknownMemberID && code != kerr.IllegalGeneration:
 			return err
 		default:

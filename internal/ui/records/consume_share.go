@@ -160,8 +160,11 @@ func (r *reader) takeJobs(ctx context.Context) error {
 // checkFetches returns the first error of a poll that the client can't recover from, and prints notes for the others.
 func (r *reader) checkFetches(ctx context.Context, fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
+		offset, unparsed := client.UnparsedAt(e.Err)
 		switch {
 		case ctx.Err() != nil:
+		case unparsed: // The client releases the batch, so its jobs fail at the delivery limit. The other jobs go on.
+			r.s.Note(fmt.Sprintf("%s-%d: the batch at offset %d holds jobs that can't be read", e.Topic, e.Partition, offset))
 		case comesBack(e.Err):
 			r.s.Note("trying again: " + e.Err.Error())
 		default:

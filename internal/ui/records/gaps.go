@@ -6,9 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -16,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // The first release accepted batches whose records can't be parsed, or have wrong offsets. The
@@ -26,16 +25,17 @@ import (
 type unreadableError struct {
 	tp          record.TopicPartition
 	first, last int64
+	group       string // the reader's, if it has one
 }
 
 func (e *unreadableError) Error() string {
+	advice := fmt.Sprintf("use --partition %d --from %d", e.tp.Partition, e.last+1)
+	if e.group != "" {
+		advice = fmt.Sprintf("move the group's offset in that partition to %d with chronik group seek", e.last+1)
+	}
 	return fmt.Sprintf("%s-%d: the batch of offsets %d to %d holds records that can't be read, as their producer sent "+
-		"them\nTo skip the batch, use --partition %d --from %d",
-		e.tp.Topic, e.tp.Partition, e.first, e.last, e.tp.Partition, e.last+1)
+		"them\nTo skip the batch, %s", e.tp.Topic, e.tp.Partition, e.first, e.last, advice)
 }
-
-// undecodedOffset finds the offset in the client's error for a batch that it can't parse. That error has no public type.
-var undecodedOffset = regexp.MustCompile(`unable to consume offset (\d+):`)
 
 // stuckPartition is a partition in which the client has stopped at a batch that it can't parse.
 type stuckPartition struct {
@@ -46,14 +46,11 @@ type stuckPartition struct {
 
 // noteStuck returns true if a fetch has failed at such a batch. The records before it are printed first.
 func (r *reader) noteStuck(e kgo.FetchError) bool {
-	found := undecodedOffset.FindStringSubmatch(e.Err.Error())
-	if found == nil {
-		return false
+	offset, unparsed := client.UnparsedAt(e.Err)
+	if unparsed {
+		r.stuck = append(r.stuck, stuckPartition{record.TopicPartition{Topic: e.Topic, Partition: e.Partition}, offset, e.Err})
 	}
-
-	offset, _ := strconv.ParseInt(found[1], 10, 64) // The client has printed an int64.
-	r.stuck = append(r.stuck, stuckPartition{record.TopicPartition{Topic: e.Topic, Partition: e.Partition}, offset, e.Err})
-	return true
+	return unparsed
 }
 
 // checkStuck returns an error if the client has stopped in a partition before the requested end.
@@ -65,6 +62,7 @@ func (r *reader) checkStuck(ctx context.Context) error {
 
 		_, err := r.checkBatches(ctx, s.tp, s.offset)
 		if bad, ok := errors.AsType[*unreadableError](err); ok {
+			bad.group = r.c.group
 			return bad
 		}
 		return s.err
@@ -168,7 +166,7 @@ func readable(tp record.TopicPartition, batches []byte, at int64) (int64, *unrea
 		if h, err := record.CheckHeader(batch); err == nil && h.LastOffset() >= at {
 			outside := func(rec *kgo.Record) bool { return rec.Offset < h.BaseOffset || rec.Offset > h.LastOffset() }
 			if got.Err != nil || len(got.Records) != int(h.Count) || slices.ContainsFunc(got.Records, outside) {
-				return at, &unreadableError{tp, h.BaseOffset, h.LastOffset()}
+				return at, &unreadableError{tp: tp, first: h.BaseOffset, last: h.LastOffset()}
 			}
 		}
 		at = max(at, next)
