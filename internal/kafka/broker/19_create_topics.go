@@ -126,6 +126,11 @@ func describeCreated(out *kmsg.CreateTopicsResponseTopic, res controller.TopicRe
 	out.TopicID = res.ID
 	out.NumPartitions, out.ReplicationFactor = res.Partitions, res.ReplicationFactor
 	out.Configs = make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(entries))
+	if checkValueSizes(out.Topic, entries, false) != nil {
+		out.ConfigErrorCode = kerr.InvalidConfig.Code
+		return
+	}
+
 	for _, e := range entries {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.Source = e.Def.Name, entryValue(e), int8(e.Source)

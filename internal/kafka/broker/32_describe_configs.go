@@ -71,7 +71,7 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 		if err == nil && !forwarded {
 			entries, err = b.describeConfigs(rc, img, in)
 		}
-		if tooLong := checkValueSizes(entries, req.IncludeSynonyms); tooLong != nil {
+		if tooLong := checkValueSizes(in.ResourceName, entries, req.IncludeSynonyms); tooLong != nil {
 			entries = nil
 			err = tooLong
 		}
@@ -99,7 +99,7 @@ func handleDescribeConfigs(b *Broker, ctx context.Context, rc *request.Context, 
 
 // checkValueSizes returns an error if a value is too long for a response, which could then describe no resource at all.
 // Such a value comes from a node's settings, or from appends that were stored without a limit.
-func checkValueSizes(entries []config.Entry, withSynonyms bool) error {
+func checkValueSizes(resource string, entries []config.Entry, withSynonyms bool) error {
 	for _, e := range entries {
 		size := len(e.Value)
 		if withSynonyms {
@@ -109,8 +109,8 @@ func checkValueSizes(entries []config.Entry, withSynonyms bool) error {
 		}
 
 		if size > config.MaxValueBytes && !e.Def.Secret {
-			return request.Coded(kerr.InvalidConfig, fmt.Sprintf("The value of %s has %d bytes, but Kafka's protocol allows %d. "+
-				"Shorten it, or ask for other configs by name.", e.Def.Name, size, config.MaxValueBytes))
+			return request.Coded(kerr.InvalidConfig, fmt.Sprintf("The value of %s for '%s' has %d bytes, but Kafka's protocol allows %d. "+
+				"Shorten or remove it.", e.Def.Name, resource, size, config.MaxValueBytes))
 		}
 	}
 	return nil

@@ -17,10 +17,8 @@ func mayAlter(ctx context.Context, s *session.Session, e *edits, preview func(co
 	if e.dry {
 		ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout/3) // The validation needs the rest of the timeout.
 		defer cancel()
-		rows, _ := preview(ctx) // The validation reports the errors.
-		if ctx.Err() != nil {
-			s.Warn("the check for data loss timed out")
-		}
+		rows, err := preview(ctx)
+		s.WarnUnchecked(ctx, err)
 		for _, loss := range lossesIn(rows) {
 			s.Note(loss)
 		}

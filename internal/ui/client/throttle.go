@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -112,7 +113,8 @@ func (s *Cluster) Unthrottle(ctx context.Context) error {
 	}
 	var throttled []string
 	for _, t := range set {
-		if t.Err == nil && slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
+		tooLong := errors.Is(t.Err, kerr.InvalidConfig) // Appends have made a list longer than a response can carry.
+		if tooLong || t.Err == nil && slices.ContainsFunc(t.Configs, func(c kadm.Config) bool {
 			return (c.Key == leaderReplicas || c.Key == followerReplicas) && c.Source == kmsg.ConfigSourceDynamicTopicConfig
 		}) {
 			throttled = append(throttled, t.Name)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -249,6 +250,12 @@ func (v Survey) Describe(ctx context.Context, s *Cluster, allConfigs bool) ([]To
 	configs, err := s.Admin.DescribeTopicConfigs(ctx, v.Topics.Names()...)
 	if err != nil {
 		return nil, err
+	}
+
+	for _, r := range configs {
+		if r.Err != nil {
+			s.Note(fmt.Sprintf("the configs of %s are not shown: %s", r.Name, cmp.Or(r.ErrMessage, r.Err.Error())))
+		}
 	}
 	return v.details(ctx, s, configs, allConfigs), nil
 }

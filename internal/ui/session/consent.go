@@ -74,15 +74,24 @@ func (s *Session) MayRisk(ctx context.Context, c *Consent, preview func(context.
 		s.Warn(loss)
 	}
 	switch {
-	case script && ctx.Err() != nil:
-		s.Warn("the check for data loss timed out")
 	case script:
+		s.WarnUnchecked(ctx, err)
 	case err != nil:
 		return err
 	case c.Given || len(losses) > 0:
 		return ErrNotExecuted
 	}
 	return nil
+}
+
+// WarnUnchecked warns if the check for data loss, which ran with ctx, has failed with err or timed out.
+func (s *Session) WarnUnchecked(ctx context.Context, err error) {
+	switch {
+	case ctx.Err() != nil:
+		s.Warn("the check for data loss timed out")
+	case err != nil:
+		s.Warn(fmt.Sprintf("the check for data loss failed: %v", err))
+	}
 }
 
 // Warn prints a warning to standard error.
