@@ -205,7 +205,8 @@ func (m *members) join(name string, opts []kgo.Opt) {
 			}
 		}
 	}
-	cl, err := kgo.NewClient(append(opts, kgo.WithLogger(kgo.BasicLogger(&one.log, kgo.LogLevelInfo, nil)),
+	// The test's context ends before its cleanup. Otherwise each member would long try to leave the stopped cluster.
+	cl, err := kgo.NewClient(append(opts, kgo.WithContext(m.c.t.Context()), kgo.WithLogger(kgo.BasicLogger(&one.log, kgo.LogLevelInfo, nil)),
 		kgo.OnPartitionsRevoked(gone("revoked")), kgo.OnPartitionsLost(gone("lost")),
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, tps map[string][]int32) {
 			one.mu.Lock()
