@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
@@ -89,6 +90,7 @@ func (s *Session) WarnUnchecked(ctx context.Context, err error) {
 	switch {
 	case ctx.Err() != nil:
 		s.Warn("the check for data loss timed out")
+	case errors.Is(err, kerr.UnknownTopicOrPartition): // The change itself reports that, and loses nothing there.
 	case err != nil:
 		s.Warn(fmt.Sprintf("the check for data loss failed: %v", err))
 	}
