@@ -17,14 +17,14 @@ import (
 )
 
 // smallGateway returns a gateway with the least memory, and without a broker.
-func smallGateway(t *testing.T) *Gateway {
+func smallGateway(t testing.TB) *Gateway {
 	g := &Gateway{budget: newBudget(256*mib, nil), running: t.Context()}
 	g.stay.Store(&g.running)
 	return g
 }
 
 // admitted returns a user's request for the path of records, as its route gets it.
-func admitted(t *testing.T, g *Gateway, user, method string) *exchange {
+func admitted(t testing.TB, g *Gateway, user, method string) *exchange {
 	x := &exchange{g: g, r: httptest.NewRequest(method, "/topics/t/records", nil), ctx: t.Context(), conn: new(Conn), query: url.Values{}}
 	if err := x.findRoute(); err != nil {
 		t.Fatal(err)
