@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"google.golang.org/protobuf/encoding/protojson"
@@ -15,6 +16,10 @@ import (
 // left out.
 func (s *Schema) EncodeRow(id uint32, row []byte) (_ []byte, err error) {
 	defer refusePanic(&err)
+	if !utf8.Valid(row) {
+		return nil, errNotUTF8
+	}
+
 	cells, err := parseTree(string(row))
 	if err != nil || !cells.is('{') {
 		return nil, errors.New("the row is not a JSON object")
@@ -28,8 +33,8 @@ func (s *Schema) EncodeRow(id uint32, row []byte) (_ []byte, err error) {
 
 // EncodeCell is EncodeRow for a single cell, such as a key. It is read as JSON, or else as a text.
 func (s *Schema) EncodeCell(id uint32, cell []byte) ([]byte, error) {
-	if encoded, err := s.Encode(id, cell); err == nil {
-		return encoded, nil
+	if encoded, err := s.Encode(id, cell); err == nil || errors.Is(err, errNotUTF8) {
+		return encoded, err
 	}
 	return s.Encode(id, appendText(nil, string(cell)))
 }

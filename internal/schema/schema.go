@@ -19,6 +19,7 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+	"unicode/utf8"
 	"uuid"
 )
 
@@ -40,6 +41,7 @@ const (
 
 var (
 	errTooLarge = errors.New("the value is too large to be shown as JSON")
+	errNotUTF8  = errors.New("it is not UTF-8")
 	errTooDeep  = fmt.Errorf("the value is nested deeper than %d levels", maxNesting)
 )
 
@@ -186,6 +188,10 @@ func encodeFramed(id uint32, json []byte, encode func(b, json []byte) ([]byte, e
 	if len(json) > maxValue {
 		return nil, fmt.Errorf("values of more than %d bytes are not encoded", maxValue)
 	}
+	if !utf8.Valid(json) { // The encoders would replace the bytes.
+		return nil, errNotUTF8
+	}
+
 	decoding.Lock()
 	defer decoding.Unlock()
 	return encode(binary.BigEndian.AppendUint32([]byte{0}, id), json)

@@ -80,7 +80,7 @@ func parseTree(text string) (*tree, error) {
 		return nil, errors.New("invalid JSON: it is empty")
 	}
 	if syntax, ok := errors.AsType[*jsontext.SyntacticError](err); ok {
-		return nil, fmt.Errorf("invalid JSON: %w", syntax.Err)
+		return nil, fmt.Errorf("invalid JSON: %w, at byte %d", syntax.Err, syntax.ByteOffset)
 	}
 	return t, err
 }

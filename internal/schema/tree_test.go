@@ -19,6 +19,7 @@ func TestTreesKeepOrderAndDigits(t *testing.T) {
 		`{"a":`:  "invalid JSON: unexpected EOF",
 		`{} {}`:  "invalid JSON: there is more text",
 		`[1}`:    "invalid JSON: invalid character '}'",
+		`[1,]`:   "invalid JSON: invalid character ',' at start of value, at byte 2",
 		`1e1000`: "a number has more than",
 
 		strings.Repeat("[", maxTreeDepth+1): "the JSON is nested deeper",

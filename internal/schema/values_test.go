@@ -3,6 +3,7 @@ package schema
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
@@ -100,6 +101,21 @@ func TestValuesThatDoNotFitAreRefusedWithTheirPlace(t *testing.T) {
 	} {
 		if _, err := parsed(t, c[0], "").Encode(1, []byte(c[1])); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Errorf("%s: %v, and not %q", c[1], err, c[2])
+		}
+	}
+}
+
+func TestTextThatIsNotUTF8IsNotEncoded(t *testing.T) {
+	for of, text := range map[Type]string{Avro: `{"type":"map","values":"string"}`, JSON: `{}`} {
+		s, err := ParseAs(of, text)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		for _, encode := range []func(uint32, []byte) ([]byte, error){s.Encode, s.EncodeStandard, s.EncodeRow, s.EncodeCell} {
+			if got, err := encode(1, []byte("{\"name\":\"Zo\xeb\"}")); !errors.Is(err, errNotUTF8) {
+				t.Errorf("%s: %q, %v", of, got, err)
+			}
 		}
 	}
 }

@@ -29,7 +29,8 @@ var lenient = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.Al
 // values sends a record for each JSON value of a text, or for each element if the value is an
 // array. explain is the format of an error, for the value's number and the cause.
 func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record, error), explain string) error {
-	limited := &io.LimitedReader{R: r}
+	source := &stickyReader{in: r}
+	limited := &io.LimitedReader{R: source}
 	in := jsontext.NewDecoder(limited, lenient)
 	for n := 1; ; n++ {
 		limited.N = maxJSON
@@ -42,13 +43,15 @@ func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record,
 			err = errors.New("it is too large for a record")
 		case err == io.EOF:
 			return nil
+		case source.err != nil && errors.Is(err, source.err):
+			err = source.err // The decoder reports some read errors as syntax errors.
 		case malformed && syntax.Err == io.ErrUnexpectedEOF && in.StackDepth() > 0:
 			err = errors.New("the array does not end")
 		case malformed && syntax.Err != io.ErrUnexpectedEOF && n == 1:
 			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv", syntax.Err)
-		case err != nil:
-			err = cmp.Or(errors.Unwrap(err), err) // The decoder only adds its name and an offset in the converted text.
-		case w.sent >= w.Skip:
+		case malformed:
+			err = syntax.Err // The decoder only adds its name and an offset in the converted text.
+		case err == nil && w.sent >= w.Skip:
 			rec, err = convert(raw.Clone())
 		}
 		if err != nil {
@@ -151,6 +154,9 @@ var knownFields = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnkno
 func printed(raw json.RawMessage) (*kgo.Record, error) {
 	var own client.RecordInput
 	err := jsonv2.Unmarshal(raw, &own, knownFields)
+	if err == nil && !utf8.Valid(raw) { // The decoder has replaced the bytes.
+		return nil, errors.New("it is not UTF-8: name its encoding, such as --encoding windows-1252")
+	}
 	if err == nil {
 		return client.ToProduce(&own)
 	}

@@ -32,14 +32,16 @@ func TestArraysAreSplitWhateverSpacesSurroundThem(t *testing.T) {
 
 func TestMalformedJSONIsExplained(t *testing.T) {
 	for input, want := range map[string]string{
-		"[":        "object 1: the array does not end",
-		"[{}":      "object 2: the array does not end",
-		"[{}, ":    "object 2: the array does not end",
-		`{"a":`:    "object 1: unexpected EOF",
-		"[{} {}]":  "object 2: invalid character '{'",
-		"{}\n]":    "object 2: invalid character ']'",
-		"id,at\n":  "object 1: it is not JSON (invalid character 'i'",
-		"{}\n\x81": "object 2: line 2 is not cp1250",
+		"[":                    "object 1: the array does not end",
+		"[{}":                  "object 2: the array does not end",
+		"[{}, ":                "object 2: the array does not end",
+		`{"a":`:                "object 1: unexpected EOF",
+		"[{} {}]":              "object 2: invalid character '{'",
+		"{}\n]":                "object 2: invalid character ']'",
+		"id,at\n":              "object 1: it is not JSON (invalid character 'i'",
+		"{}\n\x81":             "object 2: line 2 is not cp1250",
+		"{\"a\":\"\x81\"}":     "object 1: line 1 is not cp1250",
+		"{}\n{\"a\":\"\x81\"}": "object 2: line 2 is not cp1250",
 	} {
 		_, _, err := preview(t, input, func(o *Options) { o.Format, o.Encoding = Objects, "cp1250" })
 		if err == nil || !strings.HasPrefix(err.Error(), want) {
@@ -60,5 +62,20 @@ func TestHeadersAsRpkPrintsThemGetAHint(t *testing.T) {
 	_, _, err := preview(t, `{"value":"v","headers":[{"key":"a","value":"b"}]}`, func(o *Options) { o.Format = JSON })
 	if err == nil || !strings.Contains(err.Error(), `a header has "name" and "value"`) {
 		t.Error(err)
+	}
+}
+
+// The decoder replaces such bytes, which would make these two keys one.
+func TestRecordsThatAreNotUTF8NeedTheirEncoding(t *testing.T) {
+	const input = "{\"key\":\"M\xfcller\",\"value\":\"\"}\n{\"key\":\"M\xf6ller\",\"value\":\"\"}\n"
+
+	got, _, err := preview(t, input, func(o *Options) { o.Format = JSON })
+	if len(got) > 0 || err == nil || !strings.Contains(err.Error(), "--encoding") {
+		t.Errorf("without an encoding: %q, %v", got, err)
+	}
+
+	got, _, err = preview(t, input, func(o *Options) { o.Format, o.Encoding = JSON, "windows-1252" })
+	if err != nil || len(got) != 2 || !strings.Contains(got[0], "Müller") || !strings.Contains(got[1], "Möller") {
+		t.Errorf("with its encoding: %q, %v", got, err)
 	}
 }
