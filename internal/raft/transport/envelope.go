@@ -35,7 +35,7 @@ const (
 	minEntryBytes = 2
 
 	envelopeOverhead = 128 // memory that an envelope takes besides its bytes
-	entryOverhead    = 48
+	entryOverhead    = 128 // memory that an entry takes besides its data
 )
 
 // crossesNetwork reports whether one node may send another a raft message of this type. The other
