@@ -73,3 +73,13 @@ func TestALongDefaultDoesNotEmptyTheResponseToACreation(t *testing.T) {
 		t.Errorf("code %d, %sthe topics:\n%s", code, errs, must(t, "", "topic", "list"))
 	}
 }
+
+func TestProduceDoesNotOverlookTheRetentionIfConfigsCannotBeRead(t *testing.T) {
+	withLongConfig(t)
+
+	code, _, errs := chronik(t, `{"value":"old","timestamp":"2020-01-02T03:04:05Z"}`, "produce", "long", "--input", "json")
+
+	if code == 0 && !strings.Contains(errs, "older than the retention") && !strings.Contains(errs, "cleanup.policy") {
+		t.Errorf("a record that the retention deletes is written without a note: %q", errs)
+	}
+}

@@ -267,6 +267,10 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	configs := map[string]string{}
 	for _, t := range all {
 		takes.absent = errors.Is(t.Err, kerr.UnknownTopicOrPartition)
+		if t.Err != nil && !takes.absent {
+			s.Warn("the records are not checked against the topic's configs: " + cmp.Or(t.ErrMessage, t.Err.Error()))
+		}
+
 		for _, c := range t.Configs {
 			configs[c.Key] = c.MaybeValue()
 		}
