@@ -33,7 +33,8 @@ var (
 func withoutComments(text string) string {
 	return commentOrString.ReplaceAllStringFunc(text, func(s string) string {
 		if s[0] == '/' {
-			return " " + strings.Repeat("\n", strings.Count(s, "\n"))
+			lines := strings.Count(s, "\n")
+			return strings.Repeat(" ", len(s)-lines) + strings.Repeat("\n", lines)
 		}
 		return s
 	})

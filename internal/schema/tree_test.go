@@ -2,6 +2,7 @@ package schema
 
 import (
 	"encoding/json"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -60,4 +61,12 @@ func FuzzTreesAgreeWithTheSchemaLibrary(f *testing.F) {
 			t.Fatalf("got %v, want %v, %v", v.document(), want, err)
 		}
 	})
+}
+
+func TestThePositionInASchemaWithCommentsIsThatOfItsText(t *testing.T) {
+	const text = "/* The licence of this file,\n which is long. */ {\"type\": ?}"
+	_, err := ParseAs(Avro, text)
+	if want := fmt.Sprint("at byte ", strings.Index(text, "?")); err == nil || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("%v, want %s", err, want)
+	}
 }

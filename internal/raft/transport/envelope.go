@@ -34,7 +34,7 @@ const (
 	entryBound    = 0x10
 	minEntryBytes = 2
 
-	envelopeOverhead = 128 // memory that an envelope takes besides its bytes
+	envelopeOverhead = 128 // what an envelope counts for besides its bytes
 	entryOverhead    = 128 // memory that an entry takes besides its data
 )
 

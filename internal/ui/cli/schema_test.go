@@ -31,6 +31,8 @@ func TestSchemasFromTheCommandLine(t *testing.T) {
 		{"topic create t -p 1", "", false, ""},
 		{"produce t -K = --key-subject t-key --subject t-value --message Order", `7={"item":{"n":2}}`, false, "1 records"},
 		{"produce t @ --subject t-value", `{"paid":1}`, true, "record 1: the value does not match version 1"},
+		{"produce t --subject t-value", "{\"item\":\"Zo\xeb\"}", true, "--encoding windows-1252"},
+		{"produce t --subject t-value", `{"item":"Zo\udceb"}`, true, "half of a surrogate pair"},
 		{"produce t --subject none", "", true, "no subject"},
 		{"produce t", "plain", false, ""},
 		{"schema @ delete t-key", "", false, "deleted"},

@@ -26,6 +26,19 @@ const maxJSON = 7 * MaxRecord
 // lenient accepts repeated names, and the binary bytes that kcat writes into strings.
 var lenient = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 
+// CheckUnicode returns an error if decoding JSON would replace characters, so that two keys could become one. It leaves
+// other faults of the JSON to the decoder.
+func CheckUnicode(text jsontext.Value) error {
+	if !utf8.Valid(text) {
+		return errors.New("it is not UTF-8: name its encoding, such as --encoding windows-1252")
+	}
+	escaped := bytes.Contains(text, []byte(`\u`))
+	if escaped && !text.IsValid(jsontext.AllowDuplicateNames(true)) && text.IsValid(lenient) {
+		return errors.New(`it has half of a surrogate pair, such as \udcfc, which is no character`)
+	}
+	return nil
+}
+
 // values sends a record for each JSON value of a text, or for each element if the value is an
 // array. explain is the format of an error, for the value's number and the cause.
 func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record, error), explain string) error {
@@ -115,7 +128,7 @@ func field(object json.RawMessage, name string) ([]byte, error) {
 		return nil, fmt.Errorf("%.40s is not a JSON object with a field %q (for a table, give --input csv)", object, name)
 	}
 	if raw, ok := fields[name]; ok {
-		return content(raw), nil
+		return content(raw), CheckUnicode(raw)
 	}
 	if outer, inner, ok := strings.Cut(name, "."); ok && fields[outer] != nil {
 		return field(fields[outer], inner)
@@ -154,10 +167,10 @@ var knownFields = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnkno
 func printed(raw json.RawMessage) (*kgo.Record, error) {
 	var own client.RecordInput
 	err := jsonv2.Unmarshal(raw, &own, knownFields)
-	if err == nil && !utf8.Valid(raw) { // The decoder has replaced the bytes.
-		return nil, errors.New("it is not UTF-8: name its encoding, such as --encoding windows-1252")
-	}
 	if err == nil {
+		if err := CheckUnicode(raw); err != nil {
+			return nil, err
+		}
 		return client.ToProduce(&own)
 	}
 	if k, ok := asKcat(raw); ok {

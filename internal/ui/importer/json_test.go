@@ -79,3 +79,16 @@ func TestRecordsThatAreNotUTF8NeedTheirEncoding(t *testing.T) {
 		t.Errorf("with its encoding: %q, %v", got, err)
 	}
 }
+
+// Python's json.dumps writes the bytes of Latin-1 text so, if it has read them with surrogateescape.
+func TestHalfASurrogatePairIsNotReplacedInAKey(t *testing.T) {
+	for _, format := range []func(*Options){
+		func(o *Options) { o.Format = JSON },
+		func(o *Options) { o.Format, o.KeyColumn = Objects, "key" },
+	} {
+		got, _, err := preview(t, `{"key":"\ud83d\ude00","value":""} {"key":"M\udcfcller","value":""}`, format)
+		if len(got) != 1 || err == nil || !strings.Contains(err.Error(), "surrogate") {
+			t.Errorf("%q, %v", got, err)
+		}
+	}
+}

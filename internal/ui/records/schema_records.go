@@ -17,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/ui/importer"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -215,6 +216,10 @@ func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 		if p.schema == nil || *b == nil {
 			continue
 		}
+		if err := importer.CheckUnicode(*b); err != nil {
+			return fmt.Errorf("the %s: %w", p.part, err)
+		}
+
 		encode := p.schema.Encode
 		if fromTable && p.part == client.KeyPart {
 			encode = p.schema.EncodeCell
