@@ -31,7 +31,8 @@ trap 'rm -rf "$work"' EXIT
 fail() { echo "dump-segments: FAILED: $*" >&2; exit 1; }
 join() { local IFS=,; echo "$*"; }
 tool() { # FILES ARG…
-  java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error -cp "$jars/*" org.apache.kafka.tools.DumpLogSegments --files "$1" "${@:2}" \
+  java --enable-native-access=ALL-UNNAMED -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dorg.slf4j.simpleLogger.defaultLogLevel=error \
+    -cp "$jars/*" org.apache.kafka.tools.DumpLogSegments --files "$1" "${@:2}" \
     >"$work/out" 2>"$work/err" || { cat "$work/err" >&2; fail "the tool failed on $1"; }
   if grep -aiE 'mismatch|not found|out of order|corrupt|invalid|exception|error|unable|isvalid: false' "$work/out"; then fail "see above: $1"; fi
 }
