@@ -101,11 +101,11 @@ func TestTheSavingReturnsToABucketThatSeldomFails(t *testing.T) {
 
 		// For five minutes only small objects arrive in time.
 		synctest.Wait()
-		s.cfg.Store = narrowStore{c.stores[0], 100_000}
+		c.stores[0].putRate.Store(100_000)
 		q.stream(200_000, 250*time.Millisecond, 5*time.Minute)
 
 		synctest.Wait()
-		s.cfg.Store = c.stores[0]
+		c.stores[0].putRate.Store(0)
 		var requests atomic.Int64
 		c.stores[0].put.Store(fault(func(ctx context.Context) error {
 			if requests.Add(1)%200 == 0 {

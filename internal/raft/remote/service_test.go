@@ -41,10 +41,17 @@ type nodeStore struct {
 	objstore.Store
 	objects          *sync.Map
 	put, get, delete atomic.Value // of type fault
+	putRate          atomic.Int64 // in bytes a second; 0 is unlimited
 	corrupts         atomic.Bool
 }
 
 func (s *nodeStore) Put(ctx context.Context, key string, data []byte) error {
+	if rate := s.putRate.Load(); rate > 0 {
+		if err := takes(time.Duration(len(data)) * time.Second / time.Duration(rate))(ctx); err != nil {
+			return err
+		}
+	}
+
 	err := s.put.Load().(fault)(ctx)
 	if err == nil {
 		s.objects.Store(key, bytes.Clone(data))

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"context"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -9,25 +8,12 @@ import (
 	"weak"
 )
 
-// narrowStore passes so many bytes a second.
-type narrowStore struct {
-	*nodeStore
-	rate int
-}
-
-func (s narrowStore) Put(ctx context.Context, key string, data []byte) error {
-	if err := takes(time.Duration(len(data)) * time.Second / time.Duration(s.rate))(ctx); err != nil {
-		return err
-	}
-	return s.nodeStore.Put(ctx, key, data)
-}
-
 // Probes have 28 bytes, so they succeed where no real object does.
 func TestABucketWithTooLittleBandwidthStaysLeftOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startCluster(t, 64<<20)
 		synctest.Wait()
-		c.services[0].cfg.Store = narrowStore{c.stores[0], 500_000}
+		c.stores[0].putRate.Store(500_000)
 		c.produce(5 * time.Second)
 
 		slow := 0
