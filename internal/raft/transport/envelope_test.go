@@ -3,12 +3,14 @@ package transport
 import (
 	"testing"
 	"unsafe"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // An outbox keeps a catch-up's entries alive after the log has dropped them, and only size counts them then.
 func TestAnEnvelopeCountsTheMemoryOfItsEntries(t *testing.T) {
 	one, two := appendMsg(1, 2, 1, nil), appendMsg(1, 2, 1, nil, nil)
-	e := one.Raft.Entries[0]
+	var e *raftpb.Entry
 
 	counted := two.size() - one.size()
 	taken := int(unsafe.Sizeof(e) + unsafe.Sizeof(*e) + unsafe.Sizeof(*e.Term) + unsafe.Sizeof(*e.Index) + unsafe.Sizeof(*e.Type))
