@@ -25,7 +25,7 @@ type shareGroup struct {
 	// adminChanges counts the administrative changes of the group. The result of a call that began before such a change
 	// is ignored.
 	adminChanges int
-	retry        coord.Timer   // while this timer is set, idle starts no call
+	retry        coord.Timer   // while this timer is set, preparePending starts no call
 	backoff      time.Duration // the current delay of retry, 0 after a success
 }
 
@@ -156,6 +156,12 @@ func (c *Coordinator) ShareHeartbeat(hb share.Heartbeat, done func(ConsumerAnswe
 				}
 				return nil
 			},
+			then: func() {
+				// A group that is busy with writes may not become idle before this member leaves.
+				if hb.Epoch >= 0 {
+					sg.preparePending()
+				}
+			},
 			done: func(err error) { done(answer, err) },
 		})
 	})
@@ -206,7 +212,14 @@ func (sg *shareGroup) idle() {
 		sg.group.share = nil // Every attempt to join was rejected.
 		return
 	}
-	if sg.retry.IsSet() {
+
+	sg.preparePending()
+}
+
+// preparePending starts a call for the pending topics, unless a call or its backoff is under way. The group's state must
+// be committed.
+func (sg *shareGroup) preparePending() {
+	if len(sg.calls) > 0 || sg.retry.IsSet() {
 		return
 	}
 
