@@ -10,7 +10,7 @@ var promotions = map[string][]string{
 	"long": {"int"}, "float": {"int", "long"}, "double": {"int", "long", "float"}, "bytes": {"string"}, "string": {"bytes"},
 }
 
-// compare follows the specification's "Schema Resolution". As in Java, logical types do not count.
+// compare follows the specification's "Schema Resolution". Unlike Java, it also compares the units of logical types.
 func (t *avroType) compare(c *comparison, writer format) {
 	switch w := writer.(*avroType); {
 	case !c.spend(1):
@@ -23,6 +23,8 @@ func (t *avroType) compare(c *comparison, writer format) {
 		t.compareBranches(c, w)
 	case !t.matches(c, w):
 		c.differ("the reader's %s can't read the writer's %s", t.describe(), w.describe())
+	case t.misreads(w):
+		c.differ("the reader's %s would misread the writer's %s", t.unit(), w.unit())
 	case t.item != nil:
 		c.at("*", func() { t.item.compare(c, w.item) })
 	case t.size != w.size:
@@ -41,6 +43,12 @@ func (t *avroType) compare(c *comparison, writer format) {
 }
 
 func (t *avroType) describe() string { return strings.TrimSpace(t.kind + " " + t.full()) }
+
+// misreads reports whether the reader's type t gives the writer's number another meaning. A type without a unit may gain
+// one, which only states what its numbers have meant.
+func (t *avroType) misreads(w *avroType) bool {
+	return t.unit() != "" && w.unit() != "" && t.unit() != w.unit()
+}
 
 // matches reports whether the reader's type t accepts the kind and the name of the writer's type w, allowing for
 // promotions and aliases.

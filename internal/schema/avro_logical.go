@@ -33,6 +33,18 @@ var avroTimes = map[string]struct {
 func (t *avroType) isUUID() bool     { return t.logical == "uuid" && t.size == 16 }
 func (t *avroType) isDuration() bool { return t.logical == "duration" && t.size == 12 }
 
+// unit returns how a decimal or a time is counted, or "" for other types. The precision of a decimal changes no value.
+func (t *avroType) unit() string {
+	switch {
+	case t.logical == "decimal" && (t.kind == "bytes" || t.kind == "fixed"):
+		scale, _ := t.number("scale")
+		return "decimal with scale " + strconv.Itoa(scale)
+	case t.logical == "big-decimal" && t.kind == "bytes", avroTimes[t.logical].kind == t.kind:
+		return t.logical
+	}
+	return ""
+}
+
 // formatTime formats v as a date or a time. ok is false if the type is not a logical time type, or if v is out of
 // range.
 func (t *avroType) formatTime(v int64) (text string, ok bool) {

@@ -24,6 +24,11 @@ func parsedAs(t *testing.T, of Type, text string, imports ...Import) *Schema {
 func TestWhatReadersRead(t *testing.T) {
 	r := func(fields string) string { return `{"type":"record","name":"R","fields":[` + fields + `]}` }
 	m := func(body string) string { return `syntax="proto3"; message M {` + body + `}` }
+	logical := func(kind, name, more string) string {
+		return `{"type":"` + kind + `","logicalType":"` + name + `"` + more + `}`
+	}
+	cents := logical("bytes", "decimal", `,"precision":9,"scale":2`)
+	millis := logical("long", "timestamp-millis", ``)
 	const closed, a = `"additionalProperties":false`, `"properties":{"a":{"type":"string"}}`
 	for of, cases := range map[Type][][3]string{
 		Avro: {
@@ -32,6 +37,21 @@ func TestWhatReadersRead(t *testing.T) {
 			{r(`{"name":"a","type":"int"}`), r(`{"name":"b","aliases":["a"],"type":["null","long","R"]}`)},
 			{`["null","int"]`, `"int"`, "writer's null"},
 			{`{"type":"enum","name":"E","symbols":["A","B"]}`, `["null",{"type":"enum","name":"E","symbols":["A"]}]`, "lacks B"},
+			{cents, logical("bytes", "decimal", `,"precision":9,"scale":4`), "decimal with scale 4 would misread"},
+			{cents, `["null",` + logical("bytes", "decimal", `,"precision":9`) + `]`, "decimal with scale 0"},
+			{cents, logical("bytes", "big-decimal", ``), "big-decimal"},
+			{cents, logical("bytes", "decimal", `,"precision":18,"scale":2`)},
+			{cents, `"bytes"`},
+			{
+				logical("fixed", "decimal", `,"name":"F","size":8,"precision":9,"scale":2`),
+				logical("fixed", "decimal", `,"name":"F","size":8,"precision":9,"scale":3`), "scale 3",
+			},
+			{millis, logical("long", "timestamp-micros", ``), "the writer's timestamp-millis"},
+			{millis, logical("long", "local-timestamp-millis", ``), "local-timestamp-millis"},
+			{logical("int", "date", ``), millis, "the writer's date"},
+			{`"long"`, millis},
+			{logical("long", "date", ``), millis}, // An invalid logical type is ignored.
+			{logical("string", "char", ``), logical("string", "varchar", ``)},
 		},
 		JSON: {
 			{`{}`, `{` + a + `}`, "is open"},

@@ -106,9 +106,9 @@ func (m *maker) schema(seed uint64, depth int, space string) string {
 		return pick(primitives)
 	case "wrapped":
 		return m.object(`"type":`+pick(primitives), parts[1])
-	case "logical":
-		return m.object(pick(`"type":"int" "logicalType":"date"|"type":"long" "logicalType":"timestamp-millis"|` +
-			`"type":"bytes" "logicalType":"decimal" "precision":9 "scale":` + pick("2|3")))
+	case "logical": // No two of these have different units on matching types, which only Java would accept.
+		return m.object(pick(`"type":"string" "logicalType":"uuid"|"type":"long" "logicalType":"timestamp-millis"|` +
+			`"type":"bytes" "logicalType":"decimal" "scale":2 "precision":` + pick("9|12")))
 	case "used":
 		// Inside a namespace, Java does not find a type that has none.
 		names := slices.DeleteFunc(slices.Clone(m.defined), func(name string) bool { return space != "" && !strings.Contains(name, ".") })
