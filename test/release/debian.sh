@@ -59,4 +59,5 @@ stop
 quietly dpkg --remove chronik
 test -e /var/lib/chronik/node.json && test -e /etc/chronik/chronik.toml || fail "removing the package has removed data or settings"
 quietly dpkg --purge chronik
-if [ -e /var/lib/chronik ] || [ -e /etc/chronik ]; then fail "purging the package leaves files"; fi
+test -e /var/lib/chronik/node.json || fail "purging the package has removed data"
+test ! -e /etc/chronik || fail "purging the package leaves settings"
