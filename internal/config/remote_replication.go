@@ -28,20 +28,25 @@ func (n *Node) RemoteReplicationMemory() (requests, uploads, downloads int64) {
 
 func (v *validator) remoteReplication() {
 	if overlaps(v.n.RemoteReplicationURL, v.n.Remote.URL) {
-		v.bad("remote-replication-url", "is within --remote-url or around it, so its lifecycle rule would delete tiered records "+
-			"and backups: use a separate bucket")
+		v.bad("remote-replication-url", "shares its bucket or directory with --remote-url, so its lifecycle rule would delete "+
+			"tiered records and backups: use a separate bucket")
 	}
 }
 
-// overlaps reports whether one object storage URL names the other's location, or a part of it.
+// overlaps reports whether two object storage URLs name the same bucket, or one directory within the other. Different
+// prefixes do not separate them, because a lifecycle rule without a filter covers its whole bucket.
 func overlaps(a, b string) bool {
 	location := func(address string) string {
 		u, err := url.Parse(address)
-		if err != nil || address == "" {
+		switch {
+		case err != nil || address == "":
 			return ""
+		case u.Scheme == "file":
+			return "file " + u.Host + strings.TrimRight(u.Path+u.Opaque, "/") + "/"
 		}
+
 		q := u.Query()
-		return u.Scheme + " " + q.Get("endpoint") + " " + q.Get("account") + " " + u.Host + strings.TrimRight(u.Path+u.Opaque, "/") + "/"
+		return u.Scheme + " " + strings.TrimRight(q.Get("endpoint"), "/") + " " + q.Get("account") + " " + u.Host + "/"
 	}
 
 	first := location(a)
