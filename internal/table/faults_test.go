@@ -30,7 +30,10 @@ func (watcher) Committed(int64, table.Progress) {}
 func (w watcher) Reading(p table.Progress)      { w(p) }
 
 func (w *world) config(cl *kgo.Client) table.Config {
+	// The scenarios share a cluster, and each has its own catalog.
+	ownGroup := map[string]string{table.GroupPrefixProperty: w.Name() + "-"}
 	return table.Config{
+		Setup:    table.Setup{Properties: ownGroup},
 		Topic:    source.Topic{Cluster: &client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}, Name: "orders"},
 		Catalog:  w.lake.Catalog(),
 		Table:    iceberg.Name{Namespace: []string{"shop"}, Table: "orders"},

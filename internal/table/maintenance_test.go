@@ -57,8 +57,8 @@ func TestATimeColumnGivesAWarningUnlessTheTableIsPortable(t *testing.T) {
 	value := `{"schema":{"type":"struct","fields":[{"field":"at","type":"int32","name":"io.debezium.time.Time"}]},"payload":{"at":1}}`
 	check(t, w.client().ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
 
-	w.must(write+"-e", "Spark can't read")
-	w.must("table write orders shop.portable -e --portable")
+	w.must(write+"-e --portable=false", "Spark can't read")
+	w.must("table write orders shop.portable -e")
 	if column, _ := w.lake.Table("shop.portable").Schema().FindFieldByName("at"); column.Type.String() != "string" {
 		t.Errorf("got %v", column)
 	}

@@ -65,3 +65,25 @@ func TestATableRemembersItsGroupPrefix(t *testing.T) {
 	w.fails("group describe table-" + name)
 	w.must(status, "lake2-"+name)
 }
+
+func TestANewTableDoesNotHideTheLagOfItsNamesake(t *testing.T) {
+	w := newWorld(t)
+	first := t.TempDir()
+	second := t.TempDir()
+	w.produce(1, 0)
+	w.must(write + "-e --dir " + first)
+	w.produce(2, 0)
+
+	w.fails(write+"-e --dir "+second, "another catalog", "--group-prefix")
+	w.fails(write+"-e", "another catalog")
+	w.must(write + "-e --group-prefix second- --dir " + second)
+	w.must("group describe table-"+name, "lag 2")
+
+	// A table that is dropped and created again keeps its group.
+	check(t, os.RemoveAll(first))
+	w.must(write + "-e --dir " + first)
+	w.must("group describe table-"+name, "lag 0")
+
+	w.must("group delete table-" + name + " --execute")
+	w.catchUp("")
+}

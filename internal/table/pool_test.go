@@ -72,13 +72,13 @@ func TestManyTopicsGetPortableTablesByDay(t *testing.T) {
 
 func TestCollidingNamesAreRefusedAndAnExistingTableGoesOnUnchanged(t *testing.T) {
 	w := newWorld(t)
-	w.catchUp("")
+	w.catchUp("--portable=false")
 	w.produce(1, 0)
 	w.addTopics("Orders", "a.b", "a-b")
 
 	w.fails(writeAll+"-e", "Orders and orders collide", "3 of 4 topics")
 	check(t, w.compare())
-	if w.lake.Table("shop.a_b") != nil || w.lake.Table(name).Properties[columns.PortableProperty] != "" {
+	if w.lake.Table("shop.a_b") != nil || w.lake.Table(name).Properties[columns.PortableProperty] != "false" {
 		t.Error("a colliding topic has a table, or the existing table has become portable")
 	}
 }

@@ -40,6 +40,10 @@ func (s Setup) initialProperties() map[string]string {
 }
 
 func (w *writer) create(ctx context.Context) (version, error) {
+	if err := w.checkGroupIsFree(ctx); err != nil {
+		return version{}, err
+	}
+
 	t, err := w.Catalog.Create(ctx, w.Table, columns.Initial(), w.Setup.initialProperties(), w.Setup.Partitioning...)
 	if err != nil {
 		return version{}, catalogError(err)
@@ -72,7 +76,7 @@ const overdueSnapshots = 500
 func (s Setup) warnings(t *iceberg.Table, now time.Time) (all []string) {
 	if names := columns.TimeColumns(t.Schema()); len(names) > 0 {
 		all = append(all, fmt.Sprintf("warning: Spark can't read the table, because the columns %q have the type time: "+
-			"if you use Spark, write a new table with --portable", names))
+			"if you use Spark, write a new table without --portable=false", names))
 	}
 
 	overdue := t.Overdue(now)

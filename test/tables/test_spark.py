@@ -70,7 +70,7 @@ class Spark(unittest.TestCase):
     def test_portable_columns(self):
         clock = {"type": "int64", "name": "io.debezium.time.MicroTime"}
         schema = struct(shopId="int32", Hours=struct(opensAt=clock))
-        self.write(envelope(schema, shopId=1, Hours={"opensAt": 32_400_500_000}), flags=["--portable"])
+        self.write(envelope(schema, shopId=1, Hours={"opensAt": 32_400_500_000}))
         self.write(envelope(struct(closesAt=clock), closesAt=0))
         self.assertEqual(spark.table(self.table).columns[-3:], ["shopid", "hours", "closesat"])
         self.assertEqual(self.column("coalesce(hours.opensat, closesat)"), ["09:00:00.5", "00:00:00"])
@@ -214,7 +214,7 @@ class Spark(unittest.TestCase):
         create, merge = self.manual("MERGE")
         for number in 1, 2, 3, 4:
             change("r", number, "new")
-        self.write(flags=["--portable"])
+        self.write()
         self.sql(create)
         self.sql(merge)
 

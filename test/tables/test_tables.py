@@ -75,7 +75,8 @@ class Cases:
 
     def write(self, batch=()):
         self.produce(batch)
-        chronik("table", "write", self.topic, f"shop.{self.topic}", *self.flags, "--until-end")
+        # The samples have all types. test_spark.py covers the portable ones.
+        chronik("table", "write", self.topic, f"shop.{self.topic}", *self.flags, "--portable=false", "--until-end")
 
     def same(self, got, want):
         self.assertEqual(len(got), len(want))

@@ -32,7 +32,8 @@ type setupFlags struct {
 
 // register adds the flags, with the current values as their defaults.
 func (s *setupFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&s.portable, "portable", s.portable, "give new columns lower-case names, and only types that Spark reads")
+	f.BoolVar(&s.portable, "portable", true,
+		"give new columns lower-case names, and only types that Spark reads; an existing table changes only if this flag is given")
 	f.StringVar(&s.partitionBy, "partition-by", s.partitionBy,
 		"partition a new table by these `fields`, such as 'day(_time)' or 'hour(_time),_kafka_partition', or by none")
 	f.String("key-format", "", "the `format` of the keys, which the table remembers: "+columns.Encodings)

@@ -55,8 +55,8 @@ Each committed record becomes exactly one row, even if the command is killed or 
 The fields of registered Avro, Protobuf and JSON Schema values become columns.
 If records were deleted or replaced, the command names their offsets and exits with 1.
 Ctrl-C and SIGTERM commit the records that were read.`,
-		Example: `  chronik table write orders shop.orders --dir lake --portable --until-end
-  chronik table write orders shop.orders --catalog lake.properties --portable --partition-by 'day(_time)'`,
+		Example: `  chronik table write orders shop.orders --dir lake --until-end
+  chronik table write orders shop.orders --catalog lake.properties --partition-by 'day(_time)'`,
 		Args: cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return o.run(cmd, args[1], func(reading, committing context.Context, cfg table.Config) error {

@@ -20,7 +20,7 @@ type writeAllOptions struct {
 }
 
 func writeAllCommand(shared *options) *cobra.Command {
-	o := &writeAllOptions{writeOptions: writeOptions{options: shared, setup: setupFlags{portable: true, partitionBy: "day(_time)"}}}
+	o := &writeAllOptions{writeOptions: writeOptions{options: shared, setup: setupFlags{partitionBy: "day(_time)"}}}
 	cmd := &cobra.Command{
 		Use:   "write-all PATTERNS NAMESPACE",
 		Short: "Keep an Iceberg table up to date for each topic that matches a pattern",

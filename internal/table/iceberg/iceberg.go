@@ -53,6 +53,8 @@ type Catalog interface {
 		partitioning ...apache.PartitionField) (*Table, error)
 	// Commit applies a change atomically to the current version of base, and returns the new version.
 	Commit(ctx context.Context, base *Table, change Change) (*Table, error)
+	// Address tells the catalog from others.
+	Address() string
 	// Clone returns a client of the same catalog that may be used at the same time as this one. It sends no request.
 	Clone() Catalog
 	// Close ends the idle connections. The catalog can still be used afterwards.

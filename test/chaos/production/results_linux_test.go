@@ -76,7 +76,7 @@ func (p *profile) startTableWriter() {
 	p.must("user create lake --from password")
 	p.must("acl allow lake read --topic %s --topic _schemas --group table-%s", ordersTopic, tableName)
 
-	writer := []string{p.cli, "table", "write", ordersTopic, tableName, "--dir", p.path("lake"), "--portable", "--every", "20s"}
+	writer := []string{p.cli, "table", "write", ordersTopic, tableName, "--dir", p.path("lake"), "--every", "20s"}
 	harness.StartProcess(p.t, p.path("table.log"), slices.Concat([]string{"env"}, p.environment("lake"), writer)...)
 }
 

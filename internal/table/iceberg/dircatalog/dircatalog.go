@@ -35,6 +35,9 @@ func Open(dir string) (*Catalog, error) {
 	return &Catalog{dir: absolute}, nil
 }
 
+// Address implements iceberg.Catalog.
+func (c *Catalog) Address() string { return c.dir }
+
 // Clone implements iceberg.Catalog. A Catalog has no state.
 func (c *Catalog) Clone() iceberg.Catalog { return c }
 

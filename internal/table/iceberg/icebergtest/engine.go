@@ -101,6 +101,8 @@ func (s *Server) check(err error) {
 // direct is the iceberg.Catalog and iceberg.Files of the tables that Server.Table returns.
 type direct struct{ s *Server }
 
+func (d direct) Address() string { return "direct" }
+
 func (d direct) Clone() iceberg.Catalog { return d }
 
 func (d direct) Close() {}

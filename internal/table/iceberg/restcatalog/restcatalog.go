@@ -38,6 +38,11 @@ func Open(file string) (*Catalog, error) {
 	return &Catalog{client: c, files: map[string]*files.Remote{}}, nil
 }
 
+// Address implements iceberg.Catalog.
+func (c *Catalog) Address() string {
+	return c.user["uri"] + " " + c.user["warehouse"] + " " + c.user["prefix"]
+}
+
 // Clone implements iceberg.Catalog. Clones share the catalog's token and the wait for a Retry-After. The tokens and
 // storage credentials that the catalog sends with a table stay with the clone that has loaded it.
 func (c *Catalog) Clone() iceberg.Catalog {
