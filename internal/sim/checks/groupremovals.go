@@ -61,7 +61,8 @@ func (g *Group) removeOffset(at int64, b *groupBatch, part *Partition, hasGaps b
 // its records, and by simulated time.
 func (g *Group) mayExpire(o *OffsetOp, now int64) bool {
 	since := o.stamp
-	if gen := g.generations[g.Generation]; gen != nil && g.consumer.epoch == 0 {
+	// A group that never has members has a record only from a time when it was dormant. Its commits count alone.
+	if gen := g.generations[g.Generation]; gen != nil && g.consumer.epoch == 0 && !g.Memberless {
 		if len(gen.members) > 0 {
 			return false
 		}
