@@ -65,13 +65,10 @@ func headsFigures(rows []numberedRow) bool {
 	return !slices.ContainsFunc(rows, func(r numberedRow) bool { return !slices.ContainsFunc(r.cells, isFigure) })
 }
 
-// header uses a row as the column names, and warns the user if it may not be a header.
+// header uses a row as the column names. It fails if the row may be data, which the import would lose.
 func (w *Reader) header(t *table, row numberedRow, below []numberedRow) error {
 	if doubt := headerWarning(row.cells, below); doubt != "" {
-		if w.Careful {
-			return fmt.Errorf("%s. If this line has the names, give --header-line %d", doubt, row.line)
-		}
-		w.Note(fmt.Sprintf("line %d is taken for the names of the columns, but %s", row.line, doubt))
+		return fmt.Errorf("%s. If this line has the names, give --header-line %d", doubt, row.line)
 	}
 	return t.name(row.cells, &w.Options)
 }

@@ -48,8 +48,6 @@ type Options struct {
 	KeyColumn, TimeColumn string
 	TimeFormat            string
 	Skip                  int
-	// Careful makes it an error instead of a note if a table's header is in doubt.
-	Careful bool
 }
 
 // Check completes the options, and refuses those that contradict each other.

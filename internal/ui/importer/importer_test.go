@@ -20,9 +20,6 @@ func TestDoubtfulInputsNameTheirFlag(t *testing.T) {
 		input, kept, flag string
 		as, with          func(*Options)
 	}{
-		{"1,Ann\n2,Bob\n", `{"1":"2","Ann":"Bob"}`, "--columns", nil, func(o *Options) { o.Columns = []string{"id", "name"} }},
-		{"Orders,2026-12-30\nid,name\n1,Ann\n", `{"Orders":"id","2026-12-30":"name"}`, "--header-line 2", nil, func(o *Options) { o.HeaderLine = 2 }},
-		{"Report,Orders\n\nid,name\n1,Ann\n", `{"Report":"id","Orders":"name"}`, "--header-line 3", nil, func(o *Options) { o.HeaderLine = 3 }},
 		{"id, name\n1, \"Ann\"\n", `{"id":"1","name":" \"Ann\""}`, "--trim", nil, func(o *Options) { o.Trim = true }},
 		{"id, name\n1 , Ann\n", `{"id":"1 ","name":" Ann"}`, "key, which are kept: --trim",
 			func(o *Options) { o.KeyColumn = "name" }, func(o *Options) { o.Trim = true }},
@@ -38,13 +35,26 @@ func TestDoubtfulInputsNameTheirFlag(t *testing.T) {
 	}
 }
 
-func TestAPersonSettlesADoubtfulHeaderFirst(t *testing.T) {
-	careful := func(o *Options) { o.Careful = true }
-	if got, _, err := preview(t, "1,Ann\n2,Bob\n", careful); len(got) > 0 || err == nil || !strings.Contains(err.Error(), "--header-line 1") {
-		t.Errorf("%q, %v", got, err)
+func TestADoubtfulHeaderStopsTheImport(t *testing.T) {
+	for _, c := range []struct {
+		input, flag string
+		with        func(*Options)
+	}{
+		{"1,Ann\n2,Bob\n", "--columns", func(o *Options) { o.Columns = []string{"id", "name"} }},
+		{"Orders,2026-12-30\nid,name\n1,Ann\n", "--header-line 2", func(o *Options) { o.HeaderLine = 2 }},
+		{"Report,Orders\n\nid,name\n1,Ann\n", "--header-line 3", func(o *Options) { o.HeaderLine = 3 }},
+	} {
+		got, _, err := preview(t, c.input, nil)
+		if len(got) > 0 || err == nil || !strings.Contains(err.Error(), c.flag) || !strings.Contains(err.Error(), "--header-line 1") {
+			t.Errorf("%q: %q, %v", c.input, got, err)
+		}
+		if got, notes, err := preview(t, c.input, c.with); err != nil || valueOf(t, got[0]) != `{"id":"1","name":"Ann"}` || notes != "" {
+			t.Errorf("%q with %s: %q, %q, %v", c.input, c.flag, got, notes, err)
+		}
 	}
+
 	for _, valid := range []string{"id,name\r1,Ann\r2,Bob\r", "name,city\nAnn,York\nBob,York\n", "name,age\nAnn,\nBob,7\n", ",a\nx,b\ny,c\n"} {
-		if got, notes, err := preview(t, valid, careful); len(got) != 2 || err != nil || notes != "" {
+		if got, notes, err := preview(t, valid, nil); len(got) != 2 || err != nil || notes != "" {
 			t.Errorf("%q: %q, %q, %v", valid, got, notes, err)
 		}
 	}

@@ -189,7 +189,6 @@ func (p *producing) run(cmd *cobra.Command) error {
 		}
 		return err
 	}
-	p.in.Careful = session.TypedByHand(cmd.InOrStdin())
 	takes, err := p.accepted(cmd)
 	if err != nil {
 		return err
