@@ -161,9 +161,8 @@ func headings(text string) map[string]bool {
 	return anchors
 }
 
-// Typed at a terminal, these commands only show their plans without --execute. The tests that run
-// the manual's steps are scripts, in which most act anyway.
-func TestTheManualsStepsActAtATerminal(t *testing.T) {
+// These commands only show their plans without --execute.
+func TestTheManualsStepsAct(t *testing.T) {
 	step := regexp.MustCompile("(?:cluster remove (?:\\d+|OLD)|group seek \\w+ -|topic trim )[^`\n]*")
 	for path, text := range manual(t) {
 		for _, m := range step.FindAllString(text, -1) {

@@ -84,7 +84,7 @@ func (n *Node) warnOfOldPasswords(logins []login, users *auth.Users) {
 	for _, l := range logins {
 		if n.ctx.Err() == nil && auth.CheckPassword(l.name, l.password, users) != nil {
 			n.log.Warn("--bootstrap-user-file has no effect: it created the cluster's first users, and this one has another password since, or was deleted. "+
-				"A super user changes passwords with: chronik user create NAME --from FILE", "user", l.name, "file", n.cfg.BootstrapUserFile)
+				"A super user changes passwords with: chronik user create NAME --from FILE --execute", "user", l.name, "file", n.cfg.BootstrapUserFile)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func TestARunningWriterFollowsNewPartitionsAndRollbacks(t *testing.T) {
 	p := w.spawn(write + "--every 50ms --timeout 2s")
 	w.awaitRows()
 	first := w.lake.Table(name).Current().ID
-	w.must("topic grow orders -p 3")
+	w.must("topic grow orders -p 3 --execute")
 	w.produce(2, 0, 2)
 	w.awaitRows()
 	w.lake.Rollback(name, first)

@@ -204,7 +204,8 @@ func TestAPolicyThatRejectsEveryPlainCreationCausesAWarning(t *testing.T) {
 	t.Parallel()
 	c := start(t, 1)
 	contains(t, c.must("policy set a --max retention.ms=1d"), "warning: a new topic is rejected", "at most 1d, not 7d")
-	contains(t, c.must("apply -f "+c.file("policies: [{prefix: b, min_replication_factor: 3}]")), "warning: policy b: no topic can be created")
+	planned, err := c.chronik("apply", "-f", c.file("policies: [{prefix: b, min_replication_factor: 3}]"))
+	fails(t, planned, err, "warning: policy b: no topic can be created", "nothing was changed")
 	contains(t, c.page("/policy/change?prefix=c&max-bytes=1GiB"), "Warning: a new topic is rejected", "needs retention.bytes")
 
 	c.must("policy set c --max-bytes 1GiB")

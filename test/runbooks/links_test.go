@@ -71,7 +71,9 @@ func (c linking) link(source *cluster) {
 	write()
 	c.await(create, "does not enforce ACLs")
 	c.succeed("chronik acl mode trial")
-	c.succeed(create)
+	plan, execute, _ := strings.Cut(create, "\n")
+	c.await(plan, "nothing was changed")
+	c.succeed(execute)
 	c.await("chronik link status", `transfers +copying`)
 	c.await("chronik acl list", "eve")
 }

@@ -75,8 +75,8 @@ func TestCommandsWorkWhileANodeHangs(t *testing.T) {
 		return nil
 	})
 	for _, command := range []string{
-		"topic list", "topic describe orders", "topic create more -p 3 -r 2", "topic alter more --set retention.ms=1d",
-		"topic grow more -p 4", "topic trim orders --before +1 --execute",
+		"topic list", "topic describe orders", "topic create more -p 3 -r 2", "topic alter more --set retention.ms=1d --execute",
+		"topic grow more -p 4 --execute", "topic trim orders --before +1 --execute",
 		"consume orders -e", "group list", "group lag", "group describe shop", "group offsets shop",
 		"cluster balance", "cluster explain orders 0", "reassign status", "config show brokers", "config alter brokers --set log.retention.ms=3d --execute",
 		"user list", "quota list", "txn list", "backup list", "link status",
@@ -124,7 +124,7 @@ func TestDrainNamesWhatIsLost(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.insist(way + " --execute")
-	c.must("chronik cluster drain 3 --wait && chronik cluster remove 3")
+	c.must("chronik cluster drain 3 --wait && chronik cluster remove 3 --execute")
 }
 
 // The node that leads the cluster's metadata hangs. Others take over, and decide what was asked for

@@ -338,6 +338,9 @@ func (c *cluster) ask(n *harness.Node) *kgo.Client {
 func (c *cluster) command(b *build, input string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(c.t.Context(), bound)
 	defer cancel()
+	if b == newer {
+		args = upgradeScript(args)
+	}
 	cmd := c.Command(ctx, b.chronik, args...)
 	cmd.Stdin = strings.NewReader(input)
 	out, err := harness.Output(cmd)

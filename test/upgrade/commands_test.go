@@ -23,6 +23,7 @@ type step struct {
 	input string
 	exact bool // its output is always the same, including numbers
 	fails bool // it must fail
+	plans bool // it only shows a plan, which is an error from 0.9.0 on
 	ends  bool // it concerns a move that may have ended before: an empty JSON list or that refusal is right too
 	grows bool // a later release may print more lines, for example for new configs
 }
@@ -66,7 +67,7 @@ func script(t *testing.T) []step {
 		{args: "group describe readers"},
 		{args: "group offsets readers"},
 		{args: "group lag readers"},
-		{args: "group seek readers --to start -t orders"},
+		{args: "group seek readers --to start -t orders", plans: true},
 		{args: "group seek readers --to start -t orders -p 0 --execute", exact: true},
 		{args: "group seek readers --by 1 -t orders -p 0 --execute", exact: true},
 		{args: "group offsets readers -o json"},
@@ -155,7 +156,7 @@ acls:
 // queueScript creates a queue from a cluster file, and requeues a rejected job.
 var queueScript = []step{
 	{args: "apply -f - --check", input: queueFile, exact: true, fails: true},
-	{args: "apply -f - -o json", input: queueFile, exact: true},
+	{args: "apply -f - -o json", input: queueFile, exact: true, plans: true},
 	{args: "apply -f - --execute", input: queueFile, exact: true},
 	{args: "produce mails", input: "ann\n"},
 	{args: "consume mails --share senders --count 1 --ack reject", exact: true},
@@ -163,6 +164,20 @@ var queueScript = []step{
 	{args: "group requeue senders --execute"},
 	{args: "consume mails --until-end", exact: true},
 	{args: "export"},
+}
+
+// needExecute are the commands to which the upgrade from 0.8.0 adds --execute.
+var needExecute = []string{
+	"topic alter", "topic delete", "topic grow", "topic restore", "topic trim", "group delete", "config alter",
+	"backup delete", "cluster remove", "user create", "user delete", "acl mode", "acl remove",
+}
+
+// upgradeScript takes that step for one command.
+func upgradeScript(args []string) []string {
+	if len(args) < 2 || !slices.Contains(needExecute, args[0]+" "+args[1]) {
+		return args
+	}
+	return append(slices.Clone(args), "--execute")
 }
 
 // alone are the commands that the script leaves out, because they need no cluster or start their
@@ -193,6 +208,7 @@ func (c *cluster) play(b *build, steps []step) []string {
 		if s.ends && err != nil && moveHasEnded.MatchString(err.Error()) {
 			printed, err = "[]\n", nil
 		}
+		s.fails = s.fails || s.plans && b == newer
 		if (err != nil) != s.fails {
 			c.t.Errorf("%s with %s: chronik %s: %v (to be refused: %v)", c.versions(), b.name, s.args, err, s.fails)
 		}

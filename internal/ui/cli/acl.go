@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -81,14 +82,18 @@ func aclList(o *session.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var lines [][]string
-			for _, r := range rows {
-				lines = append(lines, []string{r.Permission, r.Principal, r.Host, r.Operation, r.Resource})
-			}
-			return s.Print(rows, func() { s.Table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
+			return showACLs(s, rows)
 		})}
 	cmd.Flags().StringVar(&of, "of", "", "list only the ACLs of this principal")
 	return cmd
+}
+
+func showACLs(s *session.Session, rows []client.ACL) error {
+	var lines [][]string
+	for _, r := range rows {
+		lines = append(lines, []string{r.Permission, r.Principal, r.Host, r.Operation, r.Resource})
+	}
+	return s.Print(rows, func() { s.Table("PERMISSION PRINCIPAL HOST OPERATION RESOURCE", lines) })
 }
 
 func aclChange(o *session.Options, permission auth.Permission) *cobra.Command {
@@ -138,8 +143,14 @@ func aclsOf(on *resources, args []string, host string, permission auth.Permissio
 
 func aclRemove(o *session.Options) *cobra.Command {
 	var on resources
+	var do session.Consent
 	cmd := &cobra.Command{Use: "remove PRINCIPAL", Short: "Remove all of a principal's ACLs, or those on the given resources", Args: cobra.ExactArgs(1),
+		Long: "Remove all of a principal's ACLs, or those on the given resources. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			if !do.Yes {
+				return showRemoveACLs(ctx, s, args[0], on.list())
+			}
+
 			req := kmsg.NewPtrDeleteACLsRequest()
 			for _, who := range client.StoredPrincipals(args[0]) {
 				req.Filters = append(req.Filters, on.filters(who)...)
@@ -158,21 +169,62 @@ func aclRemove(o *session.Options) *cobra.Command {
 				return err
 			}
 			if removed == 0 {
-				return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", client.Principal(args[0]), args[0])
+				return noSuchACL(args[0])
 			}
 			fmt.Fprintf(s.Errs, "%d removed\n", removed)
 			return nil
 		})}
 	on.flags(cmd)
+	do.Flag(cmd.Flags())
 	return cmd
+}
+
+// showRemoveACLs shows a principal's ACLs on the resources, or all of its ACLs if no resource is named.
+func showRemoveACLs(ctx context.Context, s *session.Session, who string, on []auth.Resource) error {
+	acls, err := s.StoredACLs(ctx, who)
+	if err != nil {
+		return err
+	}
+
+	if len(on) > 0 {
+		acls = slices.DeleteFunc(acls, func(a auth.ACL) bool { return !slices.Contains(on, a.Resource) })
+	}
+	if len(acls) == 0 {
+		return noSuchACL(who)
+	}
+	return errors.Join(showACLs(s, client.ACLRows(acls)), session.ErrNotExecuted)
+}
+
+func noSuchACL(who string) error {
+	return fmt.Errorf("%s has no such ACL: `chronik acl list --of %s` lists them", client.Principal(who), who)
+}
+
+// endedEnforcement returns what a new authorization mode would lose.
+func endedEnforcement(ctx context.Context, s *session.Session, mode string) ([]string, error) {
+	if mode != config.AuthorizerOff && mode != config.AuthorizerTrial {
+		return nil, nil
+	}
+
+	configs, err := s.AnySecurityConfigs(ctx)
+	if client.AuthorizerMode(configs) != config.AuthorizerEnforce {
+		return nil, err
+	}
+	return []string{"ACLs would no longer be enforced, so every client could read, write and delete every topic"}, nil
 }
 
 func aclMode(o *session.Options) *cobra.Command {
 	var super []string
+	var do session.Consent
 	cmd := &cobra.Command{Use: "mode off|trial|enforce", Short: "Set the authorization mode", Args: cobra.ExactArgs(1),
 		Long: "Set the authorization mode. In trial mode, requests that the ACLs would deny are logged but still " +
-			"allowed. Only a super user can turn on enforcement.",
+			"allowed. Only a super user can turn on enforcement. Ending it needs --execute.",
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
+			mode := strings.ToLower(args[0])
+			ended := func(ctx context.Context) ([]string, error) { return endedEnforcement(ctx, s, mode) }
+			if err := s.MayRisk(ctx, &do, ended); err != nil {
+				return err
+			}
+
 			req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 			r := kmsg.NewIncrementalAlterConfigsRequestResource()
 			r.ResourceType = kmsg.ConfigResourceTypeBroker
@@ -190,7 +242,6 @@ func aclMode(o *session.Options) *cobra.Command {
 				}
 				set(config.SuperUsers, strings.Join(list, ";"))
 			}
-			mode := strings.ToLower(args[0])
 			set(config.AuthorizerMode, mode)
 			req.Resources = append(req.Resources, r)
 			resp, err := req.RequestWith(ctx, s.Client)
@@ -204,6 +255,7 @@ func aclMode(o *session.Options) *cobra.Command {
 			return nil
 		})}
 	cmd.Flags().StringSliceVar(&super, "super-users", nil, `replace the super users, who bypass all ACLs; quote a name that contains commas: '"CN=a,O=b"'`)
+	do.Flag(cmd.Flags())
 	cmd.ValidArgs = []string{config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce}
 	return cmd
 }

@@ -34,7 +34,7 @@ func TestPrincipalsAreKeptAsTyped(t *testing.T) {
 		exchange{"apply -f " + privateFile(t, "f", "acls: [{principal: 'Group:*', deny: read, topic: pay}]"), 1, "*", "matches nobody"},
 		exchange{"acl deny Group:temps read --topic pay", 0, "", "groups are not enabled"},
 		exchange{"acl deny User:Group:temps read --topic pay", 0, "", "not the group"},
-		exchange{"acl remove User:Group:temps", 0, "", "1 removed"},
+		exchange{"acl remove User:Group:temps --execute", 0, "", "1 removed"},
 		exchange{"acl list --of Group:temps", 0, head + "Deny Group:temps * Read Topic:pay", ""},
 		exchange{"acl deny User:Group:temps read --topic pay", 0, "", ""},
 		exchange{"apply --execute -f " + privateFile(t, "f", roleDenial), 0, "*", "matches no client"})
@@ -43,8 +43,8 @@ func TestPrincipalsAreKeptAsTyped(t *testing.T) {
 	}
 	converse(t,
 		exchange{"apply --check --prune -f " + privateFile(t, "f", must(t, "", "export")), 0, "*", ""},
-		exchange{"acl remove Group:temps --topic pay", 0, "", "2 removed"},
-		exchange{"acl remove Role:temps", 0, "", "1 removed"},
+		exchange{"acl remove Group:temps --topic pay --execute", 0, "", "2 removed"},
+		exchange{"acl remove Role:temps --execute", 0, "", "1 removed"},
 		exchange{"acl allow group:temps read --topic pay", 0, "", "is written Group:NAME"},
 		exchange{"acl list", 0, head + "Allow User:group:temps * Read Topic:pay", ""})
 }

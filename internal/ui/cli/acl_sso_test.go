@@ -12,9 +12,9 @@ func TestLeavingEnforcementStopsSingleSignOn(t *testing.T) {
 	ann := " --token-file " + privateFile(t, "token", c.IDToken("chronik", "ann"))
 	converse(t,
 		exchange{"acl mode enforce --super-users admin,Group:payments", 0, "", ""},
-		exchange{"acl mode trial" + ann, 1, "", "could not undo"},
-		exchange{"acl mode off" + ann, 1, "", "could not undo"},
-		exchange{"acl mode trial", 0, "", "single sign-on is disabled"})
+		exchange{"acl mode trial --execute" + ann, 1, "", "could not undo"},
+		exchange{"acl mode off --execute" + ann, 1, "", "could not undo"},
+		exchange{"acl mode trial --execute", 0, "", "single sign-on is disabled"})
 	if _, out, errs := chronik(t, "", "cluster", "audit"); !strings.Contains(out, "single sign-on is disabled") {
 		t.Errorf("the audit:\n%s%s", out, errs)
 	}

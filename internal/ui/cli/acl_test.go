@@ -48,6 +48,9 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 		t.Errorf("ACLs of billing:\n%s", out)
 	}
 	must(t, "", "acl", "mode", "enforce")
+	answers(t, "acl mode off", 1, "would no longer be enforced")
+	answers(t, "acl mode trial", 1, "would no longer be enforced")
+	answers(t, "user create billing", 1, "billing exists")
 
 	as("billing", billing)
 	must(t, "one\n", "produce", "orders-1")
@@ -63,8 +66,8 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 		}
 	}
 	as("admin", "open sesame")
-	must(t, "", "acl", "remove", "billing", "--topic", "orders-*")
-	must(t, "", "user", "delete", "audit")
+	must(t, "", "acl", "remove", "billing", "--topic", "orders-*", "--execute")
+	must(t, "", "user", "delete", "audit", "--execute")
 	as("audit", "chosen by me")
 	if code, _, _ := chronik(t, "", "topic", "list"); code == 0 {
 		t.Error("a deleted user can log in")
@@ -78,7 +81,7 @@ func TestBadAccessCommandsSayWhatToDo(t *testing.T) {
 		"name a resource: --topic":                {"acl", "allow", "a", "read"},
 		"is not a valid operation: use one of":    {"acl", "allow", "a", "fly", "--topic", "t"},
 		"an ACL is for one address":               {"acl", "allow", "a", "read", "--topic", "t", "--host", "db"},
-		"does not exist: nobody":                  {"user", "delete", "nobody"},
+		"does not exist: nobody":                  {"user", "delete", "nobody", "--execute"},
 		"--user and --password-file must be used": {"user", "list", "--user", "a"},
 		"ACLs can be enforced only by a super ":   {"acl", "mode", "enforce"},
 	} {

@@ -61,10 +61,10 @@ func applyCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringArrayVarP(&a.files, "file", "f", nil, "a file, a directory of YAML and JSON files, or - for standard input; may be repeated")
 	f.BoolVar(&a.execute, "execute", false, "apply the changes")
-	f.BoolVar(&a.check, "check", false, "exit with an error if the cluster differs from the file")
+	f.BoolVar(&a.check, "check", false, "only compare, which is the default without --execute")
 	f.BoolVar(&a.prune, "prune", false, "also remove the policies, configs, users, ACLs and quotas that are missing from the file's sections")
 	f.StringArrayVar(&a.prefixes, "prune-prefix", nil, "limit --prune to names with this prefix, and to the ACLs on such resources; may be repeated")
-	f.BoolVar(&a.detailedCode, "detailed-exit-code", false, "like --check, but exit with 3 if the cluster differs, and with 1 only on an error")
+	f.BoolVar(&a.detailedCode, "detailed-exit-code", false, "exit with 3 if the cluster differs, and with 1 only on an error")
 	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
 		"allow changes that lose data, such as a shorter retention, and let --prune remove a group's delivery delay, "+
 			"key ordering and dead-letter configs")
@@ -162,8 +162,7 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	case a.check:
 		return errors.New(driftText)
 	case !a.execute:
-		fmt.Fprintln(s.Errs, "nothing was changed: --execute makes these changes")
-		return nil
+		return session.ErrNotExecuted
 	}
 	if err := plan.Refuse(a.allowed()...); err != nil {
 		return unchanged(err)

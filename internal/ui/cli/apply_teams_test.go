@@ -115,7 +115,7 @@ func TestApplyWarnsOfAnACLThatAnotherTeamWouldPrune(t *testing.T) {
 	logInAs(t, "admin", "sesame")
 	for topic, want := range map[string]bool{"shop-orders": true, "bank-loans": false, `"*"`: false} {
 		code, _, errs := chronik(t, "acls: [{principal: bank-u, allow: read, topic: "+topic+"}]", "apply", "-f", "-", "--prune", "--prune-prefix", "bank-")
-		if code != 0 || strings.Contains(errs, "outside --prune-prefix") != want {
+		if code != 1 || strings.Contains(errs, "outside --prune-prefix") != want {
 			t.Errorf("%s: code %d\n%s", topic, code, errs)
 		}
 	}

@@ -48,7 +48,7 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	t.Setenv("SHOP_PASSWORD", "first")
 
 	empty := must(t, "", "export")
-	applied(t, file, "", 0, "+ topic orders: partitions 6, retention.ms 30d")
+	applied(t, file, "", 1, "+ topic orders: partitions 6, retention.ms 30d")
 	applied(t, file, "--check", 1, "differs")
 	applied(t, strings.Replace(file, "partitions: 6", "replicas: 2", 1), "--execute", 1, "stdin:6: topic orders: INVALID_REPLICATION_FACTOR")
 	if now := must(t, "", "export"); now != empty {
@@ -68,7 +68,7 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	must(t, "", "acl", "allow", "shop", "describe,describe-configs", "--cluster", "--topic", "*", "--group", "*")
 	logInAs(t, "shop", "second")
 	applied(t, file, "--check", 0, "the password of shop is neither compared")
-	applied(t, "topics: [{name: more}]", "", 0, "+ topic more")
+	applied(t, "topics: [{name: more}]", "", 1, "+ topic more")
 	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
 
 	logInAs(t, "admin", "sesame")

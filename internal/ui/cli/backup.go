@@ -179,7 +179,7 @@ func backupDelete(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete NAME", Short: "Delete a backup and the objects that nothing else references", Args: cobra.ExactArgs(1),
 		Long: "Delete a backup and the objects that nothing else references. A backup in progress is cancelled. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			if !s.MayAct(&do) {
+			if !do.Yes {
 				fmt.Fprintf(s.Errs, "backup %s would be deleted\n", args[0])
 				return session.ErrNotExecuted
 			}
@@ -200,7 +200,7 @@ func topicRestore(o *session.Options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Restore a topic from a backup, or undelete a tiered topic within seven days", Args: cobra.ExactArgs(1),
 		Long: "Restore a topic from a backup, or undelete a tiered topic within seven days. The command first warns if " +
-			"retention will delete restored records. At a terminal it then stops, unless you pass --execute.",
+			"retention will delete restored records. It then stops, unless you pass --execute.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			set, err := pairs(configs)
 			if err == nil {
@@ -250,7 +250,7 @@ func mayRestore(ctx context.Context, s *session.Session, what adminapi.BucketCom
 			s.Note("retention would keep the restored records")
 		}
 		return cmp.Or(err, session.ErrNotExecuted)
-	case !do.Given && s.Typed && len(expiring) > 0:
+	case !do.Yes && len(expiring) > 0:
 		return session.ErrNotExecuted
 	case err != nil:
 		s.Note("could not check whether retention will delete restored records; " + advice)

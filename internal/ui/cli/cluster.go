@@ -48,7 +48,7 @@ func clusterRemove(o *session.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !s.MayAct(&do) {
+			if !do.Yes {
 				return showRemove(ctx, s, id)
 			}
 			if err := s.Remove(ctx, id); err != nil {

@@ -62,7 +62,7 @@ func auditPasswords(ctx context.Context, s *session.Session, a *diagnose.Audit) 
 		}
 		for _, password := range append([]string{u.User}, knownPasswords...) {
 			if opens(ctx, s, u.User, password) {
-				a.Bad("chronik user create "+u.User, "the super user %s has a well-known password", u.User)
+				a.Bad("chronik user create "+u.User+" --execute", "the super user %s has a well-known password", u.User)
 				break
 			}
 		}

@@ -56,7 +56,7 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 		wants(1, "FAULT: ACLs are in trial mode")
 		must(t, "", "acl", "mode", "enforce")
 		wants(0, "note: User:admin is a super user")
-		must(t, "admin-secret\n", "user", "create", "admin", "--from", "-")
+		must(t, "admin-secret\n", "user", "create", "admin", "--from", "-", "--execute")
 		file("password", "admin-secret")
 		wants(1, "FAULT: the super user admin has a well-known password")
 	})

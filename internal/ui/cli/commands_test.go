@@ -152,7 +152,7 @@ func TestTopicsFromTheCommandLine(t *testing.T) {
 		len(d.Configs) != 1 || d.Configs[0].Value != "100000" {
 		t.Errorf("%+v", d)
 	}
-	must(t, "", "topic", "alter", "a", "--set", "retention.ms=50000", "--unset", "segment.ms")
+	must(t, "", "topic", "alter", "a", "--set", "retention.ms=50000", "--unset", "segment.ms", "--execute")
 	must(t, "", "topic", "alter", "a", "--set", "retention.ms=99000", "--dry-run")
 	if out := must(t, "", "topic", "describe", "a"); !strings.Contains(out, "retention.ms=50000\n") {
 		t.Errorf("after alter:\n%s", out)
@@ -164,13 +164,13 @@ func TestTopicsFromTheCommandLine(t *testing.T) {
 			t.Errorf("%v: code %d, says\n%s", args, code, errs)
 		}
 	}
-	must(t, "", "topic", "delete", "inert")
-	must(t, "", "topic", "grow", "a", "-p", "5")
-	must(t, "", "topic", "trim", "a", "--before", "+2", "--partition", "1")
+	must(t, "", "topic", "delete", "inert", "--execute")
+	must(t, "", "topic", "grow", "a", "-p", "5", "--execute")
+	must(t, "", "topic", "trim", "a", "--before", "+2", "--partition", "1", "--execute")
 	if out := must(t, "", "consume", "a", "--until-end"); out != "three\n" {
 		t.Errorf("after trim: %q", out)
 	}
-	code, _, errs := chronik(t, "", "topic", "delete", "a", "nope")
+	code, _, errs := chronik(t, "", "topic", "delete", "a", "nope", "--execute")
 	if code != 1 || !strings.Contains(errs, "a deleted") || !strings.Contains(errs, `nope: UNKNOWN_TOPIC_OR_PARTITION`) {
 		t.Errorf("code %d: %s", code, errs)
 	}
@@ -284,7 +284,7 @@ func TestCommandLineMistakesSayWhatToDo(t *testing.T) {
 		{[]string{"topic", "lst"}, "did you mean list?"},
 		{[]string{"cluster", "elct"}, "did you mean elect?"},
 		{[]string{"cluster", "elect", "missing"}, "UNKNOWN_TOPIC"},
-		{[]string{"cluster", "remove", "7"}, "7"},
+		{[]string{"cluster", "remove", "7", "--execute"}, "7"},
 		{[]string{"cluster", "abandon-disk", "1", "--execute"}, "is not waiting"},
 		{[]string{"reassign", "start"}, "plan"},
 		{[]string{"reassign", "start", "--plan", "/no/such/file"}, "no such file"},
@@ -422,7 +422,7 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 	if code, _, errs := chronik(t, "", "group", "seek", "readers", "--to", "start", "--execute"); code != 1 || !strings.Contains(errs, "stop them first") {
 		t.Errorf("offsets of a live group moved: code %d: %s", code, errs)
 	}
-	if code, _, errs := chronik(t, "", "group", "delete", "readers"); code != 1 || !strings.Contains(errs, "NON_EMPTY_GROUP") {
+	if code, _, errs := chronik(t, "", "group", "delete", "readers", "--execute"); code != 1 || !strings.Contains(errs, "NON_EMPTY_GROUP") {
 		t.Errorf("a live group deleted: code %d: %s", code, errs)
 	}
 	if d := describeGroup(t, "readers"); d.TotalLag != 1 {
@@ -430,7 +430,7 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 	}
 
 	client.Close()
-	if out := must(t, "", "group", "seek", "readers", "--to", "start"); !strings.Contains(out, "FROM") {
+	if code, out, _ := chronik(t, "", "group", "seek", "readers", "--to", "start"); code != 1 || !strings.Contains(out, "FROM") {
 		t.Errorf("seek without --execute:\n%s", out)
 	}
 	if d := emptied(t, "readers"); d.TotalLag != 1 {
@@ -456,11 +456,11 @@ func TestGroupsFromTheCommandLine(t *testing.T) {
 			t.Errorf("seek %v: %+v, want %v", step.args, rows, step.offset)
 		}
 	}
-	must(t, "", "group", "delete", "readers")
+	must(t, "", "group", "delete", "readers", "--execute")
 	if out := must(t, "", "group", "list"); strings.Contains(out, "readers") {
 		t.Errorf("after delete:\n%s", out)
 	}
-	if code, _, errs := chronik(t, "", "group", "delete", "readers"); code != 1 || !strings.Contains(errs, "GROUP_ID_NOT_FOUND") {
+	if code, _, errs := chronik(t, "", "group", "delete", "readers", "--execute"); code != 1 || !strings.Contains(errs, "GROUP_ID_NOT_FOUND") {
 		t.Errorf("deleted twice: code %d: %s", code, errs)
 	}
 }

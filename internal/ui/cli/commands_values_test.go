@@ -37,7 +37,7 @@ func TestValuesAsPeopleTypeThem(t *testing.T) {
 		t.Error(got)
 	}
 	must(t, "", "topic", "alter", "v", "--set", "retention.ms=2 weeks", "--unset", "retention.bytes", "--unset",
-		"segment.bytes", "--append", "cleanup.policy=COMPACT")
+		"segment.bytes", "--append", "cleanup.policy=COMPACT", "--execute")
 	if got := configs(); got != "[{cleanup.policy delete,compact} {compression.type zstd} {retention.ms 1209600000}]" {
 		t.Error(got)
 	}

@@ -66,7 +66,7 @@ func TestPositionsBeyondTheEndAreRefused(t *testing.T) {
 	if d := describeGroup(t, "g"); d.Partitions[0].Committed != 1 {
 		t.Errorf("the group's offset is %d", d.Partitions[0].Committed)
 	}
-	must(t, "", "topic", "trim", "t", "--before", "4")
+	must(t, "", "topic", "trim", "t", "--before", "4", "--execute")
 	if starts, _ := logEnds(t, "t"); starts[0] != 4 {
 		t.Errorf("trimmed to 4, the log starts at %d", starts[0])
 	}
@@ -146,15 +146,17 @@ func atTerminal(t *testing.T, args ...string) (code int, screen string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// At a terminal, a command that can't be undone only shows its effect, unless --execute is given.
-// In scripts it works as before.
-func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
+// A command that can't be undone only shows its effect unless --execute is given, with and without a terminal.
+func TestCommandsThatDestroyNeedExecute(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1", "-c", "retention.ms=90000000")
 	must(t, "1\n2\n3\n", "produce", "t")
 	must(t, "", "consume", "t", "-g", "g", "-n", "3")
 	emptied(t, "g")
 	must(t, "", "config", "alter", "group:w", "--set", "share.order=key")
+	must(t, "", "user", "create", "ann")
+	must(t, "", "acl", "mode", "trial")
+	must(t, "", "acl", "allow", "ann", "read", "--topic", "t,u")
 	typed := func(line string) (int, string) {
 		return atTerminal(t, append([]string{bins.chronik}, append(strings.Fields(line), "--timeout", bound.String())...)...)
 	}
@@ -167,14 +169,24 @@ func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 		{"config alter group:w --unset share.order", "share.order  key   (default)  order"},
 		{"group delete g", "g      Empty  0        1"},
 		{"cluster remove 1", "1     "},
+		{"group seek g --to start", "t      0          3     0"},
+		{"user create ann", "the user ann exists"},
+		{"user delete ann", "ann   SCRAM"},
+		{"acl remove ann", "Topic:t"},
+		{"acl remove ann --topic u", "RESOURCE"},
 	} {
 		if code, screen := typed(c.line); code != 1 || !strings.Contains(screen, c.shows) ||
 			!strings.Contains(screen, "nothing was changed: --execute does it") {
 			t.Errorf("chronik %s: code %d\n%s", c.line, code, screen)
 		}
-		if code, out, errs := chronik(t, "", append(strings.Fields(c.line), "--execute=false")...); code != 1 || !strings.Contains(out, c.shows) {
-			t.Errorf("chronik %s --execute=false: code %d\n%s%s", c.line, code, out, errs)
+		for _, line := range []string{c.line, c.line + " --execute=false"} {
+			if code, out, errs := chronik(t, "", strings.Fields(line)...); code != 1 || !strings.Contains(out+errs, c.shows) {
+				t.Errorf("chronik %s without a terminal: code %d\n%s%s", line, code, out, errs)
+			}
 		}
+	}
+	if out := must(t, "", "acl", "list"); strings.Count(out, "User:ann") != 2 {
+		t.Errorf("after commands that were only shown, the ACLs are\n%s", out)
 	}
 	if starts, ends := logEnds(t, "t"); len(starts) != 1 || starts[0] != 0 || ends[0] != 3 {
 		t.Errorf("after commands that were only shown: from %d to %d", starts, ends)
@@ -188,11 +200,5 @@ func TestCommandsThatDestroyAskPeopleForExecute(t *testing.T) {
 	if starts, _ := logEnds(t, "t"); starts[0] != 1 {
 		t.Errorf("trim --execute: the log starts at %d", starts[0])
 	}
-	if code, screen := atTerminal(t, "sh", "-c", bins.chronik+" topic trim t --before 2; "+bins.chronik+" topic delete t && echo done"); code != 0 ||
-		!strings.Contains(screen, "done") || !strings.Contains(screen, "warning: this can't be undone") {
-		t.Errorf("a script at a terminal: code %d\n%s", code, screen)
-	}
-	if _, _, errs := chronik(t, "", "group", "delete", "g"); !strings.Contains(errs, "g deleted") {
-		t.Errorf("a script's group delete: %s", errs)
-	}
+	answers(t, "group delete g --execute", 0, "g deleted")
 }

@@ -233,7 +233,7 @@ func TestUntilEmptyWaitsForPartitionsThatWereAdded(t *testing.T) {
 	// Any request for the group makes it notice added partitions, so nothing can be polled here. The worker's first
 	// renewal describes the group, and must be over before the topic grows.
 	time.Sleep(10 * worker.FirstRenewal)
-	printsWords(t, 0, "", "", "topic grow jobs -p 7")
+	printsWords(t, 0, "", "", "topic grow jobs -p 7 --execute")
 	printsWords(t, 0, "", "second\n", "produce jobs -p 6")
 	if out := finish(); !strings.Contains(out, "second") {
 		t.Errorf("the worker has left a job: %s", out)

@@ -30,7 +30,7 @@ func TestAWorkerRunsACommandForEachJobInOrder(t *testing.T) {
 	printsWords(t, 1, "is not found", "", "consume jobs --share w --exec no-such-program")
 	printsWords(t, 1, "can't run its command", "", "consume jobs --share w --exec", `echo "a`)
 	printsWords(t, 0, "there is no topic tpyo", "", "config alter group:w --set share.keep.unfinished=tpyo:1d")
-	printsWords(t, 0, "once the group reads it", "", "config alter group:w --set share.keep.unfinished=jobs:1d")
+	printsWords(t, 0, "once the group reads it", "", "config alter group:w --set share.keep.unfinished=jobs:1d --execute")
 	printsWords(t, 1, "no further job is taken", "", "consume jobs --share w --backoff 0s --exec", "cat | no-such-program")
 	printsWords(t, 0, "$(echo one) two two jobs-0@2, attempt 1: exit status 1", "", "consume jobs --share w -n 3 --exec", `cat; [ $JOB_ATTEMPT = 2 ]`)
 	printsWords(t, 0, "lag 2 waiting: 1 for their time", "", "group describe w")
@@ -66,7 +66,7 @@ func TestDeadLettersAreQueuedAgainOnce(t *testing.T) {
 	printsWords(t, 0, "", "another group's\n", letter+"v -H __dlq.errors.topic=jobs")
 	printsWords(t, 0, "", "forged\n", letter+"w -H __dlq.errors.topic=secret")
 
-	printsWords(t, 0, "nothing was changed", "", "group requeue w")
+	printsWords(t, 1, "nothing was changed", "", "group requeue w")
 	printsWords(t, 0, "TOPIC JOBS jobs 2", "", "group requeue w --execute")
 	printsWords(t, 0, "has no job", "", "group requeue w --execute")
 	printsWords(t, 0, "1 ann without a copy", "", "consume jobs -p 0 -e -f", `%o %k %v\n`)

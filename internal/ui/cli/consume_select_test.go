@@ -73,7 +73,7 @@ func TestAGroupTakesOffsetsFromElsewhere(t *testing.T) {
 		must(t, must(t, "", "group", "offsets", "old", "-o", form), "group", "seek", "new/"+form, "--to-file", "-", "--execute")
 	}
 	for _, group := range []string{"new/group", "new/table", "new/json"} {
-		converse(t, exchange{"group seek " + group + " --to-group old -p 1", 0, "TOPIC PARTITION FROM TO t 1 2 2", "nothing was changed"})
+		converse(t, exchange{"group seek " + group + " --to-group old -p 1", 1, "TOPIC PARTITION FROM TO t 1 2 2", "nothing was changed"})
 	}
 	if code, _, errs := chronik(t, "t,1,4", "group", "seek", "old", "--to-file", "-", "--execute"); code != 1 || !strings.Contains(errs, "beyond the end") {
 		t.Errorf("code %d: %s", code, errs)

@@ -223,8 +223,7 @@ func groupSeek(o *session.Options) *cobra.Command {
 				return err
 			}
 			if !execute {
-				fmt.Fprintln(s.Errs, "nothing was changed: --execute does it")
-				return nil
+				return session.ErrNotExecuted
 			}
 			if err := s.Seek(ctx, g, rows); err != nil {
 				return err
@@ -285,7 +284,7 @@ func groupDelete(o *session.Options) *cobra.Command {
 			if cmd.Flags().Changed("empty-for") {
 				return deleteIdleGroups(ctx, s, names, emptyFor, do.Yes)
 			}
-			if !s.MayAct(&do.Consent) {
+			if !do.Yes {
 				return showDeleteGroups(ctx, s, names)
 			}
 			all, err := s.Admin.DeleteGroups(ctx, names...)
@@ -304,7 +303,7 @@ func groupDelete(o *session.Options) *cobra.Command {
 		})}
 	do.flags(cmd)
 	config.DurationVar(cmd.Flags(), &emptyFor, "empty-for", 0,
-		"delete only groups that have had no members and no commits for this long; requires --execute, even in scripts")
+		"delete only groups that have had no members and no commits for this long")
 	return cmd
 }
 

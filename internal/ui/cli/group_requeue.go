@@ -60,7 +60,7 @@ func showRequeued(s *session.Session, counts client.Requeued, executed bool) err
 	case len(counts.Jobs) == 0:
 		fmt.Fprintf(s.Errs, "%s has no job of this group to queue again\n", counts.Letters)
 	case !executed:
-		fmt.Fprintln(s.Errs, session.ErrNotExecuted)
+		return errors.Join(err, session.ErrNotExecuted)
 	}
 	return err
 }

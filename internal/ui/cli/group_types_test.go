@@ -59,7 +59,7 @@ func TestEveryGroupCommandKnowsEveryTypeOfGroup(t *testing.T) {
 			{command: "group lag NAME", out: "NAME Empty 0 t 1 2"},
 			{command: "group describe NAME", out: "t 0 1 3 2"},
 			{command: "group describe NAME -o json", out: `"type": "KIND"`},
-			{command: "group seek copy --to-group NAME", out: "t 0 - 1"},
+			{command: "group seek copy --to-group NAME", code: 1, out: "t 0 - 1"},
 			{command: "group delete --match KIND-*", code: 1, out: "NAME Empty 0 1"},
 			{command: "group delete --match KIND-* --execute", out: "NAME deleted"},
 			{command: "group describe NAME", code: 1, out: "GROUP_ID_NOT_FOUND"},

@@ -81,11 +81,10 @@ func executeAndPrint(what *adminapi.LinkCommand, done string) func(context.Conte
 				s.Table("TOPIC PARTITIONS OFFSETS", lines)
 			}
 		})
-		if what.Execute {
-			fmt.Fprintf(s.Errs, "link %s %s\n", what.Name, done)
-		} else {
-			fmt.Fprintln(s.Errs, session.ErrNotExecuted)
+		if !what.Execute {
+			return errors.Join(err, session.ErrNotExecuted)
 		}
+		fmt.Fprintf(s.Errs, "link %s %s\n", what.Name, done)
 		return err
 	}
 }

@@ -127,7 +127,7 @@ func printPromotion(s *session.Session, l client.Link, what adminapi.LinkCommand
 		}
 	}
 	if !what.Execute {
-		fmt.Fprintln(s.Errs, session.ErrNotExecuted)
+		err = errors.Join(err, session.ErrNotExecuted)
 		for _, m := range l.Mirrors {
 			if !what.Force && l.State(m) == "failed" {
 				err = errors.Join(err, fmt.Errorf("%s has failed, so only --force promotes it", m.Name))

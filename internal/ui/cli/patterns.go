@@ -37,8 +37,7 @@ type deletion struct {
 func (d *deletion) flags(cmd *cobra.Command) {
 	d.Flag(cmd.Flags())
 	cmd.Flags().BoolVar(&d.match, "match", false,
-		"treat names as patterns such as 'test-*'; requires --execute, even in scripts. Names that begin with _ "+
-			"match only patterns that begin with _")
+		"treat names as patterns such as 'test-*'. Names that begin with _ match only patterns that begin with _")
 }
 
 // names returns the names to delete: the arguments themselves or, with --match, the names that match them, if any.
@@ -50,7 +49,6 @@ func (d *deletion) names(ctx context.Context, s *session.Session, args []string,
 		}
 		return args, nil
 	}
-	d.Given = true // without --execute the names are only shown
 	all, err := list(ctx, s.Admin)
 	if err != nil {
 		return nil, err

@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -18,6 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/recovery"
 	"github.com/chronik-go/chronik/internal/ui/inspect"
+	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 type recoverOptions struct {
@@ -83,7 +83,7 @@ func (o *recoverOptions) run(dir string, out io.Writer) error {
 		return err
 	}
 	if !o.execute {
-		return errors.New("nothing was changed: --execute does it")
+		return session.ErrNotExecuted
 	}
 	if err := plan.Schedule(); err != nil {
 		return err

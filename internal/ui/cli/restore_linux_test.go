@@ -56,7 +56,7 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 	checks(2, takeOver, "--restore")
 	checks(2, rehearsal, "--restore=b")
 	checks(0, takeOver, "--restore=b", "--kafka-config=log.retention.ms=-1")
-	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=31d")
+	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=31d", "--execute")
 	checks(0, takeOver, "--restore")
 
 	log, err := os.Create(t.TempDir() + "/log")
@@ -80,8 +80,8 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 	}
 	answers(t, "topic restore plain --from none --as x --execute=false", 1, "no complete backup")
 	answers(t, "topic restore tiered --from newest --as x -c retention.ms=29d --execute=false", 1, expires+"x")
-	must(t, "", "topic", "delete", "plain", "tiered")
-	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=29d")
+	must(t, "", "topic", "delete", "plain", "tiered", "--execute")
+	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=29d", "--execute")
 	for _, c := range []struct {
 		args  string
 		code  int
@@ -93,12 +93,12 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 		{"plain --from b --as kept -c retention.ms=-1", 0, false},
 		{"table --from b --as x", 0, false},
 	} {
-		code, screen := atTerminal(t, append([]string{bins.chronik, "topic", "restore"}, strings.Fields(c.args)...)...)
-		if code != c.code || strings.Contains(screen, expires) != c.warns {
-			t.Errorf("%s: code %d\n%s", c.args, code, screen)
+		code, _, errs := chronik(t, "", strings.Fields("topic restore "+c.args)...)
+		if code != c.code || strings.Contains(errs, expires) != c.warns {
+			t.Errorf("%s: code %d\n%s", c.args, code, errs)
 		}
 	}
-	answers(t, "topic restore plain --from b", 0, "keeps them plain created")
+	answers(t, "topic restore plain --from b --execute", 0, "keeps them plain created")
 }
 
 // A script's --password-file <(command) is a pipe, which can be read only once.

@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-const alterHelp = "At a terminal the command only shows such a change, unless you pass --execute. In a script it warns and applies it."
+const alterHelp = "The command only shows such a change, unless you pass --execute."
 
 // mayAlter returns an error if the config changes that preview returns must not be sent. With
 // --dry-run it only notes their losses.

@@ -50,10 +50,15 @@ groups: [{name: g, configs: {share.keep.unfinished: "log:90d", share.order: key,
 	answers(t, "config alter broker:1 --set log.retention.ms=29d --dry-run", 0, "may delete records of log")
 	answers(t, "config alter brokers --append log.cleanup.policy=compact --execute=false", 1, "may delete records of log")
 
-	// Scripts get a warning, and their change.
-	answers(t, "config alter brokers --unset backup.keep", 0, "warning: backup.keep: the oldest backups may be deleted brokers altered")
-	answers(t, "topic alter missing log --set retention.ms=1h", 1, "warning: log: the new retention.ms may delete records log altered")
-	applied(t, "groups: [{name: g, configs: {share.order: none}}]", "--execute", 0, "warning: group g:")
+	answers(t, "config alter brokers --unset backup.keep", 1, "warning: backup.keep: the oldest backups may be deleted")
+	answers(t, "topic alter missing log --set retention.ms=1h", 1, "warning: log: the new retention.ms may delete records")
+	if got := configs(t, "brokers")["backup.keep"]; got != "9" {
+		t.Errorf("backup.keep is %q", got)
+	}
+
+	applied(t, "groups: [{name: g, configs: {share.order: none}}]", "--execute", 1, "add --allow-data-loss")
+	applied(t, "cluster: {configs: {backup.interval.ms: 1h}}", "--execute", 1, "add --allow-data-loss")
+	applied(t, "groups: [{name: g, configs: {share.order: none}}]", "--execute --allow-data-loss", 0, "")
 	if got := configs(t, "group:g")[config.ShareOrder]; got != "none" {
 		t.Errorf("share.order is %q", got)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-// This file has the commands on topics whose effect can't be undone (see consent).
+// This file has the commands on topics whose effect can't be undone (see session.Consent).
 
 func topicGrow(o *session.Options) *cobra.Command {
 	var to int
@@ -34,7 +34,7 @@ func topicGrow(o *session.Options) *cobra.Command {
 			}
 			grow := s.Admin.ValidateUpdatePartitions
 			if !dry {
-				if !s.MayAct(&do) {
+				if !do.Yes {
 					return showGrow(ctx, s, names, to)
 				}
 				grow = s.Admin.UpdatePartitions
@@ -121,7 +121,7 @@ func topicTrim(o *session.Options) *cobra.Command {
 			if err := s.TruncationProtection(ctx, found.Topic); err != nil {
 				return err
 			}
-			if !s.MayAct(&do) {
+			if !do.Yes {
 				return showTrim(s, found)
 			}
 			return trimTopic(ctx, s, found)
@@ -186,7 +186,7 @@ func topicDelete(o *session.Options) *cobra.Command {
 			if len(names) == 0 {
 				return err
 			}
-			if !s.MayAct(&do.Consent) {
+			if !do.Yes {
 				return errors.Join(showDelete(ctx, s, names), deletionProtections(ctx, s, names))
 			}
 			all, err := s.Admin.DeleteTopics(ctx, names...)

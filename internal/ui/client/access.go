@@ -35,6 +35,11 @@ func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 	if err != nil {
 		return nil, err
 	}
+	return ACLRows(acls), nil
+}
+
+// ACLRows returns ACLs as they are shown.
+func ACLRows(acls []auth.ACL) []ACL {
 	rows := []ACL{}
 	for _, a := range acls {
 		res := a.Resource
@@ -45,7 +50,7 @@ func (s *Cluster) ACLs(ctx context.Context, of string) ([]ACL, error) {
 		rows = append(rows, ACL{a.Permission.String(), string(a.Principal), a.Host, a.Operation.String(), res.Type.String(),
 			res.Name, res.Pattern.String(), shown})
 	}
-	return rows, nil
+	return rows
 }
 
 // StoredACLs is ACLs in the form that CreateACLs takes.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -18,6 +19,18 @@ func AuthorizerMode(configs map[string]string) string {
 		return config.AuthorizerEnforce
 	}
 	return config.AuthorizerOff
+}
+
+// AnySecurityConfigs returns the SecurityConfigs of one of the nodes.
+func (s *Cluster) AnySecurityConfigs(ctx context.Context) (map[string]string, error) {
+	brokers, err := s.Admin.ListBrokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if len(brokers) == 0 {
+		return nil, kerr.BrokerNotAvailable
+	}
+	return s.SecurityConfigs(ctx, brokers[0].NodeID)
 }
 
 // SecurityConfigs returns a node's authentication and authorization configs. The super users are those of

@@ -26,11 +26,7 @@ func (s *Cluster) ModeNote(ctx context.Context, mode string) string {
 	}
 	ctx, cancel := context.WithTimeout(ctx, modeNoteWait)
 	defer cancel()
-	brokers, err := s.Admin.ListBrokers(ctx)
-	if err != nil || len(brokers) == 0 {
-		return ""
-	}
-	configs, err := s.SecurityConfigs(ctx, brokers[0].NodeID)
+	configs, err := s.AnySecurityConfigs(ctx)
 	if err != nil || !LoginsNeedACLs(configs) {
 		return ""
 	}

@@ -183,8 +183,6 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 		case !wanted && slices.Contains(keptByPrune, name) && !d.AllowDataLoss:
 			d.note("%s keeps %s: without it, %s; --%s prunes it", c.subject(), name, loss.Why, LosesData)
 			continue
-		case slices.Contains(advisory, name):
-			d.warn(c.subject(), loss.Why)
 		default:
 			c.Needs = LosesData
 			c.Why = loss.Why
@@ -220,8 +218,8 @@ func (d *differ) diffCluster() {
 	if d.file.has(clusterSection) {
 		d.next.Cluster = d.after(d.state.cluster, d.file.cluster)
 		losses := d.lossesByDefaults()
+		d.addLossesOfOtherBrokers(losses)
 		d.alter(defaults, clusterOwner, d.file.cluster, d.state.cluster, losses)
-		d.warnOfOtherBrokers(losses)
 		d.effects = append(d.effects, effect{phase: defaults, at: d.file.cluster.at})
 	}
 }

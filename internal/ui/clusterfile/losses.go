@@ -1,20 +1,12 @@
 package clusterfile
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
 
-// advisory are the configs whose losses never fail a plan, because scripts for release 0.5.0 change
-// them without a flag. They get a warning. A new config does not belong here.
-var advisory = []string{
-	config.ShareDeliveryDelay, config.ShareOrder, config.DeadLetterTopic, config.DeadLetterCopy, config.BackupInterval,
-}
-
-// keptByPrune are the advisory configs that pruning removes only with AllowDataLoss, if that loses data.
+// keptByPrune are the configs that pruning skips without AllowDataLoss, if their removal loses data. It does not fail,
+// because a file that lists only some groups would then never apply.
 var keptByPrune = []string{config.ShareDeliveryDelay, config.ShareOrder, config.DeadLetterTopic, config.DeadLetterCopy}
 
 // topicTransition says how a topic gets to its new effective configs. That takes two requests: one changes the topic's
@@ -99,15 +91,13 @@ func (d *differ) plannedOverrides() map[string]map[string]string {
 	return overrides
 }
 
-// warnOfOtherBrokers warns of losses on brokers that follow a changed cluster-wide config. Such losses are missing from
-// known if the broker that described the topics has its own override of that config.
-func (d *differ) warnOfOtherBrokers(known dataloss.Losses) {
-	losses := d.withoutBrokerOverrides().lossesByDefaults()
-	for _, name := range slices.Sorted(maps.Keys(losses)) {
-		_, reported := known[name]
-		changed := d.next.Cluster[name] != d.state.cluster[name]
-		if changed && !reported {
-			d.warn("brokers without their own "+name, losses[name].Why)
+// addLossesOfOtherBrokers adds the losses on brokers that follow a cluster-wide config. They are missing from losses if
+// the broker that described the topics has its own override of that config.
+func (d *differ) addLossesOfOtherBrokers(losses dataloss.Losses) {
+	for name, loss := range d.withoutBrokerOverrides().lossesByDefaults() {
+		if _, known := losses[name]; !known {
+			loss.Why = "on brokers without their own " + name + ", " + loss.Why
+			losses[name] = loss
 		}
 	}
 }

@@ -55,8 +55,11 @@ func TestOneBrokersOverrideDoesNotHideALoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	plan, err := Diff(f, s, Options{})
-	if err != nil || len(plan.Warnings) != 1 || !strings.HasSuffix(plan.Warnings[0], "may delete records of plain") {
-		t.Errorf("warnings %q, error %v", plan.Warnings, err)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := plan.Refuse(); err == nil || !strings.Contains(err.Error(), "may delete records of plain") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -125,7 +125,7 @@ func (s step) attempt(ctx context.Context, c *Cluster, dry bool) error {
 type Plan struct {
 	// Notes are informational messages that do not describe a change.
 	Notes []string
-	// Warnings name the losses of changes that need no flag, missing dead-letter topics, and ACLs of other teams.
+	// Warnings name what may be a mistake, such as a missing dead-letter topic or an ACL of another team.
 	Warnings []string
 	steps    []step
 	// outdatesDryRun says that earlier steps change what the policies allow later ones, which the cluster's dry run misses.

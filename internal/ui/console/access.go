@@ -129,6 +129,9 @@ func planMode(r *request) (view, error) {
 	default:
 		return view{}, badRequest("%q is not a mode: use %s, %s or %s", visible(mode), config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce)
 	}
+	if now == config.AuthorizerEnforce && mode != now {
+		p.Command += " --execute"
+	}
 	if mode == now {
 		p.Blocked = "This mode is already set."
 	}
@@ -274,7 +277,7 @@ func planDeleteUser(r *request) (view, error) {
 	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " will no longer be able to authenticate, " +
 		"and the user's open connections will be closed.", Type: user, Button: "Delete the user",
 		Notes:  []string{"The user's ACLs are kept, and apply to any new user with the same name."},
-		Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user), Back: "/access"}), nil
+		Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user) + " --execute", Back: "/access"}), nil
 }
 
 func deleteUser(r *request) (string, error) {

@@ -167,7 +167,7 @@ func aclCommand(a auth.ACL, add bool) string {
 		flag += " " + quote(name)
 	}
 	if !add {
-		return "chronik acl remove " + quote(user) + " " + flag
+		return "chronik acl remove " + quote(user) + " " + flag + " --execute"
 	}
 	if a.Host != auth.Wildcard {
 		flag += " --host " + quote(a.Host)

@@ -12,9 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// Consent is the flag --execute of commands whose effect can't be undone. At a terminal such a
-// command only shows its planned changes, until the flag is given. In a script it acts without the
-// flag, with a warning, because scripts that are older than the flag must go on working.
+// Consent is the flag --execute of commands whose effect can't be undone. Without it such a command only shows its
+// plan, and fails. A command that is often harmless needs the flag only if it would lose something.
 type Consent struct {
 	Given bool // the flag was given, as true or false
 	Yes   bool
@@ -33,8 +32,7 @@ func (c *Consent) Set(text string) (err error) {
 }
 
 // ConsentHelp explains --execute in the help of a command.
-const ConsentHelp = "This can't be undone. At a terminal the command only shows its plan, unless you pass --execute. " +
-	"In a script it acts immediately, unless you pass --execute=false."
+const ConsentHelp = "This can't be undone, so the command only shows its plan, unless you pass --execute."
 
 // Flag adds --execute to the flags of a command.
 func (c *Consent) Flag(f *pflag.FlagSet) {
@@ -44,41 +42,24 @@ func (c *Consent) Flag(f *pflag.FlagSet) {
 // ErrNotExecuted is the error of a command that has only shown its plan.
 var ErrNotExecuted = errors.New("nothing was changed: --execute does it")
 
-// MayAct reports whether a command may make its change. Otherwise it only shows the change.
-func (s *Session) MayAct(c *Consent) bool {
-	switch {
-	case c.Given:
-		return c.Yes
-	case s.Typed:
-		return false
-	}
-	fmt.Fprintln(s.Errs, "warning: this can't be undone. Scripts should give --execute; at a terminal the command only shows its plan without it")
-	return true
-}
-
-// MayRisk is MayAct for a command that is often harmless. preview returns a sentence for each loss
-// that the command would cause, which is printed as a warning. The error is ErrNotExecuted if the
-// command must only show its plan. A script goes on even if the preview fails.
+// MayRisk returns an error if a command that is often harmless must not make its change. preview returns a sentence for
+// each loss that the command would cause, which is printed as a warning. The error is ErrNotExecuted if the command must
+// only show its plan.
 func (s *Session) MayRisk(ctx context.Context, c *Consent, preview func(context.Context) ([]string, error)) error {
 	if c.Yes {
 		return nil
 	}
-	script := !c.Given && !s.Typed
-	timeout := s.ResponseTimeout
-	if script {
-		timeout /= 3 // The change itself needs the rest of the timeout.
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+
+	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	losses, err := preview(ctx)
 	for _, loss := range losses {
 		s.Warn(loss)
 	}
+
 	switch {
-	case script:
-		s.WarnUnchecked(ctx, err)
 	case err != nil:
-		return err
+		return fmt.Errorf("%w\nnothing was changed, because the check for losses has failed: --execute skips it", err)
 	case c.Given || len(losses) > 0:
 		return ErrNotExecuted
 	}
