@@ -33,6 +33,7 @@ func leakedConnections(r *rig) {
 			return nil
 		}
 		for range leaks {
+			time.Sleep(2 * time.Millisecond) // A connection gives up its slot only after an idle second.
 			if err := leak(); err != nil {
 				return err
 			}
