@@ -279,7 +279,7 @@ func testSingleSignOn(t *testing.T, provider sso.Provider) {
 	service := c.provider.ServiceToken()
 	person, err := c.command("ann", "token").Output()
 	c.must(err)
-	c.administer("acl", "mode", "trial")
+	c.administer("acl", "mode", "trial", "--execute")
 	c.expectToken(service, true)
 	c.expectToken(string(person), false)
 	c.administer("acl", "mode", "enforce")
