@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/service/link"
 	"github.com/chronik-go/chronik/internal/service/link/dial"
 )
@@ -15,6 +16,7 @@ func newLinks(c *Core) *link.Service {
 		Node: c.cfg.ID(), Clock: c.env.Clock, Logger: c.log, Partitions: c.partitions, Controller: c.controller, Groups: c.coordinator,
 		Image: c.metadata.Image, Leader: c.view.Leader, Live: c.view.LiveNodes, Peers: c.env.Peers,
 		HasBucket:   c.cfg.Remote.URL != "",
+		Policy:      func() *auth.Policy { return c.broker.Guard().Policy() },
 		Coordinator: func(ctx context.Context, id string) (int32, error) { return c.broker.GroupCoordinator(ctx, id) },
 		Dial: func(ctx context.Context, name, addr string) (link.Conn, error) {
 			return dial.Open(systemDeadline{ctx, c.env.Clock.Now}, c.cfg.LinksDir, name, addr)

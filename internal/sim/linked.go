@@ -143,6 +143,7 @@ func fromLinksTag[T any](tags *kmsg.Tags) T {
 // execute repeats a command until it is executed or, if a refusal is given, refused with that text.
 func (l *linked) execute(o adminapi.LinkCommand, refusal string) (r adminapi.LinkResult) {
 	o.Name, o.Execute = "old", o.Verb != "verify"
+	o.Settings.WiderAccess = o.Verb == "create" // The simulated cluster enforces no ACLs.
 	askAny(l, &kmsg.IncrementalAlterConfigsRequest{Version: 1, UnknownTags: linksTag(o)}, func(resp *kmsg.IncrementalAlterConfigsResponse) error {
 		if r = fromLinksTag[adminapi.LinkResult](&resp.UnknownTags); (r.Error == "") != (refusal == "") || !strings.Contains(r.Error, refusal) {
 			return fmt.Errorf("%s is answered with %q, and not with %q", o.Verb, r.Error, refusal)

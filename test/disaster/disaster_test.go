@@ -117,7 +117,7 @@ func (c *cluster) crash() {
 func (c *cluster) link(name string, source *cluster, flags ...string) {
 	properties := "bootstrap.servers=" + strings.Join(source.Brokers(), ",")
 	c.must(os.WriteFile(filepath.Join(c.links, name+".properties"), []byte(properties), 0o600))
-	c.run("link create "+name+" --topics .* --groups .* --acls --execute", flags...)
+	c.run("link create "+name+" --topics .* --acls --execute", flags...)
 }
 
 // names returns the names of the cluster's topics or groups.

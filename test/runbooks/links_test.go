@@ -69,8 +69,8 @@ func (c linking) link(source *cluster) {
 		c.await(create, refusal)
 	}
 	write()
-	c.await(create, "does not enforce ACLs")
-	c.succeed("chronik acl mode trial")
+	c.await(create, "this cluster enforces none")
+	c.succeed("chronik acl mode enforce --super-users ANONYMOUS")
 	plan, execute, _ := strings.Cut(create, "\n")
 	c.await(plan, "nothing was changed")
 	c.succeed(execute)
@@ -178,7 +178,7 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 	main.must(fmt.Sprintf("echo bootstrap.servers=%s >%s/standby.properties; echo bootstrap.servers=%s >%s/main.properties",
 		standby.Nodes[0].Kafka, main.dir, main.Nodes[0].Kafka, standby.dir))
 	main.must("for t in whole torn; do chronik topic create $t -p 1; seq 10 | chronik produce $t; done; chronik consume whole -g shop -n 10")
-	standby.succeed("chronik link create main --topics '.*' --groups '.*' --execute")
+	standby.succeed("chronik link create main --topics '.*' --execute")
 	standby.await("chronik group describe shop", `whole +0 +10 `)
 	standby.await("chronik link verify main torn", `torn +10 `)
 	standby.Stop()

@@ -18,7 +18,11 @@ type LinkSettings struct {
 	Topics  string `json:"topics"`
 	Exclude string `json:"exclude"`
 	Groups  string `json:"groups"`
-	ACLs    bool   `json:"acls"`
+	// ACLs says that all the source's ACLs are copied. Otherwise only its denials on the mirrors are.
+	ACLs bool `json:"acls"`
+	// WiderAccess accepts mirrors that are open to users whom the source denies. Only ACLs makes such a link copy any.
+	// Release 0.8.0 drops it.
+	WiderAccess bool `json:"allow_wider_access,omitempty"`
 	// Rate limits each node's replication throughput, in bytes per second. 0 means no limit.
 	Rate int64 `json:"max_bytes_per_second"`
 }

@@ -49,10 +49,6 @@ func (b *Broker) executeLinkCommand(ctx context.Context, rc *request.Context, fr
 	if err == nil {
 		result, err = b.runLinkCommand(ctx, rc, cmd, string(text))
 	}
-	if p := b.guard.Policy(); cmd.Settings.ACLs && (p == nil || p.Trial) {
-		result.Notes = append(result.Notes, "this cluster does not enforce ACLs, so every client may read the mirrors: "+
-			"create the users, and run chronik acl mode enforce")
-	}
 	if err != nil {
 		result.Error = *request.MessageOf(err)
 	} else if cmd.Execute {

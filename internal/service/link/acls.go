@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,22 +15,38 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 )
 
-// acls returns the source's ACLs of topics, groups and transactional ids, sorted.
-func (c *source) acls(ctx context.Context, o *outcome) ([]auth.ACL, error) {
+// errNoAuthorizer is the error of a source that has no ACLs, and so denies nobody.
+var errNoAuthorizer = errors.New("the source has no authorizer: omit --acls")
+
+// acls returns the source's ACLs of topics, groups and transactional ids, sorted. Unless the link copies all ACLs, it
+// returns only the denials on topics.
+func (c *source) acls(ctx context.Context, link *metadata.Link, o *outcome) ([]auth.ACL, error) {
 	resp, err := ask[*kmsg.DescribeACLsResponse](ctx, c, "", &kmsg.DescribeACLsRequest{
 		ResourceType:        kmsg.ACLResourceTypeAny,
 		ResourcePatternType: kmsg.ACLResourcePatternTypeAny,
 		Operation:           kmsg.ACLOperationAny,
 		PermissionType:      kmsg.ACLPermissionTypeAny,
 	})
+	if errors.Is(err, errors.ErrUnsupported) || err == nil && resp.ErrorCode == kerr.SecurityDisabled.Code {
+		return nil, errNoAuthorizer
+	}
 	if err != nil {
 		return nil, err
 	}
 	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return nil, fmt.Errorf("--acls needs an authorizer at the source, and Describe on that cluster: %w", err)
+		return nil, fmt.Errorf("the source's ACLs can't be read, so mirrors could be open to users whom it denies: %w\n"+
+			"Allow the link's user Describe on the source cluster, or create the link with --allow-wider-access and without --acls", err)
 	}
-	return copyableACLs(listedACLs(resp), o)
+
+	listed := listedACLs(resp)
+	if !link.ACLs {
+		listed = slices.DeleteFunc(listed, func(a auth.ACL) bool { return !isTopicDenial(a) })
+	}
+	return copyableACLs(listed, o)
 }
+
+// readsACLs reports whether a link needs the source's ACLs.
+func readsACLs(link *metadata.Link) bool { return link.ACLs || !link.WiderAccess }
 
 func listedACLs(resp *kmsg.DescribeACLsResponse) []auth.ACL {
 	var all []auth.ACL
@@ -93,17 +110,30 @@ func unmatchedACLs(acls []auth.ACL, groupsEnabled bool) (problems, notes []strin
 }
 
 // copyACLs syncs the ACLs that the link has copied with the source's ACLs. It adds and removes ACLs in one metadata
-// change.
-func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
+// change. coming are the mirrors that are about to be created.
+func (d *driver) copyACLs(ctx context.Context, coming []controller.NewTopic, o *outcome) error {
 	next := *d.link()
-	if !next.ACLs {
+	if !readsACLs(&next) {
 		return nil
 	}
-	atSource, err := d.source.acls(ctx, o)
-	if err != nil {
+	atSource, err := d.source.acls(ctx, &next, o)
+	if err != nil && (next.ACLs || !errors.Is(err, errNoAuthorizer)) {
 		return err
 	}
-	planned := planACLs(d.Image(), d.name, next.Copied, atSource, o)
+
+	img := d.Image()
+	mirrors := namesOf(topicsOf(img, d.name, metadata.Copying, metadata.Draining))
+	for _, t := range coming {
+		mirrors = append(mirrors, t.Name)
+	}
+	var wanted []auth.ACL
+	if next.ACLs {
+		wanted = narrowGrants(img, d.name, mirrors, atSource, o)
+	} else {
+		wanted = mirrorDenials(mirrors, next.Copied, atSource)
+	}
+
+	planned := planACLs(img, d.name, next.Copied, wanted, o)
 	if slices.Equal(planned, next.Copied) {
 		return nil
 	}
@@ -114,6 +144,83 @@ func (d *driver) copyACLs(ctx context.Context, o *outcome) error {
 	}
 	d.Logger.Info("synced ACLs from the link's source", "link", d.name, "acls", len(planned))
 	return nil
+}
+
+// mirrorDenials returns the sorted ACLs that a link wants by default: the source's denials, each for one mirror by name.
+// They give nobody more access, and leave this cluster's own topics alone.
+//
+// Denials of Write are left out. A mirror takes no writes, and operators use such denials to stop the source's producers
+// before a promotion.
+func mirrorDenials(mirrors []string, copied, denials []auth.ACL) []auth.ACL {
+	var wanted []auth.ACL
+	for _, a := range denials {
+		if a.Operation != auth.Write {
+			wanted = append(wanted, forEach(a, mirrors)...)
+		}
+	}
+
+	// What was copied for other topics stays while the source denies it. So does what an earlier --acls has copied.
+	for _, a := range copied {
+		isItsSource := func(denial auth.ACL) bool { return slices.Contains(forEach(denial, []string{a.Resource.Name}), a) }
+		if !isTopicDenial(a) || !namesOneTopic(a) || hasACL(denials, a) || slices.ContainsFunc(denials, isItsSource) {
+			wanted = append(wanted, a)
+		}
+	}
+	slices.SortFunc(wanted, auth.ACL.Compare)
+	return slices.Compact(wanted)
+}
+
+// narrowGrants returns the sorted ACLs that a link wants with --acls. A new grant for a prefix or for all topics that
+// would open one of this cluster's own topics is replaced by grants for the link's topics by name.
+func narrowGrants(img *metadata.Image, link string, mirrors []string, atSource []auth.ACL, o *outcome) []auth.ACL {
+	linked := slices.Concat(mirrors, namesOf(topicsOf(img, link, metadata.Promoting, metadata.Promoted)))
+	var own []string
+	for name, t := range img.Topics.All() {
+		if !belongsTo(t, link) && !metadata.IsInternal(name) {
+			own = append(own, name)
+		}
+	}
+
+	var wanted []auth.ACL
+	for _, a := range atSource {
+		wideGrant := a.Permission == auth.Allow && a.Resource.Type == auth.Topic && !namesOneTopic(a)
+		if !wideGrant || img.ACLs.Has(a) || len(forEach(a, own)) == 0 {
+			wanted = append(wanted, a)
+			continue
+		}
+		o.note("the ACL %q is copied only for the link's topics, because it also covers others here", a)
+		wanted = append(wanted, forEach(a, linked)...)
+	}
+	slices.SortFunc(wanted, auth.ACL.Compare)
+	return slices.Compact(wanted)
+}
+
+// forEach returns a copy of a topic ACL for each of the topics that it covers, with the topic's name as its resource.
+func forEach(a auth.ACL, topics []string) []auth.ACL {
+	var named []auth.ACL
+	for _, name := range topics {
+		if covers(a.Resource, name) {
+			one := a
+			one.Resource = auth.Resource{Type: auth.Topic, Name: name, Pattern: auth.Literal}
+			named = append(named, one)
+		}
+	}
+	return named
+}
+
+func covers(r auth.Resource, name string) bool {
+	if r.Pattern == auth.Literal {
+		return r.Name == name || r.Name == auth.Wildcard
+	}
+	return strings.HasPrefix(name, r.Name)
+}
+
+func isTopicDenial(a auth.ACL) bool {
+	return a.Permission == auth.Deny && a.Resource.Type == auth.Topic
+}
+
+func namesOneTopic(a auth.ACL) bool {
+	return a.Resource.Type == auth.Topic && a.Resource.Pattern == auth.Literal && a.Resource.Name != auth.Wildcard
 }
 
 // planACLs returns the ACLs that a link manages from now on. copied holds the ACLs that it has managed so far. All the
@@ -159,13 +266,5 @@ func allowsOtherTopic(img *metadata.Image, link string, a auth.ACL) bool {
 
 // deniesAny reports whether a is a DENY ACL that covers any of the topics.
 func deniesAny(a auth.ACL, topics []string) bool {
-	if a.Permission != auth.Deny || a.Resource.Type != auth.Topic {
-		return false
-	}
-	return slices.ContainsFunc(topics, func(name string) bool {
-		if a.Resource.Pattern == auth.Literal {
-			return a.Resource.Name == name || a.Resource.Name == "*"
-		}
-		return strings.HasPrefix(name, a.Resource.Name)
-	})
+	return isTopicDenial(a) && len(forEach(a, topics)) > 0
 }

@@ -85,3 +85,41 @@ func TestNoACLIsCopiedWithoutAllDenials(t *testing.T) {
 		}
 	}
 }
+
+func TestByDefaultALinkCopiesOnlyTheDenialsOnItsMirrors(t *testing.T) {
+	deny := func(topic string) auth.ACL { return aclOn(topic, auth.Deny) }
+	fence := deny("mirror")
+	fence.Operation = auth.Write
+	type acls = []auth.ACL
+	for name, c := range map[string]struct{ atSource, copied, want acls }{
+		"on the mirror":            {atSource: acls{deny("mirror")}, want: acls{deny("mirror")}},
+		"on its prefix and on all": {atSource: acls{deny("*"), deny("mi…")}, want: acls{deny("mirror")}},
+		"on other topics":          {atSource: acls{deny("own"), deny("p…")}},
+		"of writes":                {atSource: acls{fence}},
+		"gone at the source":       {copied: acls{deny("mirror")}},
+		"on a former mirror":       {atSource: acls{deny("p…")}, copied: acls{deny("promoted")}, want: acls{deny("promoted")}},
+		"a grant from --acls":      {copied: acls{aclOn("own", auth.Allow)}, want: acls{aclOn("own", auth.Allow)}},
+	} {
+		if got := mirrorDenials([]string{"mirror"}, c.copied, c.atSource); !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestACopiedGrantOpensNoTopicOfThisCluster(t *testing.T) {
+	allow := func(topic string) auth.ACL { return aclOn(topic, auth.Allow) }
+	img := imageOf(topicWith("promoted", mirrorIn(metadata.Promoted)), topicWith("mine", nil))
+	img.ACLs = img.ACLs.With([]auth.ACL{allow("min…")}, nil)
+	for atSource, want := range map[auth.ACL][]auth.ACL{
+		allow("*"):            {allow("mirror"), allow("promoted")},
+		allow("mi…"):          {allow("mirror")},
+		allow("mir…"):         {allow("mir…")},
+		allow("min…"):         {allow("min…")}, // It exists already.
+		aclOn("*", auth.Deny): {aclOn("*", auth.Deny)},
+	} {
+		got := narrowGrants(img, "l", []string{"mirror"}, []auth.ACL{atSource}, &outcome{})
+		if !slices.Equal(got, want) {
+			t.Errorf("%v is copied as %v, want %v", atSource, got, want)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package link
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"uuid"
@@ -25,13 +26,8 @@ func (c *command) create(ctx context.Context) error {
 	next := c.change.Link
 	next.LinkSettings = c.Settings
 	next.Cluster = c.source.cluster
-	if next.ACLs {
-		acls, err := c.source.acls(ctx, &c.outcome)
-		if err != nil {
-			return err
-		}
-		denials, grants := unmatchedACLs(acls, c.s.Image().GroupsEnabled())
-		c.notes = slices.Concat(c.notes, denials, grants)
+	if err := c.checkAccess(ctx); err != nil {
+		return err
 	}
 	if err := c.listNewMirrors(ctx, md); err != nil {
 		return err
@@ -48,6 +44,38 @@ func (c *command) create(ctx context.Context) error {
 	return c.probeNodes(ctx)
 }
 
+// checkAccess refuses a link whose mirrors would be open to users whom the source denies.
+func (c *command) checkAccess(ctx context.Context) error {
+	link := c.change.Link
+	if !readsACLs(link) {
+		return nil
+	}
+	acls, err := c.source.acls(ctx, link, &c.outcome)
+	if errors.Is(err, errNoAuthorizer) && !link.ACLs {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	switch here := c.s.Policy(); {
+	case link.WiderAccess:
+	case here == nil || here.Trial:
+		return errors.New("the source has ACLs and this cluster enforces none, so every client could read the mirrors\n" +
+			"Run chronik acl mode enforce first, or add --allow-wider-access")
+	case here.AllowUncovered && !link.ACLs:
+		return errors.New("the source has ACLs and this cluster opens topics without any, so every user could read the mirrors\n" +
+			"Add --acls to copy the source's, or add --allow-wider-access")
+	}
+
+	denials, grants := unmatchedACLs(acls, c.s.Image().GroupsEnabled())
+	c.notes = slices.Concat(c.notes, denials, grants)
+	if !link.ACLs {
+		c.note("only the source's denials on topics are copied: allow your clients here, or add --acls")
+	}
+	return nil
+}
+
 // createsLink reports whether the link does not exist yet.
 func (c *command) createsLink() bool { return c.change.Link.Version == 1 }
 
@@ -60,8 +88,9 @@ func (c *command) checkSettings() error {
 		return fmt.Errorf("a cluster has at most %d links", maxLinks)
 	}
 	if old := c.change.Link.LinkSettings; !c.createsLink() && old != c.Settings {
-		c.note("link %s exists: these settings replace --topics %q --exclude %q --groups %q --acls=%t --rate %d, "+
-			"and its mirrors stay", c.Name, old.Topics, old.Exclude, old.Groups, old.ACLs, old.Rate)
+		c.note("link %s exists: these settings replace --topics %q --exclude %q --groups %q --acls=%t --rate %d "+
+			"--allow-wider-access=%t, and its mirrors stay",
+			c.Name, old.Topics, old.Exclude, old.Groups, old.ACLs, old.Rate, old.WiderAccess)
 	}
 	return nil
 }
@@ -79,9 +108,6 @@ func (c *command) listNewMirrors(ctx context.Context, md *sourceMetadata) error 
 	}
 	if md.topics[metadata.SchemasTopic] != nil && !c.Settings.Selects()(metadata.SchemasTopic) {
 		c.note("the source's schemas are not copied: add %s to --topics if this cluster's registry is to serve them", metadata.SchemasTopic)
-	}
-	if c.Settings.Groups == "" {
-		c.note("without --groups, no group's offsets are copied")
 	}
 	return err
 }

@@ -13,7 +13,8 @@
 // The decisions are functions that do not wait, and change only the values that they are given. The code around them
 // collects their input and executes their results.
 //
-//   - What is copied: selectTopics, firstConfigs, configChange, groupConfigOps, planACLs and offsetPass.
+//   - What is copied: selectTopics, firstConfigs, configChange, groupConfigOps, mirrorDenials, narrowGrants, planACLs
+//     and offsetPass.
 //   - When consumer offsets are synced: offsetSnapshot.evaluate.
 //   - Whether the source has diverged from a mirror: converter.convert, checkSameBatch and checkRange.
 //   - When a mirror is promoted: drain.observe, drain.decide, beginPromotion and endPromotion.

@@ -186,7 +186,7 @@ func (d *driver) copyLastChanges(ctx context.Context, topics []*metadata.Topic) 
 	}
 	var o outcome
 	o.problem("copying configs", d.updateTopics(ctx, topics, &o))
-	o.problem("copying ACLs", d.copyACLs(ctx, &o))
+	o.problem("copying ACLs", d.copyACLs(ctx, nil, &o))
 	o.problem("copying groups' configs", d.copyGroupConfigs(ctx, &o))
 	o.problem("copying the schema id floor", d.copySchemaFloor(ctx))
 	groups, err := d.copyFinalOffsets(ctx, topics)

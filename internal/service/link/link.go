@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/defaults"
 	"github.com/chronik-go/chronik/internal/base/throttle"
@@ -31,6 +32,8 @@ type Config struct {
 	Controller *controller.Controller
 	Groups     *group.Coordinator
 	Image      func() *metadata.Image
+	// Policy returns this cluster's policy for authorization, or nil while ACLs are off.
+	Policy func() *auth.Policy
 	// Leader and Coordinator return the node -1 if there is none. Live lists the reachable nodes.
 	Leader      func(raftGroup uint64) (node, epoch int32)
 	Coordinator func(ctx context.Context, group string) (int32, error)

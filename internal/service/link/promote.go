@@ -31,6 +31,10 @@ func (c *command) promote(ctx context.Context) error {
 			return err
 		}
 	}
+	if c.change.Link.Groups == "" {
+		c.note("link %s copies no group's offsets, so groups begin where their auto.offset.reset says: "+
+			"to copy them, first repeat chronik link create without --groups", c.Name)
+	}
 	c.change.Link = nil // Only the mirrors change.
 	if c.All {
 		c.Topics = namesOf(c.mirrors())

@@ -34,7 +34,7 @@ func (d *driver) copyTopics(ctx context.Context, o *outcome) error {
 	// Once all topics are promoted, ACLs are no longer synced, so that deleting them at the source locks nobody out
 	// here.
 	if len(topics) > 0 || len(missing) > 0 {
-		if err := d.copyACLs(ctx, o); err != nil {
+		if err := d.copyACLs(ctx, missing, o); err != nil {
 			o.problem("copying ACLs, for which new topics wait", err)
 			missing = nil // An earlier ACL could allow what the source denies.
 		}

@@ -110,8 +110,10 @@ func linkCreate(o *session.Options) *cobra.Command {
 	f.StringVar(&what.Settings.Topics, "topics", "",
 		"a regular expression that matches whole topic names, including topics created later")
 	f.StringVar(&what.Settings.Exclude, "exclude", "", "a regular expression for topics to exclude")
-	f.StringVar(&what.Settings.Groups, "groups", "", "a regular expression for the groups whose offsets are copied")
-	f.BoolVar(&what.Settings.ACLs, "acls", false, "copy all topic, group and transactional id ACLs")
+	f.StringVar(&what.Settings.Groups, "groups", ".*", "a regular expression for the groups whose offsets are copied; '' for none")
+	f.BoolVar(&what.Settings.ACLs, "acls", false, "copy all topic, group and transactional id ACLs, not only the denials on mirrors")
+	f.BoolVar(&what.Settings.WiderAccess, "allow-wider-access", false,
+		"accept that users whom the source denies may read the mirrors")
 	f.StringVar(&rate, "rate", "0", "the fetch throughput limit per node in bytes per second, such as 50MB; 0 is unlimited")
 	return executeFlag(cmd, &what)
 }
