@@ -38,6 +38,8 @@ type Remote struct {
 	// RestoreAgain allows a takeover from a backup that has been restored before, although the bucket has newer state.
 	// It is the owner epoch of that earlier takeover, RestoreAlways, or empty.
 	RestoreAgain string
+	// RestoreOldAccess restores the backup's own users and ACLs, instead of the latest ones in the bucket.
+	RestoreOldAccess bool
 }
 
 func remoteSettings() []setting {
@@ -60,6 +62,8 @@ func remoteSettings() []setting {
 		text("restore-again", "takeover", "with --restore=NAME and --take-over: return to a backup that was restored before, "+
 			"although the bucket has newer state; the number from the node's error, which works once, or "+RestoreAlways,
 			func(n *Node) *string { return &n.Remote.RestoreAgain }),
+		boolean("restore-old-access", "with --restore: take users and ACLs from the backup, even those revoked since",
+			func(n *Node) *bool { return &n.Remote.RestoreOldAccess }),
 	}
 }
 
@@ -74,6 +78,8 @@ func (v *validator) remote() {
 			"bucket and a new --remote-url")
 	case r.URL != "" && r.URL == r.RestoreFrom:
 		v.bad("restore-from", "is the same as --remote-url: give the new cluster another prefix")
+	case r.RestoreOldAccess && r.Restore == "":
+		v.bad("restore-old-access", "needs --restore=NAME")
 	case r.RestoreAgain != "" && !r.TakesOverFromBackup():
 		v.bad("restore-again", "needs --restore=NAME and --take-over")
 	case r.RestoreAgain != RestoreAlways && strings.Trim(r.RestoreAgain, "0123456789") != "":

@@ -42,7 +42,7 @@ var serverSections = []flaghelp.Section{
 	{Title: "Topic Defaults and Broker Configs",
 		Names: "auto-create-topics num-partitions replication-factor kafka-config kafka-env"},
 	{Title: "Tiered Storage, Backups and Cluster Links",
-		Names: "remote-url remote-replication-url restore restore-from take-over restore-again links-dir"},
+		Names: "remote-url remote-replication-url restore restore-from take-over restore-again restore-old-access links-dir"},
 	{Title: "Logging",
 		Names: "log-level log-format audit-log"},
 	{Title: "Resource Limits",

@@ -50,7 +50,7 @@ func newServer(t *testing.T) *server {
 		"remote-replication-url": "file://" + t.TempDir(), "kerberos-realm": kerberostest.Realm,
 		"kerberos-keytab": kerberostest.File(t, kerberostest.Keytab(t, kerberostest.NewKey("kafka/127.0.0.1")))}
 	secured := []string{"certs-dir", "client-ca", "peer-names", "bootstrap-user-file", "metrics-token-file"} // need secrets, or close the cluster to this test
-	restoring := []string{"restore", "restore-from", "restore-again"}                                        // need a backup, which features.finish has
+	restoring := []string{"restore", "restore-from", "restore-again", "restore-old-access"}                  // need a backup, which features.finish has
 	out, err := exec.Command(older.server, "--help").CombinedOutput()
 	if err != nil {
 		t.Fatalf("--help of the previous release: %v\n%s", err, out)

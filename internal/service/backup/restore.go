@@ -130,7 +130,11 @@ func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
 	if err := r.createTopics(ctx); err != nil {
 		return err
 	}
-	if err := r.Controller.UseBucket(ctx, r.from.Image); err != nil {
+	image, err := r.imageToRestore(ctx)
+	if err != nil {
+		return err
+	}
+	if err := r.Controller.UseBucket(ctx, image); err != nil {
 		return err
 	}
 	r.log.Info("the metadata are restored; the partitions follow",

@@ -102,7 +102,10 @@ func CheckRepeatedTakeOver(ctx context.Context, store objstore.Store, clk clock.
 	if err != nil {
 		return err
 	}
-	earlier := takeOver{store: store, clock: clk, epoch: epoch, from: manifest, marks: marks, backups: backups}
+	earlier := takeOver{
+		store: store, clock: clk, epoch: epoch, from: manifest, marks: marks, backups: backups,
+		oldAccess: settings.RestoreOldAccess,
+	}
 	newer, err := earlier.newerState(ctx)
 	if err != nil || newer == "" {
 		return err
@@ -127,6 +130,8 @@ type takeOver struct {
 	from    objformat.Manifest // of the restored backup
 	marks   []string           // the names in objformat.Owners
 	backups []objformat.Backup
+	// oldAccess says that the new restore would also undo changes of users and ACLs.
+	oldAccess bool
 }
 
 // newerState describes something that was saved since the takeover and that its backup lacks, or returns "". What
@@ -178,15 +183,15 @@ func (t takeOver) changedMetadata(ctx context.Context) (string, error) {
 		return "changed topics", nil
 	}
 
-	before, err := administered(t.from)
+	before, err := t.administered(t.from)
 	if err != nil {
 		return "", err
 	}
-	after, err := administered(newest)
+	after, err := t.administered(newest)
 	if err != nil || bytes.Equal(before, after) {
 		return "", err
 	}
-	return "changed users, ACLs, quotas, policies or configs", nil
+	return "changed quotas, policies, configs or access", nil
 }
 
 // sameTopics reports whether two manifests have the same topics, with the same partition counts and configs.
@@ -205,20 +210,23 @@ func sameTopics(a, b []objformat.Topic) bool {
 	})
 }
 
-// administered encodes those metadata of a manifest that administrators change, and that a restore leaves as they are.
-func administered(m objformat.Manifest) ([]byte, error) {
+// administered encodes those metadata of a manifest that administrators change, and that a restore would undo.
+func (t takeOver) administered(m objformat.Manifest) ([]byte, error) {
 	img, err := controller.DecodeImage(m.Image)
 	if err != nil {
 		return nil, err
 	}
 
 	part := metadata.Empty()
-	part.Users = img.Users
-	part.ACLs = img.ACLs
 	part.Quotas = img.Quotas
 	part.Policies = img.Policies
 	part.GroupConfigs = img.GroupConfigs
-	part.BrokerConfigs[-1] = img.BrokerConfigs[-1]
+	part.BrokerConfigs[-1] = withoutAccessConfigs(img.BrokerConfigs[-1])
+	if t.oldAccess {
+		part.Users = img.Users
+		part.ACLs = img.ACLs
+		part.BrokerConfigs[-1] = img.BrokerConfigs[-1]
+	}
 	return controller.EncodeImage(part)
 }
 

@@ -72,7 +72,7 @@ func TestForgottenRestoreFlagsDoNotReturnToAnOldBackup(t *testing.T) {
 	for _, c := range []struct{ command, newer string }{
 		{"produce t", "records of t"},
 		{"topic create other", "changed topics"},
-		{"user delete ann --execute", "changed users"},
+		{"quota set user:ann produce=1MiB", "changed quotas"},
 		{"backup create wednesday --wait", "the backup wednesday"},
 	} {
 		onNewDisk(c.command, again, func(t *testing.T) {

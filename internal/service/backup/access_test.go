@@ -1,0 +1,67 @@
+package backup
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"uuid"
+
+	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/storage/objformat"
+)
+
+func TestOnlyADescendantOfTheBackupDecidesAboutAccess(t *testing.T) {
+	var owners []string
+	for i, cluster := range []string{"first", "own", "next"} {
+		owners = append(owners, fmt.Sprintf("%06d-%s", i+1, cluster))
+	}
+	restored := metadata.Bucket{Restored: true}
+	backup := &metadata.Image{ClusterID: "own", Index: 5}
+	for name, c := range map[string]struct {
+		img  metadata.Image
+		want bool
+	}{
+		"a later state":            {metadata.Image{ClusterID: "own", Index: 6}, true},
+		"an earlier state":         {metadata.Image{ClusterID: "own", Index: 4}, false},
+		"a restored successor":     {metadata.Image{ClusterID: "next", Index: 1, Bucket: restored}, true},
+		"a new owner of the space": {metadata.Image{ClusterID: "next", Index: 9}, false},
+		"a predecessor":            {metadata.Image{ClusterID: "first", Index: 9, Bucket: restored}, false},
+	} {
+		if got := succeeds(&c.img, backup, owners); got != c.want {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestARestoreTakesTheLatestAccessAndKeepsTheDenialsOfDeletedTopics(t *testing.T) {
+	acl := func(name string, pattern auth.Pattern, p auth.Permission) auth.ACL {
+		resource := auth.Resource{Type: auth.Topic, Name: name, Pattern: pattern}
+		return auth.ACL{Resource: resource, Principal: "User:eve", Host: "*", Operation: auth.Read, Permission: p}
+	}
+	state := func(configs map[string]string, topics []objformat.Topic, acls ...auth.ACL) savedState {
+		img := metadata.Empty()
+		img.BrokerConfigs[-1] = configs
+		img.ACLs = img.ACLs.With(acls, nil)
+		return savedState{img: img, topics: topics}
+	}
+	topics := []objformat.Topic{{Name: "kept", ID: uuid.UUID{1}}, {Name: "gone", ID: uuid.UUID{2}}}
+	backup := state(
+		map[string]string{config.SuperUsers: "User:old", config.AllowWithoutACL: "true", "log.retention.ms": "1"}, topics,
+		acl("kept", auth.Literal, auth.Allow), acl("kept", auth.Literal, auth.Deny), acl("go", auth.Prefixed, auth.Deny))
+	later := state(
+		map[string]string{config.SuperUsers: "User:new", "log.retention.ms": "2"}, topics[:1],
+		acl("new", auth.Literal, auth.Deny))
+
+	got := withAccessOf(backup, later)
+	wantACLs := []auth.ACL{acl("gone", auth.Literal, auth.Deny), acl("new", auth.Literal, auth.Deny)}
+	if acls := got.ACLs.List(auth.Everything); !slices.Equal(acls, wantACLs) {
+		t.Errorf("the ACLs are %v, want %v", acls, wantACLs)
+	}
+	wantConfigs := map[string]string{config.SuperUsers: "User:new", "log.retention.ms": "1"}
+	if !maps.Equal(got.BrokerConfigs[-1], wantConfigs) {
+		t.Errorf("the configs are %v, want %v", got.BrokerConfigs[-1], wantConfigs)
+	}
+}
