@@ -111,6 +111,7 @@ func (t *tiers) forPartitions(c *Core) *partition.Bucket {
 			c.coordinator.Wake()
 			c.Registry.Wake()
 		},
+		RestoredAt: func(raftGroup uint64, now int64) int64 { return c.metadata.Image().RestoredAt(raftGroup, now) },
 	}
 }
 

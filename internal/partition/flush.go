@@ -260,7 +260,7 @@ func (u *upkeep) retention(now time.Time, cfg *TopicConfig) (start int64) {
 		if l.State().Start > p.logStart.Load() {
 			return nil // The oldest records are in object storage, where package tier enforces retention.
 		}
-		start = p.shares.Retained(cfg.Retention(), func(r Retention) int64 {
+		start = p.shares.Retained(p.Tier().Retention(cfg, now), func(r Retention) int64 {
 			under := cfg.Segment
 			under.RetentionAge = r.Age
 			return min(segment.StartInOversized(l, l.RetentionStart(now, under), under), p.highWatermark.Load())

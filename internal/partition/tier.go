@@ -56,6 +56,30 @@ type Bucket struct {
 	Tight func() bool
 	// Restored is called when a restored partition begins to serve.
 	Restored func()
+	// RestoredAt is metadata.Image.RestoredAt. It may be nil.
+	RestoredAt func(raftGroup uint64, now int64) int64
+}
+
+// Retention returns the retention that applies to the partition now. Restored records keep their timestamps, but their
+// age counts from the restore. Otherwise the restore of an old backup would end with an empty topic.
+func (t *Tier) Retention(cfg *TopicConfig, now time.Time) Retention {
+	r := cfg.Retention()
+	b := t.p.manager.cfg.Bucket
+	if b == nil || b.RestoredAt == nil {
+		return r
+	}
+
+	restoredAt := b.RestoredAt(t.p.raftGroup, now.UnixMilli())
+	if restoredAt == 0 || now.UnixMilli()-restoredAt >= r.Age.Milliseconds() {
+		return r
+	}
+
+	// Restored and new records together may need twice the usual space, and a full disk would stop all topics.
+	if !cfg.Tiering.Offloads && b.Tight() {
+		return r
+	}
+	r.Age = -1
+	return r
 }
 
 // tierState is a part of the applied state.

@@ -38,6 +38,25 @@ type Origin struct {
 	// Lists holds the name of each partition's segment list, by partition index. The name is empty for a partition of
 	// which the bucket has nothing.
 	Lists []string
+	// At is when the restore began, in Unix milliseconds. Release 0.8.0 leaves it 0.
+	At int64
+}
+
+// RestoredAt returns when a Raft group's partition was restored, in Unix milliseconds, or 0 if its topic never was.
+// While the restore of its cluster is under way, it returns now.
+func (img *Image) RestoredAt(raftGroup uint64, now int64) int64 {
+	ref, exists := img.Groups.Get(raftGroup)
+	if !exists || ref.Topic.Origin == nil {
+		return 0
+	}
+
+	switch r := ref.Partition.Recovery; {
+	case r.Stage == Restoring:
+		return now
+	case r.Number == 1: // The restore of a cluster counts as the first recovery.
+		return max(r.At, ref.Topic.Origin.At)
+	}
+	return ref.Topic.Origin.At
 }
 
 // Has reports whether a partition has a segment list to restore from. o may be nil.

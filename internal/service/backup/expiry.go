@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"time"
 
@@ -19,9 +20,10 @@ const forecastTimeout = time.Minute
 
 // ExpiryAdvice tells the operator of a cluster restore how to get the records that retention deletes.
 const ExpiryAdvice = "a named backup keeps them: in the cluster that owns its bucket, " +
-	"chronik topic restore with -c retention.ms=-1 -c retention.bytes=-1 brings them back"
+	"chronik topic restore with -c retention.bytes=-1 brings them back"
 
-// Forecast predicts what retention deletes right after a restore. It only reads.
+// Forecast predicts what retention.bytes deletes right after a restore. It only reads. retention.ms counts from the
+// restore, and so deletes nothing at first.
 type Forecast struct {
 	// Source reads the bucket that holds the backup.
 	Source *objformat.Cache
@@ -51,30 +53,30 @@ func (f Forecast) Cluster(ctx context.Context, name string) ([]adminapi.Expiry, 
 // partition that has no pin.
 func (f Forecast) topics(ctx context.Context, topics []objformat.Topic, newest bool) ([]adminapi.Expiry, error) {
 	type lookup struct {
-		folder    objformat.Folder
-		list      string
-		retention partition.Retention
-		total     *adminapi.Expiry
+		folder objformat.Folder
+		list   string
+		bytes  int64
+		total  *adminapi.Expiry
 	}
 	var lookups []lookup
 	totals := make([]adminapi.Expiry, len(topics))
 	for i, t := range topics {
 		totals[i].Topic = t.Name
 		cfg := partition.NewTopicConfig(t.Configs, f.Defaults)
-		retention := cfg.Retention()
-		if retention.Age < 0 && retention.Bytes < 0 {
+		bytes := cfg.Retention().Bytes
+		if bytes < 0 {
 			continue
 		}
 		for p, pin := range t.Partitions {
 			if pin.Name != "" || newest {
-				lookups = append(lookups, lookup{objformat.FolderOf(t.ID, int32(p)), pin.Name, retention, &totals[i]})
+				lookups = append(lookups, lookup{objformat.FolderOf(t.ID, int32(p)), pin.Name, bytes, &totals[i]})
 			}
 		}
 	}
 	counts := make([]adminapi.Expiry, len(lookups))
 	errs := make([]error, len(lookups))
 	stopped := objformat.Parallel(f.Clock, len(lookups), parallelLookups, func(i int) error {
-		counts[i], errs[i] = f.partition(ctx, lookups[i].folder, lookups[i].list, lookups[i].retention)
+		counts[i], errs[i] = f.partition(ctx, lookups[i].folder, lookups[i].list, lookups[i].bytes)
 		return ctx.Err() // One unreadable list must not hide the other partitions.
 	})
 	for i, l := range lookups {
@@ -87,7 +89,7 @@ func (f Forecast) topics(ctx context.Context, topics []objformat.Topic, newest b
 
 // partition counts the offsets of one partition that are restored, and how many of them retention deletes. list names
 // an object list in folder; the empty name stands for the newest list.
-func (f Forecast) partition(ctx context.Context, folder objformat.Folder, list string, r partition.Retention) (adminapi.Expiry, error) {
+func (f Forecast) partition(ctx context.Context, folder objformat.Folder, list string, bytes int64) (adminapi.Expiry, error) {
 	var saved objformat.Saved
 	var err error
 	if list == "" {
@@ -99,15 +101,14 @@ func (f Forecast) partition(ctx context.Context, folder objformat.Folder, list s
 		return adminapi.Expiry{}, err
 	}
 	view := objformat.View{Cache: f.Source, Folder: folder, List: &saved.List}.Waiting(ctx)
-	start, err := retainedStart(view, r, f.Clock.Now())
+	start, err := retainedStart(view, bytes)
 	return adminapi.Expiry{Expired: start - saved.List.Start, Restored: saved.List.End - saved.List.Start}, err
 }
 
-// retainedStart returns the first offset of a list that a retention is certain to keep. A tiered
+// retainedStart returns the first offset of a list that a size limit is certain to keep. A tiered
 // partition loses whole objects. Others are restored into segments, which may end within an object.
-func retainedStart(v objformat.View, r partition.Retention, now time.Time) (int64, error) {
-	since, bytes := r.InBucket(now, 0)
-	start, err := v.Retained(since, bytes)
+func retainedStart(v objformat.View, bytes int64) (int64, error) {
+	start, err := v.Retained(math.MinInt64, bytes)
 	if err != nil || v.List.Mode == objformat.Tiered {
 		return start, err
 	}
@@ -115,11 +116,7 @@ func retainedStart(v objformat.View, r partition.Retention, now time.Time) (int6
 		kept := float64(v.List.End-v.List.Start) * float64(bytes) / float64(size)
 		start = max(start, v.List.End-int64(kept))
 	}
-	if r.Age < 0 {
-		return start, nil
-	}
-	first, err := v.FirstSince(since, start)
-	return max(start, first.Offset), err
+	return start, nil
 }
 
 // PreviewRestore implements broker.Backups.

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"maps"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -16,8 +17,8 @@ const parallelLookups = 64
 
 // restoredTopic returns the request that creates a topic from its pins, in a cluster with the given number of
 // nodes. foreign says that the pins are in the bucket of --restore-from.
-func restoredTopic(t objformat.Topic, foreign bool, nodes int) controller.NewTopic {
-	origin := &metadata.Origin{Topic: t.ID, Foreign: foreign}
+func restoredTopic(t objformat.Topic, foreign bool, nodes int, now time.Time) controller.NewTopic {
+	origin := &metadata.Origin{Topic: t.ID, Foreign: foreign, At: now.UnixMilli()}
 	configs := map[string]string{}
 	maps.Copy(configs, t.Configs)
 	for _, pin := range t.Partitions {

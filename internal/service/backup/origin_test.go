@@ -3,6 +3,7 @@ package backup
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -16,7 +17,7 @@ func TestATopicWithATieredListIsRestoredAsTiered(t *testing.T) {
 			Replication: 3,
 			Partitions:  []objformat.Pin{{Name: "a", Term: 9, Tiered: tiered}, {Term: 4}},
 		}
-		got := restoredTopic(saved, false, 2)
+		got := restoredTopic(saved, false, 2, time.UnixMilli(1))
 		if metadata.Tiered(got.Configs) != tiered || metadata.Tiered(saved.Configs) {
 			t.Errorf("tiered %v: the configs are %v, and the manifest's are %v", tiered, got.Configs, saved.Configs)
 		}

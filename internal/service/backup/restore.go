@@ -146,7 +146,7 @@ func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
 func (r *clusterRestore) createTopics(ctx context.Context) error {
 	var topics []controller.NewTopic
 	for _, t := range r.from.Topics {
-		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes))
+		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes), r.clock.Now())
 		topic.KeepID = true // Consumer groups refer to their topics by id.
 		topics = append(topics, topic)
 	}

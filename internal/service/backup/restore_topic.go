@@ -34,7 +34,7 @@ func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) 
 	if err != nil {
 		return err
 	}
-	topic := restoredTopic(t, false, len(s.Tier.Image().Nodes))
+	topic := restoredTopic(t, false, len(s.Tier.Image().Nodes), s.clock.Now())
 	return s.Controller.CreateTopics(ctx, []controller.NewTopic{topic}, false)[0].Err
 }
 

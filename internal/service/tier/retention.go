@@ -21,7 +21,7 @@ func (j *job) applyRetention(ctx context.Context, cfg *partition.TopicConfig) er
 	}
 	j.retainAt = now.Add(j.service.Check)
 
-	retention := cfg.Retention()
+	retention := j.tier.Retention(cfg, now)
 	view := j.view(ctx, list)
 	var readErr error
 	start := j.partition.Shares().Retained(retention, func(r partition.Retention) int64 {

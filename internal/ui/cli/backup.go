@@ -200,7 +200,7 @@ func topicRestore(o *session.Options) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{Use: "restore TOPIC", Short: "Restore a topic from a backup, or undelete a tiered topic within seven days", Args: cobra.ExactArgs(1),
 		Long: "Restore a topic from a backup, or undelete a tiered topic within seven days. The command first warns if " +
-			"retention will delete restored records. It then stops, unless you pass --execute.",
+			"retention.bytes will delete restored records. It then stops, unless you pass --execute.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			set, err := pairs(configs)
 			if err == nil {
@@ -235,7 +235,7 @@ func topicRestore(o *session.Options) *cobra.Command {
 // mayRestore warns if retention will delete restored records, and returns an error if the restore must not
 // begin. A failed preview does not stop it, because even a corrupt backup is worth restoring.
 func mayRestore(ctx context.Context, s *session.Session, what adminapi.BucketCommand, do *session.Consent) error {
-	const advice = "a restore with -c retention.ms=-1 -c retention.bytes=-1 keeps them"
+	const advice = "a restore with -c retention.bytes=-1 keeps them"
 	limited, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	expiring, err := s.PreviewRestore(limited, what)

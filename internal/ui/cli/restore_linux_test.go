@@ -18,7 +18,7 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
-func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
+func TestEveryRestoreWarnsBeforeASizeLimitDeletesItsRecords(t *testing.T) {
 	long.Test(t)
 	bucket := "file://" + t.TempDir()
 	single(t, func(c *config.Node) {
@@ -38,7 +38,8 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 	must(t, "", "backup", "create", "b", "--wait")
 	const expires = "retention will delete about 3 of the 3 restored records of "
 
-	// A new cluster without the original's static config has the default retention of seven days.
+	// The new cluster has a size limit that the original lacks.
+	const limit = "--kafka-config=log.retention.bytes=0"
 	fresh := strings.Fields("--kafka-addr=127.0.0.1:0 --admin-addr= --data-dir=" + t.TempDir())
 	takeOver := slices.Concat(fresh, []string{"--remote-url=" + bucket, "--take-over"})
 	rehearsal := slices.Concat(fresh, []string{"--remote-url=file://" + t.TempDir(), "--restore-from=" + bucket})
@@ -52,19 +53,17 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 			return nil
 		})
 	}
-	checks(2, takeOver, "--restore=b")
-	checks(2, takeOver, "--restore")
-	checks(2, rehearsal, "--restore=b")
-	checks(0, takeOver, "--restore=b", "--kafka-config=log.retention.ms=-1")
-	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=31d", "--execute")
-	checks(0, takeOver, "--restore")
+	checks(2, takeOver, "--restore=b", limit)
+	checks(2, takeOver, "--restore", limit)
+	checks(2, rehearsal, "--restore=b", limit)
+	checks(0, takeOver, "--restore=b")
 
 	log, err := os.Create(t.TempDir() + "/log")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	if err := starts(t, append(rehearsal, "--restore=b"), slog.New(slog.NewTextHandler(log, nil))); err != nil {
+	if err := starts(t, append(rehearsal, "--restore=b", limit), slog.New(slog.NewTextHandler(log, nil))); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(log.Name())
@@ -75,13 +74,11 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 
 	answers(t, "topic restore plain --from b --as x --execute=false", 1, "would keep")
 	answers(t, "topic restore plain --from b --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
-	for _, limit := range []string{"retention.ms=1d", "retention.bytes=100"} { // Both records are in one object.
-		answers(t, "topic restore mixed --from b --as x --execute=false -c "+limit, 1, "about 1 of the 2")
-	}
+	answers(t, "topic restore mixed --from b --as x --execute=false -c retention.bytes=100", 1, "about 1 of the 2")
 	answers(t, "topic restore plain --from none --as x --execute=false", 1, "no complete backup")
-	answers(t, "topic restore tiered --from newest --as x -c retention.ms=29d --execute=false", 1, expires+"x")
+	answers(t, "topic restore tiered --from newest --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
 	must(t, "", "topic", "delete", "plain", "tiered", "--execute")
-	must(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=29d", "--execute")
+	must(t, "", "config", "alter", "brokers", "--set", "log.retention.bytes=0", "--execute")
 	for _, c := range []struct {
 		args  string
 		code  int
@@ -90,7 +87,7 @@ func TestEveryRestoreWarnsBeforeRetentionDeletesItsRecords(t *testing.T) {
 		{"plain --from b", 1, true},
 		{"tiered", 1, true},
 		{"tiered --execute", 0, true},
-		{"plain --from b --as kept -c retention.ms=-1", 0, false},
+		{"plain --from b --as kept -c retention.bytes=-1", 0, false},
 		{"table --from b --as x", 0, false},
 	} {
 		code, _, errs := chronik(t, "", strings.Fields("topic restore "+c.args)...)

@@ -710,6 +710,7 @@ type Origin struct {
 	Foreign       bool                   `protobuf:"varint,2,opt,name=foreign,proto3" json:"foreign,omitempty"`
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Lists         []string               `protobuf:"bytes,4,rep,name=lists,proto3" json:"lists,omitempty"`
+	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -770,6 +771,13 @@ func (x *Origin) GetLists() []string {
 		return x.Lists
 	}
 	return nil
+}
+
+func (x *Origin) GetAtMs() int64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
 }
 
 // UseBucket notes the cluster's claim to a bucket. With an image it also ends a restore.
@@ -5349,12 +5357,13 @@ const file_controller_proto_rawDesc = "" +
 	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x16\n" +
 	"\x06mirror\x18F \x01(\fR\x06mirror\"!\n" +
 	"\tPlacement\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"b\n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"w\n" +
 	"\x06Origin\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x18\n" +
 	"\aforeign\x18\x02 \x01(\bR\aforeign\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
-	"\x05lists\x18\x04 \x03(\tR\x05lists\"!\n" +
+	"\x05lists\x18\x04 \x03(\tR\x05lists\x12\x13\n" +
+	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\"!\n" +
 	"\tUseBucket\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\fR\x05image\" \n" +
 	"\fDeleteTopics\x12\x10\n" +
