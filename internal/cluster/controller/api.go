@@ -25,6 +25,8 @@ type NewTopic struct {
 	// Origin is set for a topic that is restored. With KeepID it gets the origin's id.
 	Origin *metadata.Origin
 	KeepID bool
+	// Provisional says that a ReplicationFactor of 1 is not the user's choice (metadata.Partition.Provisional).
+	Provisional bool
 	// Mirror is set for a topic that a link creates.
 	Mirror *metadata.Mirror
 }
@@ -141,6 +143,7 @@ func (c *Controller) CreateTopics(ctx context.Context, topics []NewTopic, valida
 			Assignments:       placementsProto(t.Assignments),
 			Configs:           configsProto(t.Configs),
 			Origin:            originProto(t.Origin),
+			Provisional:       t.Provisional,
 			KeepId:            t.KeepID,
 			Mirror:            encodeJSON(t.Mirror),
 		}

@@ -167,7 +167,7 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (reje
 	}
 
 	for i, t := range op.Topics {
-		topics[i].Partitions = newPartitions(b, 0, t.Partitions)
+		topics[i].Partitions = newPartitions(b, 0, t.Partitions, t.Provisional)
 		b.PutTopic(topics[i])
 	}
 	for _, t := range topics {
@@ -196,7 +196,7 @@ func checkPlacements(b *metadata.Builder, topic string, placements []*controller
 }
 
 // newPartitions creates partitions, numbered from first on, and gives them and their replicas their ids.
-func newPartitions(b *metadata.Builder, first int32, placements []*controllerpb.Placement) []*metadata.Partition {
+func newPartitions(b *metadata.Builder, first int32, placements []*controllerpb.Placement, provisional bool) []*metadata.Partition {
 	// Use few large allocations, because one command may create thousands of topics.
 	replicaCount := 0
 	for _, p := range placements {
@@ -212,9 +212,10 @@ func newPartitions(b *metadata.Builder, first int32, placements []*controllerpb.
 			replicas = append(replicas, metadata.Replica{ID: b.TakeReplica(), Node: node, Dir: b.Node(node).Dir})
 		}
 		partitions[i] = metadata.Partition{
-			Index:    first + int32(i),
-			Group:    b.TakeGroup(),
-			Replicas: slices.Clip(replicas[start:]),
+			Index:       first + int32(i),
+			Group:       b.TakeGroup(),
+			Replicas:    slices.Clip(replicas[start:]),
+			Provisional: provisional && len(p.Nodes) == 1,
 		}
 		out[i] = &partitions[i]
 	}
@@ -271,7 +272,7 @@ func applyCreatePartitions(b *metadata.Builder, op *controllerpb.CreatePartition
 
 	for i, more := range op.Topics {
 		t := *topics[i]
-		t.Partitions = slices.Concat(t.Partitions, newPartitions(b, more.Have, more.Partitions))
+		t.Partitions = slices.Concat(t.Partitions, newPartitions(b, more.Have, more.Partitions, t.Partitions[0].Provisional))
 		b.PutTopic(&t)
 	}
 	return nil, nil

@@ -133,6 +133,12 @@ func (c *Controller) startMoves(
 		return true, nil
 	}
 
+	// The planner would only move the single replicas around, so it waits for these moves.
+	if moves := c.provisionalMoves(img, &state, maxConcurrentMoves-changing); !onlyLeaving && len(moves) > 0 {
+		b.idleSince = time.Time{}
+		return true, c.startPlanned(ctx, img, moves)
+	}
+
 	plan := placement.Make(state, maxConcurrentMoves-changing)
 	if onlyLeaving {
 		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })

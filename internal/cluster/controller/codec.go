@@ -163,10 +163,11 @@ func topicProto(t *metadata.Topic, dirs *dirTable) *controllerpb.Image_Topic {
 // come last. The list of log ids is left out unless a replica has a log id of its own.
 func partitionProto(p *metadata.Partition, dirs *dirTable) *controllerpb.Image_Partition {
 	out := &controllerpb.Image_Partition{
-		Group:    p.Group,
-		Founders: p.Founders,
-		Recovery: recoveryProto(p.Recovery),
-		Wanted:   p.Wanted,
+		Group:       p.Group,
+		Founders:    p.Founders,
+		Recovery:    recoveryProto(p.Recovery),
+		Wanted:      p.Wanted,
+		Provisional: p.Provisional,
 	}
 
 	hasLogIDs := false
@@ -367,11 +368,12 @@ func partitionFromProto(b *metadata.Builder, pp *controllerpb.Image_Partition, d
 	}
 
 	p := &metadata.Partition{
-		Group:    pp.Group,
-		Replicas: all,
-		Founders: pp.Founders,
-		Recovery: recoveryFromProto(pp.Recovery),
-		Wanted:   pp.Wanted,
+		Group:       pp.Group,
+		Replicas:    all,
+		Founders:    pp.Founders,
+		Recovery:    recoveryFromProto(pp.Recovery),
+		Wanted:      pp.Wanted,
+		Provisional: pp.Provisional,
 	}
 	if len(pp.Target) == 0 {
 		if pp.Adding != 0 || len(pp.Lost) != 0 || pp.Number != 0 {

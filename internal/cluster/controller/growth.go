@@ -5,16 +5,19 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/placement"
 )
 
 // A cluster that was bootstrapped from one node must not depend on that node forever. As others join, the
 // leader makes them metadata voters and gives them replicas of the internal topics. A voter that stays
-// unreachable is replaced by a non-voter, and the voters are kept spread over the racks (voters.go).
+// unreachable is replaced by a non-voter, and the voters are kept spread over the racks (voters.go). The
+// users' topics may be large, so the balancer gives them their replicas (provisionalMoves).
 
 // Voters returns how many of a new cluster's nodes vote on the metadata: enough to survive failures,
 // and few enough for fast commits.
@@ -117,4 +120,59 @@ func (c *Controller) moreReplicas(img *metadata.Image, topic string, want int) (
 		}
 	}
 	return moves
+}
+
+// grownCluster is the number of nodes from which provisional partitions get more replicas. Two replicas would only make
+// a partition depend on both nodes.
+const grownCluster = 3
+
+// provisionalMoves returns up to most moves that give provisional partitions the default replication factor. It waits
+// while a node is down or leaving, because an operator may be in the middle of a change.
+func (c *Controller) provisionalMoves(img *metadata.Image, s *placement.State, most int) (moves []placement.Move) {
+	_, factor := c.cfg.Defaults()
+	unsteady := func(n placement.Node) bool { return !n.Up || n.Leaving }
+	if len(s.Nodes) < max(grownCluster, int(factor)) || slices.ContainsFunc(s.Nodes, unsteady) {
+		return nil
+	}
+
+	room := map[int32]int64{}
+	for _, n := range s.Nodes {
+		room[n.ID] = roomOf(n)
+	}
+
+	var places *placer // It is created on first use, because most calls find nothing to do.
+	for _, p := range s.Partitions {
+		if len(moves) == most {
+			break
+		}
+		stored := img.Topics.At(p.Topic).Partitions[p.Index]
+		if !stored.Provisional || stored.Recovery.Unsettled() || p.Changing || p.Pinned || p.Unreported {
+			continue
+		}
+		if places == nil {
+			places = newRound(c, img).placer()
+		}
+
+		nodes := places.Extend(p.Nodes, int(factor), int(p.Index))
+		added := nodes[len(p.Nodes):]
+		if len(added) == 0 || slices.ContainsFunc(added, func(id int32) bool { return room[id] < p.Bytes }) {
+			continue
+		}
+		for _, id := range added {
+			room[id] -= p.Bytes
+		}
+		moves = append(moves, placement.Move{
+			Topic: p.Topic, Index: p.Index, Nodes: nodes, Goal: placement.Grow, Why: "the cluster has grown", Copies: true,
+		})
+	}
+	return moves
+}
+
+// roomOf returns how many more bytes a node's disk takes before the balancer would call it full.
+func roomOf(n placement.Node) int64 {
+	if n.DiskSize == 0 {
+		return math.MaxInt64
+	}
+	keepFree := max(n.DiskSize/100*(100-placement.FullMark), n.DiskReserve)
+	return n.DiskFree - n.Incoming - keepFree
 }

@@ -189,3 +189,60 @@ func TestInternalTopicsGrowOntoAnAvoidedNodeIfThereIsNoOther(t *testing.T) {
 		}
 	}
 }
+
+func TestTheTopicsOfASingleNodeGetReplicasOnceTheClusterHasGrown(t *testing.T) {
+	b := &balanced{t: t, clk: &laterClock{}, live: []int32{1}}
+	b.c = newFakeCluster(t, testImage(1), 1, func(c *Config) {
+		c.Clock = b.clk
+		c.Live = func() []int32 { return b.live }
+		c.Defaults = func() (int32, int16) { return 1, int16(min(len(b.c.machine.Image().Nodes), 3)) }
+	}).ctl(1)
+	mustCreate(t, b.c,
+		NewTopic{Name: "default", Partitions: 20, ReplicationFactor: -1},
+		NewTopic{Name: "chosen", Partitions: 1, ReplicationFactor: 1})
+	if r := b.c.CreatePartitions(testContext(t), []NewPartitions{{Name: "default", Count: 21}}, false); r[0].Err != nil {
+		t.Fatal(r[0].Err)
+	}
+
+	join := func(id int32) {
+		node := metadata.Node{ID: id, Dir: [16]byte{15: byte(id)}, KafkaHost: "h", KafkaPort: 9092, RaftAddr: fmt.Sprint("h:", id)}
+		if _, err := b.c.Register(testContext(t), node); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect := func(when string, replicas int) {
+		t.Helper()
+		b.run()
+		for name, want := range map[string]int{"default": replicas, "chosen": 1} {
+			for _, p := range b.c.machine.Image().Topics.At(name).Partitions {
+				if len(p.Replicas) != want || p.Provisional != (name == "default" && want == 1) {
+					t.Fatalf("%s, %s-%d is %+v, want %d replicas", when, name, p.Index, p, want)
+				}
+			}
+		}
+	}
+
+	join(2)
+	b.live = []int32{1, 2}
+	expect("with two nodes", 1)
+	join(3)
+	expect("while a node is down", 1)
+	b.live = []int32{1, 2, 3}
+	expect("with three nodes", 3)
+}
+
+func TestAProvisionalPartitionFillsNoDisk(t *testing.T) {
+	c := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Defaults = func() (int32, int16) { return 1, 3 } }).ctl(1)
+	mustCreate(t, c, NewTopic{Name: "t", Partitions: 3, ReplicationFactor: 1, Provisional: true})
+	s := c.BalanceState([]int32{1, 2, 3})
+	for i := range 3 {
+		s.Nodes[i].DiskSize = 1000
+		s.Nodes[i].DiskFree = 500
+		s.Nodes[i].DiskReserve = 0
+		s.Partitions[i].Unreported = false
+		s.Partitions[i].Bytes = 200
+	}
+	if moves := c.provisionalMoves(c.machine.Image(), &s, maxConcurrentMoves); len(moves) != 1 {
+		t.Errorf("each disk has room for one replica, and the moves are %+v", moves)
+	}
+}

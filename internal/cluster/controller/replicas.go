@@ -542,6 +542,7 @@ func applyEndChange(b *metadata.Builder, op *controllerpb.EndChange) (rejection,
 	next := *p
 	next.Replicas = p.Target()
 	next.Change = nil
+	next.Provisional = p.Provisional && len(next.Replicas) == 1
 
 	// Wanted is the replication factor to restore after a recovery. A change that reaches it, or that lowers the
 	// replication factor, ends that.

@@ -81,6 +81,8 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 			return namedItem(t.Name), 0, err
 		}
 
+		made.Provisional = r.isProvisional(t, made)
+
 		// The later topics of this request are checked with this one counted.
 		count := len(made.Partitions)
 		r.partitions += count
@@ -104,6 +106,14 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 		return nil
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_CreateTopics{CreateTopics: op}}
+}
+
+// isProvisional reports whether a new topic gets a single replica that the user has not asked for.
+func (r *round) isProvisional(asked *controllerpb.AskCreateTopics_Topic, made *controllerpb.NewTopic) bool {
+	byDefault := asked.ReplicationFactor == useDefault && len(asked.Assignments) == 0
+	nodes := 0
+	r.builder.EachNode(func(*metadata.Node) { nodes++ })
+	return len(made.Partitions[0].Nodes) == 1 && (asked.Provisional || byDefault && nodes == 1)
 }
 
 // undoDryRun stops counting the partitions that a dry run has placed. partitions is the count from before the dry run.

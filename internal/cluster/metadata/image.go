@@ -144,6 +144,9 @@ type Partition struct {
 	Recovery Recovery
 	// Wanted is the replication factor to restore after a recovery. It is reset once the replicas are back.
 	Wanted int32
+	// Provisional says that the partition has one replica only because its cluster had one node. It gets the default
+	// replication factor once the cluster has grown. Release 0.8.0 drops the mark.
+	Provisional bool
 }
 
 // Topic is a topic of the image.

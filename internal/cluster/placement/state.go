@@ -107,6 +107,7 @@ type Goal string
 // The goals of moves.
 const (
 	Empty   Goal = "empty a node that leaves"
+	Grow    Goal = "replicate the topics of a single node"
 	Racks   Goal = "use more racks"
 	Disks   Goal = "relieve a disk"
 	Even    Goal = "use all nodes evenly"

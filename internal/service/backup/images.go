@@ -37,6 +37,7 @@ func (s *Service) manifest(img *metadata.Image) (objformat.Manifest, error) {
 			ID:          t.ID,
 			Configs:     t.Configs,
 			Replication: len(t.Partitions[0].Target()),
+			Provisional: t.Partitions[0].Provisional,
 			Partitions:  make([]objformat.Pin, len(t.Partitions)),
 			Mirror:      mirror,
 		})

@@ -32,6 +32,7 @@ func restoredTopic(t objformat.Topic, foreign bool, nodes int, now time.Time) co
 		Name:              t.Name,
 		Partitions:        int32(len(t.Partitions)),
 		ReplicationFactor: int16(min(t.Replication, nodes)),
+		Provisional:       t.Provisional || t.Replication > nodes,
 		Configs:           configs,
 		Origin:            origin,
 	}

@@ -21,7 +21,7 @@ func TestATopicWithATieredListIsRestoredAsTiered(t *testing.T) {
 		if metadata.Tiered(got.Configs) != tiered || metadata.Tiered(saved.Configs) {
 			t.Errorf("tiered %v: the configs are %v, and the manifest's are %v", tiered, got.Configs, saved.Configs)
 		}
-		if got.ReplicationFactor != 2 {
+		if got.ReplicationFactor != 2 || !got.Provisional {
 			t.Errorf("%d replicas on two nodes", got.ReplicationFactor)
 		}
 		if got.Origin.Term != 9+metadata.RecoveryGap || !slices.Equal(got.Origin.Lists, []string{"a", ""}) {

@@ -180,6 +180,8 @@ type Topic struct {
 	ID          uuid.UUID
 	Configs     map[string]string
 	Replication int
+	// Provisional is metadata.Partition.Provisional.
+	Provisional bool `json:",omitempty"`
 	// Partitions holds zero Pins unless the manifest belongs to a backup. The newest list of each
 	// partition is used then.
 	Partitions []Pin

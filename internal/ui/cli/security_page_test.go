@@ -163,7 +163,9 @@ func TestCommandsThatCloseACluster(t *testing.T) {
 	p.must(p.next(heading, "export"))
 	p.must(p.next(heading, "chronik acl mode trial"))
 	p.must(p.next(heading, "chronik acl mode enforce"))
-	p.must(p.next("### Grow from a single node", "chronik reassign"))
+	poll.Until(t, bound, "the single node's topic has three replicas", func() bool {
+		return regexp.MustCompile(`numbers +1 +3 `).MatchString(p.must("chronik topic list\n"))
+	})
 	if got := p.must("chronik consume numbers --until-end\n" +
 		"chronik topic list\n"); !regexp.MustCompile(`^1\n2\n3\n(?s:.*)numbers +1 +3 (?s:.*)orders +6 +3 `).MatchString(got) {
 		t.Errorf("the cluster has\n%s", got)

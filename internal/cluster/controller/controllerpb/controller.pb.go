@@ -574,7 +574,8 @@ type NewTopic struct {
 	Partitions    []*Placement           `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	Configs       []*Config              `protobuf:"bytes,5,rep,name=configs,proto3" json:"configs,omitempty"`
 	Origin        *Origin                `protobuf:"bytes,55,opt,name=origin,proto3" json:"origin,omitempty"`
-	Mirror        []byte                 `protobuf:"bytes,70,opt,name=mirror,proto3" json:"mirror,omitempty"` // metadata.Mirror in JSON
+	Mirror        []byte                 `protobuf:"bytes,70,opt,name=mirror,proto3" json:"mirror,omitempty"`            // metadata.Mirror in JSON
+	Provisional   bool                   `protobuf:"varint,72,opt,name=provisional,proto3" json:"provisional,omitempty"` // metadata.Partition.Provisional
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -656,6 +657,13 @@ func (x *NewTopic) GetMirror() []byte {
 		return x.Mirror
 	}
 	return nil
+}
+
+func (x *NewTopic) GetProvisional() bool {
+	if x != nil {
+		return x.Provisional
+	}
+	return false
 }
 
 // Placement names the nodes of one partition, the preferred leader first.
@@ -4400,6 +4408,7 @@ type Image_Partition struct {
 	Number        uint64    `protobuf:"varint,10,opt,name=number,proto3" json:"number,omitempty"`
 	Recovery      *Recovery `protobuf:"bytes,45,opt,name=recovery,proto3" json:"recovery,omitempty"`
 	Wanted        int32     `protobuf:"varint,46,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	Provisional   bool      `protobuf:"varint,72,opt,name=provisional,proto3" json:"provisional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4516,6 +4525,13 @@ func (x *Image_Partition) GetWanted() int32 {
 		return x.Wanted
 	}
 	return 0
+}
+
+func (x *Image_Partition) GetProvisional() bool {
+	if x != nil {
+		return x.Provisional
+	}
+	return false
 }
 
 type Image_BrokerConfigs struct {
@@ -4685,6 +4701,7 @@ type AskCreateTopics_Topic struct {
 	Origin        *Origin      `protobuf:"bytes,55,opt,name=origin,proto3" json:"origin,omitempty"`
 	Mirror        []byte       `protobuf:"bytes,70,opt,name=mirror,proto3" json:"mirror,omitempty"` // metadata.Mirror in JSON
 	KeepId        bool         `protobuf:"varint,56,opt,name=keep_id,json=keepId,proto3" json:"keep_id,omitempty"`
+	Provisional   bool         `protobuf:"varint,72,opt,name=provisional,proto3" json:"provisional,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4771,6 +4788,13 @@ func (x *AskCreateTopics_Topic) GetMirror() []byte {
 func (x *AskCreateTopics_Topic) GetKeepId() bool {
 	if x != nil {
 		return x.KeepId
+	}
+	return false
+}
+
+func (x *AskCreateTopics_Topic) GetProvisional() bool {
+	if x != nil {
+		return x.Provisional
 	}
 	return false
 }
@@ -5345,7 +5369,7 @@ const file_controller_proto_rawDesc = "" +
 	"\vfirst_group\x18\x01 \x01(\x04R\n" +
 	"firstGroup\x12#\n" +
 	"\rfirst_replica\x18\x02 \x01(\x04R\ffirstReplica\x127\n" +
-	"\x06topics\x18\x03 \x03(\v2\x1f.chronik.controller.v1.NewTopicR\x06topics\"\x94\x02\n" +
+	"\x06topics\x18\x03 \x03(\v2\x1f.chronik.controller.v1.NewTopicR\x06topics\"\xb6\x02\n" +
 	"\bNewTopic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\x1a\n" +
@@ -5355,7 +5379,8 @@ const file_controller_proto_rawDesc = "" +
 	"partitions\x127\n" +
 	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
 	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x16\n" +
-	"\x06mirror\x18F \x01(\fR\x06mirror\"!\n" +
+	"\x06mirror\x18F \x01(\fR\x06mirror\x12 \n" +
+	"\vprovisional\x18H \x01(\bR\vprovisional\"!\n" +
 	"\tPlacement\x12\x14\n" +
 	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"w\n" +
 	"\x06Origin\x12\x14\n" +
@@ -5495,7 +5520,7 @@ const file_controller_proto_rawDesc = "" +
 	"\x05value\x18\x05 \x01(\x01R\x05valueB\a\n" +
 	"\x05_userB\t\n" +
 	"\a_clientB\x05\n" +
-	"\x03_ip\"\xb2\x0f\n" +
+	"\x03_ip\"\xd4\x0f\n" +
 	"\x05Image\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x14\n" +
@@ -5537,7 +5562,7 @@ const file_controller_proto_rawDesc = "" +
 	"partitions\x127\n" +
 	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
 	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x16\n" +
-	"\x06mirror\x18F \x01(\fR\x06mirror\x1a\xc8\x02\n" +
+	"\x06mirror\x18F \x01(\fR\x06mirror\x1a\xea\x02\n" +
 	"\tPartition\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x04R\x05group\x12\x1a\n" +
 	"\breplicas\x18\x02 \x03(\x04R\breplicas\x12\x14\n" +
@@ -5551,7 +5576,8 @@ const file_controller_proto_rawDesc = "" +
 	"\x06number\x18\n" +
 	" \x01(\x04R\x06number\x12;\n" +
 	"\brecovery\x18- \x01(\v2\x1f.chronik.controller.v1.RecoveryR\brecovery\x12\x16\n" +
-	"\x06wanted\x18. \x01(\x05R\x06wanted\x1a\\\n" +
+	"\x06wanted\x18. \x01(\x05R\x06wanted\x12 \n" +
+	"\vprovisional\x18H \x01(\bR\vprovisional\x1a\\\n" +
 	"\rBrokerConfigs\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x127\n" +
 	"\aconfigs\x18\x02 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x1a]\n" +
@@ -5615,9 +5641,9 @@ const file_controller_proto_rawDesc = "" +
 	"\x0frequire_version\x18\x15 \x01(\v2%.chronik.controller.v1.RequireVersionH\x00R\x0erequireVersion\x12:\n" +
 	"\arecover\x18- \x01(\v2\x1e.chronik.controller.v1.RecoverH\x00R\arecoverB\x06\n" +
 	"\x04what\"\t\n" +
-	"\aBarrier\"\xa9\x03\n" +
+	"\aBarrier\"\xcb\x03\n" +
 	"\x0fAskCreateTopics\x12D\n" +
-	"\x06topics\x18\x01 \x03(\v2,.chronik.controller.v1.AskCreateTopics.TopicR\x06topics\x1a\xcf\x02\n" +
+	"\x06topics\x18\x01 \x03(\v2,.chronik.controller.v1.AskCreateTopics.TopicR\x06topics\x1a\xf1\x02\n" +
 	"\x05Topic\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
 	"\n" +
@@ -5628,7 +5654,8 @@ const file_controller_proto_rawDesc = "" +
 	"\aconfigs\x18\x05 \x03(\v2\x1d.chronik.controller.v1.ConfigR\aconfigs\x125\n" +
 	"\x06origin\x187 \x01(\v2\x1d.chronik.controller.v1.OriginR\x06origin\x12\x16\n" +
 	"\x06mirror\x18F \x01(\fR\x06mirror\x12\x17\n" +
-	"\akeep_id\x188 \x01(\bR\x06keepId\"\x80\x01\n" +
+	"\akeep_id\x188 \x01(\bR\x06keepId\x12 \n" +
+	"\vprovisional\x18H \x01(\bR\vprovisional\"\x80\x01\n" +
 	"\x0fAskDeleteTopics\x12B\n" +
 	"\x06topics\x18\x01 \x03(\v2*.chronik.controller.v1.AskDeleteTopics.KeyR\x06topics\x1a)\n" +
 	"\x03Key\x12\x12\n" +
