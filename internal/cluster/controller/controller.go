@@ -183,6 +183,8 @@ type Controller struct {
 	answers answerCache
 	// policies tracks whether the topics comply with their policies. Only Step uses it.
 	policies metadata.PolicyTracker
+	// Only Step uses producerFloor.
+	producerFloor producerFloor
 
 	manualMoveAt atomic.Pointer[time.Time] // when a client last requested a reassignment; nil if never
 	// pins tracks the topics with an explicit replica assignment, which the balancer keeps for Config.ManualMovePause.

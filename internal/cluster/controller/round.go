@@ -2,7 +2,6 @@ package controller
 
 import (
 	"cmp"
-	"math"
 
 	"google.golang.org/protobuf/proto"
 
@@ -203,25 +202,4 @@ func (r *round) decideItems(d *decision, marks itemMarks, decide itemDecider) {
 			return
 		}
 	}
-}
-
-// allocateProducerIDs decides a request for n producer ids, and stores the first of them in the answer.
-func (r *round) allocateProducerIDs(d *decision, n int64) (*controllerpb.Command, *Error) {
-	const (
-		maxIDs       = 1 << 20
-		commandBytes = 32 // an estimate
-	)
-
-	if n <= 0 || n > maxIDs {
-		return nil, reject(ErrInvalidRequest, "%d producer ids asked for, 1 to %d are handed out at a time", n, maxIDs)
-	}
-	first := r.builder.NextProducerID()
-	if first > math.MaxInt64-n {
-		return nil, reject(ErrPolicy, "no producer ids are left")
-	}
-
-	d.answer.FirstProducerId = first
-	r.bytes += commandBytes
-	op := &controllerpb.AllocateProducerIDs{First: first, Count: n}
-	return &controllerpb.Command{Op: &controllerpb.Command_AllocateProducerIds{AllocateProducerIds: op}}, nil
 }
