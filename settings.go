@@ -43,9 +43,6 @@ func (c Config) node() (cfg *config.Node, notes []string, err error) {
 	cfg.KafkaAddr, cfg.AdvertisedKafkaAddr = c.KafkaAddr, c.AdvertisedKafkaAddr
 	if cfg.KafkaAddr == "" {
 		cfg.KafkaAddr = "127.0.0.1:0"
-		if cfg.CertsDir != "" {
-			cfg.KafkaAddr = "ssl://127.0.0.1:0"
-		}
 	}
 	cfg.AutoCreateTopics = !c.NoAutoCreateTopics
 	cfg.Set("peers", c.Peers)

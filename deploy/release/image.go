@@ -140,7 +140,8 @@ func (r *release) platformImage(p program) (v1.Image, error) {
 	config.Config = v1.Config{
 		User:       fmt.Sprintf("%d:%d", nobody, nobody),
 		Entrypoint: []string{"/usr/bin/chronik-server"},
-		// With the port published under the same number, clients on the host reach the server.
+		// With the port published under the same number, clients on the host reach the server. The listener has no
+		// protocol, so that CHRONIK_CERTS_DIR secures it.
 		Env: []string{"PATH=/usr/bin", "CHRONIK_DATA_DIR=/data", "CHRONIK_KAFKA_ADDR=0.0.0.0:9092", "CHRONIK_ADVERTISED_KAFKA_ADDR=localhost:9092",
 			// The address is for health checks. It names topics only if an operator has set
 			// --metrics-access.

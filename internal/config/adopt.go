@@ -84,7 +84,11 @@ func (n *Node) Notes() []string {
 }
 
 // listener is an element of Kafka's listeners: NAME://host:port.
-type listener struct{ name, host, port string }
+type listener struct {
+	name, host, port string
+	// scheme is plaintext:// if Kafka's configs choose that protocol, and empty if they choose none.
+	scheme string
+}
 
 func (l listener) String() string { return l.name + "://" + l.addr() }
 
@@ -97,7 +101,7 @@ func parseListeners(value string) (out []listener, err error) {
 		if !ok || err != nil {
 			return nil, fmt.Errorf("%s is not NAME://host:port", clip(part))
 		}
-		out = append(out, listener{strings.ToUpper(name), host, port})
+		out = append(out, listener{name: strings.ToUpper(name), host: host, port: port})
 	}
 	return out, nil
 }
@@ -123,6 +127,9 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 			if !mapped {
 				protocol = l.name
 			}
+			if protocol == string(Plaintext) {
+				l.scheme = "plaintext://"
+			}
 			switch {
 			case protocol == "SSL" || strings.HasPrefix(protocol, "SASL_"):
 				n.problem(kafkaSetting, "%s: %s %s", config, l, refusedProtocol(protocol))
@@ -146,15 +153,15 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 		}
 		return
 	}
-	at := listener{"", "", "9092"} // Kafka's default, where only advertised.listeners is set
+	var at listener
+	from := "listeners"
 	if len(listeners) > 0 {
 		at = listeners[0]
-	}
-	from := "listeners"
-	if len(listeners) == 0 {
+	} else {
+		at = listener{port: "9092", scheme: advertised[0].scheme} // Kafka's default
 		from = "advertised.listeners"
 	}
-	n.adoptAs("kafka-addr", at.addr(), from)
+	n.adoptAs("kafka-addr", at.scheme+at.addr(), from)
 	advertise := at
 	if len(advertised) > 0 {
 		from = "advertised.listeners"

@@ -176,7 +176,7 @@ func TestListeners(t *testing.T) {
 		{"num.io.threads=3", "localhost:9092", "", 0},
 	} {
 		n := loadProperties(t, c.file)
-		if err := n.Validate(); err != nil || n.KafkaAddr != c.listen || n.AdvertisedKafkaAddr != c.told || len(n.Notes()) != c.notes {
+		if err := n.Validate(); err != nil || n.Listeners()[0].Addr != c.listen || n.AdvertisedKafkaAddr != c.told || len(n.Notes()) != c.notes {
 			t.Errorf("%s: %s, told %s, notes %q, %v", c.file, n.KafkaAddr, n.AdvertisedKafkaAddr, n.Notes(), err)
 		}
 	}

@@ -32,13 +32,13 @@ type API struct {
 }
 
 // For returns the effective value of Access. By default, the API requires no authentication if its
-// clients can also reach an unauthenticated Kafka listener.
+// clients can also reach a plaintext Kafka listener.
 func (a API) For(n *Node) string {
 	open := func(l Listener) bool {
 		listener, _, _ := splitAddr(l.Addr)
 		own, _, _ := splitAddr(a.Addr)
-		return !l.Protocol.SASL() && (!l.Protocol.TLS() || l.ClientAuth != ClientAuthRequired) &&
-			(wildcard(listener) || listener == own && !l.Local() || a.AsConsole(n).adminIsPrivate())
+		return l.Protocol == Plaintext &&
+			(wildcard(listener) || listener == own && !l.Local() || loopback(own) && n.TrustsLocal())
 	}
 	switch {
 	case a.Access != "":

@@ -88,23 +88,44 @@ func (n *Node) listeners() (out []Listener, errs []error) {
 			}
 		}
 		if slices.ContainsFunc(out, func(o Listener) bool { return o.Name == l.Name }) {
-			errs = append(errs, fmt.Errorf("two listeners have the name %s: give them names, for example ?name=public", l.Name))
+			errs = append(errs, n.nameIsTaken(l.Name))
 		}
 		out = append(out, l)
 	}
 	return out, errs
 }
 
-// kafkaAddr returns KafkaAddr. If it was not given, a node with certificates listens with TLS.
-// Releases up to e197422 treated the default address in Kafka's listeners as not given. This
-// release must not open a port without TLS for such a configuration.
-func (n *Node) kafkaAddr() string {
-	given := n.given["kafka-addr"] && !strings.HasSuffix(n.origins["kafka-addr"], "listeners")
-	if n.CertsDir != "" && n.KafkaAddr == defaultKafkaAddr && !given {
-		return "ssl://" + defaultKafkaAddr
+func (n *Node) nameIsTaken(name string) error {
+	advice := "give them names, for example ?name=public"
+	if name == string(SSL) && slices.ContainsFunc(SplitList(n.KafkaAddr), func(text string) bool { return !hasProtocol(text) }) {
+		advice = "with --certs-dir, an address without a protocol uses TLS. Write plaintext:// before one that is " +
+			"meant to be open, or " + advice
 	}
-	return n.KafkaAddr
+	return fmt.Errorf("two listeners have the name %s: %s", name, advice)
 }
+
+// kafkaAddr returns KafkaAddr, with the protocol that certificates imply.
+func (n *Node) kafkaAddr() string {
+	if n.CertsDir == "" {
+		return n.KafkaAddr
+	}
+
+	texts := strings.Split(n.KafkaAddr, ",")
+	for i, text := range texts {
+		texts[i] = n.withProtocol(strings.TrimSpace(text))
+	}
+	return strings.Join(texts, ",")
+}
+
+// withProtocol completes an element of --kafka-addr: on a node with certificates, one without a protocol uses TLS.
+func (n *Node) withProtocol(text string) string {
+	if n.CertsDir == "" || hasProtocol(text) {
+		return text
+	}
+	return "ssl://" + text
+}
+
+func hasProtocol(text string) bool { return strings.Contains(text, "://") }
 
 // parseListener reads an element of --kafka-addr: protocol://host:port?option=value&option=value.
 // Without a protocol it is PLAINTEXT.
@@ -257,37 +278,61 @@ const (
 	ForLocal = "local"
 )
 
+// TrustsLocal returns the effective TrustLocal. By default a protected node does not trust programs on its machine,
+// because the clients of a proxy or a port forwarder can't be told from them.
+func (n *Node) TrustsLocal() bool {
+	if n.TrustLocal != nil {
+		return *n.TrustLocal
+	}
+	return !n.Protected()
+}
+
+// distrustsLocal reports whether the operator has said that loopback connections may come from other machines.
+func (n *Node) distrustsLocal() bool { return n.TrustLocal != nil && !*n.TrustLocal }
+
 // MetricsFor returns the effective MetricsAccess. By default, a node that secures any port does not
 // consider a loopback address secure, because a proxy may forward to it.
 func (n *Node) MetricsFor() string {
-	protected := n.CertsDir != "" || n.MetricsTokenFile != "" ||
-		slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol != Plaintext })
+	protected := n.CertsDir != "" || n.MetricsTokenFile != "" || n.Protected()
 	who := ForEveryone
 	switch {
 	case n.MetricsAccess != "":
 		who = n.MetricsAccess
-	case n.AdminIsLocal() && (protected || !n.TrustLocal):
+	case n.AdminIsLocal() && (protected || n.distrustsLocal()):
 		who = ForLocal
 	case n.CertsDir != "":
 		who = ForUsers
 	}
-	if who == ForLocal && !n.TrustLocal {
+	if who == ForLocal && n.distrustsLocal() {
 		return ForUsers
 	}
 	return who
+}
+
+// MetricNamesFor returns those among MetricsFor who see the names of topics and groups. The others get pseudonyms, so
+// that alerts work without credentials.
+func (n *Node) MetricNamesFor() string {
+	switch who := n.MetricsFor(); {
+	case !n.Protected(), n.MetricsAccess == ForEveryone, who == ForUsers, who == ForAdmins:
+		return who
+	case n.TrustsLocal():
+		return ForLocal
+	}
+	return ForUsers
 }
 
 // ConsoleOff is the value of ConsoleAccess that turns the console off.
 const ConsoleOff = "off"
 
 // ConsoleFor returns the effective ConsoleAccess. By default, the console is no more open than the
-// Kafka listeners: it skips authentication only if it is reachable from this machine alone and some
-// listener is unauthenticated too.
+// Kafka listeners: it skips authentication only if it is reachable from this machine alone, the node
+// trusts that machine, and some listener is plaintext.
 func (n *Node) ConsoleFor() string {
 	switch {
 	case n.ConsoleAccess != "":
 		return n.ConsoleAccess
-	case n.adminIsPrivate() && slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return !l.Protocol.TLS() && !l.Protocol.SASL() }):
+	case n.AdminIsLocal() && n.TrustsLocal() &&
+		slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol == Plaintext }):
 		return ForEveryone
 	}
 	return ForUsers
@@ -327,8 +372,8 @@ func (n *Node) consoleTakes(offered func(Protocol) bool) (certificates, secrets 
 	return certificates, secrets
 }
 
-// adminIsPrivate reports whether the clients of AdminAddr are assumed to be on this machine.
-func (n *Node) adminIsPrivate() bool { return n.TrustLocal && n.AdminIsLocal() }
+// adminIsPrivate reports whether the credentials of local listeners count at AdminAddr.
+func (n *Node) adminIsPrivate() bool { return !n.distrustsLocal() && n.AdminIsLocal() }
 
 // AdminIsLocal reports whether only programs on this machine reach AdminAddr.
 func (n *Node) AdminIsLocal() bool {

@@ -16,15 +16,15 @@ func TestListenerSettings(t *testing.T) {
 	}{
 		{[]string{"--kafka-addr=h:1"}, []Listener{plain}},
 		{[]string{"--kafka-addr=x:9", "--kafka-addr=h:1"}, []Listener{plain}}, // the last one counts, as it always did
-		{[]string{"--kafka-addr=h:1", "--kafka-addr=ssl://h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
-		{[]string{"--kafka-addr=h:1, ssl://h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
+		{[]string{"--kafka-addr=plaintext://h:1", "--kafka-addr=ssl://h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
+		{[]string{"--kafka-addr=plaintext://h:1, h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
 		{[]string{"--kafka-addr=ssl://0.0.0.0:2?name=public&advertised=x:7&client-auth=none&certs=/d", "--one-address"},
 			[]Listener{{Name: "PUBLIC", Protocol: SSL, Addr: "0.0.0.0:2", Host: "x", Port: 7, ClientAuth: ClientAuthNone, CertsDir: "/d", ProxyMode: true}}},
-		{[]string{"--kafka-addr=0.0.0.0:1,ssl://h:2", "--advertised-kafka-addr=h:1", "--certs-dir=/c"},
+		{[]string{"--kafka-addr=plaintext://0.0.0.0:1,ssl://h:2", "--advertised-kafka-addr=h:1", "--certs-dir=/c"},
 			[]Listener{with(plain, func(l *Listener) { l.Addr = "0.0.0.0:1" }), secured}},
 		{[]string{"--certs-dir=/c"}, []Listener{{Name: "SSL", Protocol: SSL, Addr: defaultKafkaAddr, Host: "localhost",
 			Port: 9092, ClientAuth: ClientAuthRequired, CertsDir: "/c"}}},
-		{[]string{"--certs-dir=/c", "--kafka-addr=" + defaultKafkaAddr},
+		{[]string{"--certs-dir=/c", "--kafka-addr=plaintext://" + defaultKafkaAddr},
 			[]Listener{{Name: "PLAINTEXT", Protocol: Plaintext, Addr: defaultKafkaAddr, Host: "localhost", Port: 9092}}},
 	} {
 		n, _, err := load(t, c.args, nil, "")
@@ -35,7 +35,7 @@ func TestListenerSettings(t *testing.T) {
 			t.Errorf("%v: %+v, %v, want %+v", c.args, got, err, c.want)
 		}
 	}
-	n, _, _ := load(t, []string{"--config", "chronik.toml"}, nil, "certs-dir = \"/c\"\nkafka-addr = [\"h:1\", \"ssl://h:2\"]\n")
+	n, _, _ := load(t, []string{"--config", "chronik.toml"}, nil, "certs-dir = \"/c\"\nkafka-addr = [\"plaintext://h:1\", \"ssl://h:2\"]\n")
 	if got := n.Listeners(); !reflect.DeepEqual(got, []Listener{plain, secured}) ||
 		n.Static()["listener.security.protocol.map"] != "PLAINTEXT:PLAINTEXT,SSL:SSL" {
 		t.Errorf("from a file: %+v, %v", got, n.Static())

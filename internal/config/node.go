@@ -219,7 +219,8 @@ type Node struct {
 	// MetricsTokenFile names a file with a bearer token that reads the metrics. It may be empty.
 	MetricsTokenFile string
 	// TrustLocal lets programs on the node's machine use parts of AdminAddr without authentication.
-	TrustLocal bool
+	// TrustsLocal resolves nil.
+	TrustLocal *bool
 	// ConsoleAccess names the clients that may use the console. ConsoleFor resolves an empty value.
 	ConsoleAccess string
 	// OIDC has the settings of single sign-on.
@@ -270,6 +271,8 @@ type Node struct {
 	fromFile map[string]bool   // the configs in the field Kafka whose value comes from the file
 	written  map[string]string // for a config in the field Kafka, the name that the operator used, if it differs
 
+	replacedListeners []Listener // those of a value of --kafka-addr that another source has overridden
+
 	placeholders map[string]placeholder // by the name of their broker config
 }
 
@@ -277,7 +280,7 @@ type Node struct {
 // is in ./data, and localhost:9644 serves health and metrics.
 func Default() *Node {
 	return &Node{
-		KafkaAddr: defaultKafkaAddr, AdminAddr: defaultAdminAddr, TrustLocal: true, DataDir: defaultDataDir,
+		KafkaAddr: defaultKafkaAddr, AdminAddr: defaultAdminAddr, DataDir: defaultDataDir,
 		AutoCreateTopics: true, NumPartitions: 1, LogLevel: "info", LogFormat: "text",
 		Limits: Limits{
 			MaxFrameBytes: defaultMaxFrameBytes, MaxConnections: defaultMaxConnections, MaxConnectionsPerAddr: defaultMaxConnectionsPerAddr,

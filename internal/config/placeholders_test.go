@@ -63,7 +63,7 @@ func TestPlaceholdersAreResolvedAsInKafka(t *testing.T) {
 	}
 
 	n := loadResolved(t, "listeners=PLAINTEXT://${env:V}:9095", "localhost")
-	if notes := said(t, n); n.KafkaAddr != "localhost:9095" || notes != "" {
+	if notes := said(t, n); n.KafkaAddr != "plaintext://localhost:9095" || notes != "" {
 		t.Errorf("it listens on %s: %s", n.KafkaAddr, notes)
 	}
 }

@@ -18,7 +18,7 @@ type Port struct {
 	Who string
 	// TLS reports that connections to the port are encrypted.
 	TLS bool
-	// NoLocalTrust is set for the AdminPort of a node without Node.TrustLocal.
+	// NoLocalTrust is set for the AdminPort of a node that does not trust its machine (Node.TrustsLocal).
 	NoLocalTrust bool
 }
 
@@ -83,7 +83,8 @@ func (n *Node) Ports() (ports []Port) {
 		ports = append(ports, p)
 	}
 	if n.AdminAddr != "" {
-		ports = append(ports, Port{Name: AdminPort, Addr: n.AdminAddr, Who: n.MetricsFor(), TLS: n.CertsDir != "", NoLocalTrust: !n.TrustLocal})
+		ports = append(ports, Port{Name: AdminPort, Addr: n.AdminAddr, Who: n.MetricNamesFor(), TLS: n.CertsDir != "",
+			NoLocalTrust: !n.TrustsLocal()})
 		if who := n.ConsoleFor(); who != ConsoleOff {
 			ports = append(ports, Port{Name: ConsolePort, Addr: n.AdminAddr, Who: who, TLS: n.CertsDir != ""})
 		}

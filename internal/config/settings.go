@@ -56,8 +56,8 @@ func clusterSettings() []setting {
 		text("advertised-raft-addr", "host:port",
 			"the address advertised to other nodes; defaults to this node's entry in --peers, or else --raft-addr",
 			func(n *Node) *string { return &n.AdvertisedRaftAddr }),
-		text("kafka-addr", "host:port", "the listen address for Kafka clients: host:port, ssl://host:port for TLS, or "+
-			"sasl_ssl://host:port for TLS with SASL authentication; repeat it for multiple listeners, with options "+
+		text("kafka-addr", "host:port", "the listen address for Kafka clients, optionally after plaintext://, ssl://, "+
+			"sasl_plaintext:// or sasl_ssl://; repeat it for multiple listeners, with options "+
 			"such as ?name=public&advertised=host:port", func(n *Node) *string { return &n.KafkaAddr }).
 			joined(addListeners),
 		text("advertised-kafka-addr", "host:port",
@@ -67,7 +67,7 @@ func clusterSettings() []setting {
 			"advertise one node as the leader of every partition and forward requests to the actual leaders",
 			func(n *Node) *bool { return &n.ProxyMode }),
 		text("certs-dir", "dir", "the directory with the node's TLS certificates (see chronik cert); "+
-			"enables mTLS between nodes and on the default --kafka-addr", func(n *Node) *string { return &n.CertsDir }),
+			"enables mTLS between nodes and on listeners without a protocol", func(n *Node) *string { return &n.CertsDir }),
 		text("client-ca", "file",
 			"the CA certificates for verifying client certificates; defaults to ca.crt in --certs-dir",
 			func(n *Node) *string { return &n.ClientCA }),
@@ -84,29 +84,28 @@ func clusterSettings() []setting {
 			"the HTTP listen address for the web console, metrics, and health and readiness checks; an empty value disables them",
 			func(n *Node) *string { return &n.AdminAddr }),
 		word("metrics-access", "who", "who may read metrics: everyone, users, admins, or local (users, plus any "+
-			"client on this machine); defaults to users with --certs-dir and a non-loopback --admin-addr, to local "+
-			"with TLS or authentication and a loopback --admin-addr, and otherwise to everyone",
+			"client on this machine); the default depends on --certs-dir, --admin-addr and the listeners",
 			func(n *Node) *string { return &n.MetricsAccess }),
 		text("metrics-token-file", "file", "a file with a bearer token that grants access to metrics only",
 			func(n *Node) *string { return &n.MetricsTokenFile }),
-		boolean("trust-local", "allow clients on this machine to use the console, metrics and pprof without "+
-			"authentication, where other settings permit; set it to false if a proxy runs on this machine",
-			func(n *Node) *bool { return &n.TrustLocal }),
+		optionalBoolean("trust-local", "allow clients on this machine to use the console, metrics and pprof without "+
+			"authentication, where other settings permit; defaults to true if all listeners are plaintext",
+			func(n *Node) **bool { return &n.TrustLocal }),
 		word("console-access", "who", "who may use the web console on --admin-addr: everyone, users (authenticated) "+
-			"or off; defaults to everyone if --admin-addr is local-only and a --kafka-addr has neither TLS nor "+
-			"authentication, and otherwise to users", func(n *Node) *string { return &n.ConsoleAccess }),
+			"or off; defaults to everyone with --trust-local, a loopback --admin-addr and a plaintext "+
+			"--kafka-addr, and otherwise to users", func(n *Node) *string { return &n.ConsoleAccess }),
 		text("cluster-name", "name", "the name that the web console shows for the cluster, such as production; give every node the same one",
 			func(n *Node) *string { return &n.ClusterName }),
 		text("schema-registry-addr", "host:port",
 			"the HTTP listen address of the schema registry, such as localhost:8081; disabled by default",
 			func(n *Node) *string { return &n.Registry.Addr }),
 		word("schema-registry-access", "who", "who may use the schema registry: everyone or users (authenticated); "+
-			"defaults to everyone if its clients can also reach an unauthenticated --kafka-addr, and otherwise to users",
+			"defaults to everyone if its clients can also reach a plaintext --kafka-addr, and otherwise to users",
 			func(n *Node) *string { return &n.Registry.Access }),
 		text("http-addr", "host:port", "the listen address of the HTTP API for producing, consuming and job queues, "+
 			"such as localhost:8082; disabled by default", func(n *Node) *string { return &n.HTTP.Addr }),
 		word("http-access", "who", "who may use --http-addr: everyone or users (authenticated); "+
-			"defaults to everyone if its clients can also reach an unauthenticated --kafka-addr, and otherwise to users",
+			"defaults to everyone if its clients can also reach a plaintext --kafka-addr, and otherwise to users",
 			func(n *Node) *string { return &n.HTTP.Access }),
 		word("http-cors-origins", "origins", "comma-separated origins of the web pages that may use --http-addr (CORS), "+
 			"such as https://app.example.com; none by default", func(n *Node) *string { return &n.HTTPOrigins }).
@@ -261,6 +260,21 @@ func boolean(name, usage string, field func(*Node) *bool) setting {
 			*field(n) = b
 			return nil
 		}}
+}
+
+// optionalBoolean returns a switch whose default depends on other settings. Its field is nil unless it was given.
+func optionalBoolean(name, usage string, field func(*Node) **bool) setting {
+	s := boolean(name, usage, func(n *Node) *bool {
+		*field(n) = new(false)
+		return *field(n)
+	})
+	s.get = func(n *Node) string {
+		if *field(n) == nil {
+			return ""
+		}
+		return strconv.FormatBool(**field(n))
+	}
+	return s
 }
 
 // integer returns a setting for a whole number of at most 32 bits, from least to most, or from least on if most is 0.

@@ -33,16 +33,13 @@ func unusedListeners(n *Node) (lines []string) {
 	if n.AdvertisedKafkaAddr != "" && !advertises {
 		lines = append(lines, "--advertised-kafka-addr is not used: every listener has the option advertised")
 	}
-	if n.given["kafka-addr"] && n.kafkaAddr() != n.KafkaAddr {
-		lines = append(lines, fmt.Sprintf("listeners: %s needs TLS, because --certs-dir is set; --kafka-addr %[1]s serves it without", n.KafkaAddr))
-	}
 	all := listenerList{texts: SplitList(n.kafkaAddr()), listeners: served}
 	if strings.HasSuffix(n.origins["advertised-kafka-addr"], "listeners") { // --kafka-addr overrides advertised.listeners too.
 		all.texts[0] = withOption(all.texts[0], "advertised", n.AdvertisedKafkaAddr)
 	}
 	var missing []string
 	for _, u := range n.unserved {
-		if whyNot := all.add(u.text); whyNot != "" {
+		if whyNot := all.add(n.withProtocol(u.text)); whyNot != "" {
 			lines = append(lines, u.note+"; "+whyNot)
 		} else {
 			missing = append(missing, u.note)
@@ -112,7 +109,7 @@ func withOption(text, name, value string) string {
 func furtherListeners(n *Node, listeners, advertised []listener, told listener) {
 	used := []listener{told}
 	for _, l := range listeners[min(1, len(listeners)):] {
-		text := withOption(l.addr(), "name", l.name)
+		text := withOption(l.scheme+l.addr(), "name", l.name)
 		if i := slices.IndexFunc(advertised, func(a listener) bool { return a.name == l.name }); i >= 0 {
 			if used = append(used, advertised[i]); !wildcard(advertised[i].host) {
 				text = withOption(text, "advertised", advertised[i].addr())
@@ -122,7 +119,7 @@ func furtherListeners(n *Node, listeners, advertised []listener, told listener) 
 	}
 	for _, a := range advertised {
 		if !slices.Contains(used, a) {
-			text := withOption(":"+a.port, "name", a.name)
+			text := withOption(a.scheme+":"+a.port, "name", a.name)
 			if !wildcard(a.host) {
 				text = withOption(text, "advertised", a.addr())
 			}

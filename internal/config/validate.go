@@ -49,6 +49,7 @@ func (n *Node) Validate() error {
 	v.raft()
 	v.kafka()
 	v.certificates()
+	v.protection()
 	v.admin()
 	v.api(v.n.Registry, RegistryPort, "the schema registry")
 	v.api(v.n.HTTP, HTTPPort, "--http-addr")

@@ -70,7 +70,7 @@ func TestCheckPrintsTheMemoryBudgets(t *testing.T) {
 func TestCheckPrintsListeners(t *testing.T) {
 	file := settingsFile(t, "server.properties", "listeners=PLAINTEXT://127.0.0.1:19092\nadvertised.listeners=PLAINTEXT://kafka.example:9092\n")
 	code, out, errs := check("--config", file)
-	for _, want := range []string{"  --kafka-addr=127.0.0.1:19092 (from listeners)\n",
+	for _, want := range []string{"  --kafka-addr=plaintext://127.0.0.1:19092 (from listeners)\n",
 		"  --advertised-kafka-addr=kafka.example:9092 (from advertised.listeners)\n"} {
 		if code != 0 || !strings.Contains(out, want) {
 			t.Errorf("code %d, %q is missing in\n%s%s", code, want, out, errs)

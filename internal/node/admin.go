@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"net"
 	"os"
 	"slices"
@@ -15,6 +16,14 @@ import (
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
 
+// metricsAccess translates the values of --metrics-access.
+var metricsAccess = map[string]httpserver.Access{
+	config.ForEveryone: httpserver.Everyone,
+	config.ForUsers:    httpserver.Users,
+	config.ForAdmins:   httpserver.Admins,
+	config.ForLocal:    httpserver.UsersOrLocal,
+}
+
 func (n *Node) openAdmin() (err error) {
 	if n.cfg.AdminAddr == "" {
 		return nil
@@ -22,8 +31,7 @@ func (n *Node) openAdmin() (err error) {
 	cfg := httpserver.Config{
 		Addr: n.cfg.AdminAddr, Ready: n.readiness, Healthy: n.Err, Notes: n.notes, Gatherer: n.reg, Logger: n.log,
 		MaxConnections: n.cfg.MaxAdminConnections(), LargeHeaders: n.cfg.LargeAdminHeaders(),
-		Metrics: map[string]httpserver.Access{config.ForEveryone: httpserver.Everyone, config.ForUsers: httpserver.Users,
-			config.ForAdmins: httpserver.Admins, config.ForLocal: httpserver.UsersOrLocal}[n.cfg.MetricsFor()],
+		Metrics: metricsAccess[n.cfg.MetricsFor()], Names: metricsAccess[n.cfg.MetricNamesFor()], Secret: n.pseudonymSecret,
 		Profiles: httpserver.Admins, Identities: identities{n}, Audit: n.audit, Hosts: n.ownNames(), MetricsTokenFile: n.cfg.MetricsTokenFile,
 	}
 	cfg.ConsoleRefuses = identities{n}.refusedBy(n.cfg) // Its rule for tokens also applies to metrics and profiles.
@@ -39,13 +47,39 @@ func (n *Node) openAdmin() (err error) {
 	if n.cfg.CertsDir != "" {
 		cfg.TLS = n.certs.stores[n.cfg.CertsDir].Server(certs.Requested)
 	}
-	if n.cfg.TrustLocal && (n.cfg.CertsDir == "" || n.cfg.AdminIsLocal()) {
+	if n.cfg.TrustsLocal() && (n.cfg.CertsDir == "" || n.cfg.AdminIsLocal()) {
 		cfg.Profiles = httpserver.AdminsOrLocal
+	}
+	if n.cfg.Protected() {
+		cfg.Ready = n.withoutCause(cfg.Ready)
+		cfg.Healthy = n.withoutCause(cfg.Healthy)
 	}
 	if n.admin, err = httpserver.Start(cfg); err == nil {
 		registerListener(n.reg, "admin", "the admin address", n.admin)
 	}
 	return err
+}
+
+var errFatal = errors.New("stopping after a fatal error: the node's log has the cause")
+
+// withoutCause returns a health check that does not tell a fatal error, which may name a topic.
+func (n *Node) withoutCause(check func() error) func() error {
+	return func() error {
+		err := check()
+		if n.Err() != nil {
+			return errFatal
+		}
+		return err
+	}
+}
+
+// pseudonymSecret returns the cluster's id, which is random and the same on all nodes, and which only the clients of a
+// Kafka listener learn. A node without a core has no metric with a name.
+func (n *Node) pseudonymSecret() string {
+	if c := n.core.Load(); c != nil {
+		return c.metadata.Image().ClusterID
+	}
+	return ""
 }
 
 // apiConfig returns the authentication and TLS settings of an HTTP API listener.

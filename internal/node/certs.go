@@ -138,16 +138,10 @@ func (n *Node) ReloadCertificates() {
 	}
 }
 
-// warnOfAddresses warns of unprotected listeners, and of hosts that the certificates do not name:
-// clients would refuse them.
+// warnOfAddresses warns of hosts that the certificates do not name: clients would refuse them.
 func (n *Node) warnOfAddresses() {
 	for _, l := range n.cfg.Listeners() {
 		if !l.Protocol.TLS() {
-			if n.cfg.CertsDir != "" && !l.Local() {
-				n.log.Warn("the node has certificates, but this listener does not use TLS: prefix its address with "+
-					"ssl:// to require client certificates",
-					"listener", l.Name, "addr", l.Addr)
-			}
 			continue
 		}
 		if err := n.certs.stores[l.CertsDir].Current().Leaf().VerifyHostname(l.Host); err != nil {

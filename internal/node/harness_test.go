@@ -81,6 +81,9 @@ func newTestNode(t *testing.T, id int32, change ...func(*config.Node)) *testNode
 	for _, c := range change {
 		c(cfg)
 	}
+	if cfg.RaftAddr != "" && cfg.CertsDir == "" {
+		cfg.PeerTLS = config.PeerTLSOff
+	}
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func TestACLsAreEnforcedOnlyIfNoStrangerCanJoin(t *testing.T) {
 	t.Parallel()
 	ca := certstest.New(t, "ca")
 	nodes := newTestCluster(t, 2, func(c *config.Node) {
-		c.CertsDir = ca.Dir(c.NodeID)
+		c.CertsDir, c.KafkaAddr = ca.Dir(c.NodeID), "plaintext://"+c.KafkaAddr
 		c.Kafka = map[string]string{config.SuperUsers: "User:ANONYMOUS"}
 	})
 	restart := func(security string) {

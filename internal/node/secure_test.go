@@ -23,7 +23,7 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	nodes := newTestCluster(t, 3, steady, func(c *config.Node) {
 		c.CertsDir = ca.Dir(c.NodeID)
-		c.KafkaAddr = "127.0.0.1:0,ssl://127.0.0.1:0?name=public&advertised=localhost:0"
+		c.KafkaAddr = "plaintext://127.0.0.1:0,ssl://127.0.0.1:0?name=public&advertised=localhost:0"
 	})
 	startAll(nodes)
 	defer stopAll(nodes)
@@ -67,7 +67,7 @@ func TestClusterMovesToTLSUnderLoad(t *testing.T) {
 	before, after := certstest.New(t, "before"), certstest.New(t, "after")
 	nodes := newTestCluster(t, 3)
 	for i, p := range freePeers(t, 3) { // all nodes restart, so that a client would look for them in vain if their ports changed
-		nodes[i].cfg.KafkaAddr = p.Addr
+		nodes[i].cfg.KafkaAddr = "plaintext://" + p.Addr
 	}
 	startAll(nodes)
 	defer stopAll(nodes)
@@ -119,7 +119,7 @@ func TestCertificatesAloneCloseTheNode(t *testing.T) {
 		!cfg.AdminIsLocal() || cfg.PeerSecurity() != config.PeerTLSRequired {
 		t.Errorf("listeners %+v, peers %s", l, cfg.PeerSecurity())
 	}
-	n := newTestNode(t, 1, func(c *config.Node) { c.CertsDir, c.KafkaAddr = cfg.CertsDir, "ssl://127.0.0.1:0" })
+	n := newTestNode(t, 1, func(c *config.Node) { c.CertsDir = cfg.CertsDir })
 	n.start()
 	known := client(t, []*testNode{n}, kgo.DialTLSConfig(ca.ClientConfig("alice", time.Hour)))
 	createTopics(t, known, 1, 1, "text")

@@ -59,7 +59,7 @@ func TestALostAdministratorComesBackIn(t *testing.T) {
 	if err := os.WriteFile(n.cfg.BootstrapUserFile, []byte("admin:hunter2\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n.cfg.KafkaAddr += ",127.0.0.1:0?name=rescue&mode=one-address"
+	n.cfg.KafkaAddr += ",plaintext://127.0.0.1:0?name=rescue&mode=one-address"
 	n.cfg.Kafka[config.SuperUsers] = "User:ANONYMOUS"
 	n.start()
 	poll.NoError(t, bound, func() error {

@@ -39,6 +39,7 @@ func TestEveryRouteNeedsItsPermissions(t *testing.T) {
 	ca, provider, log := certstest.New(t, "cluster"), tokenstest.New(t), filepath.Join(t.TempDir(), "audit.log")
 	s := start(t, 1, func(c *config.Node) {
 		c.CertsDir, c.HTTP.Access, c.AuditLog = ca.Dir(1), config.ForUsers, log
+		c.KafkaAddr = "plaintext://" + c.KafkaAddr
 		c.Kafka = map[string]string{
 			config.SuperUsers: "User:CN=root;User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce,
 			config.OAuthKeys: provider.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience,

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -77,6 +78,26 @@ func NewNode(c Config) *Node {
 	return n
 }
 
+// keepOpen lets the harness use a secured node as it uses any other: without credentials at Node.Kafka and Node.Admin,
+// and with peers that have no certificates. The test's own flags override the variables.
+func (n *Node) keepOpen(cmd *exec.Cmd) {
+	hasCertificates := slices.Contains(cmd.Args, "--certs-dir")
+	if i := slices.Index(cmd.Args, n.Kafka); hasCertificates && i > 0 && !strings.Contains(n.Kafka, "://") {
+		cmd.Args[i] = "plaintext://" + n.Kafka
+	}
+
+	if !slices.ContainsFunc(cmd.Args, protects.MatchString) {
+		return
+	}
+	cmd.Env = append(os.Environ(), "CHRONIK_TRUST_LOCAL=true")
+	if !hasCertificates {
+		cmd.Env = append(cmd.Env, "CHRONIK_PEER_TLS=off")
+	}
+}
+
+// protects matches the values of flags with which a node is protected.
+var protects = regexp.MustCompile(`(ssl|sasl_plaintext)://|authorizer\.(class\.name|mode)=`)
+
 // Start starts the process.
 func (n *Node) Start() error {
 	n.mu.Lock()
@@ -101,6 +122,7 @@ func (n *Node) Start() error {
 		return err
 	}
 	cmd := exec.Command(n.command[0], append(slices.Clone(n.command[1:]), n.added...)...)
+	n.keepOpen(cmd)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	if err := cmd.Start(); err != nil {

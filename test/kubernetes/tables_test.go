@@ -40,7 +40,7 @@ func TestTheChartWritesTables(t *testing.T) {
 
 	r.must(r.manual("SASL authentication", 0) + r.manual("Iceberg tables", 0))
 	r.file("values.yaml", r.manual("Iceberg tables", 1))
-	r.must(install + "-f values.yaml --wait --timeout 9m --set nodes=1,admin.secretName=orders-admin,listeners.default.protocol=sasl_plaintext")
+	r.must(install + "-f values.yaml --wait --timeout 9m --set nodes=1,admin.secretName=orders-admin,listeners.default.protocol=sasl_plaintext,settings.peer-tls=off")
 
 	const chronik = "kubectl exec -i orders-chronik-1 -c chronik -- chronik "
 	r.must(chronik + "topic create shop.orders --timeout 2m; echo one | " + chronik + "produce shop.orders --timeout 2m")

@@ -138,7 +138,7 @@ func TestForgottenValuesDoNotOpenTheCluster(t *testing.T) {
 	const trial = "--dry-run=server --set nodes=1"
 	r.must(upgrade + trial)
 	r.refused("helm upgrade orders $CHART "+trial, "turn logins off", "--reuse-values")
-	r.refused(upgrade+trial+",tls.secretName=,listeners.default.protocol=sasl_plaintext", "turn TLS off")
+	r.refused(upgrade+trial+",tls.secretName=,listeners.default.protocol=sasl_plaintext,settings.peer-tls=off", "turn TLS off")
 }
 
 func TestForgottenValuesDoNotOpenAClusterThatIsDown(t *testing.T) {

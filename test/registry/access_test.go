@@ -16,6 +16,7 @@ func TestClientsHaveThePermissionsOfTheirTopics(t *testing.T) {
 	ca := certstest.New(t, "cluster")
 	s := start(t, 1, func(c *config.Node) {
 		c.CertsDir, c.Registry.Access = ca.Dir(1), config.ForUsers
+		c.KafkaAddr = "plaintext://" + c.KafkaAddr
 		c.Kafka = map[string]string{config.SuperUsers: "User:CN=root;User:ANONYMOUS", config.AuthorizerMode: config.AuthorizerEnforce, config.AllowWithoutACL: "true"}
 	})
 	as := func(user, password string) site {

@@ -36,4 +36,4 @@ same --set "$every_pod,$secured,tls.secretName=certs,oidc.issuer=https://login.e
 same --set "$every_pod,$secured,tls.certManager.enabled=true,tls.certManager.issuerRef.name=ca,http.enabled=true,bucket.url=s3://b" \
   --set listeners.public.port=9094,listeners.public.protocol=sasl_ssl,listeners.public.external.host=kafka.example.com
 same --set "$every_pod,openShift=true,antiAffinity=hard,zones.spread=hard,zones.mustSurviveLoss=true" \
-  --set keytabSecretName=keys,bucket.replicationUrl=s3://replication
+  --set keytabSecretName=keys,tls.secretName=certs,bucket.replicationUrl=s3://replication

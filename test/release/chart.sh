@@ -45,7 +45,7 @@ expect closed 'scheme: https'
 expect closed 'subPathExpr: node-$(CHRONIK_NODE_ID).key' # each pod sees its own key only
 expect plain 'kind: NetworkPolicy'
 
-render kerberos --set keytabSecretName=keys
+render kerberos --set keytabSecretName=keys,tls.secretName=certs
 expect kerberos 'value: /etc/chronik-kerberos/keytab'
 expect kerberos 'secretName: keys'
 refuse plain kerberos
@@ -65,11 +65,15 @@ expect token 'secretName: mine'
 refuse token 'kind: Secret'
 
 render policy --show-only templates/network.yaml \
-  --set 'settings.kafka-addr={0.0.0.0:9092,sasl_plaintext://[::]:9094?advertised=h1:443}' \
+  --set settings.peer-tls=off --set 'settings.kafka-addr={plaintext://0.0.0.0:9092,sasl_plaintext://[::]:9094?advertised=h1:443}' \
   --set-json 'networkPolicy={"clients":[{"podSelector":{}}],"extraIngress":[{"ports":[{"port":15008}]}]}'
 expect policy 'port: 9094'
 expect policy 'port: 15008'
 refuse policy 'port: 443'
+
+passwords=admin.secretName=admin,listeners.default.protocol=sasl_plaintext
+render passwords --set $passwords,settings.peer-tls=off,podMonitor.enabled=true
+refuse passwords 'value: everyone' # or the metrics would show names
 
 render alone --set nodes=1,settings.num-partitions=6,kafkaConfig.'log\.retention\.ms'=604800000
 expect alone 'num-partitions = "6"'
@@ -119,6 +123,8 @@ rejected() { # rejected VALUES MESSAGE
   expect rejected "$2"
 }
 rejected $sso,oidc.serviceIssuers.k8s.issuer=https://k 'needs issuer and audience'
+rejected $passwords 'settings.peer-tls=off'
+rejected admin.secretName=admin 'would admit every client'
 rejected oidc.groupsClaim=groups 'needs oidc.issuer'
 rejected $sso,listeners.default.protocol=ssl 'needs a listener'
 rejected $sso,oidc.cliClientId=123456789012345678 'numeric client id'

@@ -16,7 +16,7 @@ import (
 // Metrics name all topics, and the provider may know anybody. So other tokens than those of super users are not enough.
 func TestSuperUsersByGroupReadMetricsAndProfiles(t *testing.T) {
 	c := start(t, 1, func(cfg *config.Node) {
-		cfg.TrustLocal = false
+		cfg.TrustLocal = new(false)
 		cfg.MetricsAccess = config.ForUsers
 	})
 	for _, p := range []struct {
@@ -42,7 +42,7 @@ func TestTurningTheConsoleOffAdmitsNoFurtherTokens(t *testing.T) {
 		for mechanism, want := range map[string]int{"": http.StatusUnauthorized, auth.OAuthBearer: http.StatusOK} {
 			nodes := nodetest.Start(t, 1, func(n *node.Node) node.Console { return console.New(n) }, func(cfg *config.Node) {
 				cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
-				cfg.TrustLocal = false
+				cfg.TrustLocal = new(false)
 				cfg.ConsoleAccess = access
 				cfg.Kafka = map[string]string{
 					config.OAuthKeys: c.provider.File(), config.OAuthIssuer: tokenstest.Issuer, config.OAuthAudience: tokenstest.Audience,

@@ -181,7 +181,8 @@ networkPolicy:
   # The mesh's policies then decide which programs reach the ports behind it.
   extraIngress: []
 
-# Adds a PodMonitor for the Prometheus operator. Without tls, that opens the metrics to every program that reaches the pods.
+# Adds a PodMonitor for the Prometheus operator. Without tls, that opens the metrics to every program that reaches the pods,
+# with pseudonyms for topics and groups if a listener asks for credentials.
 podMonitor:
   enabled: false
   labels: {}

@@ -80,6 +80,9 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{sasl + ann + "KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", "no effect in Chronik: KAFKA_SECURITY_PROTOCOL", nil},
 		{sasl + ann + "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf", "map[ann:", nil},
 		{sasl + ann + three + "KAFKA_NODE_ID=1|CHRONIK_PEER_TLS=off", `raft="0.0.0.0:9093"`, nil},
+		{ann + three + "KAFKA_NODE_ID=1|KAFKA_LISTENERS=SASL_PLAINTEXT://:1,PLAINTEXT://:2", "--peer-tls=off", nil},
+		{"CHRONIK_CERTS_DIR=/c", "--kafka-addr=0.0.0.0:9092?", nil},
+		{"CHRONIK_CERTS_DIR=/c|KAFKA_LISTENERS=PLAINTEXT://:9092", "--kafka-addr=plaintext://", nil},
 		{sasl + ownJAAS + plain + `username="x" password="y" user_my-app="a;\"//b";|KAFKA_LISTENER_NAME_SASL__PLAINTEXT_SASL_ENABLED_MECHANISMS=PLAIN`,
 			`map[my-app:a;"//b]|sasl.enabled.mechanisms=PLAIN]`, nil},
 		{sasl + "KAFKA_OPTS=-Xmx1g -Djava.security.auth.login.config=ROOT/jaas", "users=map[bob:b]|initial=map[eve:e]", files{
@@ -109,6 +112,7 @@ func TestWhatCannotBeHonouredStopsTheStart(t *testing.T) {
 	for _, c := range [][2]string{
 		{"KAFKA_SECURITY_PROTOCOL=SSL", "can't be honoured"},
 		{sasl, "there is no user"},
+		{"CHRONIK_BOOTSTRAP_USER_FILE=admins", "would admit every client"},
 		{ann + "ALLOW_PLAINTEXT_LISTENER=no", "ALLOW_PLAINTEXT_LISTENER forbids"},
 		{ann + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT", "set KAFKA_CFG_LISTENERS"},
 		{sasl + ann + "KAFKA_CLIENT_USERS=ann,bob", "one password for each"},

@@ -25,6 +25,7 @@ type listener struct {
 	name           string
 	protocol       config.Protocol
 	at, advertised address
+	preset         bool // no config names the listener
 }
 
 // listeners has Kafka's listeners by their purpose.
@@ -129,7 +130,7 @@ func (t *translation) defaultListeners(given []listener) (bound, advertised []li
 		if t.bitnami && t.origins["advertised.host.name"] == "" {
 			at.host = t.Hostname
 		}
-		return []listener{{name: "PLAINTEXT", at: address{port: "9092"}}}, []listener{{name: "PLAINTEXT", at: at}}
+		return []listener{{name: "PLAINTEXT", at: address{port: "9092"}, preset: true}}, []listener{{name: "PLAINTEXT", at: at}}
 	}
 	for _, l := range given {
 		bound = append(bound, listener{name: l.name, at: address{port: l.at.port}})
@@ -147,7 +148,7 @@ func (t *translation) serve(all listeners) {
 	t.takeOwn(all.controller, "ssl.") // Nodes authenticate each other with the certificates in --certs-dir.
 	var addrs []string
 	for i, l := range all.clients {
-		addr := strings.ToLower(string(l.protocol)) + "://" + l.at.String() + "?name=" + url.QueryEscape(l.name)
+		addr := t.scheme(l) + l.at.String() + "?name=" + url.QueryEscape(l.name)
 		if i > 0 || !t.node.IsGiven("advertised-kafka-addr") {
 			addr += "&advertised=" + l.advertised.String()
 		}
@@ -162,6 +163,19 @@ func (t *translation) serve(all listeners) {
 	if len(addrs) > 0 {
 		t.node.Suggest("kafka-addr", strings.Join(addrs, ","), t.variable("listeners"))
 	}
+}
+
+// scheme returns the beginning of a listener in --kafka-addr. It is empty if nobody has chosen the protocol, so that
+// the node's own settings decide.
+func (t *translation) scheme(l listener) string {
+	if l.preset && l.protocol == config.Plaintext && !t.allowsPlaintext() {
+		return ""
+	}
+	return strings.ToLower(string(l.protocol)) + "://"
+}
+
+func (t *translation) allowsPlaintext() bool {
+	return slices.Contains([]string{"yes", "true", "1"}, strings.ToLower(t.env["ALLOW_PLAINTEXT_LISTENER"]))
 }
 
 // dotted normalizes the separators in a name, because most files write SASL_HOST where the images expect SASL__HOST.

@@ -39,8 +39,13 @@ func (t *translation) joinQuorum(all listeners) {
 		return // It needs no port for other nodes.
 	}
 	if exposed {
-		t.reject("%s, but any program could join the cluster as a node: give each node a certificate (chronik cert node) "+
-			"in CHRONIK_CERTS_DIR, or accept that on a private network with CHRONIK_PEER_TLS=off", reason)
+		// The node's own check reports no second problem for this flag.
+		t.node.Reject("certs-dir", reason+", but any program could join the cluster as a node: give each node a certificate "+
+			"(chronik cert node) in CHRONIK_CERTS_DIR, or accept that on a private network with CHRONIK_PEER_TLS=off")
+	}
+	secured := all.any(func(p config.Protocol) bool { return p != config.Plaintext })
+	if secured && reason == "" && t.node.CertsDir == "" && t.node.PeerTLS == "" {
+		t.node.Suggest("peer-tls", config.PeerTLSOff, "the PLAINTEXT listener between brokers")
 	}
 	if len(peers) == 0 {
 		return

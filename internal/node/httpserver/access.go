@@ -157,21 +157,26 @@ func (g *guard) refused() AuthMethods {
 	return g.refuses()
 }
 
-// may reports whether a client is authorized for the detailed health response. Health probes often have no
-// credentials, so only a wrong password is audited as a failed authentication.
+// may reports whether a client is authorized for the detailed health response.
 func (g *guard) may(a Access, r *http.Request) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), probeWait)
+	defer cancel()
+	return g.admits(a, r.WithContext(ctx))
+}
+
+// admits reports whether a client has an access without which it still gets an answer. Such clients often have no
+// credentials, so only a wrong password is audited as a failed authentication.
+func (g *guard) admits(a Access, r *http.Request) bool {
 	if a == Everyone {
 		return !g.rebindingRisk(r)
 	}
 	if a.local() && isLocal(r) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), probeWait)
-	defer cancel()
-	if _, ok := g.superByToken(r.WithContext(ctx)); ok {
+	if _, ok := g.superByToken(r); ok {
 		return true
 	}
-	who, err := g.identify(r.WithContext(ctx))
+	who, err := g.identify(r)
 	if _, _, tried := r.BasicAuth(); err != nil && tried {
 		g.audit.LoginRefused(g.attempt(who, r), err.Error())
 	}

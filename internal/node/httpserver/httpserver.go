@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
@@ -45,6 +44,11 @@ type Config struct {
 	// Metrics and Profiles say which clients may read /metrics and /debug/pprof/. Health and readiness are open to
 	// all.
 	Metrics, Profiles Access
+	// Names says which of the clients that may read /metrics see the names of topics and groups, there and in Notes. The
+	// others get pseudonyms.
+	Names Access
+	// Secret returns the key from which the pseudonyms are derived. It is required unless Names is Everyone.
+	Secret func() string
 	// MetricsTokenFile names a file with a bearer token that grants access to the metrics, whatever Metrics says. It
 	// may be empty.
 	MetricsTokenFile string
@@ -98,7 +102,7 @@ func Start(cfg Config) (*Server, error) {
 			return ""
 		}
 		text := cfg.Notes(false)
-		if text != "" && g.may(cfg.Metrics, r) {
+		if text != "" && g.may(cfg.names(), r) {
 			text = cfg.Notes(true)
 		}
 		return text
@@ -114,8 +118,7 @@ func Start(cfg Config) (*Server, error) {
 	} {
 		mux.Handle("GET "+path, audit.ReadOnly, g.only(cfg.Profiles, profile))
 	}
-	metrics := promhttp.HandlerFor(cfg.Gatherer, promhttp.HandlerOpts{MaxRequestsInFlight: 4, Timeout: 10 * time.Second})
-	mux.Handle("GET /metrics", audit.ReadOnly, g.byToken(cfg.MetricsTokenFile, metrics, g.only(cfg.Metrics, metrics)))
+	mux.Handle("GET /metrics", audit.ReadOnly, g.metrics(&cfg))
 	if cfg.Console != nil {
 		// Browsers keep idle connections open, and must not use up the connections that health probes need.
 		crowded := func() bool { return ln.Open() > most/2 }

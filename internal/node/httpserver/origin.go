@@ -16,7 +16,7 @@ var errHost = &refusal{http.StatusMisdirectedRequest, "the host name in the requ
 
 // isLocal reports whether a program on the node's own machine makes a request. Such a program needs no authentication
 // for some pages. A request that is seen to come through a proxy is not local. But a proxy's requests can look like
-// any program's, so --trust-local=false gives local requests no special access.
+// any program's, so a protected node gives local requests no special access by default.
 func isLocal(r *http.Request) bool {
 	return overLoopback(r) && !forwarded(r) && namesLoopback(r.Host)
 }

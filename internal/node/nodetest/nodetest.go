@@ -53,8 +53,12 @@ func Start(t testing.TB, size int, console func(*node.Node) node.Console, edit .
 		}
 		cfg.KafkaAddr, cfg.AdminAddr, cfg.DataDir = "127.0.0.1:0", "127.0.0.1:0", "/data"
 		cfg.Limits.WALFileBytes, cfg.Limits.WALMaxBytes = 2*config.MaxBatchBytes, 4*config.MaxBatchBytes
+		cfg.TrustLocal = new(true)
 		for _, e := range edit {
 			e(cfg)
+		}
+		if cfg.RaftAddr != "" && cfg.CertsDir == "" {
+			cfg.PeerTLS = config.PeerTLSOff
 		}
 		if err := cfg.Validate(); err != nil {
 			t.Fatal(err)

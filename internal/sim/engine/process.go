@@ -82,7 +82,7 @@ func (p *Process) config() *config.Node {
 	// The directory is never read. Setting it declares that unauthenticated nodes can't join, which the cluster requires
 	// before it enforces ACLs.
 	c.CertsDir = "certs"
-	c.RaftAddr, c.KafkaAddr = raftAddr(p.Node.ID), fmt.Sprintf("%s:%d", Host(p.Node.ID), kafkaPort)
+	c.RaftAddr, c.KafkaAddr = raftAddr(p.Node.ID), fmt.Sprintf("plaintext://%s:%d", Host(p.Node.ID), kafkaPort)
 	c.AutoCreateTopics = false
 	// The cluster enforces ACLs only if peers must use TLS. The simulated network has no untrusted hosts.
 	c.PeerTLS = config.PeerTLSRequired

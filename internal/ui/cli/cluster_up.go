@@ -105,7 +105,7 @@ func clusterUp(o upOptions, out, errs io.Writer) error {
 			exe, "server",
 			"--node-id", fmt.Sprint(i + 1), "--peers", strings.Join(peers, ","),
 			"--raft-addr", fmt.Sprintf("127.0.0.1:%d", o.raftPort+i),
-			"--kafka-addr", kafka[i],
+			"--kafka-addr", "plaintext://" + kafka[i],
 			"--admin-addr", fmt.Sprintf("127.0.0.1:%d", o.adminPort+i),
 			"--data-dir", filepath.Join(dir, "data"), "--certs-dir", filepath.Join(dir, "certs"),
 		}, o.extra...)}

@@ -19,7 +19,7 @@ func TestLocalTrustCanBeEnded(t *testing.T) {
 		metrics string
 		want    int
 	}{{true, "", 200}, {false, "", 401}, {false, config.ForLocal, 401}} {
-		s := serve(t, func(n *config.Node) { n.TrustLocal, n.MetricsAccess = c.trust, c.metrics })
+		s := serve(t, func(n *config.Node) { n.TrustLocal, n.MetricsAccess = &c.trust, c.metrics })
 		for path, want := range map[string]int{"/topics": c.want, "/metrics": c.want, "/debug/pprof/": c.want, "/readyz": 200} {
 			if status, _ := s.ask("GET", path, nil); status != want {
 				t.Errorf("%+v: %s has the status %d", c, path, status)

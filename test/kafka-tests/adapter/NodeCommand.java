@@ -75,6 +75,7 @@ final class NodeCommand {
         flag("--data-dir", node.dataDir);
         flag("--admin-addr", "127.0.0.1:" + node.adminPort);
         flag("--raft-addr", "127.0.0.1:" + node.raftPort);
+        flag("--peer-tls", "off");
         flag("--peers", cluster.join(peer -> peer.id + "@127.0.0.1:" + peer.raftPort));
         flag("--wal-file-bytes", "32MiB");
         if ("true".equals(configs.get("remote.log.storage.system.enable"))) {

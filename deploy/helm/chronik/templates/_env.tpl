@@ -51,8 +51,9 @@
   value: {{ quote . }}
 {{- end }}
 {{- if and .Values.podMonitor.enabled (not (include "chronik.tls" .)) (not (include "chronik.setting" (list .Values "metrics-access"))) }}
+{{- /* An empty value replaces the image's, and admits Prometheus without showing it the names of topics and groups. */}}
 - name: CHRONIK_METRICS_ACCESS
-  value: everyone
+  value: {{ if include "chronik.protected" . }}""{{ else }}everyone{{ end }}
 {{- end }}
 {{- if include "chronik.tokenSecret" . }}
 - name: CHRONIK_METRICS_TOKEN_FILE

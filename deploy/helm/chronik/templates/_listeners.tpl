@@ -53,6 +53,13 @@ The listeners in settings.kafka-addr. With tls, an address without a protocol ge
 {{- end -}}
 {{- end -}}
 
+{{/* Whether a listener uses TLS or authentication, or the nodes' own configs enforce ACLs. */}}
+{{- define "chronik.protected" -}}
+{{- $configs := .Values.kafkaConfig | default dict -}}
+{{- $mode := get $configs "authorizer.mode" | default (get $configs "authorizer.class.name" | empty | ternary "off" "enforce") -}}
+{{- if or (include "chronik.kafkaAddr" . | regexMatch "(?i)(ssl|sasl_plaintext)://") (eq (toString $mode) "enforce") }}true{{ end -}}
+{{- end -}}
+
 {{- define "chronik.kafkaPort" -}}
 {{ include "chronik.kafkaAddr" . | include "chronik.port" }}
 {{- end -}}

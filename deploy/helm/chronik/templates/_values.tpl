@@ -28,6 +28,18 @@
 {{- if and (include "chronik.ownListener" . | fromJson).sasl (not $login) -}}
   {{- fail "the first listener asks for passwords, so the pods' probes need a login: set admin.secretName to a secret with the keys username and password" -}}
 {{- end -}}
+{{- $chosen := or (include "chronik.tls" .) ((.Values.listeners).default).protocol (include "chronik.setting" (list .Values "kafka-addr")) (include "chronik.hasEnv" (list .Values "CHRONIK_KAFKA_ADDR")) -}}
+{{- $asked := or (.Values.admin).secretName .Values.keytabSecretName (.Values.oidc).issuer (.Values.oidc).serviceIssuers (include "chronik.kafkaAddr" . | contains "sasl_") -}}
+{{- if and $asked (not $chosen) -}}
+  {{- fail "the values ask for credentials, but the default listener would admit every client: set listeners.default.protocol to sasl_plaintext or sasl_ssl, or to plaintext to leave it open" -}}
+{{- end -}}
+{{- $peersDecided := or (include "chronik.tls" .) (include "chronik.setting" (list .Values "peer-tls")) (include "chronik.setting" (list .Values "certs-dir")) -}}
+{{- range list "CHRONIK_PEER_TLS" "CHRONIK_CERTS_DIR" -}}
+  {{- $peersDecided = or $peersDecided (include "chronik.hasEnv" (list $.Values .)) -}}
+{{- end -}}
+{{- if and (include "chronik.protected" .) (not $peersDecided) -}}
+  {{- fail "the nodes restrict their clients, but any program that reaches their peer port could join the cluster and read every record: set tls.secretName or tls.certManager.enabled, or rely on the network policy with settings.peer-tls=off" -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "chronik.imageBefore080" -}}

@@ -1,0 +1,63 @@
+package config
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file keeps a node that was asked for protection from leaving a port open by default. Only an explicit word opens
+// one: plaintext:// for a listener, --peer-tls=off for the peer port, and --trust-local for the node's own machine.
+
+// Protected reports whether a listener uses TLS or authentication.
+func (n *Node) Protected() bool {
+	return slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol != Plaintext })
+}
+
+// enforcesACLs reports whether the node's own configs ask for ACLs.
+func (n *Node) enforcesACLs() bool {
+	if mode := strings.TrimSpace(n.Kafka[AuthorizerMode]); mode != "" {
+		return mode == AuthorizerEnforce
+	}
+	return strings.TrimSpace(n.Kafka[AuthorizerClass]) != ""
+}
+
+// protection checks that no port is open by default beside protected ones.
+func (v *validator) protection() {
+	n := v.n
+	if n.RaftAddr != "" && n.CertsDir == "" && n.PeerTLS == "" && (n.Protected() || n.enforcesACLs()) {
+		v.bad("certs-dir", "missing: the node restricts its clients, but any program that reaches its peer port could "+
+			"join the cluster and read every record. Give each node a certificate (chronik cert node), or accept that "+
+			"on a private network with --peer-tls=off")
+	}
+
+	asked := n.askedForCredentials()
+	if asked == "" {
+		return
+	}
+	for _, text := range SplitList(n.kafkaAddr()) {
+		if l, err := parseListener(text); err == nil && !hasProtocol(text) && !l.Local() {
+			v.bad("kafka-addr", "%s would admit every client, although %s. Write sasl_plaintext://%[1]s or "+
+				"sasl_ssl://%[1]s to authenticate them, or plaintext://%[1]s to leave it open", l.Addr, asked)
+		}
+	}
+}
+
+// askedForCredentials returns a clause that names a setting by which the operator expects clients to identify
+// themselves, or "".
+func (n *Node) askedForCredentials() string {
+	for _, l := range slices.Concat(n.Listeners(), n.replacedListeners) {
+		if l.Protocol != Plaintext {
+			return "the listener " + l.String() + " asks for " + string(l.Protocol)
+		}
+	}
+
+	switch {
+	case n.BootstrapUserFile != "":
+		return "--bootstrap-user-file creates users"
+	case n.Kerberos.Keytab != "":
+		return "--kerberos-keytab is set"
+	case n.TakesTokens():
+		return "an issuer of tokens is set"
+	}
+	return ""
+}
