@@ -83,6 +83,8 @@ func (n *Node) Notes() []string {
 	return n.Conceal(slices.Concat(n.notes, unusedListeners(n), unusedFlags(n), kerberosNotes(n), unusedConfigs(n.Kafka), replicationNotes(n)))
 }
 
+const protocolMap = "listener.security.protocol.map"
+
 // listener is an element of Kafka's listeners: NAME://host:port.
 type listener struct {
 	name, host, port string
@@ -110,7 +112,7 @@ func parseListeners(value string) (out []listener, err error) {
 // advertised.listeners. Of several listeners for clients the first one is used.
 func (n *Node) adoptListeners(hostname func() (string, error)) {
 	protocols := map[string]string{}
-	for _, pair := range SplitList(n.Kafka["listener.security.protocol.map"]) {
+	for _, pair := range SplitList(n.Kafka[protocolMap]) {
 		name, protocol, _ := strings.Cut(pair, ":")
 		protocols[strings.ToUpper(strings.TrimSpace(name))] = strings.ToUpper(strings.TrimSpace(protocol))
 	}
@@ -147,7 +149,7 @@ func (n *Node) adoptListeners(hostname func() (string, error)) {
 		return
 	}
 	if len(listeners)+len(advertised) == 0 {
-		if n.Kafka["zookeeper.connect"] != "" || n.Kafka["process.roles"] != "" { // Kafka needs one of these to start.
+		if n.Kafka[zooKeeper] != "" || n.Kafka["process.roles"] != "" { // Kafka needs one of these to start.
 			n.note("listeners is not set: Kafka then listens on all interfaces, and this node only on %s. "+
 				"For clients on other machines, add listeners=PLAINTEXT://:9092", n.KafkaAddr)
 		}

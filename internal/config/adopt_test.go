@@ -103,12 +103,12 @@ func TestAnEmptyBooleanIsAnError(t *testing.T) {
 }
 
 func TestOldAndForeignNamesDoNotKeepANodeFromStarting(t *testing.T) {
-	n := loadProperties(t, "broker.id=2\nzookeeper.connect=zk:2181\nlog.message.format.version=2.8\nport=9093\nconfluent.license.topic.replication.factor=1\n"+
+	n := loadProperties(t, "broker.id=0\nzookeeper.connect=zk:2181\noffsets.topic.replication.factor=1\nlog.message.format.version=2.8\nport=9093\nconfluent.license.topic.replication.factor=1\n"+
 		"password.encoder.secret=hunter2\nconnections.max.idle.ms=-1\nmax.connections.per.ip=2147483647\nlog.retention.ms=-2\nlog.dirs=/a, /b\n")
 	if err := n.Validate(); err != nil {
 		t.Fatal(err)
 	}
-	if n.ID() != 2 || n.DataDir != "/a" || n.Limits.IdleTimeout < 1000*time.Hour || n.Limits.MaxConnectionsPerAddr != defaultMaxConnectionsPerAddr {
+	if n.ID() != 0 || n.DataDir != "/a" || n.Limits.IdleTimeout < 1000*time.Hour || n.Limits.MaxConnectionsPerAddr != defaultMaxConnectionsPerAddr {
 		t.Errorf("%+v", n)
 	}
 	if said := strings.Join(n.Notes(), "\n"); !strings.Contains(said, "confluent.license") || !strings.Contains(said,

@@ -73,6 +73,9 @@ func (f *configFile) checkName(name string, properties bool) {
 	switch flag := meantFlag(name); {
 	case properties && isListenerOverride(name):
 		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: a broker config can't be set for a single listener", at, clip(name)))
+	case properties && flag != "" && vitalName.MatchString(settingNamed(flag).env()):
+		f.problems = append(f.problems, fmt.Sprintf("%s%s is not one of Kafka's broker configs, so the node could be less "+
+			"safe than it says: give it as --%s", at, clip(name), flag))
 	case properties:
 		f.notes = append(f.notes, fmt.Sprintf("%s%s is ignored: Kafka has no such broker config%s", at, clip(name), meantConfig(name)))
 	case flag != "":

@@ -64,13 +64,17 @@ func ExpandPaths(n *Node) {
 // shellVariable matches $NAME, ${NAME} and $(COMMAND).
 var shellVariable = regexp.MustCompile(`\$(?:[A-Za-z_]\w*|\{\w[^}]*\}|\(\w[^)]*\))`)
 
-// noteVariables warns of each path that holds a shell's variable. The node uses the path literally, and may for example
-// keep its data below a directory with the name $HOME.
+// noteVariables warns of each path that holds a shell's variable. The node uses the path literally. It
+// creates no data directory at such a path, which would lie outside the volume that was meant.
 func noteVariables(n *Node) {
 	look := func(name, path string) {
 		if v := shellVariable.FindString(path); v != "" { // The rest of a URL may hold a secret.
 			n.note("%s: %s is taken as a part of the path, because only a shell replaces variables: write the path out", name, v)
 		}
+	}
+	if v := shellVariable.FindString(n.DataDir); v != "" && !exists(n.DataDir) {
+		n.problem("data-dir", "the records would be stored below a directory with the name %s, because only a shell "+
+			"replaces variables: write the path out, or set %s", v, settingNamed("data-dir").env())
 	}
 	for _, s := range settings() {
 		if s.kind == "dir" || s.kind == "file" || s.kind == "url" {

@@ -40,7 +40,16 @@ func TestAVariableInAPathGetsAWarning(t *testing.T) {
 			t.Errorf("%s: it says %q, want %q", line, notes, want)
 		}
 	}
-	n := loadProperties(t, "log.dirs=${DATA}/kafka")
+
+	t.Chdir(t.TempDir())
+	const file = "log.dirs=${DATA}/kafka"
+	if err := loadProperties(t, file).Validate(); err == nil || !strings.Contains(err.Error(), "${DATA}") {
+		t.Errorf("a new data directory: %v", err)
+	}
+	if err := os.MkdirAll("${DATA}/kafka", 0o700); err != nil {
+		t.Fatal(err)
+	}
+	n := loadProperties(t, file)
 	if notes := said(t, n); n.DataDir != "${DATA}/kafka" || !strings.Contains(notes, "--data-dir: ${DATA} is taken") {
 		t.Errorf("with the data in %s it says %q", n.DataDir, notes)
 	}

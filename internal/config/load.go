@@ -39,17 +39,22 @@ func (p *configPaths) Set(path string) error {
 	return nil
 }
 
-// configPath returns the file to read: the last one that a flag names, else that of the variable.
+// configPath returns the file to read: the one that the flag names, else that of the variable.
 func configPath(n *Node, fs *pflag.FlagSet, variable string) string {
-	paths := []string{variable}
-	if f := fs.Lookup(configFlag); f != nil {
-		paths = append(paths, *f.Value.(*configPaths)...)
+	f := fs.Lookup(configFlag)
+	if f == nil || !f.Changed {
+		return variable
 	}
+
+	paths := *f.Value.(*configPaths)
 	last := paths[len(paths)-1]
 	for _, path := range paths {
 		if path != "" && path != last {
-			n.note("the file %s is not used: a node reads one file, and --config names %q", path, last)
+			n.problem(configFlag, "a node reads one file, so the settings in %s would be lost: merge it into %s", path, last)
 		}
+	}
+	if variable != "" && variable != last {
+		n.note("the file %s is not used: a node reads one file, and --config names %q", variable, last)
 	}
 	return last
 }
@@ -159,8 +164,8 @@ func (n *Node) SetKafka(name, value string) {
 //
 // The error says why the file can't be read or understood; the flags and variables have still been read, so that Unread
 // can report their problems. Validate reports bad values and unknown keys. The warnings are for the log: they name
-// variables that look like settings but are not. These are not errors, because Kubernetes sets such variables for a
-// service named chronik. Notes names the values that were overridden.
+// variables that look like settings but are not (see variables.go).
+// Notes names the values that were overridden.
 func Load(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string) ([]byte, error)) (warnings []string, err error) {
 	return LoadWith(n, fs, environ, readFile, func() []string { return nil })
 }
@@ -176,9 +181,6 @@ func LoadWith(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string
 	}
 	path := configPath(n, fs, env[envPrefix+"CONFIG"])
 	delete(env, envPrefix+"CONFIG")
-	for _, name := range []string{"BROKERS", "CLIENT_CERTS_DIR", "USER", "PASSWORD_FILE"} { // the chronik commands read them
-		delete(env, envPrefix+name)
-	}
 	var file configFile
 	if path != "" {
 		if raw, failed := readFile(ExpandHome(path)); failed != nil {
@@ -206,17 +208,17 @@ func LoadWith(n *Node, fs *pflag.FlagSet, environ []string, readFile func(string
 	}
 	n.placeholders = map[string]placeholder{}
 	n.resolvePlaceholders(providers{configs: file.providers, environ: environ, readFile: readFile})
-	ofKafka := kafkaVariables(environ)
+	var ofKafka []string
 	if n.KafkaEnv {
 		ofKafka = kafkaEnv()
+	} else {
+		ofKafka = n.kafkaVariables(environ)
 	}
-	n.adoptResolved(os.Hostname)
+	n.refuseLiteralPlaceholders()
+	n.adopt(os.Hostname)
 	ExpandPaths(n)
 	noteVariables(n)
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		warnings = append(warnings, "the environment variable "+name+" is ignored: Chronik has no such setting")
-	}
-	return n.Conceal(append(warnings, ofKafka...)), nil
+	return n.Conceal(append(n.unknownVariables(env), ofKafka...)), nil
 }
 
 func (n *Node) complete(s setting, fs *pflag.FlagSet, env, file map[string]string, path string) {

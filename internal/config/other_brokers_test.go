@@ -1,14 +1,27 @@
 package config
 
 import (
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
 
-func TestABrokerOfALargerClusterIsWarnedOfPeers(t *testing.T) {
+// alone has the settings of a single broker with ZooKeeper.
+const alone = "zookeeper.connect=localhost:2181\noffsets.topic.replication.factor=1\n"
+
+func TestABrokerOfALargerClusterFormsNoClusterOfItsOwn(t *testing.T) {
 	const combined = "process.roles=broker,controller\ncontroller.listener.names=C\nlisteners=PLAINTEXT://localhost:9092,C://:9093\n"
+	used := t.TempDir()
+	if err := os.WriteFile(filepath.Join(used, identityFile), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
 	for _, c := range []struct{ file, args, sign string }{
-		{"zookeeper.connect=localhost:2181", "", "zookeeper.connect"},
+		{alone, "", "the id 2"},
+		{"zookeeper.connect=localhost:2181", "--node-id=0", "Kafka needs three"},
+		{alone + "default.replication.factor=2", "--node-id=1", "default.replication.factor"},
 		{"process.roles=broker\ncontroller.quorum.voters=9@localhost:9099", "", "process.roles"},
 		{"process.roles=controller\ncontroller.quorum.voters=2@localhost:9099", "", "process.roles"},
 		{combined + "controller.quorum.voters=1@localhost:9093", "", quorumVoters},
@@ -23,9 +36,15 @@ func TestABrokerOfALargerClusterIsWarnedOfPeers(t *testing.T) {
 		{"zookeeper.connect=localhost:2181", "--peers=2@localhost:5001 --raft-addr=localhost:5001", ""},
 		{"zookeeper.connect=localhost:2181", "--kafka-env", ""},
 	} {
-		n := loadProperties(t, "node.id=2\n"+c.file, strings.Fields(c.args)...)
-		notes := said(t, n)
 		want := c.sign != ""
+		err := loadProperties(t, "node.id=2\n"+c.file, strings.Fields(c.args)...).Validate()
+		if (err != nil) != want || !strings.Contains(fmt.Sprint(err), c.sign) {
+			t.Errorf("%+v: %v", c, err)
+		}
+
+		// A node that has its cluster already goes on.
+		n := loadProperties(t, "node.id=2\n"+c.file, append(strings.Fields(c.args), "--data-dir", used)...)
+		notes := said(t, n)
 		if n.MayLackPeers() != want || strings.Contains(notes, "--peers") != want || !strings.Contains(notes, c.sign) {
 			t.Errorf("%+v: %v, %s", c, n.MayLackPeers(), notes)
 		}
@@ -34,7 +53,9 @@ func TestABrokerOfALargerClusterIsWarnedOfPeers(t *testing.T) {
 
 func TestAFileThatMeansSomethingElseHereIsWarnedOf(t *testing.T) {
 	for _, c := range []struct{ file, args, want string }{
-		{"zookeeper.connect=localhost:2181", "", "Kafka then listens on all interfaces"},
+		{"process.roles=broker,controller", "", "Kafka then listens on all interfaces"},
+		{alone + "broker.id=0", "", "zookeeper.connect is set"},
+		{alone + "broker.id=1", "", "zookeeper.connect is set"},
 		{"listener.name.outside.max.connections=5", "", "can't be set for a single listener"},
 		{"controller.quorum.voters=1@localhost:9093,2@localhost:9094", "--node-id=1 --peers=1@localhost:5001 --raft-addr=localhost:5001",
 			"--peers only this one"},

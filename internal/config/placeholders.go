@@ -73,56 +73,15 @@ func (n *Node) keepPlaceholder(name, written string, why error) {
 	n.note("%s has a placeholder that is taken literally: %v", name, why)
 }
 
-// adoptResolved is adopt for configs whose placeholders were resolved. Releases up to 0.7.0 took all placeholders literally, and
-// their nodes must still start. So if only the literal values are valid, it uses those, and warns.
-func (n *Node) adoptResolved(hostname func() (string, error)) {
-	literal := n.unresolved()
-	n.adopt(hostname)
-	if literal == nil {
-		return
-	}
-
-	invalid, ok := errors.AsType[*ValidationError](n.Validate())
-	if !ok {
-		return
-	}
-	literal.adopt(hostname)
-	if literal.Validate() != nil {
-		return
-	}
-
-	for _, p := range invalid.Problems {
-		literal.note("the file's placeholders are taken literally, because the node could not start with their values: %s", p)
-	}
-	literal.mayLackPeers = literal.mayLackPeers || n.mayLackPeers
-	*n = *literal
-}
-
-// unresolved returns a copy of the node whose broker configs have their placeholders again, or nil if none was resolved.
-func (n *Node) unresolved() *Node {
-	literal := *n
-	literal.Kafka = maps.Clone(n.Kafka)
-	literal.placeholders = maps.Clone(n.placeholders)
-	for name, p := range n.placeholders {
-		if _, set := n.Kafka[name]; set && p.failure == nil {
-			literal.Kafka[name] = p.written
-			delete(literal.placeholders, name)
+// refuseLiteralPlaceholders reports the unresolved placeholders that may stand for a secured listener or for other
+// brokers.
+func (n *Node) refuseLiteralPlaceholders() {
+	for _, name := range []string{protocolMap, quorumVoters, quorumServers} {
+		if HasPlaceholder(n.Kafka[name]) {
+			n.problem(kafkaSetting, "without the value of %s, the node could be open or form a cluster of its own: "+
+				"write the value out", name)
 		}
 	}
-	if len(literal.placeholders) == len(n.placeholders) {
-		return nil
-	}
-
-	// Adopting the configs changes these fields.
-	literal.given = maps.Clone(n.given)
-	literal.origins = maps.Clone(n.origins)
-	literal.fromFile = maps.Clone(n.fromFile)
-	literal.written = maps.Clone(n.written)
-	literal.problems = slices.Clone(n.problems)
-	literal.notes = slices.Clone(n.notes)
-	literal.sizes = slices.Clone(n.sizes)
-	literal.unserved = slices.Clone(n.unserved)
-	return &literal
 }
 
 // explain conceals the resolved values in a problem, and adds why the placeholder of a config that it names was not

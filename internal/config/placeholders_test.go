@@ -104,20 +104,17 @@ func TestAnyOtherPlaceholderStaysAndIsNamed(t *testing.T) {
 	}
 }
 
-// Release 0.7.0 starts with all of these files.
-func TestAFileThatStartedWithLiteralPlaceholdersStillStarts(t *testing.T) {
-	for _, c := range []struct{ lines, value, warning string }{
+func TestNoNodeStartsWithoutWhatAPlaceholderStandsFor(t *testing.T) {
+	for _, c := range []struct{ lines, value, want string }{
 		{"log.dirs=${env:V}", "/data", "CHRONIK_DATA_DIR"},
 		{"controller.quorum.voters=${env:V}", "1@localhost:1,2@localhost:2", "--peers"},
+		{"controller.quorum.voters=${env:UNSET}", "unused", "UNSET is not set"},
 		{"listeners=OUT://localhost:9092\nlistener.security.protocol.map=${env:V}", "OUT:SSL", "--certs-dir"},
-		{"process.roles=broker,controller\nsasl.enabled.mechanisms=PLAIN\nsuper.users=${env:V}", "nobody", "super.users"},
+		{"listeners=OUT://localhost:9092\nlistener.security.protocol.map=${env:UNSET}", "unused", "UNSET is not set"},
+		{"super.users=${env:V}", "nobody", "super.users"},
 	} {
-		n := loadResolved(t, c.lines, c.value)
-		if notes := said(t, n); !hasLine(notes, "taken literally", c.warning) || strings.Contains(notes, c.value) {
-			t.Errorf("%+v: %s", c, notes)
-		}
-		if n.MayLackPeers() != (c.warning == "--peers") || n.DataDir == c.value {
-			t.Errorf("%+v: data in %s, lacks peers: %v", c, n.DataDir, n.MayLackPeers())
+		if text := fmt.Sprint(loadResolved(t, c.lines, c.value).Validate()); !strings.Contains(text, c.want) || strings.Contains(text, c.value) {
+			t.Errorf("%+v: %s", c, text)
 		}
 	}
 }
@@ -160,9 +157,9 @@ func TestNoMessageShowsAResolvedValue(t *testing.T) {
 	}
 }
 
-func TestConcealingLeavesTheOtherWordsOfAWarningAlone(t *testing.T) {
-	notes := said(t, loadResolved(t, "process.roles=${env:V}", "broker"))
-	if !strings.Contains(notes, "If this is the only broker, remove that config") {
-		t.Errorf("the warning is: %s", notes)
+func TestConcealingLeavesTheOtherWordsOfAMessageAlone(t *testing.T) {
+	err := loadResolved(t, "process.roles=${env:V}", "broker").Validate()
+	if !strings.Contains(fmt.Sprint(err), "if this is the only broker") {
+		t.Errorf("the message is: %v", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // This file finds the settings that were given and are not used, so that the log can name them. Its
@@ -119,26 +118,4 @@ func defaultOf(name string) *Def {
 		}
 	}
 	return nil
-}
-
-// kafkaVariables returns a warning for each variable by which Kafka's container images set a broker
-// config, such as KAFKA_NUM_PARTITIONS.
-func kafkaVariables(environ []string) (warnings []string) {
-	for _, e := range slices.Sorted(slices.Values(environ)) {
-		variable, _, _ := strings.Cut(e, "=")
-		rest, ok := strings.CutPrefix(variable, "KAFKA_")
-		name := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(rest, "CFG_"), "_", "."))
-		// Kubernetes sets KAFKA_PORT for a service named kafka.
-		if _, known := Brokers.Lookup(name); !ok || !known || name == "port" {
-			continue
-		}
-		instead := name + " in " + settingNamed(kafkaSetting).env()
-		if flag, own := ownFlags[name]; own {
-			instead = settingNamed(flag).env()
-		}
-		warnings = append(warnings,
-			fmt.Sprintf("the environment variable %s is ignored: set %s, or have Kafka's variables read "+
-				"with --kafka-env", variable, instead))
-	}
-	return warnings
 }

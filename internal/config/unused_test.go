@@ -21,7 +21,6 @@ func TestEachUnusedSettingGetsOneLine(t *testing.T) {
 		{"--rack=a", "CHRONIK_RACK=b", "", "--rack=b (from CHRONIK_RACK) is not used: the command line"},
 		{"", "CHRONIK_RACK=b", "rack='c'", "--rack=c (from chronik.toml) is not used: CHRONIK_RACK"},
 		{"--rack=a", "", "kafka-config.broker.rack='c'", "(from broker.rack) is not used"},
-		{"--config=other.toml", "", "", "other.toml is not used"},
 		{"", "CHRONIK_CONFIG=other.toml", "", "other.toml is not used"},
 		{"--kafka-config=log.roll.ms=1 --kafka-config=log.roll.ms=2", "", "", "log.roll.ms is given more than once"},
 		{"", "CHRONIK_KAFKA_CONFIG=log.roll.ms=1;log.roll.ms=2", "", "log.roll.ms is given more than once"},

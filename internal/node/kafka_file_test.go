@@ -29,7 +29,8 @@ func fromProperties(t *testing.T, file string, environ ...string) func(*config.N
 
 func TestTheStatusNotesABrokerThatMayLackItsPeers(t *testing.T) {
 	t.Parallel()
-	for file, want := range map[string]bool{"zookeeper.connect=localhost:2181": true, "num.partitions=2": false} {
+	const alone = "zookeeper.connect=localhost:2181\noffsets.topic.replication.factor=1"
+	for file, want := range map[string]bool{alone: true, "num.partitions=2": false} {
 		n := newTestNode(t, 1, fromProperties(t, file))
 		n.start()
 		if notes := n.core.Load().notes(); slices.Contains(notes, aloneNote) != want {

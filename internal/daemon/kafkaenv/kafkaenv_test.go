@@ -76,7 +76,7 @@ func TestVariablesBecomeSettings(t *testing.T) {
 		{"KAFKA_NODE_ID=1|KAFKA_INITIAL_CONTROLLERS=1@a:1:x-Y,2@b:1:z|KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=a:1,b:1", "--peers=1@a:1,2@b:1 ", nil},
 		{"KAFKA_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2|KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=box:2", `raft=""`, nil},
 		{sasl + ann + "KAFKA_NODE_ID=1|KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:9093", `sasl_plaintext://|raft=""|map[ann:hunter2]`, nil},
-		{ann + "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL", "KAFKA_CLIENT_USERS has no effect", nil},
+		{ann + "ALLOW_PLAINTEXT_LISTENER=yes|KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:SSL", "KAFKA_CLIENT_USERS has no effect", nil},
 		{sasl + ann + "KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", "no effect in Chronik: KAFKA_SECURITY_PROTOCOL", nil},
 		{sasl + ann + "KAFKA_OPTS=-Djava.security.auth.login.config=/opt/bitnami/kafka/config/kafka_jaas.conf", "map[ann:", nil},
 		{sasl + ann + three + "KAFKA_NODE_ID=1|CHRONIK_PEER_TLS=off", `raft="0.0.0.0:9093"`, nil},
@@ -112,6 +112,8 @@ func TestWhatCannotBeHonouredStopsTheStart(t *testing.T) {
 	for _, c := range [][2]string{
 		{"KAFKA_SECURITY_PROTOCOL=SSL", "can't be honoured"},
 		{sasl, "there is no user"},
+		{ann, "in spite of KAFKA_CLIENT_USERS"},
+		{"KAFKA_SSL_CLIENT_AUTH=required", "in spite of KAFKA_SSL_CLIENT_AUTH"},
 		{"CHRONIK_BOOTSTRAP_USER_FILE=admins", "would admit every client"},
 		{ann + "ALLOW_PLAINTEXT_LISTENER=no", "ALLOW_PLAINTEXT_LISTENER forbids"},
 		{ann + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=CLIENT:SASL_PLAINTEXT", "set KAFKA_CFG_LISTENERS"},

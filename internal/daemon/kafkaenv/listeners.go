@@ -81,6 +81,7 @@ func (t *translation) readListeners() (all listeners) {
 	advertised := t.endpoints("advertised.listeners")
 	if len(bound)+len(advertised) == 0 {
 		t.refuseOpenDefault(protocols, controllers)
+		t.refuseUnusedCredentials()
 	}
 	if len(bound) == 0 {
 		bound, advertised = t.defaultListeners(advertised)
@@ -120,6 +121,31 @@ func (t *translation) refuseOpenDefault(protocols map[string]config.Protocol, co
 		if p := protocols[name]; p != config.Plaintext && string(p) != name && !slices.Contains(controllers, name) {
 			t.reject("the listener %s asks for %s, but has no address: set %s", name, p, t.variable("listeners"))
 		}
+	}
+}
+
+// refuseUnusedCredentials is called if no listeners are configured. It rejects users and certificates, because the default
+// listener would ask for neither, and nobody has chosen plaintext.
+func (t *translation) refuseUnusedCredentials() {
+	if t.allowsPlaintext() || t.node.IsGiven("kafka-addr") {
+		return
+	}
+
+	var unused []string
+	for _, variable := range []string{"KAFKA_CLIENT_USERS", "KAFKA_TLS_CLIENT_AUTH"} {
+		if value := t.secret(variable); value != "" && value != config.ClientAuthNone {
+			unused = append(unused, variable)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.node.Kafka)) {
+		if (tlsConfig.MatchString(name) || name == "sasl.jaas.config") && config.IsRefusedSecurity(name, t.get(name)) {
+			unused = append(unused, t.origin(name))
+		}
+	}
+
+	if len(unused) > 0 {
+		t.reject("the default listener would admit every client, in spite of %s: name a listener with SSL or SASL in %s, "+
+			"or one with PLAINTEXT to leave it open", strings.Join(unused, ", "), t.variable("listeners"))
 	}
 }
 

@@ -3,6 +3,7 @@ package kafkaenv
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"regexp"
 	"slices"
@@ -141,26 +142,14 @@ func (t *translation) isOwn(server string, all listeners) bool {
 		(loopback(host) || host == t.Hostname || named(all.controller) || slices.ContainsFunc(all.clients, named))
 }
 
-// sharesZooKeeper describes any evidence that other brokers use the same ZooKeeper, or returns "". Only ZooKeeper knows
-// for certain, but a single broker normally has the id 0, 1 or 1001, and replication factors of 1.
+// sharesZooKeeper describes any evidence that other brokers use the same ZooKeeper, or returns "".
 func (t *translation) sharesZooKeeper() string {
-	const offsets = "offsets.topic.replication.factor"
-	const sign = "Chronik does not ask ZooKeeper for other brokers, but "
-	servers := t.get("zookeeper.connect")
-	if servers == "" {
-		return ""
+	set := map[string]string{}
+	if t.bitnami {
+		set["offsets.topic.replication.factor"] = "1" // the default of that image
 	}
-	// ZooKeeper gives 1001 to the first broker without an id, and users copy that id into their files.
-	if id, _ := strconv.Atoi(t.nodeID()); id > 1 && id != 1001 {
-		return sign + fmt.Sprintf("the id %d suggests some", id)
-	}
-	for _, name := range []string{offsets, "default.replication.factor"} {
-		if replicas, _ := strconv.Atoi(t.get(name)); replicas > 1 {
-			return sign + t.origin(name) + " suggests some"
-		}
-	}
-	if t.get(offsets) == "" && !t.bitnami {
-		return sign + "Kafka needs three without " + t.variable(offsets) + "=1"
-	}
-	return ""
+	maps.Copy(set, t.node.Kafka)
+
+	id, _ := strconv.Atoi(t.nodeID())
+	return config.SharesZooKeeper(set, id, func(name string) string { return cmp.Or(t.origins[name], t.variable(name)) })
 }
