@@ -144,7 +144,7 @@ var inertReasons = map[string]string{
 	"queued.max.": "a node stops reading from its clients while their requests use up --request-memory",
 	"socket.":     "the operating system sizes socket buffers",
 
-	"alter.config.policy.": noClasses, "create.topic.policy.": noClasses, "group.consumer.assignor.": noClasses,
+	"alter.config.policy.": noPolicies, "create.topic.policy.": noPolicies, "group.consumer.assignor.": noClasses,
 	"kafka.metrics.": metrics, "metric": metrics, "telemetry.": metrics,
 	configProviders:           "only the file of --config can enable config providers",
 	"log.flush.":              "the write-ahead log has the checkpoints",
@@ -168,6 +168,7 @@ const (
 	byRaft       = "replication uses Raft (--election-timeout, --heartbeat-interval)"
 	noPools      = "there are no thread pools to size"
 	noClasses    = "Java classes can't be loaded"
+	noPolicies   = "topic policies replace these plugins, which prevent startup"
 	metrics      = "metrics are served over HTTP (--admin-addr)"
 )
 

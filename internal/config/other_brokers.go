@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,9 +16,6 @@ const (
 	quorumVoters  = "controller.quorum.voters"
 	quorumServers = "controller.quorum.bootstrap.servers"
 	zooKeeper     = "zookeeper.connect"
-
-	// identityFile is in the data directory of a node that has started before.
-	identityFile = "node.json"
 )
 
 // PeersAdvice says how the brokers of one Kafka cluster become one Chronik cluster.
@@ -53,15 +49,15 @@ func (n *Node) checkPeers(listeners []listener, hostname func() (string, error))
 
 	machine, _ := hostname() // Without a name, only the listeners identify the node.
 	sign := otherBrokers(n.Static(), n.ID(), listeners, machine)
-	if sign != "" && !exists(filepath.Join(ExpandHome(n.DataDir), identityFile)) {
+	if sign != "" && !n.hasStarted() {
 		n.problem("peers", "missing: %s, so each broker would form a cluster of its own, and clients would see only some "+
 			"records. Give every node the same --peers 1@host:port,2@host:port,…, and its own --raft-addr, or remove "+
 			"%s if this is the only broker", sign, quorumConfigs(n.Kafka))
 		return
 	}
 
-	// A refusal would only stop the clients of a node that has its cluster already. And the file of a single broker
-	// with ZooKeeper can't be told from those of two brokers with the ids 0 and 1 that replicate nothing.
+	// The file of a single broker with ZooKeeper can't be told from those of two brokers with the ids 0 and 1 that
+	// replicate nothing.
 	if sign != "" || strings.TrimSpace(n.Kafka[zooKeeper]) != "" {
 		n.mayLackPeers = true
 		n.note("%s, but without --peers this node does not look for other brokers. %s If this is the only broker, remove %s",

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"path/filepath"
 	"slices"
 	"strings"
 )
@@ -19,6 +20,42 @@ func (n *Node) enforcesACLs() bool {
 		return mode == AuthorizerEnforce
 	}
 	return strings.TrimSpace(n.Kafka[AuthorizerClass]) != ""
+}
+
+// imageDataDir is the value of CHRONIK_DATA_DIR in the container image.
+const imageDataDir = "/data"
+
+// guardPreset is called for a value that another source overrides. The container image's variables override a mounted
+// file without the operator's doing, and that must neither open a listener nor move the records out of their volume.
+func (n *Node) guardPreset(s setting, value, source string) {
+	switch {
+	case s.name == "kafka-addr":
+		replaced := Node{KafkaAddr: value}
+		n.replacedListeners = append(n.replacedListeners, replaced.Listeners()...)
+	case s.name == "data-dir" && n.origins[s.name] == s.env() && n.DataDir == imageDataDir && !n.hasStarted():
+		n.problem(s.name, "%s names %s, but the container image's variable would put the records in %s, which may be lost "+
+			"with the container: set %s=%[2]s, or remove that line and mount the volume at %[3]s", source, value, imageDataDir, s.env())
+	}
+}
+
+// identityFile is in the data directory of a node that has started before.
+const identityFile = "node.json"
+
+// hasStarted reports whether the data directory is in use. A refusal that is meant to keep records out of the wrong place
+// would then only stop the node's clients.
+func (n *Node) hasStarted() bool { return exists(filepath.Join(ExpandHome(n.DataDir), identityFile)) }
+
+// policyPlugins are the configs of Kafka's plugins that reject requests.
+var policyPlugins = []string{"create.topic.policy.class.name", "alter.config.policy.class.name"}
+
+// policies refuses Kafka's policy plugins, which a node can't load.
+func (v *validator) policies() {
+	for _, name := range policyPlugins {
+		if strings.TrimSpace(v.n.Kafka[name]) != "" {
+			v.bad(kafkaSetting, "%s names a Java class, which can't be loaded, so clients could do what it forbids: "+
+				"remove it, and set topic policies instead (docs/policies.md)", name)
+		}
+	}
 }
 
 // protection checks that no port is open by default beside protected ones.

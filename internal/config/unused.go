@@ -15,10 +15,7 @@ func overridden(n *Node, s setting, value, source string) {
 	if sameValue(n, s, value) {
 		return
 	}
-	if s.name == "kafka-addr" { // The container image's variable overrides a file without the operator's doing.
-		replaced := Node{KafkaAddr: value}
-		n.replacedListeners = append(n.replacedListeners, replaced.Listeners()...)
-	}
+	n.guardPreset(s, value, source)
 
 	winner := "the command line"
 	if origin := n.origins[s.name]; origin != "" {

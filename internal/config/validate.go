@@ -50,6 +50,7 @@ func (n *Node) Validate() error {
 	v.kafka()
 	v.certificates()
 	v.protection()
+	v.policies()
 	v.admin()
 	v.api(v.n.Registry, RegistryPort, "the schema registry")
 	v.api(v.n.HTTP, HTTPPort, "--http-addr")

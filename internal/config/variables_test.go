@@ -47,12 +47,24 @@ func TestOtherProgramsVariablesStopNoNode(t *testing.T) {
 }
 
 func TestASettingThatAsksForSafetyIsNotDroppedFromAFile(t *testing.T) {
-	for file, want := range map[string]string{"certs-dir=/c": "--certs-dir", "data.dir=/d": "--data-dir"} {
+	for file, want := range map[string]string{"certs-dir=/c": "--certs-dir", "data.dir=/d": "--data-dir",
+		"create.topic.policy.class.name=com.example.Rules": "topic policies"} {
 		if err := loadProperties(t, file).Validate(); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", file, err)
 		}
 	}
 	if err := loadProperties(t, "", "--config=tls.toml").Validate(); !strings.Contains(fmt.Sprint(err), "tls.toml") {
 		t.Errorf("two files: %v", err)
+	}
+}
+
+func TestTheImagesVariableMovesNoRecordsOutOfTheirVolume(t *testing.T) {
+	for _, file := range []string{"data-dir='/volume'", "kafka-config.log.dirs='/volume'"} {
+		for dir, refused := range map[string]bool{imageDataDir: true, "/volume": false, "/chosen": false} {
+			n, _, _ := load(t, []string{"--config=chronik.toml"}, []string{"CHRONIK_DATA_DIR=" + dir}, file)
+			if err := n.Validate(); (err != nil) != (refused && !n.hasStarted()) {
+				t.Errorf("%s with %s: %v", file, dir, err)
+			}
+		}
 	}
 }

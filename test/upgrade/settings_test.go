@@ -45,7 +45,7 @@ func newServer(t *testing.T) *server {
 		"peer-tls": "off", "certificate-names": "DEFAULT", "metrics-access": "everyone", "console-access": "everyone",
 		"audit-log": filepath.Join(t.TempDir(), "audit.log"), "schema-registry-addr": fmt.Sprintf("127.0.0.1:%d", ports[3]),
 		"schema-registry-access": "everyone", "remote-url": "file://" + t.TempDir(), "links-dir": t.TempDir(), "take-over": "false",
-		"http-addr": fmt.Sprintf("127.0.0.1:%d", ports[4]), "http-access": "everyone", "kafka-env": "false",
+		"http-addr": fmt.Sprintf("127.0.0.1:%d", ports[4]), "http-access": "everyone", "kafka-env": "false", "trust-local": "true",
 		"cluster-name": "shop", "http-cors-origins": "https://shop.example.com",
 		"remote-replication-url": "file://" + t.TempDir(), "kerberos-realm": kerberostest.Realm,
 		"kerberos-keytab": kerberostest.File(t, kerberostest.Keytab(t, kerberostest.NewKey("kafka/127.0.0.1")))}

@@ -5,7 +5,7 @@ metadata:
   labels: {{- include "chronik.labels" . | nindent 4 }}
 data:
   chronik.toml: |
-    {{- range $name, $value := .Values.settings }}
+    {{- range $name, $value := omit (.Values.settings | default dict) "data-dir" }}
     {{ $name }} = {{ include "chronik.value" $value }}
     {{- end }}
     {{- range $name, $value := include "chronik.oidcSettings" . | fromJson }}
