@@ -25,8 +25,8 @@ type Config struct {
 	// DataDir is the data directory. If empty, the broker uses a temporary directory, which Stop
 	// removes, and skips fsync, because that data would not be reused after a power failure.
 	DataDir string
-	// KafkaAddr is the host:port to listen on for Kafka clients, or ssl://host:port for TLS. If
-	// empty, it is a free port of 127.0.0.1, with TLS if Settings has "certs-dir".
+	// KafkaAddr is the host:port to listen on for Kafka clients. If empty, it is a free port of
+	// 127.0.0.1. It uses TLS if Settings has "certs-dir", unless it begins with plaintext://.
 	KafkaAddr string
 	// AdvertisedKafkaAddr is the host:port advertised to clients. It defaults to KafkaAddr.
 	AdvertisedKafkaAddr string
