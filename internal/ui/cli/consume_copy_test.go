@@ -149,37 +149,19 @@ func (o lateOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The client goes on behind deleted records without an error, in the middle or at the end.
-func TestConsumeNotesRecordsThatAreDeletedBeforeItReadsThem(t *testing.T) {
-	single(t)
-	for _, before := range []string{"7", "8"} {
-		topic := "t" + before
-		must(t, "", "topic", "create", topic, "-p", "1")
-		must(t, strings.Repeat(strings.Repeat("x", 900_000)+"\n", 8), "produce", topic) // one for each fetch
-		out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", topic, "--before", before, "--execute") })}
-		var errs strings.Builder
-		code := Execute([]string{"consume", topic, "--until-end", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
-		if want := topic + "-0: offsets before " + before + " were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
-			t.Errorf("code %d, %q; want %q", code, &errs, want)
-		}
-	}
-}
-
-// The probe for a marker's gap reads further than the client. The records that it has seen there
+// The probe for an aborted record's gap reads further than the client. The records that it has seen there
 // can still be deleted before the client fetches them.
-func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
+func TestConsumeReportsDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1")
 	large := strings.Repeat("x", 600_000) // two don't fit into a fetch
 	must(t, large, "produce", "t", "-z", "none")
-	if err := begin(t, "writer", "a").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
+	if err := begin(t, "writer", "a").EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	poll.NoError(t, bound, func() error {
-		if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed", "-f", "%o "); out != "0 1 " {
-			return fmt.Errorf("the marker is missing: read %q", out)
-		}
-		return nil
+	poll.Until(t, bound, "the marker is written", func() bool {
+		_, ends := logEnds(t, "t")
+		return ends[0] == 3
 	})
 	// More than a poll takes, so that the client doesn't fetch ahead. A fetch may end before the
 	// last small batches, so there are far more.
@@ -190,7 +172,7 @@ func TestConsumeNotesDeletedRecordsThatAProbeHasSeen(t *testing.T) {
 	out := lateOutput{sync.OnceFunc(func() { must(t, "", "topic", "trim", "t", "--before", "-1", "--execute") })}
 	var errs strings.Builder
 	code := Execute([]string{"consume", "t", "--until-end", "-f", ".", "--timeout", bound.String()}, strings.NewReader(""), out, &errs)
-	if want := "t-0: offsets before 30004 were deleted meanwhile"; code != 0 || !strings.Contains(errs.String(), want) {
+	if want := "t-0: offsets before 30004 were deleted meanwhile"; code != 1 || !strings.Contains(errs.String(), want) {
 		t.Errorf("code %d, %q; want %q", code, &errs, want)
 	}
 }

@@ -47,7 +47,7 @@ func TestAnExportDoesNotDecompressAWholeTopicAtOnce(t *testing.T) {
 	before := liveHeap()
 	var out heapAtOutput
 	var errs strings.Builder
-	code := Execute([]string{"consume", "t", "-e", "--strict", "--timeout", bound.String()}, strings.NewReader(""), &out, &errs)
+	code := Execute([]string{"consume", "t", "-e", "--timeout", bound.String()}, strings.NewReader(""), &out, &errs)
 	if code != 0 || out.written != records*(len(value)+1) {
 		t.Fatalf("code %d after %d bytes: %s", code, out.written, &errs)
 	}

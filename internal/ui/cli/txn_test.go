@@ -37,10 +37,10 @@ func TestTransactionsFromTheCommandLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	begin(t, "second", "open")
-	if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed"); out != "committed\n" {
+	if out := must(t, "", "consume", "t", "--until-end"); out != "committed\n" {
 		t.Errorf("read %q", out)
 	}
-	if out := must(t, "", "consume", "t", "--until-end"); out != "committed\nopen\n" {
+	if out := must(t, "", "consume", "t", "--until-end", "--isolation", "all"); out != "committed\nopen\n" {
 		t.Errorf("read %q", out)
 	}
 	if out := must(t, "", "txn", "list", "--state", "Ongoing"); !strings.Contains(out, "second") || strings.Contains(out, "first") {
@@ -59,7 +59,7 @@ func TestTransactionsFromTheCommandLine(t *testing.T) {
 	if err := begin(t, "last", "also committed").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}
-	if out := must(t, "", "consume", "t", "--until-end", "--isolation", "committed"); out != "committed\nalso committed\n" {
+	if out := must(t, "", "consume", "t", "--until-end"); out != "committed\nalso committed\n" {
 		t.Errorf("read %q", out)
 	}
 	for want, args := range map[string][]string{
@@ -73,39 +73,6 @@ func TestTransactionsFromTheCommandLine(t *testing.T) {
 			t.Errorf("%s: code %d, %s", args, code, errs)
 		}
 	}
-}
-
-// A copy or a comparison that ends at an open transaction lacks the committed records behind it.
-// txn list and find-hanging need not show that transaction: the user may lack the permission, or
-// its marker may be late.
-func TestConsumeSaysThatAnOpenTransactionHidesRecords(t *testing.T) {
-	single(t)
-	must(t, "", "topic", "create", "t", "-p", "1")
-	read := func(args ...string) (out, errs string) {
-		code, out, errs := chronik(t, "", append([]string{"consume", "t", "--isolation", "committed"}, args...)...)
-		if code != 0 {
-			t.Fatalf("code %d: %s", code, errs)
-		}
-		return out, errs
-	}
-	must(t, "before\n", "produce", "t")
-	open := begin(t, "writer", "open")
-	must(t, "behind\n", "produce", "t")
-	if out, errs := read("--until-end"); out != "before\n" || !strings.Contains(errs, "t-0: an open transaction hides the offsets from 1 on") {
-		t.Errorf("read %q, with the notes %q", out, errs)
-	}
-	if _, errs := read("--count", "1"); errs != "" {
-		t.Errorf("a reader that waits for transactions notes %q", errs)
-	}
-	if err := open.EndTransaction(t.Context(), kgo.TryCommit); err != nil {
-		t.Fatal(err)
-	}
-	poll.NoError(t, bound, func() error {
-		if out, errs := read("--until-end"); out != "before\nopen\nbehind\n" || errs != "" {
-			return fmt.Errorf("read %q, with the notes %q", out, errs)
-		}
-		return nil
-	})
 }
 
 // A group that has read everything has no lag, but it never skips a record that was not printed.

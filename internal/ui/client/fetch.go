@@ -20,6 +20,8 @@ type LeaderFetch struct {
 	Partitions []kmsg.FetchRequestTopicPartition
 	// Committed selects the isolation level read_committed.
 	Committed bool
+	// Markers makes Records return transaction markers too.
+	Markers bool
 	// MaxBytes bounds the response, unless its first batch is larger.
 	MaxBytes int32
 	// MaxWait is how long the broker may wait for object storage. The request has no MinBytes, so the broker does not
@@ -76,6 +78,8 @@ func (f LeaderFetch) Records(response *kmsg.FetchResponseTopicPartition) (_ kgo.
 		Partition:      f.Partitions[0].Partition,
 		Offset:         f.Partitions[0].FetchOffset,
 		IsolationLevel: kgo.ReadUncommitted(),
+
+		KeepControlRecords: f.Markers,
 	}
 	if f.Committed {
 		opts.IsolationLevel = kgo.ReadCommitted()

@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -55,26 +57,85 @@ func (s *Cluster) forward(ctx context.Context, q Newest, id kadm.TopicID, t *tai
 // of q, and fails at once if a partition can't be read.
 func (s *Cluster) Scan(ctx context.Context, q Newest, f func(*kgo.Record) error) error {
 	id, tails, unread, err := s.tails(ctx, q)
-	if err != nil {
+	if err = cmp.Or(err, unread.Err()); err != nil {
 		return err
 	}
-	if err := unread.Err(); err != nil {
-		return err
-	}
+
 	for _, t := range tails {
-		for t.start < t.next {
-			records, err := s.advance(ctx, q.Topic, id, t)
-			if err != nil {
-				return err
-			}
-			for _, r := range records {
-				if r = q.decoded(r); q.Match == nil || q.Match(r) {
-					if err := f(r); err != nil {
-						return err
-					}
-				}
-			}
+		if _, err := s.scanPass(ctx, q, id, t, f); err != nil {
+			return err
 		}
 	}
 	return ctx.Err() // Decode may have given up
+}
+
+// Export is a Scan of the committed records that fails rather than leave one out. patience is that of StableEnds.
+func (s *Cluster) Export(ctx context.Context, q Newest, patience time.Duration, f func(*kgo.Record) error) error {
+	id, tails, unread, err := s.tails(ctx, q)
+	if err = cmp.Or(err, unread.Err()); err != nil {
+		return err
+	}
+
+	wanted := map[int32]Extent{}
+	for _, t := range tails {
+		wanted[t.partition] = Extent{Start: t.start, End: t.next}
+	}
+	stable, err := s.StableEnds(ctx, q.Topic, wanted, patience)
+	if err != nil {
+		return err
+	}
+
+	toEnd := q.Forward || len(q.Before) == 0 && q.Position == Position{}
+	for _, t := range tails {
+		t.committed = true
+		t.markers = true
+		if toEnd || stable[t.partition] < t.next {
+			t.next = stable[t.partition]
+		}
+
+		for passes := 1; t.start < t.next; passes++ {
+			gapped, err := s.scanPass(ctx, q, id, t, f)
+			if err != nil {
+				return err
+			}
+			if !gapped || !toEnd {
+				break
+			}
+
+			later, err := s.LaterEnds(ctx, q.Topic, map[int32]int64{t.partition: t.next}, passes)
+			if err != nil {
+				return err
+			}
+			t.start = t.next // The last fetch may have gone further.
+			t.next = later[t.partition]
+		}
+	}
+	return ctx.Err() // Decode may have given up
+}
+
+// scanPass calls f with the matches up to t.next. It reports whether some offsets had no record.
+func (s *Cluster) scanPass(ctx context.Context, q Newest, id kadm.TopicID, t *tail,
+	f func(*kgo.Record) error) (gapped bool, err error) {
+	missing := t.next - t.start
+	for t.start < t.next {
+		records, err := s.advance(ctx, q.Topic, id, t)
+		if err != nil {
+			return false, err
+		}
+		missing -= int64(len(records))
+
+		for _, r := range records {
+			if r.Attrs.IsControl() {
+				continue
+			}
+			r = q.decoded(r)
+			if q.Match != nil && !q.Match(r) {
+				continue
+			}
+			if err := f(r); err != nil {
+				return false, err
+			}
+		}
+	}
+	return missing > 0, nil
 }

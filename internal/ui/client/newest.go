@@ -88,6 +88,7 @@ type tail struct {
 	window            int64
 	at                int64 // the lowest time so far, in milliseconds
 	committed         bool  // fetches have the isolation level read_committed
+	markers           bool  // fetches return transaction markers too
 }
 
 const (
@@ -342,6 +343,7 @@ func (s *Cluster) fetch(ctx context.Context, name string, id kadm.TopicID, t *ta
 		TopicID:    id,
 		Partitions: []kmsg.FetchRequestTopicPartition{FetchFrom(t.partition, at, cmp.Or(t.bytes, fetchBytes))},
 		Committed:  t.committed,
+		Markers:    t.markers,
 		MaxBytes:   fetchBytes,
 		MaxWait:    5 * time.Second,
 		Retry:      true,

@@ -27,7 +27,7 @@ const (
 	exportTime = 10 * time.Minute
 )
 
-// export sends the matches of all pages of a search as a file: JSON lines, or CSV.
+// export sends the committed matches of all pages of a search as a file: JSON lines, or CSV.
 func (c *Console) export(w http.ResponseWriter, hr *http.Request) {
 	c.with(w, hr, func(r *request) {
 		select {
@@ -94,7 +94,14 @@ func (a *attachment) fill(ctx context.Context) error {
 		return badRequest("the format is jsonl or csv, not %q", visible(format))
 	}
 	found := false
-	if err := a.r.Scan(ctx, s.query, func(rec *kgo.Record) error { found = true; return write(rec) }); err != nil {
+	err = a.r.Export(ctx, s.query, requestTime, func(rec *kgo.Record) error {
+		found = true
+		return write(rec)
+	})
+	if errors.Is(err, client.ErrHidden) {
+		return failure{http.StatusConflict, err}
+	}
+	if err != nil {
 		return err
 	}
 	if !found && s.wanted != nil && len(s.wanted.Doubts()) > 0 {

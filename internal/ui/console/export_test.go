@@ -5,12 +5,17 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"strings"
+	"sync"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
+	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestAMistakenSearchExportsNoEmptyFile(t *testing.T) {
@@ -48,4 +53,43 @@ func TestAnExportEndsWithItsIDTokenOrItsSession(t *testing.T) {
 
 	s.ask("POST", "/logout", url.Values{})
 	poll.Until(t, bound, "the logout ends the export", func() bool { return write(true) != nil })
+}
+
+func TestAnExportHasTheKeysThatCompactionMovesBehindItsEnd(t *testing.T) {
+	long.TestOrRace(t)
+	s := serve(t, func(n *config.Node) { n.Kafka = map[string]string{"log.cleaner.backoff.ms": "50"} })
+	cl, err := kgo.NewClient(kgo.SeedBrokers(s.node.KafkaAddr()), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	s.must(err)
+	defer cl.Close()
+	cluster := &client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
+
+	_, err = cluster.Admin.CreateTopic(t.Context(), 1, 1, map[string]*string{
+		"cleanup.policy": new("compact"), "segment.ms": new("1"), "min.cleanable.dirty.ratio": new("0"),
+	}, "t")
+	s.must(err)
+
+	const keys = "abc"
+	fill := func(value []byte) {
+		for _, key := range []byte(keys) {
+			s.must(cl.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: []byte{key}, Value: value}).FirstErr())
+		}
+	}
+	fill(make([]byte, 900_000)) // Each fetch returns one.
+	overwrite := sync.OnceFunc(func() {
+		fill([]byte("new"))
+		poll.Until(t, bound, "the old values are removed", func() bool {
+			first, err := cluster.Record(t.Context(), "t", 0, 0)
+			return err == nil && first.Offset == int64(len(keys))
+		})
+	})
+
+	var got []byte
+	s.must(cluster.Export(t.Context(), client.Newest{Topic: "t"}, bound, func(r *kgo.Record) error {
+		overwrite()
+		got = append(got, r.Key...)
+		return nil
+	}))
+	if string(got) != "a"+keys {
+		t.Errorf("the export has the keys %s", got)
+	}
 }

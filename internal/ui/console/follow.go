@@ -16,8 +16,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
-// follow streams a topic's new records until the client disconnects. Browsers receive HTML table rows, and API clients
-// receive JSON lines as in chronik consume -o json.
+// follow streams a topic's new committed records until the client disconnects. Browsers receive HTML table rows, and
+// API clients receive JSON lines as in chronik consume -o json.
 func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
 	c.with(w, hr, func(r *request) {
 		leave, err := c.followers.take(r.as())
@@ -69,7 +69,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		}
 	}
 	cl, err := c.pool.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}),
-		kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20))
+		kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return err
 	}

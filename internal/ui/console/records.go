@@ -225,13 +225,29 @@ func (p recordsPage) Export(format string) template.URL {
 	return p.link("/topic/export", "from", p.From, "format", format)
 }
 
+// markedRecord is a record for API clients. Transaction is "aborted" or "pending" unless the record is committed.
+type markedRecord struct {
+	client.Record
+	Transaction string `json:"transaction,omitempty"`
+}
+
 // forPrograms returns a page's records for API clients. It fetches truncated records again in full.
 func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
 	err := found.Unread.Err()
 	if err != nil {
 		return view{}, err
 	}
-	out := []client.Record{}
+
+	var all []*kgo.Record
+	for _, rec := range found.Records {
+		all = append(all, rec.Record)
+	}
+	withheld, err := r.Withheld(r.ctx, all)
+	if err != nil {
+		return view{}, err
+	}
+
+	out := []markedRecord{}
 	size := 0
 	for _, rec := range found.Records {
 		whole := rec.Record
@@ -248,7 +264,7 @@ func (s selection) forPrograms(r *request, found *client.Found) (view, error) {
 			return view{}, failure{http.StatusRequestEntityTooLarge,
 				fmt.Errorf("these records have more than %s together: ask for them one by one, at /record", client.Size(maxAnswer))}
 		}
-		out = append(out, client.NewRecord(whole))
+		out = append(out, markedRecord{client.NewRecord(whole), withheld[rec.Record]})
 	}
 	return view{Data: out, Search: s.wanted}, nil
 }
@@ -348,7 +364,8 @@ func record(r *request) (view, error) {
 	d.record(rec)
 	r.Note(d.remark())
 	if wantsJSON(r.Request) {
-		return view{Data: client.NewRecord(rec)}, nil
+		withheld, err := r.Withheld(r.ctx, []*kgo.Record{rec})
+		return view{Data: markedRecord{client.NewRecord(rec), withheld[rec]}}, err
 	}
 	p := recordPage{Topic: rec.Topic, Record: client.NewRecord(rec), Size: size, Time: rec.Timestamp, Asked: offset,
 		display: d.display, Copy: producedCopy(r), Undecoded: d.missingPermission(), Stored: r.FormValue("stored") != ""}

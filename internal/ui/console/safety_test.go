@@ -409,6 +409,18 @@ func TestAbortedRecordsAreMarked(t *testing.T) {
 			t.Errorf("the page of offset %s: aborted is not %v", offset, want)
 		}
 	}
+
+	for _, path := range []string{"/topic?name=t", "/record?name=t&partition=0&offset=2"} {
+		_, body := s.ask("GET", path, nil, "Accept", "application/json")
+		if strings.Count(body, `"aborted"`) != 1 {
+			t.Errorf("%s for programs: %s", path, body)
+		}
+	}
+
+	file := s.page("/topic/export?name=t")
+	if !strings.Contains(file, "kept") || strings.Count(file, "\n") != 1 {
+		t.Errorf("the export has %s", file)
+	}
 }
 
 // Passwords and their cookies stop working when the listeners begin to take tokens only.

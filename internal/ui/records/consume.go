@@ -37,7 +37,6 @@ type consuming struct {
 	wanted     *search.Search // nil without --where
 	count      int
 	untilEnd   bool
-	strict     bool
 	verbose    bool
 	partitions []int32
 	isolation  string
@@ -67,12 +66,12 @@ func ConsumeCommand() *cobra.Command {
 			"and renews the job's acquisition lock while the command runs. Exit code 0 accepts the job, and any other " +
 			"releases it for a later retry, unless it is a --reject-code. " +
 			"The variables JOB_TOPIC, JOB_PARTITION, JOB_OFFSET and JOB_ATTEMPT describe the job.\n\n" +
-			"With --until-end, a compacted topic's output can miss keys that are overwritten after the offset at which " +
-			"the command stops. To prevent this, pause compaction with min.compaction.lag.ms=36500d. The value is that " +
-			"high because the lag is measured from record timestamps, which may be old.\n\n" +
+			"With --until-end, exit code 0 means that the output is complete. It fails if records are deleted before " +
+			"they are read, or stay behind an open transaction for --timeout. In a compacted topic, it reads on until " +
+			"it has every key.\n\n" +
 			"In a --format, " + formatHelp + ". No newline is appended.",
 		Example: "  chronik consume orders --from yesterday --until-end\n  chronik consume orders -f '%p %o %k: " +
-			"%v\\n'\n  chronik consume orders -e --strict -o json >orders.json    # chronik produce --input json writes them again",
+			"%v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
 			if !cmd.Flags().Changed("decode") {
@@ -92,13 +91,12 @@ func ConsumeCommand() *cobra.Command {
 	f.StringVar(&c.until, "until", "", "stop before this position in each partition, or at its current end offset")
 	f.StringVar(&c.where, "where", "", "print only records with "+search.Help)
 	f.IntVarP(&c.count, "count", "n", 0, "stop after this many records")
-	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop at the end offsets that the topics had when the command started")
-	f.BoolVar(&c.strict, "strict", false, "with --until-end or --until, fail if retention or a trim deletes records before they are read")
+	f.BoolVarP(&c.untilEnd, "until-end", "e", false, "stop after the records that the topics had when the command started")
 	f.BoolVarP(&c.verbose, "verbose", "v", false, "also print partition, offset, timestamp, key and headers")
 	f.Int32SliceVarP(&c.partitions, "partition", "p", nil, "read only these partitions (not with --group)")
-	f.StringVar(&c.isolation, "isolation", "all",
-		"the isolation level: all (read_uncommitted), or committed (read_committed), which skips aborted "+
-			"transactions and waits for open ones")
+	f.StringVar(&c.isolation, "isolation", "committed",
+		"the isolation level: committed (read_committed), or all (read_uncommitted), which includes aborted and "+
+			"open transactions")
 	f.StringVarP(&c.format, "format", "f", "", `print each record with this kcat format string, for example '%k %v\n'`)
 	f.BoolVarP(&c.null, "null", "Z", false, "print NULL instead of an empty string for a null key or value")
 	c.schemas.flags(cmd, c.Options)
@@ -151,6 +149,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	if cmd.Flags().Changed("exec") && strings.TrimSpace(c.share.command) == "" {
 		return errors.New("--exec is empty, which would accept every job without processing it: specify a command")
 	}
+	c.share.isolationSet = cmd.Flags().Changed("isolation")
 	options := c.groupOptions
 	if cmd.Flags().Changed("share") || c.share.ack != "" || c.share.command != "" {
 		options = c.shareOptions
@@ -190,7 +189,8 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		// Probes (see tail.go) would queue behind the fetches of a shared client, so fetches get a client of their own.
 		// Probes use the session's client, whose lookups keep the brokers' addresses current.
 		r.sizer = newFetchSizer()
-		r.source, err = c.Connect(ctx, s.Dialer, s.Errs, append(slices.Clone(s.Client.Opts()), patience, kgo.WithHooks(r.sizer)))
+		r.source, err = c.Connect(ctx, s.Dialer, s.Errs, append(slices.Clone(s.Client.Opts()), patience, kgo.WithHooks(r.sizer),
+			kgo.KeepControlRecords())) // Without the markers, each transaction would leave a gap.
 		if err != nil {
 			return err
 		}
@@ -202,7 +202,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 		}
 	}
 	r.explainSearch()
-	err = r.loop(ctx)
+	err = r.readPasses(ctx)
 	r.explainSearch()
 	if c.group != "" {
 		// Commit the printed records, also after Ctrl-C, and leave the group, so that other members
@@ -233,6 +233,8 @@ type reader struct {
 	checked  map[record.TopicPartition]int64 // with --until-end, the offset up to which checkGap has found the batches readable
 	probed   kgo.Fetches                     // with --until-end, the records that a probe has found, for the next poll
 	stuck    []stuckPartition                // the partitions in which the last poll has met a batch that can't be parsed
+	passes   map[record.TopicPartition]*pass // with --until-end, the current pass over each partition
+	lacks    error                           // with --until-end, the first reason why the output is incomplete
 }
 
 // commit commits the records printed since the last time for the group.
@@ -244,78 +246,6 @@ func (r *reader) commit(ctx context.Context) error {
 		return r.s.WithFullDisks(ctx, fmt.Errorf("committing: %w", err))
 	}
 	clear(r.c.uncommitted)
-	return nil
-}
-
-// assign starts reading the partitions at --from.
-func (r *reader) assign(ctx context.Context) error {
-	c := r.c
-	s := r.s
-	limited, cancel := context.WithTimeout(ctx, c.ResponseTimeout)
-	defer cancel()
-	from := c.from
-	if from == "" {
-		from = "start"
-	}
-	r.ends = map[record.TopicPartition]int64{}
-	r.next = map[record.TopicPartition]int64{}
-	assigned := map[string]map[int32]kgo.Offset{}
-	defer s.Waits.Follow(func() string { return c.awaited(s.Waits) })
-	for _, topic := range c.topics {
-		s.Waits.Set("the partition leaders of " + topic)
-		found, err := s.Lookup(limited, topic, from, c.partitions)
-		if err == nil {
-			err = found.Check(func(client.PartitionPosition) bool { return true }) // reading deletes nothing, so it is enough if one partition has the position
-		}
-		if err != nil {
-			return err
-		}
-		if err := c.checkStart(found); err != nil {
-			return err
-		}
-
-		ends := func(p client.PartitionPosition) int64 { return p.Log.End }
-		if c.committed() {
-			stable, err := client.StableOffsets(limited, s.Admin, topic, c.partitions)
-			if err == nil {
-				err = stable.Error()
-			}
-			if err != nil {
-				return fmt.Errorf("topic %s: %w", topic, err)
-			}
-			ends = func(p client.PartitionPosition) int64 {
-				o, _ := stable.Lookup(topic, p.Partition)
-				return o.Offset
-			}
-		}
-		stops, err := r.stops(limited, found)
-		if err != nil {
-			return err
-		}
-		assigned[topic] = map[int32]kgo.Offset{}
-		for _, p := range found.All {
-			assigned[topic][p.Partition] = kgo.NewOffset().At(p.At)
-			end := ends(p)
-			if stop, ok := stops[p.Partition]; ok && stop <= end {
-				end = stop
-			} else if c.untilEnd && end < p.Log.End {
-				s.Note(fmt.Sprintf("%s-%d: an open transaction hides the offsets from %d on, including committed records", topic, p.Partition, end))
-			}
-			if end > p.At {
-				tp := record.TopicPartition{Topic: topic, Partition: p.Partition}
-				r.ends[tp] = end
-				r.next[tp] = p.At
-			}
-		}
-	}
-	if c.untilEnd {
-		topics, err := s.Admin.ListTopics(limited, c.topics...)
-		if err = cmp.Or(err, topics.Error()); err != nil {
-			return err
-		}
-		r.topics = topics
-	}
-	r.source.AddConsumePartitions(assigned)
 	return nil
 }
 
@@ -374,17 +304,10 @@ func (r *reader) printAll(ctx context.Context, fetches kgo.Fetches) error {
 	unread := map[record.TopicPartition]bool{}
 	for rec := range fetches.RecordsAll() {
 		tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
-		switch {
-		case rec.Attrs.IsControl():
-		case r.finished():
-			unread[tp] = true
-		default:
-			if err := r.checkGap(ctx, rec); err != nil {
-				return err
-			}
-			if err := r.print(ctx, rec); err != nil {
-				return err
-			}
+		if r.finished() {
+			unread[tp] = unread[tp] || !rec.Attrs.IsControl()
+		} else if err := r.take(ctx, rec); err != nil {
+			return err
 		}
 		if r.c.group != "" && !unread[tp] {
 			r.c.uncommitted[tp] = rec
@@ -469,26 +392,23 @@ func comesBack(err error) bool {
 // maxPoll is how many records are taken from the client at once.
 const maxPoll = 10_000
 
-func (r *reader) finished() bool {
-	return r.c.count > 0 && r.printed >= r.c.count || r.c.untilEnd && len(r.ends) == 0
+func (r *reader) finished() bool { return r.counted() || r.c.untilEnd && len(r.ends) == 0 }
+
+// counted reports whether the reader has printed --count records.
+func (r *reader) counted() bool { return r.c.count > 0 && r.printed >= r.c.count }
+
+// take prints a fetched record, unless it is a transaction marker or lies outside of the requested offsets.
+func (r *reader) take(ctx context.Context, rec *kgo.Record) error {
+	if err := r.checkGap(ctx, rec); err != nil {
+		return err
+	}
+	if r.c.untilEnd && !r.advance(rec) || rec.Attrs.IsControl() {
+		return nil
+	}
+	return r.print(ctx, rec)
 }
 
 func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
-	tp := record.TopicPartition{Topic: rec.Topic, Partition: rec.Partition}
-	if r.c.untilEnd && rec.Offset < r.next[tp] {
-		return nil // a probe has already delivered this record
-	}
-	if end, ok := r.ends[tp]; ok && rec.Offset >= end-1 {
-		delete(r.ends, tp)
-		if rec.Offset >= end && r.c.untilEnd {
-			return nil
-		}
-	} else if !ok && r.c.untilEnd {
-		return nil // written after the command began
-	}
-	if r.c.untilEnd {
-		r.next[tp] = rec.Offset + 1
-	}
 	r.decode(ctx, rec)
 	if !r.wants(ctx, rec) {
 		return nil

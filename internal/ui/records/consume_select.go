@@ -26,21 +26,19 @@ func (c *consuming) readSelection() error {
 		return fmt.Errorf("-o is the output, table or json: to begin there, give --from %s", strings.Replace(c.Output, "s@", "@", 1))
 	case c.until != "" && (c.group != "" || c.share.group != ""):
 		return errors.New("--until can't be used with --group or --share, because other members may read the rest: use --count")
-	case c.strict && !c.untilEnd:
-		return errors.New("--strict needs --until-end or --until")
 	case c.wanted != nil && c.share.group != "":
 		return errors.New("--where can't be used with --share: the other jobs would be taken, and never printed")
 	}
 	return nil
 }
 
-// checkStart returns an error with --strict if --from names an offset that is already deleted. An export that continues
-// an earlier one would otherwise leave a gap.
+// checkStart returns an error with --until-end if --from names an offset that is already deleted. An export that
+// continues an earlier one would otherwise leave a gap.
 func (c *consuming) checkStart(from client.TopicPosition) error {
 	for _, p := range from.All {
-		if c.strict && from.Pos.DeletedFrom(p.Log) {
-			return fmt.Errorf("%s-%d: offsets before %d were deleted, so the output would lack records: "+
-				"to read what is left, omit --strict or give a later --from", from.Topic, p.Partition, p.Log.Start)
+		if c.untilEnd && from.Pos.DeletedFrom(p.Log) {
+			return fmt.Errorf("%s-%d: offsets before %d were deleted, so the output would lack records\n"+
+				"To read what is left, give --from start", from.Topic, p.Partition, p.Log.Start)
 		}
 	}
 	return nil

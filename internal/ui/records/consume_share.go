@@ -22,6 +22,7 @@ import (
 // sharing is the part of chronik consume that takes jobs as a member of a share group.
 type sharing struct {
 	group, ack, command string // the flags
+	isolationSet        bool   // --isolation was given
 	status              kgo.AckStatus
 	worker              workerFlags
 	acks                worker.Acks // without --exec
@@ -47,7 +48,7 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 	case c.from != "":
 		return nil, errors.New("--from can't be used with --share. For a new group, use " + alter +
 			"share.auto.offset.reset=earliest; for one that exists, chronik group seek")
-	case c.isolation != "all":
+	case sh.isolationSet:
 		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter +
 			"share.isolation.level=read_committed")
 	}

@@ -85,7 +85,7 @@ func (r *reader) checkGap(ctx context.Context, rec *kgo.Record) error {
 		next, err := r.checkBatches(ctx, tp, at)
 		var bad *unreadableError
 		switch {
-		case errors.As(err, &bad) && bad.first < to, errors.Is(err, errDeletedUnread):
+		case errors.As(err, &bad) && bad.first < to:
 			return err
 		case next > at:
 			at = next

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,8 +19,8 @@ import (
 )
 
 // There may be no record just before the end of a partition: compaction removes records,
-// transactions end with control batches, and records can be deleted while they are read. The client
-// skips all that silently, so a reader that waited for the record before the end would wait forever. When
+// and records can be deleted while they are read. The client
+// skips both silently, so a reader that waited for the record before the end would wait forever. When
 // no records have come for quietFor, the reader asks the leaders for the batches between its position and
 // the end. It prints the records that these probes find: they count against the fetch quota for which the
 // client may be waiting.
@@ -142,6 +143,7 @@ func (r *reader) probeRequest(p kadm.PartitionDetail, at int64) client.LeaderFet
 		TopicID:    r.topics[p.Topic].ID,
 		Partitions: []kmsg.FetchRequestTopicPartition{client.FetchFrom(p.Partition, at, probeBytes)},
 		Committed:  r.c.committed(),
+		Markers:    true,
 		MaxBytes:   probeBytes,
 		Retry:      true,
 	}
@@ -159,16 +161,13 @@ func (r *reader) probe(ctx context.Context, request client.LeaderFetch) (*kmsg.F
 	return nil, err
 }
 
-// errDeletedUnread is matched by the error with which --strict ends the command.
-var errDeletedUnread = errors.New("the output can lack records: raise the topic's retention, and run the command again")
-
 // endsReading reports whether a probe's error is one that no retry can fix.
 func endsReading(err error) bool {
-	return errors.Is(err, errDeletedUnread) || errors.As(err, new(*unreadableError))
+	return errors.As(err, new(*unreadableError))
 }
 
-// behindDeleted returns the greater of at and the partition's log start offset. It warns the user about
-// the gap, which the client skips silently. With --strict it returns errDeletedUnread instead.
+// behindDeleted returns the greater of at and the partition's log start offset. The client skips deleted
+// records silently. The command prints what is left, and then fails.
 func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at int64) (int64, error) {
 	starts, err := r.s.Admin.ListStartOffsets(ctx, tp.Topic)
 	start, listed := starts.Lookup(tp.Topic, tp.Partition)
@@ -178,10 +177,7 @@ func (r *reader) behindDeleted(ctx context.Context, tp record.TopicPartition, at
 	}
 
 	// If err is set, it is about another partition.
-	gap := fmt.Sprintf("%s-%d: offsets before %d were deleted meanwhile", tp.Topic, tp.Partition, start.Offset)
-	if r.c.strict {
-		return at, fmt.Errorf("%s, so %w", gap, errDeletedUnread)
-	}
-	r.s.Note(gap + ", so the output can lack records")
+	r.lacks = cmp.Or(r.lacks, fmt.Errorf("%s-%d: offsets before %d were deleted meanwhile, so the output lacks records\n"+
+		"Raise the topic's retention or give a later --from, and run the command again", tp.Topic, tp.Partition, start.Offset))
 	return start.Offset, nil
 }
