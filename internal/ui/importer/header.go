@@ -65,12 +65,52 @@ func headsFigures(rows []numberedRow) bool {
 	return !slices.ContainsFunc(rows, func(r numberedRow) bool { return !slices.ContainsFunc(r.cells, isFigure) })
 }
 
-// header uses a row as the column names. It fails if the row may be data, which the import would lose.
+// columnWord matches words that are common in the names of columns, and the underscore of an identifier.
+var columnWord = regexp.MustCompile(`(?i)_|name|\b(?:id|key|value|code|sku|type|kind|class|category|group|status|state|` +
+	`title|label|text|word|term|description|comment|note|message|subject|question|answer|url|path|file|e?mail|phone|` +
+	`user|customer|author|owner|role|company|department|team|product|item|colou?r|language|address|street|city|town|` +
+	`region|country|location|first|last|source|target|nom|nome|nombre|naam)s?\b`)
+
+// standsOut reports whether anything tells a row without figures from the rows below it.
+func standsOut(header []string, below []numberedRow) bool {
+	if filled(header[:1]) == 0 || slices.ContainsFunc(header, columnWord.MatchString) {
+		return true
+	}
+	if slices.ContainsFunc(below, func(r numberedRow) bool { return slices.ContainsFunc(r.cells, isFigure) }) {
+		return true
+	}
+
+	// Names are often in lower or upper case throughout.
+	for _, convert := range []func(string) string{strings.ToLower, strings.ToUpper} {
+		differs := func(cell string) bool { return convert(cell) != cell }
+		alike := func(r numberedRow) bool { return !slices.ContainsFunc(r.cells, differs) }
+		if !slices.ContainsFunc(header, differs) && !slices.ContainsFunc(below, alike) {
+			return true
+		}
+	}
+	return false
+}
+
+// headerNote begins the note that says which row has not become a record.
+const headerNote = "the names of the columns are taken from line "
+
+// header uses a row as the column names. It fails if the row may be data, which the import would lose. No rule can be
+// sure of that, so it also says which row it has taken, unless the user has named one of its cells as a column.
 func (w *Reader) header(t *table, row numberedRow, below []numberedRow) error {
 	if doubt := headerWarning(row.cells, below); doubt != "" {
 		return fmt.Errorf("%s. If this line has the names, give --header-line %d", doubt, row.line)
 	}
-	return t.name(row.cells, &w.Options)
+
+	if err := t.name(row.cells, &w.Options); err != nil || t.key >= 0 || t.at >= 0 {
+		return err
+	}
+
+	if !standsOut(row.cells, below) {
+		return fmt.Errorf("it looks like the other rows, and would be lost if it is data\n"+
+			"If it has the names of the columns, give --header-line %d. Otherwise give them with --columns", row.line)
+	}
+	w.Note(fmt.Sprintf("%s%d: %.100q", headerNote, row.line, strings.Join(t.columns, ", ")))
+	return nil
 }
 
 var reformatted = regexp.MustCompile(`^\d+[.,](?:0|\d+[eE]\+\d+)$`)

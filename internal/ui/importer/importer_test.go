@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
@@ -60,14 +62,38 @@ func TestADoubtfulHeaderStopsTheImport(t *testing.T) {
 	}
 }
 
+func TestATableOfTextLosesNoRowSilently(t *testing.T) {
+	for _, input := range []string{"Ann,York\nBob,Leeds\n", "ann,york\nbob,leeds\n", "DE,BER\nFR,PAR\n", "Ann\nBob\n", "Ann,York\n"} {
+		if got, _, err := preview(t, input, nil); len(got) > 0 || err == nil || !strings.Contains(err.Error(), "--columns") {
+			t.Errorf("%q: %q, %v", input, got, err)
+		}
+		if _, _, err := preview(t, input, func(o *Options) { o.HeaderLine = 1 }); err != nil {
+			t.Errorf("%q with --header-line: %v", input, err)
+		}
+	}
+
+	for _, header := range []string{"Name,City", "Vorname,Ort", "who,where", "WHO,WHERE", "Who_Is,Where"} {
+		var notes []string
+		w := &Reader{
+			Options: Options{Format: CSV, Encoding: Auto},
+			Note:    func(text string) { notes = append(notes, text) },
+			Send:    func(*kgo.Record) error { return nil },
+		}
+		err := w.ReadAll(pipe(header + "\nAnn,York\nBob,Leeds\n"))
+		if err != nil || w.sent != 2 || len(notes) != 1 || !strings.HasPrefix(notes[0], headerNote+"1") {
+			t.Errorf("%s: %d records, %q, %v", header, w.sent, notes, err)
+		}
+	}
+}
+
 func TestEncodings(t *testing.T) {
 	for _, c := range [][3]string{{"cp1250", "n\n\xa3\xf8", "Łř"}, {"Windows-1251", "n\n\xdf", "Я"}, {"cp850", "n\n\x84", "ä"}, {"macroman", "n\r\x8a", "ä"},
 		{"cp932", "n\n\x83\x7c", "ポ"}, {"utf-16le", "n\x00\n\x00\x41\x01", "Ł"}, {"cp1250", "\ufeffn\nŁ", "Ł"}} {
-		if got, _, err := preview(t, c[1], func(o *Options) { o.Encoding = c[0] }); err != nil || valueOf(t, got[0]) != `{"n":"`+c[2]+`"}` {
+		if got, _, err := preview(t, c[1], func(o *Options) { o.Encoding, o.HeaderLine = c[0], 1 }); err != nil || valueOf(t, got[0]) != `{"n":"`+c[2]+`"}` {
 			t.Errorf("%s: %q, %v", c[0], got, err)
 		}
 	}
-	if _, _, err := preview(t, "n\na\n\x81\n", func(o *Options) { o.Encoding = "cp1250" }); err == nil ||
+	if _, _, err := preview(t, "name\na\n\x81\n", func(o *Options) { o.Encoding = "cp1250" }); err == nil ||
 		!strings.Contains(err.Error(), "line 3 is not cp1250") {
 		t.Error(err)
 	}

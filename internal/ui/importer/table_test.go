@@ -17,10 +17,15 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// preview returns the records of an input as JSON, and the notes.
+// preview returns the records of an input as JSON, and the notes other than the headerNote.
 func preview(t *testing.T, input string, edit func(*Options)) (records []string, notes string, err error) {
 	t.Helper()
-	w := &Reader{Options: Options{Format: CSV, Encoding: Auto}, Note: func(text string) { notes += text + "\n" }}
+	w := &Reader{Options: Options{Format: CSV, Encoding: Auto}}
+	w.Note = func(text string) {
+		if !strings.HasPrefix(text, headerNote) {
+			notes += text + "\n"
+		}
+	}
 	if edit != nil {
 		edit(&w.Options)
 	}
