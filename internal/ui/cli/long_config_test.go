@@ -79,7 +79,7 @@ func TestProduceDoesNotOverlookTheRetentionIfConfigsCannotBeRead(t *testing.T) {
 
 	code, _, errs := chronik(t, `{"value":"old","timestamp":"2020-01-02T03:04:05Z"}`, "produce", "long", "--input", "json")
 
-	if code == 0 && !strings.Contains(errs, "older than the retention") && !strings.Contains(errs, "cleanup.policy") {
-		t.Errorf("a record that the retention deletes is written without a note: %q", errs)
+	if code != 1 || !strings.Contains(errs, "--allow-data-loss") {
+		t.Errorf("a record that the retention deletes is not refused: %q", errs)
 	}
 }

@@ -73,10 +73,6 @@ func TestCopiesOfTopicsAreExact(t *testing.T) {
 		t.Errorf("JSON taken for lines: code %d, %s", code, errs)
 	}
 	must(t, "", "topic", "create", "narrow", "-p", "1")
-	if code, _, errs := chronik(t, `{"value":"v","timestamp":"2020-01-01T00:00:00Z"}`, "produce", "narrow", "-i",
-		"json"); code != 0 || strings.Count(errs, "older than the retention of narrow") != 1 {
-		t.Errorf("an old record in a topic that keeps a week: code %d, %s", code, errs)
-	}
 	for input, says := range map[string]string{
 		printed:                     "narrow has no partition",
 		`{"key":"k"}`:               `record 1 is not as chronik consume -o json prints it: it has no value: write "value":null`,

@@ -42,6 +42,7 @@ type producing struct {
 	keepPartitions bool
 	schemas        encoder
 	preview        bool
+	loseData       bool
 	time           string
 	timestamp      func(written time.Time) time.Time // nil without --time
 	// partitions is how many the topic had when choose was last called, and 0 before.
@@ -108,6 +109,7 @@ func ProduceCommand() *cobra.Command {
 	f.BoolVar(&p.in.CRLF, "crlf", false, "treat CRLF as the line ending, so that the carriage return is not part of the record")
 	f.BoolVar(&p.in.SkipBlank, "skip-blank", false, "skip blank lines")
 	f.IntVar(&p.in.Skip, "skip", 0, "skip this many input records, to resume an interrupted run")
+	f.BoolVar(&p.loseData, "allow-data-loss", false, "also write records that are older than the topic's retention")
 	f.BoolVar(&p.preview, "preview", false, "print the first five records, and write nothing")
 	f.BoolVar(&p.keepPartitions, "keep-partitions", false, "with --input json, write each record to the partition that it came from")
 	f.BoolVarP(&p.in.Null, "null", "Z", false,
@@ -235,9 +237,8 @@ func (p *producing) run(cmd *cobra.Command) error {
 type accepted struct {
 	batchBytes int32 // the largest batch
 	keysOnly   bool  // records without a key are refused
-	// keeps is how long records are kept after the time that they carry; 0: without limit.
-	keeps  time.Duration
-	absent bool // the topic does not exist yet
+	absent     bool  // the topic does not exist yet
+	retention  retention
 }
 
 // leastClientBatch is the smallest limit on batches that the client accepts, in bytes.
@@ -282,10 +283,7 @@ func (p *producing) accepted(cmd *cobra.Command) (takes accepted, err error) {
 	}
 	policy := config.SplitList(configs["cleanup.policy"])
 	takes.keysOnly = slices.Contains(policy, "compact")
-	if ms, err := strconv.ParseInt(configs["retention.ms"], 10, 64); err == nil && ms > 0 &&
-		slices.Contains(policy, "delete") && configs["message.timestamp.type"] == "CreateTime" {
-		takes.keeps = config.Milliseconds(ms)
-	}
+	takes.retention = retentionOf(configs)
 	takes.batchBytes = int32(min(limit, importer.MaxRecord))
 	return takes, nil
 }
@@ -308,8 +306,9 @@ type writer struct {
 	s       *session.Session
 	headers []kgo.RecordHeader
 	takes   accepted
-	sent    int // records read from the input, including those that --skip leaves out
-	pending int // bytes since the last flush; see fitBatch
+	created *retention // that of a topic that was absent, once checkAge has needed it
+	sent    int        // records read from the input, including those that --skip leaves out
+	pending int        // bytes since the last flush; see fitBatch
 	waiting *stall
 	answers sync.WaitGroup // counts the records whose outcome the client has not reported yet
 	progress
@@ -345,9 +344,8 @@ func (w *writer) send(ctx context.Context, r *kgo.Record) error {
 	if w.p.timestamp != nil {
 		r.Timestamp = w.p.timestamp(time.Now())
 	}
-	if w.takes.keeps > 0 && !r.Timestamp.IsZero() && time.Since(r.Timestamp) > w.takes.keeps {
-		w.s.Note(fmt.Sprintf("some records are older than the retention of %s, and will be deleted soon: chronik topic "+
-			"alter %s --set retention.ms=-1 keeps them", w.p.topic, w.p.topic))
+	if err := w.checkAge(ctx, r); err != nil {
+		return err
 	}
 	if w.takes.keysOnly && r.Key == nil {
 		return fmt.Errorf("record %d has no key, and %s is compacted, which keeps the latest record of each key: %s", w.sent, w.p.topic, keyHelp)
