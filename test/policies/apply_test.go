@@ -36,7 +36,7 @@ func TestApplyAndExport(t *testing.T) {
 	none := c.file("policies: []")
 	contains(t, c.must("apply --execute -f "+none), "removed only with --prune: policy payments.")
 	contains(t, c.must("apply --execute --prune --prune-prefix shop- -f "+none), "the cluster matches the file")
-	contains(t, c.must("apply --execute --prune -f "+none), "- policy payments.")
+	contains(t, c.must("apply --execute --prune-all -f "+none), "- policy payments.")
 	if exported := c.must("export"); strings.Contains(exported, "policies") {
 		t.Errorf("earlier releases can't read this file:\n%s", exported)
 	}
@@ -94,7 +94,7 @@ func TestWideningAPolicysPrefixLeavesNoGap(t *testing.T) {
 			deleted.Store(err == nil)
 		}
 	})
-	output, err := c.chronik("apply", "--execute", "--prune", "-f", c.file(file))
+	output, err := c.chronik("apply", "--execute", "--prune-all", "-f", c.file(file))
 	applied.Store(true)
 	member.Wait()
 
@@ -114,7 +114,7 @@ func TestPruneResetsABoundedConfigThatTheFileDoesNotList(t *testing.T) {
 	want := c.effectiveConfig(cards, "retention.ms")
 	c.must("topic alter payments.cards --set retention.ms=1h --execute")
 
-	output := c.must("apply --execute --prune -f " + c.file(file))
+	output := c.must("apply --execute --prune-all -f " + c.file(file))
 	if got := c.effectiveConfig(cards, "retention.ms"); got != want {
 		t.Errorf("retention.ms is %s, want %s, after:\n%s", got, want, output)
 	}

@@ -88,6 +88,7 @@ apply:
   secretName: ""
   # The flags of the same names.
   prune: false
+  pruneAll: false
   allowDataLoss: false
   allowMovingKeys: false
 

@@ -23,6 +23,7 @@ type applying struct {
 	files, prefixes       []string
 	execute, check, prune bool
 	loseData, moveKeys    bool
+	pruneAll              bool
 	detailedCode          bool
 }
 
@@ -41,6 +42,7 @@ func applyCommand() *cobra.Command {
 		Long: "Compare the cluster's topics, policies, configs, users, ACLs and quotas with a YAML file, and apply the " +
 			"differences with --execute. Topics are never deleted. Use chronik export to generate the file.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.prune = a.prune || a.pruneAll
 			if err := a.checkPrefixes(); err != nil {
 				return err
 			}
@@ -62,7 +64,9 @@ func applyCommand() *cobra.Command {
 	f.StringArrayVarP(&a.files, "file", "f", nil, "a file, a directory of YAML and JSON files, or - for standard input; may be repeated")
 	f.BoolVar(&a.execute, "execute", false, "apply the changes")
 	f.BoolVar(&a.check, "check", false, "only compare, which is the default without --execute")
-	f.BoolVar(&a.prune, "prune", false, "also remove the policies, configs, users, ACLs and quotas that are missing from the file's sections")
+	f.BoolVar(&a.prune, "prune", false, "also remove what the file's sections lack; unlisted policies, groups, users, "+
+		"ACLs and quotas need --prune-prefix or --prune-all")
+	f.BoolVar(&a.pruneAll, "prune-all", false, "--prune for files that describe the whole cluster")
 	f.StringArrayVar(&a.prefixes, "prune-prefix", nil, "limit --prune to names with this prefix, and to the ACLs on such resources; may be repeated")
 	f.BoolVar(&a.detailedCode, "detailed-exit-code", false, "exit with 3 if the cluster differs, and with 1 only on an error")
 	f.BoolVar(&a.loseData, string(clusterfile.LosesData), false,
@@ -71,6 +75,7 @@ func applyCommand() *cobra.Command {
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false,
 		"allow adding partitions, which changes the partition that a key maps to")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
+	cmd.MarkFlagsMutuallyExclusive("prune-all", "prune-prefix")
 	cmd.MarkFlagsMutuallyExclusive("execute", "detailed-exit-code")
 	_ = cmd.MarkFlagRequired("file") // The flag exists.
 	return cmd
@@ -84,7 +89,7 @@ func (a *applying) checkPrefixes() error {
 		case !a.prune:
 			return errors.New("--prune-prefix needs --prune")
 		case prefix == "": // An unset variable in a script must not prune all teams.
-			return errors.New("--prune-prefix is empty: give a prefix, or leave the flag out to prune everything")
+			return errors.New("--prune-prefix is empty: give a prefix, or --prune-all to prune everything")
 		case strings.ContainsAny(prefix, "*,"):
 			return fmt.Errorf("--prune-prefix %s: write one prefix without *, and repeat the flag for more", prefix)
 		}
@@ -145,7 +150,8 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	if err != nil {
 		return unchanged(err)
 	}
-	plan, err := clusterfile.Diff(file, state, clusterfile.Options{Prune: a.prune, Scope: a.prefixes, AllowDataLoss: a.loseData})
+	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData}
+	plan, err := clusterfile.Diff(file, state, options)
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)
 	}

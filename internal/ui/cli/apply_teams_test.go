@@ -32,6 +32,9 @@ quotas: [{user: TEAM-u, limits: {produce: 1MiB}}]`
 	applied(t, emptied, "--execute --prune --prune-prefix=", 1, "is empty")
 	applied(t, emptied, "--execute --prune --prune-prefix shop-*", 1, "without *")
 	applied(t, emptied, "--execute --prune-prefix shop-", 1, "needs --prune")
+	for _, section := range []string{"groups", "users", "acls", "quotas"} {
+		applied(t, section+": []", "--execute --prune", 1, "may belong to other teams")
+	}
 	out := must(t, emptied, "apply", "-f", "-", "--execute", "--prune", "--prune-prefix", "shop-")
 	if strings.Count(out, "\n") != 5 || strings.Contains(out, "bank") || strings.Contains(out, "cluster") {
 		t.Errorf("pruned:\n%s", out)
@@ -91,7 +94,7 @@ func TestEachTopicOfABatchHasItsOwnError(t *testing.T) {
 	asDeployer(t)
 	const file = "topics:\n- {name: other}\n- {name: ci-a, replicas: 2}\n- {name: ci-b}"
 	logInAs(t, "admin", "sesame")
-	applied(t, "acls: [{principal: ci, allow: all, topic: ci-*}]", "--execute --prune", 0, "all changes")
+	applied(t, "acls: [{principal: ci, allow: all, topic: ci-*}]", "--execute --prune-all", 0, "all changes")
 	logInAs(t, "ci", "first")
 	applied(t, file, "", 1, "changed:\nstdin:3: topic ci-a: INVALID_REPLICATION_FACTOR")
 	applied(t, file, "--execute", 1, "changed:\nstdin:2: topic other: TOPIC_AUTHORIZATION_FAILED")
@@ -110,7 +113,7 @@ func TestAQuotaDelaysBatchesBeyondTheTimeout(t *testing.T) {
 	applied(t, file, "--check", 0, "matches")
 }
 
-func TestApplyWarnsOfAnACLThatAnotherTeamWouldPrune(t *testing.T) {
+func TestApplyRefusesAnACLThatAnotherTeamWouldPrune(t *testing.T) {
 	asDeployer(t)
 	logInAs(t, "admin", "sesame")
 	for topic, want := range map[string]bool{"shop-orders": true, "bank-loans": false, `"*"`: false} {

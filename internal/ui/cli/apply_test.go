@@ -72,7 +72,7 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
 
 	logInAs(t, "admin", "sesame")
-	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune --allow-data-loss", 0, "- user shop")
+	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune-all --allow-data-loss", 0, "- user shop")
 	left := must(t, "", "export")
 	if strings.Contains(left, "shop") || strings.Contains(left, "packers") || !strings.Contains(left, "name: orders") || !strings.Contains(left, "name: root") {
 		t.Errorf("after pruning:\n%s", left)
@@ -116,14 +116,14 @@ func TestApplyComparesNewDefaultsWithTheNodesSettings(t *testing.T) {
 func TestApplyDoesNotLockItsOwnUserOut(t *testing.T) {
 	asDeployer(t)
 	const refusal = "stdin:1: User:ci would lose alter"
-	applied(t, "acls: []", "--execute --prune", 1, refusal)
+	applied(t, "acls: []", "--execute --prune-all", 1, refusal)
 	applied(t, "acls: [{principal: '*', deny: all, cluster: true}]", "--execute", 1, refusal)
-	applied(t, "acls: [{principal: ci, allow: alter, cluster: true, host: 127.0.0.1}]", "--execute --prune", 0, "all changes")
-	applied(t, "acls: []", "--execute --prune", 1, refusal)
+	applied(t, "acls: [{principal: ci, allow: alter, cluster: true, host: 127.0.0.1}]", "--execute --prune-all", 0, "all changes")
+	applied(t, "acls: []", "--execute --prune-all", 1, refusal)
 
 	logInAs(t, "admin", "sesame")
-	applied(t, "acls: [{principal: admin, allow: all, cluster: true}]", "--execute --prune", 0, "all changes")
-	applied(t, "acls: []", "--execute --prune", 0, "all changes")
+	applied(t, "acls: [{principal: admin, allow: all, cluster: true}]", "--execute --prune-all", 0, "all changes")
+	applied(t, "acls: []", "--execute --prune-all", 0, "all changes")
 }
 
 func TestTheAuditLogHasWrongPasswordsThatWereCompared(t *testing.T) {
@@ -146,7 +146,7 @@ func TestApplyPrunesTheACLsThatItTurnsOnAgain(t *testing.T) {
 	for _, acls := range []string{"[{principal: ann, allow: read, topic: t}]", "[]"} {
 		applied(t, "cluster: {configs: {authorizer.mode: off}}", "--execute", 0, "all changes")
 		file := "cluster: {configs: {authorizer.mode: enforce}}\nacls: " + acls
-		applied(t, file, "--execute --prune", 0, "- acl")
+		applied(t, file, "--execute --prune-all", 0, "- acl")
 		applied(t, file, "--check --prune", 0, "matches")
 	}
 }

@@ -60,7 +60,7 @@ func TestPruningKeepsASuperUserOfTheNodesFile(t *testing.T) {
 		t.Setenv("RESCUE_PASSWORD", "first")
 		applied(t, "users: [{name: rescue, password: {env: RESCUE_PASSWORD}}]", "--execute", 0, "all changes")
 
-		_, out, errs := chronik(t, "users: []", "apply", "-f", "-", "--execute", "--prune")
+		_, out, errs := chronik(t, "users: []", "apply", "-f", "-", "--execute", "--prune-all")
 		if !strings.Contains(must(t, "", "user", "list"), "rescue") {
 			t.Errorf("the super user was deleted:\n%s%s", out, errs)
 		}

@@ -143,7 +143,7 @@ func TestATokenFileAuthenticates(t *testing.T) {
 		exchange{"whoami --tls -b " + c.brokers, 1, "", "certificate"},
 		exchange{"acl allow Group:payments all --cluster", 0, "", ""},
 		exchange{"profile set admin --token-file " + file, 0, "", ""},
-		exchange{"apply --prune -f " + privateFile(t, "f", "acls: []"), 1, "*", "User:ann would lose alter"})
+		exchange{"apply --prune-all -f " + privateFile(t, "f", "acls: []"), 1, "*", "User:ann would lose alter"})
 	if out := must(t, "", "export"); strings.Contains(out, "authorizer.groups.") {
 		t.Errorf("the export has a config that the nodes set:\n%s", out)
 	}

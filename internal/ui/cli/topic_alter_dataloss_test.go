@@ -72,10 +72,10 @@ func TestPruneKeepsDelayOrderAndDeadLetters(t *testing.T) {
 		for name, value := range kept {
 			must(t, "", "config", "alter", "group:g", "--set", name+"="+value)
 		}
-		applied(t, file, "--prune --execute", 0, "note: group g keeps "+config.DeadLetterTopic)
-		applied(t, file, "--prune --check", 0, "note: group g keeps share.delivery.delay.ms")
+		applied(t, file, "--prune-all --execute", 0, "note: group g keeps "+config.DeadLetterTopic)
+		applied(t, file, "--prune-all --check", 0, "note: group g keeps share.delivery.delay.ms")
 		pruned := configs(t, "group:g")
-		applied(t, file, "--prune --execute --allow-data-loss", 0, "share.order key -> (default)")
+		applied(t, file, "--prune-all --execute --allow-data-loss", 0, "share.order key -> (default)")
 		forced := configs(t, "group:g")
 		for name, value := range kept {
 			if pruned[name] != value || forced[name] != "" {

@@ -48,7 +48,7 @@ func differences(text string, s *State, prune bool) string {
 	if err != nil {
 		return err.Error()
 	}
-	plan, err := Diff(f, s, Options{Prune: prune})
+	plan, err := Diff(f, s, Options{Prune: prune, All: prune})
 	if err != nil {
 		return err.Error()
 	}

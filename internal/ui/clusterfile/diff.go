@@ -26,6 +26,9 @@ type Options struct {
 	Prune bool
 	// Scope limits Prune.
 	Scope Scope
+	// All says that the file describes the whole cluster. Without All or a Scope, Prune fails rather than remove
+	// something that the file does not list, because that may be another team's.
+	All bool
 	// AllowDataLoss lets Prune also remove a group's delivery delay, key ordering and dead-letter configs.
 	AllowDataLoss bool
 }
@@ -46,6 +49,11 @@ func Diff(f *File, s *State, opts Options) (*Plan, error) {
 	if len(d.spared) > 0 {
 		d.note("not in the file, and removed only with --prune: %s", dataloss.Some(d.spared))
 	}
+	if len(d.unowned) > 0 {
+		d.errs = append(d.errs, fmt.Errorf("--prune would remove what may belong to other teams: %s\n"+
+			"Give your names with --prune-prefix, or --prune-all if the files describe the whole cluster",
+			dataloss.Some(d.unowned)))
+	}
 	slices.SortStableFunc(d.steps, func(a, b step) int { return cmp.Compare(a.phase, b.phase) })
 	return &d.Plan, errors.Join(d.errs...)
 }
@@ -63,6 +71,7 @@ type differ struct {
 	// effects has what the steps do to the topics, for rehearse.
 	effects []effect
 	spared  []string
+	unowned []string // see Options.All
 	errs    []error
 }
 
@@ -86,6 +95,14 @@ func (d *differ) prunes(what string) bool {
 		d.spared = append(d.spared, what)
 	}
 	return d.Prune
+}
+
+// prunesUnlisted is prunes for a user, an ACL, a policy, a group or a quota of which the file says nothing.
+func (d *differ) prunesUnlisted(what string) bool {
+	if d.Prune && !d.All && len(d.Scope) == 0 {
+		d.unowned = append(d.unowned, what)
+	}
+	return d.prunes(what)
 }
 
 // managedElsewhere reports whether a config is managed by partition reassignments or by the schema registry.
@@ -233,6 +250,9 @@ func (d *differ) diffGroups() {
 		g, listed := wanted[name]
 		if !listed {
 			g = configured{at: d.file.sections[groupsSection], name: name}
+		}
+		if !listed && d.Prune && len(d.after(d.state.groups[name], g)) < len(d.state.groups[name]) {
+			d.prunesUnlisted("group " + name)
 		}
 		if d.state.groups[name] == nil {
 			d.fail(g.at, "comparing the group %s needs describe-configs on it", name)

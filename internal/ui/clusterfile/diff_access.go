@@ -60,7 +60,7 @@ func (d *differ) diffUsers() {
 	maps.DeleteFunc(unlisted, func(name string, _ client.PasswordMatch) bool { return !d.Scope.covers(name) })
 	coming := auth.ParseSuperUsers(d.file.cluster.configs[config.SuperUsers])
 	for _, name := range slices.Sorted(maps.Keys(unlisted)) {
-		if name == d.state.self || d.state.super[auth.User(name)] || coming[auth.User(name)] || !d.prunes("user "+name) {
+		if name == d.state.self || d.state.super[auth.User(name)] || coming[auth.User(name)] || !d.prunesUnlisted("user "+name) {
 			continue
 		}
 		if d.state.superHidden {
@@ -101,13 +101,13 @@ func (d *differ) diffACLs() {
 			d.checkNewACL(a)
 		}
 		if d.Scope.foreignACL(a.ACL) {
-			d.warn(fmt.Sprintf("%s: acl %s", a.at, a.ACL),
-				"its resource is outside --prune-prefix, so the team that owns the resource prunes it: list it in that team's files")
+			d.fail(a.at, "acl %s is outside --prune-prefix, so the team that owns its resource would prune it\n"+
+				"List it in that team's files", a.ACL)
 		}
 		wanted[a.ACL] = true
 	}
 	for _, a := range d.state.acls {
-		if !wanted[a] && d.Scope.coversACL(a) && d.prunes("acl "+a.String()) {
+		if !wanted[a] && d.Scope.coversACL(a) && d.prunesUnlisted("acl "+a.String()) {
 			surplus = append(surplus, a)
 		}
 	}
@@ -144,6 +144,8 @@ func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
 		}
 		return
 	}
+
+	d.prunesUnlisted("the ACLs that the cluster has kept while ACLs were off")
 	changes := []Change{{Action: remove, Kind: "acl", Detail: "any that the cluster has kept while ACLs were off, and the file lacks"}}
 	if len(d.Scope) > 0 {
 		changes[0].Detail += ", within --prune-prefix"
@@ -226,6 +228,9 @@ func (d *differ) diffQuotas() {
 		q, listed := wanted[name]
 		if !listed {
 			q = quota{d.file.sections[quotasSection], client.Quota{Who: have[name].Who}}
+		}
+		if !listed && d.Prune {
+			d.prunesUnlisted("quota " + name)
 		}
 		d.diffLimits(q, have[name].Limits)
 	}

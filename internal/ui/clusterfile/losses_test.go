@@ -72,7 +72,7 @@ func TestPruningDeadLetterConfigsNeedsTheFlag(t *testing.T) {
 
 		for _, allowed := range []bool{false, true} {
 			s := &State{groups: map[string]values{"g": {config.DeadLetterTopic: "dlq.t", config.DeadLetterCopy: "true"}}}
-			plan, err := Diff(f, s, Options{Prune: true, AllowDataLoss: allowed})
+			plan, err := Diff(f, s, Options{Prune: true, All: true, AllowDataLoss: allowed})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -97,7 +97,7 @@ func TestPruningKeepsADeadLetterTopicUsable(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, allowed := range []bool{false, true} {
-		plan, err := Diff(f, s, Options{Prune: true, AllowDataLoss: allowed})
+		plan, err := Diff(f, s, Options{Prune: true, All: true, AllowDataLoss: allowed})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -143,7 +143,7 @@ func (d *differ) diffPolicies() {
 
 	for _, have := range d.state.policies.All() {
 		c := Change{Action: remove, Kind: policyKind, Name: have.Prefix}
-		if listed[have.Prefix] || !d.Scope.covers(have.Prefix) || !d.prunes(c.subject()) {
+		if listed[have.Prefix] || !d.Scope.covers(have.Prefix) || !d.prunesUnlisted(c.subject()) {
 			continue
 		}
 

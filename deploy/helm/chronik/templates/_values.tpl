@@ -95,7 +95,7 @@
 {{- $scheduling := "affinity, nodeSelector, priorityClassName, runtimeClassName, schedulerName, tolerations, topologySpreadConstraints" -}}
 {
   admin: {secretName},
-  apply: {file, secretName, prune, allowDataLoss, allowMovingKeys},
+  apply: {file, secretName, prune, pruneAll, allowDataLoss, allowMovingKeys},
   bucket: {url, replicationUrl, secretName},
   grafanaDashboard: {enabled, labels, annotations, namespace},
   http: {enabled},

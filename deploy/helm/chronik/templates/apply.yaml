@@ -41,7 +41,7 @@ spec:
             - -f=/etc/chronik-apply/cluster.yaml
             - --execute
             - --timeout=2m
-            {{- range $flag := list "prune" "allowDataLoss" "allowMovingKeys" }}
+            {{- range $flag := list "prune" "pruneAll" "allowDataLoss" "allowMovingKeys" }}
             {{- if eq (get $.Values.apply $flag | toString) "true" }}
             - --{{ kebabcase $flag }}
             {{- end }}
