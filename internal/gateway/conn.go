@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 )
 
 // clientID is the name of all HTTP clients in quotas and logs.
-const clientID = "http"
+const clientID = adminapi.HTTPClient
 
 // Conn is the broker connection behind one HTTP connection. It enforces the client's quotas, and holds no state
 // that the client needs after reconnecting. Its zero value is ready for use, by one request at a time.

@@ -19,7 +19,7 @@ func undeliverable(err error, collected int) bool {
 }
 
 // giveBack ends the locks of the ascending offsets that cause has kept out of the response. An undeliverable job counts
-// as failed, so that it reaches the dead-letter topic and does not block the queue forever.
+// as failed, so that it reaches the dead-letter topic or waits, and does not block the queue.
 func (t *takeRequest) giveBack(by holder, offsets []int64, cause error) {
 	if undeliverable(cause, t.jobs.count) {
 		_ = t.endLocks(share.Release, by, offsets[:1]) // After an error the lock expires.

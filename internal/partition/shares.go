@@ -60,6 +60,8 @@ type shareQueue struct {
 	// The sizes of the last batch that was read, and of each of its records.
 	batchBytes, recordBytes int64
 	unsent                  []*unsentLocks // locks whose records were not sent yet; only tracked with a delivery schedule
+
+	hasWorkers bool // a ShareMember.Worker has used the queue in this term
 }
 
 // shareChange is an operation that waits for a command.
@@ -199,7 +201,12 @@ func (s *Shares) queue(m *ShareMember) (*shareQueue, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.Configure(m.Settings, s.now(l)) {
+
+	// Any member may get any record, so the whole group has one isolation level.
+	q.hasWorkers = q.hasWorkers || m.Worker
+	settings := m.Settings
+	settings.Committed = settings.Committed || m.DefaultIsolation && q.hasWorkers
+	if q.Configure(settings, s.now(l)) {
 		s.changed(q, nil)
 	}
 	s.advance(q)
@@ -351,6 +358,9 @@ type ShareMember struct {
 	Group, ID string
 	Via       int64 // identifies the member's share session and its node (share.Acquisition.Via)
 	Settings  share.Settings
+	// Worker is set for Chronik's own share consumers. Their group reads committed records if DefaultIsolation says that
+	// it has not chosen a level.
+	Worker, DefaultIsolation bool
 	// Strict rejects acks for records that the member has not locked, even below the group's start
 	// offset.
 	Strict bool

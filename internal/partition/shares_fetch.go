@@ -58,7 +58,8 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 	if m.Settings.Any() {
 		return s.lockJobs(q, t, maxBytes, w, m.Reserve)
 	}
-	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(m.Settings.Committed)
+	committed := q.Settings.Committed
+	d, end := Delivery{member: m.ID, queue: q}, s.p.Readable(committed)
 	q.divide(t, end, w)
 	for from, reads := int64(0), 0; reads < maxShareReads && (t.Taken == 0 || len(d.Records) < maxBytes); reads++ {
 		q.Skip(0, s.p.applied.start) // A group may have been set to an offset below the log start.
@@ -68,7 +69,7 @@ func (s *Shares) Lock(m *ShareMember, t *share.Acquisition, maxBytes int, w *Wai
 		}
 		req := FetchRequest{
 			Offset: at.First, MaxBytes: int(min(int64(maxBytes-len(d.Records)), (at.End-at.First)*q.recordBytes+q.batchBytes)),
-			Exact: t.Taken > 0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: m.Settings.Committed,
+			Exact: t.Taken > 0, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: committed,
 			Reserve: m.Reserve,
 		}
 		s.unlock()

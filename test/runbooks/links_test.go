@@ -190,7 +190,7 @@ func TestAStandbyTakesOverAndGivesBack(t *testing.T) {
 	standby.await("chronik group describe shop", `whole +0 +100000010 `)
 	standby.must(`[ "$(chronik consume whole -e)" = "$(seq 10)" ]; seq 11 20 | chronik produce whole; [ "$(chronik consume whole -g shop -n 5)" = "$(seq 11 15)" ]`)
 	standby.succeed("chronik config alter group:queue --set share.auto.offset.reset=earliest")
-	standby.must(`chronik consume whole --share queue -n 20 | grep -x 11`)
+	standby.must(`chronik consume whole --share queue --ack accept -n 20 | grep -x 11`)
 
 	harness.Within(t, bound, main.Start)
 	standby.await("chronik link status", "torn: the source has 3 offsets beyond")

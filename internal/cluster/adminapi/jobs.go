@@ -1,6 +1,21 @@
 package adminapi
 
-import "math"
+import (
+	"math"
+	"strings"
+)
+
+// The client ids of Chronik's own share consumers. Those of chronik consume --share begin with WorkerClient.
+const (
+	WorkerClient = CommandLineClient + "-worker"
+	HTTPClient   = "http"
+)
+
+// IsWorker reports whether a client id is that of Chronik's own share consumers. Where a group's configs are not set,
+// they get safer defaults than Kafka's clients: they begin at the earliest job, read committed jobs, and drop none.
+func IsWorker(clientID string) bool {
+	return clientID == HTTPClient || strings.HasPrefix(clientID, WorkerClient)
+}
 
 // NoShareSession is the session epoch of a ShareAcknowledge that needs no session. Any node forwards such
 // acknowledgements to the partition leaders, which reject them unless the member holds the records' acquisition

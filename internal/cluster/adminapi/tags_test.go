@@ -25,6 +25,7 @@ var pinned = map[uint32]byte{
 	0x63_6872: 'r', // a topic's id in a request that a node forwards
 	0x63_6873: 's', // counts in the stored records of share groups
 	0x63_686e: 'n', // a share session in a request that a node forwards
+	0x63_6857: 'W', // one of Chronik's own workers in a request that a node forwards
 }
 
 func TestTagsKeepTheirNumbers(t *testing.T) {
@@ -40,8 +41,8 @@ func TestEveryTagIsDistinctAndDocumented(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if declared := regexp.MustCompile(`(?m)^\t\w+Tag .*=`).FindAll(source, -1); len(declared)+3 != len(pinned) {
-		t.Errorf("tags.go has %d tags, and this test %d: add the new one to pinned", len(declared), len(pinned)-3)
+	if declared := regexp.MustCompile(`(?m)^\t\w+Tag .*=`).FindAll(source, -1); len(declared)+4 != len(pinned) {
+		t.Errorf("tags.go has %d tags, and this test %d: add the new one to pinned", len(declared), len(pinned)-4)
 	}
 	page, err := os.ReadFile("../../../docs/internals/admin-protocol.md")
 	if err != nil {

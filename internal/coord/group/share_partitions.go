@@ -18,6 +18,8 @@ type ShareCall struct {
 	// Term and Sequence rise from call to call, so that partitions can reject a delayed call.
 	Term, Sequence uint64
 	Changes        []ShareChange
+	// Clients has the client ids of the group's members.
+	Clients []string
 }
 
 // ShareChange is the part of a ShareCall for one partition.
@@ -48,6 +50,9 @@ func (sg *shareGroup) call(changes []ShareChange, then func([]error), dropped fu
 	c := &leaderCall{dropped}
 	sg.calls = append(sg.calls, c)
 	call := ShareCall{Group: sg.group.id, Term: s.Term(), Sequence: s.coordinator.shareCalls.Add(1), Changes: changes}
+	for _, member := range sg.state.Members() {
+		call.Clients = append(call.Clients, sg.state.Identity(member).ClientID)
+	}
 
 	var results []error
 	ended := s.Callback(func() {

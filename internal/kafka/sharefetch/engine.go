@@ -73,6 +73,9 @@ type shareConfig struct {
 	config.Values
 	renew       bool
 	maxSessions int
+
+	// These say which defaults of adminapi.IsWorker apply.
+	keepsFailed, defaultIsolation, defaultReset bool
 }
 
 func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
@@ -90,6 +93,11 @@ func (e *Engine) config(img *metadata.Image, id string) *shareConfig {
 		Values:      v,
 		renew:       v.Bool(config.ShareRenew),
 		maxSessions: e.maxSessions(l),
+
+		keepsFailed:      v.String(config.DeadLetterTopic) == "" && set[config.ShareDeliveryLimit] == "",
+		defaultIsolation: set[config.ShareIsolation] == "",
+		defaultReset:     set[config.ShareOffsetReset] == "",
+
 		Settings: share.Settings{
 			LockDuration:  v.Duration(config.ShareLockDuration),
 			DeliveryLimit: int16(v.Int(config.ShareDeliveryLimit)),

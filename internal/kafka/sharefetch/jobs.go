@@ -127,15 +127,24 @@ func (op *shareRequest) endUncertainSession() {
 }
 
 // sessionTag is a tagged field of forwarded requests. Its eight bytes identify the member's node and share session
-// (share.Via).
-const sessionTag = 0x63_686e
+// (share.Via). workerTag is empty, and marks the requests of a partition.ShareMember.Worker.
+const (
+	sessionTag = 0x63_686e
+	workerTag  = 0x63_6857
+)
 
 func (op *shareRequest) putSessionTag(tags *kmsg.Tags) {
 	tags.Set(sessionTag, binary.BigEndian.AppendUint64(nil, uint64(op.member.Via)))
+	if op.member.Worker {
+		tags.Set(workerTag, nil)
+	}
 }
 
 func (op *shareRequest) readSessionTag(tags *kmsg.Tags) {
 	if via, _ := adminapi.Bytes(tags, sessionTag); op.rc.FromPeer && len(via) == 8 {
 		op.member.Via = int64(binary.BigEndian.Uint64(via))
+	}
+	if op.rc.FromPeer {
+		_, op.member.Worker = adminapi.Bytes(tags, workerTag)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
@@ -47,7 +48,11 @@ func (e *Engine) change(c *group.ShareCall, each []error) {
 		Committed: cfg.Committed,
 		Finished:  map[uint64]share.Finished{},
 	}
-	call.Timestamp, _ = config.ResetTimestamp(cfg.String(config.ShareOffsetReset), clock.Earliest(e.env.Clock))
+	reset := cfg.String(config.ShareOffsetReset)
+	if cfg.defaultReset && slices.ContainsFunc(c.Clients, adminapi.IsWorker) {
+		reset = "earliest"
+	}
+	call.Timestamp, _ = config.ResetTimestamp(reset, clock.Earliest(e.env.Clock))
 
 	var changeIndexes []int // for each item of call, the index of its change
 	for i, change := range c.Changes {

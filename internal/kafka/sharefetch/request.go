@@ -87,6 +87,8 @@ func newShareRequest(e *Engine, rc *request.Context, group, member *string, epoc
 
 	op.config = e.config(e.env.Cluster.Image(), op.member.Group)
 	op.member.Settings = op.config.Settings
+	op.member.Worker = adminapi.IsWorker(rc.Client())
+	op.member.DefaultIsolation = op.config.defaultIsolation
 	op.member.Strict = epoch == NoSession
 	op.member.Via = share.Via(e.env.Cluster.NodeID(), 0)
 	if rc.FromPeer {

@@ -203,6 +203,7 @@ func (t *shareTake) lockHere(parts []*sharePart, maxBytes int) (got []localDeliv
 		Via:    t.member.Via,
 		Most:   int64(t.fetch.MaxRecords),
 		Exact:  t.fetch.ShareAcquireMode == recordLimitMode,
+		Keeps:  t.member.Worker && t.config.keepsFailed,
 	}
 	member := t.member
 	member.Reserve = t.reserve

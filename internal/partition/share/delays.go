@@ -51,6 +51,8 @@ const (
 	// minBackoff and maxBackoff bound a single backoff.
 	minBackoff = time.Second
 	maxBackoff = 30 * time.Second
+	// keptWait is the least wait of a record that is kept after its last attempt (Acquisition.Keeps).
+	keptWait = 5 * time.Second
 )
 
 // Backoff returns the least wait after a number of deliveries, for a worker that asks for it. It doubles with each
@@ -110,10 +112,15 @@ func (q *Queue) redeliver(m Mark, now time.Duration) {
 		h, end := q.holds.at(first)
 		end = min(end, m.End)
 
-		if h.backoff || q.Settings.Delay > 0 {
+		switch {
+		case h.keeps:
+			q.setHold(first, end, hold{})
+			until := now + max(q.Settings.delayAfter(m.Count+1), keptWait)
+			q.push(delay{first: first, end: end, until: until, count: m.Count + 1, backoff: true})
+		case h.backoff || q.Settings.Delay > 0:
 			q.setHold(first, end, hold{})
 			q.delay(Mark{first, end, m.RecordState}, now, h.backoff)
-		} else {
+		default:
 			q.free(first, end)
 		}
 		first = end
@@ -123,7 +130,11 @@ func (q *Queue) redeliver(m Mark, now time.Duration) {
 // delay starts the redelivery delay of records, which must be blocked already.
 func (q *Queue) delay(m Mark, now time.Duration, backoff bool) {
 	until := now + q.Settings.waitAfter(m.Count, backoff)
-	heap.Push(&q.delays, delay{first: m.First, end: m.End, until: until, count: m.Count, backoff: backoff})
+	q.push(delay{first: m.First, end: m.End, until: until, count: m.Count, backoff: backoff})
+}
+
+func (q *Queue) push(d delay) {
+	heap.Push(&q.delays, d)
 	*q.total += delayBytes
 }
 

@@ -165,6 +165,7 @@ func DecodeHandover(b []byte) (*Handover, error) {
 			end := first + r.Varlong()
 			held := hold{why: reason(r.Varlong()), relocked: r.Bool(), via: r.Varlong(), member: r.VarintString(), until: duration()}
 			held.portable = held.why == locked && !g.Settings.Ordered
+			held.keeps = held.why == locked // The message does not say, and one more attempt loses nothing.
 			g.holds = append(g.holds, run[hold]{first, end, held})
 		}
 		for n := r.Varlong(); n > 0 && r.Ok(); n-- {

@@ -29,6 +29,7 @@ type hold struct {
 	relocked bool          // with locked: Relock created it, so only its own session can acknowledge it
 	portable bool          // with locked: it was renewed without a session, so its member can acknowledge it to the next leader
 	backoff  bool          // with locked and settling: its member has sent BackOff
+	keeps    bool          // with locked: see Acquisition.Keeps; with settling: its last attempt has failed, and is not counted
 	via      int64         // with locked: see Acquisition.Via
 	member   string        // with reading and locked
 	until    time.Duration // with locked
@@ -197,6 +198,8 @@ type Acquisition struct {
 	Most  int64
 	Exact bool
 	Taken int64
+	// Keeps means that a record's last attempt is not counted if it fails. The record is then delivered again and again.
+	Keeps bool
 }
 
 // maxDeliverySize returns how many records a delivery may have if one of them has this delivery
@@ -239,7 +242,7 @@ func (q *Queue) Lock(t *Acquisition, first, end int64, now time.Duration, got []
 	}
 	end = q.window(end)
 	for m, ok := q.next(first, end); ok; m, ok = q.next(m.End, end) {
-		if m.Count >= q.Settings.DeliveryLimit { // The limit was lowered.
+		if m.Count >= q.Settings.DeliveryLimit && !t.Keeps { // The limit was lowered.
 			q.settle(Mark{m.First, m.End, RecordState{Exhausted, m.Count}})
 			continue
 		}
@@ -251,12 +254,17 @@ func (q *Queue) Lock(t *Acquisition, first, end int64, now time.Duration, got []
 			t.Most, t.Exact = min(t.Most, deliverySize), true
 		}
 		m.End, m.Count = min(m.End, m.First+most-t.Taken), m.Count+1
-		q.setHold(m.First, m.End, hold{why: locked, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
+		q.setHold(m.First, m.End, q.lockFor(t, now))
 		q.lockedEnd = max(q.lockedEnd, m.End)
 		t.Taken += m.End - m.First
 		got = AppendMark(got, m)
 	}
 	return got
+}
+
+// lockFor returns the hold of a record that is locked now.
+func (q *Queue) lockFor(t *Acquisition, now time.Duration) hold {
+	return hold{why: locked, keeps: t.Keeps, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration}
 }
 
 // AppendMark appends a mark, or merges it into the last one if the two are adjacent and have the
@@ -309,10 +317,18 @@ func (q *Queue) endLock(first, end int64, status Status) {
 	for first < end {
 		recordState, next := q.group.states.at(first)
 		m := Mark{first, min(next, end), RecordState{status, recordState.Count + 1}}
-		if status == Available && m.Count >= q.Settings.DeliveryLimit {
+		lock, _ := q.holds.at(first)
+		switch {
+		case status != Available || m.Count < q.Settings.DeliveryLimit:
+			q.settle(m)
+		case lock.keeps:
+			m.Count = recordState.Count
+			q.settle(m)
+			q.setHold(m.First, m.End, hold{why: settling, keeps: true})
+		default:
 			m.Status = Exhausted
+			q.settle(m)
 		}
-		q.settle(m)
 		first = m.End
 	}
 }

@@ -153,3 +153,38 @@ func BenchmarkWorkBesideRetries(b *testing.B) {
 		})
 	}
 }
+
+func TestAKeptRecordOutlastsItsLastAttempt(t *testing.T) {
+	q := retrying(&State{}, "g")
+	q.Settings.Delay = 0
+	q.Settings.DeliveryLimit = 2
+	deliveries := func(keeps bool, now time.Duration) (count int16) {
+		q.Expire(now)
+		for _, m := range q.Lock(&Acquisition{Member: "m", Most: 1, Keeps: keeps}, 0, 1, now, nil) {
+			count = m.Count
+		}
+
+		q.Release("m", 0) // as when the worker crashes
+		op := q.Changes()
+		q.state.Apply(&op)
+		q.Applied(&op, now)
+		return count
+	}
+
+	for i, step := range []struct {
+		keeps bool
+		now   time.Duration
+		want  int16
+	}{
+		{true, 0, 1},
+		{true, 0, 2},
+		{true, keptWait - 1, 0},
+		{true, keptWait, 2},
+		{false, 2 * keptWait, 2},
+		{true, time.Hour, 0},
+	} {
+		if got := deliveries(step.keeps, step.now); got != step.want {
+			t.Errorf("step %d: the delivery count is %d, want %d", i, got, step.want)
+		}
+	}
+}

@@ -29,7 +29,9 @@ func (q *Queue) Relock(t *Acquisition, now time.Duration) (got []Mark) {
 			if f.v.Status != Available {
 				continue
 			}
-			q.setHold(f.first, f.end, hold{why: locked, relocked: true, via: t.Via, member: t.Member, until: now + q.Settings.LockDuration})
+			lock := q.lockFor(t, now)
+			lock.relocked = true
+			q.setHold(f.first, f.end, lock)
 			t.Taken += f.end - f.first
 			got = AppendMark(got, Mark{f.first, f.end, RecordState{Count: f.v.Count + 1}})
 		}

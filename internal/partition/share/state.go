@@ -14,7 +14,8 @@
 //	locked     rejected                          dead
 //	dead       dead letter written               done
 //
-// In a group without a dead-letter topic, records are done instead of dead.
+// In a group without a dead-letter topic, records are done instead of dead. Chronik's own workers may keep them
+// available instead (Acquisition.Keeps).
 //
 // The package also uses these terms:
 //   - A mark gives a range of offsets a status and a delivery count. To settle records is to commit their marks.

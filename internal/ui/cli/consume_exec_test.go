@@ -48,20 +48,28 @@ func TestABurstRunsOnAllMembersAtOnce(t *testing.T) {
 	printsWords(t, 0, "0 members, lag 1 ", "", "group describe w")
 }
 
-func TestUntilEmptyDoesNotSkipTheBacklogOfANewGroup(t *testing.T) {
-	beside(t)
-	startQueue(t, "job\n")
-	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume jobs --share new --until-empty --exec cat")
+func TestAWorkerRunsTheCommittedBacklogOfANewGroup(t *testing.T) {
+	startQueue(t, "")
+	printsWords(t, 0, "", "", "topic create t -p 1")
+	for _, job := range []string{"aborted", "committed"} {
+		noErrors(t, begin(t, "writer", job).EndTransaction(t.Context(), job == "committed"))
+	}
+	if out := must(t, "", "consume", "t", "--share", "new", "--until-empty", "--exec", "cat"); out != "committed\n" {
+		t.Errorf("the worker has run %q", out)
+	}
+
+	printsWords(t, 0, "", "", "config alter group:all --set share.isolation.level=read_uncommitted")
+	printsWords(t, 0, "aborted", "", "consume t --share all -n 1 --ack accept")
+
+	printsWords(t, 0, "", "", "config alter group:late --set share.auto.offset.reset=latest")
+	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume t --share late --until-empty --exec cat")
 }
 
-func TestUntilEmptyDoesNotSkipTheBacklogOfANewTopic(t *testing.T) {
-	beside(t)
-	startQueue(t, "job\n")
-	printsWords(t, 0, "", "", "group seek old --share --topic jobs --to start --execute")
-	printsWords(t, 0, "job done", "", "consume jobs --share old --until-empty --exec", "cat; echo done")
-	printsWords(t, 0, "", "", "topic create more -p 1")
-	printsWords(t, 0, "", "job\n", "produce more")
-	printsWords(t, 1, "share.auto.offset.reset=earliest", "", "consume more --share old --until-empty --exec cat")
+func TestAFailingJobStaysInAGroupWithoutDeadLetters(t *testing.T) {
+	startQueue(t, "bad\ngood\n")
+	printsWords(t, 1, "1 jobs have failed every attempt, and stay in the queue", "",
+		workOnJobs+"--until-empty --backoff 0s --exec", "grep good")
+	printsWords(t, 0, "lag 1 ", "", "group describe w")
 }
 
 func TestAWorkerSaysThatItsDeadLettersCannotBeWritten(t *testing.T) {
@@ -105,6 +113,7 @@ func TestBadJobsWaitForTheirRetriesWhileOthersRun(t *testing.T) {
 
 func TestDroppedJobsAreReported(t *testing.T) {
 	startQueue(t, "65\n1\n")
+	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=5")
 	printsWords(t, 0, "jobs-0@0 is rejected, and is dropped", "", workOnJobs+"-n 1 --reject-code 64,65 --exec", "exit $(cat)")
 	printsWords(t, 0, "attempt 5: exit status 1 jobs-0@1 has no attempts left, and is dropped", "", workOnJobs+"-n 5 --backoff 0s --exec", "exit $(cat)")
 	printsWords(t, 0, `note: share group "w" has dropped`, "", workOnJobs+"--until-empty --exec cat")
@@ -195,6 +204,7 @@ func TestACommandThatCannotRunCostsOneAttemptAndABackoff(t *testing.T) {
 func TestACommandThatCannotRunReportsTheJobThatItDrops(t *testing.T) {
 	beside(t)
 	startQueue(t, "job\n")
+	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=5")
 	printsWords(t, 0, "", "", workOnJobs+"-n 4 --backoff 0s --exec false")
 
 	// Without --backoff, a last attempt waits until its partition has had the same leader for share.RetrySpan.

@@ -46,7 +46,7 @@ func TestAShareConsumerPrintsTheJobsBesideAnUnreadableBatch(t *testing.T) {
 	must(t, "d\n", "produce", "other")
 	must(t, "", "config", "alter", "group:g", "--set", "share.auto.offset.reset=earliest")
 
-	code, out, errs := chronik(t, "", "consume", "old", "other", "--share", "g", "-n", "3")
+	code, out, errs := chronik(t, "", "consume", "old", "other", "--share", "g", "--ack", "accept", "-n", "3")
 
 	if jobs := slices.Sorted(strings.FieldsSeq(out)); code != 0 || !slices.Equal(jobs, []string{"a", "c", "d"}) {
 		t.Errorf("code %d, printed %q, %s", code, out, errs)

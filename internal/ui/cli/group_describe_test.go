@@ -108,10 +108,10 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("consume jobs --share w -n 1 --ack release", 0, "a")
 	_, broken := io.Pipe()
 	broken.Close()
-	if Execute(strings.Fields("consume jobs --share w -b "+brokersOf(t)+" --timeout "+bound.String()), nil, broken, io.Discard) == 0 {
+	if Execute(strings.Fields("consume jobs --share w --ack accept -b "+brokersOf(t)+" --timeout "+bound.String()), nil, broken, io.Discard) == 0 {
 		t.Error("the output is lost, and the command succeeds")
 	}
-	run("consume jobs --share w -n 2", 0, "a b")
+	run("consume jobs --share w --ack accept -n 2", 0, "a b")
 	run("consume jobs --share w -n 1 --ack reject", 0, "c")
 	run("consume jobs --group r -n 1", 0, "a")
 	run("group list --type share", 0, "COORDINATOR w share Empty")
@@ -140,9 +140,10 @@ func TestShareGroupsFromTheCommandLine(t *testing.T) {
 	run("group delete w --execute", 0, "w deleted")
 	run("group describe w", 1, "GROUP_ID_NOT_FOUND")
 
-	for flags, want := range map[string]string{"--share r": "another type", "--share=": "--share GROUP",
+	for flags, want := range map[string]string{"--share r --ack accept": "another type", "--share=": "--share GROUP",
 		"--ack reject": "--share GROUP", "--share w --ack no": "accept, release or reject",
-		"--share w --ack release": "--count", "typo --share w": "typo", "--share w -e": "--count",
+		"--share w --ack release": "--count", "typo --share w --ack accept": "typo", "--share w -e": "--count",
+		"--share w":              "is lost if its reader fails",
 		"--share w --from start": "share.auto.offset.reset", "--share w --isolation committed": "share.isolation.level"} {
 		run("consume jobs "+flags, 1, want)
 	}

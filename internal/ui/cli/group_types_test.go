@@ -86,7 +86,7 @@ func TestSeekBeforeTheFirstWorkerMakesAShareGroup(t *testing.T) {
 		answers(t, "group seek "+name+" -t jobs --to 1 --execute "+c.flag, 0, name+" is new")
 		answers(t, "group list "+name, 0, name+" "+c.kind+" Empty")
 		if c.kind == "share" {
-			answers(t, "consume jobs -n 1 --share "+name, 0, "two")
+			answers(t, "consume jobs -n 1 --ack accept --share "+name, 0, "two")
 			continue
 		}
 		// A group keeps its type, whatever its configs are.

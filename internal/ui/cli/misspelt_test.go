@@ -16,7 +16,7 @@ func TestAMisspeltTopicOrGroupIsNamed(t *testing.T) {
 	for want, lines := range map[string][]string{
 		`there is no topic "ordres": did you mean "orders"?`: {
 			"topic describe ordres", "topic alter ordres --set retention.ms=9d", "topic grow ordres -p 4", "topic trim ordres --before end",
-			"topic delete old ordres", "consume ordres", "consume ordres --share s", "consume orders ordres -g g --from start -n 1",
+			"topic delete old ordres", "consume ordres", "consume ordres --share s --ack accept", "consume orders ordres -g g --from start -n 1",
 			"cluster elect ordres", "cluster explain ordres 0", "reassign plan ordres", "reassign cancel -t ordres",
 			"txn find-hanging -t ordres", "group seek billing -t ordres --to start", "produce ordres",
 		},

@@ -149,7 +149,7 @@ func TestAMemberWithTheManualsGrants(t *testing.T) {
 		lacks("schema compatibility payments-orders-value --set NONE REGISTRY", "alter-configs --topic _schemas/payments-orders-value"),
 		lacks("produce other", "write --topic other"),
 		lacks("consume other -g others -n 1", "read --topic other", "read --group others"),
-		lacks("consume payments-orders --share others -n 1", "read --group others"),
+		lacks("consume payments-orders --share others --ack accept -n 1", "read --group others"),
 		lacks("txn describe tx", "describe --transactional-id tx"),
 		lacks("topic restore payments-orders --as payments-old", "alter --cluster"),
 		lacks("cluster status", "describe --cluster"),

@@ -42,11 +42,11 @@ func TestCommandsSayWhatTheyWaitFor(t *testing.T) {
 	addr := silent.Addr().String()
 	var all sync.WaitGroup
 	for command, want := range map[string]string{
-		"consume empty":                  "records in empty",
-		"consume empty -g g":             "records in empty",
-		"consume empty --share s":        "records in empty",
-		"schema list --registry " + addr: "the schema registry at " + addr,
-		"ready --admin-addr " + addr:     addr + " to respond",
+		"consume empty":                        "records in empty",
+		"consume empty -g g":                   "records in empty",
+		"consume empty --share s --ack accept": "records in empty",
+		"schema list --registry " + addr:       "the schema registry at " + addr,
+		"ready --admin-addr " + addr:           addr + " to respond",
 	} {
 		all.Go(func() {
 			if !saysWhileRunning(t.Context(), command+" --timeout "+bound.String(), "waiting for "+want) {

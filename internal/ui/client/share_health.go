@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -107,11 +109,14 @@ type RetryPolicy struct {
 	Attempts        int
 	Delay           time.Duration // before the first redelivery
 	DeadLetterTopic string
+	// Keeps means that a job of Chronik's own workers stays in the queue after its last attempt (adminapi.IsWorker).
+	Keeps bool
 }
 
 // RetryPolicy returns the policy of a share group. The user needs DescribeConfigs on the group.
 func (s *Cluster) RetryPolicy(ctx context.Context, group string) (p RetryPolicy, _ error) {
 	configs, err := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, nil, true)
+	limited := false
 	for _, c := range configs {
 		if c.Value == nil {
 			continue
@@ -121,11 +126,25 @@ func (s *Cluster) RetryPolicy(ctx context.Context, group string) (p RetryPolicy,
 		switch c.Name {
 		case config.ShareDeliveryLimit:
 			p.Attempts = number
+			limited = c.Source == kmsg.ConfigSource(config.SourceGroup).String()
 		case config.ShareRedeliveryDelay:
 			p.Delay = time.Duration(number) * time.Millisecond
 		case config.DeadLetterTopic:
 			p.DeadLetterTopic = value
 		}
 	}
+	p.Keeps = err == nil && !limited && p.DeadLetterTopic == "" && s.KnowsWorkers(ctx)
 	return p, err
+}
+
+// KnowsWorkers reports whether the cluster has defaults of its own for adminapi.IsWorker. Kafka has none.
+func (s *Cluster) KnowsWorkers(ctx context.Context) bool {
+	_, err := s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{})
+	return !errors.Is(err, ErrNoDeadLetterStatus)
+}
+
+// SetsGroupConfig reports whether a group has a value of its own for a config.
+func (s *Cluster) SetsGroupConfig(ctx context.Context, group, name string) bool {
+	set, _ := s.Configs(ctx, Owner{kmsg.ConfigResourceTypeGroupConfig, group, config.Groups}, []string{name}, false)
+	return len(set) > 0 && set[0].Source == kmsg.ConfigSource(config.SourceGroup).String()
 }

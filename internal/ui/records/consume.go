@@ -59,9 +59,9 @@ func ConsumeCommand() *cobra.Command {
 		Long: "Consume records and print one value per line, until Ctrl-C, --count or --until-end. With --group the " +
 			"command joins a consumer group, shares the partitions with the other members and commits offsets. --from " +
 			"sets the start position. " + client.PositionHelp + ".\n\n" +
-			"With --share the command consumes jobs from a queue: it joins a share group, and acknowledges each record " +
-			"once it is printed. A new share group begins at the end of a topic, unless its share.auto.offset.reset says " +
-			"otherwise.\n\n" +
+			"With --share the command consumes jobs from a queue as a member of a share group. A new group begins with " +
+			"the earliest job, unless its share.auto.offset.reset is set. With --ack it prints each job, and then " +
+			"acknowledges it.\n\n" +
 			"With --exec it acts as a worker. It runs the shell command once per job, passes the job on standard input, " +
 			"and renews the job's acquisition lock while the command runs. Exit code 0 accepts the job, and any other " +
 			"releases it for a later retry, unless it is a --reject-code. " +
@@ -83,7 +83,7 @@ func ConsumeCommand() *cobra.Command {
 	f := cmd.Flags()
 	f.StringVarP(&c.group, "group", "g", "", "consume as a member of this consumer group")
 	f.StringVar(&c.share.group, "share", "", "consume jobs as a member of this share group")
-	f.StringVar(&c.share.ack, "ack", "", "with --share, the acknowledgement type: accept (the default), release or reject")
+	f.StringVar(&c.share.ack, "ack", "", "with --share, print each job and acknowledge it: accept, release or reject")
 	f.StringVar(&c.share.command, "exec", "", "with --share, a shell command to run for each job")
 	c.share.worker.register(f)
 	f.StringVar(&c.from, "from", "", "the start position; default: start. With --group: start or end, for partitions "+

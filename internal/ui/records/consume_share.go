@@ -52,6 +52,10 @@ func (c *consuming) shareOptions() ([]kgo.Opt, error) {
 		return nil, errors.New("--isolation can't be used with --share, because it applies to the whole group: use " + alter +
 			"share.isolation.level=read_committed")
 	}
+	if sh.command == "" && sh.ack == "" {
+		return nil, errors.New("a job that is accepted once it is printed is lost if its reader fails or ends early\n" +
+			"Give the work as --exec COMMAND, or give --ack accept to take that risk")
+	}
 	if sh.command != "" {
 		if err := worker.CheckCommand(sh.command); err != nil {
 			return nil, fmt.Errorf("--exec can't run its command: %w", err)
@@ -105,6 +109,9 @@ func (r *reader) checkStart(ctx context.Context, topic string) error {
 	if err != nil || !strings.EqualFold(cmp.Or(start, "latest"), "latest") {
 		return nil // This includes a user who may not read the config.
 	}
+	if !r.s.SetsGroupConfig(ctx, r.c.share.group, config.ShareOffsetReset) && r.s.KnowsWorkers(ctx) {
+		return nil
+	}
 	return fmt.Errorf("the group has never read %s, so --until-empty would skip all its existing jobs: first run "+
 		"chronik config alter %s --set %s=earliest", topic, client.Quoted("group:"+r.c.share.group), config.ShareOffsetReset)
 }
@@ -126,9 +133,6 @@ func (r *reader) takeJobs(ctx context.Context) error {
 	r.s.Out = session.Concurrent(r.s.Out) // execute has done this for standard error.
 	if err := r.checkQueue(ctx); err != nil {
 		return err
-	}
-	if r.c.count <= 0 && r.c.share.ack == "" && r.c.share.command == "" {
-		r.s.Note("jobs are accepted once they are printed, even if no program reads them: --count 1 takes one at a time")
 	}
 	watched, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup

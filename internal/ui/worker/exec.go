@@ -64,7 +64,13 @@ func (m *groupMember) process(ctx context.Context, rec *kgo.Record) (ackErr, err
 	renewer.Wait()
 
 	ackErr = job.finish(ctx, status)
+	if m.UntilEmpty {
+		m.kept.set(rec, failure.kept())
+	}
+
 	switch {
+	case ackErr == nil && failure.kept() && failure.policy.Keeps:
+		fmt.Fprintf(m.Stderr, "%v is tried until it succeeds, because the group has no dead-letter topic\n", job)
 	case ackErr == nil && failure.final():
 		fmt.Fprintf(m.Stderr, "%v %s\n", job, failure.consequence())
 	case ackErr != nil && lockLost && status == kgo.AckRelease:

@@ -26,7 +26,12 @@ type jobFailure struct {
 
 // final reports whether the job is known to get no further attempt.
 func (f jobFailure) final() bool {
-	return f.rejected || f.policy.Attempts > 0 && f.attempt >= f.policy.Attempts
+	return f.rejected || !f.policy.Keeps && f.policy.Attempts > 0 && f.attempt >= f.policy.Attempts
+}
+
+// kept reports whether the job has failed its last attempt, and may stay in the queue nevertheless.
+func (f jobFailure) kept() bool {
+	return !f.final() && f.attempt >= cmp.Or(f.policy.Attempts, usualAttempts)
 }
 
 // usualAttempts is the default of share.delivery.count.limit. It is assumed if the user may not read the policy.
@@ -53,7 +58,7 @@ func (f jobFailure) retryWait() time.Duration {
 const outageStreak = 100
 
 // outagePause returns how long a member without --backoff pauses during an outage. At full speed, a long outage would
-// drop the whole queue. A dead-letter topic keeps the jobs, so it needs no pause.
+// make the whole queue fail, again and again. A dead-letter topic takes the jobs, so it needs no pause.
 func (f jobFailure) outagePause() time.Duration {
 	outage := f.attempt == 1 && f.inARow > outageStreak
 	if !outage || f.policy.DeadLetterTopic != "" {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
 // Acks collects the outcome of a client's acknowledgements.
@@ -32,7 +34,7 @@ func MemberOptions(group string, topics []string, most int32, acks *Acks) []kgo.
 	// fetches from one node at a time, and must not wait long on a node that has no records.
 	return []kgo.Opt{
 		kgo.ShareGroup(group), kgo.ConsumeTopics(topics...), kgo.ShareMaxRecords(most), kgo.ShareMaxRecordsStrict(),
-		kgo.FetchMaxWait(shareFetchWait),
+		kgo.FetchMaxWait(shareFetchWait), kgo.ClientID(adminapi.WorkerClient),
 		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				acks.failed.Store(&err)

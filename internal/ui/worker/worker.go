@@ -33,6 +33,7 @@ type worker struct {
 	stopPolling context.CancelFunc // makes all members take no further jobs
 	claimed     atomic.Int64       // the jobs that members have taken or are polling for
 	running     atomic.Int64
+	kept        keptJobs
 	anyFailed   atomic.Bool
 	statuses    []string // the result of the last reportStatus
 }
@@ -72,9 +73,10 @@ func Run(ctx context.Context, cfg Config) error {
 			w.reportStatus(polling)
 		}
 	})
+	var unfinished error
 	if w.UntilEmpty {
 		watchers.Go(func() {
-			w.awaitEmpty(polling)
+			unfinished = w.awaitEmpty(polling)
 			stop()
 		})
 	}
@@ -86,7 +88,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if w.anyFailed.Load() {
 		w.reportStatus(context.WithoutCancel(ctx))
 	}
-	return cmp.Or(errs...)
+	return cmp.Or(cmp.Or(errs...), unfinished)
 }
 
 // claim reserves one of the jobs that --count allows. A member claims a job before it polls, because a job that is
@@ -98,7 +100,7 @@ func (w *worker) runMember(ctx, polling context.Context) (err error) {
 	if !w.claim() {
 		return nil
 	}
-	m := &groupMember{worker: w, clientID: adminapi.CommandLineClient + "-worker-" + rand.Text()[:10]}
+	m := &groupMember{worker: w, clientID: adminapi.WorkerClient + "-" + rand.Text()[:10]}
 	m.client, err = kgo.NewClient(slices.Concat(w.Cluster.Client.Opts(), MemberOptions(w.Group, w.Topics, 1, &m.acks), []kgo.Opt{kgo.ClientID(m.clientID)})...)
 	if err != nil {
 		return err
@@ -147,8 +149,9 @@ func (m *groupMember) discard(ctx context.Context, rec *kgo.Record) {
 func letFetchesExpire() { time.Sleep(5 * shareFetchWait) }
 
 // awaitEmpty returns when the queue is empty or ctx ends. An empty poll would prove nothing, because jobs may be waiting
-// for a retry, for a leader, or for another worker that is about to fail.
-func (w *worker) awaitEmpty(ctx context.Context) {
+// for a retry, for a leader, or for another worker that is about to fail. It returns an error if only jobs are left
+// that keep failing.
+func (w *worker) awaitEmpty(ctx context.Context) error {
 	for clock.Sleep(ctx, clock.System{}, emptyInterval) == nil {
 		if w.running.Load() > 0 {
 			continue
@@ -159,12 +162,17 @@ func (w *worker) awaitEmpty(ctx context.Context) {
 		cancel()
 		err = cmp.Or(topicErr, err)
 		if err == nil && queue.Empty(partitions) {
-			return
+			return nil
+		}
+		if rest, kept := w.kept.without(queue); err == nil && rest.Empty(partitions) {
+			return fmt.Errorf("%d jobs have failed every attempt, and stay in the queue\n"+
+				"Fix the cause and run the worker again, or give the group a dead-letter topic", kept)
 		}
 		if err != nil && ctx.Err() == nil {
 			w.Consumer.Note("it is not known yet whether the queue is empty: " + err.Error())
 		}
 	}
+	return nil
 }
 
 // reportStatus prints what is new about the group's dropped jobs, stalls and blocked dead letters, whichever worker has caused them.
