@@ -74,7 +74,7 @@ func (c *configs) topic(name string) partition.TopicConfig {
 
 // shareNeeds implements partition.ManagerConfig.ShareNeeds.
 func (c *configs) shareNeeds(group, topic string) partition.ShareNeeds {
-	return sharefetch.Needs(c.source.Image().GroupConfigs.At(group), topic)
+	return sharefetch.Needs(c.source.Image(), group, topic)
 }
 
 // current reports whether the image has caught up with the metadata changes that this node knows of.

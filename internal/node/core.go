@@ -307,6 +307,7 @@ func (c *Core) Start() {
 	c.tasks.Go(c.endHanging)
 	c.tasks.Go(c.scrub)
 	c.tasks.Go(c.compact)
+	c.broker.Shares().LoadDrops(c.env.FS, c.cfg.DataDir)
 	c.tasks.Go(func() { c.broker.Shares().WatchQueues(c.ctx, c.partitions.Partitions) })
 	c.tiers.start(c)
 	if c.remote != nil {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -80,6 +81,22 @@ func TestAGroupKeepsItsUnfinishedJobsFromRetention(t *testing.T) {
 	_, err = kadm.NewClient(j.c).DeleteGroup(testContext(t), "g")
 	j.want("deleting the group", err, nil)
 	j.await("the rest goes with the group", 6, logStart)
+}
+
+func TestRetentionSparesDelayedJobs(t *testing.T) {
+	long.Test(t)
+	t.Parallel()
+	j := startJobs(t, newTestCluster(t, 1, quickShares, func(c *config.Node) { c.Kafka[config.RetentionCheck] = "1000" }), 1)
+	j.configure(config.ShareDeliveryDelay, fmt.Sprint((14 * 24 * time.Hour).Milliseconds()))
+	j.c = client(t, j.nodes, kgo.RecordDeliveryTimeout(0)) // That time counts from a record's timestamp.
+	j.subscribe()
+	for _, days := range []int{40, 15} { // Each gets a segment of its own.
+		j.sendAt(time.Now().AddDate(0, 0, -days), "ab")
+	}
+
+	p, _ := j.nodes[0].core.Load().partitions.Lookup("jobs", 0)
+	j.await("jobs that have been due for a week go", 2, func() any { return p.LogStart() })
+	j.want("the jobs that are due since yesterday", j.worker(j.nodes[0], "w").fetch(9), "[2-3#1]")
 }
 
 func TestKeepingJobsNeedsTheRightToAlterTheirTopic(t *testing.T) {

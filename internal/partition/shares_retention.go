@@ -14,13 +14,22 @@ type ShareNeeds struct {
 	// not ask for that.
 	Keep  time.Duration
 	Rules share.Rules
+	// Longest is the age beyond which the topic's policy lets no delivery delay keep records, 0 without such a bound.
+	Longest time.Duration
 }
 
-// under returns the retention that applies to the group's unfinished records in a topic with the retention r.
+// under returns the retention that applies to the group's unfinished records in a topic with the retention r. The age
+// of a delayed record counts from its due time.
 func (n ShareNeeds) under(r Retention) Retention {
-	if r.Age >= 0 {
-		r.Age = max(r.Age, n.Keep)
+	if r.Age < 0 {
+		return r
 	}
+
+	delayed := r.Age + min(n.Rules.After, math.MaxInt64-r.Age)
+	if n.Longest > 0 {
+		delayed = min(delayed, n.Longest)
+	}
+	r.Age = max(r.Age, delayed, n.Keep)
 	return r
 }
 

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -77,6 +78,17 @@ func (s *Set) CheckKeptJobs(before, after string) *Violation {
 		}
 	}
 	return nil
+}
+
+// MaxRetention returns the highest retention.ms that a topic's policy allows, or 0 if it sets no such bound.
+func (s *Set) MaxRetention(topic string) time.Duration {
+	p := s.deciding(topic)
+	if p == nil || p.exempts(topic) || p.Bounds[retentionMs].Max == "" {
+		return 0
+	}
+
+	ms, _ := strconv.ParseInt(normalized(retentionMs, p.Bounds[retentionMs].Max), 10, 64)
+	return max(config.Milliseconds(ms), 0)
 }
 
 func (p *compiled) checkName(topic string) *Violation {

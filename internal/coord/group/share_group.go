@@ -121,8 +121,10 @@ func (sg *shareGroup) keeps(topic string) bool {
 	if image == nil {
 		return false
 	}
-	kept, _ := config.ParseKept(image().GroupConfigs.At(sg.group.id)[config.ShareKeep])
-	return kept[topic] > 0
+
+	set := image().GroupConfigs.At(sg.group.id)
+	kept, _ := config.ParseKept(set[config.ShareKeep])
+	return kept[topic] > 0 || config.Layers{}.Group(set).Int(config.ShareDeliveryDelay) > 0
 }
 
 // eagerInterval is the heartbeat interval of members whose partitions are being prepared.

@@ -49,6 +49,7 @@ type Engine struct {
 	refusals sessionRefusals
 	dlq      deadLetters
 	health   queueHealth
+	dropFile dropsFile
 }
 
 // New returns an Engine, which must be closed.

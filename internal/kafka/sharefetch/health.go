@@ -30,11 +30,12 @@ type queueID struct {
 	group     string
 }
 
-// queueHealth tracks dropped jobs and stalled queues for status reports. It is neither stored nor replicated, so a new
-// leader counts from zero.
+// queueHealth tracks dropped jobs and stalled queues for status reports. It is not replicated, so a new leader counts
+// from zero. The drops survive a restart (drops_file.go).
 type queueHealth struct {
 	mu       sync.Mutex
 	drops    map[queueID]drops
+	unsaved  bool                // drops has changed since it was last saved
 	backlogs map[queueID]backlog // the queues in which jobs waited at the last sample
 }
 
@@ -57,6 +58,7 @@ func (h *queueHealth) addDrops(id queueID, jobs int64, now time.Time) {
 	}
 	if old, known := h.drops[id]; known || len(h.drops) < maxTrackedQueues {
 		h.drops[id] = drops{old.jobs + jobs, now}
+		h.unsaved = true
 	}
 }
 
@@ -115,7 +117,9 @@ func sampleQueue(s *partition.Shares, group string) (finished int64, waits bool)
 func (e *Engine) WatchQueues(ctx context.Context, partitions func() []*partition.Partition) {
 	for clock.Sleep(ctx, e.env.Clock, sampleInterval) == nil {
 		e.SampleQueues(partitions(), e.env.Clock.Now())
+		e.saveDrops(0)
 	}
+	e.saveDrops(0)
 }
 
 // SampleQueues records the progress of the share groups in those partitions that this node leads. It skips mirrors and
@@ -150,6 +154,7 @@ func (e *Engine) Stalled(p *partition.Partition, group string) time.Duration {
 // reportDrops counts and logs dead records that were discarded, because their group has no dead-letter topic.
 func (l *deadLetters) reportDrops(job deadLetterJob, records, firstOffset int64) {
 	l.health.addDrops(queueID{job.from.Group(), job.group}, records, l.env.Clock.Now())
+	l.saveDrops(savePause)
 	l.dropped.Add(records)
 	l.env.WarnRateLimited("dropped failed jobs, because their share group has no dead-letter topic", "group", request.ShortName(job.group),
 		"topic", job.from.Topic(), "partition", job.from.Index(), "records", records, "offset", firstOffset)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -30,13 +31,18 @@ func rulesOf(group config.Values) share.Rules {
 	return rules
 }
 
-// Needs returns the requirements that a share group with the configs in set places on a topic's retention.
-func Needs(set map[string]string, topic string) partition.ShareNeeds {
+// Needs returns the requirements that a share group places on a topic's retention.
+func Needs(img *metadata.Image, group, topic string) partition.ShareNeeds {
+	set := img.GroupConfigs.At(group)
 	if !config.HasJobConfigs(set) {
 		return partition.ShareNeeds{}
 	}
 	kept, _ := config.ParseKept(set[config.ShareKeep])
-	return partition.ShareNeeds{Keep: kept[topic], Rules: rulesOf(config.Layers{}.Group(set))}
+	return partition.ShareNeeds{
+		Keep:    kept[topic],
+		Rules:   rulesOf(config.Layers{}.Group(set)),
+		Longest: img.Policies.MaxRetention(topic),
+	}
 }
 
 // describeJobs returns the status of a group's jobs in a partition, or nil if there is nothing to

@@ -328,3 +328,20 @@ func TestTheIdleMembersOfAStoppingWorkerUseUpNoAttempts(t *testing.T) {
 	}
 	printsWords(t, 0, "attempt 2", "", workOnJobs+"--until-empty --exec", "echo attempt $JOB_ATTEMPT")
 }
+
+func TestTheNoteOfDroppedJobsSurvivesARestart(t *testing.T) {
+	long.TestOrRace(t)
+	dir := t.TempDir()
+	n := openLeft(t, dir)
+	printsWords(t, 0, "", "job\n", "produce jobs")
+	printsWords(t, 0, "is dropped", "", workOnJobs+"-n 1 --reject-code 1 --exec false")
+	noted := func() bool {
+		_, out, errs := chronik(t, "", "group", "describe", "w")
+		return strings.Contains(out+errs, "has dropped 1 of the jobs")
+	}
+	poll.Until(t, bound, "the job is dropped", noted)
+
+	closeLeft(t, n)
+	defer closeLeft(t, openLeft(t, dir))
+	poll.Until(t, bound, "the note is back", noted)
+}

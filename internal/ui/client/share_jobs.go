@@ -18,8 +18,8 @@ import (
 var queueRisks = map[string]string{
 	"size": "the log has grown by more than half of the topic's retention.bytes since the oldest. Raise that, or finish them",
 	"age":  "the oldest has used up four fifths of its time. Finish it, or give it more time with the group's " + config.ShareKeep,
-	"delay": "the group's " + config.ShareDeliveryDelay + " is longer than the topic's retention.ms. " +
-		"Give them more time with the group's " + config.ShareKeep,
+	"delay": "the group's " + config.ShareDeliveryDelay + " is longer than the retention.ms that the topic's policy allows. " +
+		"Shorten it, or change the policy",
 }
 
 // riskStatuses returns a status for each cause for which retention will remove a group's jobs.

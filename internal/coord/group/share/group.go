@@ -61,7 +61,7 @@ type Env struct {
 	// Round returns how many times a topic has become a mirror, or 0 if it is not one. It may be nil.
 	Round func(topic string) int32
 	// Keeps reports whether the group's unfinished records in a topic are exempt from retention
-	// (share.keep.unfinished). It may be nil.
+	// (share.keep.unfinished, or a delivery delay). It may be nil.
 	Keeps func(topic string) bool
 	// FreeBytes is how much memory the node has left for the group.
 	FreeBytes int
