@@ -165,11 +165,8 @@ func (w *writer) followMirror(ctx context.Context, state *source.State, gaps []s
 	return state.FollowMirror(mirror, gaps)
 }
 
-// A producer learns of its commit before the markers are written. So UntilEnd waits for open transactions, but only briefly.
-const (
-	markerWait  = 2 * time.Second
-	markerPause = 100 * time.Millisecond
-)
+// hiddenWait is how long UntilEnd waits for an open transaction that hides committed records.
+const hiddenWait = 15 * time.Second
 
 // ends returns the offsets that the writer must reach, or nil if it follows the topic.
 func (w *writer) ends(ctx context.Context, state *source.State) (ends []int64, err error) {
@@ -177,7 +174,7 @@ func (w *writer) ends(ctx context.Context, state *source.State) (ends []int64, e
 		return nil, nil
 	}
 	if w.UntilEnd && w.until == nil {
-		if w.until, err = w.awaitMarkers(ctx, state); err != nil {
+		if w.until, err = w.awaitTransactions(ctx, state); err != nil {
 			return nil, err
 		}
 	}
@@ -187,21 +184,30 @@ func (w *writer) ends(ctx context.Context, state *source.State) (ends []int64, e
 	return ends, nil
 }
 
-func (w *writer) awaitMarkers(ctx context.Context, start *source.State) (*source.State, error) {
-	deadline := time.Now().Add(markerWait)
-	now := start
+// awaitTransactions returns the topic's state once no open transaction hides records that were committed at the start.
+// If one remains, it sets w.hidden.
+func (w *writer) awaitTransactions(ctx context.Context, start *source.State) (*source.State, error) {
+	open := map[int32]client.Extent{}
 	for i, p := range start.Partitions {
-		for i < len(now.Partitions) && now.Partitions[i].Stable < p.End {
-			if time.Now().After(deadline) || !sleep(ctx, markerPause) {
-				w.Observer.Note(fmt.Sprintf("%s-%d has an open transaction at offset %d: the records from there on are left for the next run",
-					w.Topic.Name, i, now.Partitions[i].Stable))
-				return now, nil
-			}
-			var err error
-			if now, err = w.Topic.Inspect(ctx, source.Position{}); err != nil {
-				return nil, ClusterError(w.Topic.Name, err)
-			}
+		if p.Stable < p.End {
+			open[int32(i)] = client.Extent{Start: p.Stable, End: p.End}
 		}
+	}
+	if len(open) == 0 {
+		return start, nil
+	}
+
+	w.hidden = nil
+	_, err := w.Topic.Cluster.StableEnds(ctx, w.Topic.Name, open, hiddenWait)
+	if errors.Is(err, client.ErrHidden) {
+		w.hidden = err
+	} else if err != nil {
+		return nil, ClusterError(w.Topic.Name, err)
+	}
+
+	now, err := w.Topic.Inspect(ctx, source.Position{})
+	if err != nil {
+		return nil, ClusterError(w.Topic.Name, err)
 	}
 	return now, nil
 }

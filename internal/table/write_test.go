@@ -40,8 +40,10 @@ func TestUntilEndStopsAtAnOpenTransaction(t *testing.T) {
 	w := newWorld(t)
 	w.produce(2, 0, 1)
 	end := w.begin(1, 0)
+	w.catchUp("")
+
 	behind := w.send(w.client(), 1, 0)
-	w.catchUp("", "orders-0 has an open transaction at offset 2")
+	w.fails(write+"--until-end", "orders-0: an open transaction hides committed records from offset 2 on")
 	end(kgo.TryCommit)
 	w.want = append(w.want, behind...)
 	w.catchUp("")

@@ -82,6 +82,7 @@ type writer struct {
 	pending  *columns.Builder
 	settings columns.Settings // of the pending rows
 	until    *source.State    // the topic at the start, with UntilEnd
+	hidden   error            // why until lacks committed records
 	progress Progress
 	// groupFailed says that the user has been told of a failing offset commit.
 	groupFailed bool
@@ -179,7 +180,9 @@ func (w *writer) follow(reading, committing context.Context) error {
 			w.commitToGroup(committing)
 		}
 		switch {
-		case w.finished(), w.takesTurns:
+		case w.finished():
+			return w.hidden
+		case w.takesTurns:
 			return nil
 		case reading.Err() != nil && w.UntilEnd:
 			return ErrStopped

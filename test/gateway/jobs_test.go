@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -49,19 +50,26 @@ func TestEachReceiptHasItsOwnOutcome(t *testing.T) {
 	s.must(cmp.Or(err, deleted.Err))
 }
 
-func TestANewGroupBeginsAtTheEndWithItsFirstTake(t *testing.T) {
+func TestANewGroupBeginsAtTheEarliestJobWithItsFirstTake(t *testing.T) {
 	s := start(t, 1)
 	s.create("t", 4)
 	s.want("POST /topics/t/records", "old", 200)
 	var first sync.WaitGroup
+	var taken atomic.Int64
 	for range 8 {
 		first.Go(func() {
-			if a := s.ask("POST /groups/a%2Fb/take?topic=t", ""); a.status != 200 || len(a.Jobs) > 0 {
+			a := s.ask("POST /groups/a%2Fb/take?topic=t", "")
+			if a.status != 200 {
 				t.Error(a.text)
 			}
+			taken.Add(int64(len(a.Jobs)))
 		})
 	}
 	first.Wait()
+	if taken.Load() != 1 {
+		t.Errorf("the old job was taken %d times", taken.Load())
+	}
+
 	s.want("POST /topics/t/records", "new", 200)
 	s.gets("POST /groups/a%2Fb/take?topic=t", "new")
 
@@ -69,6 +77,23 @@ func TestANewGroupBeginsAtTheEndWithItsFirstTake(t *testing.T) {
 	s.want("POST /groups/readers/take?topic=t", "", 400, "not a share group")
 	s.queue("strict", config.ShareRenew+"=false")
 	s.want("POST /groups/strict/renew", receipts(s.want("POST /groups/strict/take?topic=t", "", 200).Jobs...), 403, config.ShareRenew)
+}
+
+func TestAFailingJobStaysInAGroupWithoutDeadLetters(t *testing.T) {
+	long.Test(t)
+	s := start(t, 2)
+	s.create("t", 1)
+	s.want("POST /topics/t/records", "job", 200)
+
+	// One of the nodes forwards the requests to the leader.
+	for node, group := range []string{"/groups/a", "/groups/b"} {
+		s := s.at(node)
+		take := "POST " + group + "/take?topic=t&wait=30s"
+		for range 5 {
+			s.want("POST "+group+"/release", receipts(s.gets(take, "job").Jobs...), 200)
+		}
+		s.gets(take, "job")
+	}
 }
 
 func TestAWorkerThatHasLeftGetsNoJob(t *testing.T) {

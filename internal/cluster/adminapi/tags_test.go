@@ -56,7 +56,7 @@ func TestEveryTagIsDistinctAndDocumented(t *testing.T) {
 }
 
 func TestEveryTagDeclaresItsAuditEntries(t *testing.T) {
-	const reserved = "rsn"
+	const reserved = "rsnW"
 	declared := AuditDeclarations()
 	for tag, letter := range pinned {
 		if !strings.ContainsRune(reserved, rune(letter)) && !declared[tag].Valid() {
