@@ -153,7 +153,7 @@ func letFetchesExpire() { time.Sleep(5 * shareFetchWait) }
 // that keep failing.
 func (w *worker) awaitEmpty(ctx context.Context) error {
 	for clock.Sleep(ctx, clock.System{}, emptyInterval) == nil {
-		if w.running.Load() > 0 {
+		if w.running.Load() > 0 && !w.anyFailed.Load() { // Jobs that keep failing may leave the worker no rest.
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, w.Timeout)
