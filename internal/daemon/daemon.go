@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/base/version"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/daemon/kafkaenv"
@@ -82,6 +83,7 @@ func newLogger(w io.Writer, cfg *config.Node) *slog.Logger {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(strings.ToUpper(cfg.LogLevel))) // Validate has checked the name
 	opts := &slog.HandlerOptions{Level: level}
+	w = printable.NewWriter(w) // The handlers escape only some control characters.
 	if cfg.LogFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, opts))
 	}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -22,9 +23,10 @@ func (n *Node) openAudit() (err error) {
 	if n.auditFile, err = os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
 		return fmt.Errorf("--audit-log: %w", err)
 	}
-	handler := slog.Handler(slog.NewTextHandler(n.auditFile, nil))
+	out := printable.NewWriter(n.auditFile) // The handlers escape only some control characters.
+	handler := slog.Handler(slog.NewTextHandler(out, nil))
 	if n.cfg.LogFormat == "json" {
-		handler = slog.NewJSONHandler(n.auditFile, nil)
+		handler = slog.NewJSONHandler(out, nil)
 	}
 
 	handler = slog.NewMultiHandler(withFallback{handler, n.log}, n.diagnostics.Log.FailedLogins())

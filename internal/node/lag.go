@@ -3,12 +3,15 @@ package node
 import (
 	"cmp"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/kafka/broker"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -26,6 +29,15 @@ const (
 	// maxLabel is the longest group id that is used as a metric label. Kafka allows any bytes, up to 32 KiB of them.
 	maxLabel = 255
 )
+
+// groupLabel returns a group id as a label's value. An id with invisible characters is quoted. So is one that looks
+// quoted, because two series with the same labels would fail the whole scrape.
+func groupLabel(id string) string {
+	if strings.ContainsFunc(id, printable.Invisible) || strings.HasPrefix(id, `"`) {
+		return strconv.Quote(id)
+	}
+	return id
+}
 
 // groupLag is how far a consumer group is behind the end of a topic, in offsets.
 type groupLag struct {
@@ -76,7 +88,7 @@ func (c *Core) registerGroups(reg prometheus.Registerer) {
 	lags := func() groupLags { return last.get(c.env.Clock, lagAge, c.findLags) }
 	l := &labelled{collect: func(emit func([]string, ...float64)) {
 		for _, l := range lags().all {
-			emit([]string{l.group, l.topic}, float64(l.sum), float64(l.most))
+			emit([]string{groupLabel(l.group), l.topic}, float64(l.sum), float64(l.most))
 		}
 	}}
 	l.add(prometheus.GaugeValue, "group_lag_records", "Total lag of a consumer group in a topic, in offsets, reported by "+

@@ -82,7 +82,7 @@ func (c *Core) registerShareLimits(reg prometheus.Registerer, queues func() []*q
 				group = ""
 			}
 			for limit, n := range f.limited {
-				series[[3]string{group, f.topic, limit.String()}] += n
+				series[[3]string{groupLabel(group), f.topic, limit.String()}] += n
 			}
 		}
 		for topic, n := range fullPartitions(c.partitions) {
@@ -109,7 +109,7 @@ func (c *Core) registerShares(reg prometheus.Registerer) {
 		all := queues()
 		for _, f := range all[:min(len(all), maxLags)] {
 			if len(f.group) <= maxLabel && utf8.ValidString(f.group) {
-				emit([]string{f.group, f.topic}, float64(f.lag), float64(f.locks),
+				emit([]string{groupLabel(f.group), f.topic}, float64(f.lag), float64(f.locks),
 					float64(f.waiting.Time), float64(f.waiting.Key), float64(f.atRisk), f.stalled.Seconds())
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/table"
 )
 
@@ -32,7 +33,7 @@ type display struct {
 
 func newDisplay(out io.Writer) *display {
 	d := &display{out: out, shown: time.Now()}
-	if f, ok := out.(*os.File); ok {
+	if f, ok := printable.Raw(out).(*os.File); ok {
 		info, err := f.Stat()
 		d.terminal = err == nil && info.Mode()&os.ModeCharDevice != 0
 	}
@@ -41,7 +42,7 @@ func newDisplay(out io.Writer) *display {
 
 func (d *display) erase() {
 	if d.drawn > 0 {
-		fmt.Fprintf(d.out, "\r%*s\r", d.drawn, "")
+		fmt.Fprintf(printable.Raw(d.out), "\r%*s\r", d.drawn, "")
 		d.drawn = 0
 	}
 }

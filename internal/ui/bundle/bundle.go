@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/base/version"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/node/diagnostics"
@@ -99,7 +100,7 @@ func (b *Bundle) clusterParts() map[string]part {
 func asJSON[T any](read func(context.Context) (T, error)) part {
 	return func(ctx context.Context, out io.Writer) error {
 		value, incomplete := read(ctx)
-		encoder := json.NewEncoder(out)
+		encoder := json.NewEncoder(printable.NewWriter(out))
 		encoder.SetIndent("", "  ")
 		if err := encoder.Encode(value); err != nil {
 			return err

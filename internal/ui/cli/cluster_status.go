@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -82,9 +83,9 @@ func printFindings(s *session.Session, findings []diagnose.Finding) {
 		if f.Bad {
 			mark = "FAULT: "
 		}
-		fmt.Fprintf(s.Out, "\n%s%s\n", mark, f.What)
+		fmt.Fprintf(s.Out, "\n%s%s\n", mark, printable.Line(f.What))
 		if f.Do != "" {
-			fmt.Fprintf(s.Out, "  %s\n", f.Do)
+			fmt.Fprintf(s.Out, "  %s\n", printable.Line(f.Do))
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/bundle"
@@ -41,7 +42,7 @@ func (b *bundling) run(cmd *cobra.Command) error {
 	}
 	switch b.path {
 	case "-":
-		_, err := b.write(cmd, cmd.OutOrStdout())
+		_, err := b.write(cmd, printable.Raw(cmd.OutOrStdout()))
 		return err
 	case "":
 		b.path = "chronik-debug-" + time.Now().UTC().Format("20060102-150405") + ".zip"

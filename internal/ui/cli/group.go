@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/importer"
@@ -51,7 +52,8 @@ func groupList(o *session.Options) *cobra.Command {
 
 func groupDescribe(o *session.Options) *cobra.Command {
 	var rebalances bool
-	cmd := &cobra.Command{Use: "describe GROUP...", Short: "Show group members, assignments, lag and the last rebalances", Args: cobra.MinimumNArgs(1),
+	var cmd *cobra.Command
+	cmd = &cobra.Command{Use: "describe GROUP...", Short: "Show group members, assignments, lag and the last rebalances", Args: cobra.MinimumNArgs(1),
 		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
 			out, err := s.DescribeGroups(ctx, names)
 			if len(out) == 0 {
@@ -60,7 +62,7 @@ func groupDescribe(o *session.Options) *cobra.Command {
 			s.AddKeyStatuses(ctx, out)
 
 			// A script would take the rows of a further table for partitions.
-			file, isFile := s.Out.(*os.File)
+			file, isFile := printable.Raw(cmd.OutOrStdout()).(*os.File)
 			readByHand := isFile && session.LeadsTerminal(file)
 			if rebalances || readByHand || s.Output == "json" {
 				for i := range out {
@@ -94,13 +96,13 @@ func showGroup(s *session.Session, d client.GroupDetail) {
 	} else if d.Type == client.StreamsGroup {
 		what = "streams group"
 	}
-	fmt.Fprintf(s.Out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what, d.Group, d.State,
-		client.OrDash(d.Protocol), d.Coordinator, len(d.Members), lag)
+	fmt.Fprintf(s.Out, "%s %s: %s, protocol %s, coordinator %d, %d members, lag %s\n", what,
+		printable.Line(d.Group), d.State, printable.Line(client.OrDash(d.Protocol)), d.Coordinator, len(d.Members), lag)
 	if waiting := d.Waiting(); waiting != "" {
-		fmt.Fprintln(s.Out, "waiting:", waiting)
+		fmt.Fprintln(s.Out, "waiting:", printable.Line(waiting))
 	}
 	for _, status := range d.Statuses {
-		fmt.Fprintln(s.Out, "status:", status)
+		fmt.Fprintln(s.Out, "status:", printable.Line(status))
 	}
 	var lines [][]string
 	for _, m := range d.Members {
@@ -297,7 +299,7 @@ func groupDelete(o *session.Options) *cobra.Command {
 					errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
 					continue
 				}
-				fmt.Fprintf(s.Errs, "%s deleted\n", r.Group)
+				fmt.Fprintf(s.Errs, "%s deleted\n", printable.Line(r.Group))
 			}
 			return errors.Join(errs...)
 		})}

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"runtime"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -19,7 +20,7 @@ func promptForLogin(out io.Writer, address, code string) {
 	}
 	fmt.Fprintf(out, "Open %s\nin a browser on this machine\n", address)
 
-	if file, ok := out.(*os.File); !ok || !session.LeadsTerminal(file) {
+	if file, ok := printable.Raw(out).(*os.File); !ok || !session.LeadsTerminal(file) {
 		return
 	}
 	browser := browserCommand(address)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/session"
 	"github.com/chronik-go/chronik/internal/ui/sso"
@@ -21,13 +22,14 @@ func Main(args []string, stdout, stderr io.Writer, more ...*cobra.Command) int {
 	return Execute(args, os.Stdin, stdout, stderr, more...)
 }
 
-// Execute is Main with another standard input.
+// Execute is Main with another standard input. Both outputs escape control characters, because clients choose many of
+// the names that commands print.
 func Execute(args []string, stdin io.Reader, stdout, stderr io.Writer, more ...*cobra.Command) int {
 	root := rootCommand(more...)
 	root.SetArgs(args)
 	root.SetIn(stdin)
-	root.SetOut(stdout)
-	stderr = session.Concurrent(stderr)
+	root.SetOut(printable.NewWriter(stdout))
+	stderr = printable.NewWriter(session.Concurrent(stderr))
 	root.SetErr(stderr)
 	ctx, reached, cancel := session.Track(context.Background())
 	defer cancel(nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -204,7 +205,7 @@ func showTopic(s *session.Session, d client.TopicDetail) {
 		if c.Value != nil {
 			value = *c.Value
 		}
-		fmt.Fprintf(s.Out, "  %s=%s\n", c.Name, value)
+		fmt.Fprintf(s.Out, "  %s=%s\n", c.Name, printable.Line(value))
 	}
 	var lines [][]string
 	for _, p := range d.Partitions {

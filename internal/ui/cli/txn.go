@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -68,7 +69,8 @@ func txnDescribe(o *session.Options) *cobra.Command {
 					if d.Started != nil {
 						started = "open since " + *d.Started
 					}
-					fmt.Fprintf(s.Out, "%s: %s, producer %d epoch %d, timeout %s, %s\n", d.ID, d.State, d.ProducerID, d.Epoch, d.Timeout, started)
+					fmt.Fprintf(s.Out, "%s: %s, producer %d epoch %d, timeout %s, %s\n",
+						printable.Line(d.ID), d.State, d.ProducerID, d.Epoch, d.Timeout, started)
 					for _, p := range d.Partitions {
 						if p.Missing {
 							fmt.Fprintf(s.Out, "  %s-%d does not exist any more, and the transaction's records there "+

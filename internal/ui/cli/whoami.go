@@ -3,13 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -32,10 +30,7 @@ func whoamiCommand() *cobra.Command {
 
 func printCaller(s *session.Session, c *adminapi.Caller) {
 	line := func(name, value string) {
-		if strings.ContainsFunc(value, unicode.IsControl) {
-			value = strconv.Quote(value)
-		}
-		fmt.Fprintf(s.Out, "%-16s%s\n", name, value)
+		fmt.Fprintf(s.Out, "%-16s%s\n", name, printable.Line(value))
 	}
 	line("principal", string(c.Principal))
 	line("authentication", c.Method)

@@ -194,7 +194,7 @@ func (g grant) flag() string {
 	if strings.ContainsAny(name, `,"`) { // The flag takes a list in CSV.
 		name = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 	}
-	return flag + " " + ShellWord(name)
+	return flag + " " + Quoted(name)
 }
 
 // String says what is missing, followed by the Remedy. It is empty if nothing is missing.
@@ -233,7 +233,7 @@ func (l Lack) Remedy() string {
 
 	lines := []string{"An administrator can grant it" + to + ", unless an ACL denies it:"}
 	for _, g := range all[:min(len(all), maxGrants)] {
-		lines = append(lines, fmt.Sprintf("  chronik acl allow %s %s %s", ShellWord(who), strings.Join(g.operations, ","), g.flag()))
+		lines = append(lines, fmt.Sprintf("  chronik acl allow %s %s %s", Quoted(who), strings.Join(g.operations, ","), g.flag()))
 	}
 	return strings.Join(lines, "\n")
 }

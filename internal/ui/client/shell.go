@@ -3,24 +3,20 @@ package client
 import (
 	"fmt"
 	"strings"
-	"unicode"
 	"unicode/utf8"
+
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
-// Quoted writes an argument for a shell.
+// Quoted writes an argument for a shell. Characters that can't be seen are written by their bytes, as bash and zsh read
+// them, so that a suggested command still names the same thing after it was printed.
 func Quoted(s string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.:/@+,="
-	if s != "" && strings.Trim(s, plain) == "" {
+	switch {
+	case s != "" && strings.Trim(s, plain) == "":
 		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
-// ShellWord is Quoted for text that users have chosen. Characters that can't be seen are written by their bytes, as bash
-// and zsh read them.
-func ShellWord(s string) string {
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, Invisible) {
-		return Quoted(s)
+	case utf8.ValidString(s) && !strings.ContainsFunc(s, printable.Invisible):
+		return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 	}
 
 	var b strings.Builder
@@ -32,9 +28,4 @@ func ShellWord(s string) string {
 		}
 	}
 	return "$'" + b.String() + "'"
-}
-
-// Invisible reports whether r is a control or formatting character, such as U+202E.
-func Invisible(r rune) bool {
-	return unicode.Is(unicode.Cc, r) || unicode.Is(unicode.Cf, r) && r != '\u200d' || r == '\u2028' || r == '\u2029'
 }

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -80,6 +81,9 @@ func listNode() *yaml.Node { return &yaml.Node{Kind: yaml.SequenceNode} }
 func textNode(text string) *yaml.Node {
 	var n yaml.Node
 	_ = n.Encode(text) // Every string can be encoded.
+	if n.Tag == "!!str" && strings.ContainsFunc(text, printable.Invisible) {
+		n.Style = yaml.DoubleQuotedStyle // The output escapes these characters, and only this style has escapes.
+	}
 	return &n
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
 // Risk is the name of the flag that allows a change.
@@ -55,7 +56,7 @@ func (c Change) String() string {
 	if c.Needs != "" {
 		line += fmt.Sprintf(" (%s: --%s)", c.Why, c.Needs)
 	}
-	return line
+	return printable.Line(line)
 }
 
 // phase orders steps, so that a run that stops halfway has locked out no client, and has not

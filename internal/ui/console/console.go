@@ -35,6 +35,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
@@ -329,7 +330,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		w.Header().Set("Content-Type", "application/json")
 		setSearchWarnings(w.Header(), v.Search)
 		w.WriteHeader(status)
-		e := json.NewEncoder(w)
+		e := json.NewEncoder(printable.NewWriter(w))
 		e.SetIndent("", "  ")
 		_ = e.Encode(v.Data)
 		return

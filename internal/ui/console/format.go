@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/serde"
 )
@@ -149,7 +150,7 @@ func lines(s string) string {
 }
 
 // hidden reports whether r is an invisible character that visible replaces.
-func hidden(r rune) bool { return client.Invisible(r) }
+func hidden(r rune) bool { return printable.Invisible(r) }
 
 // path returns the URL of a page with parameters: path "/topic" "name" $name. Names are
 // parameters and not parts of the path, because browsers resolve ".." there.

@@ -249,4 +249,4 @@ func deleteGroup(r *request) (string, error) {
 }
 
 // quote writes an argument for a shell.
-func quote(s string) string { return client.ShellWord(s) }
+func quote(s string) string { return client.Quoted(s) }

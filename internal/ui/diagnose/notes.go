@@ -1,9 +1,6 @@
 package diagnose
 
 import (
-	"strings"
-	"unicode"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -29,17 +26,7 @@ func (o *Overview) checkNotes(j *checker) {
 	}
 
 	for _, note := range distinct {
-		what := "on " + client.NodesNamed(nodes[note]) + ", " + withoutControls(note.Text)
-		j.add(note.Severity == adminapi.SeverityFault, suggestion{advice: withoutControls(note.Advice)}, what)
+		what := "on " + client.NodesNamed(nodes[note]) + ", " + note.Text
+		j.add(note.Severity == adminapi.SeverityFault, suggestion{advice: note.Advice}, what)
 	}
-}
-
-// withoutControls replaces the characters that a terminal would interpret.
-func withoutControls(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsControl(r) {
-			return ' '
-		}
-		return r
-	}, text)
 }

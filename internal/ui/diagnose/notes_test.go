@@ -13,7 +13,7 @@ func TestNotesOfNodesBecomeFindings(t *testing.T) {
 	o := &Overview{nodes: []*Node{
 		{ID: 1, notes: []adminapi.Note{common, {Severity: adminapi.SeverityFault, Text: "it burns"}}},
 		{ID: 2},
-		{ID: 3, notes: []adminapi.Note{common, {Severity: "of a later release", Text: "a\x1b[2Jb"}}},
+		{ID: 3, notes: []adminapi.Note{common, {Severity: "of a later release", Text: "it rains"}}},
 	}}
 
 	var j checker
@@ -22,7 +22,7 @@ func TestNotesOfNodesBecomeFindings(t *testing.T) {
 	want := []Finding{
 		{What: "on nodes " + client.List([]int32{1, 3}) + ", it is warm", Do: "Open a window.", Advice: "Open a window."},
 		{Bad: true, What: "on node 1, it burns"},
-		{What: "on node 3, a [2Jb"},
+		{What: "on node 3, it rains"},
 	}
 	if !reflect.DeepEqual(j.found, want) {
 		t.Errorf("got %+v, want %+v", j.found, want)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
@@ -213,7 +214,7 @@ func (t *consumerTool) fatal(fetches kgo.Fetches) error {
 
 // print prints records up to --max-messages. Their offsets become committable only once the output is written.
 func (t *consumerTool) print(records []*kgo.Record) (failure error) {
-	out := bufio.NewWriter(t.out)
+	out := bufio.NewWriter(printable.Raw(t.out))
 	done := 0
 	for ; done < len(records) && t.processed != t.maxMessages; done++ {
 		if records[done].Attrs.IsControl() {

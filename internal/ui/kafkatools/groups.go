@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -100,7 +101,7 @@ func (t *groupsTool) list(ctx context.Context) error {
 	all, err := t.Groups(ctx, states, nil)
 	if t.state == "" {
 		for _, g := range all {
-			fmt.Fprintln(t.out, g.Group)
+			fmt.Fprintln(t.out, printable.Line(g.Group))
 		}
 		return err
 	}
@@ -119,14 +120,14 @@ func (in *invocation) table(rows [][]any, widths ...int) {
 	for _, row := range rows {
 		for i, cell := range row {
 			if widths[i] > 0 {
-				widths[i] = max(widths[i], len(fmt.Sprint(cell)))
+				widths[i] = max(widths[i], len(printable.Line(fmt.Sprint(cell))))
 			}
 		}
 	}
 	for _, row := range rows {
 		var cells []string
 		for i, cell := range row {
-			cells = append(cells, fmt.Sprintf("%-*s", widths[i], client.OrDash(fmt.Sprint(cell))))
+			cells = append(cells, fmt.Sprintf("%-*s", widths[i], client.OrDash(printable.Line(fmt.Sprint(cell)))))
 		}
 		fmt.Fprintln(in.out, strings.Join(cells, " "))
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/link/dial"
 	"github.com/chronik-go/chronik/internal/ui/client"
@@ -71,7 +72,12 @@ type invocation struct {
 // Main runs a tool for which Has is true, and returns its exit code.
 func Main(name string, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	chosen := tools[strings.TrimSuffix(name, ".sh")]
-	in := &invocation{flags: pflag.NewFlagSet(name, pflag.ContinueOnError), input: stdin, out: stdout, errs: stderr}
+	in := &invocation{
+		flags: pflag.NewFlagSet(name, pflag.ContinueOnError),
+		input: stdin,
+		out:   printable.NewWriter(stdout),
+		errs:  printable.NewWriter(stderr),
+	}
 	err := in.run(chosen, args)
 	if in.Cluster != nil {
 		in.Client.Close()

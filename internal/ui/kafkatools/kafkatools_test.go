@@ -102,6 +102,17 @@ func TestAGroupResumesAfterTheLastPrintedRecord(t *testing.T) {
 	})
 }
 
+func TestNamesAreEscapedAndRecordsAreNot(t *testing.T) {
+	t.Parallel()
+	follow(t, startNode(t), []step{
+		{"kafka-topics --create --topic t --partitions 1", 0, ""},
+		{produce + "<\x1b[2J\x9b", 0, ""},
+		{consume + "--group g\x1b[2J\u202e --from-beginning --max-messages 1", 0, "\x1b[2J\x9b\n"},
+		{"kafka-consumer-groups --list", 0, `g\u001b[2J\u202e`},
+		{"kafka-consumer-groups --describe --all-groups", 0, `'g\u001b[2J\u202e' has no active members`},
+	})
+}
+
 func TestMistakesAreNamed(t *testing.T) {
 	follow(t, startNode(t), []step{
 		{"kafka-topics --create --topic t --partitions 1 --config max.message.bytes=2000", 0, ""},

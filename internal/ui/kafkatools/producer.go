@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -118,7 +119,7 @@ func (t *producerTool) produce(ctx context.Context, producer *kgo.Client) error 
 	lines := bufio.NewScanner(interruptible(reading, t.input))
 	lines.Buffer(nil, bufferBytes)
 	prompt := func() {}
-	if isTerminal(t.input) && isTerminal(t.out) {
+	if isTerminal(t.input) && isTerminal(printable.Raw(t.out)) {
 		prompt = func() { fmt.Fprint(t.out, ">") }
 	}
 	var outcomes sync.WaitGroup

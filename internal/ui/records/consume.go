@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/diagnose"
@@ -178,6 +179,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	defer done()
 	s.NoteMissingTopics(ctx, c.topics...)
 	s.Waits.Follow(func() string { return c.awaited(s.Waits) })
+	s.Out = printable.Raw(s.Out) // Records are bytes.
 	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.Out, 64<<10), checked: map[record.TopicPartition]int64{}}
 	if c.share.group != "" {
 		return r.takeJobs(ctx)

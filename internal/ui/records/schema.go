@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
@@ -44,6 +45,9 @@ func (c *registryClient) command(work func(ctx context.Context, s *session.Sessi
 			}
 		}
 		out := &session.WatchedWriter{Writer: cmd.OutOrStdout()}
+		if cmd.Name() == "show" && !onScreen(out.Writer) {
+			out.Writer = printable.Raw(out.Writer) // A saved schema must be the registered one.
+		}
 		err := work(cmd.Context(), &session.Session{Options: c.Options, In: cmd.InOrStdin(), Out: out, Errs: cmd.ErrOrStderr()}, args)
 		return errors.Join(err, out.Failed)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
@@ -79,7 +80,7 @@ func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.V
 // onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
 // where scripts expect the bytes of records.
 func onScreen(out io.Writer) bool {
-	f, ok := out.(*os.File)
+	f, ok := printable.Raw(out).(*os.File)
 	if !ok {
 		return false
 	}

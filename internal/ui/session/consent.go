@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
 // Consent is the flag --execute of commands whose effect can't be undone. Without it such a command only shows its
@@ -78,7 +80,7 @@ func (s *Session) WarnUnchecked(ctx context.Context, err error) {
 }
 
 // Warn prints a warning to standard error.
-func (s *Session) Warn(text string) { fmt.Fprintln(s.Errs, "warning: "+text) }
+func (s *Session) Warn(text string) { fmt.Fprintln(s.Errs, "warning: "+printable.Line(text)) }
 
 // TypedByHand reports whether a person typed the command: its input is a terminal, and it leads its
 // own process group. Interactive shells give each command a process group; the commands of a script

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
 const (
@@ -31,7 +33,7 @@ type ProgressBar struct {
 // NewProgressBar returns a progress bar for an output.
 func NewProgressBar(out io.Writer) *ProgressBar {
 	b := &ProgressBar{out: out, interval: barLogInterval, last: time.Now()}
-	if f, ok := out.(*os.File); ok {
+	if f, ok := printable.Raw(out).(*os.File); ok {
 		if info, err := f.Stat(); err == nil && info.Mode()&os.ModeCharDevice != 0 {
 			b.terminal = true
 			b.interval = barInterval
@@ -63,7 +65,7 @@ func (b *ProgressBar) Show(done, total int, units string) {
 
 func (b *ProgressBar) erase() {
 	if b.drawn > 0 {
-		fmt.Fprintf(b.out, "\r%*s\r", b.drawn, "")
+		fmt.Fprintf(printable.Raw(b.out), "\r%*s\r", b.drawn, "")
 		b.drawn = 0
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/partition/share"
 )
 
@@ -214,7 +215,7 @@ func (w *worker) runCommand(ctx, locked context.Context, job *heldJob) (commandR
 	cmd := shellCommand(running, w.Command)
 	cmd.Stdin = input
 	cmd.Stdout = w.Stdout
-	cmd.Stderr = w.Stderr
+	cmd.Stderr = printable.Raw(w.Stderr)
 	cmd.WaitDelay = StopTime
 	cmd.Env = append(os.Environ(), "JOB_TOPIC="+job.Topic, fmt.Sprint("JOB_PARTITION=", job.Partition),
 		fmt.Sprint("JOB_OFFSET=", job.Offset), fmt.Sprint("JOB_ATTEMPT=", job.DeliveryCount()))
