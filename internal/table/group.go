@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"time"
@@ -14,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 )
 
-// groupTimeout bounds the time for which an offset commit holds up the writer.
+// groupTimeout bounds the time for which an update of the group holds up the writer.
 const groupTimeout = 5 * time.Second
 
 const (
@@ -24,37 +25,67 @@ const (
 	DefaultGroupPrefix = "table-"
 )
 
+// groupSuffixProperty is the table property with the text that follows the table's name in its group's name. A writer
+// sets it if a table of the same name in another catalog has the group.
+const groupSuffixProperty = "chronik.group-suffix"
+
 // groupOf returns the consumer group that shows a table's lag.
 func groupOf(table iceberg.Name, properties map[string]string) string {
-	return cmp.Or(properties[GroupPrefixProperty], DefaultGroupPrefix) + table.String()
+	return cmp.Or(properties[GroupPrefixProperty], DefaultGroupPrefix) + table.String() + properties[groupSuffixProperty]
 }
 
-// catalogMark is the metadata of the group's offsets. It is a hash, because others may read it, and an address may
-// contain a secret.
-func (w *writer) catalogMark() string {
+// ownerFormat is the form of an owner in the metadata of a group's offsets.
+const ownerFormat = "table %s in catalog %s"
+
+// owner says whose lag a group's offsets show.
+type owner struct {
+	table string // its UUID
+	// catalog is a hash of the address, because others may read it, and an address may contain a secret.
+	catalog string
+}
+
+func (w *writer) owner() owner {
 	sum := sha256.Sum256([]byte(w.Catalog.Address()))
-	return fmt.Sprintf("catalog %x", sum[:8])
+	return owner{table: w.base.UUID, catalog: hex.EncodeToString(sum[:4])}
 }
 
-// checkGroupIsFree keeps a new table from overwriting the offsets that show another table's lag. The offsets of a table
-// that was dropped from the same catalog do not count.
-func (w *writer) checkGroupIsFree(ctx context.Context) error {
-	group := groupOf(w.Table, w.Setup.Properties)
-	offsets, err := w.Topic.Cluster.Admin.FetchOffsets(ctx, group)
-	switch {
-	case errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.GroupIDNotFound):
-		return nil // The writer can't overwrite anything.
-	case err != nil:
-		return ClusterError(w.Topic.Name, err)
+// excludes reports whether an offset's metadata names another owner. A table keeps its group if it is created again, or
+// if its catalog gets another address. Offsets without an owner, as after a reset, are free.
+func (o owner) excludes(metadata string) bool {
+	var other owner
+	_, err := fmt.Sscanf(metadata, ownerFormat, &other.table, &other.catalog)
+	return err == nil && other.table != o.table && other.catalog != o.catalog
+}
+
+// chooseGroup returns the table's group. If that shows another table's lag, it first gives the table a group of its own.
+// Two tables may both find the group free, and then one of them moves at its next commit.
+func (w *writer) chooseGroup(ctx context.Context) (string, error) {
+	group := groupOf(w.Table, w.base.Properties)
+	if w.base.Properties[groupSuffixProperty] != "" {
+		return group, nil
 	}
 
-	for _, offset := range offsets[w.Topic.Name] {
-		if offset.Metadata != w.catalogMark() {
-			return fmt.Errorf("the group %s shows the lag of a table in another catalog, which this table would hide\n"+
-				"give this one its own --group-prefix, or, if the other is gone, run: chronik group delete %[1]s --execute", group)
-		}
+	offsets, err := w.Topic.Cluster.Admin.FetchOffsets(ctx, group)
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return group, err
 	}
-	return nil
+	us := w.owner()
+	taken := false
+	for _, offset := range offsets[w.Topic.Name] {
+		taken = taken || us.excludes(offset.Metadata)
+	}
+	if !taken {
+		return group, nil
+	}
+
+	// The writer adopts this version with its next commit, like any other engine's change.
+	t, err := w.base.WithProperties(ctx, map[string]string{groupSuffixProperty: "-" + us.catalog})
+	if err != nil {
+		return group, err
+	}
+	own := groupOf(w.Table, t.Properties)
+	w.Observer.Note(fmt.Sprintf("the group %s shows the lag of a table in another catalog, so this table uses %s", group, own))
+	return own, nil
 }
 
 // commitToGroup copies the table's position to its consumer group, for lag metrics and alerts. No writer continues
@@ -62,13 +93,18 @@ func (w *writer) checkGroupIsFree(ctx context.Context) error {
 func (w *writer) commitToGroup(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, groupTimeout)
 	defer cancel()
-	mark := w.catalogMark()
+
+	us := w.owner()
+	mark := fmt.Sprintf(ownerFormat, us.table, us.catalog)
 	var offsets kadm.Offsets
 	for i, offset := range w.base.checkpoint.Offsets {
 		offsets.Add(kadm.Offset{Topic: w.Topic.Name, Partition: int32(i), At: offset, LeaderEpoch: -1, Metadata: mark})
 	}
-	group := groupOf(w.Table, w.base.Properties)
-	err := w.Topic.Cluster.Admin.CommitAllOffsets(ctx, group, offsets)
+
+	group, err := w.chooseGroup(ctx)
+	if err == nil {
+		err = w.Topic.Cluster.Admin.CommitAllOffsets(ctx, group, offsets)
+	}
 	if errors.Is(err, kerr.GroupAuthorizationFailed) {
 		err = fmt.Errorf("the user may not use it (GROUP_AUTHORIZATION_FAILED): allow it with chronik acl allow USER read --group %s", group)
 	}

@@ -5,6 +5,7 @@ package table_test
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -66,24 +67,43 @@ func TestATableRemembersItsGroupPrefix(t *testing.T) {
 	w.must(status, "lake2-"+name)
 }
 
-func TestANewTableDoesNotHideTheLagOfItsNamesake(t *testing.T) {
+func TestTablesOfOneNameKeepTheirOwnLags(t *testing.T) {
 	w := newWorld(t)
-	first := t.TempDir()
-	second := t.TempDir()
+	const group = "table-" + name
+	first := write + "-e --dir " + t.TempDir()
+	secondDir := t.TempDir()
+	second := write + "-e --dir " + secondDir
 	w.produce(1, 0)
-	w.must(write + "-e --dir " + first)
+
+	// Both tables exist, and the offsets name neither.
+	w.must(second)
+	w.must("group delete " + group + " --execute")
+	w.must("group seek " + group + " -t orders --to start --execute")
+	w.must(first)
+	w.must("group describe "+group, "lag 0")
+
 	w.produce(2, 0)
+	w.must(second, "this table uses "+group+"-")
+	w.must("group describe "+group, "lag 2")
+	w.must("table status "+name+" --dir "+secondDir, group+"-")
 
-	w.fails(write+"-e --dir "+second, "another catalog", "--group-prefix")
-	w.fails(write+"-e", "another catalog")
-	w.must(write + "-e --group-prefix second- --dir " + second)
-	w.must("group describe table-"+name, "lag 2")
+	// A new table steps aside too.
+	w.catchUp("", "this table uses "+group+"-")
+	w.must("group describe "+group, "lag 2")
+}
 
-	// A table that is dropped and created again keeps its group.
-	check(t, os.RemoveAll(first))
-	w.must(write + "-e --dir " + first)
-	w.must("group describe table-"+name, "lag 0")
+func TestATableKeepsItsGroupIfItIsCreatedAgainOrItsCatalogHasAnotherAddress(t *testing.T) {
+	w := newWorld(t)
+	dir := t.TempDir()
+	link := filepath.Join(t.TempDir(), "lake")
+	check(t, os.Symlink(dir, link))
+	w.produce(1, 0)
+	w.must(write + "-e --dir " + dir)
 
-	w.must("group delete table-" + name + " --execute")
-	w.catchUp("")
+	check(t, os.RemoveAll(filepath.Join(dir, "shop")))
+	for _, address := range []string{dir, link} {
+		w.produce(1, 0)
+		w.must(write + "-e --dir " + address)
+		w.must("group describe table-"+name, "lag 0")
+	}
 }

@@ -40,10 +40,6 @@ func (s Setup) initialProperties() map[string]string {
 }
 
 func (w *writer) create(ctx context.Context) (version, error) {
-	if err := w.checkGroupIsFree(ctx); err != nil {
-		return version{}, err
-	}
-
 	t, err := w.Catalog.Create(ctx, w.Table, columns.Initial(), w.Setup.initialProperties(), w.Setup.Partitioning...)
 	if err != nil {
 		return version{}, catalogError(err)
