@@ -1,7 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -27,29 +30,36 @@ func (n *Node) RemoteReplicationMemory() (requests, uploads, downloads int64) {
 }
 
 func (v *validator) remoteReplication() {
-	if overlaps(v.n.RemoteReplicationURL, v.n.Remote.URL) {
-		v.bad("remote-replication-url", "shares its bucket or directory with --remote-url, so its lifecycle rule would delete "+
-			"tiered records and backups: use a separate bucket")
+	check := func(flag, address string) {
+		if overlaps(v.n.RemoteReplicationURL, address) {
+			v.bad("remote-replication-url", "shares its bucket, Azure account or directory with %s, so its lifecycle rule would "+
+				"delete tiered records and backups: use a separate one", flag)
+		}
 	}
+	check("--remote-url", v.n.Remote.URL)
+	check("--restore-from", v.n.Remote.RestoreFrom)
 }
 
-// overlaps reports whether two object storage URLs name the same bucket, or one directory within the other. Different
-// prefixes do not separate them, because a lifecycle rule without a filter covers its whole bucket.
+// overlaps reports whether a lifecycle rule for one object storage URL may cover the other.
 func overlaps(a, b string) bool {
-	location := func(address string) string {
-		u, err := url.Parse(address)
-		switch {
-		case err != nil || address == "":
-			return ""
-		case u.Scheme == "file":
-			return "file " + u.Host + strings.TrimRight(u.Path+u.Opaque, "/") + "/"
-		}
-
-		q := u.Query()
-		return u.Scheme + " " + strings.TrimRight(q.Get("endpoint"), "/") + " " + q.Get("account") + " " + u.Host + "/"
-	}
-
-	first := location(a)
-	second := location(b)
+	first := lifecycleScope(a)
+	second := lifecycleScope(b)
 	return first != "" && second != "" && (strings.HasPrefix(first, second) || strings.HasPrefix(second, first))
+}
+
+// lifecycleScope returns what a lifecycle rule without a filter covers: a bucket, a directory, or a whole Azure account,
+// which also has one setting for versioning and soft deletion. A bucket counts by its name alone, because one server
+// has many endpoints, and s3:// also reaches Google's buckets.
+func lifecycleScope(address string) string {
+	u, err := url.Parse(address)
+	switch {
+	case err != nil || address == "":
+		return ""
+	case u.Scheme == "file":
+		dir, _ := filepath.Abs(u.Path + u.Opaque) // Without a working directory, opening the store fails too.
+		return "directory " + strings.TrimRight(dir, "/") + "/"
+	case u.Scheme == "azblob":
+		return "account " + cmp.Or(u.Query().Get("account"), os.Getenv("AZURE_STORAGE_ACCOUNT")) + "/"
+	}
+	return "bucket " + u.Host + "/"
 }
