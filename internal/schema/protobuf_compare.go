@@ -1,21 +1,22 @@
 package schema
 
 import (
-	"cmp"
+	"slices"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-// alike maps kinds of fields to another kind that has the same form on the wire.
-var alike = map[protoreflect.Kind]protoreflect.Kind{
-	protoreflect.Int32Kind: protoreflect.Int64Kind, protoreflect.Uint32Kind: protoreflect.Int64Kind, protoreflect.Uint64Kind: protoreflect.Int64Kind,
-	protoreflect.BoolKind: protoreflect.Int64Kind, protoreflect.EnumKind: protoreflect.Int64Kind,
-	protoreflect.Sint32Kind: protoreflect.Sint64Kind, protoreflect.StringKind: protoreflect.BytesKind,
-	protoreflect.Sfixed32Kind: protoreflect.Fixed32Kind, protoreflect.Sfixed64Kind: protoreflect.Fixed64Kind,
-}
-
-func wireKind(f protoreflect.FieldDescriptor) protoreflect.Kind {
-	return cmp.Or(alike[f.Kind()], f.Kind())
+// readsKinds maps a reader's kind of field to the other kinds whose values it reads unchanged. Protobuf's guide also
+// allows the other integers with the same form on the wire, but a reader silently cuts those off, or changes their sign.
+var readsKinds = map[protoreflect.Kind][]protoreflect.Kind{
+	protoreflect.Int32Kind:  {protoreflect.BoolKind, protoreflect.EnumKind},
+	protoreflect.EnumKind:   {protoreflect.BoolKind, protoreflect.Int32Kind},
+	protoreflect.Int64Kind:  {protoreflect.BoolKind, protoreflect.EnumKind, protoreflect.Int32Kind, protoreflect.Uint32Kind},
+	protoreflect.Uint32Kind: {protoreflect.BoolKind},
+	protoreflect.Uint64Kind: {protoreflect.BoolKind, protoreflect.Uint32Kind},
+	protoreflect.Sint64Kind: {protoreflect.Sint32Kind},
+	protoreflect.BytesKind:  {protoreflect.StringKind},
+	protoreflect.StringKind: {protoreflect.BytesKind},
 }
 
 // compare finds messages by their names and fields by their numbers, and follows "Updating A
@@ -97,10 +98,11 @@ func compareField(c *comparison, r, w protoreflect.FieldDescriptor) {
 	case r.Cardinality() == protoreflect.Required && (w == nil || w.Cardinality() != protoreflect.Required):
 		c.differ("the reader requires field %d, and the writer may leave it out", r.Number())
 	case w == nil:
-	case wireKind(r) != wireKind(w):
+	case r.Kind() != w.Kind() && !slices.Contains(readsKinds[r.Kind()], w.Kind()):
 		c.differ("field %d is %s for the reader, and %s for the writer", r.Number(), r.Kind(), w.Kind())
 	case r.Message() == nil:
-		if r.IsList() != w.IsList() && wireKind(r) != protoreflect.BytesKind {
+		isNumber := r.Kind() != protoreflect.BytesKind && r.Kind() != protoreflect.StringKind
+		if r.IsList() != w.IsList() && isNumber {
 			c.differ("field %d is a number that is repeated in only one of the schemas", r.Number())
 		}
 	case r.Message().FullName() != w.Message().FullName() && !r.IsMap() && !w.IsMap():

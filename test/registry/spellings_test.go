@@ -52,7 +52,7 @@ func TestNormalizedSchemasShareAnID(t *testing.T) {
 	s.want("POST /subjects/d/versions?normalize=true", posted(`{"e":1,"d":1}`, asJSON), `"id":3,`)
 }
 
-func TestASubjectGoesOnAfterAVersionThatCannotBeParsed(t *testing.T) {
+func TestNoSchemaIsCompatibleWithAVersionThatCannotBeParsed(t *testing.T) {
 	s := start(t, 1)
 	const text = `syntax = "proto3"; message M { int32 a = 1 [(unknown) = "a b"]; }`
 	s.copyIn(stored("s", 1, text, asProtobuf))
@@ -62,7 +62,9 @@ func TestASubjectGoesOnAfterAVersionThatCannotBeParsed(t *testing.T) {
 	s.want("POST /subjects/s/versions", posted(strings.ReplaceAll(text, " = ", "="), asProtobuf), `"id":1,`)
 	s.refused("POST /subjects/s/versions", posted(strings.Replace(text, "a b", "ab", 1), asProtobuf), 42201)
 	next := posted(`syntax = "proto3"; message M { int32 a = 1; }`, asProtobuf)
-	s.want("POST /compatibility/subjects/s/versions?verbose=true", next, "true", "not compared")
+	s.want("POST /compatibility/subjects/s/versions?verbose=true", next, "false", "not compared")
+	s.refused("POST /subjects/s/versions", next, 40901)
+	s.want("DELETE /subjects/s/versions/1", "", "200 ")
 	s.want("POST /subjects/s/versions", next, `"version":2,`)
 	s.want("PUT /mode/imported", `{"mode":"IMPORT"}`, "200 ")
 	s.want("POST /subjects/imported/versions", posted(text, asProtobuf, `"id":9`), `"id":9,`)

@@ -62,7 +62,6 @@ type candidate struct {
 	version      catalog.Version
 	parsed       *schema.Schema // nil until parse has succeeded
 	fingerprints *fingerprints
-	skipped      []string // says for which versions no comparison was possible
 }
 
 // evaluate handles a request with a posted schema in two steps. First it calls prepare without a

@@ -29,7 +29,7 @@ func checkCompatibility(c *call) (any, error) {
 		}
 		result := map[string]any{"is_compatible": len(reasons) == 0}
 		if c.flag("verbose") {
-			result["messages"] = append(append([]string{}, reasons...), n.skipped...) // An empty list must not become null.
+			result["messages"] = append([]string{}, reasons...) // An empty list must not become null.
 		}
 		return noChange(result), nil
 	})
@@ -118,8 +118,8 @@ func (n *candidate) compareWith(versions []*catalog.Version) ([]string, error) {
 	for _, v := range slices.Backward(versions) {
 		old, err := n.call.leader.parseStored(v)
 		if errors.Is(err, errUnreadable) {
-			n.skip(v, err)
-			continue
+			reasons = append(reasons, n.notCompared(v, err))
+			break
 		}
 		if err != nil {
 			return nil, err
@@ -144,14 +144,13 @@ func (l *leader) hidesImportsOf(v *catalog.Version) bool {
 	return err != nil || slices.ContainsFunc(imported, func(subject string) bool { return !l.may.lists(subject) })
 }
 
-// skip notes a version that can't be parsed. It must not block new versions of its subject.
-func (n *candidate) skip(v *catalog.Version, why error) {
+// notCompared returns the reason for a version that can't be parsed. Its records exist, so the candidate may break their
+// readers.
+func (n *candidate) notCompared(v *catalog.Version, why error) string {
 	if n.call.leader.hidesImportsOf(v) {
 		why = fmt.Errorf("the stored version %d %w: %s", v.Version, errUnreadable, detailsHidden)
 	}
-	if len(n.skipped) < maxReasons {
-		n.skipped = append(n.skipped, "not compared, because "+why.Error())
-	}
+	return fmt.Sprintf("not compared, because %v. To go on without a check, soft-delete that version, or set the level NONE", why)
 }
 
 // incompatibilities compares a new schema with the old one of a version. direction is BACKWARD,

@@ -93,10 +93,6 @@ func (n *candidate) checkNewVersion() error {
 			"Schema being registered is incompatible with an earlier schema for subject %q, whose compatibility is %s: %s",
 			n.version.Subject, levelOf(n.config), strings.Join(reasons, "; "))
 	}
-	if len(n.skipped) > 0 {
-		n.call.leader.registry.cfg.Logger.Warn("a new schema was not compared with all versions of its subject",
-			"subject", n.version.Subject, "reason", n.skipped[0])
-	}
 	return nil
 }
 
