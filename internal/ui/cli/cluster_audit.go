@@ -17,7 +17,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-var errOpen = errors.New("the audit found security problems or expiring certificates")
+var errOpen = errors.New("the audit found security problems or expiring certificates, or is incomplete")
 
 func clusterAudit(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "audit", Short: "Audit the cluster's security settings", Args: cobra.NoArgs,

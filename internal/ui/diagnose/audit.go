@@ -23,7 +23,8 @@ type Audit struct {
 	SuperUsers []auth.Principal `json:"super_users"`
 }
 
-// Secure reports whether the cluster is secured, meaning that the audit found no fault.
+// Secure reports whether the cluster is secured, meaning that the audit found no fault. A node or ACLs that it could not
+// examine count as one.
 func (a *Audit) Secure() bool {
 	return !slices.ContainsFunc(a.Findings, func(f Finding) bool { return f.Bad })
 }
@@ -50,7 +51,7 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 	nodes := map[int32]map[string]string{}
 	for _, n := range o.nodes {
 		if !n.Healthy() {
-			a.Note("Run the command again when it is back.", "node %d can't be reached, and was not audited", n.ID)
+			a.Bad("Run the command again when it is back.", "node %d can't be reached, and was not audited", n.ID)
 			continue
 		}
 		configs, err := s.SecurityConfigs(ctx, n.ID)
@@ -60,7 +61,7 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 		nodes[n.ID] = configs
 		ports := config.ParsePorts(configs[config.NodePorts])
 		if len(ports) == 0 {
-			a.Note("Upgrade it, and run the command again.", "node %d does not report its ports' access settings", n.ID)
+			a.Bad("Upgrade it, and run the command again.", "node %d does not report its ports' access settings", n.ID)
 		}
 		for _, p := range ports {
 			a.port(n.ID, p)

@@ -44,7 +44,7 @@ func (a *Audit) identities(ctx context.Context, s *client.Cluster, nodes map[int
 	acls, err := s.StoredACLs(ctx, "")
 	switch {
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		a.Note("Run the command as a super user.", "the ACLs were not audited, because you may not list them")
+		a.Bad("Run the command as a super user.", "the ACLs were not audited, because you may not list them")
 	case err != nil && !errors.Is(err, client.ErrACLsOff):
 		return fmt.Errorf("the ACLs: %w", err)
 	}
