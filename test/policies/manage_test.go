@@ -72,7 +72,9 @@ func TestOnlyAdministratorsChangePoliciesAndAreLogged(t *testing.T) {
 	if contains(t, changed, "owner ann", "max-partitions 5"); strings.Contains(changed, "30d") {
 		t.Errorf("the bound was not removed:\n%s", changed)
 	}
-	c.must("policy delete payments.")
+	plan, err := c.chronik("policy", "delete", "payments.")
+	fails(t, plan, err, "would be deleted")
+	c.must("policy delete payments. --execute")
 
 	entries, err := os.ReadFile(log)
 	check(t, err)

@@ -169,7 +169,7 @@ var queueScript = []step{
 // needExecute are the commands to which the upgrade from 0.8.0 adds --execute.
 var needExecute = []string{
 	"topic alter", "topic delete", "topic grow", "topic restore", "topic trim", "group delete", "config alter",
-	"backup delete", "cluster remove", "user create", "user delete", "acl mode", "acl remove",
+	"backup delete", "cluster remove", "user create", "user delete", "acl mode", "acl remove", "policy delete", "txn abort",
 }
 
 // upgradeScript takes that step for one command.

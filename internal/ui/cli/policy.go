@@ -171,12 +171,22 @@ func setPolicy(ctx context.Context, s *session.Session, prefix string, typed map
 }
 
 func policyDelete(o *session.Options) *cobra.Command {
-	return &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
+	var do session.Consent
+	cmd := &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
+		Long: "Delete a policy. Its topics stay as they are, but lose its limits and protection. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			if _, err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}, false); err != nil {
+			deletion := adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}
+			if _, err := s.ChangePolicy(ctx, deletion, !do.Yes); err != nil {
 				return err
 			}
+			if !do.Yes {
+				fmt.Fprintf(s.Errs, "the policy for %s would be deleted, and its topics would lose its limits and protection\n", args[0])
+				return session.ErrNotExecuted
+			}
+
 			fmt.Fprintf(s.Errs, "the policy for %s was deleted\n", args[0])
 			return nil
 		})}
+	do.Flag(cmd.Flags())
+	return cmd
 }

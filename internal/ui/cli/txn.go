@@ -88,19 +88,23 @@ func txnAbort(o *session.Options) *cobra.Command {
 	var topic string
 	var partition int32
 	var start int64
+	var do session.Consent
 	cmd := &cobra.Command{Use: "abort [ID]", Short: "Abort a transaction",
 		Long: "Abort the open transaction of a transactional id, and fence its producer, which can't write until it " +
-			"restarts. A commit that is already decided is not undone.\n\n" +
+			"restarts. A commit that is already decided is not undone. " + session.ConsentHelp + "\n\n" +
 			"To abort a transaction reported by find-hanging, pass --topic, --partition and --start-offset. Only do that " +
 			"if no producer uses it.",
-		Example: "  chronik txn abort payments-1\n  chronik txn abort --topic orders --partition 3 --start-offset 4711",
-		Args:    cobra.MaximumNArgs(1),
+		Example: "  chronik txn abort payments-1 --execute\n" +
+			"  chronik txn abort --topic orders --partition 3 --start-offset 4711 --execute",
+		Args: cobra.MaximumNArgs(1),
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			switch {
+			case len(args) == 1 && topic == "" && !do.Yes:
+				return showAbort(ctx, s, args[0])
 			case len(args) == 1 && topic == "":
 				return s.Fence(ctx, args[0])
 			case len(args) == 0 && topic != "" && partition >= 0 && start >= 0:
-				return client.Needing(abortHanging(ctx, s, topic, partition, start), client.OnCluster(auth.Alter))
+				return client.Needing(abortHanging(ctx, s, topic, partition, start, do.Yes), client.OnCluster(auth.Alter))
 			}
 			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
 		})}
@@ -108,11 +112,23 @@ func txnAbort(o *session.Options) *cobra.Command {
 	f.StringVar(&topic, "topic", "", "the topic of the hanging transaction")
 	f.Int32Var(&partition, "partition", -1, "its partition")
 	f.Int64Var(&start, "start-offset", -1, "the transaction's first offset in the partition")
+	do.Flag(f)
 	return cmd
 }
 
-// abortHanging writes an abort marker for the transaction that begins at an offset.
-func abortHanging(ctx context.Context, s *session.Session, topic string, partition int32, start int64) error {
+// showAbort prints what aborting the transaction of a transactional id would do.
+func showAbort(ctx context.Context, s *session.Session, id string) error {
+	d, err := s.DescribeTransaction(ctx, id)
+	if err != nil {
+		return fmt.Errorf("transactional id %s: %w", id, err)
+	}
+
+	fmt.Fprintf(s.Errs, "the producer of %q (%s) would be fenced, and the records of an open transaction discarded\n", id, d.State)
+	return session.ErrNotExecuted
+}
+
+// abortHanging writes an abort marker for the transaction that begins at an offset, or only says so.
+func abortHanging(ctx context.Context, s *session.Session, topic string, partition int32, start int64, execute bool) error {
 	producers, err := s.OpenProducers(ctx, topic, []int32{partition})
 	if err != nil {
 		return err
@@ -121,6 +137,12 @@ func abortHanging(ctx context.Context, s *session.Session, topic string, partiti
 		if p.Start != start {
 			continue
 		}
+		if !execute {
+			fmt.Fprintf(s.Errs, "the records of producer %d from offset %d of %s-%d on would be discarded, even if it commits them\n",
+				p.ProducerID, start, topic, partition)
+			return session.ErrNotExecuted
+		}
+
 		req := kmsg.NewPtrWriteTxnMarkersRequest()
 		req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
 			ProducerID: p.ProducerID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),

@@ -59,7 +59,8 @@ func searchHanging(ctx context.Context, s *client.Cluster, longer time.Duration)
 
 func abortByHand(t *testing.T, x client.OpenTransaction) {
 	t.Helper()
-	must(t, "", "txn", "abort", "--topic", x.Topic, "--partition", fmt.Sprint(x.Partition), "--start-offset", fmt.Sprint(x.Start))
+	must(t, "", "txn", "abort", "--topic", x.Topic, "--partition", fmt.Sprint(x.Partition), "--start-offset", fmt.Sprint(x.Start),
+		"--execute")
 }
 
 // beginOld begins a transaction with a record of an hour ago, as a stream processor that lags does.

@@ -116,7 +116,7 @@ func TestATransactionIsAbortedWhereTimeoutsMustBeShort(t *testing.T) {
 	single(t, func(cfg *config.Node) { cfg.Kafka["transaction.max.timeout.ms"] = "59000" })
 	must(t, "", "topic", "create", "t")
 	producer := begin(t, "writer", "open")
-	must(t, "", "txn", "abort", "writer")
+	must(t, "", "txn", "abort", "writer", "--execute")
 	if err := producer.EndTransaction(t.Context(), kgo.TryCommit); !errors.Is(err, kerr.ProducerFenced) {
 		t.Errorf("the commit: %v", err)
 	}

@@ -52,10 +52,16 @@ func TestTransactionsFromTheCommandLine(t *testing.T) {
 	if out := must(t, "", "txn", "find-hanging", "--longer-than", "0s"); strings.Contains(out, "t ") {
 		t.Errorf("a transaction hangs that its coordinator knows\n%s", out)
 	}
-	must(t, "", "txn", "abort", "second")
+	for _, args := range []string{"txn abort second", "txn abort --topic t --partition 0 --start-offset 2"} {
+		code, _, errs := chronik(t, "", strings.Fields(args)...)
+		if code != 1 || !strings.Contains(errs, "--execute") || !strings.Contains(must(t, "", "txn", "list"), "Ongoing") {
+			t.Errorf("%s: code %d, %s", args, code, errs)
+		}
+	}
+	must(t, "", "txn", "abort", "second", "--execute")
 	begin(t, "third", "aborted by hand")
 	// The log has a record and a marker of each of the first two.
-	must(t, "", "txn", "abort", "--topic", "t", "--partition", "0", "--start-offset", "4")
+	must(t, "", "txn", "abort", "--topic", "t", "--partition", "0", "--start-offset", "4", "--execute")
 	if err := begin(t, "last", "also committed").EndTransaction(t.Context(), kgo.TryCommit); err != nil {
 		t.Fatal(err)
 	}

@@ -218,7 +218,7 @@ func planDeletePolicy(r *request) (view, error) {
 	return confirmView("Delete a topic policy", "Topics", plan{
 		What:   fmt.Sprintf("The policy for %s will be deleted, with its budgets and protections. Its topics stay as they are.", now.Prefix),
 		Fields: [][2]string{{"prefix", now.Prefix}, {"seen", seen(now)}}, Button: "Delete the policy",
-		Command: "chronik policy delete " + quote(now.Prefix), Back: string(path("/policy", "prefix", now.Prefix)),
+		Command: "chronik policy delete " + quote(now.Prefix) + " --execute", Back: string(path("/policy", "prefix", now.Prefix)),
 	}), nil
 }
 

@@ -97,7 +97,7 @@ func planAbort(r *request) (view, error) {
 	}
 	p := plan{What: fmt.Sprintf("The open transaction of %s will be aborted. Its producer can't write any more until "+
 		"it starts again.", visible(id)), Button: "Abort it",
-		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id), Back: "/transactions",
+		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id) + " --execute", Back: "/transactions",
 		Head: []string{"Topic", "Partition#"}}
 	for _, x := range d.Partitions[:min(len(d.Partitions), perPage)] {
 		p.Rows = append(p.Rows, []string{x.Topic, count(x.Partition)})
