@@ -177,7 +177,8 @@ func brokerOwnDefs() []*Def {
 			"The replication factor of __consumer_offsets, capped at the number of nodes. 2 counts as 3."), 1, math.MaxInt16),
 		clamped(ranged(ro("offsets.topic.segment.bytes", Int, "104857600", "The segment.bytes of __consumer_offsets."), 1<<20, maxInt)),
 		ranged(ro("offsets.retention.minutes", Int, "10080",
-			"How long the committed offsets of an empty group are retained, in minutes."), 1, maxInt),
+			"How long the committed offsets of an empty group are retained, in minutes. While this is not set, they "+
+				"also stay as long as their topic's records."), 1, maxInt),
 		ranged(ro("offsets.retention.check.interval.ms", Long, "600000",
 			"How often the group coordinator checks for expired offsets, in milliseconds."), 1, maxLong),
 		clamped(ranged(ro("offset.metadata.max.bytes", Int, "4096",

@@ -62,6 +62,7 @@ func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)
 		}
 		t.Coordinator = func(c *group.Config) {
 			c.Settings.OffsetsRetention, c.Settings.RetentionInterval = time.Minute, time.Second
+			c.RecordRetention = nil // as if offsets.retention.minutes were set
 		}
 		t.Links = func(c *link.Config) {
 			c.Limits, c.Dial = linkLimits, func(_ context.Context, _, addr string) (link.Conn, error) { return l.source.Dial(c.Clock, addr), nil }

@@ -129,5 +129,6 @@ func (s *settings) tunePartitions(c *partition.ManagerConfig) {
 func (s *settings) tuneCoordinator(c *group.Config) {
 	c.Limits.LoadBytes = 4 << 10
 	c.Settings.OffsetsRetention, c.Settings.RetentionInterval = s.retention, min(s.retention/4, 10*time.Second)
+	c.RecordRetention = nil // as if offsets.retention.minutes were set
 	c.Consumer = func(string) (session, heartbeat time.Duration) { return s.session, s.session / 5 }
 }

@@ -15,7 +15,7 @@ for node in '1 9092 5001 9644' '2 9093 5002 9645' '3 9094 5003 9646'; do
   chronik cert node $1 localhost
   chronik-server --node-id $1 --data-dir data-$1 --certs-dir node-$1 --peers 1@localhost:5001,2@localhost:5002,3@localhost:5003 \
     --kafka-addr ssl://localhost:$2 --raft-addr localhost:$3 --admin-addr localhost:$4 --rack zone-$1 --trust-local=false \
-    --auto-create-topics=false --memory-limit 2GiB --kafka-config offsets.retention.minutes=30d >node-$1.log 2>&1 &
+    --auto-create-topics=false --memory-limit 2GiB >node-$1.log 2>&1 &
 done`
 
 func TestAClusterThatFollowsTheChecklistPassesItsChecks(t *testing.T) {
@@ -35,7 +35,7 @@ func TestAClusterThatFollowsTheChecklistPassesItsChecks(t *testing.T) {
 	}
 
 	// The defaults that the page warns of: seven days, and no limit of size.
-	for name, value := range map[string]string{"retention.ms": "604800000", "retention.bytes": "-1", "offsets.retention.minutes": "10080"} {
+	for name, value := range map[string]string{"retention.ms": "604800000", "retention.bytes": "-1"} {
 		if !strings.Contains(read(t, "docs/configuration.md"), "| `"+name+"` | `"+value+"` |") {
 			t.Errorf("the default of %s is no longer %s", name, value)
 		}

@@ -128,6 +128,9 @@ type Config struct {
 	// of that transaction or with an error, as in partition.ManagerConfig. nil: offsets can't be
 	// committed in transactions.
 	Join func(req partition.JoinRequest, done func(number int64, err error))
+	// RecordRetention returns how long a topic keeps its records, or a negative time if that is unlimited. Its offsets
+	// stay as long while there is room. nil: Settings.OffsetsRetention alone decides.
+	RecordRetention func(topic string) time.Duration
 	// NewID returns the unique part of a new member id.
 	NewID    func() string
 	Settings Settings // its fields have no defaults; see DefaultSettings

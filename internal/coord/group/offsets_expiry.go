@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -86,5 +87,28 @@ func (s *shard) expiryTime(topic string, o *offset, unusedSince unusedSinceFunc,
 	if recoveredAt > o.committed {
 		until = max(until, recoveredAt+retention)
 	}
+
+	if o.expires < 0 {
+		until = max(until, s.recordsKeptUntil(topic, since))
+	}
 	return until, unused
+}
+
+// recordsKeptUntil returns until when a topic has the records that were written when a group stopped, in ms since 1970.
+// A group that returned by then without its offsets would skip them.
+//
+// It returns 0 once half of a budget is in use. Applications that take a new group id for each run would otherwise
+// fill the budget, and new groups would be rejected.
+func (s *shard) recordsKeptUntil(topic string, stopped int64) int64 {
+	c := s.coordinator
+	crowded := c.usedBytes.Load() > c.cfg.Limits.Bytes/2 || len(s.groups) > c.cfg.Limits.GroupsPerShard/2
+	if c.cfg.RecordRetention == nil || crowded {
+		return 0
+	}
+
+	retention := c.cfg.RecordRetention(topic)
+	if retention < 0 {
+		return math.MaxInt64
+	}
+	return stopped + retention.Milliseconds()
 }

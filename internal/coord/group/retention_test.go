@@ -1,6 +1,7 @@
 package group
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -170,4 +171,37 @@ func TestOffsetsExpireWhileTheCoordinatorKeepsMoving(t *testing.T) {
 		w.clock.Advance(DefaultSettings().RetentionInterval * 7 / 10)
 	}
 	w.is("after 84 minutes", 0, "none", "none")
+}
+
+func TestOffsetsStayAsLongAsTheirRecordsWhileThereIsRoom(t *testing.T) {
+	for name, c := range map[string]struct {
+		records time.Duration
+		groups  int // the limit of the shard
+		stay    time.Duration
+	}{
+		"shorter retention":   {records: time.Minute, stay: time.Hour},
+		"longer retention":    {records: 5 * time.Hour, stay: 5 * time.Hour},
+		"unlimited retention": {records: -1, stay: math.MaxInt64},
+		"crowded":             {records: -1, groups: 1, stay: time.Hour},
+	} {
+		t.Run(name, func(t *testing.T) {
+			topics := &catalog{}
+			topics.set(map[string]int{"t": 1})
+			w := newWorld(t, 2, func(cfg *Config) {
+				cfg.Image = topics.image
+				cfg.Settings.OffsetsRetention = time.Hour
+				cfg.RecordRetention = func(string) time.Duration { return c.records }
+				cfg.Limits.GroupsPerShard = c.groups
+			})
+			w.commit(outside(at("t", 0, 5))).ok()
+
+			w.clock.Advance(30 * time.Minute)
+			for age := 30 * time.Minute; age < 8*time.Hour; age += time.Hour {
+				if kept := len(w.fetch("g")) > 0; kept != (age < c.stay) {
+					t.Errorf("after %v: kept %v", age, kept)
+				}
+				w.clock.Advance(time.Hour)
+			}
+		})
+	}
 }
