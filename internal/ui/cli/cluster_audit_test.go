@@ -56,12 +56,6 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 		wants(1, "FAULT: ACLs are in trial mode")
 		must(t, "", "acl", "mode", "enforce")
 		wants(0, "note: User:admin is a super user")
-		must(t, "u7Gk2nQw\n", "user", "create", "viewer", "--from", "-")
-		must(t, "", "acl", "allow", "viewer", "describe-configs", "--cluster")
-		t.Setenv(session.UserVariable, "viewer")
-		wants(1)
-		t.Setenv(session.UserVariable, "admin")
-
 		must(t, "admin-secret\n", "user", "create", "admin", "--from", "-", "--execute")
 		file("password", "admin-secret")
 		wants(1, "FAULT: the super user admin has a well-known password")

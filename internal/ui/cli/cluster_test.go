@@ -175,6 +175,11 @@ func TestRestartReadySeesAStoppedNodeBehindASingleEndpoint(t *testing.T) {
 	if code, _, errs := chronik(t, "", "cluster", "restart-ready", "2"); code == 0 || !strings.Contains(errs, "node 3") {
 		t.Errorf("the exit code is %d: %s", code, errs)
 	}
+
+	// An audit that has missed a node must not pass.
+	if _, out, errs := chronik(t, "", "cluster", "audit"); !strings.Contains(out, "FAULT: node 3 can't be reached") {
+		t.Errorf("the audit says:\n%s%s", out, errs)
+	}
 }
 
 func TestTheChartsHookSeesTheNodesBehindASingleEndpoint(t *testing.T) {
