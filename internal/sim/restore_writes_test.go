@@ -1,10 +1,12 @@
 package sim
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/sim/checks"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -43,7 +45,7 @@ func TestARestoreAcceptsNoRecordBeforeItHasLoweredTheOffsets(t *testing.T) {
 	})
 
 	c.Run(time.Minute, acknowledged)
-	if result != "offset 5" || early {
+	if result != fmt.Sprint("offset ", 5+metadata.RestoreGap) || early {
 		t.Errorf("the write ends with %q; during the restore: %t", result, early)
 	}
 }

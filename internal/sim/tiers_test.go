@@ -324,8 +324,21 @@ func TestABackupOutlivesRetentionAndItsTopic(t *testing.T) {
 	for _, from := range []string{"b", ""} {
 		s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: from}))
 		s.must(s.Run(3 * time.Second))
+		for offset := range int64(40) {
+			if got, err := s.fetch(offset); got != offset || err != nil {
+				t.Fatalf("a fetch at %d gets %d: %v", offset, got, err)
+			}
+		}
+
+		// A client that has kept a lost offset misses no new record.
+		lost := *s.end + 3
+		*s.end += metadata.RestoreGap
+		next := *s.end
 		s.upload(5)
-		s.readsFrom(0)
+		if got, err := s.fetch(lost); got != next || err != nil {
+			t.Fatalf("a fetch at %d gets %d, want %d: %v", lost, got, next, err)
+		}
+		s.readsFrom(next)
 		remove()
 		s.must(s.Run(3 * time.Second))
 	}
@@ -564,8 +577,8 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	if !c.Run(time.Minute, func() bool { return restoredLeaders(c) != nil }) {
 		t.Fatal(c.Failed, c.Describe())
 	}
-	for id, start := range starts {
-		if got, _, err := restoredLeaders(c)[0].Shares().Progress(id); got.Start != min(start, 10) {
+	for id, start := range map[string]int64{"behind": 4, "ahead": 10 + metadata.RestoreGap} {
+		if got, _, err := restoredLeaders(c)[0].Shares().Progress(id); got.Start != start || got.Lag > 6 {
 			t.Errorf("%s: %+v (%v)", id, got, err)
 		}
 	}

@@ -31,7 +31,7 @@ func TestARecreatedTopicStopsTheWriter(t *testing.T) {
 	w.catchUp("--continue-at start")
 }
 
-// The writer is paused until new records have reused all lost offsets, so that its offsets are within the log.
+// The restore skips the lost offsets, so the writer's offsets are within the log.
 func TestARestoreStopsTheWriter(t *testing.T) {
 	long.Test(t)
 	url := "file://" + t.TempDir()

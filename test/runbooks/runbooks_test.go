@@ -183,7 +183,7 @@ func (c *cluster) read() data {
 			offsets, err = kadm.NewClient(c.client).FetchOffsets(ctx, "shop")
 		}
 		offsets.Each(func(o kadm.OffsetResponse) {
-			out["group"] = append(out["group"], fmt.Sprint(o.Topic, o.Partition, o.At))
+			out["group"] = append(out["group"], fmt.Sprint(o.Topic, o.Partition, o.At%1e9)) // A restore skips offsets.
 		})
 		slices.Sort(out["group"])
 		return err

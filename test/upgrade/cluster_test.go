@@ -381,10 +381,13 @@ func (c *cluster) offsets(ctx context.Context, topic string) (starts, ends map[i
 		if err != nil {
 			return nil, nil, fmt.Errorf("offsets of %s: %w", topic, err)
 		}
-		listed.Each(func(o kadm.ListedOffset) { ask.into[o.Partition] = o.Offset })
+		listed.Each(func(o kadm.ListedOffset) { ask.into[o.Partition] = withoutGap(o.Offset) })
 	}
 	return starts, ends, nil
 }
+
+// withoutGap returns the offset that a record would have if a restore skipped none.
+func withoutGap(offset int64) int64 { return offset % 1_000_000_000 }
 
 // troubles returns the last warnings and errors of a node's log, and the last lines about consumer
 // groups.

@@ -77,12 +77,13 @@ func (c *cluster) workOrderedJobs(step int) {
 		for _, job := range jobs {
 			lowest := max(start, before[job.Partition]) // A job comes again if its lock has expired.
 			highest := min(locked, before[job.Partition]+1)
-			if job.Offset < lowest || job.Offset > highest || job.Value != jobValue(job.Partition, job.Offset) {
+			offset := withoutGap(job.Offset)
+			if offset < lowest || offset > highest || job.Value != jobValue(job.Partition, offset) {
 				c.t.Fatalf("%s: %s gets %+v, want an offset from %d to %d", c.versions(), orderedGroup, job, lowest, highest)
 			}
-			latest[job.Partition] = job.Offset
+			latest[job.Partition] = offset
 		}
-		jobs = slices.DeleteFunc(jobs, func(job httpRecord) bool { return job.Offset == locked })
+		jobs = slices.DeleteFunc(jobs, func(job httpRecord) bool { return withoutGap(job.Offset) == locked })
 		if err := w.accept(ctx, jobs); err != nil {
 			return err
 		}

@@ -127,7 +127,7 @@ func (c *cluster) queueIsAt(ctx context.Context, group string, start, lag int64)
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 			return err
 		}
-		if p.StartOffset != start || p.Lag != lag {
+		if withoutGap(p.StartOffset) != start || p.Lag != lag {
 			return fmt.Errorf("partition %d starts at %d with a lag of %d, want %d and %d", p.Partition, p.StartOffset, p.Lag, start, lag)
 		}
 	}

@@ -48,7 +48,7 @@ func (c *cluster) checkValidation(step int) {
 					return fmt.Errorf("a record with %s gets %v in partition %d, want %v", test.name, err, part, test.want)
 				}
 			}
-			if stored := last.Offset + 1; stored != int64(2*step) {
+			if stored := withoutGap(last.Offset) + 1; stored != int64(2*step) {
 				return fmt.Errorf("partition %d has %d records, want %d", part, stored, 2*step)
 			}
 		}

@@ -40,6 +40,20 @@ type Origin struct {
 	Lists []string
 	// At is when the restore began, in Unix milliseconds. Release 0.8.0 leaves it 0.
 	At int64
+	// Skip is how many offsets each partition leaves unused after its restored records. Clients may still hold the
+	// offsets of lost records, and would miss new records that got the same ones. Release 0.8.0 leaves it 0.
+	Skip int64
+}
+
+// RestoreGap is the unit of Origin.Skip.
+const RestoreGap = 1_000_000_000
+
+// Skipped returns how many offsets the restore of a partition skips. o may be nil.
+func (o *Origin) Skipped(partition int32) int64 {
+	if !o.Has(partition) {
+		return 0
+	}
+	return o.Skip
 }
 
 // RestoredAt returns when a Raft group's partition was restored, in Unix milliseconds, or 0 if its topic never was.
@@ -59,9 +73,9 @@ func (img *Image) RestoredAt(raftGroup uint64, now int64) int64 {
 	return ref.Topic.Origin.At
 }
 
-// Has reports whether a partition has a segment list to restore from. o may be nil.
+// Has reports whether a partition has a segment list to restore from, or offsets to skip. o may be nil.
 func (o *Origin) Has(partition int32) bool {
-	return o != nil && int(partition) < len(o.Lists) && o.Lists[partition] != ""
+	return o != nil && int(partition) < len(o.Lists) && (o.Lists[partition] != "" || o.Skip > 0)
 }
 
 // FirstTerm returns the term with which a topic's Raft groups are bootstrapped. o may be nil.

@@ -15,7 +15,12 @@ type End struct {
 	Topic     string
 	Partition int32
 	Offset    int64
+	// Skipped counts the offsets before Offset that a restore has left without records.
+	Skipped int64 `json:",omitempty"`
 }
+
+// moves reports whether a committed offset must become the end: it is beyond it, or would show the skipped offsets as lag.
+func (e End) moves(offset int64) bool { return offset >= e.Offset-e.Skipped && offset != e.Offset }
 
 // Lower clamps the committed offsets in one partition of __consumer_offsets to ends. done receives nil once no offset
 // exceeds its end. Otherwise the error says what is still pending, and the caller retries.
@@ -26,9 +31,9 @@ func Lower(c *Coordinator, index int32, ends []End, done func(error)) {
 	answer := func(_ struct{}, err error) { done(err) }
 	coord.AskPartition(c.Runtime, index, answer, func(st coord.State, done func(struct{}, error)) {
 		s := st.(*shard)
-		limits := make(map[record.TopicPartition]int64, len(ends))
+		limits := make(map[record.TopicPartition]End, len(ends))
 		for _, e := range ends {
-			limits[record.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = e.Offset
+			limits[record.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = e
 		}
 
 		all := newOutcomes(func(err error) { done(struct{}{}, err) })
@@ -78,7 +83,7 @@ func (o *outcomes) ended(err error) {
 }
 
 // lower rewrites the offsets that exceed their limits. done is called with the lock held.
-func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done func(error)) {
+func (g *group) lower(s *shard, limits map[record.TopicPartition]End, done func(error)) {
 	if !s.canWrite(g) {
 		done(ErrNotAvailable)
 		return
@@ -93,21 +98,23 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 			continue
 		}
 
-		beyondEnd := func(p pendingOffset) bool { return p.offset.offset > end }
+		beyondEnd := func(p pendingOffset) bool { return p.offset.offset > end.Offset }
 		if slices.ContainsFunc(g.pending.byPartition[tp], beyondEnd) {
 			done(fmt.Errorf("an open transaction commits an offset of the group %q", g.id))
 			return
 		}
 
-		if old := g.offsets[tp]; old != nil && old.offset > end {
+		if old := g.offsets[tp]; old != nil && end.moves(old.offset) {
 			o := *old
-			o.offset = end
+			o.offset = end.Offset
 			o.leaderEpoch = -1
 			partitions = append(partitions, tp)
 			lowered = append(lowered, &o)
 			records = append(records, offsetRecord(g.id, tp, &o))
-			s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of",
-				fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", end)
+			if kept := end.Offset - end.Skipped; old.offset > kept {
+				s.log.Warn("lowering an offset to the end of a recovered partition", "group", g.id, "of",
+					fmt.Sprint(tp.Topic, "-", tp.Partition), "from", old.offset, "to", kept)
+			}
 		}
 	}
 	if len(records) == 0 {
@@ -130,7 +137,7 @@ func (g *group) lower(s *shard, limits map[record.TopicPartition]int64, done fun
 
 // recreate creates the group's state in each of the given partitions that should have the state but lacks it. done is
 // called without the lock.
-func (sg *shareGroup) recreate(partitions map[record.TopicPartition]int64, done func(error)) {
+func (sg *shareGroup) recreate(partitions map[record.TopicPartition]End, done func(error)) {
 	var changes []ShareChange
 	for _, t := range sg.state.Topics() {
 		for p := range t.Ready {

@@ -290,6 +290,14 @@ func (s *State) Cut(end int64) {
 	}
 }
 
+// Skip is Cut for a log that ends at end, and continues at next. The offsets between them count as done.
+func (s *State) Skip(end, next int64) {
+	s.Cut(end)
+	for _, g := range s.groups {
+		s.update(g, end, next, func(RecordState) RecordState { return RecordState{Status: Done} })
+	}
+}
+
 // Progress is a group's start offset and lag in a partition.
 type Progress struct {
 	Start int64 // the first offset in the log that is not done

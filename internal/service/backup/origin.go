@@ -38,6 +38,16 @@ func restoredTopic(t objformat.Topic, foreign bool, nodes int, now time.Time) co
 	}
 }
 
+// offsetsToSkip returns metadata.Origin.Skip for a topic that is restored under its own name by the bucket's owner with
+// the given epoch. It grows with each takeover, so that a second restore of a backup avoids the offsets of the first.
+// Clients hold no offsets of the topics that only the server reads.
+func offsetsToSkip(topic string, epoch int64) int64 {
+	if metadata.IsInternal(topic) || topic == metadata.SchemasTopic {
+		return 0
+	}
+	return max(epoch-1, 1) * metadata.RestoreGap
+}
+
 // useNewestLists sets each missing pin in topics to the partition's newest object list, if the store has such a list.
 func (s *Service) useNewestLists(ctx context.Context, from objstore.Store, topics []objformat.Topic) error {
 	return s.eachUnpinned(topics, func(f objformat.Folder, pin *objformat.Pin) error {

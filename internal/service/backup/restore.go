@@ -144,10 +144,16 @@ func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
 
 // createTopics creates those topics of the manifest that an earlier try has not created.
 func (r *clusterRestore) createTopics(ctx context.Context) error {
+	owner, _, err := objformat.OwnerOf(ctx, r.store)
+	if err != nil {
+		return err
+	}
+
 	var topics []controller.NewTopic
 	for _, t := range r.from.Topics {
 		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes), r.clock.Now())
 		topic.KeepID = true // Consumer groups refer to their topics by id.
+		topic.Origin.Skip = offsetsToSkip(t.Name, owner.Epoch)
 		topics = append(topics, topic)
 	}
 	for some := range slices.Chunk(topics, topicsPerCommand) {

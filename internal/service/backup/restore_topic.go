@@ -30,11 +30,16 @@ func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) 
 			return err
 		}
 	}
+	savedName := t.Name
 	t, err = s.prepareRestore(ctx, cmd, t)
 	if err != nil {
 		return err
 	}
 	topic := restoredTopic(t, false, len(s.Tier.Image().Nodes), s.clock.Now())
+	if t.Name == savedName {
+		// The cluster's own restore may have used the gap of the present epoch.
+		topic.Origin.Skip = offsetsToSkip(t.Name, s.Tier.BucketState().Owner.Epoch+1)
+	}
 	return s.Controller.CreateTopics(ctx, []controller.NewTopic{topic}, false)[0].Err
 }
 

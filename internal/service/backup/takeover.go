@@ -254,7 +254,9 @@ func (t takeOver) laterRecords(ctx context.Context) (string, error) {
 		if errors.Is(err, objformat.ErrDamaged) {
 			return nil // One corrupt list must not hide the others.
 		}
-		lookups[i].grown = saved.List.Version >= firstVersion && saved.List.End > lookups[i].end
+		added := saved.List.End - lookups[i].end
+		onlySkipped := added == offsetsToSkip(lookups[i].topic, t.epoch)
+		lookups[i].grown = saved.List.Version >= firstVersion && added > 0 && !onlySkipped
 		return err
 	})
 

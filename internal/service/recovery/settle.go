@@ -70,7 +70,12 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 		step.To.Stage = metadata.Recovered
 		step.To.End = replies[i].End
 		steps = append(steps, step)
-		ends = append(ends, group.End{Topic: ref.Topic.Name, Partition: ref.Partition.Index, Offset: step.To.End})
+
+		end := group.End{Topic: ref.Topic.Name, Partition: ref.Partition.Index, Offset: step.To.End}
+		if ref.Partition.Recovery.Stage == metadata.Restoring {
+			end.Skipped = ref.Topic.Origin.Skipped(ref.Partition.Index)
+		}
+		ends = append(ends, end)
 	}
 	return steps, ends
 }

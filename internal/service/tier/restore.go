@@ -10,6 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -41,6 +42,10 @@ func decideRestore(source, own *objformat.List, inPlace bool) restoreAction {
 
 // restore takes the next step of filling a partition from its origin.
 func (j *job) restore(ctx context.Context) error {
+	if j.originList() == "" {
+		return j.importStep(ctx, partition.Import{From: j.partition.HighWatermark(), Last: true})
+	}
+
 	origin, err := j.originView(ctx)
 	if err != nil {
 		return err
@@ -69,6 +74,32 @@ func (j *job) restore(ctx context.Context) error {
 	return j.importStep(ctx, step)
 }
 
+// addGap makes the last step of a restore skip the offsets of metadata.Origin.Skip.
+func (j *job) addGap(step *partition.Import) error {
+	if !step.Last || j.origin.Skip == 0 {
+		return nil
+	}
+
+	end := max(step.From, step.SkipTo)
+	_ = record.Each(step.Batches, func(h record.Header, _ []byte) error { // This job has built these batches.
+		end = h.LastOffset() + 1
+		return nil
+	})
+	next := end + j.origin.Skip
+	step.Batches = record.AppendFillers(step.Batches, end, next, int32(j.term))
+	if len(step.Shares) == 0 {
+		return nil
+	}
+
+	groups, err := share.DecodeState(step.Shares)
+	if err != nil {
+		return err
+	}
+	groups.Skip(end, next)
+	step.Shares = groups.Encode()
+	return nil
+}
+
 // explainRestoreError adds advice to the errors of a restore that only an operator can end.
 func (j *job) explainRestoreError(err error) error {
 	if err != nil && j.tier.RecoveryList() != "" {
@@ -94,6 +125,10 @@ func (j *job) adoptList(ctx context.Context, source *objformat.List) error {
 
 // importStep commits a step of the restore.
 func (j *job) importStep(ctx context.Context, step partition.Import) error {
+	if err := j.addGap(&step); err != nil {
+		return err
+	}
+
 	j.steps.Add(1)
 	err := j.withTimeout(ctx, func(ctx context.Context) error { return j.tier.Import(ctx, j.term, step) })
 	if !j.tier.Restoring() { // The last step may have been applied in spite of an error.

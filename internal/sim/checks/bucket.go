@@ -242,16 +242,23 @@ func (b *Bucket) CheckRestored(s *engine.Store, leaders []*partition.Partition, 
 	}
 }
 
+// restoredEnd returns the end of a restored partition without the offsets that the restore has skipped.
+func restoredEnd(v *partition.Partition) int64 { return v.HighWatermark() % metadata.RestoreGap }
+
 func (b *Bucket) checkRestored(p *Partition, s *engine.Store, v *partition.Partition, from string) {
 	w, where := b.w, "restored from "+from
-	start, hw := v.LogStart(), v.HighWatermark()
+	start, hw := v.LogStart(), restoredEnd(v)
+	if hw == v.HighWatermark() && !metadata.IsInternal(p.Topic) && p.Topic != metadata.SchemasTopic {
+		w.Fail("%s, %s: new records would get the lost offsets from %d on", p, where, hw)
+	}
+	start = min(start, hw)
 	for _, g := range w.raftGroups {
 		if g.part == p && v.Leading() <= g.latest {
 			w.Fail("%s, %s: its term is %d, and was %d", p, where, v.Leading(), g.latest)
 		}
 	}
-	switch raw, err := ReadTiers(s, v); {
-	case err != nil, hw < b.Ordered[from][p], v.LastStable() != hw, w.Rules.RetainedBytes <= 0 && start > p.RequestedStart:
+	switch raw, err := readWith(fetcher(s, v), start, hw); {
+	case err != nil, hw < b.Ordered[from][p], v.LastStable() != v.HighWatermark(), w.Rules.RetainedBytes <= 0 && start > p.RequestedStart:
 		w.Fail("%s, %s: it has [%d, %d), is stable up to %d, and %d were acknowledged before (%v)", p, where, start, hw, v.LastStable(), b.Ordered[from][p], err)
 	case p.Topic == TransactionTopic:
 		if from == objformat.Newest { // A backup aborts transactions that committed after its point in time.
@@ -273,7 +280,7 @@ func (b *Bucket) checkRestoredTransactions(p *Partition, s *engine.Store, v *par
 	got := txns.readCommitted(p, s, v, where)
 	raw, _ := ReadTiers(s, v)
 	_ = record.Each(raw, func(h record.Header, batch []byte) error {
-		if h.IsControl() {
+		if h.IsControl() || h.IsFiller() {
 			return nil
 		}
 		if x, err := txns.batch(p, batch, where); err != nil || x.of.outcome == committed && !slices.Contains(got, x) {

@@ -221,7 +221,7 @@ func (m *moment) checkTransaction(t *Transaction) {
 // checkRestored checks that a restored partition is as the backup has it.
 func (m *moment) checkRestored(p *Partition, s *engine.Store, v *partition.Partition) {
 	list := m.lists[p]
-	if v.LogStart() < list.Start || v.HighWatermark() != list.End {
+	if v.LogStart() < list.Start || restoredEnd(v) != list.End {
 		m.w.Fail("%s has [%d, %d) of %s, and its restore [%d, %d)", m.where, list.Start, list.End, p, v.LogStart(), v.HighWatermark())
 	}
 	if p.Topic != TransactionTopic {

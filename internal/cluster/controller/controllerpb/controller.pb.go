@@ -719,6 +719,7 @@ type Origin struct {
 	Term          uint64                 `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	Lists         []string               `protobuf:"bytes,4,rep,name=lists,proto3" json:"lists,omitempty"`
 	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	Skip          int64                  `protobuf:"varint,6,opt,name=skip,proto3" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -784,6 +785,13 @@ func (x *Origin) GetLists() []string {
 func (x *Origin) GetAtMs() int64 {
 	if x != nil {
 		return x.AtMs
+	}
+	return 0
+}
+
+func (x *Origin) GetSkip() int64 {
+	if x != nil {
+		return x.Skip
 	}
 	return 0
 }
@@ -5382,13 +5390,14 @@ const file_controller_proto_rawDesc = "" +
 	"\x06mirror\x18F \x01(\fR\x06mirror\x12 \n" +
 	"\vprovisional\x18H \x01(\bR\vprovisional\"!\n" +
 	"\tPlacement\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"w\n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"\x8b\x01\n" +
 	"\x06Origin\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x18\n" +
 	"\aforeign\x18\x02 \x01(\bR\aforeign\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05lists\x18\x04 \x03(\tR\x05lists\x12\x13\n" +
-	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\"!\n" +
+	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x12\n" +
+	"\x04skip\x18\x06 \x01(\x03R\x04skip\"!\n" +
 	"\tUseBucket\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\fR\x05image\" \n" +
 	"\fDeleteTopics\x12\x10\n" +
