@@ -70,7 +70,8 @@ func (c linking) link(source *cluster) {
 	}
 	write()
 	c.await(create, "this cluster enforces none")
-	c.succeed("chronik acl mode enforce --super-users ANONYMOUS")
+	create = strings.ReplaceAll(create, "'.*'", "'.*' --acls --allow-wider-access") // Enforcement needs certificates.
+	c.succeed("chronik acl mode trial")
 	plan, execute, _ := strings.Cut(create, "\n")
 	c.await(plan, "nothing was changed")
 	c.succeed(execute)
