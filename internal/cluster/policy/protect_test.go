@@ -153,3 +153,13 @@ func TestKeptJobsAreProtectedLikeTheRetention(t *testing.T) {
 		expect(t, c.before+" to "+c.after, r.CheckReleasedJobs(c.before, c.after), c.want)
 	}
 }
+
+func TestAPolicyBoundsTheRetentionOfDelayedJobs(t *testing.T) {
+	bounds := map[string]Bound{"retention.ms": {Max: "172800000"}}
+	s := NewSet(Policy{Prefix: "a", Exempt: []string{"a.free"}, Bounds: bounds}, Policy{Prefix: "b"})
+	for topic, hours := range map[string]float64{"a": 48, "a.free": 0, "b": 0, "c": 0} {
+		if got := s.MaxRetention(topic); got.Hours() != hours {
+			t.Errorf("%s: %v, want %v hours", topic, got, hours)
+		}
+	}
+}
