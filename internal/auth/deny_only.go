@@ -10,6 +10,10 @@ import (
 // denial. The mark sorts after groupType.
 const denyOnlyMark = "~"
 
+// AnyGroup, as a deny-only group, binds a client by the denials of all groups. It is for a client whose groups are
+// unknown.
+const AnyGroup Principal = groupType + Wildcard
+
 // WithDenyOnly returns the value of Identity.Groups for a member of groups, who is also bound by the denials of denyOnly.
 // groups must be sorted and distinct.
 func WithDenyOnly(groups, denyOnly []Principal) []Principal {

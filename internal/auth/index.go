@@ -263,7 +263,11 @@ func (r rules) matching(who Identity, fn func(Principal, *run)) {
 	if len(who.Groups) > 0 {
 		member, denyOnly := who.SplitGroups()
 		r.matchingGroups(member, 0, fn)
-		r.matchingGroups(denyOnly, len(denyOnlyMark), fn)
+		if _, unknown := slices.BinarySearch(denyOnly, denyOnlyMark+AnyGroup); unknown {
+			r.eachGroup(fn)
+		} else {
+			r.matchingGroups(denyOnly, len(denyOnlyMark), fn)
+		}
 	}
 
 	for _, p := range [...]Principal{min(who.Principal, Everyone), max(who.Principal, Everyone)} {
@@ -288,6 +292,13 @@ func (r rules) matchingGroups(groups []Principal, markBytes int, fn func(Princip
 			at++
 		}
 		groups = groups[at:]
+	}
+}
+
+// eachGroup calls fn with each group that has ACLs, and with their run.
+func (r rules) eachGroup(fn func(Principal, *run)) {
+	for group, in := r.firstFrom(groupType); group.IsGroup(); group, in = r.firstFrom(group + "\x00") {
+		fn(group, in)
 	}
 }
 

@@ -13,7 +13,6 @@ const (
 	OIDCClients        = "oidc.client.ids"
 	OIDCGroupsClaim    = "oidc.groups.claim"
 	OIDCWithoutACLs    = "oidc.allow.without.acls"
-	OIDCRequireGroups  = "oidc.require.groups.claim"
 	OIDCServiceIssuers = "oidc.service.issuers"
 )
 
@@ -31,8 +30,6 @@ type OIDC struct {
 	UserClaim string
 	// GroupsClaim names the claim with the user's groups. If it is empty, tokens have no groups.
 	GroupsClaim string
-	// RequireGroups rejects people's tokens that lack the groups claim.
-	RequireGroups bool
 	// ServiceIssuers lists further issuers of tokens for services, with commas. Services parses it.
 	ServiceIssuers string
 	// CAFile names a file with CA certificates that are trusted for the provider, besides those of the machine.
@@ -77,9 +74,6 @@ func (o OIDC) report(static map[string]string) {
 	put(OIDCClients, strings.Join(o.Clients(), ","))
 	put(OIDCGroupsClaim, o.GroupsClaim)
 	put(OIDCServiceIssuers, o.reportedServices())
-	if o.RequireGroups {
-		put(OIDCRequireGroups, "true")
-	}
 	if o.WithoutACLs {
 		put(OIDCWithoutACLs, "true")
 	}
@@ -110,9 +104,6 @@ func oidcDefs() []*Def {
 		{Name: OIDCWithoutACLs, Type: Boolean, Default: "false", ReadOnly: true, Extra: true,
 			Agreement: MustAgree,
 			Doc:       "The node's --oidc-allow-without-acls. It can't be set as a config."},
-		{Name: OIDCRequireGroups, Type: Boolean, Default: "false", ReadOnly: true, Extra: true,
-			Agreement: MustAgree,
-			Doc:       "The node's --oidc-require-groups-claim. It can't be set as a config."},
 		{Name: OIDCServiceIssuers, Type: List, NullDefault: true, ReadOnly: true, Extra: true,
 			Agreement: MustAgree,
 			Doc:       "The node's --oidc-service-issuer, without the options for loading the keys. It can't be set as a config."},
@@ -136,8 +127,6 @@ func oidcSettings() []setting {
 			func(n *Node) *string { return &n.OIDC.UserClaim }),
 		text("oidc-groups-claim", "claim", "the token claim with the user's groups, such as groups or realm_access.roles; "+
 			"enables Group: principals once every node has it", func(n *Node) *string { return &n.OIDC.GroupsClaim }),
-		boolean("oidc-require-groups-claim", "reject people's tokens that lack the groups claim, so that nobody escapes a group's denial",
-			func(n *Node) *bool { return &n.OIDC.RequireGroups }),
 		text("oidc-service-issuer", "url", "a further issuer of tokens for services, as URL?prefix=NAME&audience=AUDIENCE; its other "+
 			"options are user-claim, groups-claim, keys, ca-file and token-file; may be repeated",
 			func(n *Node) *string { return &n.OIDC.ServiceIssuers }).
@@ -210,16 +199,13 @@ func (v *validator) oidc() {
 	}
 	for _, c := range []struct{ flag, config string }{
 		{"oidc-client-id", OIDCClients}, {"oidc-groups-claim", OIDCGroupsClaim}, {"oidc-allow-without-acls", OIDCWithoutACLs},
-		{"oidc-require-groups-claim", OIDCRequireGroups}, {"oidc-service-issuer", OIDCServiceIssuers},
+		{"oidc-service-issuer", OIDCServiceIssuers},
 	} {
 		if _, set := n.Kafka[c.config]; set {
 			v.bad(kafkaSetting, "%s is set by --%s", c.config, c.flag)
 		}
 	}
 
-	if o.RequireGroups && o.GroupsClaim == "" {
-		v.bad("oidc-require-groups-claim", "needs --oidc-groups-claim")
-	}
 	v.serviceIssuers()
 }
 

@@ -32,7 +32,6 @@ func TestOIDCFlagsAreValidated(t *testing.T) {
 		{"--oidc-issuer https://a" + set + OAuthAudience + "=kafka", ""},
 		{"--oidc-groups-claim g" + set + OAuthKeys + "=file:///k;" + OAuthIssuer + "=a;" + OAuthAudience + "=b", ""},
 		{"--oidc-issuer https://a", "--oidc-issuer: needs --oidc-client-id"},
-		{oidcFlags + "--oidc-require-groups-claim", "needs --oidc-groups-claim"},
 		{service + "&audience=b" + set + SASLMechanisms + "=OAUTHBEARER", ""},
 		{service + " --oidc-service-issuer https://b?prefix=k8s-b:&audience=a", ""},
 		{service + " --oidc-service-issuer https://b?prefix=k8s&audience=a", "only once"},

@@ -63,11 +63,9 @@ func (s *singleSignOn) AdmitLogins() error {
 // LoginClaims returns the claims that a login's ID token should have.
 func (s *singleSignOn) LoginClaims() oidc.Claims {
 	cfg := s.node.cfg
-	rules := s.node.groupRules()
 	return oidc.Claims{
-		User:         cmp.Or(cfg.OIDC.UserClaim, cfg.Kafka[config.OAuthUserClaim]),
-		Groups:       rules.Claims(cfg.OIDC.GroupsClaim),
-		GroupsNeeded: len(rules.Denied) > 0 || cfg.OIDC.RequireGroups,
+		User:   cmp.Or(cfg.OIDC.UserClaim, cfg.Kafka[config.OAuthUserClaim]),
+		Groups: s.node.groupRules().Claims(cfg.OIDC.GroupsClaim),
 	}
 }
 

@@ -35,7 +35,6 @@ func (n *Node) readTokenKeys() (err error) {
 		IsSuper:         n.mayBeSuper,
 		VerifiedEmail:   hasFlags,
 		GroupsClaim:     flags.GroupsClaim,
-		RequireGroups:   flags.RequireGroups,
 		GroupRules:      n.groupRules,
 		Services:        flags.Services(),
 		Skew:            time.Duration(l.BrokerNumber(config.OAuthSkew)) * time.Second,

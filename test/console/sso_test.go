@@ -48,7 +48,7 @@ func startCompany(t *testing.T, provider sso.Provider) *company {
 	c.Cluster, err = harness.New(server, c.dir, 3, "--oidc-issuer", c.provider.Issuer(), "--oidc-client-id", "chronik",
 		"--oidc-client-secret-file", secret, "--oidc-cli-client-id", "chronik-cli", "--oidc-user-claim", "preferred_username",
 		"--oidc-groups-claim", "groups", "--console-url", c.console, "--console-access", "users", "--log-level", "debug",
-		"--oidc-scopes", provider.Scopes(), "--oidc-require-groups-claim", "--kafka-config", "sasl.oauthbearer.expected.audience=chronik",
+		"--oidc-scopes", provider.Scopes(), "--kafka-config", "sasl.oauthbearer.expected.audience=chronik",
 		"--kafka-config", "sasl.oauthbearer.clock.skew.seconds=300", // The last tokens must outlast a rolling restart.
 		"--audit-log", filepath.Join(c.dir, "audit.log"), "--kafka-config", "authorizer.mode=enforce;super.users=User:ANONYMOUS")
 	c.must(err)

@@ -18,8 +18,6 @@ type Claims struct {
 	User string `json:"user,omitempty"`
 	// Groups has the groups claim, and any others to which denials apply.
 	Groups []string `json:"groups,omitempty"`
-	// GroupsNeeded says that a login must fail if it misses groups, because groups are denied or the claim is required.
-	GroupsNeeded bool `json:"groups_needed,omitempty"`
 }
 
 // RequestClaims returns the parameter that asks for the claims in the ID token, if the provider supports it (OpenID
@@ -54,7 +52,7 @@ func (m *MissedGroups) Error() string {
 		return fmt.Sprintf("the ID token lacks the claim %q, and the identity provider's UserInfo endpoint has not confirmed that you "+
 			"are in no group (%s). Try again, or have an administrator add the claim to all ID tokens", m.Claim, m.Unknown)
 	}
-	return fmt.Sprintf("the identity provider gives the claim %q only at its UserInfo endpoint, so no ACL of your groups would apply. "+
+	return fmt.Sprintf("the identity provider gives the claim %q only at its UserInfo endpoint, so you lack your groups' permissions. "+
 		"An administrator must add the claim to this client's ID tokens at the provider", m.Claim)
 }
 

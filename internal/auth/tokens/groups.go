@@ -70,11 +70,13 @@ func (v *Verifier) addMainGroups(token *auth.Token, rules *GroupRules, who holde
 	if err != nil {
 		return err
 	}
-	if missing && v.cfg.RequireGroups && who != service {
-		return fmt.Errorf("it lacks the claim %q (--oidc-require-groups-claim): let the identity provider add it to every person's token", claims[0])
-	}
 
+	// A wrong scope or a renamed claim must lift no denial. Rejecting the token would lock out the people in no group,
+	// for whom many providers omit the claim.
 	listed := slices.Clone(groups)
+	if missing && who != service {
+		listed = append(listed, auth.AnyGroup)
+	}
 	for _, claim := range claims[1:] {
 		more, _, err := readGroups(all, claim, "")
 		if err != nil && !errors.Is(err, errClaimType) { // A claim of another type has never given anybody a group.
@@ -103,7 +105,8 @@ func (v *Verifier) warnOfMissingClaim(token *auth.Token, rules *GroupRules, who 
 	}
 
 	present := strings.Join(slices.Sorted(maps.Keys(all)), ",")
-	v.cfg.Logger.Warn("groups are denied, but a token lacks the groups claim: if its user has groups, check --oidc-groups-claim and --oidc-scopes",
+	v.cfg.Logger.Warn("a token lacks the groups claim, so a person gets the denials of all groups, and a service none: "+
+		"if its user has groups, check --oidc-groups-claim and --oidc-scopes",
 		"principal", token.Principal, "claim", token.GroupsClaim, "claims", fmt.Sprintf("%.500s", present))
 }
 

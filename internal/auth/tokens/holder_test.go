@@ -78,7 +78,6 @@ func TestOnlyServicesMayLackTheUserAndGroupsClaims(t *testing.T) {
 	expectOutcome(t, running(t, cfg), p, ``, `its claim "email"`)
 
 	cfg.SubjectFallback = true
-	cfg.RequireGroups = true
 	v := running(t, cfg)
 	for claims, want := range map[string]string{
 		``:                                      "User:s []",
@@ -87,8 +86,8 @@ func TestOnlyServicesMayLackTheUserAndGroupsClaims(t *testing.T) {
 		`"aud":"web"`:                           `its claim "email"`,
 		`"azp":"wiki","sid":"1"`:                `its claim "email"`,
 		`"cid":"wiki","uid":"1"`:                `its claim "email"`,
-		`"aud":"web","email":"a@b"`:             "--oidc-require-groups-claim",
-		`"azp":"wiki","sid":"1","email":"a@b"`:  "--oidc-require-groups-claim",
+		`"aud":"web","email":"a@b"`:             "User:a@b [~Group:*]",
+		`"azp":"wiki","sid":"1","email":"a@b"`:  "User:a@b [~Group:*]",
 		`"aud":"web","email":"a@b","groups":[]`: "User:a@b []",
 	} {
 		expectOutcome(t, v, p, claims, want)

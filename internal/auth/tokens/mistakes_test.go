@@ -28,7 +28,8 @@ func TestARenamedServiceEscapesNoDenial(t *testing.T) {
 	for _, c := range []struct{ denied, claims, want string }{
 		{"User:job", `"username":"job"`, "escape the denial of User:job"},
 		{"User:job User:s", `"username":"job"`, "User:s []"},
-		{"User:job", `"username":"job","usrname":"own"`, "User:own []"},
+		{"User:job", `"username":"job","usrname":"own"`, "escape the denial of User:job"},
+		{"User:job", `"team":"job","usrname":"own"`, "User:own []"},
 		{"User:ann User:kafka User:* Group:job", `"username":"job","scope":"*"`, "User:s []"},
 		{"User:k9s:job", `"iss":"1","username":"job"`, "escape the denial of User:k9s:job"},
 		{"User:k8s:system:s", `"iss":"1","sub":"system:s"`, "escape the denial of User:k8s:system:s"},
@@ -52,13 +53,12 @@ func TestAPersonsAccessTokenGetsNoExemptionOfServices(t *testing.T) {
 	cfg := withLogins(p)
 	cfg.UserClaim = "email"
 	cfg.SubjectFallback = true
-	cfg.RequireGroups = true
 	cfg.Services = []config.ServiceIssuer{{Issuer: "1", Prefix: "one:", Audience: cfg.Audience, UserClaim: "sub", KeysURL: p.File()}}
 	v := running(t, cfg)
 
 	for claims, want := range map[string]string{
 		`"client_id":"wiki"`:                     `its claim "email"`,
-		`"azp":"wiki","email":"a@b"`:             "--oidc-require-groups-claim",
+		`"azp":"wiki","email":"a@b"`:             "User:a@b [~Group:*]",
 		`"azp":"wiki","email":"a@b","groups":[]`: "User:a@b [] login=false",
 		`"client_id":"s"`:                        "User:s []",
 		`"client_id":"job","sub":"job@clients"`:  "User:job@clients []",
@@ -68,7 +68,7 @@ func TestAPersonsAccessTokenGetsNoExemptionOfServices(t *testing.T) {
 	}
 }
 
-func TestATokenThatEscapesGroupDenialsIsLogged(t *testing.T) {
+func TestATokenWithoutTheGroupsClaimIsLogged(t *testing.T) {
 	p := tokenstest.New(t)
 	var log strings.Builder
 	cfg := withLogins(p)
@@ -80,7 +80,7 @@ func TestATokenThatEscapesGroupDenialsIsLogged(t *testing.T) {
 
 	expect := func(claims string, warnings int) {
 		t.Helper()
-		expectOutcome(t, v, p, claims, "User:s []")
+		expectOutcome(t, v, p, claims, "User:s [")
 		if got := strings.Count(log.String(), "level=WARN"); got != warnings {
 			t.Errorf("%s: want %d warnings in %q", claims, warnings, log.String())
 		}
@@ -107,22 +107,20 @@ func TestTheFallbackToSubNamesNoSuperUser(t *testing.T) {
 	expectOutcome(t, v, p, `"username":"admin"`, "User:admin []")
 }
 
-func TestAForgottenUserClaimThatLiftsADenialIsLogged(t *testing.T) {
+func TestAChangedUserClaimLiftsNoDenial(t *testing.T) {
 	p := tokenstest.New(t)
-	var log strings.Builder
 	cfg := withLogins(p)
-	cfg.URL = p.File()
-	cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	acls := []auth.ACL{{Principal: "User:a@b", Permission: auth.Deny}}
 	rules := &tokens.GroupRules{Denials: tokens.DenialsOf(slices.Values(acls))}
 	cfg.GroupRules = func() *tokens.GroupRules { return rules }
-	v := open(t, cfg)
+	v := running(t, cfg)
 
-	for _, claims := range []string{`"email":"c@d"`, `"aud":"web","email":"a@b"`, `"email":"a@b"`} {
-		expectOutcome(t, v, p, claims, "User:s []")
-	}
-
-	if got := strings.Count(log.String(), "escape the denial of User:a@b"); got != 1 {
-		t.Errorf("want one warning in %q", log.String())
+	for claims, want := range map[string]string{
+		`"email":"c@d"`:             "User:s []",
+		`"manager":"a@b"`:           "User:s []",
+		`"email":"a@b"`:             "escape the denial of User:a@b",
+		`"aud":"web","email":"a@b"`: "escape the denial of User:a@b",
+	} {
+		expectOutcome(t, v, p, claims, want)
 	}
 }

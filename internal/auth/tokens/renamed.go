@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// A mistaken user claim or prefix renames a service, which would keep the permissions of User:* and lose its denials. Its
+// A mistaken user claim or prefix renames a client, which would keep the permissions of User:* and lose its denials. Its
 // token still has the intended name, so this file looks for denials of that name.
 
 // Denials has the principals with a Deny ACL, by their bareName.
@@ -71,20 +71,23 @@ func (v *Verifier) checkOtherPrefixes(denials Denials, who auth.Identity) error 
 	return nil
 }
 
-// checkRenamed returns an error for a service that seems to have lost a denial along with its name. Earlier releases accept
-// a token of the main issuer that has the user claim, so that only causes a warning, once until the rules change.
+// nameClaims are the claims by which providers name a token's user.
+var nameClaims = []string{"sub", "oid", "email", "upn", "unique_name", "preferred_username", "username"}
+
+// checkRenamed returns an error for a client that seems to have lost a denial along with its name.
 func (v *Verifier) checkRenamed(from *issuer, rules *GroupRules, who auth.Identity, claims map[string]any) error {
-	err := rules.Denials.checkOtherClaims(who.Principal, from.Prefix, claims)
-	if !from.isMain() {
-		return cmp.Or(err, v.checkOtherPrefixes(rules.Denials, who))
-	}
-	if err == nil || claims[from.UserClaim] == nil {
-		return err
+	// This may be a person, whose department or first name can equal a denied user's name by chance.
+	if from.isMain() && claims[from.UserClaim] != nil {
+		names := map[string]any{}
+		for _, claim := range nameClaims {
+			names[claim] = claims[claim]
+		}
+		claims = names
 	}
 
-	before := v.warnedOfRename.Swap(rules)
-	if before != rules {
-		v.cfg.Logger.Warn("accepted a token that also names a denied user: check --oidc-user-claim", "reason", err)
+	err := rules.Denials.checkOtherClaims(who.Principal, from.Prefix, claims)
+	if from.isMain() {
+		return err
 	}
-	return nil
+	return cmp.Or(err, v.checkOtherPrefixes(rules.Denials, who))
 }

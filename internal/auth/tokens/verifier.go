@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -44,8 +43,6 @@ type Config struct {
 	VerifiedEmail bool
 	// GroupsClaim is the name or path of the claim that has the user's groups. If it is empty, tokens have none.
 	GroupsClaim string
-	// RequireGroups refuses a person's token without the groups claim.
-	RequireGroups bool
 	// GroupRules, which may be nil, returns the cluster's rules. It returns the same pointer until they change.
 	GroupRules func() *GroupRules
 
@@ -64,8 +61,6 @@ type Verifier struct {
 	issuers []*issuer // The main issuer comes first.
 	// warned maps each holder to the *GroupRules under which warnOfMissingClaim has last logged it.
 	warned sync.Map
-	// warnedOfRename has the rules under which checkRenamed has last logged a token.
-	warnedOfRename atomic.Pointer[GroupRules]
 }
 
 // issuer is a trusted source of tokens.

@@ -30,6 +30,7 @@ type Caller struct {
 	Groups        []string `json:"groups"`
 	GroupsEnabled bool     `json:"groups_enabled"`
 	// DenyOnlyGroups are the groups whose denials apply but not their permissions, such as those in a previous groups claim.
+	// "*" stands for all groups.
 	DenyOnlyGroups []string `json:"deny_only_groups,omitempty"`
 	// ServiceIssuer says that the token comes from an --oidc-service-issuer.
 	ServiceIssuer bool `json:"service_issuer,omitempty"`

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -44,6 +45,9 @@ func printCaller(s *session.Session, c *adminapi.Caller) {
 		line("group", group)
 	}
 	for _, group := range c.DenyOnlyGroups {
+		if group == auth.Wildcard {
+			group = "all groups"
+		}
 		line("denials only", group)
 	}
 }

@@ -41,7 +41,7 @@ func (s *Cluster) SecurityConfigs(ctx context.Context, node int32) (map[string]s
 	req.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(node),
 		ConfigNames: []string{config.NodePorts, config.AuthorizerMode, config.AuthorizerClass, config.SuperUsers, config.AllowWithoutACL,
 			config.AuthorizerGroups, config.OIDCClients, config.OIDCGroupsClaim, config.OIDCWithoutACLs, config.OAuthUserClaim,
-			config.OAuthAudience, config.OIDCRequireGroups, config.OIDCServiceIssuers,
+			config.OAuthAudience, config.OIDCServiceIssuers,
 			config.AuthorizerGroupsClaim, config.AuthorizerPreviousClaims, config.KerberosService, config.KerberosRules}}}
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {

@@ -189,10 +189,6 @@ func (c *Console) startSession(w http.ResponseWriter, r *http.Request, a attempt
 // useTokens verifies an ID token, and gives the visitor its identity. Unlike the sender of a bearer token, the person may
 // learn why it is refused, because the console has got it from the provider itself.
 func (c *Console) useTokens(r *http.Request, tokens oidc.Tokens) error {
-	if tokens.Missed != nil && c.node.LoginClaims().GroupsNeeded {
-		return failure{http.StatusUnauthorized, tokens.Missed}
-	}
-
 	err := visitorOf(r).UseToken(r.Context(), tokens.ID)
 	if err == nil {
 		return nil

@@ -24,8 +24,7 @@ func TestSSOWithGroupsOnlyInUserInfo(t *testing.T) {
 	denial := kadm.NewACLs().Deny("Group:contractors").DenyHosts("*").Topics("salaries").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)
 	_, err := s.Admin.CreateACLs(t.Context(), denial)
 	s.must(err)
-	s.expect("/account", http.StatusUnauthorized, advice)
-	s.expect(s.callback("/").RequestURI(), http.StatusUnauthorized, advice)
+	s.expect("/account", http.StatusOK, "all groups")
 
 	s.provider.Set(tokenstest.Options{UserInfo: inGroups(0)})
 	s.signIn()

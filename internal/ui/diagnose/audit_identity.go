@@ -55,6 +55,7 @@ func (a *Audit) identities(ctx context.Context, s *client.Cluster, nodes map[int
 
 func (a *Audit) checkIdentities(in identities) {
 	enabled := in.anyWith(config.AuthorizerGroups)
+	a.openToAll(in)
 	a.unmatched(in.acls, enabled)
 	a.misspelledGroups(in.acls)
 	a.groupsClaim(in, enabled)
@@ -62,12 +63,35 @@ func (a *Audit) checkIdentities(in identities) {
 		a.singleSignOn(in)
 		a.userClaim(in)
 		a.sharedAudience(in)
-		a.optionalClaim(in)
 	}
 	a.changedClaim(in)
 	a.subjectFallback(in)
 	a.serviceIssuers(in)
 	a.kerberosRules(in)
+}
+
+// openToAll reports the ACLs that give every client the cluster, or the records of all topics. They undo the enforcement.
+func (a *Audit) openToAll(in identities) {
+	for _, who := range []auth.Principal{auth.Everyone, auth.Anonymous} {
+		grants := in.aclsOf(auth.Allow, func(p auth.Principal) bool { return p == who })
+		grants = slices.DeleteFunc(grants, func(acl auth.ACL) bool { return !reachesAllRecords(acl) })
+		if len(grants) > 0 {
+			a.Bad("Allow single users or groups instead, and then remove it with chronik acl remove.",
+				"%s opens all topics to clients that were granted nothing", firstACL(grants))
+		}
+	}
+}
+
+// reachesAllRecords reports whether an ACL lets its principal read, write or delete the records of every topic.
+func reachesAllRecords(acl auth.ACL) bool {
+	switch acl.Resource {
+	case auth.Resource{Type: auth.Cluster, Name: auth.ClusterName, Pattern: auth.Literal},
+		auth.Resource{Type: auth.Cluster, Name: auth.Wildcard, Pattern: auth.Literal}:
+		return slices.Contains([]auth.Operation{auth.All, auth.Alter, auth.AlterConfigs}, acl.Operation)
+	case auth.Resource{Type: auth.Topic, Name: auth.Wildcard, Pattern: auth.Literal}:
+		return slices.Contains([]auth.Operation{auth.All, auth.Read, auth.Write, auth.Delete, auth.AlterConfigs}, acl.Operation)
+	}
+	return false
 }
 
 const enableGroups = "Start every node with --oidc-groups-claim. A standby or a restored cluster needs the same --oidc flags as its source."

@@ -2,7 +2,6 @@ package diagnose
 
 import (
 	"fmt"
-	"maps"
 	"regexp"
 	"testing"
 
@@ -16,8 +15,6 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 	groups := configs{config.OIDCGroupsClaim: "groups", config.AuthorizerGroups: "true"}
 	sso := configs{config.OIDCClients: "c", config.AuthorizerMode: config.AuthorizerEnforce, config.OAuthUserClaim: "sub"}
 	people := configs{config.OIDCClients: "c", config.AuthorizerMode: config.AuthorizerEnforce, config.OIDCGroupsClaim: "g", config.AuthorizerGroups: "true"}
-	strict := maps.Clone(people)
-	strict[config.OIDCRequireGroups] = "true"
 	mistyped := configs{config.OIDCGroupsClaim: "groups", config.AuthorizerGroups: "true", config.AuthorizerGroupsClaim: "group"}
 	services := configs{config.OIDCServiceIssuers: "https://k?prefix=k8s&audience=a"}
 	for _, c := range []struct {
@@ -28,9 +25,8 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 	}{
 		{sso, configs{config.OAuthAudience: "kafka,c"}, "User:ann", auth.Allow, "false .*also the services' audience.*"},
 		{sso, configs{config.OAuthAudience: "kafka"}, "User:ann", auth.Deny, ""},
-		{people, strict, "Group:a", auth.Deny, "false .*--oidc-require-groups-claim.*"},
 		{people, people, "Group:a", auth.Allow, ""},
-		{strict, strict, "Group:a", auth.Deny, ""},
+		{people, people, "Group:a", auth.Deny, ""},
 		{mistyped, mistyped, "Group:a", auth.Deny, `false .*claim is "group", but.*`},
 		{nil, configs{config.AuthorizerPreviousClaims: "groups"}, "User:ann", auth.Deny, `false .*changed from "groups".*--unset.*`},
 		{nil, configs{config.OAuthUserClaim: "email", config.OAuthAudience: "kafka"}, "User:job", auth.Deny, "false .*named by sub.*"},
@@ -67,6 +63,32 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 		}
 		if !regexp.MustCompile("^" + c.want + "\n?$").MatchString(got) {
 			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestAnACLThatOpensAllTopicsToEveryoneIsAFault(t *testing.T) {
+	cluster := auth.Resource{Type: auth.Cluster, Name: auth.ClusterName, Pattern: auth.Literal}
+	topics := auth.Resource{Type: auth.Topic, Name: auth.Wildcard, Pattern: auth.Literal}
+	public := auth.Resource{Type: auth.Topic, Name: "public-", Pattern: auth.Prefixed}
+	for _, c := range []struct {
+		who       auth.Principal
+		operation auth.Operation
+		on        auth.Resource
+		secure    bool
+	}{
+		{auth.Everyone, auth.All, topics, false},
+		{auth.Everyone, auth.Alter, cluster, false},
+		{auth.Anonymous, auth.Read, topics, false},
+		{auth.Everyone, auth.Describe, cluster, true},
+		{auth.Everyone, auth.Read, public, true},
+		{"User:ann", auth.All, topics, true},
+	} {
+		acl := auth.ACL{Principal: c.who, Operation: c.operation, Resource: c.on, Host: auth.Wildcard, Permission: auth.Allow}
+		var a Audit
+		a.checkIdentities(identities{acls: []auth.ACL{acl}})
+		if a.Secure() != c.secure {
+			t.Errorf("%s: %v", acl, a.Findings)
 		}
 	}
 }

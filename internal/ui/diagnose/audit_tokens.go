@@ -37,16 +37,6 @@ func (a *Audit) sharedAudience(in identities) {
 	}
 }
 
-// optionalClaim advises --oidc-require-groups-claim while groups are denied.
-func (a *Audit) optionalClaim(in identities) {
-	denials := in.aclsOf(auth.Deny, auth.Principal.IsGroup)
-	_, lenient := in.with(config.OIDCRequireGroups)
-	if len(denials) > 0 && len(lenient) > 0 && in.anyWith(config.OIDCGroupsClaim) {
-		a.Note("Start every node with --oidc-require-groups-claim. Many providers omit the claim for a person in no group.",
-			"%s does not apply to a person whose token lacks the groups claim", firstACL(denials))
-	}
-}
-
 // changedClaim reports a groups claim whose change is not confirmed, or that the nodes do not have.
 func (a *Audit) changedClaim(in identities) {
 	recorded := strings.Join(in.values(config.AuthorizerGroupsClaim), ",")

@@ -16,20 +16,18 @@ func TestTheBrowserFlow(t *testing.T) {
 	for _, c := range []struct {
 		name, redirect string
 		options        tokenstest.Options
-		denials        bool
 		want           string
 	}{
-		{name: "no prompt", options: tokenstest.Options{DeclinesConsent: true}, denials: true, want: "refresh=true missed=false"},
+		{name: "no prompt", options: tokenstest.Options{DeclinesConsent: true}, want: "refresh=true missed=false"},
 		{name: "localhost", redirect: "http://localhost/back", want: "refresh=true"},
 		{name: "all interfaces", redirect: "http://0.0.0.0/back", want: "must begin with"},
 		{name: "consent", options: tokenstest.Options{NeedsConsent: true}, want: "refresh=true"},
 		{name: "declined", options: tokenstest.Options{NeedsConsent: true, DeclinesConsent: true}, want: "refresh=false"},
 		{name: "no refresh token at all", options: tokenstest.Options{NoRefreshToken: true}, want: "refresh=false"},
 		{name: "rejected", options: tokenstest.Options{Secret: "other"}, want: "invalid_client"},
-		{name: "requested groups", options: tokenstest.Options{UserInfo: groups, HonorsClaims: true}, denials: true, want: "missed=false"},
+		{name: "requested groups", options: tokenstest.Options{UserInfo: groups, HonorsClaims: true}, want: "missed=false"},
 		{name: "missed groups", options: tokenstest.Options{UserInfo: groups}, want: "missed=true"},
-		{name: "missed denials", options: tokenstest.Options{UserInfo: groups}, denials: true, want: "only at its UserInfo"},
-		{name: "unknown groups", options: tokenstest.Options{UserInfoDown: true}, denials: true, want: "has not confirmed"},
+		{name: "unknown groups", options: tokenstest.Options{UserInfoDown: true}, want: "missed=true"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			p := tokenstest.New(t)
@@ -37,7 +35,7 @@ func TestTheBrowserFlow(t *testing.T) {
 			p.SignIn("ann", nil)
 			provider := Provider{
 				Issuer: p.URL(), ClientID: "cli", Scopes: []string{"openid", "offline_access"}, CAFile: p.CAFile(),
-				Flow: BrowserFlow, RedirectURI: c.redirect, Claims: oidc.Claims{Groups: []string{"groups"}, GroupsNeeded: c.denials},
+				Flow: BrowserFlow, RedirectURI: c.redirect, Claims: oidc.Claims{Groups: []string{"groups"}},
 			}
 
 			tokens, err := provider.Authorize(t.Context(), func(address, _ string) {

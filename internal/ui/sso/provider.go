@@ -69,15 +69,7 @@ func (p Provider) Authorize(ctx context.Context, prompt func(address, code strin
 	if p.Flow == BrowserFlow || p.Flow == "" && c.Endpoint.DeviceAuthURL == "" {
 		authorize = p.authorizeBrowser
 	}
-	tokens, err := authorize(ctx, c, prompt)
-	if err != nil {
-		return Tokens{}, err
-	}
-
-	if tokens.Missed != nil && p.Claims.GroupsNeeded {
-		return Tokens{}, tokens.Missed
-	}
-	return tokens, nil
+	return authorize(ctx, c, prompt)
 }
 
 // errorCode returns the OAuth error code of a provider's response (RFC 6749, section 5.2), if err has one.

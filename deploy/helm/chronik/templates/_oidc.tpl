@@ -10,7 +10,6 @@
     "oidc-scopes" (join "," .scopes)
     "oidc-user-claim" .userClaim
     "oidc-groups-claim" .groupsClaim
-    "oidc-require-groups-claim" .requireGroupsClaim
     "oidc-service-issuer" (include "chronik.serviceIssuers" $)
     "oidc-ca-file" (and .caSecretName "/etc/chronik-oidc/ca.crt")
     "oidc-allow-without-acls" .allowWithoutAcls
