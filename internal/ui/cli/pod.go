@@ -25,7 +25,7 @@ const podTimeout = 30 * time.Second
 func podCommand() *cobra.Command {
 	o := &session.Options{}
 	cmd := session.AddFlags(&cobra.Command{Use: "pod", Short: "Internal commands used by the Helm chart", Hidden: true}, o)
-	for _, step := range []*cobra.Command{podPrepare(), podHold(o), podCheck(o), podAwait(o), podReplace()} {
+	for _, step := range []*cobra.Command{podPrepare(), podHold(o), podCheck(o), podAwait(o), podReplace(), podAdmitWriter(o)} {
 		step.Hidden = true
 		cmd.AddCommand(step)
 	}

@@ -36,16 +36,21 @@ resources:
 {{- include "chronik.clientAccess" . }}
 {{- end -}}
 
+{{/* The addresses of all nodes' first listener. */}}
+{{- define "chronik.brokers" -}}
+{{- $brokers := list -}}
+{{- $port := (include "chronik.ownListener" . | fromJson).port -}}
+{{- range until (int .Values.nodes) -}}
+{{- $brokers = append $brokers (printf "%s-%d.%s:%s" (include "chronik.name" $) (add1 .) (include "chronik.domain" $) $port) -}}
+{{- end -}}
+{{- join "," $brokers -}}
+{{- end -}}
+
 {{/* The variables and mounts with which a container reaches the cluster. */}}
-{{- define "chronik.clientAccess" -}}
-{{- $brokers := list }}
-{{- $port := (include "chronik.ownListener" . | fromJson).port }}
-{{- range until (int .Values.nodes) }}
-{{- $brokers = append $brokers (printf "%s-%d.%s:%s" (include "chronik.name" $) (add1 .) (include "chronik.domain" $) $port) }}
-{{- end }}
+{{- define "chronik.clientAccess" }}
 env:
   - name: CHRONIK_BROKERS
-    value: {{ join "," $brokers }}
+    value: {{ include "chronik.brokers" . }}
   {{- include "chronik.loginEnv" . | indent 2 }}
 volumeMounts:
   {{- include "chronik.loginMounts" . | indent 2 }}

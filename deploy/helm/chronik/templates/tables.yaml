@@ -10,18 +10,36 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- fail "tables needs an image of release 0.7.0 or later: change image.tag" }}
 {{- end }}
 
-{{- /* The writer authenticates like the chart's other clients, with its own secrets if it has any. */}}
-{{- $client := dict "Values" (deepCopy .Values) "Release" .Release "Chart" .Chart }}
-{{- with $tables.userSecretName }}
-{{- if not (include "chronik.ownListener" $ | fromJson).sasl }}{{ fail "tables.userSecretName needs SASL on the first listener" }}{{ end }}
-{{- $_ := set $client.Values "admin" (dict "secretName" .) }}
+{{- /* The writer never gets the administrator's secrets. Unless it has its own, an init container admits it. */}}
+{{- $listener := include "chronik.ownListener" . | fromJson }}
+{{- $tls := include "chronik.tls" . }}
+{{- if and $tables.userSecretName (not $listener.sasl) }}{{ fail "tables.userSecretName needs SASL on the first listener" }}{{ end }}
+{{- if and $tables.certificateSecretName (not $tls) }}{{ fail "tables.certificateSecretName needs tls" }}{{ end }}
+{{- $newPassword := and $listener.sasl (not $tables.userSecretName) }}
+{{- $clientAuth := include "chronik.kafkaAddr" . | splitList "," | first | regexFind "client-auth=[a-z]+" }}
+{{- $needsCertificate := and $tls $listener.tls (or (eq $clientAuth "client-auth=required") (not (or $listener.sasl $clientAuth))) }}
+{{- $newCertificate := and $needsCertificate (not $tables.certificateSecretName) }}
+{{- if and $newCertificate (not (.Values.tls.certManager).issuerRef) }}
+{{- fail "the table writer must not have the administrator's certificate: give it its own in tables.certificateSecretName, and its ACLs (docs/tables.md)" }}
 {{- end }}
-{{- with $tables.certificateSecretName }}
-{{- if not (include "chronik.tls" $) }}{{ fail "tables.certificateSecretName needs tls" }}{{ end }}
-{{- $_ := set $client.Values "tls" (dict "secretName" .) }}
+{{- $admitted := or $newPassword (and $newCertificate (not $listener.sasl)) }}
+{{- $groupPrefix := "table-" }}
+{{- range $tables.extraArgs }}
+{{- if hasPrefix "--group-prefix=" (toString .) }}{{ $groupPrefix = trimPrefix "--group-prefix=" . }}{{ end }}
 {{- end }}
-{{- if not (include "chronik.ownListener" . | fromJson).sasl }}
-{{- $_ := unset $client.Values "admin" }}
+{{- if $newCertificate }}
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}
+  labels: {{- include "chronik.labels" . | nindent 4 }}
+spec:
+  secretName: {{ $name }}-tls
+  issuerRef: {{ toJson .Values.tls.certManager.issuerRef }}
+  commonName: {{ $name }}
+  privateKey: {algorithm: ECDSA}
+  usages: ["digital signature", "client auth"]
+---
 {{- end }}
 apiVersion: apps/v1
 kind: Deployment
@@ -45,6 +63,28 @@ spec:
       automountServiceAccountToken: false
       {{- with $tables.serviceAccountName }}
       serviceAccountName: {{ . }}
+      {{- end }}
+      {{- if $admitted }}
+      initContainers:
+        - name: await
+          command: ["/usr/bin/chronik", "pod", "await", "--nodes=1"]
+          {{- include "chronik.clientContainer" . | nindent 10 }}
+        - name: admit
+          command:
+            - /usr/bin/chronik
+            - pod
+            - admit-writer
+            - {{ if not $newPassword }}CN={{ end }}{{ $name }}
+            - {{ print "--topics=" (join "," $tables.topics) | quote }}
+            - {{ print "--group-prefix=" $groupPrefix $tables.namespace "." | quote }}
+            - --timeout=2m
+            {{- if $newPassword }}
+            - --new-password-file=/etc/chronik-writer/password
+            {{- end }}
+          {{- include "chronik.clientContainer" . | nindent 10 }}
+            {{- if $newPassword }}
+            - {name: writer, mountPath: /etc/chronik-writer}
+            {{- end }}
       {{- end }}
       containers:
         - name: tables
@@ -80,14 +120,62 @@ spec:
           envFrom:
             - secretRef: {name: {{ . }}}
           {{- end }}
-          {{- include "chronik.clientAccess" $client | trim | nindent 10 }}
+          env:
+            - name: CHRONIK_BROKERS
+              value: {{ include "chronik.brokers" . }}
+            {{- if and $tls $listener.tls }}
+            - {name: CHRONIK_CLIENT_CERTS_DIR, value: /etc/chronik-certs/writer}
+            {{- end }}
+            {{- if $listener.sasl }}
+            - name: CHRONIK_USER
+              {{- with $tables.userSecretName }}
+              valueFrom:
+                secretKeyRef: {name: {{ . }}, key: username}
+              {{- else }}
+              value: {{ $name }}
+              {{- end }}
+            - {name: CHRONIK_PASSWORD_FILE, value: /etc/chronik-writer/password}
+            {{- end }}
+          volumeMounts:
+            {{- if and $tls $listener.tls }}
+            - {name: writer-tls, mountPath: /etc/chronik-certs/writer, readOnly: true}
+            {{- end }}
+            {{- if $listener.sasl }}
+            - {name: writer, mountPath: /etc/chronik-writer, readOnly: true}
+            {{- end }}
             - {name: catalog, mountPath: /etc/chronik-catalog, readOnly: true}
       volumes:
         - name: catalog
           secret:
             secretName: {{ required "tables.catalogSecretName must name a secret with the key catalog.properties" $tables.catalogSecretName }}
             defaultMode: 0440
-        {{- include "chronik.loginVolumes" (dict "root" $client "optional" false) | indent 8 }}
+        {{- if and $tls $listener.tls }}
+        - name: writer-tls
+          secret:
+            defaultMode: 0440
+            {{- if $tables.certificateSecretName }}
+            secretName: {{ $tables.certificateSecretName }}
+            items: [{key: ca.crt, path: ca.crt}, {key: client.crt, path: client.crt}, {key: client.key, path: client.key}]
+            {{- else if $newCertificate }}
+            secretName: {{ $name }}-tls
+            items: [{key: ca.crt, path: ca.crt}, {key: tls.crt, path: client.crt}, {key: tls.key, path: client.key}]
+            {{- else }}
+            secretName: {{ include "chronik.clientSecret" . }}
+            items: [{key: ca.crt, path: ca.crt}]
+            {{- end }}
+        {{- end }}
+        {{- if $newPassword }}
+        - {name: writer, emptyDir: {medium: Memory}}
+        {{- else if $listener.sasl }}
+        - name: writer
+          secret:
+            secretName: {{ $tables.userSecretName }}
+            defaultMode: 0440
+            items: [{key: password, path: password}]
+        {{- end }}
+        {{- if $admitted }}
+        {{- include "chronik.loginVolumes" (dict "root" . "optional" false) | indent 8 }}
+        {{- end }}
 {{- $policy := .Values.networkPolicy | default dict }}
 {{- if dig "enabled" true $policy }}
 ---
