@@ -41,8 +41,8 @@ func accessDefs() []*Def {
 			AuthorizerEnforce}, ForAll: true,
 			ChronikOnly: true, Authorization: true, Agreement: MustAgree,
 			Doc: "The authorization mode. With enforce, requests that the ACLs do not allow are denied. " +
-				"With trial, they are logged but still allowed. If unset, ACLs are enforced if " + AuthorizerClass +
-				" is set."},
+				"With trial, they are logged but still allowed. A new cluster that authenticates clients sets it to " +
+				"enforce. If unset, ACLs are enforced if " + AuthorizerClass + " is set."},
 		{Name: AuthorizerClass, Type: String, ReadOnly: true, check: knownAuthorizer,
 			Doc: "Set this to " + StandardAuthorizer + " to enforce ACLs. " + AuthorizerMode +
 				" takes precedence. Custom authorizers are not supported."},

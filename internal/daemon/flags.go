@@ -34,11 +34,12 @@ var serverSections = []flaghelp.Section{
 	{Title: "Listeners",
 		Names: "kafka-addr advertised-kafka-addr one-address admin-addr schema-registry-addr http-addr"},
 	{Title: "TLS, Authentication and Authorization",
-		Names: "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file kerberos-keytab kerberos-realm " +
+		Names: "certs-dir client-ca peer-tls peer-names certificate-names bootstrap-user-file bootstrap-user-cert " +
+			"kerberos-keytab kerberos-realm " +
 			"console-access metrics-access metrics-token-file schema-registry-access http-access http-cors-origins trust-local"},
 	{Title: "Single Sign-On",
 		Names: "oidc-issuer oidc-client-id oidc-client-secret-file oidc-cli-client-id oidc-scopes oidc-user-claim " +
-			"oidc-groups-claim oidc-require-groups-claim oidc-service-issuer oidc-ca-file oidc-allow-without-acls console-url"},
+			"oidc-groups-claim oidc-service-issuer oidc-ca-file oidc-allow-without-acls console-url"},
 	{Title: "Topic Defaults and Broker Configs",
 		Names: "auto-create-topics num-partitions replication-factor kafka-config kafka-env"},
 	{Title: "Tiered Storage, Backups and Cluster Links",

@@ -90,14 +90,14 @@ func TestCheckListsEveryProblem(t *testing.T) {
 	wants := []string{"--no-such: there is no such flag", "--nor-such: there is no such flag", `unexpected argument "start"`,
 		`line 1: unknown key "nod-id"`, "--num-partitions: 0 is too small",
 		"rack: ", `log.retention.ms: "soon" is not a duration`, "--idle-timeout: ", "(from CHRONIK_IDLE_TIMEOUT)",
-		`--log-level: "loud" is not`, "--certs-dir: "}
+		`--log-level: "loud" is not`, "--certs-dir: ", "without an administrator"}
 	for _, want := range wants {
 		if !strings.Contains(errs, want) {
 			t.Errorf("%q is missing in\n%s", want, errs)
 		}
 	}
-	if !strings.Contains(errs, "configuration: 10 problems\n") {
-		t.Errorf("not 10 problems:\n%s", errs)
+	if !strings.Contains(errs, "configuration: 11 problems\n") {
+		t.Errorf("not 11 problems:\n%s", errs)
 	}
 	// Without the file, only what was read is judged: --raft-addr may be in it.
 	code, _, errs = check("--config", file+"x", "--peers", "1@h:1,2@h:2", "--num-partitions", "some")

@@ -30,7 +30,7 @@ func TestTheAuditLogSaysWhoChangedWhat(t *testing.T) {
 	ca := certstest.New(t, "ca")
 	n := newTestNode(t, 1, func(c *config.Node) {
 		c.CertsDir, c.KafkaAddr, c.AuditLog, c.BootstrapUserFile = ca.Dir(1), "ssl://127.0.0.1:0", path, admins
-		c.Kafka = map[string]string{config.SuperUsers: "User:CN=ops"}
+		c.Kafka = map[string]string{config.SuperUsers: "User:CN=ops", config.AuthorizerMode: config.AuthorizerTrial}
 	})
 	n.start()
 	c := client(t, []*testNode{n}, kgo.DialTLSConfig(ca.ClientConfig("ops", time.Hour)))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -83,6 +84,11 @@ func newTestNode(t *testing.T, id int32, change ...func(*config.Node)) *testNode
 	}
 	if cfg.RaftAddr != "" && cfg.CertsDir == "" {
 		cfg.PeerTLS = config.PeerTLSOff
+	}
+	if cfg.ExpectsACLs() && !cfg.NamesAdministrator() { // The test is not about ACLs.
+		configs := map[string]string{config.AuthorizerClass: ""}
+		maps.Copy(configs, cfg.Kafka)
+		cfg.Kafka = configs
 	}
 	if err := cfg.Validate(); err != nil {
 		t.Fatal(err)

@@ -74,6 +74,10 @@ func endpoints(listeners []config.Listener, port func(l config.Listener) int32) 
 //
 // checked is the image whose nodes checkFence has already probed.
 func (n *Node) serve(c *Core, checked *metadata.Image) error {
+	if err := n.enforceFromTheStart(c); err != nil {
+		return err
+	}
+
 	listeners := n.cfg.Listeners()
 	listen := func(open func() error) error {
 		if err := open(); err != nil {

@@ -20,7 +20,7 @@ func TestCertificates(t *testing.T) {
 	dir := certstest.New(t, "ca").Dir(1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	srv, err := chronik.Start(ctx, chronik.Config{Settings: map[string]string{"certs-dir": dir}})
+	srv, err := chronik.Start(ctx, chronik.Config{Settings: map[string]string{"certs-dir": dir, "bootstrap-user-cert": dir + "/node.crt"}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -82,6 +82,9 @@ func (t *TLS) ClientConfig() *tls.Config {
 	return &tls.Config{RootCAs: roots}
 }
 
+// NoAuthorizer is the flag with which a new cluster that authenticates clients leaves ACLs off, until a test sets a mode.
+const NoAuthorizer = "--kafka-config=authorizer.class.name="
+
 // Secure creates certificates below dir and sets c.TLS. From their next start on, the nodes encrypt the connections
 // between them, have an additional SASL_SSL listener, and get the flags.
 func (c *Cluster) Secure(dir string, flags ...string) error {
@@ -97,6 +100,7 @@ func (c *Cluster) Secure(dir string, flags ...string) error {
 	c.TLS = t
 	for i, n := range c.Nodes {
 		n.added = append(n.added, "--certs-dir", t.NodeDir(n.ID), "--kafka-addr", "sasl_ssl://"+t.Addrs[i])
+		n.added = append(n.added, NoAuthorizer)
 		n.added = append(n.added, flags...)
 	}
 	return nil

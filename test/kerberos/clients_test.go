@@ -49,7 +49,7 @@ func TestTLSAndReauthenticationBehindASingleEndpoint(t *testing.T) {
 
 	r.must("chronik", "cert", "ca")
 	c := harness.NewForTest(t, server, 3, "--kerberos-keytab", r.path("node.keytab"), "--one-address", "--num-partitions=3",
-		"--auto-create-topics", "--kafka-config=connections.max.reauth.ms=5000")
+		"--auto-create-topics", "--kafka-config=connections.max.reauth.ms=5000", harness.NoAuthorizer)
 	listeners := harness.AddrsForTest(t, len(c.Nodes))
 	for i, n := range c.Nodes {
 		r.must("chronik", "cert", "node", fmt.Sprint(n.ID), "localhost", "127.0.0.1")

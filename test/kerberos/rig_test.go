@@ -145,6 +145,6 @@ func (r *rig) startNode(flags ...string) (c *harness.Cluster, addr string) {
 	_, port, _ := net.SplitHostPort(harness.AddrsForTest(r.t, 1)[0])
 	addr = "localhost:" + port
 	flags = append(flags, "--kerberos-keytab", r.path("node.keytab"), "--auto-create-topics", "--audit-log", r.path("audit.log"),
-		"--kafka-addr", "sasl_plaintext://127.0.0.1:"+port+"?name=kerberos&advertised="+addr)
+		"--kafka-addr", "sasl_plaintext://127.0.0.1:"+port+"?name=kerberos&advertised="+addr, harness.NoAuthorizer)
 	return harness.StartForTest(r.t, bound, server, 1, flags...), addr
 }

@@ -13,7 +13,6 @@ func TestAServiceAccountsTokenAuthenticates(t *testing.T) {
 		"--set oidc.serviceIssuers.k8s.issuer=$api,oidc.serviceIssuers.k8s.keysUrl=$api/openid/v1/jwks " +
 		"--set admin.secretName=orders-admin,listeners.default.protocol=sasl_ssl,tls.secretName=orders-certs")
 	r.ready()
-	r.must(inPod + "acl mode enforce --timeout 2m")
 	r.must(inPod + "topic create invoices -p 1 --timeout 2m")
 	r.must(inPod + "acl allow User:k8s:system:serviceaccount:$NS:billing read,write --topic invoices --timeout 2m")
 

@@ -41,6 +41,7 @@ fi
 render closed --set tls.secretName=certs,antiAffinity=hard,podMonitor.enabled=true,nodes=4
 expect closed 'requiredDuringSchedulingIgnoredDuringExecution'
 expect closed 'kind: PodMonitor'
+expect closed 'name: CHRONIK_BOOTSTRAP_USER_CERT'
 expect closed 'scheme: https'
 expect closed 'subPathExpr: node-$(CHRONIK_NODE_ID).key' # each pod sees its own key only
 expect plain 'kind: NetworkPolicy'
@@ -65,6 +66,7 @@ expect token 'secretName: mine'
 refuse token 'kind: Secret'
 
 render policy --show-only templates/network.yaml \
+  --set 'kafkaConfig.super\.users=User:ANONYMOUS' \
   --set settings.peer-tls=off --set 'settings.kafka-addr={plaintext://0.0.0.0:9092,sasl_plaintext://[::]:9094?advertised=h1:443}' \
   --set-json 'networkPolicy={"clients":[{"podSelector":{}}],"extraIngress":[{"ports":[{"port":15008}]}]}'
 expect policy 'port: 9094'
@@ -101,7 +103,7 @@ render public --set $sso
 expect public 'oidc-client-id = "chronik"'
 refuse public chronik-oidc
 refuse public oidc-allow-without-acls
-render sso --set $sso,oidc.clientSecretName=client,oidc.caSecretName=ca,oidc.groupsClaim=groups,oidc.requireGroupsClaim=true \
+render sso --set $sso,oidc.clientSecretName=client,oidc.caSecretName=ca,oidc.groupsClaim=groups \
   --set 'oidc.consoleUrl=https://chronik.example.com,oidc.scopes={profile,groups}'
 expect sso 'oidc-client-secret-file = "/etc/chronik-oidc/client-secret"'
 expect sso 'oidc-ca-file = "/etc/chronik-oidc/ca.crt"'
@@ -109,7 +111,6 @@ expect sso 'oidc-groups-claim = "groups"'
 expect sso 'oidc-scopes = "profile,groups"'
 expect sso 'mountPath: /etc/chronik-oidc'
 expect sso 'name: sso-chronik-console'
-expect sso 'oidc-require-groups-claim = "true"'
 refuse sso chronik-issuers
 render issuers --set $sso --set-json 'oidc.serviceIssuers={"k8s": {"issuer": "https://k", "audience": "a", "kubernetes": true},
   "okta": {"issuer": "https://o", "audience": ["a", "api://b"], "caSecretName": "okta"}}'
@@ -144,6 +145,18 @@ expect writer 'secretName: user'
 expect writer 'secretName: own'
 refuse writer 'secretName: admin'
 refuse writer 'secretName: certs'
+render admitted --show-only templates/tables.yaml --set "$tables,$sso,tables.extraArgs={--group-prefix=lake-}"
+expect admitted '- "--group-prefix=lake-shop."'
+sed -n '/^      containers:/,/^      volumes:/p' "$temp/admitted" >"$temp/container"
+expect container 'value: admitted-chronik-tables'
+refuse container 'chronik-admin'
+refuse container 'chronik-certs/client'
+"$helm" template issued "$chart" --set "$tables,tls.certManager.enabled=true,tls.certManager.issuerRef.name=ca" >"$temp/issued"
+expect issued 'commonName: issued-chronik-tables'
+expect issued '- CN=issued-chronik-tables'
+rejected "$tables,tls.secretName=certs" 'tables.certificateSecretName'
+rejected settings.peer-tls=off,listeners.default.protocol=plaintext,listeners.public.port=9094,listeners.public.protocol=sasl_plaintext \
+  'anonymous probes'
 rejected "$tables,tables.catalogSecretName=" 'catalog.properties'
 rejected "$tables,tables.userSecretName=user" 'needs SASL'
 rejected "$tables,image.tag=0.6.0" '0.7.0 or later'

@@ -43,7 +43,7 @@ admin:
   secretName: ""
 
 # Single sign-on with OpenID Connect. Most values are the server's --oidc flags of the same names; see docs/sso.md.
-# It needs a sasl_ssl listener and enforced ACLs.
+# It needs a sasl_ssl listener.
 oidc:
   issuer: ""
   clientId: ""
@@ -54,7 +54,6 @@ oidc:
   scopes: []
   userClaim: ""
   groupsClaim: ""
-  requireGroupsClaim: false
   # A secret with the key ca.crt, if the provider has a private CA.
   caSecretName: ""
   allowWithoutAcls: false
@@ -103,8 +102,8 @@ tables:
   catalogSecretName: ""
   # Further flags: [--every=1m, --expire-snapshots=false]
   extraArgs: []
-  # The writer's own identity, instead of the administrator's: a secret with username and password for SASL, and
-  # one with ca.crt, client.crt and client.key for TLS.
+  # The chart gives the writer a password or a cert-manager certificate, and its ACLs. For an identity that you manage
+  # yourself, name a secret with username and password for SASL, or one with ca.crt, client.crt and client.key for TLS.
   userSecretName: ""
   certificateSecretName: ""
   # For access to the tables' bucket: a secret whose keys become environment variables, or a service account.
@@ -127,8 +126,8 @@ clusterDomain: cluster.local
 
 tls:
   # A secret with ca.crt, and node-1.crt and node-1.key for node 1, and so on. With it, every connection is encrypted and needs a
-  # certificate (mTLS). client.crt and client.key in it let pods ask their cluster whether it is in sync; if you use
-  # ACLs, make that client a super user. Each pod sees its own key only. So it does not notice when you change the secret: run
+  # certificate (mTLS). client.crt and client.key in it let pods ask their cluster whether it is in sync. That
+  # client is a new cluster's super user. Each pod sees its own key only. So it does not notice when you change the secret: run
   # kubectl rollout restart afterwards.
   secretName: ""
   # Uses cert-manager's secrets instead of secretName. Nodes reload renewed certificates without a restart.

@@ -4,6 +4,7 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"fmt"
+	"os"
 	"strings"
 	"unicode/utf8"
 )
@@ -84,4 +85,18 @@ func escape(s string) string {
 		b.WriteRune(r)
 	}
 	return b.String()
+}
+
+// SubjectIn returns the Subject of the first certificate in a PEM file.
+func SubjectIn(path string) (string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", err
+	}
+
+	chain, err := parseCertificates(text)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", path, err)
+	}
+	return Subject(chain[0].RawSubject)
 }

@@ -184,6 +184,9 @@ func (t *translation) serve(all listeners) {
 		if l.protocol != config.Plaintext && t.node.IsGiven("kafka-addr") {
 			t.reject("--kafka-addr would replace the listener %s, which asks for %s: remove one of the two", l.name, l.protocol)
 		}
+		if _, named := t.node.Kafka[config.AuthorizerClass]; !named && l.protocol != config.Plaintext {
+			t.node.Kafka[config.AuthorizerClass] = "" // Kafka authenticates without authorizing, unless it is given a class.
+		}
 		addrs = append(addrs, addr)
 	}
 	if len(addrs) > 0 {

@@ -80,6 +80,23 @@ func (g *Guard) Settings(img *metadata.Image) Settings {
 	return s
 }
 
+// Administration returns the policy for changes of users, ACLs and the authorization configs. It applies in every mode,
+// because such a change outlasts the mode. It is nil while a cluster neither enforces ACLs nor has a super user, so that
+// somebody can name the first one.
+func (g *Guard) Administration() *auth.Policy {
+	if p := g.Policy(); Enforced(p) {
+		return p
+	}
+
+	img := g.cfg.Image()
+	settings := g.Settings(img)
+	super := settings.SuperUsers()
+	if len(super) == 0 {
+		return nil
+	}
+	return &auth.Policy{ACLs: img.ACLs, Super: super, IgnoreGroups: !settings.groups}
+}
+
 // HidesTopics says whether ACLs are enforced, so that some clients may not know of all topics.
 func (g *Guard) HidesTopics() bool {
 	p := g.Policy()

@@ -30,6 +30,9 @@ func init() {
 	})
 }
 
+var errLastSuperUser = request.Coded(kerr.InvalidRequest, "You are the last super user with a password, so nobody might be "+
+	"left to manage the cluster. Let another super user delete you.")
+
 func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request.Context, r kmsg.Request) (kmsg.Response, error) {
 	req := r.(*kmsg.AlterUserSCRAMCredentialsRequest)
 	resp := req.ResponseKind().(*kmsg.AlterUserSCRAMCredentialsResponse)
@@ -65,6 +68,11 @@ func handleAlterUserSCRAMCredentials(b *Broker, ctx context.Context, rc *request
 		if errs[name] == nil {
 			ask = append(ask, changes[name])
 		}
+	}
+	if b.authorizer.deletesLastSuperUser(rc, ask) {
+		self := rc.Who.Principal.Name()
+		errs[self] = errLastSuperUser
+		ask = slices.DeleteFunc(ask, func(c auth.UserChange) bool { return c.User == self })
 	}
 	if len(ask) > 0 {
 		log := b.changesOf(rc)

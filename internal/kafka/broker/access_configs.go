@@ -75,9 +75,9 @@ func (a alteration) withoutAccessConfigs() alteration {
 	return a
 }
 
-// checkLockOut refuses two kinds of changes to the authorization configs. While ACLs are enforced, it
-// refuses any change by a client that is not a super user, because the client could make itself one. It
-// also refuses a change that the client could not undo afterwards.
+// checkLockOut refuses two kinds of changes to the authorization configs. Once the cluster has a super user, it
+// refuses any change by another client, because that client could make itself one. It also refuses a change that the
+// client could not undo afterwards.
 func (ce *configEditor) checkLockOut(rc *request.Context, img *metadata.Image, a alteration) error {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || rc.Who == nil {
 		return nil
@@ -89,7 +89,8 @@ func (ce *configEditor) checkLockOut(rc *request.Context, img *metadata.Image, a
 	if !slices.ContainsFunc(accessConfigs, func(name string) bool { return set[name] != img.BrokerConfigs[-1][name] }) {
 		return nil
 	}
-	if p := rc.Policy; p != nil && !p.Trial && !p.IsSuper(rc.Who.Identity) {
+	p := ce.authorizer.administration(rc)
+	if p != nil && !p.IsSuper(rc.Who.Identity) {
 		return superOnly{ce.authorizer.denyByRule(rc, auth.AlterConfigs, "Only a super user may change the super users, and whether ACLs apply.")}
 	}
 	switch s, err := ce.accessAfter(img, a); {
@@ -101,6 +102,9 @@ func (ce *configEditor) checkLockOut(rc *request.Context, img *metadata.Image, a
 	case s.Mode == config.AuthorizerEnforce && !s.IsSuper(rc.Who.Identity):
 		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("ACLs can be enforced only by a super user, and %s would not be one. "+
 			"Authenticate as a user in super.users, or add this one.", rc.Who.Principal))
+	case p != nil && len(s.SuperUsers()) > 0 && !s.IsSuper(rc.Who.Identity):
+		return request.Coded(kerr.InvalidRequest, fmt.Sprintf("%s would no longer be a super user, and could not undo this change. "+
+			"Add the new super users first, and let one of them remove you.", rc.Who.Principal))
 	}
 	return nil
 }

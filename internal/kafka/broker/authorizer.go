@@ -87,7 +87,31 @@ func (az *authorizer) mayChangeACLs(rc *request.Context) error {
 	if rc.Policy == nil {
 		return errNoAuthorizer
 	}
-	return az.mayCluster(rc, auth.Alter)
+	if err := az.mayCluster(rc, auth.Alter); err != nil {
+		return err
+	}
+	return az.mayAdminister(rc)
+}
+
+// administration returns Guard.Administration, or nil if another node has authorized the request.
+func (az *authorizer) administration(rc *request.Context) *auth.Policy {
+	switch {
+	case access.Enforced(rc.Policy):
+		return rc.Policy
+	case rc.Who == nil:
+		return nil
+	}
+	return az.guard.Administration()
+}
+
+// mayAdminister returns the error for a client that may not change users and ACLs, whatever the mode, or nil.
+func (az *authorizer) mayAdminister(rc *request.Context) error {
+	p := az.administration(rc)
+	if p == nil || p.Granted(rc.Who.Identity, rc.Who.Host, auth.Alter, auth.Cluster, auth.ClusterName) {
+		return nil
+	}
+	return az.denyByRule(rc, auth.Alter, "Only super users, and users with an ACL that allows Alter on the cluster, "+
+		"may change ACLs and other users, even while ACLs are not enforced.")
 }
 
 // mayChangeUsers returns a function that checks whether the client may change a given user's credentials. A client that
@@ -97,10 +121,19 @@ func (az *authorizer) mayChangeUsers(ctx context.Context, rc *request.Context) f
 	if err := az.mayCluster(rc, auth.Alter); err != nil {
 		return func(string) error { return err }
 	}
-	p := rc.Policy
-	if p == nil || p.Trial || p.IsSuper(rc.Who.Identity) {
+	p := az.administration(rc)
+	if p == nil || p.IsSuper(rc.Who.Identity) {
 		return func(string) error { return nil }
 	}
+	if !p.Granted(rc.Who.Identity, rc.Who.Host, auth.Alter, auth.Cluster, auth.ClusterName) {
+		return func(user string) error {
+			if rc.Who.HasAccount() && auth.User(user) == rc.Who.Principal {
+				return nil
+			}
+			return az.mayAdminister(rc)
+		}
+	}
+
 	super := map[auth.Principal]bool{}
 	nodes, silent := az.nodeConfigs.configOfNodes(ctx, az.env.Cluster.Image(), config.SuperUsers)
 	for _, values := range nodes {
@@ -114,6 +147,27 @@ func (az *authorizer) mayChangeUsers(ctx context.Context, rc *request.Context) f
 		}
 		return silent
 	}
+}
+
+// deletesLastSuperUser reports whether the changes would delete the client's own user, a super user, and leave no other
+// super user with a password. One with a certificate or a token may exist only on paper, and can delete the user itself.
+func (az *authorizer) deletesLastSuperUser(rc *request.Context, changes []auth.UserChange) bool {
+	if rc.Who == nil || !rc.Who.HasAccount() {
+		return false
+	}
+	img := az.env.Cluster.Image()
+	super := az.guard.Settings(img).SuperUsers()
+	if !super[rc.Who.Principal] {
+		return false
+	}
+
+	left := img.Users.With(nil, changes...)
+	for who := range super {
+		if who == auth.User(who.Name()) && left.Has(who.Name()) {
+			return false
+		}
+	}
+	return true
 }
 
 // mayDiagnose admits only super users, even while ACLs are off, because the log shows what all clients do. In a cluster

@@ -135,7 +135,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 			errs[i] = err
 			continue
 		}
-		if access.Enforced(rc.Policy) && !rc.Policy.IsSuper(rc.Who.Identity) {
+		if p := ce.authorizer.administration(rc); p != nil && !p.IsSuper(rc.Who.Identity) {
 			a = a.withoutAccessConfigs()
 		}
 		ask = append(ask, controller.ConfigChange{

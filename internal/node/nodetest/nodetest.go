@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -59,6 +60,11 @@ func Start(t testing.TB, size int, console func(*node.Node) node.Console, edit .
 		}
 		if cfg.RaftAddr != "" && cfg.CertsDir == "" {
 			cfg.PeerTLS = config.PeerTLSOff
+		}
+		if cfg.ExpectsACLs() { // A test turns them on when it needs them.
+			configs := map[string]string{config.AuthorizerClass: ""}
+			maps.Copy(configs, cfg.Kafka)
+			cfg.Kafka = configs
 		}
 		if err := cfg.Validate(); err != nil {
 			t.Fatal(err)

@@ -209,7 +209,7 @@ func endedEnforcement(ctx context.Context, s *session.Session, mode string) ([]s
 	if client.AuthorizerMode(configs) != config.AuthorizerEnforce {
 		return nil, err
 	}
-	return []string{"ACLs would no longer be enforced, so every client could read, write and delete every topic"}, nil
+	return []string{client.EnforcementEnds}, nil
 }
 
 func aclMode(o *session.Options) *cobra.Command {

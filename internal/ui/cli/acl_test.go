@@ -38,6 +38,7 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 	if out := must(t, "", "user", "list"); !strings.Contains(out, "billing") || !strings.Contains(out, "SCRAM-SHA-256,SCRAM-SHA-512") {
 		t.Errorf("users:\n%s", out)
 	}
+	must(t, "", "acl", "mode", "off", "--execute")
 	if code, _, errs := chronik(t, "", "acl", "list"); code == 0 || !strings.Contains(errs, "chronik acl mode trial") {
 		t.Errorf("while ACLs are off: code %d, %s", code, errs)
 	}
@@ -50,6 +51,8 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 	must(t, "", "acl", "mode", "enforce")
 	answers(t, "acl mode off", 1, "would no longer be enforced")
 	answers(t, "acl mode trial", 1, "would no longer be enforced")
+	answers(t, "config alter brokers --set authorizer.mode=off", 1, "would no longer be enforced")
+	answers(t, "config alter brokers --unset authorizer.mode", 1, "would no longer be enforced")
 	answers(t, "user create billing", 1, "billing exists")
 
 	as("billing", billing)

@@ -43,6 +43,7 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	single(t, func(cfg *config.Node) {
 		cfg.KafkaAddr = "sasl_plaintext://127.0.0.1:0"
 		cfg.BootstrapUserFile = savedSecret(t, "admin:sesame\nroot:other")
+		cfg.Kafka = map[string]string{config.AuthorizerClass: ""} // The file turns ACLs on.
 	})
 	logInAs(t, "admin", "sesame")
 	t.Setenv("SHOP_PASSWORD", "first")

@@ -68,7 +68,20 @@ func (s *Cluster) OwnerAlterations(ctx context.Context, of Owner, edits []kadm.A
 	if err != nil {
 		return nil, fmt.Errorf("checking whether the change loses data: %w", err)
 	}
+	if of.Name == "" && endsEnforcement(all, edits) {
+		losses[config.AuthorizerMode] = dataloss.Loss{What: "protection", Why: EnforcementEnds}
+	}
 	return alterations("", edits, all.value, losses), nil
+}
+
+// EnforcementEnds says what is at risk when ACLs are no longer enforced.
+const EnforcementEnds = "ACLs would no longer be enforced, so every client could read, write and delete every topic"
+
+// endsEnforcement reports whether edits of the cluster-wide configs turn off the enforcement that they turn on now.
+func endsEnforcement(all Described, edits []kadm.AlterConfig) bool {
+	before := all.layers().Cluster
+	after := afterEdits(before, edits, all.value)
+	return AuthorizerMode(before) == config.AuthorizerEnforce && AuthorizerMode(after) != config.AuthorizerEnforce
 }
 
 // brokerLosses returns the losses that edits cause on one broker or on all. A cluster-wide change
@@ -76,7 +89,7 @@ func (s *Cluster) OwnerAlterations(ctx context.Context, of Owner, edits []kadm.A
 func (s *Cluster) brokerLosses(ctx context.Context, of Owner, all Described, edits []kadm.AlterConfig) (dataloss.Losses, error) {
 	risky := dataloss.BrokerConfigs()
 	if !slices.ContainsFunc(edits, func(e kadm.AlterConfig) bool { return slices.Contains(risky, e.Name) }) {
-		return nil, nil
+		return dataloss.Losses{}, nil
 	}
 	before := all.layers()
 	after := before

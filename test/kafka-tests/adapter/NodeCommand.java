@@ -89,6 +89,8 @@ final class NodeCommand {
             addAdapterListener();
         }
 
+        // Without an authorizer, Kafka applies no ACLs to the clients that it authenticates.
+        configs.putIfAbsent(AUTHORIZER, "");
         configs.keySet().removeIf(key -> key.matches(TRANSLATED));
         for (String key : RefusedConfigs.among(configs)) {
             configs.remove(key);

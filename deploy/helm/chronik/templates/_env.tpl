@@ -38,6 +38,11 @@
 - name: CHRONIK_BOOTSTRAP_USER_FILE
   value: /etc/chronik-prepared/admins
 {{- end }}
+{{- $own := include "chronik.ownListener" . | fromJson }}
+{{- if and (include "chronik.tls" .) $own.tls (not $own.sasl) }}
+- name: CHRONIK_BOOTSTRAP_USER_CERT
+  value: /etc/chronik-certs/client/client.crt
+{{- end }}
 {{- with (.Values.bucket).url }}
 - name: CHRONIK_REMOTE_URL
   value: {{ quote . }}

@@ -40,6 +40,21 @@
 {{- if and (include "chronik.protected" .) (not $peersDecided) -}}
   {{- fail "the nodes restrict their clients, but any program that reaches their peer port could join the cluster and read every record: set tls.secretName or tls.certManager.enabled, or rely on the network policy with settings.peer-tls=off" -}}
 {{- end -}}
+{{- include "chronik.validateAnonymousProbes" . -}}
+{{- end -}}
+
+{{/* A new cluster enforces ACLs if any listener authenticates, and would deny the probes on a listener that does not. */}}
+{{- define "chronik.validateAnonymousProbes" -}}
+{{- $listeners := list -}}
+{{- range include "chronik.kafkaAddr" . | lower | splitList "," -}}
+  {{- $anonymous := and (hasPrefix "ssl:" .) (contains "client-auth=none" .) -}}
+  {{- $listeners = append $listeners (and (regexMatch "^(sasl_|ssl:)" .) (not $anonymous)) -}}
+{{- end -}}
+{{- $configs := .Values.kafkaConfig | default dict -}}
+{{- $decided := or (hasKey $configs "authorizer.mode") (contains "User:ANONYMOUS" (get $configs "super.users" | toString)) -}}
+{{- if and .Release.IsInstall (not (first $listeners)) (has true $listeners) (not $decided) -}}
+  {{- fail "a listener authenticates, so ACLs are enforced, and would deny the pods' anonymous probes: give listeners.default authentication too, or trust its clients with super.users: User:ANONYMOUS in kafkaConfig" -}}
+{{- end -}}
 {{- end -}}
 
 {{- define "chronik.imageBefore080" -}}
@@ -104,7 +119,7 @@
   listeners: {"*": {port, protocol, clientAuth, certificateSecretName, external: {host, port, annotations, sourceRanges, loadBalancerClass} } },
   networkPolicy: {enabled, clients, monitoring, extraIngress},
   oidc: {issuer, clientId, clientSecretName, cliClientId, scopes, userClaim, groupsClaim, caSecretName, allowWithoutAcls, consoleUrl,
-    requireGroupsClaim, serviceIssuers: {"*": {issuer, audience, userClaim, groupsClaim, keysUrl, caSecretName, kubernetes} } },
+    serviceIssuers: {"*": {issuer, audience, userClaim, groupsClaim, keysUrl, caSecretName, kubernetes} } },
   persistence: {size, storageClassName},
   podDisruptionBudget: {maxUnavailable},
   podMonitor: {enabled, labels, tokenSecretName},
