@@ -296,7 +296,7 @@ func groupDelete(o *session.Options) *cobra.Command {
 			var errs []error
 			for _, r := range all.Sorted() {
 				if r.Err != nil {
-					errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
+					errs = append(errs, fmt.Errorf("%s: %w", printable.Line(r.Group), r.Err))
 					continue
 				}
 				fmt.Fprintf(s.Errs, "%s deleted\n", printable.Line(r.Group))

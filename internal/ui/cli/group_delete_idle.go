@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -67,7 +68,7 @@ func deleteInBatches(ctx context.Context, s *session.Session, groups []client.Id
 			case errors.Is(r.Err, kerr.NonEmptyGroup):
 				s.Note(fmt.Sprintf("group %q is in use again, and stays", r.Group))
 			default:
-				errs = append(errs, fmt.Errorf("%s: %w", r.Group, r.Err))
+				errs = append(errs, fmt.Errorf("%s: %w", printable.Line(r.Group), r.Err))
 			}
 		}
 		if err != nil {

@@ -75,6 +75,8 @@ func TestNamesThatClientsChooseControlNoTerminal(t *testing.T) {
 	}
 	_, _, refusal := chronik(t, "", "group", "delete", "odd\x1b[2J\x9b", "--execute")
 	checkHarmless(t, "an error", refusal)
+	_, _, refusal = chronik(t, "", "group", "delete", "--match", "odd*", "--execute")
+	checkHarmless(t, "an error about a group with members", refusal)
 
 	logged, err := os.ReadFile(auditLog)
 	if err != nil {

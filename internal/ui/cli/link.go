@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -56,7 +57,7 @@ func sendLinkCommand(ctx context.Context, s *session.Session, what adminapi.Link
 	defer cancel()
 	result, err := s.ExecuteLinkCommand(ctx, what)
 	for i := 0; err == nil && i < len(result.Notes); i++ {
-		s.Note(result.Notes[i])
+		s.Note(printable.Line(result.Notes[i]))
 	}
 	return result, err
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
@@ -94,7 +95,7 @@ func promote(ctx context.Context, s *session.Session, what adminapi.LinkCommand)
 			awaited = nil
 		}
 		for _, note := range l.PromotionNotes(awaited) {
-			s.Note(note)
+			s.Note(printable.Line(note))
 		}
 		if done {
 			return printPromotion(s, l, what)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
@@ -227,7 +228,7 @@ func (s *Cluster) DeleteUsers(ctx context.Context, names []string) error {
 	var errs []error
 	for _, r := range resp.Results {
 		if err := ResponseError(r.ErrorCode, r.ErrorMessage); err != nil {
-			errs = append(errs, fmt.Errorf("user %s: %w", r.User, err))
+			errs = append(errs, fmt.Errorf("user %s: %w", printable.Line(r.User), err))
 		}
 		for _, c := range r.CredentialInfos {
 			req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
@@ -265,7 +266,7 @@ func (s *Cluster) alterUsers(ctx context.Context, req *kmsg.AlterUserSCRAMCreden
 	var errs []error
 	for _, r := range resp.Results {
 		if err := changeError(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
-			errs = append(errs, fmt.Errorf("user %s: %w", r.User, err))
+			errs = append(errs, fmt.Errorf("user %s: %w", printable.Line(r.User), err))
 		}
 	}
 	return errors.Join(errs...)

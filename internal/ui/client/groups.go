@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -245,7 +246,7 @@ func (s *Cluster) describeClassic(ctx context.Context, names []string) (found []
 		case errors.Is(err, kerr.GroupIDNotFound):
 			others = append(others, l.Group)
 		case err != nil:
-			errs = append(errs, fmt.Errorf("%s: %w", l.Group, err))
+			errs = append(errs, fmt.Errorf("%s: %w", printable.Line(l.Group), err))
 		default:
 			found = append(found, describedGroup(l))
 		}
@@ -313,7 +314,7 @@ func (s *Cluster) withLags(ctx context.Context, groups []kadm.DescribedConsumerG
 	var errs []error
 	for _, g := range groups {
 		if err := committed[g.Group].Err; err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", g.Group, err))
+			errs = append(errs, fmt.Errorf("%s: %w", printable.Line(g.Group), err))
 			continue
 		}
 		out = append(out, describedConsumers(g, committed[g.Group].Fetched, starts, ends))
