@@ -150,7 +150,8 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	if err != nil {
 		return unchanged(err)
 	}
-	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData}
+	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData,
+		Executing: a.execute}
 	plan, err := clusterfile.Diff(file, state, options)
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)

@@ -69,8 +69,17 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	must(t, "", "acl", "allow", "shop", "describe,describe-configs", "--cluster", "--topic", "*", "--group", "*")
 	logInAs(t, "shop", "second")
 	applied(t, file, "--check", 0, "the password of shop is neither compared")
+	applied(t, file, "--execute", 1, "the password of shop would stay")
 	applied(t, "topics: [{name: more}]", "", 1, "+ topic more")
 	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
+
+	// An export that lacks a topic fails.
+	logInAs(t, "admin", "sesame")
+	must(t, "", "acl", "deny", "shop", "describe-configs", "--topic", "orders")
+	logInAs(t, "shop", "second")
+	if code, _, errs := chronik(t, "", "export"); code != 1 || !strings.Contains(errs, "the export lacks 1 topics") {
+		t.Errorf("code %d: %s", code, errs)
+	}
 
 	logInAs(t, "admin", "sesame")
 	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune-all --allow-data-loss", 0, "- user shop")

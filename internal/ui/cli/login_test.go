@@ -144,7 +144,7 @@ func TestATokenFileAuthenticates(t *testing.T) {
 		exchange{"acl allow Group:payments all --cluster", 0, "", ""},
 		exchange{"profile set admin --token-file " + file, 0, "", ""},
 		exchange{"apply --prune-all -f " + privateFile(t, "f", "acls: []"), 1, "*", "User:ann would lose alter"})
-	if out := must(t, "", "export"); strings.Contains(out, "authorizer.groups.") {
+	if _, out, _ := chronik(t, "", "export"); out == "" || strings.Contains(out, "authorizer.groups.") { // It lacks a topic.
 		t.Errorf("the export has a config that the nodes set:\n%s", out)
 	}
 }

@@ -53,6 +53,9 @@ func (d *differ) diffUsers() {
 			d.setPassword(u, Change{Action: add, Kind: "user", Name: u.name})
 		case match == client.PasswordDiffers:
 			d.setPassword(u, Change{Action: change, Kind: "user", Name: u.name, Detail: "password"})
+		case match == client.PasswordUnknown && u.password != "" && d.Executing:
+			d.fail(u.at, "the password of %s would stay as it is, because you may not change it: "+
+				"apply the file as a user who may, or leave the password out", u.name)
 		case match == client.PasswordUnknown && u.password != "":
 			d.note("%s: the password of %s is neither compared nor changed: that needs the right to change it, and release 0.5.0", u.at, u.name)
 		}

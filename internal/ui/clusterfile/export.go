@@ -19,7 +19,8 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// Export writes the cluster as a file, in YAML or in JSON. Its users have no passwords.
+// Export writes the cluster as a file, in YAML or in JSON. Its users have no passwords. If ACLs hide topics, it
+// writes the rest, and returns an error.
 func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	all := &File{sections: map[string]location{}}
 	for _, section := range sections {
@@ -29,9 +30,6 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	if s.hidden > 0 {
-		c.Note(fmt.Sprintf("%d topics are left out, because you may not describe them or their configs", s.hidden))
-	}
 	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
 		c.Note("ACLs are left out, because the cluster does not list them while they are off")
 	}
@@ -40,7 +38,11 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	}
 	delete(s.cluster, config.AuthorizerGroupsClaim) // It follows the nodes' flags.
 	delete(s.cluster, config.AuthorizerPreviousClaims)
-	return s.write(w, asJSON)
+	if err := s.write(w, asJSON); err != nil || s.hidden == 0 {
+		return err
+	}
+	return fmt.Errorf("the export lacks %d topics, because you may not describe them or their configs\n"+
+		"for a complete one, use a user with describe-configs on all topics", s.hidden)
 }
 
 func (s *State) write(w io.Writer, asJSON bool) error {
