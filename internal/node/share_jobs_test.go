@@ -110,6 +110,28 @@ func TestKeepingJobsNeedsTheRightToAlterTheirTopic(t *testing.T) {
 	}
 }
 
+func TestALongDelayNeedsTheRightToAlterTheCluster(t *testing.T) {
+	t.Parallel()
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	j.enforceACLs(false)
+	delay := func(replace bool, days int64) error {
+		return j.setAsClient(j.nodes[0], replace, config.ShareDeliveryDelay, fmt.Sprint(days*24*time.Hour.Milliseconds()))
+	}
+	for _, replace := range []bool{false, true} {
+		j.want("a day", delay(replace, 1), nil)
+		j.want("two days", delay(replace, 2), kerr.ClusterAuthorizationFailed)
+	}
+
+	administer := right(auth.AlterConfigs, auth.Cluster, auth.ClusterName)
+	j.grant(administer)
+	j.want("as an administrator", delay(false, 14), nil)
+
+	j.revoke(administer)
+	j.want("the delay that is set", delay(true, 14), nil)
+	j.want("a shorter one", delay(false, 10), nil)
+	j.want("a longer one", delay(false, 11), kerr.ClusterAuthorizationFailed)
+}
+
 func TestAGroupWithoutMembersKeepsTheJobsOfNewPartitions(t *testing.T) {
 	long.TestOrRace(t)
 	often := func(c *config.Node) { c.Kafka["offsets.retention.check.interval.ms"] = "100" }

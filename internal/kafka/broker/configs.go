@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -119,6 +120,9 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		if errs[i] = ce.mayKeepJobs(rc, a); errs[i] != nil {
 			continue
 		}
+		if errs[i] = ce.mayDelayJobs(rc, img, a); errs[i] != nil {
+			continue
+		}
 		if a, errs[i] = ce.keepingAccessConfigs(ctx, a); errs[i] != nil {
 			continue
 		}
@@ -204,6 +208,29 @@ func (ce *configEditor) mayKeepJobs(rc *request.Context, a alteration) error {
 		}
 	}
 	return nil
+}
+
+// shortDelay is the longest delivery delay that needs no permission beyond its group.
+const shortDelay = 24 * time.Hour
+
+// mayDelayJobs denies raising config.ShareDeliveryDelay above shortDelay, unless the client may change the cluster's
+// retention. A delay extends the retention of every topic that the group will ever read, so no topic's ACL can decide.
+func (ce *configEditor) mayDelayJobs(rc *request.Context, img *metadata.Image, a alteration) error {
+	if a.kind != kmsg.ConfigResourceTypeGroupConfig {
+		return nil
+	}
+	after, err := ce.altered(img, a)
+	if err != nil {
+		return err
+	}
+
+	delayIn := func(set map[string]string) int64 { return config.Layers{}.Group(set).Int(config.ShareDeliveryDelay) }
+	free := max(shortDelay.Milliseconds(), delayIn(currentConfigs(img, a)))
+	if delayIn(after) <= free || ce.guard.May(rc.Subject, auth.AlterConfigs, auth.Cluster, auth.ClusterName) {
+		return nil
+	}
+	return request.Coded(kerr.ClusterAuthorizationFailed, "A delivery delay extends the retention of every topic that "+
+		"the group reads. More than a day needs the permission AlterConfigs on the cluster.")
 }
 
 // warnInert warns about configs of a broker that were set and have no effect.
