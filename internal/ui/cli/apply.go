@@ -150,8 +150,7 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	if err != nil {
 		return unchanged(err)
 	}
-	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData,
-		Executing: a.execute}
+	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData}
 	plan, err := clusterfile.Diff(file, state, options)
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)
@@ -161,6 +160,8 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	}
 	count := len(plan.Changes())
 	switch {
+	case plan.Incomplete != nil:
+		return unchanged(plan.Incomplete)
 	case count == 0:
 		fmt.Fprintln(s.Errs, "the cluster matches the file")
 		return nil

@@ -68,18 +68,9 @@ func TestTheManualsFileIsAppliedAndExported(t *testing.T) {
 	// A user that may only read compares all but passwords.
 	must(t, "", "acl", "allow", "shop", "describe,describe-configs", "--cluster", "--topic", "*", "--group", "*")
 	logInAs(t, "shop", "second")
-	applied(t, file, "--check", 0, "the password of shop is neither compared")
-	applied(t, file, "--execute", 1, "the password of shop would stay")
+	applied(t, file, "--check", 1, "the password of shop may differ")
 	applied(t, "topics: [{name: more}]", "", 1, "+ topic more")
 	applied(t, "acls: [{principal: shop, allow: read, topic: more}]", "--execute", 1, "nothing was changed")
-
-	// An export that lacks a topic fails.
-	logInAs(t, "admin", "sesame")
-	must(t, "", "acl", "deny", "shop", "describe-configs", "--topic", "orders")
-	logInAs(t, "shop", "second")
-	if code, _, errs := chronik(t, "", "export"); code != 1 || !strings.Contains(errs, "the export lacks 1 topics") {
-		t.Errorf("code %d: %s", code, errs)
-	}
 
 	logInAs(t, "admin", "sesame")
 	applied(t, "{topics: [], groups: [], users: [], acls: [], quotas: []}", "--execute --prune-all --allow-data-loss", 0, "- user shop")
@@ -147,7 +138,32 @@ func TestTheAuditLogHasWrongPasswordsThatWereCompared(t *testing.T) {
 			t.Errorf("after the password %s: %v\n%s", password, err, log)
 		}
 	}
-	applied(t, "users: [{name: admin, password: {env: CI_PASSWORD}}]", "--check", 0, "neither compared")
+	applied(t, "users: [{name: admin, password: {env: CI_PASSWORD}}]", "--check", 1, "may differ")
+}
+
+func TestApplyFailsIfItCannotCompareAPassword(t *testing.T) {
+	asDeployer(t)
+	const file = "users: [{name: admin, password: {env: CI_PASSWORD}}, {name: ann, password: {env: CI_PASSWORD}}]"
+	applied(t, file, "--detailed-exit-code", 1, "+ user ann")
+	applied(t, file, "--execute", 1, "the password of admin may differ")
+	applied(t, strings.Replace(file, ", password: {env: CI_PASSWORD}", "", 1), "--execute", 0, "+ user ann")
+}
+
+func TestAnIncompleteExportFails(t *testing.T) {
+	asDeployer(t)
+	printsWords(t, 1, "lacks 1 of the topics", "", "export")
+
+	logInAs(t, "admin", "sesame")
+	printsWords(t, 0, "", "", "acl allow ci describe,describe-configs --topic *")
+	printsWords(t, 0, "", "", "config alter group:g --set share.order=key")
+	logInAs(t, "ci", "first")
+	printsWords(t, 1, "lacks 1 of the groups", "", "export")
+	printsWords(t, 1, "name: t", "", "export")
+
+	logInAs(t, "admin", "sesame")
+	printsWords(t, 0, "name: g", "", "export")
+	printsWords(t, 0, "", "", "acl mode off --execute")
+	printsWords(t, 1, "lacks the ACLs", "", "export")
 }
 
 func TestApplyPrunesTheACLsThatItTurnsOnAgain(t *testing.T) {

@@ -31,8 +31,6 @@ type Options struct {
 	All bool
 	// AllowDataLoss lets Prune also remove a group's delivery delay, key ordering and dead-letter configs.
 	AllowDataLoss bool
-	// Executing says that the plan is to be carried out, so that a password which can't be set is an error.
-	Executing bool
 }
 
 // Diff returns the plan that makes a cluster match a file. Only with Prune does it remove anything, and never a topic.

@@ -3,6 +3,7 @@ package clusterfile
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -53,11 +54,9 @@ func (d *differ) diffUsers() {
 			d.setPassword(u, Change{Action: add, Kind: "user", Name: u.name})
 		case match == client.PasswordDiffers:
 			d.setPassword(u, Change{Action: change, Kind: "user", Name: u.name, Detail: "password"})
-		case match == client.PasswordUnknown && u.password != "" && d.Executing:
-			d.fail(u.at, "the password of %s would stay as it is, because you may not change it: "+
-				"apply the file as a user who may, or leave the password out", u.name)
 		case match == client.PasswordUnknown && u.password != "":
-			d.note("%s: the password of %s is neither compared nor changed: that needs the right to change it, and release 0.5.0", u.at, u.name)
+			d.Incomplete = errors.Join(d.Incomplete, u.at.errorf("the password of %s may differ from the file's\n"+
+				"Comparing it needs the right to change it: run as such a user, or list %[1]s without password", u.name))
 		}
 	}
 	maps.DeleteFunc(unlisted, func(name string, _ client.PasswordMatch) bool { return !d.Scope.covers(name) })
@@ -67,7 +66,8 @@ func (d *differ) diffUsers() {
 			continue
 		}
 		if d.state.superHidden {
-			d.note("the user %s stays, because a placeholder hides whether it is in super.users: chronik user delete removes it", name)
+			d.Incomplete = errors.Join(d.Incomplete, fmt.Errorf("the user %s can't be pruned, because a placeholder "+
+				"hides whether it is in super.users\nList it in the file, or remove it with chronik user delete", name))
 			continue
 		}
 

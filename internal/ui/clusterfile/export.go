@@ -19,7 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
-// Export writes the cluster as a file, in YAML or in JSON. Its users have no passwords. If ACLs hide topics, it
+// Export writes the cluster as a file, in YAML or in JSON. Its users have no passwords. If it can't read some part, it
 // writes the rest, and returns an error.
 func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	all := &File{sections: map[string]location{}}
@@ -30,19 +30,31 @@ func (c *Cluster) Export(ctx context.Context, w io.Writer, asJSON bool) error {
 	if err != nil {
 		return err
 	}
-	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
-		c.Note("ACLs are left out, because the cluster does not list them while they are off")
-	}
+
 	if s.cluster[config.AuthorizerGroups] == "true" { // The nodes set it, and a cluster without their flags would reject it.
 		delete(s.cluster, config.AuthorizerGroups)
 	}
 	delete(s.cluster, config.AuthorizerGroupsClaim) // It follows the nodes' flags.
 	delete(s.cluster, config.AuthorizerPreviousClaims)
-	if err := s.write(w, asJSON); err != nil || s.hidden == 0 {
-		return err
+	return errors.Join(s.write(w, asJSON), s.leftOut())
+}
+
+// leftOut returns an error for each part of the cluster that an export lacks.
+func (s *State) leftOut() error {
+	var errs []error
+	if s.hidden > 0 {
+		errs = append(errs, fmt.Errorf("the export lacks %d of the topics, because you may not describe them or their configs\n"+
+			"Export as a user with describe-configs on all topics", s.hidden))
 	}
-	return fmt.Errorf("the export lacks %d topics, because you may not describe them or their configs\n"+
-		"for a complete one, use a user with describe-configs on all topics", s.hidden)
+	if s.hiddenGroups > 0 {
+		errs = append(errs, fmt.Errorf("the export lacks %d of the groups, because you may not describe their configs\n"+
+			"Export as a user with describe-configs on all groups", s.hiddenGroups))
+	}
+	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
+		errs = append(errs, errors.New("the export lacks the ACLs, because the cluster does not list them while they are off\n"+
+			"chronik acl mode trial lists them, and denies nothing"))
+	}
+	return errors.Join(errs...)
 }
 
 func (s *State) write(w io.Writer, asJSON bool) error {

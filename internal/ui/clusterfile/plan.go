@@ -128,7 +128,10 @@ type Plan struct {
 	Notes []string
 	// Warnings name what may be a mistake, such as a missing dead-letter topic or an ACL of another team.
 	Warnings []string
-	steps    []step
+	// Incomplete says which parts of the file can't be compared with the cluster. Such a plan may be shown, but
+	// executing it would not make the cluster match the file.
+	Incomplete error
+	steps      []step
 	// outdatesDryRun says that earlier steps change what the policies allow later ones, which the cluster's dry run misses.
 	outdatesDryRun bool
 }

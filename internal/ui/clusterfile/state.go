@@ -38,6 +38,8 @@ type State struct {
 	topics  map[string]topicState
 	// hidden counts the topics whose configs the user may not see. It is set only if the cluster section was read.
 	hidden int
+	// hiddenGroups counts the groups whose configs the user may not see.
+	hiddenGroups int
 	// defaults has the broker configs from which topics inherit, as one node sees them.
 	defaults config.Layers
 	groups   map[string]map[string]string
@@ -198,10 +200,14 @@ func (c *Cluster) readGroups(ctx context.Context, f *File, s *State) error {
 		names = append(names, g.name)
 	}
 	slices.Sort(names)
+	names = slices.Compact(names)
+
 	s.groups = map[string]map[string]string{}
-	return c.DescribeEach(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names), func(name string, all client.Described) {
+	err = c.DescribeEach(ctx, kmsg.ConfigResourceTypeGroupConfig, names, func(name string, all client.Described) {
 		s.groups[name] = withoutInternal(config.Groups, all.From(kmsg.ConfigSource(config.SourceGroup)))
 	})
+	s.hiddenGroups = len(names) - len(s.groups)
+	return err
 }
 
 // withoutInternal removes the internal configs from set, and returns set. A file can't have them, so they must be neither
