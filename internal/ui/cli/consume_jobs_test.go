@@ -67,10 +67,15 @@ func TestDeadLettersAreQueuedAgainOnce(t *testing.T) {
 	printsWords(t, 0, "", "forged\n", letter+"w -H __dlq.errors.topic=secret")
 
 	printsWords(t, 1, "nothing was changed", "", "group requeue w")
-	printsWords(t, 0, "TOPIC JOBS jobs 2", "", "group requeue w --execute")
+	printsWords(t, 1, "TOPIC JOBS jobs 2", "", "group requeue w --execute")
 	printsWords(t, 0, "has no job", "", "group requeue w --execute")
 	printsWords(t, 0, "1 ann without a copy", "", "consume jobs -p 0 -e -f", `%o %k %v\n`)
 	if got := must(t, "", "consume", "jobs", "secret", "-p", "1", "-e", "-f", `%t %v %h\n`); got != "jobs twice own=1\n" {
 		t.Errorf("the second partitions have %q", got)
 	}
+
+	printsWords(t, 0, "", "", "consume jobs --share w -n 1 --ack reject")
+	printsWords(t, 0, "", "", "consume dlq.jobs -n 6")
+	printsWords(t, 0, "", "", "topic trim jobs --before end --execute")
+	printsWords(t, 1, "1 of the dead letters can't be requeued", "", "group requeue w --execute")
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -19,7 +20,7 @@ func groupRequeue(o *session.Options) *cobra.Command {
 		Long: "Produce the jobs in a share group's dead-letter queue to their original topics, where every group " +
 			"receives them. The share group GROUP" +
 			client.RequeuedSuffix + " tracks which records were requeued, so a second run skips them. Without " +
-			"--execute the command only counts them.",
+			"--execute the command only counts them. It exits with 1 if a job can't be requeued.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, ctx, done, err := o.Open(cmd, true, client.RequeueOptions()...)
 			if err != nil {
@@ -53,8 +54,9 @@ func showRequeued(s *session.Session, counts client.Requeued, executed bool) err
 		}
 	})
 	if counts.Gone > 0 {
-		s.Note(fmt.Sprintf("%d dead-letter records were skipped: the original job is deleted and they hold no copy, or "+
-			"the group no longer consumes its topic", counts.Gone))
+		err = errors.Join(err, fmt.Errorf("%d of the dead letters can't be requeued: the job is deleted and has no copy, "+
+			"or the group no longer consumes its topic\nThey stay in %s. To keep copies of later jobs, set the group's %s",
+			counts.Gone, counts.Letters, config.DeadLetterCopy))
 	}
 	switch {
 	case len(counts.Jobs) == 0:
