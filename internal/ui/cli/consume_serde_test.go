@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -21,4 +23,23 @@ func TestConsumeDecodesAndSearchesBinaryNumbers(t *testing.T) {
 			t.Errorf("%s: %q\n%s", c.flags, out, errs)
 		}
 	}
+}
+
+func TestAConsumerThatNeedsASchemaStopsWhileTheRegistryFails(t *testing.T) {
+	beside(t)
+	single(t)
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusInternalServerError)
+	}))
+	defer registry.Close()
+	printsWords(t, 0, "", "", "topic create t -p 1")
+	printsWords(t, 0, "", `{"value":"plain"}`+"\n"+`{"value_base64":"AAAAAAEO"}`, "produce t --input json")
+
+	consume := "consume t --registry " + registry.URL + " "
+	for _, flags := range []string{"-e", "-e --decode -o json", "-e --where 7 -o json", "-n 1 --where 7 -g g",
+		"-n 2 --share w --ack accept", "-n 2 --share x --exec true"} {
+		printsWords(t, 1, "t-0@1: the schema of the value can't be read", "", consume+flags)
+	}
+	printsWords(t, 0, "plain", "", consume+"-e --where plain --decode=false")
+	printsWords(t, 0, "offset 1", "", "consume t -g g -n 1 -f", "offset %o")
 }

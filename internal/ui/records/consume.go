@@ -75,7 +75,10 @@ func ConsumeCommand() *cobra.Command {
 			"%v\\n'\n  chronik consume orders -e -o json >orders.json    # chronik produce --input json writes them again",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			c.topics = args
+			c.schemas.required = c.schemas.on
 			if !cmd.Flags().Changed("decode") {
+				// Decoding that only a terminal turns on must not change the exit code.
+				c.schemas.required = c.where != "" || cmd.Flags().Changed("registry")
 				c.schemas.on = c.format == "" && !strings.EqualFold(c.Output, "json") && (cmd.Flags().Changed("registry") ||
 					c.share.command == "" && onScreen(cmd.OutOrStdout()))
 			}
@@ -411,10 +414,13 @@ func (r *reader) take(ctx context.Context, rec *kgo.Record) error {
 }
 
 func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
-	r.decode(ctx, rec)
-	if !r.wants(ctx, rec) {
-		return nil
+	if err := r.decode(ctx, rec); err != nil {
+		return err
 	}
+	if wanted, err := r.wants(ctx, rec); !wanted {
+		return err
+	}
+
 	r.printed++
 	if r.s.Output == "json" {
 		return json.NewEncoder(r.out).Encode(client.NewRecord(rec))

@@ -71,9 +71,9 @@ const warnAfter = 1000
 
 // wants reports whether a record matches --where. A record with a schema is decoded for the search, even if the command
 // prints its raw bytes.
-func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
+func (r *reader) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
 	if r.c.wanted == nil {
-		return true
+		return true, nil
 	}
 	r.searched++
 	if r.searched == warnAfter && r.printed == 0 && !r.c.untilEnd {
@@ -81,10 +81,12 @@ func (r *reader) wants(ctx context.Context, rec *kgo.Record) bool {
 	}
 	if !r.c.schemas.on {
 		rec = new(*rec)
-		r.decodeBySchema(ctx, rec)
+		if err := r.decodeBySchema(ctx, rec); err != nil {
+			return false, err
+		}
 	}
 	r.c.formats.observe(rec)
-	return r.c.wanted.Match(rec)
+	return r.c.wanted.Match(rec), nil
 }
 
 // explainSearch tells the user how --where was read, and its likely mistakes so far.

@@ -25,12 +25,16 @@ func (d *deserializers) flags(f *pflag.FlagSet) {
 
 // decode replaces a record's key and value by their text. A chosen format takes precedence over the schema registry,
 // because a binary number can look like a schema id.
-func (r *reader) decode(ctx context.Context, rec *kgo.Record) {
+func (r *reader) decode(ctx context.Context, rec *kgo.Record) error {
 	if r.c.schemas.on {
-		r.decodeBySchema(ctx, rec)
+		if err := r.decodeBySchema(ctx, rec); err != nil {
+			return err
+		}
 	}
+
 	r.deserialize(client.KeyPart, r.c.formats.key, rec)
 	r.deserialize(client.ValuePart, r.c.formats.value, rec)
+	return nil
 }
 
 func (r *reader) deserialize(part client.Part, f serde.Format, rec *kgo.Record) {
@@ -45,7 +49,7 @@ func (r *reader) deserialize(part client.Part, f serde.Format, rec *kgo.Record) 
 }
 
 // decodeBySchema decodes the parts of a record that have a registered schema and no chosen format.
-func (r *reader) decodeBySchema(ctx context.Context, rec *kgo.Record) {
+func (r *reader) decodeBySchema(ctx context.Context, rec *kgo.Record) error {
 	key := rec.Key
 	value := rec.Value
 	if r.c.formats.key.Chosen() {
@@ -56,7 +60,7 @@ func (r *reader) decodeBySchema(ctx context.Context, rec *kgo.Record) {
 		rec.Value = nil
 		defer func() { rec.Value = value }()
 	}
-	r.c.schemas.decode(ctx, r.s, rec)
+	return r.c.schemas.decode(ctx, r.s, rec)
 }
 
 func (d *deserializers) observe(rec *kgo.Record) {

@@ -184,7 +184,9 @@ func (r *reader) printJobs(ctx context.Context) (fetches kgo.Fetches, err error)
 	fetches = r.source.PollRecords(ctx, max(r.c.count-r.printed, 0))
 	for rec := range fetches.RecordsAll() {
 		r.s.Waits.Fetched.Store(true)
-		err = cmp.Or(err, r.print(ctx, rec))
+		if err = r.print(ctx, rec); err != nil {
+			break
+		}
 	}
 	return fetches, cmp.Or(err, r.flush())
 }

@@ -99,10 +99,12 @@ const (
 // decoding is the part of consume that shows keys and values as JSON.
 type decoding struct {
 	schemaSource
-	on     bool
-	known  map[client.SchemaID]*schema.Schema // nil for an id that the registry lacks
-	misses map[string]int                     // by subject
-	paused map[string]time.Time               // by subject, until when no id is looked up
+	on bool
+	// required makes a schema that can't be read an error. Otherwise its records stay as they are.
+	required bool
+	known    map[client.SchemaID]*schema.Schema // nil for an id that the registry lacks
+	misses   map[string]int                     // by subject
+	paused   map[string]time.Time               // by subject, until when no id is looked up
 }
 
 func (d *decoding) flags(cmd *cobra.Command, o *session.Options) {
@@ -116,27 +118,42 @@ func (d *decoding) flags(cmd *cobra.Command, o *session.Options) {
 }
 
 // decode replaces the parts of a record that have a schema by their JSON. Others stay as they are.
-func (d *decoding) decode(ctx context.Context, s *session.Session, r *kgo.Record) {
+func (d *decoding) decode(ctx context.Context, s *session.Session, r *kgo.Record) error {
 	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
-		if id, framed, ok := part.Framed(r); !ok {
+		id, framed, ok := part.Framed(r)
+		if !ok {
 			continue
-		} else if of := d.schema(ctx, s, id); of == nil {
+		}
+
+		of, err := d.schema(ctx, s, id)
+		if err != nil {
+			return fmt.Errorf("%s-%d@%d: the schema of the %s can't be read: %w\n"+
+				"To go on without schemas, add --decode=false", r.Topic, r.Partition, r.Offset, part, err)
+		}
+		if of == nil {
 			continue
-		} else if text, err := of.Decode(framed); err != nil {
+		}
+
+		if text, err := of.Decode(framed); err != nil {
 			s.Note(fmt.Sprintf("%ss that can't be decoded with the schema %v are printed as they are", part, id))
 		} else {
 			*part.Of(r) = text
 		}
 	}
+	return nil
 }
 
-func (d *decoding) schema(ctx context.Context, s *session.Session, id client.SchemaID) *schema.Schema {
+// schema returns nil for an id that has no usable schema. It fails only if d.required is set.
+func (d *decoding) schema(ctx context.Context, s *session.Session, id client.SchemaID) (*schema.Schema, error) {
 	of, known := d.known[id]
 	if known || time.Now().Before(d.paused[id.Subject]) {
-		return of
+		return of, nil
 	}
 	atAPI := func(ctx context.Context) (*catalog.Version, error) { return d.byID(ctx, id) }
 	v, of, err := d.find(ctx, s, atAPI, func() *catalog.Version { return d.topic.Find(id) })
+	if err != nil && d.required {
+		return nil, err
+	}
 	if err != nil && d.misses[id.Subject] < freeMisses {
 		s.Note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", s.WithLack(ctx, err)))
 	}
@@ -145,13 +162,13 @@ func (d *decoding) schema(ctx context.Context, s *session.Session, id client.Sch
 	}
 	if unreached := v == nil && err != nil; unreached || of == nil && d.misses[id.Subject] > freeMisses {
 		d.paused[id.Subject] = time.Now().Add(s.ResponseTimeout)
-		return nil
+		return nil, nil
 	}
 	if len(d.known) >= maxKnown {
 		clear(d.known)
 	}
 	d.known[id] = of
-	return of
+	return of, nil
 }
 
 // encoder is the part of produce that serializes JSON input with the latest schema of a subject.
