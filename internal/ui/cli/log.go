@@ -37,6 +37,10 @@ func logCommand() *cobra.Command {
 			}
 			warnRunning(args[0], cmd.ErrOrStderr())
 			o.JSON = output == "json"
+			if !cmd.Flags().Changed("committed") {
+				// chronik produce reads this output, and would turn aborted records into ordinary ones.
+				o.Committed = o.JSON && !o.Batches && !inspect.IsWAL(args[0])
+			}
 			return inspect.Dump(args[0], o, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
@@ -46,7 +50,8 @@ func logCommand() *cobra.Command {
 	f.IntVar(&o.MaxLines, "max", math.MaxInt, "print at most this many lines; missing files are reported at the end")
 	f.BoolVar(&o.Batches, "batches", false, "print batch headers instead of records")
 	f.BoolVar(&o.Committed, "committed", false,
-		"print only what a read_committed consumer sees; with -o json, in the format of produce --input json")
+		"print only what a read_committed consumer sees; with -o json, in the format of produce --input json; "+
+			"default: true for records with -o json")
 	dump.MarkFlagsMutuallyExclusive("committed", "batches")
 
 	cmd.AddCommand(verify, dump)

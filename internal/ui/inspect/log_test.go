@@ -241,7 +241,7 @@ func TestDumpAsJSONKeepsAllBytes(t *testing.T) {
 	const headers = `[{"name":"a","value":"1"},{"name":"a","value":null},{"name":"b","value":null,"value_base64":"/Q=="}]`
 	must(t, `{"key_base64":"/w==","value":null,"value_base64":"AP4=","headers":`+headers+"}\n", "produce", "orders", "--input", "json")
 	closeLeft(t, n)
-	out := must(t, "", "log", "dump", filepath.Join(dir, "topics", "orders"), "-o", "json")
+	out := must(t, "", "log", "dump", filepath.Join(dir, "topics", "orders"), "-o", "json", "--committed=false")
 	for _, want := range []string{`"key_base64":"/w=="`, `"value_base64":"AP4="`, `"header_list":` + headers} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %s in %s", want, out)

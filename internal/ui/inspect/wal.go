@@ -4,7 +4,10 @@ package inspect
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -20,6 +23,15 @@ type walLine struct {
 	Term   uint64 `json:"term"`
 	Size   int    `json:"bytes"`
 	Bad    string `json:"damaged,omitempty"`
+}
+
+// IsWAL reports whether a path is a write-ahead log's directory, or one of its files.
+func IsWAL(path string) bool {
+	entries, err := os.ReadDir(path)
+	if err != nil {
+		return filepath.Ext(strings.TrimSuffix(path, ".tmp")) == ".wal"
+	}
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool { return !e.IsDir() && wal.IsFile(e.Name()) })
 }
 
 // wal prints the records of a write-ahead log, or only those of one of its files.
