@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/chronik-go/chronik/internal/base/pseudonyms"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
 
 // The requests of this test look like those that a port forwarder passes on.
@@ -71,7 +71,7 @@ func TestEachLabelIsHiddenOrHasNoName(t *testing.T) {
 		path peer quota reason revision sick_node side status type version`)
 	for name, m := range allMetrics(t) {
 		for _, label := range config.SplitList(m.labels) {
-			if !slices.Contains(harmless, label) && !slices.Contains(httpserver.NameLabels, label) {
+			if !slices.Contains(harmless, label) && !slices.Contains(pseudonyms.Labels, label) {
 				t.Errorf("may everyone see the label %s of %s?", label, name)
 			}
 		}

@@ -83,6 +83,23 @@ func TestCollidingNamesAreRefusedAndAnExistingTableGoesOnUnchanged(t *testing.T)
 	}
 }
 
+func TestTheMetricsOfASecuredClustersTablesHavePseudonyms(t *testing.T) {
+	w, _ := newSecuredWorld(t)
+	w.login += " --user admin"
+	w.must("topic create orders")
+
+	for flags, labels := range map[string][]string{
+		"":             {`chronik_table_failing{table="hidden-`, `",topic="hidden-`},
+		"--show-names": {`chronik_table_failing{table="shop.orders",topic="orders"}`},
+	} {
+		addr := freeAddr(t)
+		p := w.spawn(writeAll + flags + " --admin-addr " + addr)
+		w.awaitPage("http://"+addr+"/metrics", http.StatusOK, labels...)
+		p.signal(syscall.SIGTERM)
+		p.exits(0)
+	}
+}
+
 func TestFailingTablesStopNoOthersAndRecover(t *testing.T) {
 	long.Test(t)
 	w := newWorld(t)
@@ -100,7 +117,7 @@ func TestFailingTablesStopNoOthersAndRecover(t *testing.T) {
 	addr := freeAddr(t)
 	url := "http://" + addr
 	p := w.spawn(writeAll + "--every 200ms --admin-addr " + addr)
-	w.awaitPage(url+"/readyz", http.StatusServiceUnavailable, "denied, down1, down2, down3, down4, down5")
+	w.awaitPage(url+"/readyz", http.StatusServiceUnavailable, "failing to write 6 tables")
 	w.awaitPage(url+"/healthz", http.StatusOK)
 
 	w.produce(2, 0, 1)

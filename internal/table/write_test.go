@@ -136,16 +136,22 @@ func TestMistakesAreExplained(t *testing.T) {
 	w.fails(write, "403")
 }
 
-func TestMissingACLsAreNamed(t *testing.T) {
-	long.Test(t)
+// newSecuredWorld starts a node with the user admin. All users have the password in the file that it returns.
+func newSecuredWorld(t *testing.T) (w *world, passwordFile string) {
 	users, password := filepath.Join(t.TempDir(), "users"), filepath.Join(t.TempDir(), "password")
 	check(t, os.WriteFile(users, []byte("admin:open sesame\n"), 0o600))
 	check(t, os.WriteFile(password, []byte("open sesame\n"), 0o600))
-	w := &world{T: t, addr: freeAddr(t), lake: icebergtest.New(t), login: "--password-file " + password}
+	w = &world{T: t, addr: freeAddr(t), lake: icebergtest.New(t), login: "--password-file " + password}
 	w.start(vfs.NewMem(1), func(c *config.Node) {
 		c.KafkaAddr = "sasl_plaintext://" + w.addr
 		c.BootstrapUserFile = users
 	})
+	return w, password
+}
+
+func TestMissingACLsAreNamed(t *testing.T) {
+	long.Test(t)
+	w, password := newSecuredWorld(t)
 	w.must("topic create orders --user admin")
 	w.must("user create ann --user admin --from " + password)
 	w.must("acl mode enforce --user admin")

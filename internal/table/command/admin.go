@@ -1,10 +1,10 @@
 package command
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
-	"strings"
 	"sync"
 	"time"
 
@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/chronik-go/chronik/internal/base/pseudonyms"
 	"github.com/chronik-go/chronik/internal/table"
 )
 
@@ -20,18 +21,40 @@ const (
 	maxScrapes   = 4
 )
 
+// metrics returns a pool's metrics. If the writer reaches its cluster with TLS or credentials, they have the same
+// pseudonyms as the nodes' metrics.
+func (o *writeAllOptions) metrics(ctx context.Context, pool *table.Pool) (prometheus.Gatherer, error) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(poolCollector{pool}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+
+	s := o.session
+	secured := s.Dialer.Secure != nil || s.User != "" || s.Token != nil || s.Kerberos != nil
+	if !secured || o.showNames {
+		return registry, nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
+	defer cancel()
+	cluster, err := s.Admin.BrokerMetadata(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("reading the cluster's id: %w", err)
+	}
+	return pseudonyms.Gatherer(registry, func() string { return cluster.Cluster }), nil
+}
+
 // serveAdmin serves a pool's health and metrics until stop is called.
-func serveAdmin(addr string, pool *table.Pool) (stop func(), err error) {
-	listener, err := net.Listen("tcp", addr)
+func (o *writeAllOptions) serveAdmin(ctx context.Context, pool *table.Pool) (stop func(), err error) {
+	metrics, err := o.metrics(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	listener, err := net.Listen("tcp", o.adminAddr)
 	if err != nil {
 		return nil, fmt.Errorf("--admin-addr: %w", err)
 	}
 
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(poolCollector{pool}, collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
+	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes}))
 	// A restart fixes no failing table, so liveness does not depend on them.
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
 	mux.HandleFunc("GET /readyz", func(w http.ResponseWriter, _ *http.Request) {
@@ -49,20 +72,20 @@ func serveAdmin(addr string, pool *table.Pool) (stop func(), err error) {
 	}, nil
 }
 
-// readiness returns the response of /readyz. The errors themselves stay in the log, because anybody may ask.
+// readiness returns the response of /readyz. The names and errors stay in the log, because anybody may ask.
 func readiness(reports []table.Report, listed bool) (status int, text string) {
-	var failing []string
+	var failing int64
 	for _, r := range reports {
 		if r.Problem != "" {
-			failing = append(failing, r.Topic)
+			failing++
 		}
 	}
 
 	switch {
 	case !listed:
 		return http.StatusServiceUnavailable, "looking for topics"
-	case len(failing) > 0:
-		return http.StatusServiceUnavailable, "failing topics: " + strings.Join(failing, ", ")
+	case failing > 0:
+		return http.StatusServiceUnavailable, "failing to write " + counted(failing, "table") + ": see the log"
 	}
 	return http.StatusOK, "writing " + counted(int64(len(reports)), "table")
 }

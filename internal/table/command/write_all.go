@@ -17,6 +17,7 @@ type writeAllOptions struct {
 	writeOptions
 	exclude   []string
 	adminAddr string
+	showNames bool
 }
 
 func writeAllCommand(shared *options) *cobra.Command {
@@ -38,6 +39,7 @@ A table that fails is tried again, and does not stop the others. With --until-en
 	o.register(cmd, "the time between each table's commits; a backlog is committed in parts of 32 MiB")
 	cmd.Flags().StringSliceVar(&o.exclude, "exclude", nil, "leave out the topics that match these `patterns`")
 	cmd.Flags().StringVar(&o.adminAddr, "admin-addr", "", "serve /healthz, /readyz and /metrics at this `address`, without authentication")
+	cmd.Flags().BoolVar(&o.showNames, "show-names", false, "name a secured cluster's topics and tables in /metrics, instead of pseudonyms")
 	return cmd
 }
 
@@ -59,7 +61,7 @@ func (o *writeAllOptions) writeAll(cmd *cobra.Command, args []string) error {
 		})
 
 		if o.adminAddr != "" {
-			stop, err := serveAdmin(o.adminAddr, pool)
+			stop, err := o.serveAdmin(reading, pool)
 			if err != nil {
 				return err
 			}
