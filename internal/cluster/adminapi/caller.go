@@ -40,6 +40,8 @@ type Caller struct {
 	ClaimMissing bool   `json:"claim_missing"`
 	// Super says that the user or one of its groups is in super.users.
 	Super bool `json:"super_user"`
+	// DormantACLs says that ACLs are off, and that the cluster still stores some, which it does not list.
+	DormantACLs bool `json:"dormant_acls,omitempty"`
 	// Expires is the expiry of the token, and zero for other methods.
 	Expires time.Time `json:"expires,omitzero"`
 	// Allowed says for each need of a CallerQuery whether the client has it. It is empty if there are more than MaxNeeds.

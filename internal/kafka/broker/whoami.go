@@ -18,6 +18,7 @@ func (b *Broker) describeCaller(rc *request.Context, from, to *kmsg.Tags) {
 	caller := adminapi.Caller{
 		Principal: rc.Who.Principal, Groups: []string{}, GroupsEnabled: img.GroupsEnabled(),
 		GroupsClaim: b.nodeConfigs.configLayers(img).BrokerValue(config.OIDCGroupsClaim), Super: b.guard.Settings(img).IsSuper(rc.Who.Identity),
+		DormantACLs: b.guard.Policy() == nil && img.ACLs.Len() > 0,
 	}
 
 	member, denyOnly := rc.Who.SplitGroups()

@@ -164,6 +164,12 @@ func TestAnIncompleteExportFails(t *testing.T) {
 	printsWords(t, 0, "name: g", "", "export")
 	printsWords(t, 0, "", "", "acl mode off --execute")
 	printsWords(t, 1, "lacks the ACLs", "", "export")
+
+	// With ACLs off and none stored, nothing is missing.
+	printsWords(t, 0, "", "", "acl mode trial --execute")
+	printsWords(t, 0, "", "", "acl remove ci --execute")
+	printsWords(t, 0, "", "", "acl mode off --execute")
+	printsWords(t, 0, "name: g", "", "export")
 }
 
 func TestApplyPrunesTheACLsThatItTurnsOnAgain(t *testing.T) {

@@ -50,7 +50,7 @@ func (s *State) leftOut() error {
 		errs = append(errs, fmt.Errorf("the export lacks %d of the groups, because you may not describe their configs\n"+
 			"Export as a user with describe-configs on all groups", s.hiddenGroups))
 	}
-	if s.cluster[config.AuthorizerMode] == config.AuthorizerOff {
+	if s.dormantACLs {
 		errs = append(errs, errors.New("the export lacks the ACLs, because the cluster does not list them while they are off\n"+
 			"chronik acl mode trial lists them, and denies nothing"))
 	}

@@ -52,6 +52,7 @@ type State struct {
 	superHidden   bool // A node shows a placeholder in place of its super users.
 	acls          []auth.ACL
 	aclsOff       bool
+	dormantACLs   bool // The cluster stores ACLs that it does not list, because they are off.
 	quotas        []client.Quota
 	policies      *policy.Set
 
@@ -108,6 +109,7 @@ func (c *Cluster) readSelf(ctx context.Context, _ *File, s *State) error {
 		return err
 	}
 	s.self = caller.Principal.Name()
+	s.dormantACLs = caller.DormantACLs
 	s.groupsEnabled = caller.GroupsEnabled
 	if caller.GroupsEnabled {
 		s.selfGroups = auth.GroupsOf(caller.Groups...)
