@@ -105,7 +105,7 @@ func TestBadJobsWaitForTheirRetriesWhileOthersRun(t *testing.T) {
 
 	began := time.Now()
 	want := strings.Repeat("bad1 ", 12) + "good1 bad2"
-	printsWords(t, 0, want, "", workOnJobs+"-n 14 --exec", `read -r job; echo $job$JOB_ATTEMPT; [ $job = good ]`)
+	printsWords(t, 1, want, "", workOnJobs+"-n 14 --exec", `read -r job; echo $job$JOB_ATTEMPT; [ $job = good ]`)
 	if took := time.Since(began); took < 15*time.Second {
 		t.Errorf("the attempts were used up after %v", took)
 	}
@@ -114,8 +114,8 @@ func TestBadJobsWaitForTheirRetriesWhileOthersRun(t *testing.T) {
 func TestDroppedJobsAreReported(t *testing.T) {
 	startQueue(t, "65\n1\n")
 	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=5")
-	printsWords(t, 0, "jobs-0@0 is rejected, and is dropped", "", workOnJobs+"-n 1 --reject-code 64,65 --exec", "exit $(cat)")
-	printsWords(t, 0, "attempt 5: exit status 1 jobs-0@1 has no attempts left, and is dropped", "", workOnJobs+"-n 5 --backoff 0s --exec", "exit $(cat)")
+	printsWords(t, 1, "jobs-0@0 is rejected, and is dropped", "", workOnJobs+"-n 1 --reject-code 64,65 --exec", "exit $(cat)")
+	printsWords(t, 1, "attempt 5: exit status 1 jobs-0@1 has no attempts left, and is dropped", "", workOnJobs+"-n 5 --backoff 0s --exec", "exit $(cat)")
 	printsWords(t, 0, `note: share group "w" has dropped`, "", workOnJobs+"--until-empty --exec cat")
 	printsWords(t, 0, `status: share group "w" has dropped 2 of the jobs in jobs-0`, "", "group describe w")
 	printsWords(t, 0, `note: share group "w" has dropped 2`, "", "cluster status")
@@ -124,7 +124,7 @@ func TestDroppedJobsAreReported(t *testing.T) {
 func TestATimeoutFailsAJobWhateverItsExitCode(t *testing.T) {
 	startQueue(t, "job\n")
 	for _, code := range []string{"0", "65", "127"} {
-		printsWords(t, 0, "exceeded the --job-timeout", "", workOnJobs+"-n 1 --job-timeout 100ms --backoff 0s --reject-code 65 --exec",
+		printsWords(t, 1, "exceeded the --job-timeout", "", workOnJobs+"-n 1 --job-timeout 100ms --backoff 0s --reject-code 65 --exec",
 			"trap 'exit "+code+"' TERM; while :; do :; done")
 	}
 	printsWords(t, 0, "lag 1 ", "", "group describe w")
@@ -205,7 +205,7 @@ func TestACommandThatCannotRunReportsTheJobThatItDrops(t *testing.T) {
 	beside(t)
 	startQueue(t, "job\n")
 	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=5")
-	printsWords(t, 0, "", "", workOnJobs+"-n 4 --backoff 0s --exec false")
+	printsWords(t, 1, "", "", workOnJobs+"-n 4 --backoff 0s --exec false")
 
 	// Without --backoff, a last attempt waits until its partition has had the same leader for share.RetrySpan.
 	backoff := long.Or("--backoff 0s ", "")
@@ -296,7 +296,7 @@ func TestAStoppedCommandAndItsChildrenShareOneGracePeriod(t *testing.T) {
 	long.Test(t)
 	t.Setenv("SCRATCH", t.TempDir())
 	startQueue(t, "job\n")
-	printsWords(t, 0, "was stopped", "", workOnJobs+"-n 1 --job-timeout 500ms --backoff 0s --exec", `trap '' TERM; (sleep 9; touch "$SCRATCH/alive") & wait`)
+	printsWords(t, 1, "was stopped", "", workOnJobs+"-n 1 --job-timeout 500ms --backoff 0s --exec", `trap '' TERM; (sleep 9; touch "$SCRATCH/alive") & wait`)
 	if _, err := os.Stat(filepath.Join(os.Getenv("SCRATCH"), "alive")); err == nil {
 		t.Errorf("a child has outlived SIGTERM by far more than %v", worker.StopTime)
 	}
@@ -334,7 +334,7 @@ func TestTheNoteOfDroppedJobsSurvivesARestart(t *testing.T) {
 	dir := t.TempDir()
 	n := openLeft(t, dir)
 	printsWords(t, 0, "", "job\n", "produce jobs")
-	printsWords(t, 0, "is dropped", "", workOnJobs+"-n 1 --reject-code 1 --exec false")
+	printsWords(t, 1, "is dropped", "", workOnJobs+"-n 1 --reject-code 1 --exec false")
 	noted := func() bool {
 		_, out, errs := chronik(t, "", "group", "describe", "w")
 		return strings.Contains(out+errs, "has dropped 1 of the jobs")

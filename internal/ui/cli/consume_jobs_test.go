@@ -32,7 +32,7 @@ func TestAWorkerRunsACommandForEachJobInOrder(t *testing.T) {
 	printsWords(t, 0, "there is no topic tpyo", "", "config alter group:w --set share.keep.unfinished=tpyo:1d")
 	printsWords(t, 0, "once the group reads it", "", "config alter group:w --set share.keep.unfinished=jobs:1d --execute")
 	printsWords(t, 1, "no further job is taken", "", "consume jobs --share w --backoff 0s --exec", "cat | no-such-program")
-	printsWords(t, 0, "$(echo one) two two jobs-0@2, attempt 1: exit status 1", "", "consume jobs --share w -n 3 --exec", `cat; [ $JOB_ATTEMPT = 2 ]`)
+	printsWords(t, 1, "$(echo one) two two jobs-0@2, attempt 1: exit status 1", "", "consume jobs --share w -n 3 --exec", `cat; [ $JOB_ATTEMPT = 2 ]`)
 	printsWords(t, 0, "lag 2 waiting: 1 for their time", "", "group describe w")
 	printsWords(t, 0, "can overtake", "", "topic grow jobs -p 2 --dry-run")
 	printsWords(t, 1, "--exec is empty", "", "consume jobs --share w --exec", "")

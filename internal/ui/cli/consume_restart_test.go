@@ -20,7 +20,7 @@ func TestARestartOfTheNodeDoesNotShortenAJobsRetries(t *testing.T) {
 	printsWords(t, 0, "", "", "config alter group:w --set share.delivery.count.limit=2 --set share.auto.offset.reset=earliest")
 
 	began := time.Now()
-	printsWords(t, 0, "try1", "", workOnJobs+"-n 1 --exec", "echo try$JOB_ATTEMPT; false")
+	printsWords(t, 1, "try1", "", workOnJobs+"-n 1 --exec", "echo try$JOB_ATTEMPT; false")
 
 	closeLeft(t, n)
 	defer closeLeft(t, openLeft(t, dir))

@@ -25,6 +25,8 @@ const (
 	statusTimeout = 2 * time.Second
 )
 
+var errCountedJobFailed = errors.New("not all of the --count jobs have succeeded")
+
 // worker runs the command of --exec for the jobs of a share group.
 type worker struct {
 	Config
@@ -50,7 +52,7 @@ type groupMember struct {
 }
 
 // Run works until ctx ends, a member fails, or Count or UntilEmpty is reached. Running jobs are finished first, unless
-// a signal follows the end of ctx. A failed job is no error, and neither is the end of ctx.
+// a signal follows the end of ctx. The end of ctx is no error, and a failed job only with Count.
 func Run(ctx context.Context, cfg Config) error {
 	polling, stop := context.WithCancel(ctx)
 	defer stop()
@@ -87,6 +89,9 @@ func Run(ctx context.Context, cfg Config) error {
 
 	if w.anyFailed.Load() {
 		w.reportStatus(context.WithoutCancel(ctx))
+		if w.Count > 0 && unfinished == nil {
+			unfinished = errCountedJobFailed
+		}
 	}
 	return cmp.Or(cmp.Or(errs...), unfinished)
 }
