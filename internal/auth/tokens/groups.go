@@ -74,7 +74,8 @@ func (v *Verifier) addMainGroups(token *auth.Token, rules *GroupRules, who holde
 	// A wrong scope or a renamed claim must lift no denial. Rejecting the token would lock out the people in no group,
 	// for whom many providers omit the claim.
 	listed := slices.Clone(groups)
-	if missing && who != service {
+	hasAddress := all["email"] != nil && !showsClientCredentials(all, nil) // Not every provider's tokens show a session.
+	if missing && (who != service || hasAddress) {
 		listed = append(listed, auth.AnyGroup)
 	}
 	for _, claim := range claims[1:] {

@@ -81,7 +81,8 @@ func TestOnlyServicesMayLackTheUserAndGroupsClaims(t *testing.T) {
 	v := running(t, cfg)
 	for claims, want := range map[string]string{
 		``:                                      "User:s []",
-		`"email":"a@b"`:                         "User:a@b []",
+		`"email":"a@b"`:                         "User:a@b [~Group:*]",
+		`"email":"a@b","clientHost":"h"`:        "User:a@b []",
 		`"email":7`:                             `its claim "email"`,
 		`"aud":"web"`:                           `its claim "email"`,
 		`"azp":"wiki","sid":"1"`:                `its claim "email"`,

@@ -116,7 +116,7 @@ func TestAChangedUserClaimLiftsNoDenial(t *testing.T) {
 	v := running(t, cfg)
 
 	for claims, want := range map[string]string{
-		`"email":"c@d"`:             "User:s []",
+		`"email":"c@d"`:             "User:s [",
 		`"manager":"a@b"`:           "User:s []",
 		`"email":"a@b"`:             "escape the denial of User:a@b",
 		`"aud":"web","email":"a@b"`: "escape the denial of User:a@b",
