@@ -154,6 +154,7 @@ refuse container 'chronik-certs/client'
 "$helm" template issued "$chart" --set "$tables,tls.certManager.enabled=true,tls.certManager.issuerRef.name=ca" >"$temp/issued"
 expect issued 'commonName: issued-chronik-tables'
 expect issued '- CN=issued-chronik-tables'
+rejected "$tables,$sso,apply.file=topics,apply.pruneAll=true" 'would remove the table writer'
 rejected "$tables,tls.secretName=certs" 'tables.certificateSecretName'
 rejected settings.peer-tls=off,listeners.default.protocol=plaintext,listeners.public.port=9094,listeners.public.protocol=sasl_plaintext \
   'anonymous probes'

@@ -39,7 +39,7 @@
   value: /etc/chronik-prepared/admins
 {{- end }}
 {{- $own := include "chronik.ownListener" . | fromJson }}
-{{- if and (include "chronik.tls" .) $own.tls (not $own.sasl) }}
+{{- if and (include "chronik.tls" .) $own.tls (not $own.sasl) (not (hasKey (.Values.kafkaConfig | default dict) "super.users")) }}
 - name: CHRONIK_BOOTSTRAP_USER_CERT
   value: /etc/chronik-certs/client/client.crt
 {{- end }}

@@ -23,6 +23,9 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- fail "the table writer must not have the administrator's certificate: give it its own in tables.certificateSecretName, and its ACLs (docs/tables.md)" }}
 {{- end }}
 {{- $admitted := or $newPassword (and $newCertificate (not $listener.sasl)) }}
+{{- if and $admitted (.Values.apply).file (eq (toString .Values.apply.pruneAll) "true") }}
+{{- fail "apply.pruneAll would remove the table writer's user and ACLs: list them in apply.file, and set tables.userSecretName or tables.certificateSecretName" }}
+{{- end }}
 {{- $groupPrefix := "table-" }}
 {{- range $tables.extraArgs }}
 {{- if hasPrefix "--group-prefix=" (toString .) }}{{ $groupPrefix = trimPrefix "--group-prefix=" . }}{{ end }}
