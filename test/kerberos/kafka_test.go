@@ -106,7 +106,7 @@ func TestALinkFromAKafkaThatRequiresKerberos(t *testing.T) {
 		})
 	}
 	for _, name := range []string{"orders", "cached"} {
-		r.must("chronik", "link", "create", name, "--topics", name, "--execute", "-b", c.Nodes[0].Kafka)
+		r.must("chronik", "link", "create", name, "--topics", name, "--allow-wider-access", "--execute", "-b", c.Nodes[0].Kafka)
 		awaitRecords(name, 1)
 	}
 

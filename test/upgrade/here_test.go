@@ -27,7 +27,7 @@ func (c shiftedClock) Now() time.Time { return time.Now().Add(c.by) }
 func (c *cluster) serveHere(clk clock.Clock) {
 	t, n := c.t, c.Nodes[0]
 	t.Helper()
-	flags := slices.Concat(commonFlags, []string{"--kafka-addr", n.Kafka, "--admin-addr", n.Admin, "--data-dir", n.Dir})
+	flags := slices.Concat(commonFlags, []string{"--kafka-addr", n.Kafka, "--admin-addr", n.Admin, "--data-dir", n.Dir, "--trust-local"})
 	if c.own != nil {
 		flags = append(flags, c.own(n)...)
 	}
