@@ -21,7 +21,8 @@ func (n *Node) ExpectsACLs() bool {
 	return slices.ContainsFunc(n.Listeners(), Listener.Authenticates)
 }
 
-// NamesAdministrator reports whether the node's own settings give the cluster a super user.
+// NamesAdministrator reports whether the node's own settings give the cluster a super user who can authenticate.
 func (n *Node) NamesAdministrator() bool {
-	return n.BootstrapUserFile != "" || n.BootstrapUserCert != "" || n.Kafka[SuperUsers] != ""
+	takesPasswords := slices.ContainsFunc(n.Listeners(), func(l Listener) bool { return l.Protocol.SASL() })
+	return n.BootstrapUserFile != "" && takesPasswords || n.BootstrapUserCert != "" || n.Kafka[SuperUsers] != ""
 }

@@ -242,7 +242,7 @@ type Node struct {
 	// BootstrapUserFile names a file with the initial administrators, one NAME:PASSWORD per line. It
 	// is read only if the cluster has never had any.
 	BootstrapUserFile string
-	// BootstrapUserCert names a client certificate whose principal becomes the super user of a new cluster.
+	// BootstrapUserCert names a client certificate whose principal becomes the cluster's first super user.
 	BootstrapUserCert string
 	// Kafka holds broker configs by Kafka's names, for example log.retention.ms. Configs set at run
 	// time take precedence.

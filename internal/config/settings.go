@@ -114,7 +114,7 @@ func clusterSettings() []setting {
 		text("bootstrap-user-file", "file",
 			"a file with the initial administrators, one NAME:PASSWORD per line; they are created only once per cluster",
 			func(n *Node) *string { return &n.BootstrapUserFile }),
-		text("bootstrap-user-cert", "file", "the client certificate of a new cluster's first administrator",
+		text("bootstrap-user-cert", "file", "the client certificate of the cluster's first administrator",
 			func(n *Node) *string { return &n.BootstrapUserCert }),
 		text("rack", "name", "this node's rack or availability zone, for rack-aware replica placement",
 			func(n *Node) *string { return &n.Rack }),

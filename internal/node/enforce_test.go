@@ -77,6 +77,9 @@ func (a administration) createTopic(name string) error {
 	return err
 }
 
+// createInUse creates a topic, after which the cluster counts as one with applications.
+func (a administration) createInUse() { a.expect(a.createTopic("in-use"), nil) }
+
 func (a administration) expect(got, want error) {
 	a.t.Helper()
 	if !errors.Is(got, want) {
@@ -107,38 +110,73 @@ func TestANewClusterNeedsAnAdministrator(t *testing.T) {
 		c.KafkaAddr = "ssl://127.0.0.1:0"
 	})
 	n.cfg.Kafka = nil
+	n.expectRefusal(errNoAdministrator)
+
+	n.cfg.BootstrapUserCert = savedCertificate(t, ca, "alice")
+	n.start()
+	for name, want := range map[string]error{"alice": nil, "bob": kerr.TopicAuthorizationFailed} {
+		user := certifiedAs(t, ca, name, n)
+		user.expect(user.createTopic(name), want)
+	}
+}
+
+func (n *testNode) expectRefusal(want error) {
+	n.t.Helper()
 	if err := n.open(); err != nil {
-		t.Fatal(err)
+		n.t.Fatal(err)
 	}
 	select {
 	case <-n.Ready():
 	case <-n.Failed():
 	}
-	if err := n.Err(); !errors.Is(err, errNoAdministrator) {
-		t.Fatalf("the node's error is %v", err)
+	if err := n.Err(); !errors.Is(err, want) {
+		n.t.Fatalf("the node's error is %v", err)
 	}
 	n.stop()
+}
 
-	alice := ca.ClientConfig("alice", time.Hour)
-	n.cfg.BootstrapUserCert = filepath.Join(t.TempDir(), "client.crt")
-	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: alice.Certificates[0].Certificate[0]})
-	if err := os.WriteFile(n.cfg.BootstrapUserCert, text, 0o600); err != nil {
+func savedCertificate(t *testing.T, ca *certstest.Authority, name string) string {
+	path := filepath.Join(t.TempDir(), "client.crt")
+	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.ClientConfig(name, time.Hour).Certificates[0].Certificate[0]})
+	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
+	return path
+}
+
+func certifiedAs(t *testing.T, ca *certstest.Authority, name string, nodes ...*testNode) administration {
+	return administration{t, kadm.NewClient(client(t, nodes, kgo.DialTLSConfig(ca.ClientConfig(name, time.Hour))))}
+}
+
+func TestAClusterWithoutACLsGetsItsFirstAdministrator(t *testing.T) {
+	t.Parallel()
+	ca := certstest.New(t, "ca")
+	n := newTestNode(t, 1, func(c *config.Node) { c.CertsDir = ca.Dir(1) })
+	n.start()
+	certifiedAs(t, ca, "bob", n).createInUse()
+	n.stop()
+	n.cfg.Kafka = nil
+	n.cfg.BootstrapUserCert = savedCertificate(t, ca, "alice")
 	n.start()
 
-	for name, want := range map[string]error{"alice": nil, "bob": kerr.TopicAuthorizationFailed} {
-		user := administration{t, kadm.NewClient(client(t, []*testNode{n}, kgo.DialTLSConfig(ca.ClientConfig(name, time.Hour))))}
-		user.expect(user.createTopic(name), want)
-	}
+	bob := certifiedAs(t, ca, "bob", n)
+	bob.expect(bob.createTopic("mine"), nil)
+	bob.expect(bob.set(config.SuperUsers, "User:CN=bob"), kerr.ClusterAuthorizationFailed)
+	alice := certifiedAs(t, ca, "alice", n)
+	alice.expect(alice.set(config.AuthorizerMode, config.AuthorizerEnforce), nil)
 }
 
 func TestASingleNodeThatIsSecuredEnforcesACLs(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1)
 	n.start()
+	createTopics(t, client(t, []*testNode{n}), 1, 1, "in-use")
 	n.stop()
-	withPasswords(t)(n.cfg)
+	secure := withPasswords(t)
+	secure(n.cfg)
+	n.cfg.BootstrapUserFile = ""
+	n.expectRefusal(errNoAdministrator)
+	secure(n.cfg)
 	n.start()
 
 	admin := loginAs(t, "admin", n)
@@ -152,6 +190,7 @@ func TestAnExistingClusterKeepsItsModeAndProtectsItsUsers(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t, 1, withPasswords(t), func(c *config.Node) { c.Kafka = map[string]string{config.AuthorizerClass: ""} })
 	n.start()
+	loginAs(t, "admin", n).createInUse()
 	n.stop()
 	n.cfg.Kafka = nil
 	n.start()
@@ -191,4 +230,41 @@ func TestTheLastSuperUserCannotDeleteItself(t *testing.T) {
 
 	admin.expect(admin.putUser("deputy"), nil)
 	admin.expect(admin.deleteCredential("admin", kadm.ScramSha512), nil)
+}
+
+func TestAFounderWithoutAuthenticationLeavesNoClusterOpen(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 2, withPasswords(t))
+	secure := nodes[1].cfg.KafkaAddr
+	for _, n := range nodes {
+		n.cfg.KafkaAddr = "plaintext://127.0.0.1:0"
+	}
+	startAll(nodes)
+	t.Cleanup(func() { stopAll(nodes) })
+
+	nodes[1].stop()
+	nodes[1].cfg.KafkaAddr = secure
+	nodes[1].start()
+	if mode := storedMode(nodes[1].image()); mode != config.AuthorizerEnforce {
+		t.Errorf("the mode is %q", mode)
+	}
+}
+
+func TestTheFirstAdministratorDoesNotDependOnTheMode(t *testing.T) {
+	t.Parallel()
+	ca := certstest.New(t, "ca")
+	n := newTestNode(t, 1, func(c *config.Node) {
+		c.CertsDir = ca.Dir(1)
+		c.BootstrapUserCert = savedCertificate(t, ca, "alice")
+		c.Kafka = map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}
+	})
+	n.start()
+	alice := certifiedAs(t, ca, "alice", n)
+	alice.createInUse()
+	alice.expect(alice.allowAlter("CN=bob"), nil)
+
+	// Without the config, the node would ignore that ACL.
+	n.stop()
+	n.cfg.Kafka = nil
+	n.expectRefusal(errModeUnknown)
 }

@@ -81,7 +81,7 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	err = n.inspectAuditLog()
 	found("", err, !errors.Is(err, fs.ErrPermission))
 	found("", n.inspectFirstUsers(), n.bootstrapsAlone())
-	found("", n.inspectAdministrator(), true)
+	found("", n.inspectAdministrator(), n.bootstrapsAlone())
 	return problems, doubts
 }
 

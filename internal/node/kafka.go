@@ -98,6 +98,9 @@ func (n *Node) serve(c *Core, checked *metadata.Image) error {
 	if err := n.peers.recheckFence(checked, c.metadata.Image()); err != nil {
 		return err
 	}
+	if err := n.completeAccess(c, checked.Topics.Len() == 0); err != nil {
+		return err
+	}
 	declared := newDeclaration(n.cfg.Users, n.initialUsers, c.metadata.Image().Users)
 	if err := n.createFirstUsers(c); err != nil {
 		return err

@@ -26,7 +26,7 @@ func TestPasswordsAndCertManagersSecretsForClientsOutside(t *testing.T) {
 	r.file("tls.yaml", r.manual("With cert-manager", 0))
 	r.file("passwords.yaml", r.manual("SASL authentication", 1))
 	r.file("outside.yaml", r.manual("External access", 0))
-	r.must(r.manual("SASL authentication", 0) + "echo 'a long password' >password; chronik cert ca" + issue)
+	r.must(r.manual("SASL authentication", 0) + "kubectl get secret orders-admin -o jsonpath='{.data.password}' | base64 -d >password; chronik cert ca" + issue)
 	r.must(`chronik cert ca --ca-dir public-ca; chronik cert node 1 kafka.$NS.test --ca-dir public-ca --out public
 		kubectl create secret tls public --cert public/node.crt --key public/node.key`)
 	r.must(install + "-f passwords.yaml -f outside.yaml --set tls.certManager.enabled=true,listeners.shared.certificateSecretName=public")

@@ -121,13 +121,6 @@ func (r *round) checkSecuritySupport() *Error {
 	if hasUsers || hasAuthorizer || b.Quotas() != nil {
 		return nil
 	}
-
-	// A new cluster must not wait for all its founders, because its nodes serve nobody until ACLs are enforced.
-	isNew := true
-	b.EachNode(func(n *metadata.Node) { isNew = isNew && !n.Registered() })
-	if isNew {
-		return nil
-	}
 	return r.checkAllCurrent("users, ACLs and quotas")
 }
 

@@ -25,14 +25,12 @@ type ListenerGap struct {
 // being added or removed node by node, and the few nodes that have it could not do all the work.
 func (g ListenerGap) Common() bool { return len(g.Serving) >= len(g.Lacking)+len(g.Differing) }
 
-// Registered reports whether the node has announced its listeners, which it does before it serves a client. A founder
-// is in the image before that.
-func (n *Node) Registered() bool { return n.KafkaHost != "" || len(n.Endpoints) > 0 }
-
 // ListenerGaps compares the listeners of all nodes of a cluster. The result is in order of name.
 // It leaves out founders that have not registered yet, whose listeners are unknown.
 func ListenerGaps(nodes map[int32]*Node) (gaps []ListenerGap) {
-	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool { return !nodes[id].Registered() })
+	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id int32) bool {
+		return nodes[id].KafkaHost == "" && len(nodes[id].Endpoints) == 0
+	})
 	kinds := map[string][]string{} // by listener, in order of node
 	for _, id := range ids {
 		for _, e := range nodes[id].listeners() {

@@ -129,7 +129,7 @@ func (a *Audit) port(node int32, p config.Port) {
 // permissions audits the authorization mode, and lists the super users. modes has the nodes for each mode.
 func (a *Audit) permissions(modes map[string][]int32) {
 	if nodes := modes[config.AuthorizerOff]; len(nodes) > 0 {
-		a.Bad("Write ACLs, and enforce them: docs/security.md has the steps.", "ACLs are off: every client that may connect may do everything")
+		a.Bad("Write ACLs, and enforce them: docs/permissions.md has the steps.", "ACLs are off: every client that may connect may do everything")
 	}
 	if nodes := modes[config.AuthorizerTrial]; len(nodes) > 0 {
 		a.Bad("chronik acl mode enforce", "ACLs are in trial mode: denials are only logged")
