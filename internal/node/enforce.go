@@ -44,15 +44,15 @@ func locksOutNobody(cfg *config.Node, img *metadata.Image) bool {
 
 // enforceFromTheStart runs before the node registers, because the registration replaces its former listeners.
 func (n *Node) enforceFromTheStart(c *Core) error {
-	if !n.cfg.ExpectsACLs() || n.cfg.Remote.Restore != "" {
-		return nil
-	}
-
 	return n.setAccessConfigs(c, func(img *metadata.Image) (map[string]string, error) {
-		if storedMode(img) != "" || !locksOutNobody(n.cfg, img) {
-			return nil, nil
+		switch {
+		case storedMode(img) != "" || n.cfg.Remote.Restore != "" || !locksOutNobody(n.cfg, img):
+		case n.cfg.ExpectsACLs():
+			return n.enforcingConfigs()
+		case n.cfg.Kafka[config.AuthorizerMode] == config.AuthorizerEnforce && len(n.cfg.Peers) > 0:
+			return map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}, nil // for nodes that join without it
 		}
-		return n.enforcingConfigs()
+		return nil, nil
 	})
 }
 

@@ -268,3 +268,34 @@ func TestTheFirstAdministratorDoesNotDependOnTheMode(t *testing.T) {
 	n.cfg.Kafka = nil
 	n.expectRefusal(errModeUnknown)
 }
+
+func TestANodeWithoutTheClustersConfigEnforcesACLsToo(t *testing.T) {
+	t.Parallel()
+	nodes := newTestCluster(t, 2, withPasswords(t), func(c *config.Node) {
+		c.Kafka = map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}
+	})
+	startAll(nodes)
+	t.Cleanup(func() { stopAll(nodes) })
+	admin := loginAs(t, "admin", nodes...)
+	poll.NoError(t, bound, func() error { return admin.putUser("intern") })
+	admin.createInUse()
+
+	nodes[1].stop()
+	nodes[1].cfg.Kafka = nil
+	nodes[1].start()
+	if !nodes[1].core.Load().broker.Guard().HidesTopics() {
+		t.Error("the node enforces no ACLs")
+	}
+}
+
+func TestAFounderThatIsLateKeepsAllFirstAdministrators(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t, 1, withPasswords(t), func(c *config.Node) {
+		c.BootstrapUserCert = savedCertificate(t, certstest.New(t, "other"), "alice")
+	})
+	n.start()
+
+	if late, err := n.firstSuperUsers(); late != n.image().BrokerConfigs[-1][config.SuperUsers] || err != nil {
+		t.Errorf("it would write %q, %v", late, err)
+	}
+}
