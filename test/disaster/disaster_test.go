@@ -37,6 +37,7 @@ func TestAFailoverAndTheReturn(t *testing.T) {
 	app.start(main)
 	app.awaitWork(main)
 	copied := time.Now()
+	standby.run("acl mode enforce")
 	standby.link("main", main)
 	standby.awaitCopy("main", main, time.Now())
 	ordered{}.awaitPosition(standby)
