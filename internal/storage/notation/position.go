@@ -74,6 +74,21 @@ const (
 // IsTime says whether the position is a time.
 func (p Position) IsTime() bool { return p.kind == atTime }
 
+// Offset returns the offset of a position that is one.
+func (p Position) Offset() (offset int64, ok bool) { return p.offset, p.kind == atOffset }
+
+// Records returns how many records a position lies after the start, or, as a negative number, before the end. It is 0
+// for other positions.
+func (p Position) Records() int64 {
+	switch p.kind {
+	case afterStart:
+		return p.offset
+	case beforeEnd:
+		return -p.offset
+	}
+	return 0
+}
+
 // Milli returns the time of a position for which IsTime is true, in milliseconds since 1970.
 func (p Position) Milli() int64 { return p.milli }
 
@@ -157,7 +172,7 @@ func midnight(now time.Time, days int) time.Time {
 type Extent struct{ Start, End int64 }
 
 // In returns the offset of a position in a log. later is the offset of the first record at or after
-// the position's time, or -1 if there is none.
+// the position's time, or -1 if there is none. It counts Records as if every offset had one.
 //
 // inside is false if the log ends before the position. The caller must not treat that as the end of
 // the log, because it might delete or skip every record. A position before the start becomes the

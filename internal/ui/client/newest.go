@@ -204,11 +204,11 @@ func (f *Found) end(q Newest, tails []*tail, rest map[int32]int64) {
 }
 
 // side calls f for each partition, with at most eight calls running concurrently.
-func side(tails []*tail, f func(*tail) error) error {
+func side[P any](partitions []P, f func(P) error) error {
 	var all sync.WaitGroup
 	turns := make(chan struct{}, 8)
-	errs := make([]error, len(tails))
-	for i, t := range tails {
+	errs := make([]error, len(partitions))
+	for i, t := range partitions {
 		turns <- struct{}{}
 		all.Go(func() {
 			errs[i] = f(t)
@@ -229,6 +229,10 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 	if q.Position.IsTime() {
 		later = s.askLeaders(ctx, v.Topics, max(q.Position.Milli(), 0))[q.Topic]
 	}
+	counted, err := s.countedBounds(ctx, q, v, unread)
+	if err != nil {
+		return id, nil, nil, err
+	}
 	for _, p := range v.Topics[q.Topic].Partitions.Sorted() {
 		at, bounded := q.Before[p.Partition]
 		if len(q.Partitions) > 0 && !slices.Contains(q.Partitions, p.Partition) || len(q.Before) > 0 && !bounded {
@@ -242,6 +246,9 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 			next: v.Ends[q.Topic][p.Partition].Offset, at: math.MaxInt64}
 		if !bounded && q.Position != (Position{}) {
 			at, _ = q.Position.In(Extent{Start: t.start, End: t.next}, later[p.Partition].Offset, s.now())
+			if counted != nil {
+				at = counted[p.Partition]
+			}
 			bounded = true
 		}
 		if at = max(min(at, t.next), t.start); bounded && q.Forward {
@@ -257,6 +264,30 @@ func (s *Cluster) tails(ctx context.Context, q Newest) (id kadm.TopicID, out []*
 		}
 	}
 	return v.Topics[q.Topic].ID, out, unread, nil
+}
+
+// countedBounds returns the offsets of a search's position if that is a number of records, and otherwise nil.
+func (s *Cluster) countedBounds(ctx context.Context, q Newest, v Survey, unread Unread) (map[int32]int64, error) {
+	if q.Position.Records() == 0 || len(q.Before) > 0 {
+		return nil, nil
+	}
+
+	found := TopicPosition{Topic: q.Topic, Pos: q.Position}
+	for p := range v.Topics[q.Topic].Partitions {
+		if unread[p] == nil && (len(q.Partitions) == 0 || slices.Contains(q.Partitions, p)) {
+			log := Extent{Start: v.Starts[q.Topic][p].Offset, End: v.Ends[q.Topic][p].Offset}
+			found.All = append(found.All, PartitionPosition{Partition: p, Log: log})
+		}
+	}
+	if err := s.countRecords(ctx, found); err != nil {
+		return nil, err
+	}
+
+	bounds := map[int32]int64{}
+	for _, p := range found.All {
+		bounds[p.Partition] = p.At
+	}
+	return bounds, nil
 }
 
 // window reads the t.window offsets before t.next, and lowers t.next to the first of them. If the window holds too many

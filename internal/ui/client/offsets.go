@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 
@@ -133,7 +132,11 @@ func (s *Cluster) PlanSeek(ctx context.Context, g Seeker, topics []string, parti
 				if row.From < 0 {
 					continue // there is no offset to move
 				}
-				if row.To = max(row.From+min(by, math.MaxInt64-row.From), p.Log.Start); row.To > p.Log.End {
+				var inside bool
+				if row.To, inside, err = s.moveBy(ctx, topic, p, row.From, by); err != nil {
+					return nil, err
+				}
+				if !inside {
 					return nil, fmt.Errorf("%s-%d: %d records after offset %d is beyond the end, which is %d. To skip all records up to now, use --to end",
 						topic, p.Partition, by, row.From, p.Log.End)
 				}

@@ -33,14 +33,22 @@ type TopicPosition struct {
 }
 
 // Resolve looks up a position in the given partitions of a topic, or in all of them. It returns an
-// error if a log that has records ends before the position: a command that deletes or skips records
-// must not mistake a wrong number for "all records".
+// error if a log that has records ends before the position, or has skipped it: a command that deletes
+// or skips records must not mistake a wrong number for "all records".
 func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []int32) (TopicPosition, error) {
 	found, err := s.Lookup(ctx, topic, text, partitions)
 	if err != nil {
 		return TopicPosition{}, err
 	}
-	return found, found.Check(PartitionPosition.Safe)
+	if err := found.Check(PartitionPosition.Safe); err != nil {
+		return found, err
+	}
+
+	// A user may be allowed to delete records that they may not read.
+	if err := s.checkGaps(ctx, found); !Denied(err) {
+		return found, err
+	}
+	return found, nil
 }
 
 // Lookup is Resolve without the check for positions beyond the end of a log. An offset that can't be looked up is an
@@ -105,7 +113,16 @@ func (s *Cluster) Lookup(ctx context.Context, topic, text string, partitions []i
 		found.At, found.Inside = pos.In(found.Log, after.Offset, now)
 		out.All = append(out.All, found)
 	}
-	return out, errors.Join(errs...)
+	if len(errs) > 0 {
+		return out, errors.Join(errs...)
+	}
+
+	if out.timeAdvice() != "" {
+		if err := s.checkGaps(ctx, out); err != nil {
+			return out, err
+		}
+	}
+	return out, s.countRecords(ctx, out)
 }
 
 // lister looks up one kind of offset in all partitions of topics.
@@ -167,13 +184,10 @@ func (f TopicPosition) Check(fine func(PartitionPosition) bool) error {
 			ends = append(ends, fmt.Sprintf("partition %d ends at %d", p.Partition, p.Log.End))
 		}
 	}
-	meant, isTime := f.Pos.TimeMeant()
-	advice := ""
+	_, isTime := f.Pos.TimeMeant()
+	advice := f.timeAdvice()
 	switch {
-	case isTime:
-		advice = fmt.Sprintf("For the time %s write @%d", time.UnixMilli(meant).UTC().Format(time.RFC3339), meant)
-	case f.Pos.DayMeant() != "":
-		advice = "For that day write " + f.Pos.DayMeant()
+	case advice != "":
 	case len(having) > 0 && len(having) <= maxNamed:
 		advice = "Name the partitions that have it (--partition " + strings.Join(having, ",") + "), or write end for all records up to now"
 	default:
@@ -189,4 +203,15 @@ func (f TopicPosition) Check(fine func(PartitionPosition) bool) error {
 		return fmt.Errorf("%s is a time in %d, before all records of %s. %s", f.Text, time.UnixMilli(f.Pos.Milli()).UTC().Year(), f.Topic, advice)
 	}
 	return nil
+}
+
+// timeAdvice says how to write the time or day that the position looks like. It is empty for other positions.
+func (f TopicPosition) timeAdvice() string {
+	if meant, ok := f.Pos.TimeMeant(); ok {
+		return fmt.Sprintf("For the time %s write @%d", time.UnixMilli(meant).UTC().Format(time.RFC3339), meant)
+	}
+	if day := f.Pos.DayMeant(); day != "" {
+		return "For that day write " + day
+	}
+	return ""
 }
