@@ -137,10 +137,32 @@ func (s *Cluster) RetryPolicy(ctx context.Context, group string) (p RetryPolicy,
 	return p, err
 }
 
-// KnowsWorkers reports whether the cluster has defaults of its own for adminapi.IsWorker. Kafka has none.
+// KnowsWorkers reports whether the cluster has defaults of its own for adminapi.IsWorker. Kafka has none, and
+// neither has Chronik before 0.9. A user who may not see the nodes' versions can only tell Chronik from Kafka.
 func (s *Cluster) KnowsWorkers(ctx context.Context) bool {
-	_, err := s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{})
+	known := true
+	err := s.DescribeEachBroker(ctx, func(_ string, node Described) { known = known && node.knowsWorkers() })
+	if err == nil {
+		return known
+	}
+	if !Denied(err) {
+		return false
+	}
+
+	_, err = s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{})
 	return !errors.Is(err, ErrNoDeadLetterStatus)
+}
+
+// knowsWorkers reports whether a node with these configs runs Chronik 0.9 or later.
+func (all Described) knowsWorkers() bool {
+	version := all.value(config.NodeVersion)
+	if version == nil {
+		return false
+	}
+
+	var major, minor int
+	_, err := fmt.Sscanf(strings.TrimPrefix(*version, "v"), "%d.%d", &major, &minor)
+	return err == nil && (major > 0 || minor >= 9)
 }
 
 // SetsGroupConfig reports whether a group has a value of its own for a config.

@@ -3,6 +3,8 @@ package client
 import (
 	"strings"
 	"testing"
+
+	"github.com/chronik-go/chronik/internal/config"
 )
 
 func TestAQueueIsEmptyOnlyIfEveryPartitionSaysSo(t *testing.T) {
@@ -35,5 +37,18 @@ func TestAQueueHasANoteForEachLimitExceptLocks(t *testing.T) {
 	notes := q.LimitNotes("senders")
 	if len(notes) != 1 || !strings.Contains(notes[0].What, `"senders" is held back in t-1 by the limit on retries`) {
 		t.Errorf("the notes are %+v", notes)
+	}
+}
+
+func TestOnlyNewerNodesKnowWorkers(t *testing.T) {
+	for version, want := range map[string]bool{
+		"": false, "v0.8.0": false, "0.8.0-dev+1ae4539": false, "0.9.0-dev": true, "v0.10.1": true, "v1.0.0": true,
+	} {
+		if got := (Described{{Name: config.NodeVersion, Value: &version}}).knowsWorkers(); got != want {
+			t.Errorf("%q: %v", version, got)
+		}
+	}
+	if (Described{}).knowsWorkers() {
+		t.Error("Kafka knows workers")
 	}
 }
