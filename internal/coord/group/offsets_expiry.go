@@ -26,6 +26,7 @@ func (s *shard) expire() {
 
 	now := s.coordinator.ExpiryTime()
 	recoveredAt := s.recoveredAt(now)
+	scarcity := s.scarcity()
 
 	var expired []*group
 	for _, g := range s.sorted() {
@@ -45,7 +46,7 @@ func (s *shard) expire() {
 			if g.pending.has(tp) || written[tp] {
 				continue
 			}
-			until, unused := s.expiryTime(tp.Topic, g.offsets[tp], unusedSince, recoveredAt)
+			until, unused := s.expiryTime(tp.Topic, g.offsets[tp], unusedSince, recoveredAt, scarcity)
 			if unused && now >= until {
 				gone = append(gone, tp)
 			}
@@ -67,8 +68,10 @@ func (s *shard) expire() {
 type unusedSinceFunc func(topic string, o *offset) (since int64, ok bool)
 
 // expiryTime returns until when an offset is retained, in ms since 1970. If unused is false, the offset is needed and
-// does not expire. recoveredAt is the result of shard.recoveredAt.
-func (s *shard) expiryTime(topic string, o *offset, unusedSince unusedSinceFunc, recoveredAt int64) (until int64, unused bool) {
+// does not expire. recoveredAt and scarcity are the results of the shard's methods with those names.
+func (s *shard) expiryTime(
+	topic string, o *offset, unusedSince unusedSinceFunc, recoveredAt int64, scarcity float64,
+) (until int64, unused bool) {
 	since, unused := unusedSince(topic, o)
 
 	// Until a mirror is promoted, the group's members may be at the source cluster.
@@ -89,7 +92,7 @@ func (s *shard) expiryTime(topic string, o *offset, unusedSince unusedSinceFunc,
 	}
 
 	if o.expires < 0 {
-		until = max(until, s.recordsKeptUntil(topic, since))
+		until = max(until, s.recordsKeptUntil(topic, since, scarcity))
 	}
 	return until, unused
 }
@@ -97,18 +100,29 @@ func (s *shard) expiryTime(topic string, o *offset, unusedSince unusedSinceFunc,
 // recordsKeptUntil returns until when a topic has the records that were written when a group stopped, in ms since 1970.
 // A group that returned by then without its offsets would skip them.
 //
-// It returns 0 once half of a budget is in use. Applications that take a new group id for each run would otherwise
-// fill the budget, and new groups would be rejected.
-func (s *shard) recordsKeptUntil(topic string, stopped int64) int64 {
-	c := s.coordinator
-	crowded := c.usedBytes.Load() > c.cfg.Limits.Bytes/2 || len(s.groups) > c.cfg.Limits.GroupsPerShard/2
-	if c.cfg.RecordRetention == nil || crowded {
+// Applications that take a new group id for each run would fill the budget, and new groups would be rejected. So the
+// time has a limit once half of a budget is in use. The limit falls as the budget fills, so that the oldest offsets go
+// first, and reaches Settings.OffsetsRetention at three quarters.
+func (s *shard) recordsKeptUntil(topic string, stopped int64, scarcity float64) int64 {
+	cfg := &s.coordinator.cfg
+	if cfg.RecordRetention == nil {
 		return 0
 	}
 
-	retention := c.cfg.RecordRetention(topic)
-	if retention < 0 {
-		return math.MaxInt64
+	kept := math.Inf(1)
+	if retention := cfg.RecordRetention(topic); retention >= 0 {
+		kept = float64(retention.Milliseconds())
 	}
-	return stopped + retention.Milliseconds()
+	if scarcity > 0 {
+		kept = min(kept, float64(cfg.Settings.OffsetsRetention.Milliseconds())/scarcity)
+	}
+	return stopped + int64(min(kept, math.MaxInt64/2))
+}
+
+// scarcity is 0 when half of the fuller budget is in use, and 1 at three quarters.
+func (s *shard) scarcity() float64 {
+	room := s.coordinator.headroom()
+	bytes := float64(room.used) / float64(room.limit+room.extra)
+	groups := float64(len(s.groups)) / float64(s.coordinator.cfg.Limits.GroupsPerShard)
+	return 4*max(bytes, groups) - 2
 }

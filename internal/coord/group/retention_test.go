@@ -205,3 +205,30 @@ func TestOffsetsStayAsLongAsTheirRecordsWhileThereIsRoom(t *testing.T) {
 		})
 	}
 }
+
+func TestTheOldestOffsetsGoFirstWhenRoomGetsScarce(t *testing.T) {
+	topics := &catalog{}
+	topics.set(map[string]int{"t": 1})
+	w := newWorld(t, 1, func(cfg *Config) {
+		cfg.Image = topics.image
+		cfg.Settings.OffsetsRetention = time.Hour
+		cfg.RecordRetention = func(string) time.Duration { return -1 }
+		cfg.Limits.GroupsPerShard = 5
+	})
+	commit := func(group string, pause time.Duration) {
+		req := outside(at("t", 0, 5))
+		req.Group = group
+		w.commit(req).ok()
+		w.clock.Advance(pause)
+	}
+
+	commit("forgotten", 5*time.Hour)
+	commit("paused", 90*time.Minute)
+	commit("new", 30*time.Minute) // Now more than half of the budget is in use.
+
+	for group, want := range map[string]int{"forgotten": 0, "paused": 1, "new": 1} {
+		if got := len(w.fetch(group)); got != want {
+			t.Errorf("%s has %d offsets, want %d", group, got, want)
+		}
+	}
+}
