@@ -53,6 +53,8 @@ func TestAClusterIsClosedFromTheCommandLine(t *testing.T) {
 	answers(t, "acl mode trial", 1, "would no longer be enforced")
 	answers(t, "config alter brokers --set authorizer.mode=off", 1, "would no longer be enforced")
 	answers(t, "config alter brokers --unset authorizer.mode", 1, "would no longer be enforced")
+	answers(t, "config alter brokers --set allow.everyone.if.no.acl.found=TRUE", 1, "that no ACL covers")
+	must(t, "", "config", "alter", "brokers", "--set", "allow.everyone.if.no.acl.found=false")
 	answers(t, "user create billing", 1, "billing exists")
 
 	as("billing", billing)

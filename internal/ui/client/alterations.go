@@ -71,7 +71,22 @@ func (s *Cluster) OwnerAlterations(ctx context.Context, of Owner, edits []kadm.A
 	if of.Name == "" && endsEnforcement(all, edits) {
 		losses[config.AuthorizerMode] = dataloss.Loss{What: "protection", Why: EnforcementEnds}
 	}
+	if of.Name == "" && opensUncovered(all, edits) {
+		const why = "every client could read, write and delete the topics that no ACL covers"
+		losses[config.AllowWithoutACL] = dataloss.Loss{What: "protection", Why: why}
+	}
 	return alterations("", edits, all.value, losses), nil
+}
+
+// opensUncovered reports whether edits of the cluster-wide configs open the resources without ACLs, which are closed now.
+func opensUncovered(all Described, edits []kadm.AlterConfig) bool {
+	isOpen := func(configs map[string]string) bool {
+		return strings.EqualFold(strings.TrimSpace(configs[config.AllowWithoutACL]), "true")
+	}
+
+	before := all.layers().Cluster
+	after := afterEdits(before, edits, all.value)
+	return AuthorizerMode(before) == config.AuthorizerEnforce && !isOpen(before) && isOpen(after)
 }
 
 // EnforcementEnds says what is at risk when ACLs are no longer enforced.
