@@ -15,6 +15,8 @@ var figure = regexp.MustCompile(`^(?:[-+$€£]?\d[\d.,:/ TZ+-]*[%€]?|[[:xdigi
 
 func isFigure(cell string) bool { return figure.MatchString(strings.TrimSpace(cell)) }
 
+func sameName(a, b string) bool { return strings.EqualFold(strings.TrimSpace(a), strings.TrimSpace(b)) }
+
 // numberedRow is a row with the number of its first line.
 type numberedRow struct {
 	cells []string

@@ -49,6 +49,7 @@ func (w *Reader) rows(r io.Reader) error {
 	}
 	in := &cellReader{in: buffered, separator: separator, most: MaxRecord, trim: w.Trim, lines: above}
 	titled, doubtful := false, w.CellSeparator == "" && mostlyTitles(sample, separator)
+	mayBeHeader := w.Columns != nil && w.HeaderLine == 0 // true until the first row has come
 	for {
 		row, line, err := in.row()
 		if line == w.HeaderLine && (errors.Is(err, io.EOF) || err == nil && filled(row) == 0) {
@@ -69,10 +70,14 @@ func (w *Reader) rows(r io.Reader) error {
 				err = t.name(row, &w.Options)
 			}
 		case t.columns != nil && w.sent < w.Skip: // a skipped row need not be well-formed
+			mayBeHeader = false
 			if err := w.send(nil); err != nil {
 				return err
 			}
+		case mayBeHeader && slices.EqualFunc(row, t.columns, sameName):
+			err = fmt.Errorf("it has the names of --columns, and would become a record: give --header-line %d", line)
 		case t.columns != nil:
+			mayBeHeader = false
 			w.inspectRow(t, row, line)
 			var rec *kgo.Record
 			if rec, err = t.record(row, w); err == nil {

@@ -232,3 +232,18 @@ func TestRowsAreNotTakenForTitles(t *testing.T) {
 		t.Errorf("two columns without names: %q, %v", got, err)
 	}
 }
+
+func TestAHeaderThatRepeatsTheGivenColumnsIsNoRecord(t *testing.T) {
+	const input = "id,Name\n1,Ann\n"
+	columns := []string{"id", "name"}
+
+	got, _, err := preview(t, input, func(p *Options) { p.Columns = columns })
+	if err == nil || !strings.Contains(err.Error(), "--header-line 1") || len(got) != 0 {
+		t.Errorf("%q, %v", got, err)
+	}
+
+	got, _, err = preview(t, input, func(p *Options) { p.Columns, p.HeaderLine = columns, 1 })
+	if err != nil || len(got) != 1 {
+		t.Errorf("with --header-line: %q, %v", got, err)
+	}
+}
