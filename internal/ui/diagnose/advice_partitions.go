@@ -282,6 +282,8 @@ func (o *Overview) checkReplicationFactor(j *checker, topics client.Named) {
 	if len(takers) < len(o.nodes) {
 		plan = append(plan, "--to", client.List(takers))
 	}
-	j.note(suggestion{"Increase their replication factor:", append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
+	const advice = "Topics that a single node created with the defaults get replicas by themselves. " +
+		"Increase the replication factor of the others:"
+	j.note(suggestion{advice, append(plan, "|", "chronik", "reassign", "start", "--plan", "-", "--wait"), AddReplicas, topics[0]},
 		"%s fewer than 3 replicas, and can't be used while a node is down: %s", topics.Counted("topic has", "topics have"), topics)
 }
