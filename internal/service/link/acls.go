@@ -131,6 +131,9 @@ func (d *driver) copyACLs(ctx context.Context, coming []controller.NewTopic, o *
 		wanted = narrowGrants(img, d.name, mirrors, atSource, o)
 	} else {
 		wanted = mirrorDenials(mirrors, next.Copied, atSource)
+		if here := d.Policy(); here != nil && here.AllowUncovered {
+			wanted = keepOpen(img.ACLs, wanted, o)
+		}
 	}
 
 	planned := planACLs(img, d.name, next.Copied, wanted, o)
@@ -168,6 +171,27 @@ func mirrorDenials(mirrors []string, copied, denials []auth.ACL) []auth.ACL {
 	}
 	slices.SortFunc(wanted, auth.ACL.Compare)
 	return slices.Compact(wanted)
+}
+
+// keepOpen returns wanted without the denials on topics that no ACL covers here. With allow.everyone.if.no.acl.found, the
+// first ACL on such a topic would lock out all of its readers.
+func keepOpen(here *auth.ACLs, wanted []auth.ACL, o *outcome) []auth.ACL {
+	var problems []string
+	wanted = slices.DeleteFunc(wanted, func(a auth.ACL) bool {
+		covering := auth.Everything
+		covering.Type = auth.Topic
+		covering.Name = &a.Resource.Name
+		covering.Pattern = auth.Match
+		if !isTopicDenial(a) || here.Has(a) || len(here.List(covering)) > 0 {
+			return false
+		}
+
+		problems = append(problems, fmt.Sprintf("the ACL %q is not copied, because it would lock everybody out of a "+
+			"mirror that has no ACL: allow the mirror's readers here", a))
+		return true
+	})
+	o.problems = append(o.problems, shorten(problems)...)
+	return wanted
 }
 
 // narrowGrants returns the sorted ACLs that a link wants with --acls. A new grant for a prefix or for all topics that

@@ -123,3 +123,14 @@ func TestACopiedGrantOpensNoTopicOfThisCluster(t *testing.T) {
 		}
 	}
 }
+
+func TestACopiedDenialClosesNoMirrorThatIsOpenToEverybody(t *testing.T) {
+	covered := aclOn("covered", auth.Deny)
+	here := metadata.Empty().ACLs.With([]auth.ACL{aclOn("cov…", auth.Allow)}, nil)
+
+	var o outcome
+	got := keepOpen(here, []auth.ACL{covered, aclOn("open", auth.Deny)}, &o)
+	if !slices.Equal(got, []auth.ACL{covered}) || len(o.problems) != 1 {
+		t.Errorf("the link copies %v, with the problems %q", got, o.problems)
+	}
+}
