@@ -136,7 +136,12 @@ func (c *Controller) startMoves(
 	// The planner would only move the single replicas around, so it waits for these moves.
 	if moves := c.provisionalMoves(img, &state, maxConcurrentMoves-changing); !onlyLeaving && len(moves) > 0 {
 		b.idleSince = time.Time{}
-		return true, c.startPlanned(ctx, img, moves)
+		err := c.startPlanned(ctx, img, moves)
+		if err == nil || c.machine.Image() != img {
+			return true, err
+		}
+		// Moves that are rejected in every round must not stop the balancing.
+		c.log.Warn("partitions with a single replica can't get more", "error", err)
 	}
 
 	plan := placement.Make(state, maxConcurrentMoves-changing)

@@ -136,8 +136,15 @@ func (c *Controller) provisionalMoves(img *metadata.Image, s *placement.State, m
 	}
 
 	room := map[int32]int64{}
+	slots := map[int32]int{}
 	for _, n := range s.Nodes {
 		room[n.ID] = roomOf(n)
+		slots[n.ID] = min(cmp.Or(n.ReplicaCapacity, math.MaxInt), cmp.Or(n.MostReplicas, math.MaxInt))
+	}
+	for _, p := range s.Partitions {
+		for _, id := range p.Nodes {
+			slots[id]--
+		}
 	}
 
 	var places *placer // It is created on first use, because most calls find nothing to do.
@@ -155,11 +162,13 @@ func (c *Controller) provisionalMoves(img *metadata.Image, s *placement.State, m
 
 		nodes := places.Extend(p.Nodes, int(factor), int(p.Index))
 		added := nodes[len(p.Nodes):]
-		if len(added) == 0 || slices.ContainsFunc(added, func(id int32) bool { return room[id] < p.Bytes }) {
+		full := func(id int32) bool { return room[id] < p.Bytes || slots[id] <= 0 }
+		if len(added) == 0 || slices.ContainsFunc(added, full) {
 			continue
 		}
 		for _, id := range added {
 			room[id] -= p.Bytes
+			slots[id]--
 		}
 		moves = append(moves, placement.Move{
 			Topic: p.Topic, Index: p.Index, Nodes: nodes, Goal: placement.Grow, Why: "the cluster has grown", Copies: true,

@@ -246,3 +246,17 @@ func TestAProvisionalPartitionFillsNoDisk(t *testing.T) {
 		t.Errorf("each disk has room for one replica, and the moves are %+v", moves)
 	}
 }
+
+func TestProvisionalPartitionsStayWithinTheNodesMemory(t *testing.T) {
+	c := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Defaults = func() (int32, int16) { return 1, 3 } }).ctl(1)
+	mustCreate(t, c, NewTopic{Name: "t", Partitions: 3, ReplicationFactor: 1, Provisional: true})
+	s := c.BalanceState([]int32{1, 2, 3})
+	for i := range 3 {
+		s.Nodes[i].ReplicaCapacity = 2
+		s.Nodes[i].MostReplicas = 6
+		s.Partitions[i].Unreported = false
+	}
+	if moves := c.provisionalMoves(c.machine.Image(), &s, maxConcurrentMoves); len(moves) != 1 {
+		t.Errorf("each node has memory for one more replica, and the moves are %+v", moves)
+	}
+}
