@@ -116,8 +116,8 @@ func withAccessOf(backup, later savedState) *metadata.Image {
 	img.Users = later.img.Users
 	img.HasFirstUsers = later.img.HasFirstUsers
 	img.ACLs = later.img.ACLs
-	if denials := denialsOfDeleted(backup, later); len(denials) > 0 {
-		img.ACLs = img.ACLs.With(denials, nil)
+	for _, name := range deletedTopics(backup, later) {
+		img.ACLs = protectDeleted(name, backup.img.ACLs, img.ACLs)
 	}
 
 	forAll := withoutAccessConfigs(img.BrokerConfigs[-1])
@@ -143,30 +143,53 @@ func withoutAccessConfigs(configs map[string]string) map[string]string {
 	return rest
 }
 
-// denialsOfDeleted returns a backup's denials on the topics that were deleted later, each for one topic by name. They may
-// have been removed only because their topics were gone.
-func denialsOfDeleted(backup, later savedState) []auth.ACL {
+// deletedTopics returns the names of a backup's topics that were deleted later. Another topic may have such a name now.
+func deletedTopics(backup, later savedState) (names []string) {
 	exists := map[uuid.UUID]bool{}
 	for _, t := range later.topics {
 		exists[t.ID] = true
 	}
 
-	var denials []auth.ACL
 	for _, t := range backup.topics {
-		if exists[t.ID] {
-			continue
-		}
-		covering := auth.Everything
-		covering.Type = auth.Topic
-		covering.Name = &t.Name
-		covering.Pattern = auth.Match
-		covering.Permission = auth.Deny
-		for _, a := range backup.img.ACLs.List(covering) {
-			if !later.img.ACLs.Has(a) {
-				a.Resource = auth.Resource{Type: auth.Topic, Name: t.Name, Pattern: auth.Literal}
-				denials = append(denials, a)
-			}
+		if !exists[t.ID] {
+			names = append(names, t.Name)
 		}
 	}
-	return denials
+	return names
+}
+
+// placeholder is the principal of a denial that only keeps allow.everyone.if.no.acl.found from opening a topic.
+const placeholder auth.Principal = "User:nobody"
+
+// protectDeleted adapts the later ACLs to a deleted topic that comes back. Its denials may have been removed only
+// because it was gone, and new grants on its name were meant for another topic. Revoked grants stay revoked.
+func protectDeleted(topic string, old, later *auth.ACLs) *auth.ACLs {
+	named := auth.Resource{Type: auth.Topic, Name: topic, Pattern: auth.Literal}
+	covering := auth.Everything
+	covering.Type = auth.Topic
+	covering.Name = &topic
+	covering.Pattern = auth.Match
+	before := old.List(covering)
+	now := later.List(covering)
+
+	var add, remove []auth.ACL
+	for _, a := range before {
+		if a.Permission == auth.Deny && !later.Has(a) {
+			a.Resource = named
+			add = append(add, a)
+		}
+	}
+	for _, a := range now {
+		if a.Permission == auth.Allow && a.Resource == named && !old.Has(a) {
+			remove = append(remove, a)
+		}
+	}
+
+	if len(before) > 0 && len(add) == 0 && len(remove) == len(now) {
+		add = []auth.ACL{{Resource: named, Principal: placeholder, Host: "*", Operation: auth.Read, Permission: auth.Deny}}
+	}
+	if len(add)+len(remove) == 0 {
+		return later
+	}
+	return later.With(add, remove)
 }

@@ -65,3 +65,29 @@ func TestARestoreTakesTheLatestAccessAndKeepsTheDenialsOfDeletedTopics(t *testin
 		t.Errorf("the configs are %v, want %v", got.BrokerConfigs[-1], wantConfigs)
 	}
 }
+
+func TestARestoreOpensADeletedTopicToNobodyNew(t *testing.T) {
+	named := auth.Resource{Type: auth.Topic, Name: "gone", Pattern: auth.Literal}
+	hr := auth.ACL{Resource: named, Principal: "User:hr", Host: "*", Operation: auth.Read, Permission: auth.Allow}
+	intern := hr
+	intern.Principal = "User:intern"
+	cover := auth.ACL{Resource: named, Principal: "User:nobody", Host: "*", Operation: auth.Read, Permission: auth.Deny}
+
+	type acls = []auth.ACL
+	state := func(id byte, list acls) savedState {
+		img := metadata.Empty()
+		img.ACLs = img.ACLs.With(list, nil)
+		return savedState{img: img, topics: []objformat.Topic{{Name: "gone", ID: uuid.UUID{id}}}}
+	}
+	for name, c := range map[string]struct{ old, later, want acls }{
+		"its grant is removed":  {old: acls{hr}, want: acls{cover}},
+		"its name is reused":    {old: acls{hr}, later: acls{intern}, want: acls{cover}},
+		"its grant has stayed":  {old: acls{hr}, later: acls{hr, intern}, want: acls{hr}},
+		"it has never had ACLs": {},
+	} {
+		got := withAccessOf(state(1, c.old), state(2, c.later)).ACLs.List(auth.Everything)
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: the ACLs are %v, want %v", name, got, c.want)
+		}
+	}
+}
