@@ -3,9 +3,11 @@ package partition
 import (
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
@@ -135,6 +137,10 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 	res.LastStable = p.lastStable.Load()
 	res.HighWatermark = p.highWatermark.Load()
 
+	if p.tier.onlyGapBetween(req.Offset, res.LogStart) {
+		return fillUpToStart(&req, res), nil
+	}
+
 	diverging, err := p.checkFetchOffset(&req, term, res.LogStart, res.HighWatermark)
 	if err != nil || diverging != nil {
 		res.Diverging = diverging
@@ -162,6 +168,30 @@ func (p *Partition) fetch(req FetchRequest) (FetchResult, error) {
 		return p.tier.fetch(req, res, end)
 	}
 	return res, p.readError(req.Offset, res.HighWatermark, err)
+}
+
+// onlyGapBetween reports whether an offset is below the log start, and the restore has skipped all offsets between them.
+func (t *Tier) onlyGapBetween(offset, start int64) bool {
+	return t.gap.From <= offset && offset < start && start <= t.gap.To
+}
+
+// fillUpToStart answers a fetch with a filler that leads towards the log start. The client has missed no record, so
+// its offset must not be out of range: that would make it skip to the end.
+func fillUpToStart(req *FetchRequest, res FetchResult) FetchResult {
+	const noEpoch = -1
+	next := min(res.LogStart, req.Offset+math.MaxInt32)
+	filler := record.AppendFillers(nil, req.Offset, next, noEpoch)
+
+	res.More = next < res.HighWatermark
+	switch {
+	case req.Measure != nil:
+		res.Available = len(filler)
+	case req.Exact && req.MaxBytes < len(filler):
+		res.More = true
+	default:
+		res.Records = filler
+	}
+	return res
 }
 
 // measure fills res with the size of the batches below the offset end.

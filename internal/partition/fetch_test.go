@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
@@ -458,5 +459,32 @@ func TestFetchSaysWhetherThereIsMore(t *testing.T) {
 		if res, err := p.Fetch(req); err != nil || (len(res.Records) == 0) != e.empty || res.More != e.more || res.HighWatermark != 6 {
 			t.Errorf("%s: %d bytes, more: %v, %v", name, len(res.Records), res.More, err)
 		}
+	}
+}
+
+func TestAnOffsetInARestoresGapStaysValidUntilALaterRecordIsDeleted(t *testing.T) {
+	c := newCluster(t, 2, nil)
+	c.elect(0, false)
+	c.send(batchSpec{records: 20})
+	c.flow()
+	p := c.leader.p
+	p.tier.gap = metadata.Gap{From: 5, To: 10}
+	trim := func(start int64) {
+		p.DeleteRecords(start, func(int64, error) {})
+		c.flow()
+	}
+
+	trim(10)
+	res, err := p.Fetch(ask(5))
+	if h, _ := record.ParseHeader(res.Records); err != nil || !h.IsFiller() || h.BaseOffset != 5 || h.LastOffset() != 9 {
+		t.Errorf("a fetch at the restored end gets %+v: %v", h, err)
+	}
+	if _, err := p.Fetch(ask(4)); !errors.Is(err, ErrOffsetOutOfRange) {
+		t.Errorf("a fetch of a deleted record before the gap: %v", err)
+	}
+
+	trim(11)
+	if _, err := p.Fetch(ask(5)); !errors.Is(err, ErrOffsetOutOfRange) {
+		t.Errorf("a fetch before a deleted record after the gap: %v", err)
 	}
 }

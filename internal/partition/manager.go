@@ -225,6 +225,7 @@ func (m *Manager) Open(topic *metadata.Topic, part *metadata.Partition, self met
 	}
 	p.internal = topic.Internal
 	p.tier.hasOrigin = topic.Origin.Has(part.Index)
+	p.tier.gap = topic.Origin.Gap(part.Index)
 	if from := part.Recovery.Import; from != nil {
 		p.tier.hasOrigin = true
 		p.tier.recoveryList = from.List

@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/segment"
@@ -35,6 +36,8 @@ type Tier struct {
 	offloading sync.Mutex
 	probing    atomic.Bool // a timer will run offload again
 	missed     atomic.Bool // see Missed
+
+	gap metadata.Gap // the offsets that the restore has skipped
 
 	// hasOrigin says that the partition must first import records from object storage: those of another partition
 	// (metadata.Origin), or those of an object list that its recovery has chosen (metadata.Import).

@@ -45,7 +45,7 @@ func TestARestoreAcceptsNoRecordBeforeItHasLoweredTheOffsets(t *testing.T) {
 	})
 
 	c.Run(time.Minute, acknowledged)
-	if result != fmt.Sprint("offset ", 5+metadata.RestoreGap) || early {
+	if result != fmt.Sprint("offset ", 5+2*metadata.RestoreGap) || early {
 		t.Errorf("the write ends with %q; during the restore: %t", result, early)
 	}
 }

@@ -577,7 +577,7 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	if !c.Run(time.Minute, func() bool { return restoredLeaders(c) != nil }) {
 		t.Fatal(c.Failed, c.Describe())
 	}
-	for id, start := range map[string]int64{"behind": 4, "ahead": 10 + metadata.RestoreGap} {
+	for id, start := range map[string]int64{"behind": 4, "ahead": 10 + 2*metadata.RestoreGap} {
 		if got, _, err := restoredLeaders(c)[0].Shares().Progress(id); got.Start != start || got.Lag > 6 {
 			t.Errorf("%s: %+v (%v)", id, got, err)
 		}

@@ -102,14 +102,16 @@ func originProto(o *metadata.Origin) *controllerpb.Origin {
 	if o == nil {
 		return nil
 	}
-	return &controllerpb.Origin{Topic: o.Topic[:], Foreign: o.Foreign, Term: o.Term, Lists: o.Lists, AtMs: o.At, Skip: o.Skip}
+	return &controllerpb.Origin{
+		Topic: o.Topic[:], Foreign: o.Foreign, Term: o.Term, Lists: o.Lists, AtMs: o.At, Skip: o.Skip, Ends: o.Ends,
+	}
 }
 
 func originFromProto(in *controllerpb.Origin) *metadata.Origin {
 	if in == nil {
 		return nil
 	}
-	o := &metadata.Origin{Foreign: in.Foreign, Term: in.Term, Lists: in.Lists, At: in.AtMs, Skip: in.Skip}
+	o := &metadata.Origin{Foreign: in.Foreign, Term: in.Term, Lists: in.Lists, At: in.AtMs, Skip: in.Skip, Ends: in.Ends}
 	copy(o.Topic[:], in.Topic)
 	return o
 }

@@ -35,14 +35,31 @@ type Origin struct {
 	// Term is the initial Raft term of the restored partitions. It is far above the leader epochs of the restored
 	// records.
 	Term uint64
-	// Lists holds the name of each partition's segment list, by partition index. The name is empty for a partition of
-	// which the bucket has nothing.
+	// Lists holds the name of each partition's segment list, by partition index. For a partition of which the bucket has
+	// nothing, the name is empty, or EmptyList if it skips offsets.
 	Lists []string
 	// At is when the restore began, in Unix milliseconds. Release 0.8.0 leaves it 0.
 	At int64
 	// Skip is how many offsets each partition leaves unused after its restored records. Clients may still hold the
 	// offsets of lost records, and would miss new records that got the same ones. Release 0.8.0 leaves it 0.
 	Skip int64
+	// Ends holds the end offset of each partition's segment list. It is only set together with Skip.
+	Ends []int64
+}
+
+// EmptyList stands in Origin.Lists for a list without records, which is not stored. All replicas must agree on whether a
+// partition begins with an import, so only the name decides that. Release 0.8.0 does not know Origin.Skip.
+const EmptyList = "empty"
+
+// Gap is the range [From, To) of offsets that a restore has left without records.
+type Gap struct{ From, To int64 }
+
+// Gap returns the offsets that the restore of a partition skips. o may be nil.
+func (o *Origin) Gap(partition int32) Gap {
+	if o == nil || int(partition) >= len(o.Ends) {
+		return Gap{}
+	}
+	return Gap{From: o.Ends[partition], To: o.Ends[partition] + o.Skip}
 }
 
 // RestoreGap is the unit of Origin.Skip.
@@ -73,9 +90,9 @@ func (img *Image) RestoredAt(raftGroup uint64, now int64) int64 {
 	return ref.Topic.Origin.At
 }
 
-// Has reports whether a partition has a segment list to restore from, or offsets to skip. o may be nil.
+// Has reports whether a partition has a segment list to restore from. o may be nil.
 func (o *Origin) Has(partition int32) bool {
-	return o != nil && int(partition) < len(o.Lists) && (o.Lists[partition] != "" || o.Skip > 0)
+	return o != nil && int(partition) < len(o.Lists) && o.Lists[partition] != ""
 }
 
 // FirstTerm returns the term with which a topic's Raft groups are bootstrapped. o may be nil.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"time"
@@ -38,14 +39,32 @@ func restoredTopic(t objformat.Topic, foreign bool, nodes int, now time.Time) co
 	}
 }
 
-// offsetsToSkip returns metadata.Origin.Skip for a topic that is restored under its own name by the bucket's owner with
-// the given epoch. It grows with each takeover, so that a second restore of a backup avoids the offsets of the first.
+// offsetsToSkip returns metadata.Origin.Skip for a topic of a cluster that is restored as the bucket's owner with the
+// given epoch. It grows with each takeover, so that a second restore of a backup avoids the offsets of the first. It is
+// an even multiple of the unit, because offsetsToSkipAlone has the odd ones between.
 // Clients hold no offsets of the topics that only the server reads.
 func offsetsToSkip(topic string, epoch int64) int64 {
 	if metadata.IsInternal(topic) || topic == metadata.SchemasTopic {
 		return 0
 	}
-	return max(epoch-1, 1) * metadata.RestoreGap
+	return 2 * max(epoch-1, 1) * metadata.RestoreGap
+}
+
+// offsetsToSkipAlone returns metadata.Origin.Skip for a single topic that the bucket's owner with the given epoch
+// restores under its own name.
+func offsetsToSkipAlone(epoch int64) int64 { return max(2*epoch-1, 1) * metadata.RestoreGap }
+
+// leaveGap makes each partition of an origin skip some offsets after the records of its pin.
+func leaveGap(origin *metadata.Origin, pins []objformat.Pin, skip int64) {
+	if skip == 0 {
+		return
+	}
+
+	origin.Skip = skip
+	for i, pin := range pins {
+		origin.Lists[i] = cmp.Or(pin.Name, metadata.EmptyList)
+		origin.Ends = append(origin.Ends, pin.End)
+	}
 }
 
 // useNewestLists sets each missing pin in topics to the partition's newest object list, if the store has such a list.

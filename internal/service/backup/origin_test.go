@@ -29,3 +29,29 @@ func TestATopicWithATieredListIsRestoredAsTiered(t *testing.T) {
 		}
 	}
 }
+
+// A replica of release 0.8.0 sees only the lists. If it disagreed about the import, a later leader would wipe its state.
+func TestOnlyTheListsDecideWhetherAPartitionImports(t *testing.T) {
+	saved := objformat.Topic{Partitions: []objformat.Pin{{Name: "a", End: 7}, {}}}
+	origin := restoredTopic(saved, false, 1, time.UnixMilli(1)).Origin
+	leaveGap(origin, saved.Partitions, 100)
+
+	onlyLists := &metadata.Origin{Lists: origin.Lists}
+	for i, want := range []metadata.Gap{{From: 7, To: 107}, {From: 0, To: 100}} {
+		if p := int32(i); !origin.Has(p) || !onlyLists.Has(p) || origin.Gap(p) != want {
+			t.Errorf("partition %d of %+v must import, and skip %v", p, origin, want)
+		}
+	}
+}
+
+func TestARestoreSkipsMoreThanThoseOfEarlierOwners(t *testing.T) {
+	var last int64
+	for epoch := int64(1); epoch < 5; epoch++ {
+		alone := offsetsToSkipAlone(epoch)
+		takeover := offsetsToSkip("t", epoch+1)
+		if alone <= last || takeover <= alone {
+			t.Errorf("epoch %d: a topic skips %d and the next owner %d, after %d", epoch, alone, takeover, last)
+		}
+		last = takeover
+	}
+}

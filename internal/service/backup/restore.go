@@ -144,16 +144,20 @@ func (r *clusterRestore) restoreMetadata(ctx context.Context) error {
 
 // createTopics creates those topics of the manifest that an earlier try has not created.
 func (r *clusterRestore) createTopics(ctx context.Context) error {
-	owner, _, err := objformat.OwnerOf(ctx, r.store)
+	owner, _, err := objformat.OwnerOf(ctx, r.source().Store())
 	if err != nil {
 		return err
+	}
+	epoch := owner.Epoch
+	if r.foreign { // The source's owners have used their gaps, so this restore counts as the next takeover.
+		epoch++
 	}
 
 	var topics []controller.NewTopic
 	for _, t := range r.from.Topics {
 		topic := restoredTopic(t, r.foreign, len(r.Tier.Image().Nodes), r.clock.Now())
 		topic.KeepID = true // Consumer groups refer to their topics by id.
-		topic.Origin.Skip = offsetsToSkip(t.Name, owner.Epoch)
+		leaveGap(topic.Origin, t.Partitions, offsetsToSkip(t.Name, epoch))
 		topics = append(topics, topic)
 	}
 	for some := range slices.Chunk(topics, topicsPerCommand) {

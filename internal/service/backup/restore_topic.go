@@ -37,8 +37,7 @@ func (s *Service) restoreTopic(ctx context.Context, cmd adminapi.BucketCommand) 
 	}
 	topic := restoredTopic(t, false, len(s.Tier.Image().Nodes), s.clock.Now())
 	if t.Name == savedName {
-		// The cluster's own restore may have used the gap of the present epoch.
-		topic.Origin.Skip = offsetsToSkip(t.Name, s.Tier.BucketState().Owner.Epoch+1)
+		leaveGap(topic.Origin, t.Partitions, offsetsToSkipAlone(s.Tier.BucketState().Owner.Epoch))
 	}
 	return s.Controller.CreateTopics(ctx, []controller.NewTopic{topic}, false)[0].Err
 }

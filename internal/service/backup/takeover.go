@@ -63,7 +63,9 @@ func restorableBackup(all []objformat.Backup, name string) (objformat.Backup, bo
 // mayComeFrom returns false if a cluster's topics show that it was restored from something other than b. The setting
 // alone does not tell, because it may have been changed since.
 func mayComeFrom(img *metadata.Image, b objformat.Backup) bool {
-	isOtherList := func(name string) bool { return name != "" && !strings.HasPrefix(name, objformat.Pins+b.ID()+".") }
+	isOtherList := func(name string) bool {
+		return name != "" && name != metadata.EmptyList && !strings.HasPrefix(name, objformat.Pins+b.ID()+".")
+	}
 	for _, t := range img.Topics.All() {
 		restoredWithCluster := t.Origin != nil && t.Origin.Topic == t.ID
 		if restoredWithCluster && slices.ContainsFunc(t.Origin.Lists, isOtherList) {

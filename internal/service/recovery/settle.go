@@ -71,13 +71,18 @@ func lastSteps(refs []metadata.PartitionRef, replies []reply) (steps []controlle
 		step.To.End = replies[i].End
 		steps = append(steps, step)
 
-		end := group.End{Topic: ref.Topic.Name, Partition: ref.Partition.Index, Offset: step.To.End}
-		if ref.Partition.Recovery.Stage == metadata.Restoring {
-			end.Skipped = ref.Topic.Origin.Skipped(ref.Partition.Index)
-		}
+		end := group.End{Topic: ref.Topic.Name, Partition: ref.Partition.Index, Offset: step.To.End, Skipped: skippedBy(ref)}
 		ends = append(ends, end)
 	}
 	return steps, ends
+}
+
+// skippedBy returns how many offsets a partition's unsettled recovery leaves unused at the end of its log.
+func skippedBy(ref metadata.PartitionRef) int64 {
+	if ref.Partition.Recovery.Stage != metadata.Restoring {
+		return 0
+	}
+	return ref.Topic.Origin.Skipped(ref.Partition.Index)
 }
 
 // endTransactions has all transaction coordinators decide the outcomes of the open transactions, and writes the
@@ -189,7 +194,8 @@ func (r *round) logEnds(steps []controller.RecoveryStep) {
 	ends := map[string][]string{}
 	for _, step := range steps {
 		ref := r.img.Groups.At(step.Group)
-		ends[ref.Topic.Name] = append(ends[ref.Topic.Name], fmt.Sprint(ref.Partition.Index, ":", step.To.End))
+		end := step.To.End - skippedBy(ref)
+		ends[ref.Topic.Name] = append(ends[ref.Topic.Name], fmt.Sprint(ref.Partition.Index, ":", end))
 	}
 	for _, topic := range slices.Sorted(maps.Keys(ends)) {
 		r.cfg.Logger.Warn("partitions are recovered: records from their ends on may be lost",

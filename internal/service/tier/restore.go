@@ -9,6 +9,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -42,7 +43,7 @@ func decideRestore(source, own *objformat.List, inPlace bool) restoreAction {
 
 // restore takes the next step of filling a partition from its origin.
 func (j *job) restore(ctx context.Context) error {
-	if j.originList() == "" {
+	if j.originList() == metadata.EmptyList {
 		return j.importStep(ctx, partition.Import{From: j.partition.HighWatermark(), Last: true})
 	}
 

@@ -720,6 +720,7 @@ type Origin struct {
 	Lists         []string               `protobuf:"bytes,4,rep,name=lists,proto3" json:"lists,omitempty"`
 	AtMs          int64                  `protobuf:"varint,5,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	Skip          int64                  `protobuf:"varint,6,opt,name=skip,proto3" json:"skip,omitempty"`
+	Ends          []int64                `protobuf:"varint,7,rep,packed,name=ends,proto3" json:"ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -794,6 +795,13 @@ func (x *Origin) GetSkip() int64 {
 		return x.Skip
 	}
 	return 0
+}
+
+func (x *Origin) GetEnds() []int64 {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
 }
 
 // UseBucket notes the cluster's claim to a bucket. With an image it also ends a restore.
@@ -5390,14 +5398,15 @@ const file_controller_proto_rawDesc = "" +
 	"\x06mirror\x18F \x01(\fR\x06mirror\x12 \n" +
 	"\vprovisional\x18H \x01(\bR\vprovisional\"!\n" +
 	"\tPlacement\x12\x14\n" +
-	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"\x8b\x01\n" +
+	"\x05nodes\x18\x01 \x03(\x05R\x05nodes\"\x9f\x01\n" +
 	"\x06Origin\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x18\n" +
 	"\aforeign\x18\x02 \x01(\bR\aforeign\x12\x12\n" +
 	"\x04term\x18\x03 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05lists\x18\x04 \x03(\tR\x05lists\x12\x13\n" +
 	"\x05at_ms\x18\x05 \x01(\x03R\x04atMs\x12\x12\n" +
-	"\x04skip\x18\x06 \x01(\x03R\x04skip\"!\n" +
+	"\x04skip\x18\x06 \x01(\x03R\x04skip\x12\x12\n" +
+	"\x04ends\x18\a \x03(\x03R\x04ends\"!\n" +
 	"\tUseBucket\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\fR\x05image\" \n" +
 	"\fDeleteTopics\x12\x10\n" +
