@@ -182,8 +182,8 @@ func TestCommandsThatCreateTheFirstAdministrator(t *testing.T) {
 	t.Setenv("CHRONIK_BROKERS", addr)
 	p.must("chronik cert ca\nchronik cert node 1 localhost --out ./certs\n")
 	const heading = "## The first administrator"
-	p.server(p.next(heading, "echo 'admin:")).line()
-	p.must(p.next(heading, "echo"))
+	p.server(p.next(heading, "(umask")).line()
+	p.must(p.next(heading, "export"))
 	if got := p.must("chronik user list\n"); !strings.Contains(got, "billing") {
 		t.Errorf("the users are\n%s", got)
 	}
