@@ -121,7 +121,10 @@ func (s *Cluster) checkGaps(ctx context.Context, found TopicPosition) error {
 
 	return s.readEach(ctx, found, func(r logReader, p *PartitionPosition) error {
 		gap, err := r.gapAround(offset, p.Log)
-		if err != nil || gap.End-gap.Start < leastGap {
+		switch {
+		case Denied(err), errors.Is(err, kerr.KafkaStorageError):
+			return nil // A user may delete or skip records that they may not read, or that are corrupt.
+		case err != nil, gap.End-gap.Start < leastGap:
 			return err
 		}
 
@@ -141,21 +144,26 @@ func (r logReader) gapAround(offset int64, log Extent) (Extent, error) {
 	if err != nil || offset >= response.LastStableOffset {
 		return Extent{}, err
 	}
+	return findGap(r.count, offset, Extent{Start: log.Start, End: min(log.End, response.LastStableOffset)})
+}
 
-	end := min(log.End, response.LastStableOffset)
-	n, next, err := r.count(Extent{Start: offset - 1, End: end}, 1)
-	if err != nil || n > 0 && next <= offset {
+// findGap is gapAround for the committed part of a log. It reads the records before the offset only if it must, because
+// the offset may be the first after corrupt ones.
+func findGap(count countFunc, offset int64, log Extent) (Extent, error) {
+	end := log.End
+	n, next, err := count(Extent{Start: offset, End: end}, 1)
+	if err != nil || n > 0 && next == offset {
 		return Extent{}, err
 	}
 	if n > 0 {
 		end = next
 	}
 
-	previous, err := countBack(r.count, Extent{Start: log.Start, End: offset}, 1)
-	if err != nil {
+	previous, err := countBack(count, Extent{Start: log.Start, End: offset}, 1)
+	if err != nil || previous == offset-1 {
 		return Extent{}, err
 	}
-	if n, _, err := r.count(Extent{Start: previous, End: offset}, 1); n == 0 {
+	if n, _, err := count(Extent{Start: previous, End: offset}, 1); n == 0 {
 		return Extent{}, err
 	}
 	return Extent{Start: previous + 1, End: end}, nil

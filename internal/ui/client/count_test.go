@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"slices"
 	"testing"
 )
@@ -34,5 +35,19 @@ func TestCountingBackReadsLittleOfALongLog(t *testing.T) {
 				t.Errorf("%s, %d: offset %d, %v, %v, after %d steps and %d records", name, n, at, inside, err, steps, read)
 			}
 		}
+	}
+}
+
+func TestTheFirstOffsetAfterCorruptRecordsIsInNoGap(t *testing.T) {
+	const intact = 500
+	count := func(in Extent, most int64) (n, last int64, _ error) {
+		if in.Start < intact {
+			return 0, 0, errors.New("corrupt")
+		}
+		return 1, in.Start, nil
+	}
+
+	if gap, err := findGap(count, intact, Extent{End: 2 * leastGap}); gap != (Extent{}) || err != nil {
+		t.Errorf("got %v, %v", gap, err)
 	}
 }

@@ -43,12 +43,7 @@ func (s *Cluster) Resolve(ctx context.Context, topic, text string, partitions []
 	if err := found.Check(PartitionPosition.Safe); err != nil {
 		return found, err
 	}
-
-	// A user may be allowed to delete records that they may not read.
-	if err := s.checkGaps(ctx, found); !Denied(err) {
-		return found, err
-	}
-	return found, nil
+	return found, s.checkGaps(ctx, found)
 }
 
 // Lookup is Resolve without the check for positions beyond the end of a log. An offset that can't be looked up is an
