@@ -134,6 +134,7 @@ func (t *tiers) open(c *Core) {
 	t.backups = backup.New(backup.Config{
 		Tier: t.tier, Controller: c.controller, Settings: c.cfg.Remote, Live: c.view.Live, Number: c.configs.number, TrustsClock: c.timesync.Settled,
 		EarlierGroups: c.earlierGroups,
+		NeedsMode:     c.cfg.ExpectsACLs(),
 		Leader: func(raftGroup uint64) int32 {
 			node, _ := c.view.Leader(raftGroup)
 			return node

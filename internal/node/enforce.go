@@ -23,8 +23,8 @@ var (
 	errNoAdministrator = errors.New("the cluster begins to authenticate its clients (TLS or SASL), and nobody could " +
 		"create their ACLs without an administrator. Name one with --bootstrap-user-cert, or with --bootstrap-user-file " +
 		"for a SASL listener, or give every client full access with --kafka-config authorizer.mode=off")
-	errModeUnknown = errors.New("the cluster has ACLs, which this node would ignore, because only other nodes' settings " +
-		"have turned them on. Start it with --kafka-config authorizer.mode=enforce, or with off to give every client full access")
+	errOthersEnforce = errors.New("other nodes enforce ACLs by their own settings, and this one would give every client " +
+		"full access. Start it with --kafka-config authorizer.mode=enforce, or with off if you mean that")
 )
 
 func storedMode(img *metadata.Image) string { return img.BrokerConfigs[-1][config.AuthorizerMode] }
@@ -44,30 +44,30 @@ func locksOutNobody(cfg *config.Node, img *metadata.Image) bool {
 
 // enforceFromTheStart runs before the node registers, because the registration replaces its former listeners.
 func (n *Node) enforceFromTheStart(c *Core) error {
+	if !n.cfg.ExpectsACLs() || n.cfg.Remote.Restore != "" { // A restore brings its mode, or fails.
+		return nil
+	}
+
 	return n.setAccessConfigs(c, func(img *metadata.Image) (map[string]string, error) {
-		switch {
-		case storedMode(img) != "" || n.cfg.Remote.Restore != "" || !locksOutNobody(n.cfg, img):
-		case n.cfg.ExpectsACLs():
-			return n.enforcingConfigs()
-		case n.cfg.Kafka[config.AuthorizerMode] == config.AuthorizerEnforce && len(n.cfg.Peers) > 0:
-			return map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}, nil // for nodes that join without it
+		if storedMode(img) != "" || !locksOutNobody(n.cfg, img) {
+			return nil, nil
 		}
-		return nil, nil
+		return n.enforcingConfigs()
 	})
 }
 
-// completeAccess runs between the registration and the first client. wasEmpty says that the cluster had no topics
-// before the registration, which is when a restore adds them.
-func (n *Node) completeAccess(c *Core, wasEmpty bool) error {
-	err := n.setAccessConfigs(c, func(img *metadata.Image) (map[string]string, error) {
-		undecided := n.cfg.ExpectsACLs() && storedMode(img) == ""
-		restoredOpen := n.cfg.Remote.Restore != "" && wasEmpty && img.Users == nil
-		switch {
-		case undecided && img.ACLs != nil:
-			return nil, errModeUnknown
-		case undecided && restoredOpen && n.cfg.NamesAdministrator():
-			return n.enforcingConfigs()
-		case n.cfg.BootstrapUserCert == "" || len(c.broker.Guard().Settings(img).SuperUsers()) > 0:
+// completeAccess runs between the registration and the first client.
+func (n *Node) completeAccess(c *Core) error {
+	if n.cfg.ExpectsACLs() && storedMode(c.metadata.Image()) == "" {
+		if c.broker.OthersEnforceACLs(n.ctx) {
+			return errOthersEnforce
+		}
+		n.log.Warn("ACLs are off, because the cluster has served clients without them, so every authenticated client " +
+			"may read and delete every topic: begin with chronik acl mode trial")
+	}
+
+	return n.setAccessConfigs(c, func(img *metadata.Image) (map[string]string, error) {
+		if n.cfg.BootstrapUserCert == "" || len(c.broker.Guard().Settings(img).SuperUsers()) > 0 {
 			return nil, nil
 		}
 
@@ -79,12 +79,6 @@ func (n *Node) completeAccess(c *Core, wasEmpty bool) error {
 		}
 		return map[string]string{config.SuperUsers: super}, nil
 	})
-
-	if err == nil && n.cfg.ExpectsACLs() && storedMode(c.metadata.Image()) == "" {
-		n.log.Warn("ACLs are off, because the cluster has served clients without them, so every authenticated client " +
-			"may read and delete every topic: begin with chronik acl mode trial")
-	}
-	return err
 }
 
 // enforcingConfigs returns the cluster-wide configs with which enforcement begins. It fails if the cluster would have

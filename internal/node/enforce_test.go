@@ -263,16 +263,16 @@ func TestTheFirstAdministratorDoesNotDependOnTheMode(t *testing.T) {
 	alice.createInUse()
 	alice.expect(alice.allowAlter("CN=bob"), nil)
 
-	// Without the config, the node would ignore that ACL.
+	// ACLs that nobody enforces, such as those that a link has copied, stop no node.
 	n.stop()
 	n.cfg.Kafka = nil
-	n.expectRefusal(errModeUnknown)
+	n.start()
 }
 
-func TestANodeWithoutTheClustersConfigEnforcesACLsToo(t *testing.T) {
+func TestANodeThatLacksTheOthersAuthorizerDoesNotStart(t *testing.T) {
 	t.Parallel()
 	nodes := newTestCluster(t, 2, withPasswords(t), func(c *config.Node) {
-		c.Kafka = map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}
+		c.Kafka = map[string]string{config.AuthorizerClass: config.StandardAuthorizer}
 	})
 	startAll(nodes)
 	t.Cleanup(func() { stopAll(nodes) })
@@ -282,10 +282,7 @@ func TestANodeWithoutTheClustersConfigEnforcesACLsToo(t *testing.T) {
 
 	nodes[1].stop()
 	nodes[1].cfg.Kafka = nil
-	nodes[1].start()
-	if !nodes[1].core.Load().broker.Guard().HidesTopics() {
-		t.Error("the node enforces no ACLs")
-	}
+	nodes[1].expectRefusal(errOthersEnforce)
 }
 
 func TestAFounderThatIsLateKeepsAllFirstAdministrators(t *testing.T) {

@@ -98,7 +98,7 @@ func (n *Node) serve(c *Core, checked *metadata.Image) error {
 	if err := n.peers.recheckFence(checked, c.metadata.Image()); err != nil {
 		return err
 	}
-	if err := n.completeAccess(c, checked.Topics.Len() == 0); err != nil {
+	if err := n.completeAccess(c); err != nil {
 		return err
 	}
 	declared := newDeclaration(n.cfg.Users, n.initialUsers, c.metadata.Image().Users)

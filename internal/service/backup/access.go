@@ -40,16 +40,33 @@ func decodeState(name string, m objformat.Manifest) (savedState, error) {
 	return savedState{name: name, img: img, topics: m.Topics}, nil
 }
 
+// checkMode returns ErrModeUnknown if the node needs an authorization mode that the restore would not bring.
+func (r *clusterRestore) checkMode(ctx context.Context, m objformat.Manifest) error {
+	if !r.NeedsMode {
+		return nil
+	}
+
+	_, latest, err := r.states(ctx, m)
+	if err == nil && latest.img.BrokerConfigs[-1][config.AuthorizerMode] == "" {
+		return ErrModeUnknown
+	}
+	return err
+}
+
+// states returns the state of a backup, and the one whose users and ACLs the cluster gets.
+func (r *clusterRestore) states(ctx context.Context, m objformat.Manifest) (backup, latest savedState, err error) {
+	backup, err = decodeState(r.Settings.Restore, m)
+	if err != nil || r.Settings.RestoreOldAccess {
+		return backup, backup, err
+	}
+
+	latest, err = r.latestState(ctx, r.source().Store(), backup)
+	return backup, latest, err
+}
+
 // imageToRestore returns the encoded metadata that the cluster gets.
 func (r *clusterRestore) imageToRestore(ctx context.Context) ([]byte, error) {
-	if r.Settings.RestoreOldAccess {
-		return r.from.Image, nil
-	}
-	backup, err := decodeState(r.Settings.Restore, *r.from)
-	if err != nil {
-		return nil, err
-	}
-	latest, err := r.latestState(ctx, r.source().Store(), backup)
+	backup, latest, err := r.states(ctx, *r.from)
 	if err != nil || latest.img == backup.img {
 		return r.from.Image, err
 	}

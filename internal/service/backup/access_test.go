@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
@@ -88,6 +90,24 @@ func TestARestoreOpensADeletedTopicToNobodyNew(t *testing.T) {
 		got := withAccessOf(state(1, c.old), state(2, c.later)).ACLs.List(auth.Everything)
 		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: the ACLs are %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestASecuredNodeRestoresNoBackupWithoutAMode(t *testing.T) {
+	for mode, want := range map[string]error{"": ErrModeUnknown, config.AuthorizerOff: nil, config.AuthorizerEnforce: nil} {
+		img := metadata.Empty()
+		if mode != "" {
+			img.BrokerConfigs[-1] = map[string]string{config.AuthorizerMode: mode}
+		}
+		image, err := controller.EncodeImage(img)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		r := clusterRestore{Service: &Service{Config: Config{NeedsMode: true, Settings: config.Remote{RestoreOldAccess: true}}}}
+		if got := r.checkMode(t.Context(), objformat.Manifest{Image: image}); !errors.Is(got, want) {
+			t.Errorf("with the mode %q: %v", mode, got)
 		}
 	}
 }

@@ -37,6 +37,8 @@ type Config struct {
 	Tier       *tier.Service
 	Controller *controller.Controller
 	Settings   config.Remote
+	// NeedsMode is config.Node.ExpectsACLs.
+	NeedsMode bool
 	// Leader returns the node that leads a Raft group, or -1.
 	Leader func(raftGroup uint64) int32
 	// Live reports whether a node can be reached.

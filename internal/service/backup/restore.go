@@ -20,6 +20,11 @@ const topicsPerCommand = 1000
 var errNotEmpty = errors.New("the cluster has topics of its own: " +
 	"start it without --restore, or with empty data directories")
 
+// ErrModeUnknown stops a restore that would either open the topics to every authenticated client, or lock out the
+// applications.
+var ErrModeUnknown = errors.New("the backup does not say whether ACLs are enforced, and this node authenticates clients: " +
+	"start all nodes with --kafka-config authorizer.mode=enforce, or with off to give every client full access")
+
 // Restore returns once the cluster has the metadata that --restore names. Its partitions fetch their records
 // afterwards. Restore may be interrupted and repeated. It calls waitsFor with a description of each wait.
 func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
@@ -52,7 +57,7 @@ func (s *Service) Restore(ctx context.Context, waitsFor func(string)) error {
 // isFinal reports whether a restore that has failed with err would fail again.
 func isFinal(err error) bool {
 	return errors.Is(err, errNotEmpty) || errors.Is(err, ErrRestoredBefore) || errors.Is(err, objformat.ErrNoBackup) ||
-		errors.Is(err, tier.ErrForeign) || errors.Is(err, objstore.ErrRefused)
+		errors.Is(err, tier.ErrForeign) || errors.Is(err, objstore.ErrRefused) || errors.Is(err, ErrModeUnknown)
 }
 
 // clusterRestore is the state of one call of Restore.
@@ -71,6 +76,9 @@ func (r *clusterRestore) try(ctx context.Context) error {
 			return err
 		}
 		if err := CheckRepeatedTakeOver(ctx, r.store, r.clock, r.Settings, r.Tier.Image().ClusterID); err != nil {
+			return err
+		}
+		if err := r.checkMode(ctx, m); err != nil {
 			return err
 		}
 		r.from = &m
