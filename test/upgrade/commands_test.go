@@ -282,6 +282,9 @@ func contains(text, lines string) bool {
 	return true
 }
 
+// nowTheDefault are the flags that only turned on a safe behaviour. The changelog says to remove them.
+var nowTheDefault = []string{"server --oidc-require-groups-claim", "consume --strict"}
+
 // TestCommandsKeepTheirFlags compares the help of both releases: no command and no flag may be
 // missing.
 func TestCommandsKeepTheirFlags(t *testing.T) {
@@ -296,7 +299,7 @@ func TestCommandsKeepTheirFlags(t *testing.T) {
 			t.Errorf("the command %q is gone", path)
 		}
 		for _, flag := range flags {
-			if !slices.Contains(has, flag) {
+			if !slices.Contains(has, flag) && !slices.Contains(nowTheDefault, path+" "+flag) {
 				t.Errorf("chronik %s: the flag %s is gone", path, flag)
 			}
 		}
