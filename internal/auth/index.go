@@ -15,6 +15,8 @@ import (
 type ACLs struct {
 	n     int
 	rules cow.Map[Resource, rules]
+	// patterns has the sorted resource patterns on which each principal has ACLs.
+	patterns cow.Map[Principal, []Resource]
 	// lengths has, by resource type, the lengths that prefixes have.
 	lengths [UserResource + 1][]prefixLength
 }
@@ -99,12 +101,10 @@ func (s *ACLs) Unsorted(f Filter) iter.Seq[ACL] {
 			}
 			return
 		}
-		for _, r := range s.rules.All() {
-			for _, part := range r {
-				for _, a := range part.acls {
-					if f.Matches(a) && !yield(a) {
-						return
-					}
+		for part := range s.candidates(f) {
+			for _, a := range part.acls {
+				if f.Matches(a) && !yield(a) {
+					return
 				}
 			}
 		}
@@ -155,6 +155,7 @@ func (s *ACLs) With(add, remove []ACL) *ACLs {
 		return nil
 	}
 	next.rules = rules.Map()
+	next.patterns = reindexed(next.patterns, next.rules, add, remove)
 	return next
 }
 

@@ -96,9 +96,17 @@ func (p *Policy) AllowedOnAny(who Identity, host netip.Addr, op Operation, kind 
 	if r, ok := p.ACLs.rules.Get(Resource{kind, Wildcard, Literal}); ok && r.of(who, host).deny.Has(op) {
 		return false
 	}
-	for pattern, r := range p.ACLs.rules.All() {
-		if pattern.Type == kind && r.explicit(who, host, op, Allow) && !p.ACLs.dominated(pattern, who, host, op) {
-			return true
+
+	groups, _ := who.SplitGroups()
+	for _, holder := range append([]Principal{who.Principal, Everyone}, groups...) {
+		for _, pattern := range p.ACLs.patterns.At(holder) {
+			if pattern.Type != kind || !who.inherits(holder) {
+				continue
+			}
+			allows := p.ACLs.rules.At(pattern).runOf(holder).explicit(holder, host, op, Allow)
+			if allows && !p.ACLs.dominated(pattern, who, host, op) {
+				return true
+			}
 		}
 	}
 	return false
