@@ -27,6 +27,8 @@ type decision struct {
 	approval *retirementApproval
 	// duplicates has the keys of the items that the request names more than once.
 	duplicates map[string]bool
+	// misplaced counts the replicas that were placed for the request, and then did not fit.
+	misplaced int
 
 	// items is the number of items in the request. next is the first item that is not decided, and committed is the
 	// first one whose decision is not applied yet.

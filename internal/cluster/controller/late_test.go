@@ -109,7 +109,7 @@ func TestALateAttemptChangesNothingInTheRoundOfItsRepetition(t *testing.T) {
 		Topics: []*controllerpb.AskCreateTopics_Topic{{Name: "t", Partitions: 1, ReplicationFactor: 1}}}}
 	repetition := queued(1, &controllerpb.Ask{What: deletion, Again: true})
 	late := queued(1, &controllerpb.Ask{What: deletion})
-	c.requeue([]*request{repetition, queued(2, &controllerpb.Ask{What: creation}), late})
+	c.requeue([]*request{repetition, queued(2, &controllerpb.Ask{What: creation}), late}, nil)
 	c.signal()
 	<-repetition.done
 	<-late.done

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"hash/fnv"
 	"maps"
+	"math"
 	"slices"
 	"uuid"
 
@@ -100,7 +101,7 @@ const nearlyFullPercent = 80
 
 // checkCapacity rejects new partitions of a topic, which the placer has counted already, if a node lacks the
 // memory for their replicas. The topics that consumer groups and transactions need are always created.
-func (r *round) checkCapacity(topic string, placements []*controllerpb.Placement) *Error {
+func (r *round) checkCapacity(d *decision, topic string, placements []*controllerpb.Placement) *Error {
 	if metadata.IsInternal(topic) {
 		return nil
 	}
@@ -125,6 +126,7 @@ func (r *round) checkCapacity(topic string, placements []*controllerpb.Placement
 		if after > capacity {
 			// Stop counting the rejected replicas. Those of earlier topics in the request still count.
 			placer.count(placements, -1)
+			d.misplaced += len(placements) * len(placements[0].Nodes)
 			return reject(ErrPolicy,
 				"topic %q: node %d has %d replicas of partitions and memory for %d, and would get %d more: add nodes, give "+
 					"them more memory (--memory-limit), or delete topics", topic, node.id, before, capacity, added)
@@ -139,6 +141,37 @@ func (r *round) checkCapacity(topic string, placements []*controllerpb.Placement
 		}
 	}
 	return nil
+}
+
+// maxMisplaced bounds decision.misplaced, and so the time that a request can waste.
+const maxMisplaced = 100_000
+
+// place is placer.spread, after the checks that cost less than placing the replicas.
+func (r *round) place(d *decision, topic string, first, n, factor int) ([]*controllerpb.Placement, *Error) {
+	const advice = "add nodes, give them more memory (--memory-limit), or delete topics"
+	placer := r.placer()
+	checked := !metadata.IsInternal(topic) && factor <= len(placer.nodes)
+
+	switch have, room := placer.room(); {
+	case checked && n*factor > room:
+		return nil, reject(ErrPolicy, "topic %q: the nodes have %d replicas of partitions and memory for %d more, "+
+			"and would get %d: %s", topic, have, room, n*factor, advice)
+	case checked && d.misplaced > maxMisplaced:
+		return nil, reject(ErrPolicy, "topic %q: too many earlier topics of the request did not fit: %s", topic, advice)
+	}
+	return placer.spread(d.id, topic, first, n, factor)
+}
+
+// room returns how many replicas all nodes have, and for how many more they have memory.
+func (p *placer) room() (have, room int) {
+	for _, node := range p.nodes {
+		replicas, _ := p.Load(node.id)
+		have += replicas
+
+		capacity := min(cmp.Or(node.replicaCapacity, math.MaxInt32), math.MaxInt32)
+		room += max(capacity-replicas, 0)
+	}
+	return have, room
 }
 
 // count adds n to the replica count of a node for each replica in ps. n is 1, or -1 to undo this.

@@ -186,7 +186,7 @@ func TestTopicsThatDoNotFitAreRefused(t *testing.T) {
 	full := func(err error) {
 		t.Helper()
 		wantErr(t, "more than fits", err, ErrPolicy)
-		for _, word := range []string{"10 ", "--memory-limit"} {
+		for _, word := range []string{"0 replicas", "--memory-limit"} {
 			if !strings.Contains(err.Error(), word) {
 				t.Errorf("%q is not in %v", word, err)
 			}

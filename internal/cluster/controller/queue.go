@@ -197,10 +197,10 @@ func (c *Controller) readMembers(group Membership, p *pending) {
 
 // complete answers the requests in p, once Raft has reported the outcome of their batch or read index. It puts back
 // into the queue the requests that must be decided again, because the image has changed in between, and those that
-// have items left to decide.
+// have items left to decide. The latter go to its end, so that a large request holds up no other for long.
 func (c *Controller) complete(p *pending) {
 	img := c.machine.Image()
-	var again []*request
+	var again, unfinished []*request
 	for _, r := range p.requests {
 		switch {
 		case errors.Is(p.err, errStale):
@@ -211,27 +211,27 @@ func (c *Controller) complete(p *pending) {
 		default:
 			r.decision.commit(img.Index)
 			if !r.decision.finished() {
-				again = append(again, r)
+				unfinished = append(unfinished, r)
 				continue
 			}
 			c.answers.add(r.decision)
 			r.finish(r.decision.answer, nil)
 		}
 	}
-	c.requeue(again)
+	c.requeue(again, unfinished)
 }
 
-// requeue puts requests back at the head of the queue.
-func (c *Controller) requeue(requests []*request) {
+// requeue puts requests back at the head of the queue, and at its end.
+func (c *Controller) requeue(first, last []*request) {
 	c.mu.Lock()
 	closed := c.closed
 	if !closed {
-		c.queue = append(requests, c.queue...)
+		c.queue = slices.Concat(first, c.queue, last)
 	}
 	c.mu.Unlock()
 
 	if closed {
-		finishAll(requests, unknownOutcome(ErrClosed))
+		finishAll(slices.Concat(first, last), unknownOutcome(ErrClosed))
 	}
 }
 
@@ -241,7 +241,7 @@ func (c *Controller) decideAll(requests []*request, members multiraft.Configurat
 	r := newRound(c, c.machine.Image())
 	r.members = members
 	decided, rest := c.fill(r, requests)
-	c.requeue(rest)
+	c.requeue(rest, nil)
 
 	p := &pending{requests: decided, batch: r.batch}
 	if len(r.batch.Commands) == 0 {

@@ -20,6 +20,7 @@ type round struct {
 	builder    *metadata.Builder
 	batch      *controllerpb.Batch
 	bytes      int // an estimate of the batch's size
+	work       int // how many stored items the round has read
 	partitions int // the cluster's partition count, including this round's changes
 
 	// cachedPlacer is the result of round.placer. It is computed on first use, and set to nil when it is outdated.
@@ -49,8 +50,11 @@ const fieldOverhead = 4
 // encodedSize estimates how many bytes m adds to a command.
 func encodedSize(m proto.Message) int { return proto.Size(m) + fieldOverhead }
 
-// full reports whether the batch is as large as it should get.
-func (r *round) full() bool { return r.bytes >= r.cfg.Limits.CommandBytes }
+// maxRoundWork bounds round.work, to some milliseconds. All other requests wait for a round, also those of logins.
+const maxRoundWork = 100_000
+
+// full reports whether the batch is as large as it should get, or has taken as long as it may.
+func (r *round) full() bool { return r.bytes >= r.cfg.Limits.CommandBytes || r.work >= maxRoundWork }
 
 // checkImageSize rejects an addition to an image that has reached Limits.ImageBytes. A larger image could not be
 // sent, so no node could join or catch up. All bytes of the current batch count as growth, even deletions. The
@@ -198,7 +202,9 @@ func (r *round) decideItems(d *decision, marks itemMarks, decide itemDecider) {
 			r.bytes += bytes
 			marks.markDone(i)
 		}
-		if r.full() {
+
+		// A dry run goes on, because a later round would not know what its earlier items have used up.
+		if r.full() && !d.ask.ValidateOnly {
 			return
 		}
 	}

@@ -310,7 +310,9 @@ func (r *round) deleteACLs(d *decision, asked []*controllerpb.AskDeleteACLs_Filt
 
 		item := &controllerpb.Item{}
 		bytes := 0
-		for _, acl := range r.builder.ACLs().List(filterFromProto(asked[i])) {
+		filter := filterFromProto(asked[i])
+		r.work += r.builder.ACLs().Cost(filter)
+		for _, acl := range r.builder.ACLs().List(filter) {
 			encoded := aclProto(acl)
 			item.Acls = append(item.Acls, encoded)
 			bytes += encodedSize(encoded)

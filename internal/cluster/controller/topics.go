@@ -167,7 +167,7 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkCapacity(t.Name, made.Partitions); err != nil {
+	if err := r.checkCapacity(d, t.Name, made.Partitions); err != nil {
 		return nil, err
 	}
 	return made, nil
@@ -263,7 +263,7 @@ func (r *round) placeAutomatically(d *decision, t *controllerpb.AskCreateTopics_
 	if err := r.reviewNewTopic(t, count, factor); err != nil {
 		return nil, err
 	}
-	return r.placer().spread(d.id, t.Name, 0, count, factor)
+	return r.place(d, t.Name, 0, count, factor)
 }
 
 // checkCount checks the limits on partitions for a topic that will have total partitions, of which
@@ -458,7 +458,7 @@ func (r *round) morePartitions(
 	var err *Error
 	switch len(t.Assignments) {
 	case 0:
-		placements, err = r.placer().spread(d.id, t.Name, existing, added, factor)
+		placements, err = r.place(d, t.Name, existing, added, factor)
 	case added:
 		err = r.acceptAssignment(t.Name, t.Assignments, factor)
 	default:
@@ -468,7 +468,7 @@ func (r *round) morePartitions(
 	if err != nil {
 		return nil, err
 	}
-	if err := r.checkCapacity(t.Name, placements); err != nil {
+	if err := r.checkCapacity(d, t.Name, placements); err != nil {
 		return nil, err
 	}
 	return &controllerpb.MorePartitions{Id: have.ID[:], Have: int32(existing), Partitions: placements}, nil
