@@ -9,6 +9,7 @@ import (
 	"uuid"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/patterns"
 )
 
 // LinkSettings are the operator's settings for a cluster link. The source's addresses and secrets are in a file
@@ -72,7 +73,7 @@ func (s LinkSettings) Check() error {
 // Matcher returns a predicate that matches whole names against a pattern that Check has validated. An empty pattern
 // matches nothing.
 func Matcher(pattern string) func(name string) bool {
-	re, err := regexp.Compile("^(?:" + pattern + ")$")
+	re, err := patterns.Compile(pattern)
 	return func(name string) bool { return err == nil && pattern != "" && re.MatchString(name) }
 }
 

@@ -20,6 +20,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/chronik-go/chronik/internal/base/patterns"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -137,7 +138,7 @@ func checkPattern(field, pattern string) error {
 	if err := checkText(field, pattern, maxPattern); err != nil {
 		return err
 	}
-	if _, err := regexp.Compile(pattern); err != nil {
+	if err := patterns.Check(pattern); err != nil {
 		return fmt.Errorf("%s: %w: write a regular expression for the whole name, such as '.*-changelog'", field, err)
 	}
 	return nil

@@ -2,10 +2,8 @@ package policy
 
 import (
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 )
 
 // Set holds a cluster's policies. It never changes, and is safe for concurrent use. A nil Set is empty.
@@ -13,12 +11,19 @@ type Set struct {
 	byPrefix map[string]*compiled
 }
 
-// compiled is a policy with its regular expressions, which are compiled on first use.
+// compiled is a policy with its regular expressions.
 type compiled struct {
 	Policy
-	once   sync.Once
-	name   *regexp.Regexp // nil without a NamePattern
-	exempt []*regexp.Regexp
+	name   pattern
+	exempt []*pattern
+}
+
+func compile(p Policy) *compiled {
+	c := &compiled{Policy: p, name: pattern{text: p.NamePattern}}
+	for _, text := range p.Exempt {
+		c.exempt = append(c.exempt, &pattern{text: text})
+	}
+	return c
 }
 
 // NewSet returns a set of policies, or nil if there are none. The caller must not change them afterwards.
@@ -29,7 +34,7 @@ func NewSet(policies ...Policy) *Set {
 
 	s := &Set{byPrefix: make(map[string]*compiled, len(policies))}
 	for _, p := range policies {
-		s.byPrefix[p.Prefix] = &compiled{Policy: p}
+		s.byPrefix[p.Prefix] = compile(p)
 	}
 	return s
 }
@@ -137,32 +142,10 @@ func (s *Set) exemptsFrom(budget *compiled, topic string) bool {
 	return false
 }
 
-func (p *compiled) compile() {
-	p.once.Do(func() {
-		if p.NamePattern != "" {
-			p.name = wholeName(p.NamePattern)
-		}
-		for _, pattern := range p.Exempt {
-			p.exempt = append(p.exempt, wholeName(pattern))
-		}
-	})
-}
-
-// wholeName compiles a pattern for whole names. One that does not compile, which Policy.Check rejects, matches no name.
-func wholeName(pattern string) *regexp.Regexp {
-	re, err := regexp.Compile("^(?:" + pattern + ")$")
-	if err != nil {
-		return regexp.MustCompile("^$")
-	}
-	return re
-}
-
 func (p *compiled) allowsName(topic string) bool {
-	p.compile()
-	return p.name == nil || p.name.MatchString(topic)
+	return p.NamePattern == "" || p.name.matches(topic)
 }
 
 func (p *compiled) exempts(topic string) bool {
-	p.compile()
-	return slices.ContainsFunc(p.exempt, func(re *regexp.Regexp) bool { return re.MatchString(topic) })
+	return slices.ContainsFunc(p.exempt, func(e *pattern) bool { return e.matches(topic) })
 }
