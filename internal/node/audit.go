@@ -15,14 +15,17 @@ import (
 
 // openAudit opens the audit log, which records denials, authentications, and changes that affect other clients.
 // Without --audit-log these events go to the server log, except for successful authentications.
-func (n *Node) openAudit() (err error) {
+func (n *Node) openAudit() error {
 	path := n.cfg.AuditLog
 	if path == "" {
 		return nil
 	}
-	if n.auditFile, err = os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600); err != nil {
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
 		return fmt.Errorf("--audit-log: %w", err)
 	}
+	n.auditFile = &auditFile{file: file, clock: n.clock, patience: auditPatience}
+
 	out := printable.NewWriter(n.auditFile) // The handlers escape only some control characters.
 	handler := slog.Handler(slog.NewTextHandler(out, nil))
 	if n.cfg.LogFormat == "json" {
@@ -30,7 +33,11 @@ func (n *Node) openAudit() (err error) {
 	}
 
 	handler = slog.NewMultiHandler(withFallback{handler, n.log}, n.diagnostics.Log.FailedLogins())
-	n.audit = auth.NewOwnAudit(slog.New(handler), n.syncAudit, n.clock)
+	sync := n.syncAudit
+	if info, err := file.Stat(); err == nil && !info.Mode().IsRegular() {
+		sync = nil // A pipe or a terminal can't be synced.
+	}
+	n.audit = auth.NewOwnAudit(slog.New(handler), sync, n.clock)
 
 	// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
 	_ = vfs.OS{}.SyncDir(filepath.Dir(path))
@@ -39,19 +46,14 @@ func (n *Node) openAudit() (err error) {
 
 // syncAudit makes the audit log durable. A failure is logged, but does not stop the request that waits for it.
 func (n *Node) syncAudit() {
-	err := n.auditFile.Sync()
-	if err == nil {
-		return
+	if err := n.auditFile.sync(); err != nil {
+		n.log.Error("the audit log could not be synced, so a power cut may lose its latest entries", "error", err)
 	}
-
-	if info, statErr := n.auditFile.Stat(); statErr == nil && !info.Mode().IsRegular() {
-		return // A pipe or a terminal can't be synced.
-	}
-	n.log.Error("the audit log could not be synced, so a power cut may lose its latest entries", "error", err)
 }
 
 // withFallback sends an entry to the server log if it can't be written to the audit log, for example because that
-// file's disk is full. The audit log has no loggers with attributes or groups, whose entries would lose the fallback.
+// file's disk is full or hangs. The audit log has no loggers with attributes or groups, whose entries would lose the
+// fallback.
 type withFallback struct {
 	slog.Handler
 	server *slog.Logger

@@ -6,6 +6,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
 )
 
 type fullDisk struct{}
@@ -25,4 +29,38 @@ func TestAnAuditEntryThatCannotBeWrittenGoesToTheServerLog(t *testing.T) {
 	if !strings.Contains(server.String(), `level=ERROR msg="a group was deleted" by=User:ann audit_log_error="no space left"`) {
 		t.Errorf("the server log has %q", &server)
 	}
+}
+
+// hungDisk blocks each call until it is closed.
+type hungDisk chan struct{}
+
+func (d hungDisk) Write(p []byte) (int, error) { return len(p), d.Sync() }
+func (d hungDisk) Close() error                { return nil }
+
+func (d hungDisk) Sync() error {
+	<-d
+	return nil
+}
+
+func TestAHungAuditLogHoldsUpNoRequestForLong(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var server bytes.Buffer
+		disk := make(hungDisk)
+		file := &auditFile{file: disk, clock: clock.System{}, patience: auditPatience}
+		log := slog.New(withFallback{slog.NewTextHandler(file, nil), slog.New(slog.NewTextHandler(&server, nil))})
+
+		began := time.Now()
+		log.Info("first")
+		log.Info("second")
+		if err := file.sync(); err == nil || time.Since(began) != auditPatience || len(file.notes()) != 1 {
+			t.Errorf("after %v the sync returns %v, and the notes are %v", time.Since(began), err, file.notes())
+		}
+
+		close(disk)
+		synctest.Wait()
+		log.Info("third")
+		if got := server.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "second") || len(file.notes()) > 0 {
+			t.Errorf("the notes are %v, and the server log has %q", file.notes(), got)
+		}
+	})
 }

@@ -99,6 +99,8 @@ type CoreConfig struct {
 	CleanerMemory func(bytes int64)
 	// Usage returns the resource usage of the node's process. It must not block.
 	Usage func() health.Usage
+	// Notes, which may be nil, returns further facts for the status. It must not block.
+	Notes func() []adminapi.Note
 	// UnseenSyncLatency returns the part of a sync's latency that the log can't measure. Only the simulator sets it,
 	// because its time stands still during a sync.
 	UnseenSyncLatency func() time.Duration

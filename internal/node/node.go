@@ -119,7 +119,7 @@ type Node struct {
 	certs     certificates
 	tokens    *tokens.Verifier   // nil without an identity provider
 	kerberos  *kerberos.Acceptor // nil without a keytab
-	auditFile *os.File           // nil without --audit-log
+	auditFile *auditFile         // nil without --audit-log
 	server    *transport.Server
 	client    *transport.Client
 	admin     *httpserver.Server
@@ -446,6 +446,7 @@ func (n *Node) run() error {
 	}
 	core.Kerberos = n.kerberos
 	core.Usage = n.usage
+	core.Notes = n.auditFile.notes
 	core.Diagnostics = n.diagnosticsEndpoint().Call
 	core.RealThreads = true
 	c, err := OpenCore(n.ctx, core)
@@ -572,7 +573,7 @@ func (n *Node) Close(ctx context.Context) error {
 		}
 		n.audit.Flush()
 		if n.auditFile != nil {
-			errs = append(errs, n.auditFile.Close())
+			errs = append(errs, n.auditFile.file.Close())
 		}
 		if m := n.marks.Load(); m != nil {
 			m.Save()

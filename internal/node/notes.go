@@ -29,6 +29,10 @@ func (c *Core) notes() []adminapi.Note {
 		notes = append(notes, aloneNote)
 	}
 
+	if c.env.Notes != nil {
+		notes = append(notes, c.env.Notes()...)
+	}
+
 	notes = append(notes, c.remoteNotes()...)
 	return append(notes, policyNotes(c.policies.Reports())...)
 }

@@ -1,0 +1,89 @@
+package node
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+)
+
+// auditPatience is how long a request waits for the disk of --audit-log. Then the entries go to the server log.
+const auditPatience = 3 * time.Second
+
+var errAuditHangs = errors.New("the file's disk does not respond")
+
+// auditFile is the file of --audit-log. If its disk hangs, all calls fail until the stuck ones have returned. So only as
+// many goroutines get stuck as there were concurrent calls, which the audit log limits to a write and a sync.
+type auditFile struct {
+	file interface {
+		io.WriteCloser
+		Sync() error
+	}
+	clock    clock.Clock
+	patience time.Duration
+
+	stuck   atomic.Int32
+	failing atomic.Bool // The latest write has failed.
+}
+
+// Write implements io.Writer.
+func (f *auditFile) Write(p []byte) (int, error) {
+	line := slices.Clone(p) // The caller may reuse p while the write is stuck.
+	err := f.patiently(func() error {
+		_, err := f.file.Write(line)
+		return err
+	})
+
+	f.failing.Store(err != nil)
+	if err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+func (f *auditFile) sync() error { return f.patiently(f.file.Sync) }
+
+func (f *auditFile) patiently(call func() error) error {
+	if f.stuck.Load() > 0 {
+		return errAuditHangs
+	}
+
+	var decided atomic.Bool // by the call's return or by the timeout, whichever is first
+	result := make(chan error, 1)
+	go func() {
+		result <- call()
+		if decided.Swap(true) {
+			f.stuck.Add(-1)
+		}
+	}()
+
+	expired, stop := clock.After(f.clock, f.patience)
+	defer stop()
+	select {
+	case err := <-result:
+		return err
+	case <-expired:
+	}
+
+	if decided.Swap(true) {
+		return <-result
+	}
+	f.stuck.Add(1)
+	return errAuditHangs
+}
+
+// notes returns the file's facts for the cluster's status. f may be nil.
+func (f *auditFile) notes() []adminapi.Note {
+	if f == nil || f.stuck.Load() <= 0 && !f.failing.Load() {
+		return nil
+	}
+	return []adminapi.Note{{
+		Severity: adminapi.SeverityNote,
+		Text:     "its audit log can't be written, so the entries go to the server log",
+		Advice:   "Check the disk of --audit-log. The node returns to the file by itself.",
+	}}
+}
