@@ -46,7 +46,8 @@ func TestAConfigChangeThatUndoesAConcurrentOneIsLogged(t *testing.T) {
 		check(t, err)
 		i := slices.IndexFunc(configs[0].Configs, func(c kadm.Config) bool { return c.Key == "retention.ms" })
 		now := configs[0].Configs[i].MaybeValue()
-		if entries := c.newEntries(); !anyEntry(entries, audit.ConfigChanged, "new="+now) {
+		entries := c.newEntries()
+		if !anyEntry(entries, audit.ConfigChanged, "new="+now) && !anyEntry(entries, audit.ConfigsRepeated, "configs=retention.ms="+now) {
 			t.Fatalf("round %d: the last change has set retention.ms to %s, but the log has only %v", round, now, entries)
 		}
 	}
@@ -94,5 +95,24 @@ func TestUnchangedConfigsDoNotCrowdOutTheChangedOne(t *testing.T) {
 	check(t, err)
 	if !strings.Contains(string(text), "config=segment.ms old=604800000 new=3600000") {
 		t.Errorf("the only change is not logged, but %d configs that kept their values are", strings.Count(string(text), "a config was changed"))
+	}
+}
+
+// MirrorMaker sends all configs of each topic every ten minutes.
+func TestASyncThatChangesNothingTakesTwoEntries(t *testing.T) {
+	c := start(t, 1)
+	topic := c.newTopic()
+	edits := []kadm.AlterConfig{{Name: "retention.ms", Value: new("60000")}}
+	for _, name := range []string{"cleanup.policy", "retention.bytes", "segment.ms", "segment.bytes"} {
+		edits = append(edits, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+	}
+
+	for range 2 {
+		c.newEntries()
+		_, err := c.nodes[0].admin.AlterTopicConfigs(t.Context(), edits, topic)
+		check(t, err)
+	}
+	if entries := c.newEntries(); len(entries) > 2 || !anyEntry(entries, audit.ConfigsRepeated, "retention.ms=60000") {
+		t.Errorf("the entries are %v", entries)
 	}
 }

@@ -52,6 +52,7 @@ const (
 // Events of the cluster.
 const (
 	ConfigChanged      Event = "a config was changed"
+	ConfigsRepeated    Event = "configs were set or unset as they were"
 	ACLCreated         Event = "ACL created"
 	ACLDeleted         Event = "ACL deleted"
 	PolicySet          Event = "a topic policy was set"

@@ -48,7 +48,7 @@ type changeLog struct {
 	announced bool
 	failures  []audit.Entry  // each names a failed item
 	unnamed   map[string]int // counts the other failed items by their error
-	unchanged [][]any        // the fields of each config that has kept its value
+	unchanged [][]any        // for each resource, the fields with the configs that have kept their values
 	changes   int            // counts the calls of Info
 }
 
@@ -193,7 +193,7 @@ func (l *changeLog) Also(message string, args ...any) {
 // failures and changes were not logged individually.
 func (l *changeLog) end() {
 	for _, args := range l.unchanged {
-		l.Info(audit.ConfigChanged, args...)
+		l.Info(audit.ConfigsRepeated, args...)
 	}
 
 	if l.announced {
@@ -295,9 +295,12 @@ func (c *configChange) changedNames() []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// configs logs a change of configs. Those that keep their values wait for end, so that they can't crowd out the others.
+// configs logs a change of configs. Those that keep their values share one entry, which waits for end, so that it can't
+// crowd out the others.
 func (l *changeLog) configs(c configChange) {
 	table, resource := c.resource()
+	var repeated []string
+	mayLoseData := false // This node may not know yet of another client's value, which the request has replaced.
 	for _, name := range c.changedNames() {
 		old, was := c.before[name]
 		now, is := c.after[name]
@@ -315,13 +318,25 @@ func (l *changeLog) configs(c configChange) {
 		}
 
 		switch {
+		case kept:
+			if is {
+				name += "=" + clipped(now)
+			}
+			repeated = append(repeated, name)
+			mayLoseData = mayLoseData || known && def.LosesData
 		case known && def.LosesData: // Other changes of the request must not crowd this one out.
 			l.audit.Changed(string(audit.ConfigChanged), append(args, l.by()...)...)
-		case kept:
-			l.unchanged = append(l.unchanged, args)
 		default:
 			l.Info(audit.ConfigChanged, args...)
 		}
+	}
+
+	args := []any{"resource", resource, "name", clipped(c.name), "configs", strings.Join(repeated, " ")}
+	switch {
+	case mayLoseData:
+		l.audit.Changed(string(audit.ConfigsRepeated), append(args, l.by()...)...)
+	case len(repeated) > 0:
+		l.unchanged = append(l.unchanged, args)
 	}
 }
 
