@@ -196,6 +196,9 @@ func (r *round) completeTopicConfigs(ch *controllerpb.AskAlterConfigs_Change, ha
 
 	topic := ch.Resource
 	metadata.KeepCompacted(topic, want)
+	if !ch.ForLink {
+		r.builder.Policies().ResetToDefaults(topic, have, want)
+	}
 	if err := r.checkTiering(topic, have, want); err != nil {
 		return err
 	}

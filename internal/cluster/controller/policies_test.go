@@ -138,3 +138,15 @@ func TestPoliciesExemptTheInternalTopics(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnsetConfigGetsThePolicysDefault(t *testing.T) {
+	c := withPolicies(t, policy.Policy{Prefix: "archive.", Defaults: map[string]string{"retention.ms": "7776000000"}}).ctl(1)
+	own := map[string]string{"retention.ms": "-1", "segment.ms": "60000"}
+	mustCreate(t, c, NewTopic{Name: "archive.orders", Partitions: 1, ReplicationFactor: 1, Configs: own})
+
+	change := ConfigChange{Resource: Resource{ResourceTopic, "archive.orders"}, Ops: []config.Op{unset("retention.ms"), unset("segment.ms")}}
+	wantErr(t, "unsetting", c.AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
+	if got := c.machine.Image().Topics.At("archive.orders").Configs; len(got) != 1 || got["retention.ms"] != "7776000000" {
+		t.Errorf("the configs are %v", got)
+	}
+}

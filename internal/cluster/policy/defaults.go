@@ -92,3 +92,14 @@ func (s *Set) DefaultReplicationFactor(topic string, clusterDefault int) int {
 	p, _ := s.For(topic)
 	return max(clusterDefault, p.MinReplicationFactor)
 }
+
+// ResetToDefaults gives the configs that a change removes from a topic its policy's defaults, by editing after. The
+// brokers' defaults could delete what the policy means to keep, and MirrorMaker removes all that its source does not set.
+func (s *Set) ResetToDefaults(topic string, before, after map[string]string) {
+	for name, value := range s.WithDefaults(topic, nil) {
+		_, had := before[name]
+		if _, has := after[name]; had && !has {
+			after[name] = value
+		}
+	}
+}

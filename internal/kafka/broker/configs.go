@@ -284,6 +284,7 @@ func (ce *configEditor) altered(img *metadata.Image, a alteration) (set map[stri
 		set, err = config.AlterTopic(a.base(currentConfigs(img, a)), a.edits, layers)
 		metadata.KeepCompacted(a.name, set)
 		if err == nil {
+			img.Policies.ResetToDefaults(a.name, currentConfigs(img, a), set)
 			return set, keepMirrored(img.Topics.At(a.name), set)
 		}
 	case kmsg.ConfigResourceTypeBroker:

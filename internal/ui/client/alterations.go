@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/dataloss"
 )
@@ -31,6 +32,9 @@ type Alteration struct {
 // described, it returns the changes of the others with the error.
 func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, names []string) ([]Alteration, error) {
 	topics, err := s.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names)
+	policies, unknown := s.policiesFor(ctx, edits)
+	err = errors.Join(err, unknown)
+
 	rows := []Alteration{}
 	for _, t := range topics {
 		if refusal := ResponseError(t.ErrorCode, t.ErrorMessage); refusal != nil {
@@ -41,12 +45,21 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 		defaults := all.layers()
 		have := all.From(kmsg.ConfigSourceDynamicTopicConfig)
 		next := afterEdits(have, edits, all.value)
+		policies.ResetToDefaults(t.ResourceName, have, next)
 		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(next))
 		defaults.Broker = nil // The other brokers lack the overrides of the one that has responded.
 		maps.Copy(losses, dataloss.Topic(defaults.Topic(have), defaults.Topic(next)))
 		rows = append(rows, alterations(t.ResourceName, edits, all.value, losses)...)
 	}
 	return rows, err
+}
+
+// policiesFor returns the topic policies if they decide the outcome of edits, which is so when one unsets a config.
+func (s *Cluster) policiesFor(ctx context.Context, edits []kadm.AlterConfig) (*policy.Set, error) {
+	if !slices.ContainsFunc(edits, func(e kadm.AlterConfig) bool { return e.Op == kadm.DeleteConfig }) {
+		return nil, nil
+	}
+	return s.StoredPolicies(ctx, "")
 }
 
 // OwnerAlterations returns the changes that edits would make on a broker or a group.
