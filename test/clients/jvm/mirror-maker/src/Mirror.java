@@ -48,7 +48,7 @@ public final class Mirror extends Program {
             "sync.group.offsets.enabled=true", "offset-syncs.topic.location=target", "emit.heartbeats.enabled=false", "sync.topic.acls.enabled=false",
             from.name + ".consumer.isolation.level=read_committed", to.name + ".producer.enable.idempotence=true", to.name + ".producer.compression.type=lz4",
             from.name + ".consumer.allow.auto.create.topics=false", to.name + ".producer.max.request.size=16777216",
-            "config.properties.exclude=.*throttled.replicas,message.timestamp.(type|before.*|difference.*),min.insync.replicas,unclean.*",
+            "config.properties.exclude=.*throttled.replicas,message.timestamp.(type|before.*|difference.*),min.insync.replicas,unclean.*,leader.racks,replicas.pinned,remote.replication.enable,write.caching",
             "sync.group.offsets.interval.seconds=1", "emit.checkpoints.interval.seconds=1", "refresh.groups.interval.seconds=1",
             "refresh.topics.interval.seconds=1", "sync.topic.configs.interval.seconds=1", to.name + ".offset.flush.interval.ms=1000"));
         String replicas = to == kafka ? "1" : "3";
