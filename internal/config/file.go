@@ -24,6 +24,15 @@ type configFile struct {
 	problems, notes []string
 }
 
+// These limit the file of --config, because the TOML library's time grows with their product. Each equals sign counts
+// as a key. Kafka has about 400 broker configs.
+const (
+	maxFileKeys  = 5000
+	maxFileBytes = 1 << 20
+)
+
+var errFileTooLarge = fmt.Errorf("a config file may have %d keys and %d MiB", maxFileKeys, maxFileBytes>>20)
+
 // isProperties reports whether a file has the format of Kafka's server.properties.
 func isProperties(path string) bool { return strings.HasSuffix(strings.ToLower(path), ".properties") }
 
@@ -33,11 +42,19 @@ func parseConfig(path string, raw []byte) (f configFile, err error) {
 	if err != nil {
 		return f, err
 	}
+	if strings.Count(text, "=") > maxFileKeys || len(text) > maxFileBytes {
+		return f, errFileTooLarge
+	}
+
 	if isProperties(path) {
 		f.kafka, f.lines, err = parseProperties(text)
 	} else {
 		f, err = parseFile(text)
 	}
+	if len(f.kafka) > maxFileKeys { // A property needs no equals sign.
+		return configFile{}, errFileTooLarge
+	}
+
 	f.providers = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(f.kafka)) {
 		if name == configProviders || strings.HasPrefix(name, configProviders+".") {

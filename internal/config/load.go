@@ -160,7 +160,7 @@ func (n *Node) SetKafka(name, value string) {
 
 // Load completes the configuration of a node whose flags were parsed on fs: from the environment
 // (environ is os.Environ()), then from the file that --config or CHRONIK_CONFIG names, which
-// readFile (os.ReadFile) reads. A flag wins over a variable, and a variable over the file.
+// readFile (inputs.ReadSettings) reads. A flag wins over a variable, and a variable over the file.
 //
 // The error says why the file can't be read or understood; the flags and variables have still been read, so that Unread
 // can report their problems. Validate reports bad values and unknown keys. The warnings are for the log: they name

@@ -20,14 +20,17 @@ func parseProperties(text string) (out map[string]string, at map[string][]int, e
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
+		var whole strings.Builder
 		for continued(line) {
-			line = line[:len(line)-1]
-			if i++; i == len(lines) {
-				break
+			whole.WriteString(line[:len(line)-1])
+			line = ""
+			if i++; i < len(lines) {
+				line = strings.TrimLeft(lines[i], " \t\f")
 			}
-			line += strings.TrimLeft(lines[i], " \t\f")
 		}
-		name, value := cutProperty(line)
+		whole.WriteString(line)
+
+		name, value := cutProperty(whole.String())
 		var errs [2]error
 		name, errs[0] = unescape(name)
 		value, errs[1] = unescape(value)

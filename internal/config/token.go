@@ -2,8 +2,9 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // minToken is the least length of a token in bytes. Wrong tokens are answered without a delay, so a
@@ -13,7 +14,7 @@ const minToken = 20
 // ReadToken returns the token in a file, without the white space around it. The error never
 // contains the token.
 func ReadToken(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := inputs.ReadSettings(path)
 	if err != nil {
 		return "", err
 	}

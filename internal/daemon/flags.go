@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/chronik-go/chronik/internal/base/flaghelp"
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/daemon/kafkaenv"
 	"github.com/chronik-go/chronik/internal/node"
@@ -120,7 +121,7 @@ func without(args []string, unknown *pflag.NotExistError) (rest []string, found 
 // load completes the configuration from the environment and the file, and validates it. The notes
 // are for the log.
 func (f serverFlags) load(log *slog.Logger) (warnings, notes []string, err error) {
-	warnings, err = config.LoadWith(f.cfg, f.fs, f.container.Variables(), os.ReadFile, func() []string { return f.container.Configure(f.cfg) })
+	warnings, err = config.LoadWith(f.cfg, f.fs, f.container.Variables(), inputs.ReadSettings, func() []string { return f.container.Configure(f.cfg) })
 	if err != nil {
 		return warnings, nil, f.cfg.Unread(err)
 	}

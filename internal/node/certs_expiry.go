@@ -3,13 +3,13 @@ package node
 import (
 	"maps"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/link/dial"
 )
@@ -44,7 +44,7 @@ func fixedExpiries(cfg *config.Node) map[string]certs.Expiry {
 	found := map[string]certs.Expiry{}
 	for _, path := range paths {
 		// An unreadable file has already failed the start, so an error means that none is configured.
-		if text, err := os.ReadFile(path); err == nil {
+		if text, err := inputs.ReadSettings(path); err == nil {
 			found[path] = certs.TrustExpiry(text)
 		}
 	}

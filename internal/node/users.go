@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -94,7 +94,7 @@ type login struct{ name, password string }
 
 // readLogins reads a file of NAME:PASSWORD lines. Errors show no text that may be a password.
 func readLogins(path string) (logins []login, err error) {
-	raw, err := os.ReadFile(path)
+	raw, err := inputs.ReadSettings(path)
 	if err != nil {
 		return nil, fmt.Errorf("--bootstrap-user-file: %w", err)
 	}

@@ -5,8 +5,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 var errEncrypted = errors.New("the private key is encrypted, and Chronik takes no passphrase: " +
@@ -39,7 +40,7 @@ func (c contents) keyPair(cert, key string) (tls.Certificate, error) {
 func readKeyPair(cert, key string) (pair tls.Certificate, err error) {
 	files := contents{}
 	for _, path := range []string{cert, key} {
-		if files[path], err = os.ReadFile(path); err != nil {
+		if files[path], err = inputs.ReadSettings(path); err != nil {
 			return pair, err
 		}
 	}

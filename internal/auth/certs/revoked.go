@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // RevokedFile lists the certificates that are refused although a CA has issued them. It may be missing.
@@ -44,7 +46,7 @@ func parseRevocations(text []byte) (Revocations, error) {
 // certificate that is issued must not count as revoked.
 func Revoke(dir, name string) error {
 	path := filepath.Join(dir, RevokedFile)
-	text, err := os.ReadFile(path)
+	text, err := inputs.ReadSettings(path)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

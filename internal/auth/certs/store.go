@@ -16,6 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // Files of a directory of certificates.
@@ -134,7 +136,7 @@ func (s *Store) files() (contents, error) {
 		if f.path == "" {
 			continue
 		}
-		switch text, err := os.ReadFile(f.path); {
+		switch text, err := inputs.ReadSettings(f.path); {
 		case err == nil:
 			files[f.path] = text
 		case !errors.Is(err, os.ErrNotExist):

@@ -4,9 +4,10 @@ import (
 	"encoding/asn1"
 	"encoding/hex"
 	"fmt"
-	"os"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // attributes are the names that Java gives to types of attributes in the format of RFC 2253. It
@@ -89,7 +90,7 @@ func escape(s string) string {
 
 // SubjectIn returns the Subject of the first certificate in a PEM file.
 func SubjectIn(path string) (string, error) {
-	text, err := os.ReadFile(path)
+	text, err := inputs.ReadSettings(path)
 	if err != nil {
 		return "", err
 	}

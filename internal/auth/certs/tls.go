@@ -9,6 +9,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // ClientAuth says whether clients must show a certificate.
@@ -146,7 +148,7 @@ func day(t time.Time) string { return t.UTC().Format(time.DateTime) }
 // Client returns the configuration of a client that trusts ca.crt in dir. The client shows
 // client.crt if that is there, otherwise node.crt, otherwise no certificate.
 func Client(dir string) (*tls.Config, error) {
-	ca, err := os.ReadFile(filepath.Join(dir, CAFile))
+	ca, err := inputs.ReadSettings(filepath.Join(dir, CAFile))
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/iana/etypeID"
 	"github.com/oiweiwei/gokrb5.fork/v9/keytab"
 	"github.com/oiweiwei/gokrb5.fork/v9/types"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // aesTypes are the accepted encryption types (RFC 3962, RFC 8009), in the order of MIT Kerberos's preference.
@@ -29,7 +31,7 @@ func readFile(path string) ([]byte, error) {
 	if !info.Mode().IsRegular() || info.Size() > maxFile {
 		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
 	}
-	return os.ReadFile(path)
+	return inputs.ReadSettings(path)
 }
 
 // longTermKey is an entry of a keytab.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/oauth2"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -57,7 +57,7 @@ func (c *Client) secret() (string, error) {
 	if c.cfg.ClientSecretFile == "" {
 		return "", nil
 	}
-	text, err := os.ReadFile(c.cfg.ClientSecretFile)
+	text, err := inputs.ReadSettings(c.cfg.ClientSecretFile)
 	if err != nil {
 		return "", fmt.Errorf("--oidc-client-secret-file: %w", err)
 	}

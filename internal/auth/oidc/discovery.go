@@ -13,13 +13,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/oauth2"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -51,7 +51,7 @@ func Roots(caFile string) (*x509.CertPool, error) {
 	if caFile == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(caFile)
+	text, err := inputs.ReadSettings(caFile)
 	if err != nil {
 		return nil, err
 	}

@@ -19,6 +19,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -126,7 +127,7 @@ func (c *Container) inImage() bool { return c.existing("/etc/chronik/launch") !=
 
 // readSecret returns the text of a file without its last line break.
 func (t *translation) readSecret(path, origin string) string {
-	raw, err := os.ReadFile(path)
+	raw, err := inputs.ReadSettings(path)
 	if err != nil {
 		t.reject("%s: %v", origin, err)
 	}

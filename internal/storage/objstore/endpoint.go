@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // The values of the parameter addressing. They are those of addressing_style in AWS's tools.
@@ -53,7 +54,7 @@ func Trusting(file string) (*tls.Config, error) {
 	if file == "" {
 		return nil, nil
 	}
-	pem, err := os.ReadFile(file)
+	pem, err := inputs.ReadSettings(file)
 	if err != nil {
 		return nil, fmt.Errorf("reading the CA certificate: %w", err)
 	}

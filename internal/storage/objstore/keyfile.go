@@ -6,6 +6,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // variables returns a function that looks up credentials in the environment, or in a profile of a
@@ -14,7 +16,7 @@ func variables(file, profile string) (func(name string) string, error) {
 	if file == "" {
 		return os.Getenv, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := inputs.ReadSettings(file)
 	if err != nil {
 		return nil, fmt.Errorf("reading the credentials: %w", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -197,8 +197,8 @@ func issue(cmd *cobra.Command, ca, out, base string, make func(*certs.Authority)
 }
 
 func readAuthority(dir string) (p certs.PEM, err error) {
-	if p.Certificate, err = os.ReadFile(filepath.Join(dir, certs.CAFile)); err == nil {
-		p.Key, err = os.ReadFile(filepath.Join(dir, caKey))
+	if p.Certificate, err = inputs.ReadSettings(filepath.Join(dir, certs.CAFile)); err == nil {
+		p.Key, err = inputs.ReadSettings(filepath.Join(dir, caKey))
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return p, fmt.Errorf("--ca-dir: %w (chronik cert ca creates a CA)", err)

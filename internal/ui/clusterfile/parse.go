@@ -32,7 +32,7 @@ func Parse(sources []Source, secrets Secrets) (*File, error) {
 	p := parser{file: &File{sections: map[string]location{}}, secrets: secrets, seen: map[string]location{}}
 	var errs []error
 	for _, source := range sources {
-		p.reader = &reader{path: source.Path}
+		p.reader = newReader(source)
 		documents := slices.DeleteFunc(p.documents(source.Text), absent)
 		if len(documents) == 0 && p.err() == nil {
 			errs = append(errs, fmt.Errorf("%s is empty: chronik export writes a file to begin with", source.Path))

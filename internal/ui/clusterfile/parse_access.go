@@ -57,6 +57,9 @@ func (p *parser) password(n *yaml.Node) string {
 }
 
 // acl reads an item that stands for one ACL for each of its operations and resources.
+// maxACLs leaves room for ACLs that several files list.
+const maxACLs = 200_000
+
 func (p *parser) acl(n *yaml.Node) {
 	keys := append([]string{"principal", "allow", "deny", "prefix", "host"}, slices.Sorted(maps.Values(resourceKeys))...)
 	fields := p.fields(n, keys...)
@@ -77,7 +80,13 @@ func (p *parser) acl(n *yaml.Node) {
 		a.Permission = auth.Deny
 		operations = fields["deny"]
 	}
-	for _, a.Operation = range p.operations(operations) {
+	listed := p.operations(operations)
+	if len(p.file.acls)+len(listed)*len(resources) > maxACLs {
+		p.stop(n, "the files have more than %d ACLs, and a cluster takes half as many: use prefixes or groups", maxACLs)
+		return
+	}
+
+	for _, a.Operation = range listed {
 		for _, a.Resource = range resources {
 			if err := a.Check(); err != nil {
 				p.fail(n, "%w", err)

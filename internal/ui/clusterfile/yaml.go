@@ -22,6 +22,51 @@ import (
 type reader struct {
 	path     string
 	mistakes []mistake
+	// allowance is how many more values may be read. It is negative once the file has exceeded a limit.
+	allowance int
+}
+
+const (
+	// maxRepeatedValues limits what anchors add to a file, and maxKeys a mapping, whose keys the library compares pairwise.
+	maxRepeatedValues = 1_000_000
+	maxKeys           = 1000
+	maxMistakes       = 1000
+)
+
+// newReader returns the reader of a file. Without anchors, each value takes at least a byte of it.
+func newReader(source Source) *reader {
+	return &reader{path: source.Path, allowance: len(source.Text) + maxRepeatedValues}
+}
+
+// spend reports whether so many further values may be read.
+func (r *reader) spend(n *yaml.Node, values int) bool {
+	if r.allowance >= 0 && values > r.allowance {
+		r.stop(n, "anchors repeat more than %d values: split the file, or use prefixes", maxRepeatedValues)
+	}
+	if r.allowance < 0 {
+		return false
+	}
+
+	r.allowance -= values
+	return true
+}
+
+// stop reports a last mistake, after which nothing more is read.
+func (r *reader) stop(n *yaml.Node, format string, args ...any) {
+	if r.allowance >= 0 {
+		r.mistakes = append(r.mistakes, mistake{n.Line, r.at(n).errorf(format, args...)})
+	}
+	r.allowance = -1
+}
+
+// checkMappings rejects the large mappings in a node.
+func (r *reader) checkMappings(n *yaml.Node) {
+	if n.Kind == yaml.MappingNode && len(n.Content) > 2*maxKeys {
+		r.stop(n, "this mapping has more than %d keys", maxKeys)
+	}
+	for _, inner := range n.Content {
+		r.checkMappings(inner)
+	}
 }
 
 type mistake struct {
@@ -34,7 +79,12 @@ func (r *reader) line(n int) location { return location(fmt.Sprintf("%s:%d", r.p
 func (r *reader) at(n *yaml.Node) location { return r.line(n.Line) }
 
 func (r *reader) fail(n *yaml.Node, format string, args ...any) {
-	r.mistakes = append(r.mistakes, mistake{n.Line, r.at(n).errorf(format, args...)})
+	if len(r.mistakes) == maxMistakes {
+		r.stop(n, "there are more mistakes")
+	}
+	if r.allowance >= 0 {
+		r.mistakes = append(r.mistakes, mistake{n.Line, r.at(n).errorf(format, args...)})
+	}
 }
 
 // err returns all mistakes in the order of their lines.
@@ -71,6 +121,10 @@ func (r *reader) documents(raw []byte) []*yaml.Node {
 		r.fail(&yaml.Node{Line: firstLineWith(err, raw)}, "invalid YAML: check this line's indentation and quotes")
 	default:
 		r.failSyntax(1, err)
+	}
+
+	for _, top := range tops {
+		r.checkMappings(top)
 	}
 	return tops
 }
@@ -116,11 +170,16 @@ func (r *reader) mapping(n *yaml.Node) map[string]*yaml.Node {
 		r.fail(n, "expected lines of the form KEY: VALUE")
 		return nil
 	}
+	if !r.spend(n, 1) {
+		return nil
+	}
+
 	var values map[string]yaml.Node
 	if err := n.Decode(&values); err != nil {
 		r.failSyntax(n.Line, err)
 		return nil
 	}
+	r.spend(n, len(values)*(1+len(values)/100)) // The second factor stands for the comparisons.
 	for key, value := range values {
 		out[key] = resolved(&value)
 	}
@@ -148,6 +207,9 @@ func (r *reader) fields(n *yaml.Node, known ...string) map[string]*yaml.Node {
 func (r *reader) list(n *yaml.Node) (items []*yaml.Node) {
 	if n.Kind != yaml.SequenceNode {
 		r.fail(n, "expected a list, whose items begin with a dash")
+		return nil
+	}
+	if !r.spend(n, len(n.Content)) {
 		return nil
 	}
 	for _, item := range n.Content {

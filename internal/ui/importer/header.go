@@ -51,11 +51,11 @@ func headerWarning(header []string, below []numberedRow) string {
 			return fmt.Sprintf("it looks like a title: if line %d has the names, give --header-line %[1]d", below[i].line)
 		}
 	}
+
+	others := slices.DeleteFunc(slices.Clone(below), func(r numberedRow) bool { return slices.Equal(r.cells, header) })
 	for i, cell := range header {
-		repeated := func(r numberedRow) bool {
-			return i < len(r.cells) && r.cells[i] == cell && !slices.Equal(r.cells, header)
-		}
-		if isFigure(cell) || strings.TrimSpace(cell) != "" && slices.ContainsFunc(below, repeated) {
+		repeated := func(r numberedRow) bool { return i < len(r.cells) && r.cells[i] == cell }
+		if isFigure(cell) || strings.TrimSpace(cell) != "" && slices.ContainsFunc(others, repeated) {
 			return fmt.Sprintf("%q looks like data: if the table has no header, give the names with --columns", cell)
 		}
 	}

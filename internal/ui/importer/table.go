@@ -141,13 +141,15 @@ func (t *table) name(columns []string, p *Options) error {
 		columns = columns[:len(columns)-1] // spreadsheets add separators for cells that were used once
 	}
 	t.columns = make([]string, len(columns))
+	taken := make(map[string]bool, len(columns))
 	for i, c := range columns {
 		if t.columns[i] = strings.TrimSpace(c); t.columns[i] == "" {
 			t.columns[i] = "column " + strconv.Itoa(i+1)
 		}
-		if slices.Contains(t.columns[:i], t.columns[i]) {
+		if taken[t.columns[i]] {
 			return fmt.Errorf("two columns are called %q: name all columns with --columns, and leave out this row with --skip 1", t.columns[i])
 		}
+		taken[t.columns[i]] = true
 	}
 	find := func(flag, column string) (int, error) {
 		i := slices.Index(t.columns, column)

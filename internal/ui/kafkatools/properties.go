@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -18,7 +18,7 @@ type properties map[string]string
 func readProperties(file string, pairs []string) (properties, error) {
 	all := properties{}
 	if file != "" {
-		raw, err := os.ReadFile(file)
+		raw, err := inputs.ReadSettings(file)
 		if err != nil {
 			return nil, err
 		}

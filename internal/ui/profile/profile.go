@@ -13,6 +13,7 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -88,7 +89,7 @@ func Load(name string) (p Profile, err error) {
 	if err != nil {
 		return p, unknown(name, err)
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := inputs.ReadSettings(path)
 	if err != nil {
 		return p, err
 	}
@@ -212,6 +213,6 @@ func Current() string {
 	if err != nil {
 		return ""
 	}
-	name, _ := os.ReadFile(filepath.Join(d, currentFile))
+	name, _ := inputs.ReadSettings(filepath.Join(d, currentFile))
 	return strings.TrimSpace(string(name))
 }

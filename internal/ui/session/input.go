@@ -3,23 +3,27 @@ package session
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 // ReadInput returns the content of a file, or of standard input for - if stdin is given.
 func ReadInput(path string, stdin io.Reader) ([]byte, error) {
+	return readUpTo(inputs.MaxList, path, stdin)
+}
+
+func readUpTo(limit int64, path string, stdin io.Reader) ([]byte, error) {
 	if path == "-" && stdin != nil {
-		return io.ReadAll(Prompted(stdin))
+		return inputs.Read("standard input", Prompted(stdin), limit)
 	}
-	return os.ReadFile(path)
+	return inputs.ReadFile(path, limit)
 }
 
 // ReadPassword returns the first line of a file, or of standard input for -.
 func ReadPassword(path string, stdin io.Reader) (string, error) {
-	raw, err := ReadInput(path, stdin)
+	raw, err := readUpTo(inputs.MaxSettings, path, stdin)
 	text := ""
 	if err == nil {
 		text, err = config.PlainText(raw)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -48,7 +49,7 @@ func readFile(path string) ([]byte, error) {
 	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxFile) {
 		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
 	}
-	return os.ReadFile(path)
+	return inputs.ReadSettings(path)
 }
 
 func read(path string) (*settings, error) {

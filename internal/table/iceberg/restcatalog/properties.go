@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 
 	"golang.org/x/net/http/httpguts"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/table/iceberg/files"
 )
@@ -24,7 +24,7 @@ var enginePrefix = regexp.MustCompile(`^(spark\.sql\.catalog\.[^.]+|iceberg\.cat
 
 // readProperties reads a catalog's file. Its errors show no value.
 func readProperties(file string) (properties, error) {
-	raw, err := os.ReadFile(file)
+	raw, err := inputs.ReadSettings(file)
 	if err != nil {
 		return nil, errors.Unwrap(err) // The caller names the file.
 	}
