@@ -149,8 +149,10 @@ func (w *worker) read(into kmsg.Response) {
 	w.want("decoding", cmp.Or(err, into.ReadFrom(b[5:])), nil)
 }
 
-func (w *worker) beginFetch(most int32) {
-	w.write(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: &w.id, ShareSessionEpoch: w.epoch, MaxBytes: 1 << 20, MaxRecords: most, MaxWaitMillis: w.wait,
+func (w *worker) beginFetch(most int32) { w.beginFetchOf(1<<20, most) }
+
+func (w *worker) beginFetchOf(bytes, most int32) {
+	w.write(&kmsg.ShareFetchRequest{GroupID: new("g"), MemberID: &w.id, ShareSessionEpoch: w.epoch, MaxBytes: bytes, MaxRecords: most, MaxWaitMillis: w.wait,
 		MinBytes: w.least, ShareAcquireMode: 1,
 		Topics: []kmsg.ShareFetchRequestTopic{{TopicID: w.topic, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}}}}})
 	w.epoch++

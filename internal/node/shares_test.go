@@ -44,6 +44,19 @@ func inBothModes(t *testing.T, test func(*jobs, *testNode)) {
 	})
 }
 
+// librdkafka sends such a request to acknowledge, and expects no records.
+func TestAShareFetchForNoBytesLocksNothing(t *testing.T) {
+	j := startJobs(t, newTestCluster(t, 1, quickShares), 1)
+	w := j.worker(j.nodes[0], "a")
+	j.send(2)
+	j.subscribe()
+	j.want("the first record", w.fetch(1), "[0-0#1]")
+
+	w.beginFetchOf(0, 500)
+	w.read(new(kmsg.ShareFetchResponse))
+	j.want("the second record", w.fetch(1), "[1-1#1]")
+}
+
 func TestShareMembersHoldRecordsOneAtATime(t *testing.T) {
 	long.TestOrRace(t)
 	inBothModes(t, func(j *jobs, n *testNode) {

@@ -52,7 +52,8 @@ func (t *shareTake) run(ctx context.Context) {
 
 	var spent bool
 	t.maxBytes, spent = t.rc.Quota.FetchAllowance(min(max(int(t.fetch.MaxBytes), 0), maxShareBytes))
-	if spent || len(t.wanted) == 0 {
+	onlyAcknowledges := t.fetch.MaxBytes == 0 && !t.rc.FromPeer // Unlike a Fetch, it then gets not even one batch.
+	if spent || onlyAcknowledges || len(t.wanted) == 0 {
 		return
 	}
 
