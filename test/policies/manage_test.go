@@ -231,3 +231,12 @@ func TestProduceNamesThePolicyThatRejectsItsTopic(t *testing.T) {
 	output, err := c.asMember("produce", "payments.auto_bad", "--file", c.file("x\n"))
 	fails(t, output, err, `the rule name_pattern of the policy for "payments."`)
 }
+
+func TestTheManualsExampleAllowsDebeziumsTopics(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3)
+	c.apply(manualsExample(t))
+
+	c.must("topic create payments.public.order_items")
+	c.must("topic create payments.schema-history -p 1 -c cleanup.policy=delete -c retention.ms=9223372036854775807 -c retention.bytes=-1")
+}
