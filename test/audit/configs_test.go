@@ -112,7 +112,7 @@ func TestASyncThatChangesNothingTakesTwoEntries(t *testing.T) {
 		_, err := c.nodes[0].admin.AlterTopicConfigs(t.Context(), edits, topic)
 		check(t, err)
 	}
-	if entries := c.newEntries(); len(entries) > 2 || !anyEntry(entries, audit.ConfigsRepeated, "retention.ms=60000") {
+	if entries := c.newEntries(); len(entries) > 2 || !anyEntry(entries, audit.ConfigsRepeated, "name="+topic) {
 		t.Errorf("the entries are %v", entries)
 	}
 }

@@ -117,7 +117,7 @@ func alterCards(op kmsg.IncrementalAlterConfigOp, name, value string) func(*clus
 func replaceConfigs(c *cluster, dry bool) error {
 	req := kmsg.AlterConfigsRequest{ValidateOnly: dry, Resources: []kmsg.AlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: cards,
-		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.ms", Value: new("2592000000")}},
+		Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: "retention.bytes", Value: new("1073741824")}},
 	}}}
 	resp, err := req.RequestWith(c.t.Context(), c.member)
 	if err != nil {
@@ -291,9 +291,9 @@ func ways() []way {
 		{"a longer retention", alterCards(set, "retention.ms", "2592000001"), "and is 30d today"},
 		{"a shorter retention", alterCards(set, "retention.ms", "1000"), "protected from a reduction to 1s"},
 		{"more bytes", alterCards(set, "retention.bytes", "2147483649"), "is 3GiB, 2GiB are in use"},
-		{"an unset limit", alterCards(unset, "retention.bytes", ""), "max_bytes"},
+		{"no limit", alterCards(set, "retention.bytes", "-1"), "max_bytes"},
 		{"an unset retention", alterCards(unset, "retention.ms", ""), "protected from a reduction to 7d"},
-		{"replaced configs", dryAndReal(replaceConfigs), "max_bytes"},
+		{"replaced configs", dryAndReal(replaceConfigs), "protected from a reduction to 7d"},
 		{"an appended cleanup policy", alterCards(add, "cleanup.policy", "compact"), "protected from a change to compact,delete"},
 		{"a subtracted cleanup policy", alterCards(subtract, "cleanup.policy", "delete"), "cleanup.policy lacks delete"},
 		{"a queue that keeps its jobs", alter(kmsg.ConfigResourceTypeGroupConfig, "payments.g", set, config.ShareKeep, cards+":90d"), config.ShareKeep},

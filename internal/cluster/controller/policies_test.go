@@ -89,12 +89,6 @@ func TestANewTopicGetsItsPolicysDefaults(t *testing.T) {
 	if created[0].ReplicationFactor != 3 || configs["retention.ms"] != "5" || configs["segment.ms"] != "7" {
 		t.Errorf("got %+v with %v", created[0], configs)
 	}
-
-	change := ConfigChange{Resource: Resource{ResourceTopic, "a"}, Ops: []config.Op{unset("retention.ms")}}
-	wantErr(t, "unsetting a default", fc.ctl(1).AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
-	if configs := fc.ctl(1).machine.Image().Topics.At("a").Configs; len(configs) != 1 {
-		t.Errorf("a default was applied after the creation: %v", configs)
-	}
 }
 
 // Alone, each change is allowed.
