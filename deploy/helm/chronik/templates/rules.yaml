@@ -9,6 +9,35 @@ the expression and the label matchers.
 {{- regexReplaceAllLiteral `\bup\{[^}]*\}` $expression (printf "up{%s}" $matchers) -}}
 {{- end -}}
 
+{{- /*
+Rules to add to the groups of alerts.yml. Prometheus has no target for a pod that is Pending or evicted, so its up is
+missing instead of 0. Only the chart knows how many there should be.
+*/ -}}
+{{- define "chronik.podRules" -}}
+{{- $runbook := "https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikpodmissing" -}}
+chronik-availability:
+  - alert: ChronikPodMissing
+    expr: {{ int .Values.nodes }} - (count(up{}) or vector(0)) > 0
+    for: 5m
+    labels:
+      severity: critical
+      job: {{ include "chronik.job" . | quote }}
+    annotations:
+      summary: '{{ "{{ $value }}" }} nodes of {{ include "chronik.job" . }} have no running pod'
+      description: The pods are Pending or evicted, or Prometheus does not select their PodMonitor. Check kubectl describe pod.
+      runbook_url: {{ $runbook }}
+chronik-tables:
+  - alert: ChronikPodMissing
+    expr: absent(up{})
+    for: 10m
+    labels:
+      severity: warning
+    annotations:
+      summary: The table writer of {{ include "chronik.job" . }} has no running pod
+      description: Its tables are not being written. Check kubectl describe pod.
+      runbook_url: {{ $runbook }}
+{{- end -}}
+
 {{- $values := .Values.prometheusRule | default dict }}
 {{- if $values.enabled }}
 {{- if not .Values.podMonitor.enabled }}{{ fail "prometheusRule needs podMonitor.enabled=true, because its rules select that PodMonitor's series" }}{{ end }}
@@ -17,13 +46,14 @@ the expression and the label matchers.
 {{- $disabled := $values.disabled | default list }}
 {{- if kindIs "string" $disabled }}{{ $disabled = list $disabled }}{{ end }}
 {{- $unknown := $disabled }}
+{{- $podRules := include "chronik.podRules" . | fromYaml }}
 {{- $groups := list }}
 {{- range $group := (include "chronik.monitoringFile" (list . "alerts.yml") | fromYaml).groups }}
   {{- $forTables := eq $group.name "chronik-tables" }}
   {{- $matchers := ternary (printf `job="iceberg-tables", source_job=%q` $job) (printf "job=%q" $job) $forTables }}
 
   {{- $rules := list }}
-  {{- range $rule := $group.rules }}
+  {{- range $rule := concat $group.rules (get $podRules $group.name | default list) }}
     {{- $unknown = without $unknown $rule.alert }}
     {{- $_ := set $rule "expr" (include "chronik.scopedExpression" (list $rule.expr $matchers)) }}
     {{- /* Aggregations drop the namespace, by which Alertmanager routes. */}}
