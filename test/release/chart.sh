@@ -197,7 +197,7 @@ count placed 'runtimeClassName: sandbox' 5
 count placed 'key: fast-disks' 4
 count placed 'pool: streaming' 2
 for once in 'key: spot' 'topologyKey: chassis' 'topologyKey: kubernetes.io/hostname' 'topologyKey: row' 'minDomains: 3' \
-  'whenUnsatisfiable: DoNotSchedule' '"rack.fault.tolerance.required" = "true"'; do
+  'nodeTaintsPolicy: Honor' 'whenUnsatisfiable: DoNotSchedule' '"rack.fault.tolerance.required" = "true"'; do
   count placed "$once" 1
 done
 own_spread='topologySpreadConstraints[0].topologyKey=topology.kubernetes.io/zone,topologySpreadConstraints[0].whenUnsatisfiable'

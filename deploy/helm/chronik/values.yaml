@@ -159,7 +159,8 @@ antiAffinity: soft
 
 zones:
   # soft prefers an even spread of the nodes over zones. hard requires it, over at least three zones, so a pod stays
-  # pending rather than get its volume in the wrong zone.
+  # pending rather than get its volume in the wrong zone. hard ignores the machines whose taints the pods do not tolerate,
+  # and thus the pods on cordoned ones. To count those, use soft, and a rule of your own in topologySpreadConstraints.
   spread: soft
   # Lets the status and an alert report a cluster that would not survive the loss of a zone, even if it has fewer than three.
   mustSurviveLoss: false

@@ -76,6 +76,8 @@ podAntiAffinity:
   maxSkew: 1
   {{- if $hard }}
   minDomains: 3
+  {{- /* Otherwise a zone with only tainted machines counts as empty, and limits every other zone to one pod. */}}
+  nodeTaintsPolicy: Honor
   {{- end }}
   whenUnsatisfiable: {{ $otherwise }}
   labelSelector:
