@@ -107,7 +107,7 @@ func (c *Core) remoteNotes() (notes []adminapi.Note) {
 	}
 	if status.KeepsDeleted {
 		note("the bucket for remote replication keeps deleted objects, so its size grows with every record",
-			"Use a bucket without versioning and soft deletion.")
+			"Suspend the bucket's versioning, and turn off its soft deletion.")
 	}
 
 	for _, p := range c.broker.HeldBackProducers() {

@@ -88,7 +88,11 @@ func (r *rest) deleteAndCheck(ctx context.Context, key string) (kept bool, err e
 	if errors.Is(err, ErrMissing) {
 		return false, nil
 	}
-	return response.Get("X-Amz-Delete-Marker") == "true" || response.Get("X-Ms-Delete-Type-Permanent") == "false", err
+
+	// With suspended versioning, the marker replaces the object's only version, which is called "null".
+	versioned := response.Get("X-Amz-Delete-Marker") == "true" && response.Get("X-Amz-Version-Id") != "null"
+	softDeleted := response.Get("X-Ms-Delete-Type-Permanent") == "false"
+	return versioned || softDeleted, err
 }
 
 // List implements Store.

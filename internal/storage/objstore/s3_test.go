@@ -121,3 +121,26 @@ func TestParametersThatDoNotFitAreRefused(t *testing.T) {
 		says(t, err, want)
 	}
 }
+
+// Versioning can only be suspended. A deletion then frees the bytes, and leaves a marker with the version "null".
+func TestOnlyEnabledVersioningKeepsDeletedObjects(t *testing.T) {
+	for versioning, c := range map[string]struct {
+		marker, version string
+		kept            bool
+	}{
+		"off":       {},
+		"enabled":   {marker: "true", version: "3HL4kqtJlcpXroDTDmJ", kept: true},
+		"suspended": {marker: "true", version: "null"},
+	} {
+		at := mock(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("X-Amz-Delete-Marker", c.marker)
+			w.Header().Set("X-Amz-Version-Id", c.version)
+			w.WriteHeader(http.StatusNoContent)
+		})
+
+		kept, err := DeleteAndCheck(t.Context(), open(t, "s3://b", "endpoint="+at, someKeys(t)), "x")
+		if kept != c.kept || err != nil {
+			t.Errorf("with versioning %s, kept is %v (%v)", versioning, kept, err)
+		}
+	}
+}
