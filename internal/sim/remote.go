@@ -40,7 +40,7 @@ func drawRemoteLimits(r *rand.Rand) remote.Limits {
 		FutileTime: 200 * ms, RestTime: 100 * ms,
 		UploadTime: 75 * ms, TransferTime: 120 * ms, StragglerTime: engine.Pick(r, 5*ms, 30*ms),
 		OfferTime: 300 * ms, KeepTime: engine.Pick(r, 500*ms, 500*ms, 500*ms, 25*ms),
-		ProbeInterval: 30 * ms, IdleProbeInterval: 2 * time.Second,
+		ProbeInterval: 30 * ms, IdleProbeInterval: 2 * time.Second, SweepInterval: 500 * ms,
 	}
 }
 

@@ -19,5 +19,6 @@
 //
 // A bucket or a follower that fails three objects in a row is left out until enough probes have succeeded
 // (breaker.go, probe.go). A node with too little traffic
-// mostly holds nothing (rest.go). Nothing is stored that a later process needs.
+// mostly holds nothing (rest.go). The object of a failed upload or deletion is deleted later (leftovers.go).
+// Nothing is stored that a later process needs.
 package remote

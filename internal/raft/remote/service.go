@@ -32,6 +32,8 @@ type Limits struct {
 	OfferTime, KeepTime time.Duration
 	// ProbeInterval is the time between probes while something fails, and IdleProbeInterval otherwise.
 	ProbeInterval, IdleProbeInterval time.Duration
+	// SweepInterval is the least time between a failed upload or deletion, and the next attempt to delete its object.
+	SweepInterval time.Duration
 }
 
 // DefaultLimits suit S3, where an upload takes about 200 ms and a download about 100 ms. docs/cost.md has its prices.
@@ -40,7 +42,7 @@ var DefaultLimits = Limits{
 	FutileTime: 2 * time.Second, RestTime: 15 * time.Second,
 	UploadTime: 750 * time.Millisecond, TransferTime: time.Second, StragglerTime: 200 * time.Millisecond,
 	OfferTime: 3 * time.Second, KeepTime: 5 * time.Second,
-	ProbeInterval: time.Second, IdleProbeInterval: time.Minute,
+	ProbeInterval: time.Second, IdleProbeInterval: time.Minute, SweepInterval: 15 * time.Second,
 }
 
 // Config configures a Service. All fields are required.
@@ -87,6 +89,7 @@ type Service struct {
 	health    health
 	offers    offers
 	downloads downloads
+	leftovers leftovers
 
 	mu sync.Mutex
 	// queue has the objects that are not released yet, the oldest first. Only the last one can be open.
@@ -106,11 +109,12 @@ func New(cfg Config) *Service {
 	return s
 }
 
-// Run moves the held batches on until ctx ends. It then releases them all, and waits for its requests to the bucket.
+// Run moves the held batches on until ctx ends. It then releases them all, waits for its requests to the bucket,
+// and deletes the objects that are left.
 func (s *Service) Run(ctx context.Context) {
 	tasks := clock.Group{Clock: s.cfg.Clock}
-	defer tasks.Wait()
 	tasks.Go(func() { s.probeRegularly(ctx) })
+	tasks.Go(func() { s.sweepRegularly(ctx) })
 
 	for ctx.Err() == nil {
 		for _, o := range s.closeDue() {
@@ -124,6 +128,9 @@ func (s *Service) Run(ctx context.Context) {
 	s.stopped = true
 	s.mu.Unlock()
 	s.releaseDue()
+
+	tasks.Wait()
+	s.sweepAtStop(ctx)
 }
 
 // await drops what has expired, and waits until something may be due.

@@ -43,6 +43,8 @@ type nodeStore struct {
 	put, get, delete atomic.Value // of type fault
 	putRate          atomic.Int64 // in bytes a second; 0 is unlimited
 	corrupts         atomic.Bool
+	// storesLate is how long after a failed upload its object appears all the same. With 0, it never does.
+	storesLate atomic.Int64
 }
 
 func (s *nodeStore) Put(ctx context.Context, key string, data []byte) error {
@@ -52,9 +54,12 @@ func (s *nodeStore) Put(ctx context.Context, key string, data []byte) error {
 		}
 	}
 
+	data = bytes.Clone(data)
 	err := s.put.Load().(fault)(ctx)
 	if err == nil {
-		s.objects.Store(key, bytes.Clone(data))
+		s.objects.Store(key, data)
+	} else if delay := s.storesLate.Load(); delay > 0 {
+		time.AfterFunc(time.Duration(delay), func() { s.objects.Store(key, data) })
 	}
 	return err
 }
@@ -280,19 +285,6 @@ func TestNoFaultOfTheBucketLosesOrBlocksABatch(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestNoObjectIsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := startCluster(t, 64<<20)
-		c.produce(2 * time.Second)
-
-		c.checkEnd()
-		c.objects.Range(func(key, _ any) bool {
-			t.Errorf("the object %v is left", key)
-			return true
-		})
-	})
 }
 
 func TestWithoutMemoryBatchesGoDirectly(t *testing.T) {

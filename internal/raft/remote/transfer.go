@@ -19,16 +19,17 @@ func objectName(node int32, id uint64) string { return fmt.Sprintf("%d/%016x", n
 // transfer uploads a closed object, announces it, and deletes it. It only records its progress: Run releases the batches
 // on time, even if a request to the bucket ignores its deadline.
 func (s *Service) transfer(ctx context.Context, o *object) {
-	tried := s.send(ctx, o)
+	uploaded := s.send(ctx, o)
 	o.memory.end()
 
-	if tried { // An upload that has failed may have left the object too.
+	if uploaded {
 		s.remove(ctx, o.id)
 	}
 }
 
-// send uploads and announces an object. It returns false if that would not pay, or if there is no memory for it.
-func (s *Service) send(ctx context.Context, o *object) (tried bool) {
+// send uploads and announces an object. It returns false if that would not pay, if there is no memory for it, or if the
+// upload has failed.
+func (s *Service) send(ctx context.Context, o *object) (uploaded bool) {
 	// One offer that is left over keeps its whole object's memory, as reserveDownload explains.
 	if s.memory.InUse() > s.cfg.UploadMemory/2 {
 		limits := &s.cfg.Limits
@@ -55,7 +56,7 @@ func (s *Service) send(ctx context.Context, o *object) (tried bool) {
 		s.deliver(timely, o, sections, key)
 	}
 	s.update(func() { o.finished = true })
-	return true
+	return err == nil
 }
 
 // update changes the state that mu guards, and lets Run act on it.
@@ -79,6 +80,7 @@ func (s *Service) upload(ctx context.Context, id uint64, sections []*section, si
 	s.Counters.Uploads.Add(1)
 	if err := s.cfg.Store.Put(ctx, objectName(s.cfg.Node, id), data); err != nil {
 		s.Counters.Failures.Add(1)
+		s.leftovers.add(id) // The object may appear all the same, also later.
 		return nil, lateOr(ctx, err)
 	}
 	s.Counters.Traffic.Add(size)
@@ -131,5 +133,8 @@ func (s *Service) remove(ctx context.Context, id uint64) bool {
 
 	kept, err := objstore.DeleteAndCheck(ctx, s.cfg.Store, objectName(s.cfg.Node, id))
 	s.health.observeDeletion(kept, lateOr(ctx, err))
+	if err != nil {
+		s.leftovers.add(id)
+	}
 	return err == nil
 }
