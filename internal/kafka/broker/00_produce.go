@@ -17,7 +17,7 @@ import (
 // v5   log start offset in the response
 // v8   error records and message (KIP-467)
 // v9   flexible
-// v10  the new leader in the error (KIP-951)
+// v10  the new leader in the error (KIP-951), and with remote replication also for a forwarded batch
 // v11  TRANSACTION_ABORTABLE (KIP-890)
 // v12  transactions without AddPartitionsToTxn (KIP-890)
 // v13  topic ids (KIP-516)

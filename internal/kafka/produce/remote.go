@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
@@ -12,17 +13,22 @@ type Remote interface {
 	Accepts(raftGroup uint64, requestBytes int64, timeLeft time.Duration) bool
 }
 
-// delayOf decides whether a batch for a partition that this node leads waits for remote replication.
+// mayWait reports whether the client's batches can wait for remote replication.
 //
 // Only a client with a connection of its own can wait without delaying others. Clients of a single endpoint share the
-// streams between the nodes, and those of the HTTP ports their memory. A batch that is sent again has waited already, and
-// resends run one request at a time.
+// streams between the nodes, and those of the HTTP ports their memory.
+func (c *produceCall) mayWait() bool {
+	return c.engine.cfg.Remote != nil && !c.rc.Mode.ProxyMode && !c.rc.Mode.Private()
+}
+
+// delayOf decides whether a batch for a partition that this node leads waits for remote replication. A batch that is
+// sent again has waited already, and resends run one request at a time.
 func (c *produceCall) delayOf(s *produceSlot, admit admission) partition.Delay {
-	remote := c.engine.cfg.Remote
-	if remote == nil || c.rc.Mode.ProxyMode || c.rc.Mode.Private() {
+	if !c.mayWait() {
 		return partition.NoDelay
 	}
 
+	remote := c.engine.cfg.Remote
 	isResend := admit == exceedCapacity
 	if isResend || !config.ReplicatesRemotely(s.topic.Configs) || !remote.Accepts(s.part.Group, c.rc.Memory, c.remaining()) {
 		return partition.EndDelays
@@ -33,6 +39,25 @@ func (c *produceCall) delayOf(s *produceSlot, admit admission) partition.Delay {
 		return partition.EndDelays
 	}
 	return partition.ThroughBucket
+}
+
+// leaderToMoveTo returns the leader that the response to a written batch names, or proxy.NoLeader.
+//
+// Forwarded batches skip the bucket. A producer that pipelines without idempotence can't be redirected (see redirects),
+// so it would stay here until it next refreshes its metadata, which takes minutes. But librdkafka follows a leader that
+// a response names, even without an error. Nothing is sent again then, and the leader holds the producer's first direct
+// batches, so that the last forwarded ones stay ahead. The change must be old, so that its resends are over.
+func (c *produceCall) leaderToMoveTo(s *produceSlot) proxy.Leader {
+	forwarded := s.leader.Node != c.env.Cluster.NodeID()
+	if !forwarded || !c.mayWait() || !config.ReplicatesRemotely(s.topic.Configs) {
+		return proxy.NoLeader
+	}
+
+	oldChange := c.env.LeaderChanges.Old(s.part.Group, s.leader.Epoch)
+	if !oldChange {
+		return proxy.NoLeader
+	}
+	return c.env.OtherLeader(c.img, c.rc.Mode, s.part.Group)
 }
 
 // prepareHold returns nil unless a batch goes through the bucket. It then gives the attempt's share of the partition's

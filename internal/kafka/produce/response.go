@@ -26,7 +26,7 @@ func (c *produceCall) response() *kmsg.ProduceResponse {
 			out := &topic.Partitions[p]
 			out.Default()
 			out.Partition = rt.Partitions[p].Partition
-			c.fill(out, &c.slots[slot].outcome, &leaders)
+			c.fill(out, &c.slots[slot], &leaders)
 			slot++
 		}
 	}
@@ -44,11 +44,13 @@ func (c *produceCall) response() *kmsg.ProduceResponse {
 }
 
 // fill writes the outcome of a batch into the response. If it names a leader, it adds that node to leaders.
-func (c *produceCall) fill(out *kmsg.ProduceResponseTopicPartition, o *proxy.Outcome, leaders *request.NodeSet) {
+func (c *produceCall) fill(out *kmsg.ProduceResponseTopicPartition, s *produceSlot, leaders *request.NodeSet) {
+	o := &s.outcome
 	out.BaseOffset = o.BaseOffset
 	out.LogAppendTime = o.AppendTime
 	out.LogStartOffset = o.LogStart
 	if o.Err == nil {
+		c.nameLeader(out, c.leaderToMoveTo(s), leaders)
 		return
 	}
 
@@ -66,11 +68,20 @@ func (c *produceCall) fill(out *kmsg.ProduceResponseTopicPartition, o *proxy.Out
 		out.ErrorRecords = append(out.ErrorRecords, entry)
 	}
 
-	if o.Err == kerr.NotLeaderForPartition && c.rc.Version >= currentLeaderVersion {
-		reachable := leaders.Add(o.Leader.Node)
-		if reachable {
-			out.CurrentLeader.LeaderID = o.Leader.Node
-			out.CurrentLeader.LeaderEpoch = o.Leader.Epoch
-		}
+	if o.Err == kerr.NotLeaderForPartition {
+		c.nameLeader(out, o.Leader, leaders)
+	}
+}
+
+// nameLeader writes a leader into the response and adds it to leaders, if the client can be sent there (KIP-951).
+func (c *produceCall) nameLeader(out *kmsg.ProduceResponseTopicPartition, to proxy.Leader, leaders *request.NodeSet) {
+	if !proxy.IsNode(to.Node) || c.rc.Version < currentLeaderVersion {
+		return
+	}
+
+	reachable := leaders.Add(to.Node)
+	if reachable {
+		out.CurrentLeader.LeaderID = to.Node
+		out.CurrentLeader.LeaderEpoch = to.Epoch
 	}
 }
