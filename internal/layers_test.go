@@ -32,7 +32,7 @@ var folders = []folder{
 	}},
 	{"base", map[string][]string{
 		"budget": nil, "clock": nil, "cow": nil, "crc": nil, "defaults": nil, "flaghelp": nil, "iosched": {"vfs", "waits"},
-		"loglines": nil, "printable": nil, "pseudonyms": nil,
+		"inputs": nil, "loglines": nil, "patterns": nil, "printable": nil, "pseudonyms": nil,
 		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
 		"throttle": nil, "uuids": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
