@@ -71,6 +71,19 @@ func TestTLSAndReauthenticationBehindASingleEndpoint(t *testing.T) {
 	r.expect(true, "from Java", "chronik consume orders --until-end --kerberos --certs-dir ca -b "+endpoint.Addr())
 }
 
+// In Active Directory, all names of an account share its key, and a keytab often lists only one.
+func TestASecondNameOfTheNodesAccount(t *testing.T) {
+	r := newRig(t)
+	key := r.keyOf("kafka/localhost")
+	key.Owner = "kafka/first.example.test"
+	r.write("node.keytab", string(kerberostest.Keytab(t, key)))
+	_, addr := r.startNode()
+
+	r.kinit("alice", "alice.keytab")
+	r.expect(true, "1 brokers", kcat(addr)+"-L")
+	r.expect(true, "User:alice", "chronik whoami --kerberos-keytab alice.keytab -b "+addr)
+}
+
 func TestALargeTicket(t *testing.T) {
 	const groups = 64_000 // in bytes
 	r := newRig(t)

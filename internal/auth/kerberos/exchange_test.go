@@ -127,7 +127,15 @@ func TestTicketsAreChecked(t *testing.T) {
 		{"postdated", func(k ticket, _ authenticator) { types.SetFlag(&k.Flags, flags.Invalid) }, "postdated"},
 		{"anonymous", func(k ticket, _ authenticator) { types.SetFlag(&k.Flags, anonymousFlag) }, "anonymous"},
 		{"another service in the keytab", func(k ticket, _ authenticator) { k.Service = host }, string(wrongService)},
-		{"another host", func(k ticket, _ authenticator) { k.Service.Owner = "kafka/h2" }, string(wrongService)},
+		{"another service under our name", func(k ticket, _ authenticator) {
+			k.Service = host
+			k.Service.Owner = "kafka/h2"
+		}, string(wrongService)},
+		{"a second name of the account", func(k ticket, _ authenticator) { k.Service.Owner = "kafka/balancer" }, ""},
+		{"the account's own name", func(k ticket, _ authenticator) { k.Service.Owner = "svc-kafka" }, ""},
+		{"another host", func(k ticket, _ authenticator) {
+			k.Service = kerberostest.NewKey("kafka/h2")
+		}, string(wrongService)},
 		{"a newer key", otherKey(4), string(oldKeytab)},
 		{"another key", otherKey(3), string(oldKeytab)},
 		{"an older key", otherKey(2), string(oldTicket)},

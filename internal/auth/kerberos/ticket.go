@@ -19,27 +19,37 @@ const maxSkew = 5 * time.Minute
 const anonymousFlag = 16
 
 // openTicket decrypts a ticket with one of the service's keys. It tries every version, because keytabs for Active
-// Directory often have wrong version numbers.
+// Directory often have wrong version numbers. All names of an account there share its key, and a keytab may list only
+// one of them, so all keys are tried for an unknown name. That is safe: nothing protects the name, and only the key
+// proves that a ticket is for this service.
 func openTicket(ticket messages.Ticket, keys []longTermKey) (messages.EncTicketPart, error) {
 	var none messages.EncTicketPart
-	service := Principal{Components: ticket.SName.NameString, Realm: ticket.Realm}
+	service := serviceOf(ticket)
 	own := keysWhere(keys, func(k longTermKey) bool { return k.owner.equalFold(service) })
+	candidates := own
+	if len(own) == 0 {
+		candidates = keys
+	}
+
 	switch {
-	case len(own) == 0:
-		return none, refuse(wrongService, "it is for %.100q, and the keytab has %s", service, strings.Join(owners(keys), ", "))
 	case !isAES(ticket.EncPart.EType):
 		return none, refuse(notAES, "the ticket has the encryption type %d", ticket.EncPart.EType)
 	case len(ticket.EncPart.Cipher) < minCiphertext:
 		return none, errors.New("the ticket is too short")
 	}
 
-	for _, key := range own {
+	for _, key := range candidates {
 		if key.KeyType != ticket.EncPart.EType {
 			continue
 		}
 		if err := ticket.Decrypt(key.EncryptionKey); err == nil {
 			return ticket.DecryptedEncPart, nil
 		}
+	}
+
+	if len(own) == 0 {
+		known := strings.Join(owners(keys), ", ")
+		return none, refuse(wrongService, "it is for %.100q, and the keytab has %s", service, known)
 	}
 
 	why := oldKeytab
@@ -49,6 +59,10 @@ func openTicket(ticket messages.Ticket, keys []longTermKey) (messages.EncTicketP
 	}
 	return none, refuse(why, "no key of %s decrypts the ticket, which has kvno %d and encryption type %d; the keytab's newest kvno is %d",
 		own[0].owner, ticket.EncPart.KVNO, ticket.EncPart.EType, newest)
+}
+
+func serviceOf(ticket messages.Ticket) Principal {
+	return Principal{Components: ticket.SName.NameString, Realm: ticket.Realm}
 }
 
 // checkTicket verifies that a decrypted ticket may be used now. The addresses in it are ignored, as by Kafka, because
