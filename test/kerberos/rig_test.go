@@ -53,9 +53,7 @@ func newRig(t *testing.T) *rig {
 	t.Setenv("CHRONIK_PROFILES_DIR", r.path("profiles"))
 	t.Setenv("JAVA_TOOL_OPTIONS", "-XX:TieredStopAtLevel=1 "+strings.Join(r.JavaOptions, " "))
 
-	for _, realm := range []string{home, partner} {
-		r.Admin(realm, "addprinc -pw trust krbtgt/"+home+"@"+partner)
-	}
+	r.Trust(partner, home)
 	r.AddPrincipal("kafka/localhost@"+home, "node.keytab")
 	r.AddPrincipal("alice@"+home, "alice.keytab")
 	return r

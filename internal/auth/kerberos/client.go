@@ -3,8 +3,9 @@ package kerberos
 import (
 	"cmp"
 	"context"
+	"iter"
 	"net"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,7 +34,8 @@ type ClientConfig struct {
 type Client struct {
 	cfg   ClientConfig
 	now   func() time.Time
-	fetch func(ctx context.Context, id *identity, service, host string) (credential, error)
+	dns   resolver
+	fetch func(ctx context.Context, id *identity, service string, hosts iter.Seq[string]) (credential, error)
 
 	mu      sync.Mutex
 	tickets map[ticketKey]*heldTicket
@@ -61,7 +63,9 @@ type heldTicket struct {
 // NewClient returns a client. It reads no file yet.
 func NewClient(cfg ClientConfig) *Client {
 	cfg.Service = cmp.Or(cfg.Service, config.DefaultKerberosService)
-	return &Client{cfg: cfg, now: time.Now, fetch: askKDC, tickets: map[ticketKey]*heldTicket{}}
+	return &Client{
+		cfg: cfg, now: time.Now, dns: net.DefaultResolver, fetch: askKDC, tickets: map[ticketKey]*heldTicket{},
+	}
 }
 
 // Check returns an error if the client's files can't be used. It contacts no KDC.
@@ -73,13 +77,13 @@ func (c *Client) Check() error {
 // Name implements sasl.Mechanism.
 func (*Client) Name() string { return config.GSSAPI }
 
-// Authenticate implements sasl.Mechanism. The broker's principal has the host of addr, which is not looked up in DNS.
+// Authenticate implements sasl.Mechanism. The broker's principal has the host of addr, or else one of its other names.
 func (c *Client) Authenticate(ctx context.Context, addr string) (sasl.Session, []byte, error) {
 	host, _, err := net.SplitHostPort(addr)
 	if err != nil {
 		return nil, nil, err
 	}
-	host = strings.ToLower(strings.TrimSuffix(host, "."))
+	host = normalHost(host)
 
 	id, err := readIdentity(c.cfg)
 	if err != nil {
@@ -125,7 +129,7 @@ func (c *Client) ticket(ctx context.Context, held *heldTicket, id *identity, hos
 	wanted := held.unconfirmed.Load() || isDue(held.credential, now)
 	paused := now.Sub(held.asked).Abs() < kdcPause && (held.failure != nil || held.validAt(now))
 	if wanted && !paused {
-		fresh, err := c.fetch(ctx, id, c.cfg.Service, host)
+		fresh, err := c.obtain(ctx, id, host)
 		held.asked = c.now()
 		held.failure = err
 		if err == nil {
@@ -137,6 +141,24 @@ func (c *Client) ticket(ctx context.Context, held *heldTicket, id *identity, hos
 		return credential{}, held.failure
 	}
 	return held.credential, nil
+}
+
+// obtain gets a ticket from the KDC. If that fails, another program may have left one for another name of the host in
+// the credential cache.
+func (c *Client) obtain(ctx context.Context, id *identity, host string) (credential, error) {
+	names := hostNames(ctx, c.dns, id.conf, host)
+	fresh, err := c.fetch(ctx, id, c.cfg.Service, names)
+	forBroker := func(cached credential) bool { return cached.service.isOf(c.cfg.Service) }
+	if err == nil || !slices.ContainsFunc(id.cached, forBroker) {
+		return fresh, err
+	}
+
+	for name := range names {
+		if cached := id.fromCache(c.cfg.Service, name); cached.validAt(c.now()) {
+			return cached, nil
+		}
+	}
+	return credential{}, err
 }
 
 // isDue reports whether a ticket should be replaced. That is from half of its lifetime on, so the other half is left for

@@ -3,6 +3,7 @@ package kerberos
 import (
 	"context"
 	"errors"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -64,7 +65,7 @@ func TestAClientRenewsItsTicketAndOutlastsAStoppedKDC(t *testing.T) {
 	now := time.Now()
 	requests, down := 0, false
 	c.now = func() time.Time { return now }
-	c.fetch = func(context.Context, *identity, string, string) (credential, error) {
+	c.fetch = func(context.Context, *identity, string, iter.Seq[string]) (credential, error) {
 		requests++
 		if down {
 			return credential{}, ErrKDCUnreachable

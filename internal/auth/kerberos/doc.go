@@ -18,4 +18,6 @@
 //   - Its error for a truncated keytab contains the keys.
 //   - Its reader of krb5.conf ignores includes, and rejects values that MIT Kerberos allows.
 //   - Its client renews tickets in goroutines that nobody can wait for.
+//   - Its ordinary request for a ticket names the wrong realm of the client from the second foreign realm on, and
+//     follows referrals by itself. Its functions for S4U2Self do neither.
 package kerberos

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"slices"
 	"strings"
@@ -23,8 +24,8 @@ const kdcDialTimeout = 2 * time.Second
 // ticketGranting is the first component of the service that issues tickets.
 const ticketGranting = "krbtgt"
 
-// askKDC gets a new ticket for service/host.
-func askKDC(ctx context.Context, id *identity, service, host string) (got credential, err error) {
+// askKDC gets a new ticket for a service, under the first of a host's names that a KDC knows.
+func askKDC(ctx context.Context, id *identity, service string, hosts iter.Seq[string]) (got credential, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
@@ -34,14 +35,20 @@ func askKDC(ctx context.Context, id *identity, service, host string) (got creden
 	// Active Directory fails the library's negotiation of FAST.
 	kdc := client.NewWithPassword(strings.Join(id.Components, "/"), id.Realm, "", conf,
 		client.Dialer(kdcDialer{ctx}), client.DisablePAFXFAST(true))
-	defer kdc.Destroy() // A referral to another realm starts a goroutine.
 
-	err = guarded(func() (err error) {
-		got, err = exchangeWithKDC(kdc, id, Principal{Components: []string{service, host}, Realm: id.conf.realmOf(host)})
+	var tried []string
+	err = guarded(func() error {
+		own, err := logIn(kdc, id)
+		if err != nil {
+			return err
+		}
+
+		search := ticketSearch{kdc: kdc, id: id, own: grantingTicket{credential: own, realm: id.Realm}}
+		got, tried, err = search.find(service, hosts)
 		return err
 	})
 	if err != nil {
-		return credential{}, explainKDC(err, id.Principal, service+"/"+host)
+		return credential{}, explainKDC(err, id.Principal, tried)
 	}
 	return got, nil
 }
@@ -58,25 +65,6 @@ func requestedTypes(keys []longTermKey) []int32 {
 		}
 	}
 	return append(own, others...)
-}
-
-// exchangeWithKDC gets a ticket-granting ticket, and with that the service's. If the service's realm is empty, the
-// client's KDC is asked, which may refer to another.
-func exchangeWithKDC(kdc *client.Client, id *identity, service Principal) (credential, error) {
-	granting, err := logIn(kdc, id)
-	if err != nil {
-		return credential{}, err
-	}
-
-	realm := id.Realm
-	if service.Realm != "" && service.Realm != realm {
-		granting, err = requestTicket(kdc, granting, realm, Principal{Components: []string{ticketGranting, service.Realm}})
-		if err != nil {
-			return credential{}, err
-		}
-		realm = service.Realm
-	}
-	return requestTicket(kdc, granting, realm, service)
 }
 
 // logIn returns the ticket-granting ticket of the credential cache, or gets one with the keytab.
@@ -100,18 +88,15 @@ func logIn(kdc *client.Client, id *identity) (credential, error) {
 	return issued(reply.KDCRepFields), err
 }
 
-func requestTicket(kdc *client.Client, granting credential, realm string, service Principal) (credential, error) {
-	_, reply, err := kdc.TGSREQGenerateAndExchange(service.wireName(), realm, granting.ticket, granting.key, false)
-	return issued(reply.KDCRepFields), err
-}
-
 func issued(reply messages.KDCRepFields) credential {
-	return credential{ticket: reply.Ticket, key: reply.DecryptedEncPart.Key, start: time.Now(), end: reply.DecryptedEncPart.EndTime}
+	sealed := reply.DecryptedEncPart
+	service := Principal{Components: sealed.SName.NameString, Realm: sealed.SRealm}
+	return credential{ticket: reply.Ticket, key: sealed.Key, service: service, start: time.Now(), end: sealed.EndTime}
 }
 
 // kdcAdvice explains the usual failures. The library keeps only the text of a KDC's error, so they are found by that.
 var kdcAdvice = []struct{ symptom, advice string }{
-	{"KDC_ERR_S_PRINCIPAL_UNKNOWN", "the KDC does not know that service: check the service name, and use the broker's full host name"},
+	{"KDC_ERR_S_PRINCIPAL_UNKNOWN", "the KDC does not know that service: check the service name and the broker's host"},
 	{"KDC_ERR_C_PRINCIPAL_UNKNOWN", "the KDC does not know the client: check the principal and its realm"},
 	{"KDC_ERR_CLIENT_REVOKED", "the client's account is locked or disabled"},
 	{"KDC_ERR_ETYPE_NOSUPP", string(notAES)},
@@ -124,8 +109,12 @@ var kdcAdvice = []struct{ symptom, advice string }{
 
 const staleKeytab = "the client's keytab does not match the KDC, probably because it is old: export the keytab again"
 
-func explainKDC(err error, who Principal, service string) error {
-	failed := fmt.Sprintf("%s gets no Kerberos ticket for %s", who, service)
+func explainKDC(err error, who Principal, tried []string) error {
+	failed := fmt.Sprintf("%s gets no Kerberos ticket", who)
+	if len(tried) > 0 {
+		failed += " for " + strings.Join(tried, " or ")
+	}
+
 	for _, known := range kdcAdvice {
 		if strings.Contains(err.Error(), known.symptom) {
 			return fmt.Errorf("%s: %s", failed, known.advice)

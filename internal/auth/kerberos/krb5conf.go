@@ -16,7 +16,7 @@ import (
 )
 
 // krb5Conf has the values of krb5.conf files, by their paths, such as "realms EXAMPLE.COM kdc". The first value of a
-// setting counts, except that a realm may have many KDCs.
+// setting counts, except in lists of KDCs and of realms.
 type krb5Conf map[string][]string
 
 // DefaultRealm returns default_realm of the given krb5.conf, or "" if it has none. An empty path stands for the files in
@@ -86,10 +86,26 @@ func (c krb5Conf) read(path string, depth int) error {
 			scope = append(scope, name)
 		case isRelation:
 			key := strings.Join(scope, " ") + " " + name
-			c[key] = append(c[key], strings.Trim(strings.Fields(value)[0], `"`))
+			c[key] = append(c[key], splitValues(value)...)
 		}
 	}
 	return nil
+}
+
+// splitValues returns the words before a comment, and at least one. Java allows several KDCs or realms on one line.
+func splitValues(text string) []string {
+	var values []string
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		if word[0] == '#' || word[0] == ';' {
+			break
+		}
+		values = append(values, strings.Trim(word, `"`))
+	}
+
+	if len(values) == 0 {
+		return []string{""}
+	}
+	return values
 }
 
 // include reads an included file or directory. A missing directory is skipped, because a krb5.conf is often mounted into
@@ -116,6 +132,11 @@ func (c krb5Conf) include(path string, isDir bool, depth int) error {
 
 func (c krb5Conf) get(key string) string { return cmp.Or(c[key]...) }
 
+// isOff reports whether a value turns off a setting that is on by default.
+func isOff(value string) bool {
+	return slices.Contains([]string{"false", "no", "n", "off", "0", "nil"}, strings.ToLower(value))
+}
+
 func (c krb5Conf) defaultRealm() string { return c.get("libdefaults default_realm") }
 
 // realmOf returns the realm that [domain_realm] gives a host, or "".
@@ -139,8 +160,7 @@ func (c krb5Conf) forLibrary() *config.Config {
 	out.LibDefaults.DefaultTGSEnctypeIDs = aesTypes
 	out.LibDefaults.UDPPreferenceLimit = 1 // This selects TCP. Large tickets do not fit into datagrams.
 
-	lookup := strings.ToLower(cmp.Or(c.get("libdefaults dns_lookup_kdc"), c.get("libdefaults dns_fallback")))
-	out.LibDefaults.DNSLookupKDC = !slices.Contains([]string{"false", "no", "n", "off", "0", "nil"}, lookup)
+	out.LibDefaults.DNSLookupKDC = !isOff(cmp.Or(c.get("libdefaults dns_lookup_kdc"), c.get("libdefaults dns_fallback")))
 
 	for key, addresses := range c {
 		path := strings.Fields(key)

@@ -82,7 +82,13 @@ localhost = ` + realmOfNodes + `
 }
 
 func (r *Realms) writeKDCConf() (path string) {
-	text := "[logging]\ndefault = STDERR\n[realms]\n"
+	// Only the KDCs know that the hosts in servers.REALM belong to REALM.
+	text := "[logging]\ndefault = STDERR\n[domain_realm]\n"
+	for realm := range r.addrs {
+		text += fmt.Sprintf(".servers.%s = %s\n", strings.ToLower(realm), realm)
+	}
+
+	text += "[realms]\n"
 	for realm, addr := range r.addrs {
 		text += fmt.Sprintf("%s = {\nkdc_listen = %s\nkdc_tcp_listen = %[2]s\ndatabase_name = %[3]s.db\nkey_stash_file = %[3]s.stash\n"+
 			"default_principal_flags = +preauth\n}\n", realm, addr, r.path(realm))
@@ -117,6 +123,14 @@ func (r *Realms) AddPrincipal(principal, keytab string, options ...string) {
 	_, realm, _ := strings.Cut(principal, "@")
 	r.Admin(realm, "addprinc -randkey "+principal)
 	r.Admin(realm, "ktadd -k "+keytab+" "+strings.Join(options, " ")+" "+principal)
+}
+
+// Trust lets the clients of one realm get tickets in another.
+func (r *Realms) Trust(from, to string) {
+	r.t.Helper()
+	for _, realm := range []string{from, to} {
+		r.Admin(realm, "addprinc -pw trust krbtgt/"+to+"@"+from)
+	}
 }
 
 func (r *Realms) must(program string, args ...string) {

@@ -69,10 +69,15 @@ func File(t testing.TB, content []byte) string {
 	return path
 }
 
-// Krb5Conf returns the path of a configuration with which no KDC can be found or contacted.
+// Krb5Conf returns the path of a configuration with which no KDC is contacted, and no host name is looked up.
 func Krb5Conf(t testing.TB) string {
 	t.Helper()
-	return File(t, []byte("[libdefaults]\ndefault_realm = "+Realm+"\ndns_lookup_kdc = false\nrdns = false\n"))
+	return File(t, []byte(`[libdefaults]
+default_realm = `+Realm+`
+dns_lookup_kdc = false
+dns_canonicalize_hostname = false
+qualify_shortname = ""
+`))
 }
 
 // Keytab returns the content of a keytab.
