@@ -45,7 +45,7 @@ func readIdentity(cfg ClientConfig) (*identity, error) {
 
 	id := &identity{conf: conf}
 	if cfg.Keytab != "" {
-		return id, id.readKeytab(strings.TrimPrefix(cfg.Keytab, "FILE:"), cfg.Principal)
+		return id, id.readKeytab(KeytabPath(cfg.Keytab), cfg.Principal)
 	}
 	return id, id.readCache(cfg.Cache, cfg.Principal)
 }
@@ -81,10 +81,15 @@ func (id *identity) readKeytab(path, name string) error {
 // cacheType matches the type before the name of a credential cache. A single letter would be a drive of Windows.
 var cacheType = regexp.MustCompile(`^([A-Z]{2,}):`)
 
-// cachePath returns the file of a credential cache. An empty name stands for the one that kinit writes.
-func cachePath(name string, conf krb5Conf) (string, error) {
+var fileType = regexp.MustCompile(`^(?i:FILE):`)
+
+// CachePath returns the name of a credential cache without the type FILE, which Java takes in either case.
+func CachePath(name string) string { return withoutType(fileType, name) }
+
+// findCache returns the file of a credential cache. An empty name stands for the one that kinit writes.
+func findCache(name string, conf krb5Conf) (string, error) {
 	name = cmp.Or(name, os.Getenv("KRB5CCNAME"), conf.get("libdefaults default_ccache_name"), "/tmp/krb5cc_%{uid}")
-	path := strings.TrimPrefix(name, "FILE:")
+	path := CachePath(name)
 	if cacheType.MatchString(path) {
 		return "", fmt.Errorf("the credential cache %s is not a file: set KRB5CCNAME=FILE:PATH and run kinit, or use a keytab", name)
 	}
@@ -94,7 +99,7 @@ func cachePath(name string, conf krb5Conf) (string, error) {
 }
 
 func (id *identity) readCache(cache, name string) (err error) {
-	id.cachePath, err = cachePath(cache, id.conf)
+	id.cachePath, err = findCache(cache, id.conf)
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,9 @@ package kerberos
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/oiweiwei/gokrb5.fork/v9/iana/etypeID"
 	"github.com/oiweiwei/gokrb5.fork/v9/keytab"
@@ -32,6 +34,21 @@ func readFile(path string) ([]byte, error) {
 		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
 	}
 	return inputs.ReadSettings(path)
+}
+
+// keytabType matches the types that Java or MIT Kerberos allow before the path of a keytab.
+var keytabType = regexp.MustCompile(`^(?i:FILE|ANY:FILE|WRFILE|SRVTAB):`)
+
+// KeytabPath returns the file that the name of a keytab stands for.
+func KeytabPath(name string) string { return withoutType(keytabType, name) }
+
+// withoutType removes the type before a path. The slashes that are left of file:///path become one.
+func withoutType(kind *regexp.Regexp, name string) string {
+	path := kind.ReplaceAllString(name, "")
+	if strings.HasPrefix(path, "///") {
+		return path[len("//"):]
+	}
+	return path
 }
 
 // longTermKey is an entry of a keytab.

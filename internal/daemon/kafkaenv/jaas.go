@@ -11,8 +11,9 @@ import (
 // jaasModule matches the login modules that Chronik has an equivalent for.
 var jaasModule = regexp.MustCompile(`^org\.apache\.kafka\.common\.security\.(plain\.Plain|scram\.Scram|oauthbearer\.OAuthBearer)LoginModule$`)
 
-// jaasLogins returns the passwords in PLAIN's options user_NAME, and the keytab of a Krb5LoginModule.
-func jaasLogins(tokens []string) (users map[string]string, key serviceKey, err error) {
+// jaasLogins returns the passwords in PLAIN's options user_NAME, and the keytab of a Krb5LoginModule. The options may
+// refer to properties, which may be nil.
+func jaasLogins(tokens []string, properties javaProperties) (users map[string]string, key serviceKey, err error) {
 	users = map[string]string{}
 	for len(tokens) > 0 {
 		module, optionTokens, rest, err := jaas.CutEntry(tokens)
@@ -29,6 +30,10 @@ func jaasLogins(tokens []string) (users map[string]string, key serviceKey, err e
 		if err != nil {
 			return nil, key, err
 		}
+		for name, value := range options {
+			options[name] = properties.expand(value)
+		}
+
 		if isKerberos {
 			key = serviceKeyOf(options)
 		}

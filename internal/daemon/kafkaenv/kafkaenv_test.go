@@ -108,6 +108,30 @@ func TestVariablesBecomeSettings(t *testing.T) {
 	}
 }
 
+func TestAJAASFileIsReadAsByJava(t *testing.T) {
+	const options = "KAFKA_OPTS=-Ddir=/old -Ddir=/etc -Dempty= -Dword=it's=$1 -Dservice=broker -Dhome=ROOT " +
+		"-Djava.security.auth.login.config==file:${home}/jaas"
+	const keytab = krb5 + `principal="${service}/${unused}@R" keyTab=`
+	for entry, want := range map[string]string{
+		keytab + `"file:///k";`:                          "--kerberos-keytab=/k ",
+		keytab + `"FILE:/k";`:                            "--kerberos-keytab=/k ",
+		keytab + `"file:${dir}${/}${empty}k";`:           "--kerberos-keytab=/etc/k ",
+		keytab + `"/k";`:                                 "sasl.kerberos.service.name=broker",
+		keytab + `"${missing}/k";`:                       "-DNAME=VALUE in KAFKA_OPTS",
+		plain + `password="${unused}" user_a="${word}";`: "users=map[a:it's=$1]",
+		plain + `user_a="${missing}";`:                   "is not replaced",
+		plain + `user_a="${empty}";`:                     "needs a valid name, and the password",
+	} {
+		_, report, err := load(t, sasl+options, files{"jaas": "KafkaServer {\n" + entry + "\n};"})
+		if err != nil {
+			report = err.Error()
+		}
+		if !strings.Contains(report, want) {
+			t.Errorf("%s:\nwant %s in %s", entry, want, report)
+		}
+	}
+}
+
 func TestWhatCannotBeHonouredStopsTheStart(t *testing.T) {
 	for _, c := range [][2]string{
 		{"KAFKA_SECURITY_PROTOCOL=SSL", "can't be honoured"},

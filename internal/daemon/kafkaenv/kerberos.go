@@ -2,16 +2,10 @@ package kafkaenv
 
 import (
 	"cmp"
-	"regexp"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/auth/kerberos"
 	"github.com/chronik-go/chronik/internal/config"
-)
-
-var (
-	krb5ConfOption = regexp.MustCompile(`-Djava\.security\.krb5\.conf=["']?([^\s"']+)`)
-	realmOption    = regexp.MustCompile(`-Djava\.security\.krb5\.realm=["']?([^\s"']+)`)
 )
 
 // serviceKey is what a Krb5LoginModule says about a broker. It is zero if there is no such module.
@@ -22,7 +16,7 @@ func serviceKeyOf(options map[string]string) serviceKey {
 	if service == "*" {
 		service = ""
 	}
-	return serviceKey{keytab: options["keyTab"], service: cmp.Or(service, options["serviceName"])}
+	return serviceKey{keytab: kerberos.KeytabPath(options["keyTab"]), service: cmp.Or(service, options["serviceName"])}
 }
 
 // takeKerberos returns a listener's Kerberos configs, which default to the broker's.
@@ -36,6 +30,11 @@ func (t *translation) enableKerberos(a admission) {
 	if a.keytab != "" {
 		t.node.Suggest("kerberos-keytab", a.keytab, "the JAAS configuration")
 	}
+	if t.node.Kerberos.Keytab == a.keytab && propertyReference.MatchString(a.keytab) {
+		t.reject("keyTab is %q, but ${NAME} is replaced only in a JAAS file, and needs -DNAME=VALUE in KAFKA_OPTS",
+			a.keytab)
+	}
+
 	for name, value := range map[string]string{config.KerberosService: a.service, config.KerberosRules: a.rules} {
 		if value != "" {
 			t.node.Kafka[name] = value
@@ -45,14 +44,14 @@ func (t *translation) enableKerberos(a admission) {
 		return
 	}
 
-	options := t.secret("KAFKA_OPTS")
-	if m := realmOption.FindStringSubmatch(options); m != nil {
-		t.node.Suggest("kerberos-realm", m[1], "KAFKA_OPTS")
-	} else if m := krb5ConfOption.FindStringSubmatch(options); m != nil {
-		realm, err := kerberos.DefaultRealm(m[1])
+	java := t.javaProperties()
+	if realm := java.setting("java.security.krb5.realm"); realm != "" {
+		t.node.Suggest("kerberos-realm", realm, "KAFKA_OPTS")
+	} else if path := java.setting("java.security.krb5.conf"); path != "" {
+		realm, err := kerberos.DefaultRealm(path)
 		if err != nil {
 			t.reject("KAFKA_OPTS: %v", err)
 		}
-		t.node.Suggest("kerberos-realm", realm, m[1])
+		t.node.Suggest("kerberos-realm", realm, path)
 	}
 }

@@ -106,24 +106,28 @@ func (t *translation) takeJAAS(l listener) (tokens []string) {
 	return tokens
 }
 
-var jaasFile = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?(?:file:)?([^\s"']+)`)
-
 // loginsOf returns the users and the keytab in a listener's own JAAS configuration, or else in the JAAS file, or else in
 // general, which has the tokens of sasl.jaas.config.
 func (t *translation) loginsOf(l listener, tokens, general []string) (map[string]string, serviceKey) {
 	// Bitnami's image writes this file from its variables, so KAFKA_OPTS may name it although it is missing.
 	const generated = "/opt/bitnami/kafka/config/kafka_jaas.conf"
 	path := t.existing(generated, "/bitnami/kafka/config/kafka_jaas.conf")
-	if m := jaasFile.FindStringSubmatch(t.secret("KAFKA_OPTS")); m != nil && m[1] != generated {
-		path = m[1]
+	java := t.javaProperties()
+	if named := java.jaasFile(); named != "" && named != generated {
+		path = named
 	}
+
+	var properties javaProperties // Java replaces them in the file, but Kafka does not in its configs.
 	if len(tokens) == 0 && path != "" {
 		tokens = jaas.Section(jaas.Tokens(t.readSecret(path, "KAFKA_OPTS")), strings.ToLower(l.name)+".KafkaServer", "KafkaServer")
+		properties = java
 	}
 	if len(tokens) == 0 {
 		tokens = general
+		properties = nil
 	}
-	users, key, err := jaasLogins(tokens)
+
+	users, key, err := jaasLogins(tokens, properties)
 	if err != nil {
 		t.reject("the JAAS configuration of the listener %s: %v", l.name, err)
 	}

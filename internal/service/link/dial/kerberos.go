@@ -33,20 +33,20 @@ func (p properties) kerberosConfig(options map[string]string) (kerberos.ClientCo
 		if name == "" {
 			return ""
 		}
-		return p.path(strings.TrimPrefix(name, "FILE:"))
+		return p.path(name)
 	}
 	cfg := kerberos.ClientConfig{
 		Service:   cmp.Or(p.get(config.KerberosService), options["serviceName"]),
 		Principal: cmp.Or(options["principal"], p.get("sasl.kerberos.principal")),
-		Keytab:    file(p.get("sasl.kerberos.keytab")),
-		Cache:     file(options["ticketCache"]),
+		Keytab:    file(kerberos.KeytabPath(p.get("sasl.kerberos.keytab"))),
+		Cache:     file(kerberos.CachePath(options["ticketCache"])),
 		Krb5Conf:  file(p.get(krb5ConfProperty)),
 	}
 
 	usesKeytab := strings.EqualFold(options["useKeyTab"], "true") && options["keyTab"] != ""
 	switch {
 	case usesKeytab:
-		cfg.Keytab = file(options["keyTab"])
+		cfg.Keytab = file(kerberos.KeytabPath(options["keyTab"]))
 	case p.get("sasl.jaas.config") != "" && !strings.EqualFold(options["useTicketCache"], "true"):
 		return cfg, errors.New(`for GSSAPI, sasl.jaas.config needs useKeyTab=true keyTab="…", or useTicketCache=true, ` +
 			"on one line, or with a backslash at the very end of each line that continues")

@@ -15,6 +15,10 @@ func TestKerberosPropertiesOfJavaAndLibrdkafka(t *testing.T) {
 		module + `useKeyTab=false keyTab="/k" useTicketCache=true ticketCache="FILE:cc";`:    {Cache: "/links/cc"},
 		"sasl.kerberos.keytab=k\nsasl.kerberos.principal=a\njava.security.krb5.conf=c":       {Keytab: "/links/k", Principal: "a", Krb5Conf: "/links/c"},
 		"sasl.kerberos.service.name=s": {Service: "s"},
+
+		module + `useKeyTab=true keyTab="file:/k";`:           {Keytab: "/k"},
+		module + `useKeyTab=true keyTab="ANY:FILE:k";`:        {Keytab: "/links/k"},
+		module + `useTicketCache=true ticketCache="file:/c";`: {Cache: "/c"},
 	} {
 		values, err := config.ClientProperties([]byte(text))
 		if err != nil {
