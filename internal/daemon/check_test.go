@@ -134,3 +134,21 @@ func TestCheckNotesABucketsMissingDirectory(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckNotesAKeytabOfAnotherHost(t *testing.T) {
+	keytab := kerberostest.File(t, kerberostest.Keytab(t, kerberostest.NewKey("kafka/h1.example.test")))
+	for listener, noted := range map[string]bool{
+		"sasl_plaintext://127.0.0.1:0?advertised=H1.example.test:9092": false,
+		"sasl_plaintext://127.0.0.1:0?advertised=h1:9092":              false,
+		"sasl_plaintext://127.0.0.1:0?advertised=h1.example:9092":      false,
+		"sasl_plaintext://127.0.0.1:0?advertised=h:9092":               true,
+		"sasl_plaintext://127.0.0.1:0?advertised=h2.example.test:9092": true,
+		"plaintext://127.0.0.1:0?advertised=h2.example.test:9092":      false,
+	} {
+		code, _, errs := check("--data-dir="+t.TempDir(), "--kafka-addr="+listener, "--kerberos-keytab=FILE:"+keytab,
+			"--kerberos-realm=R", "--kafka-config=super.users=User:alice")
+		if code != 0 || strings.Contains(errs, "no principal for the advertised host") != noted {
+			t.Errorf("%s: code %d\n%s", listener, code, errs)
+		}
+	}
+}

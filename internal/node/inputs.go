@@ -75,6 +75,9 @@ func Check(cfg *config.Node, log *slog.Logger) (problems []config.Problem, doubt
 	if err := objstore.CheckDirectory(n.stores.Foreign); err != nil {
 		doubts = append(doubts, "nothing can be restored from --restore-from: "+err.Error())
 	}
+	for _, note := range keytabNotes(n.kerberos) {
+		doubts = append(doubts, note.Text+". "+note.Advice)
+	}
 	id, err := n.inspectDir()
 	found("", err, false)
 	found("certs-dir", n.checkOwnCertificate(id), true)

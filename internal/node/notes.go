@@ -33,6 +33,7 @@ func (c *Core) notes() []adminapi.Note {
 		notes = append(notes, c.env.Notes()...)
 	}
 
+	notes = append(notes, keytabNotes(c.env.Kerberos)...)
 	notes = append(notes, c.remoteNotes()...)
 	return append(notes, policyNotes(c.policies.Reports())...)
 }

@@ -11,8 +11,11 @@ import (
 
 // AcceptorConfig configures an Acceptor.
 type AcceptorConfig struct {
-	// Keytab is the path of the node's keys. Tickets are accepted for each of its principals whose first component is Service.
+	// Keytab is the path of the node's keys. Tickets are accepted with the keys of each of its principals whose first
+	// component is Service.
 	Keytab, Service string
+	// Hosts are the names that the node advertises. They are only for MissingHosts.
+	Hosts []string
 	// Rules map principals to user names.
 	Rules Rules
 	// Realm is the default realm of the rules. If it is empty, the service must have keys in only one realm, which is used.
@@ -24,6 +27,7 @@ type AcceptorConfig struct {
 type Acceptor struct {
 	cfg     AcceptorConfig
 	replays *replayCache
+	missing missingHosts // It has its own lock, because mu is held while the keytab is read.
 
 	mu      sync.Mutex
 	raw     []byte        // the content of the keytab that keys come from
@@ -33,6 +37,7 @@ type Acceptor struct {
 
 // NewAcceptor reads the keytab. It fails if that has no AES key of the service.
 func NewAcceptor(cfg AcceptorConfig) (*Acceptor, error) {
+	cfg.Keytab = KeytabPath(cfg.Keytab)
 	a := &Acceptor{cfg: cfg, replays: newReplayCache(maxAuthenticators)}
 	if _, err := a.reload(); err != nil {
 		return nil, err
@@ -54,6 +59,10 @@ func (a *Acceptor) Realm() string { return a.cfg.Realm }
 
 // Principals returns the names for which tickets are accepted.
 func (a *Acceptor) Principals() []string { return owners(a.currentKeys()) }
+
+// MissingHosts returns the advertised hosts that the keytab had no principal for when it was last read, and for which
+// no client has shown a valid ticket since it changed. It does not block.
+func (a *Acceptor) MissingHosts() []string { return a.missing.list() }
 
 // currentKeys returns the service's keys. It reads the keytab for each login, so a new key counts at once. While the file
 // can't be used, the last keys stay in force.
@@ -98,5 +107,6 @@ func (a *Acceptor) reload() (changed bool, err error) {
 
 	a.raw = raw
 	a.keys = keys
+	a.missing.reset(a.cfg.Hosts, keys)
 	return true, nil
 }

@@ -143,6 +143,8 @@ func (e *Exchange) identify(request *messages.APReq, now time.Time) (sessionKey 
 	if !e.acceptor.replays.admit(request.EncryptedAuthenticator.Cipher, madeAt(authenticator), now) {
 		return sessionKey, none, refuse(replayed, "its authenticator was used before")
 	}
+
+	e.acceptor.missing.accepted(serviceOf(request.Ticket))
 	return ticket.Key, authenticator, nil
 }
 

@@ -44,6 +44,11 @@ func (p Principal) isOf(service string) bool {
 	return len(p.Components) > 0 && strings.EqualFold(p.Components[0], service)
 }
 
+// isAt reports whether p is a service on a host, whose name may be short.
+func (p Principal) isAt(host string) bool {
+	return len(p.Components) > 1 && isNameOf(normalHost(host), normalHost(p.Components[1]))
+}
+
 func (p Principal) wireName() types.PrincipalName {
 	return types.PrincipalName{NameType: nametype.KRB_NT_PRINCIPAL, NameString: p.Components}
 }
