@@ -126,7 +126,12 @@ func (s *Service) Handle(ctx context.Context, req Request) (Response, error) {
 func (s *Service) probe(ctx context.Context, link string) (string, error) {
 	from := s.newSource(link, "")
 	defer from.close()
-	if _, err := from.connect(ctx, ""); err != nil {
+
+	md, err := from.describe(ctx, []string{})
+	if err != nil {
+		return "", err
+	}
+	if err := from.checkAdvertised(ctx, md); err != nil {
 		return "", err
 	}
 	return from.cluster, nil

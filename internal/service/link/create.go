@@ -32,6 +32,10 @@ func (c *command) create(ctx context.Context) error {
 	if err := c.listNewMirrors(ctx, md); err != nil {
 		return err
 	}
+	// The probes check this too, but addSizes may have used up their time, and the error must name the broker.
+	if err := c.source.checkAdvertised(ctx, md); err != nil {
+		return fmt.Errorf("node %d: %w", c.s.Node, err)
+	}
 	if _, err := c.source.groupConfigs(ctx, next, &c.outcome); err != nil {
 		return err
 	}

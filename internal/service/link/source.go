@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -64,6 +65,27 @@ func (c *source) connect(ctx context.Context, addr string) (Conn, error) {
 	c.conns[addr] = conn
 	c.dialed++
 	return conn, nil
+}
+
+// checkAdvertised returns an error unless one of the addresses that the source advertises can be used. Records come
+// only from those, and they may need other routes, certificates or Kerberos principals than the bootstrap servers. One
+// is enough, so that a broker's outage does not block a command.
+func (c *source) checkAdvertised(ctx context.Context, md *sourceMetadata) error {
+	if slices.ContainsFunc(md.brokers, func(addr string) bool { return c.conns[addr] != nil }) {
+		return nil
+	}
+
+	var first error
+	for _, addr := range md.brokers {
+		_, err := c.connect(ctx, addr)
+		if err == nil {
+			return nil
+		}
+		if first == nil {
+			first = fmt.Errorf("no broker that the source advertises can be used, such as %s: %w", addr, err)
+		}
+	}
+	return first
 }
 
 // identify returns the cluster id of a broker, or an error if that can't be the link's source.
