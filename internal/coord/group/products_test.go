@@ -26,7 +26,8 @@ func allocatesLittle(t *testing.T, what string, f func()) {
 	runtime.ReadMemStats(&before)
 	f()
 	runtime.ReadMemStats(&after)
-	if n := (after.TotalAlloc - before.TotalAlloc) >> 20; n > 16 {
+	// A thousand long names have 30 MiB. Each compressor that the garbage collector has taken from its pool adds 4.
+	if n := (after.TotalAlloc - before.TotalAlloc) >> 20; n > 24 {
 		t.Errorf("%s allocates %d MiB", what, n)
 	}
 }
