@@ -29,6 +29,8 @@ type decision struct {
 	duplicates map[string]bool
 	// misplaced counts the replicas that were placed for the request, and then did not fit.
 	misplaced int
+	// workPerItem is what each item adds to round.work.
+	workPerItem int
 
 	// items is the number of items in the request. next is the first item that is not decided, and committed is the
 	// first one whose decision is not applied yet.
@@ -51,18 +53,23 @@ func newDecision(a *controllerpb.Ask, maxItems int) (*decision, error) {
 	switch w := a.What.(type) {
 	case *controllerpb.Ask_CreateTopics:
 		d.items = len(w.CreateTopics.Topics)
+		d.workPerItem = itemWork
 		d.findDuplicates(func(i int) string { return w.CreateTopics.Topics[i].Name })
 	case *controllerpb.Ask_DeleteTopics:
 		d.items = len(w.DeleteTopics.Topics)
+		d.workPerItem = itemWork
 		d.findDuplicates(func(i int) string { return deleteKey(w.DeleteTopics.Topics[i]) })
 	case *controllerpb.Ask_CreatePartitions:
 		d.items = len(w.CreatePartitions.Topics)
+		d.workPerItem = itemWork
 		d.findDuplicates(func(i int) string { return w.CreatePartitions.Topics[i].Name })
 	case *controllerpb.Ask_AlterConfigs:
 		d.items = len(w.AlterConfigs.Changes)
+		d.workPerItem = itemWork
 		d.findDuplicates(func(i int) string { return changeKey(w.AlterConfigs.Changes[i]) })
 	case *controllerpb.Ask_Reassign:
 		d.items = len(w.Reassign.Partitions)
+		d.workPerItem = itemWork
 		d.findDuplicates(func(i int) string {
 			p := w.Reassign.Partitions[i]
 			return partitionKey(p.Topic, p.Partition)

@@ -50,10 +50,9 @@ func finishAll(requests []*request, err error) {
 // was done), or ErrUnknownOutcome.
 func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Answer, error) {
 	r := &request{decision: d, done: make(chan struct{})}
-	if err := c.enqueue(r); err != nil {
+	if err := c.submit(r); err != nil {
 		return nil, err
 	}
-	c.signal()
 	if _, err := clock.Recv(c.cfg.Clock, ctx, r.done); err == nil {
 		return r.answer, r.err
 	}
@@ -68,6 +67,34 @@ func (c *Controller) decide(ctx context.Context, d *decision) (*controllerpb.Ans
 		return nil, unknownOutcome(ctx.Err())
 	}
 	return nil, ctx.Err()
+}
+
+// submit starts to serve a request. A barrier, as for a login, only needs a read index. So it does not wait in the queue
+// while a large request is being decided.
+func (c *Controller) submit(r *request) error {
+	if r.decision.ask.GetBarrier() == nil {
+		defer c.signal()
+		return c.enqueue(r)
+	}
+
+	c.mu.Lock()
+	closed := c.closed
+	c.mu.Unlock()
+	if closed {
+		return ErrClosed
+	}
+	if status := c.status(); !status.Ready {
+		return c.notLeader(status)
+	}
+
+	c.group.Load().ReadIndex(func(err error) {
+		if err != nil {
+			r.finish(nil, err)
+			return
+		}
+		r.finish(&controllerpb.Answer{Index: c.machine.Image().Index}, nil)
+	})
+	return nil
 }
 
 // enqueue appends r to the queue, unless the queue is full or the controller is closed.

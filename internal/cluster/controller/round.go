@@ -20,7 +20,7 @@ type round struct {
 	builder    *metadata.Builder
 	batch      *controllerpb.Batch
 	bytes      int // an estimate of the batch's size
-	work       int // how many stored items the round has read
+	work       int // an estimate of how long the round takes
 	partitions int // the cluster's partition count, including this round's changes
 
 	// cachedPlacer is the result of round.placer. It is computed on first use, and set to nil when it is outdated.
@@ -50,8 +50,15 @@ const fieldOverhead = 4
 // encodedSize estimates how many bytes m adds to a command.
 func encodedSize(m proto.Message) int { return proto.Size(m) + fieldOverhead }
 
-// maxRoundWork bounds round.work, to some milliseconds. All other requests wait for a round, also those of logins.
+// maxRoundWork bounds round.work. All other changes wait for a round, and logins while its batch is applied.
 const maxRoundWork = 100_000
+
+// Work is counted in ACLs that a filter reads. An item about a topic, a partition or configs takes about itemWork, and
+// each new partition partitionWork more.
+const (
+	itemWork      = 100
+	partitionWork = 5
+)
 
 // full reports whether the batch is as large as it should get, or has taken as long as it may.
 func (r *round) full() bool { return r.bytes >= r.cfg.Limits.CommandBytes || r.work >= maxRoundWork }
@@ -153,7 +160,7 @@ func (r *round) command(d *decision, marks itemMarks) *controllerpb.Command {
 	case *controllerpb.Ask_UseBucket:
 		return d.recordSingle(useBucket(w.UseBucket), nil)
 	}
-	return nil // A barrier changes nothing.
+	return nil
 }
 
 // addCommand applies cmd to the builder and appends it to the batch. It rejects a command that would make the whole
@@ -197,6 +204,7 @@ func (r *round) decideItems(d *decision, marks itemMarks, decide itemDecider) {
 		item.Error = rejection.proto()
 		d.answer.Items[i] = item
 		d.next++
+		r.work += d.workPerItem
 
 		if bytes > 0 {
 			r.bytes += bytes

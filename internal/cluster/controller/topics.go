@@ -86,6 +86,7 @@ func (r *round) createTopics(d *decision, asked []*controllerpb.AskCreateTopics_
 		// The later topics of this request are checked with this one counted.
 		count := len(made.Partitions)
 		r.partitions += count
+		r.work += count * partitionWork
 		r.folded[metadata.Fold(t.Name)] = t.Name
 		r.policies().Accept(policy.Topic{Name: t.Name, Partitions: count, Configs: configsFromProto(made.Configs)})
 
@@ -405,6 +406,7 @@ func (r *round) createPartitions(
 		}
 
 		r.partitions += len(more.Partitions)
+		r.work += len(more.Partitions) * partitionWork
 		r.policies().Accept(withPartitionCount(have, t.Count))
 		op.Topics = append(op.Topics, more)
 		if len(t.Assignments) > 0 {

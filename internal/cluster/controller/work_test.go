@@ -2,6 +2,7 @@ package controller
 
 import (
 	"fmt"
+	"sync"
 	"testing"
 	"uuid"
 
@@ -84,11 +85,42 @@ func TestFiltersThatReadAllACLsTakeSeveralRounds(t *testing.T) {
 
 func TestAnUnfinishedRequestLetsOthersGoFirst(t *testing.T) {
 	large := &request{decision: &decision{items: 2, next: 1, answer: &controllerpb.Answer{}}}
-	login := &request{}
-	c := &Controller{machine: newFakeCluster(t, testImage(1), 1).nodes[0].machine, queue: []*request{login}}
+	small := &request{}
+	c := &Controller{machine: newFakeCluster(t, testImage(1), 1).nodes[0].machine, queue: []*request{small}}
 
 	c.complete(&pending{requests: []*request{large}})
-	if len(c.queue) != 2 || c.queue[0] != login {
+	if len(c.queue) != 2 || c.queue[0] != small {
 		t.Errorf("the queue is %v", c.queue)
 	}
+}
+
+func TestManyTopicsOrPartitionsTakeSeveralRounds(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1).ctl(1)
+	for _, size := range []struct{ topics, partitions int }{{2000, 1}, {10, 10_000}} {
+		ask := dryRunOf(size.topics, int32(size.partitions))
+		ask.ValidateOnly = false
+
+		if d := decideOnce(t, c, ask); d.next > size.topics/2 {
+			t.Errorf("one round has taken %d topics of %d partitions", d.next, size.partitions)
+		}
+	}
+}
+
+func TestALoginDoesNotWaitWhileARequestIsDecided(t *testing.T) {
+	deciding, resume := make(chan struct{}), make(chan struct{})
+	c := newFakeCluster(t, testImage(1), 1, func(c *Config) {
+		c.Defaults = func() (int32, int16) {
+			close(deciding)
+			<-resume
+			return 1, 1
+		}
+	}).ctl(1)
+	var creation sync.WaitGroup
+	defer creation.Wait()
+	defer close(resume)
+
+	creation.Go(func() { c.CreateTopics(t.Context(), []NewTopic{topic("t")}, true) })
+	<-deciding
+	_, err := c.Read(testContext(t))
+	wantErr(t, "a login", err, nil)
 }
