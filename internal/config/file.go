@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -24,12 +25,15 @@ type configFile struct {
 	problems, notes []string
 }
 
-// These limit the file of --config, because the TOML library's time grows with their product. Each equals sign counts
-// as a key. Kafka has about 400 broker configs.
+// These limit the file of --config, because the TOML library's time grows with their product. Kafka has about 400
+// broker configs.
 const (
 	maxFileKeys  = 5000
 	maxFileBytes = 1 << 20
 )
+
+// assignment matches what counts as a key before a file is parsed. A comment may have a long rule of equals signs.
+var assignment = regexp.MustCompile(`=+`)
 
 var errFileTooLarge = fmt.Errorf("a config file may have %d keys and %d MiB", maxFileKeys, maxFileBytes>>20)
 
@@ -42,7 +46,7 @@ func parseConfig(path string, raw []byte) (f configFile, err error) {
 	if err != nil {
 		return f, err
 	}
-	if strings.Count(text, "=") > maxFileKeys || len(text) > maxFileBytes {
+	if len(text) > maxFileBytes || len(assignment.FindAllStringIndex(text, maxFileKeys+1)) > maxFileKeys {
 		return f, errFileTooLarge
 	}
 
