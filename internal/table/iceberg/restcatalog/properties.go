@@ -26,7 +26,7 @@ var enginePrefix = regexp.MustCompile(`^(spark\.sql\.catalog\.[^.]+|iceberg\.cat
 func readProperties(file string) (properties, error) {
 	raw, err := inputs.ReadSettings(file)
 	if err != nil {
-		return nil, errors.Unwrap(err) // The caller names the file.
+		return nil, cmp.Or(errors.Unwrap(err), err) // The caller names the file.
 	}
 	written, err := config.ClientProperties(raw)
 	if err != nil {
