@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +36,7 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 	topics, err := s.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, names)
 	policies, unknown := s.policiesFor(ctx, edits)
 	err = errors.Join(err, unknown)
+	upgraded := sync.OnceValue(func() bool { return s.isUpgraded(ctx) })
 
 	rows := []Alteration{}
 	for _, t := range topics {
@@ -42,16 +45,48 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 			continue
 		}
 		all := Described(t.Configs)
-		defaults := all.layers()
-		have := all.From(kmsg.ConfigSourceDynamicTopicConfig)
-		next := afterEdits(have, edits, all.value)
-		policies.ResetToDefaults(t.ResourceName, have, next)
-		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(next))
-		defaults.Broker = nil // The other brokers lack the overrides of the one that has responded.
-		maps.Copy(losses, dataloss.Topic(defaults.Topic(have), defaults.Topic(next)))
+		losses := topicLosses(t.ResourceName, all, edits, policies, upgraded)
 		rows = append(rows, alterations(t.ResourceName, edits, all.value, losses)...)
 	}
 	return rows, err
+}
+
+// topicLosses returns what edits would lose in a topic. Before 0.9, an unset config gets the brokers' default and not
+// the policy's. So both count, unless the cluster is known to be upgraded.
+func topicLosses(
+	topic string, all Described, edits []kadm.AlterConfig, policies *policy.Set, upgraded func() bool,
+) dataloss.Losses {
+	have := all.From(kmsg.ConfigSourceDynamicTopicConfig)
+	lossesOf := func(next map[string]string) dataloss.Losses {
+		defaults := all.layers()
+		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(next))
+		defaults.Broker = nil // The other brokers lack the overrides of the one that has responded.
+		maps.Copy(losses, dataloss.Topic(defaults.Topic(have), defaults.Topic(next)))
+		return losses
+	}
+
+	next := afterEdits(have, edits, all.value)
+	withoutPolicy := lossesOf(next)
+	policies.ResetToDefaults(topic, have, next)
+	losses := lossesOf(next)
+
+	if len(withoutPolicy) > 0 && !maps.Equal(losses, withoutPolicy) && !upgraded() {
+		maps.Copy(losses, withoutPolicy)
+	}
+	return losses
+}
+
+// versionsTimeout bounds isUpgraded, so that a node that hangs does not use up the command's time.
+const versionsTimeout = 3 * time.Second
+
+// isUpgraded reports whether all nodes are known to run Chronik 0.9 or later.
+func (s *Cluster) isUpgraded(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, versionsTimeout)
+	defer cancel()
+
+	upgraded := true
+	err := s.DescribeEachBroker(ctx, func(_ string, node Described) { upgraded = upgraded && node.runsRelease9() })
+	return upgraded && err == nil
 }
 
 // policiesFor returns the topic policies if they decide the outcome of edits, which is so when one unsets a config.

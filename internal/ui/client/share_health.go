@@ -141,7 +141,7 @@ func (s *Cluster) RetryPolicy(ctx context.Context, group string) (p RetryPolicy,
 // neither has Chronik before 0.9. A user who may not see the nodes' versions can only tell Chronik from Kafka.
 func (s *Cluster) KnowsWorkers(ctx context.Context) bool {
 	known := true
-	err := s.DescribeEachBroker(ctx, func(_ string, node Described) { known = known && node.knowsWorkers() })
+	err := s.DescribeEachBroker(ctx, func(_ string, node Described) { known = known && node.runsRelease9() })
 	if err == nil {
 		return known
 	}
@@ -153,8 +153,8 @@ func (s *Cluster) KnowsWorkers(ctx context.Context) bool {
 	return !errors.Is(err, ErrNoDeadLetterStatus)
 }
 
-// knowsWorkers reports whether a node with these configs runs Chronik 0.9 or later.
-func (all Described) knowsWorkers() bool {
+// runsRelease9 reports whether a node with these configs runs Chronik 0.9 or later.
+func (all Described) runsRelease9() bool {
 	version := all.value(config.NodeVersion)
 	if version == nil {
 		return false

@@ -44,11 +44,11 @@ func TestOnlyNewerNodesKnowWorkers(t *testing.T) {
 	for version, want := range map[string]bool{
 		"": false, "v0.8.0": false, "0.8.0-dev+1ae4539": false, "0.9.0-dev": true, "v0.10.1": true, "v1.0.0": true,
 	} {
-		if got := (Described{{Name: config.NodeVersion, Value: &version}}).knowsWorkers(); got != want {
+		if got := (Described{{Name: config.NodeVersion, Value: &version}}).runsRelease9(); got != want {
 			t.Errorf("%q: %v", version, got)
 		}
 	}
-	if (Described{}).knowsWorkers() {
+	if (Described{}).runsRelease9() {
 		t.Error("Kafka knows workers")
 	}
 }
