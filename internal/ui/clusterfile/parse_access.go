@@ -56,10 +56,10 @@ func (p *parser) password(n *yaml.Node) string {
 	return password
 }
 
-// acl reads an item that stands for one ACL for each of its operations and resources.
 // maxACLs leaves room for ACLs that several files list.
 const maxACLs = 200_000
 
+// acl reads an item that stands for one ACL for each of its operations and resources.
 func (p *parser) acl(n *yaml.Node) {
 	keys := append([]string{"principal", "allow", "deny", "prefix", "host"}, slices.Sorted(maps.Values(resourceKeys))...)
 	fields := p.fields(n, keys...)
