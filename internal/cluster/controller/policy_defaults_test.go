@@ -9,7 +9,8 @@ import (
 
 // A topic with contradictory configs would reject all further changes.
 func TestAPolicysDefaultMustFitTheOtherConfigsOfItsTopic(t *testing.T) {
-	c := withPolicies(t, policy.Policy{Prefix: "a", Defaults: map[string]string{"min.compaction.lag.ms": "86400000"}}).ctl(1)
+	defaults := map[string]string{"min.compaction.lag.ms": "86400000"}
+	c := withPolicies(t, policy.Policy{Prefix: "a", Defaults: defaults}).ctl(1)
 	own := map[string]string{"min.compaction.lag.ms": "1000", "max.compaction.lag.ms": "3600000"}
 	mustCreate(t, c, NewTopic{Name: "a", Partitions: 1, ReplicationFactor: 1, Configs: own})
 
