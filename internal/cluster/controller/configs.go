@@ -196,8 +196,10 @@ func (r *round) completeTopicConfigs(ch *controllerpb.AskAlterConfigs_Change, ha
 
 	topic := ch.Resource
 	metadata.KeepCompacted(topic, want)
-	if !ch.ForLink {
-		r.builder.Policies().ResetToDefaults(topic, have, want)
+	if !ch.ForLink && r.builder.Policies().ResetToDefaults(topic, have, want) {
+		if err := config.ValidateTopic(want, r.configLayers()); err != nil {
+			return configError(ResourceTopic, err)
+		}
 	}
 	if err := r.checkTiering(topic, have, want); err != nil {
 		return err

@@ -199,6 +199,8 @@ func (c *Controller) confirm() (more bool) {
 	return false
 }
 
+func (r *request) isAttemptOf(other *request) bool { return r.decision.id == other.decision.id }
+
 func (r *request) removesNode() bool { return r.decision.ask.GetRemoveNode() != nil }
 
 // beginsBatch reports whether a request must not follow other commands in a batch:
@@ -248,12 +250,20 @@ func (c *Controller) complete(p *pending) {
 	c.requeue(again, unfinished)
 }
 
-// requeue puts requests back at the head of the queue, and at its end.
+// requeue puts requests back at the head of the queue, and at its end. A late attempt stays behind its request.
 func (c *Controller) requeue(first, last []*request) {
 	c.mu.Lock()
 	closed := c.closed
 	if !closed {
-		c.queue = slices.Concat(first, c.queue, last)
+		var others, late []*request
+		for _, r := range c.queue {
+			if slices.ContainsFunc(last, r.isAttemptOf) {
+				late = append(late, r)
+			} else {
+				others = append(others, r)
+			}
+		}
+		c.queue = slices.Concat(first, others, last, late)
 	}
 	c.mu.Unlock()
 

@@ -85,7 +85,7 @@ func TestFiltersThatReadAllACLsTakeSeveralRounds(t *testing.T) {
 
 func TestAnUnfinishedRequestLetsOthersGoFirst(t *testing.T) {
 	large := &request{decision: &decision{items: 2, next: 1, answer: &controllerpb.Answer{}}}
-	small := &request{}
+	small := &request{decision: &decision{id: uuid.New()}}
 	c := &Controller{machine: newFakeCluster(t, testImage(1), 1).nodes[0].machine, queue: []*request{small}}
 
 	c.complete(&pending{requests: []*request{large}})

@@ -95,11 +95,14 @@ func (s *Set) DefaultReplicationFactor(topic string, clusterDefault int) int {
 
 // ResetToDefaults gives the configs that a change removes from a topic its policy's defaults, by editing after. The
 // brokers' defaults could delete what the policy means to keep, and MirrorMaker removes all that its source does not set.
-func (s *Set) ResetToDefaults(topic string, before, after map[string]string) {
+// It reports whether it has added one.
+func (s *Set) ResetToDefaults(topic string, before, after map[string]string) (changed bool) {
 	for name, value := range s.WithDefaults(topic, nil) {
 		_, had := before[name]
 		if _, has := after[name]; had && !has {
 			after[name] = value
+			changed = true
 		}
 	}
+	return changed
 }
