@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -9,7 +10,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
-	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -20,11 +20,13 @@ func (n *Node) openAudit() error {
 	if path == "" {
 		return nil
 	}
-	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
+	n.auditFile = &auditFile{clock: n.clock, patience: auditPatience}
+	switch err := n.auditFile.open(path); {
+	case errors.Is(err, errAuditHangs):
+		n.log.Error("the audit log does not open, so its entries go to the server log until it does", "file", path)
+	case err != nil:
 		return fmt.Errorf("--audit-log: %w", err)
 	}
-	n.auditFile = &auditFile{file: file, clock: n.clock, patience: auditPatience}
 
 	out := printable.NewWriter(n.auditFile) // The handlers escape only some control characters.
 	handler := slog.Handler(slog.NewTextHandler(out, nil))
@@ -33,14 +35,7 @@ func (n *Node) openAudit() error {
 	}
 
 	handler = slog.NewMultiHandler(withFallback{handler, n.log}, n.diagnostics.Log.FailedLogins())
-	sync := n.syncAudit
-	if info, err := file.Stat(); err == nil && !info.Mode().IsRegular() {
-		sync = nil // A pipe or a terminal can't be synced.
-	}
-	n.audit = auth.NewOwnAudit(slog.New(handler), sync, n.clock)
-
-	// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
-	_ = vfs.OS{}.SyncDir(filepath.Dir(path))
+	n.audit = auth.NewOwnAudit(slog.New(handler), n.syncAudit, n.clock)
 	return nil
 }
 

@@ -4,12 +4,16 @@ import (
 	"bytes"
 	"errors"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
 type fullDisk struct{}
@@ -62,5 +66,28 @@ func TestAHungAuditLogHoldsUpNoRequestForLong(t *testing.T) {
 		if got := server.String(); strings.Count(got, "\n") != 2 || !strings.Contains(got, "second") || len(file.notes()) > 0 {
 			t.Errorf("the notes are %v, and the server log has %q", file.notes(), got)
 		}
+	})
+}
+
+func TestAnAuditLogThatDoesNotOpenIsUsedOnceItDoes(t *testing.T) {
+	pipe := filepath.Join(t.TempDir(), "audit")
+	if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	file := &auditFile{clock: clock.System{}, patience: 100 * time.Millisecond}
+	if err := file.open(pipe); !errors.Is(err, errAuditHangs) || len(file.notes()) != 1 {
+		t.Fatalf("opening returns %v, and the notes are %v", err, file.notes())
+	}
+
+	reader, err := os.Open(pipe)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	defer file.close()
+	poll.Every(time.Millisecond).For(time.Minute).NoError(t, func() error {
+		_, err := file.Write([]byte("entry\n"))
+		return errors.Join(err, file.sync())
 	})
 }

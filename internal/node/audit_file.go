@@ -3,11 +3,14 @@ package node
 import (
 	"errors"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
@@ -26,8 +29,37 @@ type auditFile struct {
 	clock    clock.Clock
 	patience time.Duration
 
+	opened  atomic.Bool
+	isPipe  atomic.Bool // A pipe or a terminal can't be synced.
 	stuck   atomic.Int32
 	failing atomic.Bool // The latest write has failed.
+}
+
+// open opens the file. It may go on after it has returned errAuditHangs, as a pipe does until it has a reader.
+func (f *auditFile) open(path string) error {
+	return f.patiently(func() error {
+		file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+		f.file = file // A nil file fails every call.
+		if err != nil {
+			return err
+		}
+		f.opened.Store(true)
+
+		info, err := file.Stat()
+		f.isPipe.Store(err == nil && !info.Mode().IsRegular())
+
+		// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
+		_ = vfs.OS{}.SyncDir(filepath.Dir(path))
+		return nil
+	})
+}
+
+// close closes the file, if it has opened. f may be nil.
+func (f *auditFile) close() error {
+	if f == nil || !f.opened.Load() {
+		return nil
+	}
+	return f.file.Close()
 }
 
 // Write implements io.Writer.
@@ -45,7 +77,12 @@ func (f *auditFile) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (f *auditFile) sync() error { return f.patiently(f.file.Sync) }
+func (f *auditFile) sync() error {
+	if f.isPipe.Load() {
+		return nil
+	}
+	return f.patiently(func() error { return f.file.Sync() }) // While open is stuck, f.file must not be read.
+}
 
 func (f *auditFile) patiently(call func() error) error {
 	if f.stuck.Load() > 0 {

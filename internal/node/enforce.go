@@ -108,7 +108,7 @@ func (n *Node) firstSuperUsers() (string, error) {
 	}
 
 	principals := []string{string(auth.User(name))}
-	logins, _ := readLogins(n.cfg.BootstrapUserFile) // There may be no file, and createFirstUsers reports a bad one.
+	logins, _ := n.bootstrapLogins() // There may be no file, and createFirstUsers reports a bad one.
 	for _, l := range logins {
 		principals = append(principals, string(auth.User(l.name)))
 	}

@@ -181,7 +181,7 @@ func (n *Node) inspectFirstUsers() error {
 	if n.cfg.BootstrapUserFile == "" {
 		return nil
 	}
-	logins, err := readLogins(n.cfg.BootstrapUserFile)
+	logins, err := n.bootstrapLogins()
 	if err == nil {
 		_, err = firstUsers(logins)
 	}

@@ -120,6 +120,7 @@ type Node struct {
 	tokens    *tokens.Verifier   // nil without an identity provider
 	kerberos  *kerberos.Acceptor // nil without a keytab
 	auditFile *auditFile         // nil without --audit-log
+	logins    bootstrapFile
 	server    *transport.Server
 	client    *transport.Client
 	admin     *httpserver.Server
@@ -572,9 +573,7 @@ func (n *Node) Close(ctx context.Context) error {
 			errs = append(errs, n.admin.Close())
 		}
 		n.audit.Flush()
-		if n.auditFile != nil {
-			errs = append(errs, n.auditFile.file.Close())
-		}
+		errs = append(errs, n.auditFile.close())
 		if m := n.marks.Load(); m != nil {
 			m.Save()
 		}

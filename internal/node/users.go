@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
@@ -27,7 +28,7 @@ func (n *Node) createFirstUsers(c *Core) error {
 	if n.cfg.BootstrapUserFile == "" {
 		return nil
 	}
-	logins, err := readLogins(n.cfg.BootstrapUserFile)
+	logins, err := n.bootstrapLogins()
 	if img := c.metadata.Image(); img.HasFirstUsers {
 		if err == nil { // the file is no longer needed, and may be gone
 			n.wg.Go(func() { n.warnOfOldPasswords(logins, img.Users) })
@@ -91,6 +92,19 @@ func (n *Node) warnOfOldPasswords(logins []login, users *auth.Users) {
 
 // login is a line of --bootstrap-user-file.
 type login struct{ name, password string }
+
+// bootstrapFile has the result of reading --bootstrap-user-file. That is done once, because it may be a pipe.
+type bootstrapFile struct {
+	once   sync.Once
+	logins []login
+	err    error
+}
+
+func (n *Node) bootstrapLogins() ([]login, error) {
+	f := &n.logins
+	f.once.Do(func() { f.logins, f.err = readLogins(n.cfg.BootstrapUserFile) })
+	return f.logins, f.err
+}
 
 // readLogins reads a file of NAME:PASSWORD lines. Errors show no text that may be a password.
 func readLogins(path string) (logins []login, err error) {

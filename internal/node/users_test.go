@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -79,5 +80,22 @@ func TestALostAdministratorComesBackIn(t *testing.T) {
 	}
 	if strings.Contains(n.log.String(), "hunter2") {
 		t.Error("the log has a password")
+	}
+}
+
+func TestTheBootstrapUserFileMayBeAPipe(t *testing.T) {
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	fmt.Fprintln(writer, "admin:a long password")
+	writer.Close()
+
+	n := &Node{cfg: &config.Node{BootstrapUserFile: fmt.Sprint("/dev/fd/", reader.Fd())}}
+	for range 2 {
+		if logins, err := n.bootstrapLogins(); len(logins) != 1 {
+			t.Errorf("the logins are %v, %v", logins, err)
+		}
 	}
 }
