@@ -404,3 +404,13 @@ func TestKeptJobsWithinTheTopicsRetentionCanBeReleased(t *testing.T) {
 	c.must("config alter group:payments.g --set " + config.ShareKeep + "=" + cards + ":1d")
 	c.must("config alter group:payments.g --unset " + config.ShareKeep + " --execute")
 }
+
+func TestThePlanOfAnUnsetShowsThePolicysDefault(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	c.apply("policies: [{prefix: payments., defaults: {retention.ms: 2h}}]")
+	c.must("topic create payments.cards -p 1 -c retention.ms=30d")
+
+	plan, _ := c.chronik("topic", "alter", "payments.cards", "--unset", "retention.ms")
+	contains(t, plan, "retention.ms 2592000000 7200000")
+}

@@ -46,7 +46,14 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 		}
 		all := Described(t.Configs)
 		losses := topicLosses(t.ResourceName, all, edits, policies, upgraded)
-		rows = append(rows, alterations(t.ResourceName, edits, all.value, losses)...)
+		defaults := policies.WithDefaults(t.ResourceName, nil)
+		for _, row := range alterations(t.ResourceName, edits, all.value, losses) {
+			_, isSet := all.From(kmsg.ConfigSourceDynamicTopicConfig)[row.Config]
+			if value, has := defaults[row.Config]; has && isSet && row.To == nil {
+				row.To = &value
+			}
+			rows = append(rows, row)
+		}
 	}
 	return rows, err
 }
