@@ -14,7 +14,7 @@ const minToken = 20
 // ReadToken returns the token in a file, without the white space around it. The error never
 // contains the token.
 func ReadToken(path string) (string, error) {
-	text, err := inputs.ReadSettings(path)
+	text, err := inputs.ReadRegular(path)
 	if err != nil {
 		return "", err
 	}

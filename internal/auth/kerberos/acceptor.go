@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // AcceptorConfig configures an Acceptor.
@@ -87,7 +89,7 @@ func (a *Acceptor) currentKeys() []longTermKey {
 }
 
 func (a *Acceptor) reload() (changed bool, err error) {
-	raw, err := readFile(a.cfg.Keytab)
+	raw, err := inputs.ReadRegular(a.cfg.Keytab)
 	if err != nil {
 		return false, err
 	}

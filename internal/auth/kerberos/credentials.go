@@ -13,6 +13,8 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/credentials"
 	"github.com/oiweiwei/gokrb5.fork/v9/messages"
 	"github.com/oiweiwei/gokrb5.fork/v9/types"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // identity is what a client's files say: who it is, and how it proves that.
@@ -58,7 +60,7 @@ func isNamed(p Principal, name string) bool {
 }
 
 func (id *identity) readKeytab(path, name string) error {
-	raw, err := readFile(path)
+	raw, err := inputs.ReadRegular(path)
 	if err != nil {
 		return fmt.Errorf("the keytab: %w", err)
 	}
@@ -103,7 +105,7 @@ func (id *identity) readCache(cache, name string) (err error) {
 	if err != nil {
 		return err
 	}
-	raw, err := readFile(id.cachePath)
+	raw, err := inputs.ReadRegular(id.cachePath)
 	if err != nil {
 		return fmt.Errorf("the credential cache: %w: run kinit, or use a keytab", err)
 	}

@@ -2,7 +2,6 @@ package kerberos
 
 import (
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,8 +9,6 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/iana/etypeID"
 	"github.com/oiweiwei/gokrb5.fork/v9/keytab"
 	"github.com/oiweiwei/gokrb5.fork/v9/types"
-
-	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // aesTypes are the accepted encryption types (RFC 3962, RFC 8009), in the order of MIT Kerberos's preference.
@@ -21,20 +18,6 @@ var aesTypes = []int32{
 }
 
 func isAES(encryptionType int32) bool { return slices.Contains(aesTypes, encryptionType) }
-
-// maxFile bounds keytabs, credential caches and configuration files, in bytes.
-const maxFile = 4 << 20
-
-func readFile(path string) ([]byte, error) {
-	info, err := os.Stat(path)
-	if err != nil {
-		return nil, err
-	}
-	if !info.Mode().IsRegular() || info.Size() > maxFile {
-		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
-	}
-	return inputs.ReadSettings(path)
-}
 
 // keytabType matches the types that Java or MIT Kerberos allow before the path of a keytab.
 var keytabType = regexp.MustCompile(`^(?i:FILE|ANY:FILE|WRFILE|SRVTAB):`)

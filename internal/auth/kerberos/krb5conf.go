@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/oiweiwei/gokrb5.fork/v9/config"
+
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // krb5Conf has the values of krb5.conf files, by their paths, such as "realms EXAMPLE.COM kdc". The first value of a
@@ -58,7 +60,7 @@ func (c krb5Conf) read(path string, depth int) error {
 	if depth > maxIncludeDepth {
 		return fmt.Errorf("%s: the includes are nested too deeply", path)
 	}
-	raw, err := readFile(path)
+	raw, err := inputs.ReadRegular(path)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (c *Client) secret() (string, error) {
 	if c.cfg.ClientSecretFile == "" {
 		return "", nil
 	}
-	text, err := inputs.ReadSettings(c.cfg.ClientSecretFile)
+	text, err := inputs.ReadRegular(c.cfg.ClientSecretFile)
 	if err != nil {
 		return "", fmt.Errorf("--oidc-client-secret-file: %w", err)
 	}

@@ -40,7 +40,7 @@ func newKeyEndpoint(of config.ServiceIssuer, roots *x509.CertPool) (*keyEndpoint
 	}
 
 	if of.TokenFile != "" {
-		if _, err := inputs.ReadSettings(of.TokenFile); err != nil {
+		if _, err := inputs.ReadRegular(of.TokenFile); err != nil {
 			return nil, err
 		}
 		e.client.Transport = bearerTransport{file: of.TokenFile, next: e.client.Transport}
@@ -113,7 +113,7 @@ type bearerTransport struct {
 
 // RoundTrip implements http.RoundTripper.
 func (b bearerTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	token, err := inputs.ReadSettings(b.file)
+	token, err := inputs.ReadRegular(b.file)
 	if err != nil {
 		return nil, err
 	}

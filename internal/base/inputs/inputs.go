@@ -18,6 +18,14 @@ const (
 // ReadSettings is os.ReadFile for a file of up to MaxSettings.
 func ReadSettings(path string) ([]byte, error) { return ReadFile(path, MaxSettings) }
 
+// ReadRegular is ReadSettings for a file that is read again later, which a pipe would not allow.
+func ReadRegular(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s is not a regular file, and must be readable more than once", path)
+	}
+	return ReadSettings(path)
+}
+
 // ReadFile is os.ReadFile with a limit.
 func ReadFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)

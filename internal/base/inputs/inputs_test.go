@@ -2,6 +2,7 @@ package inputs
 
 import (
 	"crypto/rand"
+	"os"
 	"strings"
 	"testing"
 )
@@ -12,5 +13,11 @@ func TestAnEndlessInputIsRejected(t *testing.T) {
 	}
 	if got, err := Read("text", strings.NewReader("1234"), 4); string(got) != "1234" || err != nil {
 		t.Errorf("an input at the limit gives %q, %v", got, err)
+	}
+}
+
+func TestAFileThatIsReadAgainMustBeRegular(t *testing.T) {
+	if _, err := ReadRegular(os.DevNull); err == nil || !strings.Contains(err.Error(), "not a regular file") {
+		t.Errorf("the error is %v", err)
 	}
 }

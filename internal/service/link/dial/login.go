@@ -19,6 +19,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/clientgrant"
 	"github.com/chronik-go/chronik/internal/auth/jaas"
+	"github.com/chronik-go/chronik/internal/base/inputs"
 )
 
 // placeholder is a reference to one of Kafka's config providers, or to a variable.
@@ -110,7 +111,7 @@ func fetchToken(ctx context.Context, endpoint string, client clientgrant.Client)
 		defer got.Body.Close()
 
 		resp = got
-		return json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(out)
+		return json.NewDecoder(io.LimitReader(resp.Body, inputs.MaxSettings)).Decode(out)
 	})
 
 	switch {

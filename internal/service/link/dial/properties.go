@@ -42,18 +42,8 @@ func (p properties) get(names ...string) (value string) {
 	return value
 }
 
-// maxFile bounds the files and tokens that are read, in bytes.
-const maxFile = 4 << 20
-
-func readFile(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxFile) {
-		return nil, fmt.Errorf("%s is not a regular file of at most 4 MiB", path)
-	}
-	return inputs.ReadSettings(path)
-}
-
 func read(path string) (*settings, error) {
-	raw, err := readFile(path)
+	raw, err := inputs.ReadRegular(path)
 	if err != nil {
 		return nil, fmt.Errorf("%w: each node needs that file, with the source's bootstrap.servers", err)
 	}
@@ -150,7 +140,7 @@ func (p properties) readPEM(name string) (string, error) {
 		return readCADirectory(path)
 	}
 
-	raw, err := readFile(path)
+	raw, err := inputs.ReadRegular(path)
 	if err != nil {
 		return "", err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -27,7 +28,7 @@ func readCADirectory(dir string) (string, error) {
 	var certificates []string
 	var skipped error
 	for _, entry := range entries {
-		raw, err := readFile(filepath.Join(dir, entry.Name()))
+		raw, err := inputs.ReadRegular(filepath.Join(dir, entry.Name()))
 		if err != nil {
 			skipped = err
 			continue
