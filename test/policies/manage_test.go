@@ -240,3 +240,13 @@ func TestTheManualsExampleAllowsDebeziumsTopics(t *testing.T) {
 	c.must("topic create payments.public.order_items")
 	c.must("topic create payments.schema-history -p 1 -c cleanup.policy=delete -c retention.ms=9223372036854775807 -c retention.bytes=-1")
 }
+
+// MirrorMaker begins these names with the source's alias, like those of the topics that it copies.
+func TestTheManualsExampleAllowsMirrorMakersTopics(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3)
+	c.apply(manualsExample(t))
+
+	c.must("topic create payments.checkpoints.internal -p 1 -c cleanup.policy=compact")
+	c.must("topic create payments.heartbeats -p 1 -c cleanup.policy=compact")
+}
