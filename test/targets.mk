@@ -182,8 +182,9 @@ kerberos: ## Java, librdkafka, the CLI and a link from Apache Kafka log in at MI
 http: ## third-party clients and the manual's commands use the HTTP gateway (needs Java, Maven, Python, Node, curl and jq)
 	CHRONIK_HTTP_CLIENTS=1 $(GO) test ./test/gateway -run 'TestOtherPeoplesClients|TestTheManuals' -count=1
 
-policies: ## Java's admin client and a Streams application work under the manual's topic policy (needs Java and Maven)
-	CHRONIK_POLICIES_JAVA=1 $(GO) test ./test/policies -run TestJava -count=1 -v
+policies: ## Streams, MirrorMaker, Debezium and Flink work under the manual's topic policy (needs Java, Maven, and root or MariaDB)
+	PATH="$$PATH:/usr/sbin" command -v mariadbd >/dev/null || bash test/clients/apt-install.sh mariadb-server-core mariadb-client-core
+	PATH="$$PATH:/usr/sbin" CHRONIK_POLICIES_JAVA=1 $(GO) test ./test/policies -run TestJava -count=1 -v -timeout 30m
 
 powercuts-real: ROUNDS = 12
 powercuts-real: ## ROUNDS of power cuts of real servers on ext4 and XFS, and a control that must lose records; ONLY=pattern runs some (needs Linux and root)
