@@ -3,7 +3,7 @@ package policies
 import (
 	"encoding/json"
 	"fmt"
-	"net"
+	"io"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -28,6 +28,7 @@ status.storage.partitions=1
 key.converter=org.apache.kafka.connect.json.JsonConverter
 value.converter=org.apache.kafka.connect.json.JsonConverter
 value.converter.schemas.enable=false
+exactly.once.source.support=enabled
 `
 
 // The connector is MariaDB's, because PostgreSQL's has no schema history.
@@ -44,11 +45,13 @@ topic.creation.default.partitions=1
 topic.creation.default.replication.factor=-1
 schema.history.internal.kafka.topic=payments.schema-history
 schema.history.internal.kafka.bootstrap.servers=%s
+schema.history.internal.kafka.recovery.attempts=3000
 `
 
 const debeziumACLs = `
   - {principal: debezium, allow: [create, read, write, describe-configs], topic: payments.connect-*}
   - {principal: debezium, allow: read, group: payments.connect}
+  - {principal: debezium, allow: write, transactional-id: [connect-cluster-payments.connect, payments.connect-shop-0]}
   - {principal: debezium, allow: [create, write], topic: payments.cdc*}
   - {principal: debezium, allow: [create, read, write, describe-configs], topic: payments.schema-history}
   - {principal: debezium, allow: read, group: payments.cdc-schemahistory}
@@ -68,14 +71,13 @@ func TestJavaDebeziumUnderTheManualsExample(t *testing.T) {
 
 	worker := fmt.Sprint("127.0.0.1:", ports[1])
 	properties := fmt.Sprintf(workerProperties, worker, filepath.Dir(plugin)) +
-		c.login("debezium", "", "producer.", "admin.")
+		c.login("debezium", "", "producer.", "consumer.", "admin.")
 	background(t, "connect", java(connect, "org.apache.kafka.connect.cli.ConnectDistributed", c.file(properties))...)
-	c.await(func() error { return dial(worker) })
 
 	connector := fmt.Sprintf(connectorProperties, ports[0], c.logins[0]) +
 		c.login("debezium", "schema.history.internal.producer.", "schema.history.internal.consumer.")
 	c.await(func() error {
-		return c.askWorker("PUT", worker+"/connectors/shop/config", asJSON(t, connector))
+		return askWorker(t, "PUT", worker+"/connectors/shop/config", asJSON(t, connector))
 	})
 	c.awaitEvents("card_payments", `r {"id":1}`, `r {"id":2}`)
 	c.awaitEvents("OpenRefunds", `r {"id":1,"cents":100}`)
@@ -87,7 +89,7 @@ func TestJavaDebeziumUnderTheManualsExample(t *testing.T) {
 	c.awaitEvents("card_payments", events...)
 
 	// A restarted task knows the columns only from the schema history.
-	check(t, c.askWorker("POST", worker+"/connectors/shop/tasks/0/restart", ""))
+	check(t, askWorker(t, "POST", worker+"/connectors/shop/tasks/0/restart", ""))
 	sql("INSERT INTO card_payments VALUES (3, 300)")
 	c.awaitEvents("card_payments", append(events, `c {"id":3,"cents":300}`)...)
 
@@ -102,14 +104,13 @@ func TestJavaDebeziumUnderTheManualsExample(t *testing.T) {
 
 // startMariaDB returns a function that runs statements in the empty database "shop".
 func startMariaDB(t *testing.T, port int) (sql func(statements string)) {
-	options := []string{"--no-defaults", "--datadir=" + t.TempDir(), "--innodb-log-file-size=8M"}
-	execute(t, slices.Concat([]string{"mariadb-install-db"}, options, []string{"--auth-root-authentication-method=normal"})...)
+	dir := "--datadir=" + t.TempDir()
+	execute(t, "mariadb-install-db", "--no-defaults", dir, "--skip-test-db", "--auth-root-authentication-method=normal")
 
 	// The server runs as root only with --user, and ignores that option for other users.
-	background(t, "mariadb", slices.Concat([]string{"mariadbd"}, options, []string{
-		"--user=root", "--bind-address=127.0.0.1", fmt.Sprint("--port=", port), "--socket=socket",
-		"--log-bin=binlog", "--binlog-format=ROW", "--server-id=1", "--default-time-zone=+00:00",
-	})...)
+	background(t, "mariadb", "mariadbd", "--no-defaults", dir, "--user=root", "--socket=socket",
+		"--bind-address=127.0.0.1", fmt.Sprint("--port=", port), "--default-time-zone=+00:00",
+		"--log-bin=binlog", "--binlog-format=ROW", "--server-id=1")
 
 	client := []string{"mariadb", "--no-defaults", "--host=127.0.0.1", fmt.Sprint("--port=", port), "--user=root", "-e"}
 	poll.NoError(t, bound, func() error {
@@ -119,11 +120,22 @@ func startMariaDB(t *testing.T, port int) (sql func(statements string)) {
 }
 
 // askWorker sends a request to the REST API of Kafka Connect.
-func (c governed) askWorker(method, target, body string) error {
-	if status, text := c.web(method, target, "application/json", body); status >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s %s: status %d: %s", method, target, status, text)
+func askWorker(t *testing.T, method, target, body string) error {
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+target, strings.NewReader(body))
+	check(t, err)
+	req.Header.Set("Content-Type", "application/json")
+
+	resp, err := (&http.Client{Timeout: javaBound}).Do(req)
+	if err != nil {
+		return err
 	}
-	return nil
+	defer resp.Body.Close()
+
+	text, err := io.ReadAll(resp.Body)
+	if resp.StatusCode >= http.StatusMultipleChoices {
+		return fmt.Errorf("%s %s: %s: %s", method, target, resp.Status, text)
+	}
+	return err
 }
 
 // awaitEvents waits until a table's topic has exactly these events. Each is an operation and the row after it.
@@ -163,12 +175,4 @@ func asJSON(t *testing.T, properties string) string {
 	text, err := json.Marshal(object)
 	check(t, err)
 	return string(text)
-}
-
-func dial(addr string) error {
-	conn, err := net.DialTimeout("tcp", addr, bound)
-	if err != nil {
-		return err
-	}
-	return conn.Close()
 }

@@ -51,7 +51,8 @@ func TestJavaMirrorMakerUnderTheManualsExample(t *testing.T) {
 	produce := func() {
 		for range 100 {
 			value := fmt.Sprint(len(want))
-			check(t, source.admin.ProduceSync(t.Context(), &kgo.Record{Topic: "cards", Value: []byte(value)}).FirstErr())
+			record := &kgo.Record{Topic: "cards", Value: []byte(value)}
+			check(t, source.admin.ProduceSync(t.Context(), record).FirstErr())
 			want = append(want, value)
 		}
 	}
