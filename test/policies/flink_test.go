@@ -25,38 +25,33 @@ func TestJavaFlinkUnderTheManualsExample(t *testing.T) {
 		"testdata/flink/Job.java")
 	classPath := classes + string(os.PathListSeparator) + flink
 
-	c := startWithExample(t)
-	c.addUser("flink", flinkACLs)
-	topics := []string{"payments.sink.INCREMENTING", "payments.sink.POOLING"}
-	for _, topic := range topics {
-		c.must("topic create " + topic + " -p 3")
-	}
+	for _, naming := range []string{"INCREMENTING", "POOLING"} {
+		t.Run(naming, func(t *testing.T) {
+			topic := "payments.sink." + naming
+			c := startWithExample(t)
+			c.addUser("flink", flinkACLs)
+			c.must("topic create " + topic + " -p 3")
 
-	args := append([]string{"Job", c.file(c.login("flink", "")), t.TempDir()}, topics...)
-	counts := strings.Fields(execute(t, java(classPath, args...)...))
-	if len(counts) != len(topics) {
-		t.Fatalf("the job has printed %q, want a number for each topic", counts)
-	}
+			output := execute(t, java(classPath, "Job", c.file(c.login("flink", "")), topic, naming, t.TempDir())...)
+			count, err := strconv.Atoi(strings.TrimSpace(output))
+			check(t, err)
 
-	for i, topic := range topics {
-		count, err := strconv.Atoi(counts[i])
-		check(t, err)
+			// A commit returns before its markers are written.
+			poll.NoError(t, bound, func() error {
+				committed, err := c.values(topic, "committed")
+				if err != nil {
+					return err
+				}
+				return eachOnce(committed, count)
+			})
 
-		// A commit returns before its markers are written.
-		poll.NoError(t, bound, func() error {
-			committed, err := c.values(topic, "committed")
-			if err != nil {
-				return err
+			all, err := c.values(topic, "all")
+			check(t, err)
+			t.Logf("%d records are committed, and %d aborted", count, len(all)-count)
+			if len(all) <= count {
+				t.Error("the failures have aborted no record, so the test proves too little")
 			}
-			return eachOnce(committed, count)
 		})
-
-		all, err := c.values(topic, "all")
-		check(t, err)
-		t.Logf("%s has %d committed records, and %d aborted ones", topic, count, len(all)-count)
-		if len(all) <= count {
-			t.Errorf("the failures have aborted no record of %s, so the test proves too little", topic)
-		}
 	}
 }
 

@@ -1,7 +1,6 @@
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
-import java.util.List;
 import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
@@ -28,34 +27,28 @@ import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /**
  * Writes the numbers from 0 on to a topic with Flink's exactly-once sink, fails twice, and stops with a savepoint. It
- * prints how many numbers it has written. The arguments are a file with the producer's properties, a directory, and the
- * topics, which get one job each. A topic's name ends with the job's strategy for naming transactions.
+ * prints how many numbers it has written. The arguments are a file with the producer's properties, the topic, the
+ * strategy that names transactions, and a directory.
  */
 public class Job {
     // The MiniCluster runs in this JVM, so all tasks share these fields.
     static volatile long emitted;
     static volatile long completedCheckpoint;
-    static volatile CompletableFuture<Void> recovered;
+    static final CompletableFuture<Void> recovered = new CompletableFuture<>();
 
     public static void main(String[] args) {
         try {
-            for (var topic : List.of(args).subList(2, args.length)) {
-                run(Path.of(args[0]), Path.of(args[1]), topic);
-                System.out.println(emitted);
-            }
+            run(Path.of(args[0]), args[1], TransactionNamingStrategy.valueOf(args[2]), Path.of(args[3]));
         } catch (Exception e) {
             e.printStackTrace();
             System.exit(1);
         }
 
+        System.out.println(emitted);
         System.exit(0); // The MiniCluster's threads would keep the JVM alive.
     }
 
-    static void run(Path login, Path dir, String topic) throws Exception {
-        completedCheckpoint = 0;
-        recovered = new CompletableFuture<>();
-
-        var naming = TransactionNamingStrategy.valueOf(topic.substring(topic.lastIndexOf('.') + 1));
+    static void run(Path login, String topic, TransactionNamingStrategy naming, Path dir) throws Exception {
         var producer = new Properties();
         try (var reader = Files.newBufferedReader(login)) {
             producer.load(reader);
