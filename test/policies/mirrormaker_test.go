@@ -30,7 +30,6 @@ offset.storage.replication.factor=-1
 status.storage.replication.factor=-1
 offset.storage.partitions=1
 status.storage.partitions=1
-plugin.discovery=service_load
 `
 
 const mirrorMakerACLs = `
