@@ -25,7 +25,8 @@ const (
 	javaBound = 10 * time.Minute
 )
 
-// The program is a team's member. It checks the admin client's errors, and runs a Streams application with each protocol.
+// The program is a team's member. It checks the admin client's errors, and runs a Streams application with each
+// protocol.
 func TestJavaUnderTheManualsExample(t *testing.T) {
 	streams := jars(t, "test/clients/jvm/kafka-streams/pom.xml")
 	c := startWithExample(t)

@@ -30,6 +30,8 @@ offset.storage.replication.factor=-1
 status.storage.replication.factor=-1
 offset.storage.partitions=1
 status.storage.partitions=1
+payments.plugin.discovery=service_load
+target.plugin.discovery=service_load
 `
 
 const mirrorMakerACLs = `
