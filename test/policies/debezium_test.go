@@ -31,9 +31,9 @@ value.converter.schemas.enable=false
 exactly.once.source.support=enabled
 `
 
-// The connector is MariaDB's, because PostgreSQL's has no schema history.
+// The connector is MySQL's, because PostgreSQL's has no schema history. It reads from MariaDB, which Debian has.
 const connectorProperties = `
-connector.class=io.debezium.connector.mariadb.MariaDbConnector
+connector.class=io.debezium.connector.mysql.MySqlConnector
 database.hostname=127.0.0.1
 database.port=%d
 database.user=root

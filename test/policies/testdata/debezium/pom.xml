@@ -7,7 +7,7 @@
   <artifactId>debezium</artifactId><packaging>pom</packaging>
   <dependencies>
     <dependency>
-      <groupId>io.debezium</groupId><artifactId>debezium-connector-mariadb</artifactId><version>3.6.0.Final</version>
+      <groupId>io.debezium</groupId><artifactId>debezium-connector-mysql</artifactId><version>3.6.0.Final</version>
     </dependency>
   </dependencies>
 </project>
