@@ -107,10 +107,11 @@ func startMariaDB(t *testing.T, port int) (sql func(statements string)) {
 	dir := "--datadir=" + t.TempDir()
 	execute(t, "mariadb-install-db", "--no-defaults", dir, "--skip-test-db", "--auth-root-authentication-method=normal")
 
-	// The server runs as root only with --user, and ignores that option for other users.
+	// The server runs as root only with --user, and ignores that option for other users. With its own version number,
+	// the connector would take it for a recent MySQL, and send statements that it lacks.
 	background(t, "mariadb", "mariadbd", "--no-defaults", dir, "--user=root", "--socket=socket",
 		"--bind-address=127.0.0.1", fmt.Sprint("--port=", port), "--default-time-zone=+00:00",
-		"--log-bin=binlog", "--binlog-format=ROW", "--server-id=1")
+		"--log-bin=binlog", "--binlog-format=ROW", "--server-id=1", "--version=5.7.19")
 
 	client := []string{"mariadb", "--no-defaults", "--host=127.0.0.1", fmt.Sprint("--port=", port), "--user=root", "-e"}
 	poll.NoError(t, bound, func() error {
