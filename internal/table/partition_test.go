@@ -40,7 +40,7 @@ func TestPartitionValues(t *testing.T) {
 		{"hour", zoned, "-3600001", zoned, "3600000", "-2 1"},
 		{"identity", timestamp, "-1", timestamp, "2", "-1 2"},
 		{"identity", zoned, "-1", zoned, "2", "-1000 2000"},
-		{"identity", clock, "1", clock, "2", "1 2"},
+		{"identity", clock, "1", clock, "2", "00:00:00.000001 00:00:00.000002"},
 		{"identity", `"string"`, `""`, `"string"`, `"é"`, " é"},
 		{"identity", `"bytes"`, `"AQ=="`, `"bytes"`, `""`, "[1] []"},
 		{"identity", `"boolean"`, "false", `"boolean"`, "true", "false true"},

@@ -52,7 +52,7 @@ func TestAuditSaysWhoGetsIn(t *testing.T) {
 			cfg.KafkaAddr, cfg.RaftAddr, cfg.CertsDir, cfg.BootstrapUserFile = "sasl_ssl://127.0.0.1:0",
 				fmt.Sprintf("127.0.0.1:%d", freePorts(t, 1)), dir+"/certs", admins
 		})
-		must(t, "", "acl", "mode", "trial")
+		must(t, "", "acl", "mode", "trial", "--execute")
 		wants(1, "FAULT: ACLs are in trial mode")
 		must(t, "", "acl", "mode", "enforce")
 		wants(0, "note: User:admin is a super user")

@@ -72,7 +72,7 @@ func TestCopiesOfTopicsAreExact(t *testing.T) {
 	if code, _, errs := chronik(t, line, "produce", "to"); code != 0 || !strings.Contains(errs, "--input json") {
 		t.Errorf("JSON taken for lines: code %d, %s", code, errs)
 	}
-	must(t, "", "topic", "create", "narrow", "-p", "1")
+	must(t, "", "topic", "create", "narrow", "-p", "1", "-c", "retention.ms=-1")
 	for input, says := range map[string]string{
 		printed:                     "narrow has no partition",
 		`{"key":"k"}`:               `record 1 is not as chronik consume -o json prints it: it has no value: write "value":null`,
