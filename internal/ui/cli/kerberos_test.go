@@ -48,7 +48,7 @@ func TestCommandsLogInWithKerberos(t *testing.T) {
 	converse(t,
 		exchange{"whoami --kerberos", 1, "", "keytab does not match the KDC"},
 		exchange{"whoami --kerberos" + password, 1, "", "only one of Kerberos"},
-		exchange{"whoami --kerberos-keytab none", 1, "", "the keytab: stat none"},
+		exchange{"whoami --kerberos-keytab none", 1, "", "the keytab: open none"},
 		exchange{"whoami --kerberos-principal bob", 1, "", "belongs to"})
 }
 
