@@ -157,5 +157,6 @@ func (c governed) await(try func() error) {
 // values returns the values of a topic's records. isolation is "committed" or "all".
 func (c governed) values(topic, isolation string) ([]string, error) {
 	output, err := c.chronik("consume", topic, "--from", "start", "--until", "end", "--isolation", isolation)
-	return strings.Fields(output), err
+	records, _, _ := strings.Cut(output, "note: ") // Notes follow the records, as on a transaction that is still open.
+	return strings.Fields(records), err
 }

@@ -168,7 +168,9 @@ func (c *cluster) read() data {
 	c.t.Helper()
 	out := data{}
 	for _, topic := range topics {
-		lines := c.must(fmt.Sprintf("chronik consume %s -e --isolation committed -f '%%p %%o %%k %%S %%v\\n'", topic))
+		// The file keeps the command's notes out of the records.
+		c.must(fmt.Sprintf("chronik consume %s -e --isolation committed -f '%%p %%o %%k %%S %%v\\n' >consumed", topic))
+		lines := c.must("cat consumed")
 		out[topic] = slices.Sorted(strings.Lines(lines))
 	}
 	out["prices"] = latest(out["prices"])
