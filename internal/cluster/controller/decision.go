@@ -29,7 +29,7 @@ type decision struct {
 	duplicates map[string]bool
 	// misplaced counts the replicas that were placed for the request, and then did not fit.
 	misplaced int
-	// workPerItem is what each item adds to round.work.
+	// workPerItem is what each item with a change adds to round.work.
 	workPerItem int
 
 	// items is the number of items in the request. next is the first item that is not decided, and committed is the

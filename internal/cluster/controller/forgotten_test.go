@@ -1,10 +1,12 @@
 package controller
 
 import (
+	"crypto/rand"
 	"fmt"
 	"testing"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
@@ -77,4 +79,22 @@ func TestANodeWithOldMetadataIsHeard(t *testing.T) {
 	if fc.nodes[0].machine.Image().Topics.At("t") != nil {
 		t.Error("the topic is still there")
 	}
+}
+
+func TestARequestThatIsForgottenBetweenItsRoundsEnds(t *testing.T) {
+	fc := newFakeCluster(t, testImage(1), 1)
+	c := fc.ctl(1)
+	mustCreate(t, c, topic("other"))
+	id, err := metadata.NewRequestID(c.machine.Image().Index, rand.Reader)
+	wantErr(t, "the id", err, nil)
+	fc.change("other", 600)
+
+	ask := dryRunOf(2, 1)
+	ask.Id, ask.ValidateOnly = id[:], false
+	d, err := newDecision(ask, 2)
+	wantErr(t, "the request", err, nil)
+	d.next, d.committed = 1, 1
+
+	_, err = c.decide(testContext(t), d)
+	wantErr(t, "the second round", err, multiraft.ErrUnknownOutcome)
 }

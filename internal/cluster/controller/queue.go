@@ -340,7 +340,8 @@ func (c *Controller) fill(r *round, queue []*request) (decided, rest []*request)
 			req.finish(nil, c.notLeader(status))
 			continue
 		}
-		needsMark := d.again && d.committed == 0 && !d.repeatable()
+		// A new mark would lack the items of earlier rounds, and a retry would carry them out again.
+		needsMark := (d.again || d.committed > 0) && !d.repeatable()
 		if needsMark && r.builder.MayHaveForgotten(d.id) {
 			req.finish(nil, errForgotten)
 			continue

@@ -204,10 +204,10 @@ func (r *round) decideItems(d *decision, marks itemMarks, decide itemDecider) {
 		item.Error = rejection.proto()
 		d.answer.Items[i] = item
 		d.next++
-		r.work += d.workPerItem
 
 		if bytes > 0 {
 			r.bytes += bytes
+			r.work += d.workPerItem // Others count nothing, or a retry would take as many rounds to get as far.
 			marks.markDone(i)
 		}
 

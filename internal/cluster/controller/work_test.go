@@ -124,3 +124,21 @@ func TestALoginDoesNotWaitWhileARequestIsDecided(t *testing.T) {
 	_, err := c.Read(testContext(t))
 	wantErr(t, "a login", err, nil)
 }
+
+func TestARetryGetsPastTheItemsThatAreDoneInOneRound(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1).ctl(1)
+	ask := dryRunOf(2500, 1)
+	ask.ValidateOnly = false
+	first := decideOnce(t, c, ask)
+	first.rollback()
+	if _, err := c.decide(testContext(t), first); err != nil {
+		t.Fatal(err)
+	}
+
+	retry, err := newDecision(ask, 2500)
+	wantErr(t, "the retry", err, nil)
+	newRound(c, c.machine.Image()).take(retry)
+	if retry.next != 2500 {
+		t.Errorf("one round has taken %d items", retry.next)
+	}
+}
