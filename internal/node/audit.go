@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
-	"path/filepath"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
-	"github.com/chronik-go/chronik/internal/config"
 )
 
 // openAudit opens the audit log, which records denials, authentications, and changes that affect other clients.
@@ -20,8 +17,8 @@ func (n *Node) openAudit() error {
 	if path == "" {
 		return nil
 	}
-	n.auditFile = &auditFile{clock: n.clock, patience: auditPatience}
-	switch err := n.auditFile.open(path); {
+	n.auditFile = &auditFile{path: path, clock: n.clock, patience: auditPatience}
+	switch err := n.auditFile.open(); {
 	case errors.Is(err, errAuditHangs):
 		n.log.Error("the audit log does not open, so its entries go to the server log until it does", "file", path)
 	case err != nil:
@@ -65,18 +62,4 @@ func (h withFallback) Handle(ctx context.Context, r slog.Record) error {
 	r.Level = slog.LevelError
 	r.AddAttrs(slog.String("audit_log_error", err.Error()))
 	return h.server.Handler().Handle(ctx, r)
-}
-
-// auditsInDataDir reports whether the audit log is a file of the data directory. The node creates
-// that file before it belongs to a cluster.
-func auditsInDataDir(cfg *config.Node) bool {
-	if cfg.AuditLog == "" {
-		return false
-	}
-	parent, err := os.Stat(filepath.Dir(cfg.AuditLog))
-	if err != nil {
-		return false
-	}
-	data, err := os.Stat(cfg.DataDir)
-	return err == nil && os.SameFile(parent, data)
 }

@@ -51,6 +51,7 @@ func TestAHungAuditLogHoldsUpNoRequestForLong(t *testing.T) {
 		var server bytes.Buffer
 		disk := make(hungDisk)
 		file := &auditFile{file: disk, clock: clock.System{}, patience: auditPatience}
+		file.opened.Store(true)
 		log := slog.New(withFallback{slog.NewTextHandler(file, nil), slog.New(slog.NewTextHandler(&server, nil))})
 
 		began := time.Now()
@@ -75,8 +76,8 @@ func TestAnAuditLogThatDoesNotOpenIsUsedOnceItDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	file := &auditFile{clock: clock.System{}, patience: 100 * time.Millisecond}
-	if err := file.open(pipe); !errors.Is(err, errAuditHangs) || len(file.notes()) != 1 {
+	file := &auditFile{path: pipe, clock: clock.System{}, patience: 100 * time.Millisecond}
+	if err := file.open(); !errors.Is(err, errAuditHangs) || len(file.notes()) != 1 {
 		t.Fatalf("opening returns %v, and the notes are %v", err, file.notes())
 	}
 
@@ -90,4 +91,19 @@ func TestAnAuditLogThatDoesNotOpenIsUsedOnceItDoes(t *testing.T) {
 		_, err := file.Write([]byte("entry\n"))
 		return errors.Join(err, file.sync())
 	})
+}
+
+func TestAnAuditLogIsOpenedAgainAfterAFailure(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "absent")
+	file := &auditFile{path: filepath.Join(dir, "audit"), clock: clock.System{}, patience: time.Minute}
+	defer file.close()
+	if _, err := file.Write([]byte("first\n")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the first write returns %v", err)
+	}
+
+	made := os.Mkdir(dir, 0o700)
+	_, err := file.Write([]byte("second\n"))
+	if err := errors.Join(made, err); err != nil {
+		t.Error(err)
+	}
 }

@@ -26,32 +26,36 @@ type auditFile struct {
 		io.WriteCloser
 		Sync() error
 	}
+	path     string
 	clock    clock.Clock
 	patience time.Duration
 
-	opened  atomic.Bool
-	isPipe  atomic.Bool // A pipe or a terminal can't be synced.
+	isPipe  bool        // A pipe or a terminal can't be synced.
+	opened  atomic.Bool // file and isPipe are set
 	stuck   atomic.Int32
 	failing atomic.Bool // The latest write has failed.
 }
 
 // open opens the file. It may go on after it has returned errAuditHangs, as a pipe does until it has a reader.
-func (f *auditFile) open(path string) error {
-	return f.patiently(func() error {
-		file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-		f.file = file // A nil file fails every call.
-		if err != nil {
-			return err
-		}
-		f.opened.Store(true)
+func (f *auditFile) open() error { return f.patiently(f.ensureOpen) }
 
-		info, err := file.Stat()
-		f.isPipe.Store(err == nil && !info.Mode().IsRegular())
-
-		// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
-		_ = vfs.OS{}.SyncDir(filepath.Dir(path))
+func (f *auditFile) ensureOpen() error {
+	if f.opened.Load() {
 		return nil
-	})
+	}
+	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+
+	info, err := file.Stat()
+	f.isPipe = err == nil && !info.Mode().IsRegular()
+	f.file = file
+	f.opened.Store(true)
+
+	// The file may be new. Its name is durable only after this, which some directories, such as /dev, don't support.
+	_ = vfs.OS{}.SyncDir(filepath.Dir(f.path))
+	return nil
 }
 
 // close closes the file, if it has opened. f may be nil.
@@ -66,6 +70,9 @@ func (f *auditFile) close() error {
 func (f *auditFile) Write(p []byte) (int, error) {
 	line := slices.Clone(p) // The caller may reuse p while the write is stuck.
 	err := f.patiently(func() error {
+		if err := f.ensureOpen(); err != nil { // A stuck open may have failed in the end.
+			return err
+		}
 		_, err := f.file.Write(line)
 		return err
 	})
@@ -78,10 +85,10 @@ func (f *auditFile) Write(p []byte) (int, error) {
 }
 
 func (f *auditFile) sync() error {
-	if f.isPipe.Load() {
+	if !f.opened.Load() || f.isPipe {
 		return nil
 	}
-	return f.patiently(func() error { return f.file.Sync() }) // While open is stuck, f.file must not be read.
+	return f.patiently(f.file.Sync)
 }
 
 func (f *auditFile) patiently(call func() error) error {

@@ -270,7 +270,8 @@ func (n *Node) identityOptions() bootstrap.OpenOptions {
 	if holdsNoData(n.fs, filepath.Join(o.Dir, topicsName)) {
 		o.Ignore = append(o.Ignore, topicsName)
 	}
-	if auditsInDataDir(n.cfg) {
+	// The node creates its audit log before it belongs to a cluster. Looking whether that is here could hang with its disk.
+	if n.cfg.AuditLog != "" {
 		o.Ignore = append(o.Ignore, filepath.Base(n.cfg.AuditLog))
 	}
 	if o.Node == 0 && len(n.cfg.Peers) == 0 {
