@@ -49,7 +49,7 @@ func (s *Cluster) Alterations(ctx context.Context, edits []kadm.AlterConfig, nam
 		defaults := policies.WithDefaults(t.ResourceName, nil)
 		for _, row := range alterations(t.ResourceName, edits, all.value, losses) {
 			_, isSet := all.From(kmsg.ConfigSourceDynamicTopicConfig)[row.Config]
-			if value, has := defaults[row.Config]; has && isSet && row.To == nil {
+			if value, has := defaults[row.Config]; has && isSet && row.To == nil && upgraded() {
 				row.To = &value
 			}
 			rows = append(rows, row)
