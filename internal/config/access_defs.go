@@ -55,7 +55,7 @@ func accessDefs() []*Def {
 			Doc: "Whether to allow access to resources that have no ACL. The first ACL on a resource then denies " +
 				"access to all users that it does not name. Cluster changes and internal topics always require an ACL."},
 		{Name: AuthorizerGroups, Type: Boolean, NullDefault: true, ForAll: true, Extra: true,
-			Authorization: true, PeerVersion: 6, needsPeerVersion: isTrue,
+			Authorization: true,
 			Doc: "Whether Group: principals in ACLs and super.users apply to the groups in tokens. While it is unset, the cluster sets " +
 				"it to true once all nodes have the same --oidc-groups-claim. While it is true, a node without that flag rejects tokens."},
 		{Name: AuthorizerGroupsClaim, Type: String, NullDefault: true, ForAll: true, Extra: true,
@@ -73,7 +73,6 @@ func accessDefs() []*Def {
 			OneOf:     []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer, GSSAPI},
 			Agreement: MustAgree,
 			// An older node would offer GSSAPI, and take its tokens for those of PLAIN.
-			PeerVersion: 8, needsPeerVersion: listsGSSAPI,
 			Doc: "The authentication mechanisms enabled on SASL listeners. PLAIN and " + OAuthBearer +
 				" send credentials in cleartext, so without TLS they are enabled only if you list them here " +
 				"explicitly. " + OAuthBearer + " requires --oidc-issuer or " + OAuthKeys + ", and " + GSSAPI +

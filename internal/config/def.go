@@ -146,12 +146,6 @@ type Def struct {
 	// Authorization marks a dynamic broker config that decides what the ACLs allow. Only super users may change it,
 	// and neither AlterConfigs nor chronik apply removes it merely because the request does not know it.
 	Authorization bool
-	// PeerVersion is the first version of the peer protocol whose nodes obey the config, or 0 if older nodes may ignore
-	// it. The controller refuses the config while the cluster has an older node. Once the config has been set, such
-	// nodes are excluded for good. Replicas apply this rule too, so it must not change after a release.
-	PeerVersion uint32
-	// needsPeerVersion, if set, restricts PeerVersion to some values.
-	needsPeerVersion func(value string) bool
 }
 
 // rule says which values a config accepts.

@@ -35,7 +35,6 @@ func (g *GuardConfigs) StrategyOf(configs map[string]string) string {
 }
 
 func topicGuardDefs() (defs []*Def) {
-	notEmpty := func(value string) bool { return value != "" }
 
 	var strategies []string
 	for _, prefix := range []string{"", strategyPackage} {
@@ -44,12 +43,10 @@ func topicGuardDefs() (defs []*Def) {
 	for _, g := range Guards {
 		defs = append(defs,
 			&Def{Name: g.Validation, Type: Boolean, Default: "false", Extra: true,
-				PeerVersion: 5, needsPeerVersion: notEmpty,
 				Doc: "Enables schema validation: a produced batch is rejected unless each " + g.Part +
 					" is null, or carries the id or GUID of a schema registered under its subject in the built-in " +
 					"schema registry."},
 			&Def{Name: g.Strategy, Type: String, Default: strategyPackage + TopicNameStrategy, OneOf: strategies, Extra: true,
-				PeerVersion: 5, needsPeerVersion: notEmpty,
 				Doc: "The subject name strategy for " + g.Validation + ". The subject is TOPIC-" + g.Part +
 					", the fully qualified record name, or TOPIC- followed by that name."})
 	}

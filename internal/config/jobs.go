@@ -23,15 +23,15 @@ func jobDefs() []*Def {
 	}}
 	return []*Def{
 		{Name: ShareOrder, Type: String, Default: "none", OneOf: []string{"none", "key"}, Extra: true,
-			LosesData: true, PeerVersion: 5,
+			LosesData: true,
 			Doc: "Set to key for per-key ordering: a record is delivered only after the share group has accepted or " +
 				"given up on all earlier records with the same key."},
 		{Name: ShareDeliveryDelay, Type: Long, Default: "-1", Min: -1, Max: float64(tenYears.Milliseconds()), Extra: true,
-			LosesData: true, PeerVersion: 5,
+			LosesData: true,
 			Doc: "The delay between a record's timestamp and its delivery to a share group, in milliseconds. " +
 				"With -1, timestamps are ignored."},
 		{Name: ShareKeep, Type: String, Extra: true, check: kept,
-			LosesData: true, PeerVersion: 5,
+			LosesData: true,
 			Doc: "The topics in which a share group's unfinished records are exempt from retention.ms, each with the " +
 				"maximum age of such records. " +
 				"Setting it requires the AlterConfigs permission on these topics."},

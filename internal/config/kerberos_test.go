@@ -25,14 +25,6 @@ func TestKerberosSettingsThatCannotWorkAreNamed(t *testing.T) {
 	}
 }
 
-func TestOlderNodesAreNotToldToOfferGSSAPI(t *testing.T) {
-	for value, want := range map[string]bool{"PLAIN": false, "PLAIN, GSSAPI": true} {
-		if got := Brokers.PeerVersion(map[string]string{SASLMechanisms: value}); (got == 8) != want {
-			t.Errorf("%s needs version %d", value, got)
-		}
-	}
-}
-
 // The status compares the nodes by Canonical. The first rule that applies counts, so these give Alice two names.
 func TestTheOrderOfKerberosRulesCountsAsADifference(t *testing.T) {
 	d, _ := Brokers.Lookup(KerberosRules)

@@ -156,10 +156,9 @@ func topicWriteDefs() []*Def {
 			Doc: "The preferred racks for partition leaders, in priority order. Replicas elsewhere lead only while " +
 				"these racks have no eligible replica."},
 		{Name: ReplicasPinned, Type: Boolean, Default: "false", Extra: true,
-			PeerVersion: 7, // Even false needs it: an older leader would reject all further changes to the topic's configs.
 			Doc: "Keeps the topic's replica assignment and preferred leaders. The balancer moves a replica only if its " +
 				"node is drained or stays offline."},
-		{Name: RemoteReplication, Type: Boolean, Default: "false", Extra: true, PeerVersion: 8,
+		{Name: RemoteReplication, Type: Boolean, Default: "false", Extra: true,
 			Doc: "Sends records to followers in other racks through the bucket of --remote-replication-url, which saves the cost of " +
 				"traffic between zones. A produce request then takes about half a second, so tune the producers first. This is a preview."},
 		{Name: "write.caching", Type: Boolean, Default: "false", Extra: true,

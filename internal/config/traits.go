@@ -57,22 +57,6 @@ func AuthorizationConfigs() []string {
 	return Brokers.Names(func(d *Def) bool { return d.Authorization })
 }
 
-// PeerVersion returns the first version of the peer protocol whose nodes obey all configs in set, or 0 if none of them
-// needs a version. Unknown names are ignored.
-func (t *Table) PeerVersion(set map[string]string) uint32 {
-	var version uint32
-	for name, value := range set {
-		d, known := t.index[name]
-		if !known {
-			continue
-		}
-		if d.needsPeerVersion == nil || d.needsPeerVersion(value) {
-			version = max(version, d.PeerVersion)
-		}
-	}
-	return version
-}
-
 // namesOf returns the names of defs.
 func namesOf(defs []*Def) []string {
 	names := make([]string, len(defs))

@@ -236,12 +236,3 @@ func (c *certificates) clientName(shown *x509.Certificate) (string, error) {
 	}
 	return c.rules.Name(subject)
 }
-
-// notCurrent returns the nodes that may run a release too old to read all metadata commands. Only a cluster
-// that such a release bootstrapped can have any.
-func (n *Node) notCurrent(nodes []int32) []int32 {
-	if n.formation.Identity().KafkaGroups() {
-		return nil
-	}
-	return n.releases.Unproven(nodes)
-}

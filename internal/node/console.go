@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // Console serves pages on the admin address.
@@ -52,13 +51,7 @@ func (n *Node) EndLogin(ctx context.Context, id []byte, ends time.Time) error {
 	if (identities{n}).broker() == nil {
 		return httpserver.ErrNotReady
 	}
-	core := n.core.Load()
-	for node := range core.metadata.Image().Nodes {
-		if v := n.client.PeerVersion(node); node != n.cfg.ID() && v > 0 && v < transport.ConsoleVersion {
-			return fmt.Errorf("node %d runs an earlier release", node)
-		}
-	}
-	return core.controller.EndLogin(ctx, id, ends)
+	return n.core.Load().controller.EndLogin(ctx, id, ends)
 }
 
 // Answer runs a Kafka request on a node of the cluster, on behalf of the console user in as.
@@ -121,8 +114,8 @@ func (f *consoleData) History(ctx context.Context, q history.Query) (_ history.A
 		switch {
 		case id == n.ID():
 			return n.history.HandleCall(body)
-		case n.client.PeerVersion(id) < history.Version:
-			return nil, fmt.Errorf("node %d can't be reached, or runs an earlier release", id)
+		case n.client.PeerVersion(id) == 0:
+			return nil, fmt.Errorf("node %d can't be reached", id)
 		}
 		return n.client.Call(ctx, id, rpc.MethodHistory, body)
 	})

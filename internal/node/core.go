@@ -110,11 +110,6 @@ type CoreConfig struct {
 	RealThreads bool
 	// PeerCalls is broker.Config.PeerCalls. It may be nil.
 	PeerCalls func() int
-	// Older says whether one of the nodes for which member returns true runs an older release. It
-	// is called often and must not block.
-	Older func(member func(node int32) bool) bool
-	// Current returns which of the nodes may run an older release (controller.Config.Current).
-	Current func(nodes []int32) (others []int32)
 	// Follow makes a joining node adopt its peers' incarnation, and returns it (bootstrap.Formation.Follow).
 	Follow func(context.Context) (incarnation uint64, err error)
 	// Callers returns the nodes that have connected to this one, with their announced addresses

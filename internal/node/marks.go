@@ -48,7 +48,6 @@ func (p *peers) marks(peer int32) (own, known string) {
 // verify checks the marks that a peer sends when it connects or calls. An error means that this
 // node's data directory is an old copy. The node then stops.
 func (p *peers) verify(peer transport.PeerInfo) error {
-	p.node.releases.Observe(peer)
 	if p.notRemoved(peer) == nil {
 		p.callers.observe(peer)
 	}

@@ -48,7 +48,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/cluster/controller/bootstrap"
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/diagnostics"
 	"github.com/chronik-go/chronik/internal/node/history"
@@ -115,7 +114,6 @@ type Node struct {
 	marks     atomic.Pointer[bootstrap.Marks] // set once the node belongs to a cluster
 	formation *bootstrap.Formation
 	peers     *peers
-	releases  gossip.Releases
 	certs     certificates
 	tokens    *tokens.Verifier   // nil without an identity provider
 	kerberos  *kerberos.Acceptor // nil without a keytab
@@ -390,26 +388,11 @@ func (n *Node) openPeers() (err error) {
 }
 
 // clusterVersion returns the oldest protocol version whose nodes may take part in the cluster.
-func (n *Node) clusterVersion() (v uint32) {
-	if n.formation.Identity().KafkaGroups() {
-		v = transport.KafkaGroupsVersion
-	}
-	zero := n.cfg.ID() == 0
+func (n *Node) clusterVersion() uint32 {
 	if c := n.core.Load(); c != nil {
-		img := c.metadata.Image()
-		zero = zero || img.Nodes[0] != nil
-		v = max(v, img.MinVersion)
-		if img.Secured() {
-			v = max(v, transport.SecurityVersion)
-		}
-		if img.Topics.At(metadata.TransactionTopic) != nil {
-			v = max(v, transport.TransactionVersion)
-		}
+		return c.metadata.Image().MinVersion
 	}
-	if zero {
-		v = max(v, transport.NodeZeroVersion)
-	}
-	return v
+	return 0
 }
 
 // run forms or joins the cluster, opens the core, and serves clients.
@@ -432,8 +415,8 @@ func (n *Node) run() error {
 	core := CoreConfig{
 		Config: n.cfg, Identity: n.formation.Identity(), FS: n.fs, Clock: n.clock, Tune: n.tune, WAL: n.wal, IO: &n.io,
 		Peers: n.client, PeerCalls: n.client.MaxCalls, Logger: n.log, Audit: n.audit, Waits: n.waits,
-		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory, Older: n.releases.AnyOlder,
-		Current: n.notCurrent, Opened: n.acceptCalls,
+		Registerer: n.reg, Fail: n.fail, Stage: n.waitingFor, CleanerMemory: n.cleanerMemory,
+		Opened:     n.acceptCalls,
 		Restored:   n.marks.Load().Fresh(),
 		Follow:     n.formation.Follow,
 		Stores:     n.stores,

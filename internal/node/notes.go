@@ -21,10 +21,6 @@ func (c *Core) notes() []adminapi.Note {
 		}
 	}
 
-	if c.transactions.TooManyForLegacyNodes() {
-		notes = append(notes, unfinishedUpgradeNote)
-	}
-
 	if c.cfg.MayLackPeers() && len(c.metadata.Image().Nodes) == 1 {
 		notes = append(notes, aloneNote)
 	}
@@ -36,12 +32,6 @@ func (c *Core) notes() []adminapi.Note {
 	notes = append(notes, keytabNotes(c.env.Kerberos)...)
 	notes = append(notes, c.remoteNotes()...)
 	return append(notes, policyNotes(c.policies.Reports())...)
-}
-
-var unfinishedUpgradeNote = adminapi.Note{
-	Severity: adminapi.SeverityNote,
-	Text:     "there are more transactional ids than a node of release 0.7.0 or earlier can load",
-	Advice:   "Finish the upgrade. A node of such a release may run out of memory if it takes over these ids.",
 }
 
 // aloneNote is for a single node whose Kafka configs suggest other brokers. Only the log names the config, because

@@ -6,11 +6,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/quorum"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
-
-// allRackAware implements broker.Config.AllRackAware.
-func (c *Core) allRackAware() bool { return c.controller.AllSpeak(transport.RacksVersion) }
 
 func (c *Core) requiresRackTolerance() bool {
 	return layers(c.cfg, c.configs.static, c.metadata.Image()).RequiresRackTolerance()

@@ -10,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
@@ -49,10 +48,8 @@ func (c *Core) claimSchemas(ctx context.Context) error {
 		return registry.Unusable("the topic %s may belong to another registry: stop that one, and then run chronik "+
 			"topic alter %[1]s --set %s=true", t.Name, config.RegistryMark)
 	}
-	if err := c.controller.RequireVersion(ctx, transport.RegistryVersion); errors.Is(err, controller.ErrOlderNode) {
-		return registry.Unusable("the schema registry can't be used yet: %v", err)
-	} else if err != nil || t.OfRegistry() {
-		return err
+	if t.OfRegistry() {
+		return nil
 	}
 	if t == nil {
 		_, replicas, configs, ok := c.internalTopic("offsets.topic.")()

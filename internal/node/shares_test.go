@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
@@ -359,35 +357,6 @@ func TestShareConsumersFinishAllJobsThroughFailovers(t *testing.T) {
 		n++
 	}
 	j.want("jobs seen", n, 9*each)
-}
-
-func TestShareGroupsWaitForOlderNodesAndKeepThemOut(t *testing.T) {
-	nodes := newTestCluster(t, 3, quickShares)
-	var older atomic.Bool
-	older.Store(true)
-	nodes[0].tune = &Tuning{Controller: func(c *controller.Config) {
-		actual := c.PeerVersion
-		c.PeerVersion = func(node int32) uint32 {
-			if older.Load() {
-				return transport.ShareVersion - 1
-			}
-			return actual(node)
-		}
-	}}
-	j := startJobs(t, nodes, 1)
-	var resp kmsg.ShareGroupHeartbeatResponse
-	w := j.worker(nodes[0], "")
-	w.write(shareJoin(0))
-	w.read(&resp)
-	j.want("beside an older node", []any{resp.ErrorCode, nodes[0].image().MinVersion}, "[15 0]")
-	older.Store(false)
-	answerOf(j, &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
-	nodes[2].stop() // It has registered its version.
-	j.subscribe()
-	j.await("the mark", transport.ShareVersion, func() any { return nodes[0].clusterVersion() })
-	stopAll(nodes)
-	j.want("opening", nodes[0].open(), nil)
-	j.await("after a restart", transport.ShareVersion, func() any { return nodes[0].clusterVersion() })
 }
 
 func TestShareRequestsNeedPermissions(t *testing.T) {

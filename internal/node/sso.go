@@ -17,7 +17,6 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // singleSignOn is the node's part of OIDC logins. It implements console.SingleSignOn.
@@ -67,11 +66,6 @@ func (s *singleSignOn) LoginClaims() oidc.Claims {
 		User:   cmp.Or(cfg.OIDC.UserClaim, cfg.Kafka[config.OAuthUserClaim]),
 		Groups: s.node.groupRules().Claims(cfg.OIDC.GroupsClaim),
 	}
-}
-
-// CompactSessions says whether all nodes read compressed cookies. The node must be ready.
-func (s *singleSignOn) CompactSessions() bool {
-	return s.node.core.Load().controller.AllSpeak(transport.CompactSessionVersion)
 }
 
 // LoginConfig returns what chronik login needs. Its ClientID is empty without single sign-on. The node must be ready.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
@@ -78,9 +77,6 @@ func TestDenialsOutlastAChangedGroupsClaimUntilItIsConfirmed(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("Groups", "[~Group:contractors]")
-	if got := first.core.Load().metadata.Image().MinVersion; got > transport.TokenGroupsVersion {
-		t.Errorf("the minimum version %d prevents a rollback", got)
-	}
 
 	alter(kadm.AlterConfig{Op: kadm.DeleteConfig, Name: config.AuthorizerPreviousClaims})
 	poll.Until(t, bound, "the confirmation applies", func() bool { return len(first.groupRules().Previous) == 0 })

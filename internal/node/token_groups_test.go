@@ -18,7 +18,6 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
@@ -81,9 +80,6 @@ func TestGroupsCountOnceEveryNodeReadsThem(t *testing.T) {
 
 	restart("groups")
 	poll.NoError(t, bound, func() error { return listUsers(ann) })
-	if got := first.core.Load().metadata.Image().MinVersion; got < transport.TokenGroupsVersion {
-		t.Errorf("the cluster takes nodes of version %d", got)
-	}
 	_, err := kadm.NewClient(root).AlterBrokerConfigsState(testContext(t), nil)
 	expect("replacing all configs", err, nil)
 	expect("a group after all configs were replaced", listUsers(ann), nil)

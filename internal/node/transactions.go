@@ -7,7 +7,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/coord/txn"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // openTransactions opens the coordinator of the transactional ids whose partitions of
@@ -21,7 +20,6 @@ func (c *Core) openTransactions() (err error) {
 		MaxMessageBytes: func() int { return c.configs.messageBytes(txn.Topic) },
 		IDBytes:         c.cfg.Limits.TransactionalIDMemory,
 		OpenBytes:       c.cfg.Limits.TransactionMemory,
-		HasLegacyNodes:  func() bool { return !c.controller.AllSpeak(transport.IdleIDsVersion) },
 		Recovering:      c.recovering(),
 		Settings: txn.Settings{
 			MaxTimeout: ms("transaction.max.timeout.ms"), Expiration: ms("transactional.id.expiration.ms"),

@@ -22,7 +22,6 @@ func (p *Partition) Apply(entries []*raftpb.Entry) error {
 	}
 	before := p.visibleOffsets()
 	termBefore := p.leading.Load()
-	p.upkeep.olderEntries.note(p.mixedReleases())
 
 	var bytes, records int
 	for rest := entries; len(rest) > 0; {
@@ -191,12 +190,6 @@ func (p *Partition) scanBatches(g *store.Generation, data []byte, preparedHere b
 		rest = rest[h.Size():]
 	}
 	return stored, nil
-}
-
-// mixedReleases says whether a leader may run an older release, which does not compare a header's
-// largest timestamp with the records.
-func (p *Partition) mixedReleases() bool {
-	return p.manager.cfg.Doubtful != nil && p.manager.cfg.Doubtful()
 }
 
 // append appends data with add. If the disk is full it frees the space that is kept in reserve and

@@ -118,32 +118,3 @@ func TestProducersLastTimeIsOnEveryReplica(t *testing.T) {
 	}
 	check("from a checkpoint")
 }
-
-// A state for a node of the first release lacks what that release does not know, and is otherwise
-// unchanged.
-func TestStatesForNodesOfTheFirstRelease(t *testing.T) {
-	st := newState()
-	st.replica, st.generation, st.index, st.term, st.start, st.end, st.origin, st.checksum = 3, 4, 50_000, 6, 10, 100_000, 20, 77
-	for i := range int64(9000) {
-		st.producers.Observe(&record.Header{BaseOffset: i, ProducerID: i % 8000, BaseSequence: int32(i / 8000)}, uint64(i+1))
-	}
-	plain := st.encode()
-	if same, err := forFirstRelease(plain); err != nil || plain[2] != stateVersionPlain || &same[0] != &plain[0] {
-		t.Fatalf("version %d, %v", plain[2], err)
-	}
-	for i := range int64(6000) {
-		st.producers.Observe(&record.Header{BaseOffset: 9000 + i, ProducerID: 20_000 + i}, uint64(9001+i))
-	}
-	data := st.encode()
-	told, err := forFirstRelease(data)
-	if err != nil || data[2] != stateVersionArchive || told[2] != stateVersionPlain || !bytes.Equal(told[8:72], data[8:72]) {
-		t.Fatalf("versions %d and %d, %v", data[2], told[2], err)
-	}
-	got, err := decodeState(told)
-	if err != nil || got.producers.Len() != maxEncodedProducers || got.producers.ArchiveBytes() != 0 {
-		t.Fatalf("%d producers, %v", got.producers.Len(), err)
-	}
-	if want := st.producers.AppendNewest(nil, maxEncodedProducers); !bytes.Equal(got.producers.AppendActive(nil), want) {
-		t.Fatal("not the newest producers")
-	}
-}

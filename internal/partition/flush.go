@@ -80,7 +80,6 @@ func (u *upkeep) flush() {
 	if g == nil || p.fault.Load() != nil {
 		return
 	}
-	u.olderEntries.note(p.mixedReleases())
 	// Cleared before the state is taken: an entry applied from here on makes the partition dirty
 	// again.
 	u.dirty.Store(false)

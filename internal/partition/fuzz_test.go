@@ -73,11 +73,6 @@ func FuzzState(f *testing.F) {
 			if st2, err := decodeState(again); err != nil || !bytes.Equal(st2.encode(), again) {
 				t.Fatalf("%x\nencodes to\n%x, which comes back otherwise, %v", b, again, err)
 			}
-			if told, err := forFirstRelease(b); err != nil || told[2] > stateVersionPlain {
-				t.Fatalf("%x\nis %x for the first release, %v", b, told, err)
-			} else if _, err := decodeState(told); err != nil {
-				t.Fatalf("%x\nis %x for the first release: %v", b, told, err)
-			}
 		}
 	})
 }

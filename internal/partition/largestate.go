@@ -10,7 +10,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // largeStateSize is the encoded size of a large state's description. A partition may know so many producers
@@ -79,20 +78,6 @@ func (p *Partition) Snapshot() (index, term uint64, data []byte, err error) {
 	}
 	p.server.Offer(cp.Index, cp.State)
 	return cp.Index, cp.Term, largeState(cp.State), nil
-}
-
-// SnapshotFor implements multiraft.Translator.
-func (p *Partition) SnapshotFor(version uint32, data []byte) ([]byte, error) {
-	if t, large := decodeLargeState(data); large && version < transport.StatePartsVersion {
-		if version >= transport.ManyProducersVersion {
-			return nil, fmt.Errorf("partition: a state of %d bytes is too large for a node of an older release: upgrade that node", t.StateBytes)
-		}
-		data = p.server.Offered(t.Index)
-	}
-	if version >= transport.ManyProducersVersion {
-		return data, nil
-	}
-	return forFirstRelease(data)
 }
 
 // Stage implements multiraft.StateMachine. It fetches the records that a snapshot describes. If the

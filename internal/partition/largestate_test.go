@@ -134,26 +134,6 @@ func TestALargeStateSurvivesInterruptions(t *testing.T) {
 	}
 }
 
-// A node of release e197422 can't fetch a state in parts. The leader sends it no state rather than
-// an incomplete one.
-func TestALargeStateIsNotSentToOlderNodes(t *testing.T) {
-	c := largeStateCluster(t)
-	_, _, data, err := c.leader.p.Snapshot()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.leader.p.SnapshotFor(transport.ManyProducersVersion, data); err == nil {
-		t.Error("no error for a node of release e197422")
-	}
-	first, err := c.leader.p.SnapshotFor(1, data)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if s, err := decodeState(first); err != nil || s.producers.Len() != largeProducers {
-		t.Errorf("the first release gets %d producers, %v", s.producers.Len(), err)
-	}
-}
-
 // Two followers fetch states slowly, while clients write. If the state that is offered to the one
 // ended the fetch of the other, they would take turns at failing for ever.
 func TestTwoSlowFollowersGetTheirLargeStates(t *testing.T) {

@@ -76,16 +76,9 @@ type ManagerConfig struct {
 	// Configs returns a topic's configuration as it is now. It is called for every batch: it must
 	// be quick.
 	Configs func(topic string) TopicConfig
-	// Doubtful says that batches may come from leaders of an older release, which do not compare a
-	// header's largest timestamp with the records. nil means never. It is called for every entry
-	// that another node has proposed: it must be quick.
-	Doubtful func() bool
 	// Restored says that the nodes' data may have been restored from copies that were made at different times. Then
 	// another replica may hold records whose tombstones are gone here.
 	Restored bool
-	// PeerVersion returns the protocol version to use with a node, 0 while it is not connected.
-	// nil: all nodes run this release.
-	PeerVersion func(node int32) uint32
 	// Writable returns why nothing may be written, such as a disk that is nearly full, or nil.
 	// internal says that the batch is for one of the cluster's own topics, which may use the space
 	// that is kept in reserve. It is called for every batch.
@@ -199,7 +192,6 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	// A late answer to a session from before a restart must not match a new one.
 	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))
 	m.integrity.Clock, m.integrity.Sessions = cfg.Clock, &m.sessions
-	m.integrity.PeerVersion = cfg.PeerVersion
 	m.integrity.ChunkBytes, m.integrity.SourceTimeout = cfg.Limits.DeltaChunkBytes, cfg.Limits.StageTimeout/3
 	m.traffic.most, m.traffic.topics = maxCountedTopics, map[string]*topicCounters{}
 	m.catchup = catchup.Node{

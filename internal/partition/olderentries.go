@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 )
 
-// olderEntriesPause is how long one leader must have led, in a cluster without an older release, before its entries are
+// olderEntriesPause is how long one leader must have led before its entries are
 // trusted. It is far longer than an election timeout: by then, followers have stopped regarding a node that was
 // restarted with another release as their leader.
 const olderEntriesPause = time.Minute
@@ -17,27 +17,17 @@ const olderEntriesPause = time.Minute
 //
 // These entries may come long after that leader was upgraded, because a replica can be behind.
 // Entries are applied in the order of their terms. So none is left once this replica has applied an
-// entry of a leader that runs the present release, provided that no node runs an older one, which
-// could lead later.
+// entry of a leader that runs the present release.
 type olderEntries struct {
 	expected atomic.Bool
-	mixed    atomic.Bool // an older release was in the cluster since the last call of settle
 
-	// Only settle uses these fields. They hold the current term and leader, and the time since which both are unchanged
-	// and no older release was seen.
+	// Only settle uses these fields. They hold the current term and leader, and the time since which both are unchanged.
 	term, leader uint64
 	since        time.Time
 }
 
-// note records whether a node of the cluster runs an older release. It is called before entries are applied.
-func (o *olderEntries) note(mixed bool) {
-	if mixed {
-		o.mixed.Store(true)
-	}
-}
-
 // possible reports whether the entries being applied may come from a leader of an older release.
-func (o *olderEntries) possible() bool { return o.expected.Load() || o.mixed.Load() }
+func (o *olderEntries) possible() bool { return o.expected.Load() }
 
 // settle is called at each flush, and decides whether entries from a leader of an older release may still arrive.
 // applied is the term of the last applied entry.
@@ -45,13 +35,7 @@ func (o *olderEntries) settle(s multiraft.Status, applied uint64, now time.Time)
 	if !o.possible() {
 		return false
 	}
-	restart := s.Term != o.term || s.Leader != o.leader
-	if o.mixed.Load() {
-		o.expected.Store(true)
-		o.mixed.Store(false)
-		restart = true
-	}
-	if restart {
+	if s.Term != o.term || s.Leader != o.leader {
 		o.term, o.leader, o.since = s.Term, s.Leader, now
 		return true
 	}

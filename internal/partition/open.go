@@ -69,7 +69,7 @@ func (p *Partition) firstManifest(cp *wal.Checkpoint, numbers []uint64) (*manife
 	m := p.store.Empty(0, 0)
 	m.Doubtful = true // until the first flush, a restart must assume that an older release may have led
 	cp.Local = m.Append(nil)
-	m.Doubtful = cp.Index == 0 || p.mixedReleases() // at index 0 it joins a Raft group whose earlier leaders are unknown
+	m.Doubtful = cp.Index == 0 // at index 0 it joins a Raft group whose earlier leaders are unknown
 	return m, nil
 }
 

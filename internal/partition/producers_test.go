@@ -7,7 +7,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/partition/producers"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -61,55 +60,42 @@ func TestARetryIsKnownHoweverManyProducersWroteSince(t *testing.T) {
 	retried("after a restart")
 }
 
-// A follower that the log no longer reaches gets all producers with the leader's snapshot. The
-// snapshot for a node of the first release holds the most recent ones, as many as such a node
-// accepts.
+// A follower that the log no longer reaches gets all producers with the leader's snapshot.
 func TestProducersComeWithASnapshot(t *testing.T) {
 	long.OneThread(t)
-	for _, version := range []uint32{transport.ManyProducersVersion, 0} {
-		c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
-		c.elect(0, false)
-		c.send(batchSpec{producer: 7})
-		for i := range 12_000 {
-			c.send(batchSpec{producer: int64(1000 + i)})
-			if i%500 == 499 {
-				c.propose(false)
-				c.commit()
-				c.leader.apply()
-			}
+	c := newCluster(t, 2, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 20 })
+	c.elect(0, false)
+	c.send(batchSpec{producer: 7})
+	for i := range 12_000 {
+		c.send(batchSpec{producer: int64(1000 + i)})
+		if i%500 == 499 {
+			c.propose(false)
+			c.commit()
+			c.leader.apply()
 		}
-		index, term, data, err := c.leader.p.Snapshot()
-		if err == nil {
-			data, err = c.leader.p.SnapshotFor(version, data)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		snap := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term)}}
-		r := &stageResult{}
-		f := c.nodes[1]
-		f.p.Stage(snap, c.peer(1, 0), func(err error) { r.n, r.err = r.n+1, err })
-		c.fetched(r)
-		if err := f.install(snap); err != nil {
-			t.Fatal(err)
-		}
-		want := 12_001
-		if version < transport.ManyProducersVersion {
-			want = maxEncodedProducers
-		}
-		if n := f.p.ProducerCount(); n != want {
-			t.Fatalf("version %d: the follower knows %d producers, want %d", version, n, want)
-		}
-		if version == 0 {
-			continue
-		}
-		f.crash(3, false)
-		f.apply()
-		c.elect(1, false)
-		again := c.send(batchSpec{producer: 7})
-		c.flow()
-		again.want(t, 0, nil)
 	}
+	index, term, data, err := c.leader.p.Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	snap := &raftpb.Snapshot{Data: data, Metadata: &raftpb.SnapshotMetadata{Index: new(index), Term: new(term)}}
+	r := &stageResult{}
+	f := c.nodes[1]
+	f.p.Stage(snap, c.peer(1, 0), func(err error) { r.n, r.err = r.n+1, err })
+	c.fetched(r)
+	if err := f.install(snap); err != nil {
+		t.Fatal(err)
+	}
+	want := 12_001
+	if n := f.p.ProducerCount(); n != want {
+		t.Fatalf("the follower knows %d producers, want %d", n, want)
+	}
+	f.crash(3, false)
+	f.apply()
+	c.elect(1, false)
+	again := c.send(batchSpec{producer: 7})
+	c.flow()
+	again.want(t, 0, nil)
 }
 
 // Producers are kept for producer.id.expiration.ms of the time that nodes have been running. It

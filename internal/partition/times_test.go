@@ -193,7 +193,7 @@ func TestABatchThatNobodyCanReadIsNoDamage(t *testing.T) {
 	}
 }
 
-// While a cluster is upgraded node by node, followers read the records of batches that leaders of
+// After an upgrade, followers read the records of batches that leaders of
 // the older release have accepted. A node that was just upgraded does so for what it had not
 // flushed before.
 func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
@@ -202,7 +202,7 @@ func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 			c := newCluster(t, 1, nil)
 			c.elect(0, false)
 			nd := c.nodes[0]
-			nd.p.manager.cfg.Doubtful = func() bool { return !restart }
+			nd.p.upkeep.olderEntries.expected.Store(!restart)
 			now := c.clk.Now().UnixMilli()
 			batch := func(i int64) []byte { // the first of its records is the latest that the header tells of
 				return claiming(makeBatch(t, batchSpec{records: 100, ts: now + 1000*i}), now+1000*i)
@@ -228,9 +228,8 @@ func TestFollowersLookIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 // entries from the next one. Once it has caught up, headers are trusted again.
 func TestEntriesOfAnOlderLeaderMayComeAfterItsUpgrade(t *testing.T) {
 	c := newCluster(t, 2, nil)
-	older := true
 	behind := c.nodes[1]
-	behind.p.manager.cfg.Doubtful = func() bool { return older }
+	behind.p.upkeep.olderEntries.expected.Store(true)
 	c.elect(0, false)
 	now := c.clk.Now().UnixMilli()
 	accept := func(i int64) {
@@ -243,7 +242,6 @@ func TestEntriesOfAnOlderLeaderMayComeAfterItsUpgrade(t *testing.T) {
 	accept(1)
 	accept(2)
 	from := c.lastIndex()
-	older = false
 	c.elect(0, false)
 	for i := range uint64(2) { // an entry at a time, each followed by flushes
 		c.advance(2 * olderEntriesPause)
@@ -292,11 +290,11 @@ func TestAKilledNodeLooksIntoWhatAnOlderLeaderAccepted(t *testing.T) {
 				c := newCluster(t, 1, nil)
 				c.elect(0, false)
 				nd := c.nodes[0]
-				nd.p.manager.cfg.Doubtful = func() bool { return true }
+				nd.p.upkeep.olderEntries.expected.Store(true)
 				now := c.clk.Now().UnixMilli()
 				c.accepted(claiming(makeBatch(t, batchSpec{records: 100, ts: now}), now))
 				if flushed {
-					c.advance(time.Minute)
+					c.advance(olderEntriesPause / 2)
 				}
 				c.accepted(claiming(makeBatch(t, batchSpec{records: 100, ts: now + 1000}), now+1000))
 				nd.crash(1, kill)

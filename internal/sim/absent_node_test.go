@@ -10,7 +10,6 @@ import (
 func TestOffsetsSurviveALostNodeAfterAnotherWasAwayForLong(t *testing.T) {
 	s := newScript(3, 1, func(s *settings) { s.balanced, s.replication, s.retention = true, 3, time.Hour })
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	m := mover{trial{s, t}}
 	m.must(m.Topic("t", 1, 3, "", 1, 2, 3))
 	m.put(1, "x")
@@ -37,7 +36,6 @@ func TestOffsetsSurviveALostNodeAfterADrainBesideAnAbsentSpare(t *testing.T) {
 func drainBesideAnAbsentSpare(t *testing.T, restart bool) {
 	s := newScript(3, 1, func(s *settings) { s.replication, s.retention = 3, time.Hour })
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	m := mover{trial{s, t}}
 	m.must(m.Topic("t", 1, 1, "", 2))
 	m.put(2, "x")

@@ -25,7 +25,6 @@ func (w *walk) startCaching(nodes int, partitions int32, replicas int16, configs
 		s.limits.FlushInterval = engine.Pick(w.r, 30*ms, 2*time.Second)
 		s.segment.SegmentBytes = engine.Pick[int64](w.r, 2<<10, 64<<10)
 	})
-	w.w.Config.Current = true
 	w.must(w.Run(time.Second))
 	w.asClient(func(c *clients.Client) {
 		for {
@@ -181,7 +180,6 @@ func (s trial) setConfig(name, value string) {
 func TestNoUncleanElectionByOldConfigs(t *testing.T) {
 	s := trial{t: t, Script: newScript(5, 1, func(s *settings) { s.metaEntries, s.extent = 1000, math.MaxInt64 })}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 3, "", 3, 1, 2))
 	s.must(s.Transfer("t", 3))

@@ -25,7 +25,6 @@ func newPatientTrial(t *testing.T) trial {
 		set.transactional = transactional{txnStates: 3, txnExpiration: time.Hour}
 	}), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Topic("t", 1, 3, "", 3, 1, 2))
 	s.lead(1, "__cluster_metadata")
 	s.lead(3, "t")

@@ -39,7 +39,6 @@ func startIdle(nodes int) *world {
 	}
 
 	w := newWorldOf(Options{Seed: 1}, set, nil)
-	w.Config.Current = true
 	w.lostMajority = true // The periodic checks would count as CPU time of the nodes.
 	for _, n := range w.Nodes {
 		n.Boot(-1, vfs.LoseUnsynced())

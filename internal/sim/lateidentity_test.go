@@ -17,7 +17,6 @@ import (
 func TestWritersGoOnAfterALateRequestHasFencedThem(t *testing.T) {
 	long.TestOrRace(t)
 	s := newTrial(t, 3)
-	s.w.Config.Current = true // so that there are transactions
 	for round, slow := range slices.Repeat([][2]int32{{1, 2}, {2, 3}, {3, 1}}, 4) {
 		var topics []*clients.Numbered
 		s.asClient(func(c *clients.Client) {

@@ -27,7 +27,6 @@ func TestALateReplacementDeletesNoReplicaThatIsNeeded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMover(t, 3, 1)
-			m.w.Config.Current = true
 			m.lead(3, metadata.MetadataTopic)
 			m.put(1, strings.Repeat("x", 60_000))
 			m.must(m.Throttle("t", "", 1000))
@@ -89,7 +88,6 @@ func TestTwoFencedReplicasDoNotBecomeAMajority(t *testing.T) {
 	for name, gap := range map[string]time.Duration{"together": 0, "one after the other": 7 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			m := newMover(t, 5, 1, 2, 3, 4, 5)
-			m.w.Config.Current = true
 			m.expectNoDegradedNode() // The controller must stay behind the broken links.
 			m.lead(5, metadata.MetadataTopic)
 			m.lead(1, "t")
@@ -119,7 +117,6 @@ func TestTwoFencedReplicasDoNotBecomeAMajority(t *testing.T) {
 // it. The partition works, so the replica must be replaced.
 func TestADamagedReplicaOfASlowPartitionIsReplaced(t *testing.T) {
 	m := newMover(t, 3, 1, 2, 3)
-	m.w.Config.Current = true
 	m.lead(2, metadata.MetadataTopic)
 	m.lead(1, "t")
 	m.must(m.Run(3 * time.Second))

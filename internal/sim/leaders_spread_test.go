@@ -29,7 +29,6 @@ type outage struct {
 	event  string // see fail
 	busy   bool   // all user partitions get records, and the disk of node 2 is a little slow
 	full   int32  // a node whose disk has filled before, or 0
-	mixed  bool   // the nodes speak the protocols of earlier releases
 }
 
 // outageTrial is a cluster with production timeouts that undergoes an outage.
@@ -64,7 +63,6 @@ func allOutages() (all []outage) {
 	for _, o := range []outage{
 		{nodes: 3, factor: 3, topics: "rotated"},
 		{nodes: 3, factor: 3, topics: "rotated", busy: true},
-		{nodes: 3, factor: 3, topics: "rotated", mixed: true},
 		{nodes: 3, factor: 3, topics: "new"},
 		{nodes: 3, factor: 3, topics: "small", racks: true},
 		{nodes: 5, factor: 3, topics: "grown"},
@@ -77,9 +75,8 @@ func allOutages() (all []outage) {
 	} {
 		for _, o.event = range []string{"stop", "kill", "hang", "drain", "degrade", "rack"} {
 			sameAsKill := o.event == "rack" && (!o.racks || o.nodes == 3)
-			undetected := (o.event == "degrade" || o.event == "hang") && o.mixed // by the first release
 			refused := o.event == "drain" && int(o.factor) == o.nodes
-			if !sameAsKill && !undetected && !refused {
+			if !sameAsKill && !refused {
 				all = append(all, o)
 			}
 		}
@@ -104,7 +101,6 @@ func startOutageTrial(t *testing.T, o outage) *outageTrial {
 	t.Cleanup(script.Close)
 
 	w := script.w
-	w.Config.Current = !o.mixed
 	configure := w.Config.Configure
 	w.Config.Configure = func(c *config.Node) {
 		configure(c)
@@ -144,7 +140,7 @@ func (s *outageTrial) play() {
 		s.Kill(1)
 	}
 	planned := s.topics == "new" || s.topics == "rotated" && s.event == "stop"
-	if planned && s.nodes == 3 && !s.mixed && !s.busy {
+	if planned && s.nodes == 3 && !s.busy {
 		s.checkShares() // No second leader change is needed.
 	}
 
@@ -235,10 +231,8 @@ func (s *outageTrial) createTopics() {
 
 	want := int(partitions)
 	for kind := range []string{group.Topic, txn.Topic} {
-		if kind == 0 || !s.mixed { // The first release has no transactions.
-			s.ask(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "key", CoordinatorType: int8(kind)})
-			want += 50
-		}
+		s.ask(&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "key", CoordinatorType: int8(kind)})
+		want += 50
 	}
 	s.await("all partitions exist", func() bool { return s.w.LatestImage().Groups.Len() == want })
 }

@@ -50,7 +50,7 @@ func playLinked(o Options, script func(*linked), changes ...func(*engine.Config)
 	set, l, ended := drawSettings(draw(4)), &linked{}, false
 	set.nodes, set.replication, set.tick, set.busy = 3, 3, 50*ms, false
 	cfg := set.machines(o)
-	cfg.Current, cfg.Tune = true, func(t *nodepkg.Tuning) {
+	cfg.Tune = func(t *nodepkg.Tuning) {
 		set.tune(t)
 		t.Partitions = func(c *partition.ManagerConfig) {
 			configs := c.Configs

@@ -19,7 +19,6 @@ type lostDisks struct{ mover }
 func newLostDisks(t *testing.T, nodes int, on ...int32) lostDisks {
 	s := newScript(nodes, 1, func(*settings) {})
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	m := lostDisks{mover{trial{s, t}}}
 	m.must(m.Topic("t", 1, int16(len(on)), "", on...))
 	m.put(on[0], "kept")
@@ -111,15 +110,6 @@ func TestTwoOfFiveDisksAreLostAtOnce(t *testing.T) {
 	m.empty(1)
 	m.empty(2)
 	m.healed(1)
-}
-
-func TestAnEmptyDiskWaitsForOlderNodes(t *testing.T) {
-	m := newLostDisks(t, 3, 1, 2, 3)
-	m.w.Config.Current = false
-	m.empty(3)
-	m.waits(3, "older release")
-	m.w.Config.Current = true
-	m.healed(3)
 }
 
 func TestTwoFoundersShrinkToOne(t *testing.T) {

@@ -61,7 +61,6 @@ func TestEveryChangeOfReplicasSurvivesOneFault(t *testing.T) {
 func (c faultyMove) run(t *testing.T, victim int32, fault string) {
 	s := newScript(5, 1, func(s *settings) { s.scrub = time.Second })
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	m := mover{trial{s, t}}
 	m.must(m.Topic("t", 1, int16(len(c.from)), "", c.from...))
 	if c.late {
@@ -199,7 +198,6 @@ func TestAShrinkWaitsForAReplicaThatFailedBeforeTheGroupSlept(t *testing.T) {
 		for _, after := range []time.Duration{70 * ms, 120 * ms, 170 * ms} {
 			t.Run(fmt.Sprint(fault, " after ", after), func(t *testing.T) {
 				m := newMover(t, 5, 1, 2, 3)
-				m.w.Config.Current = true
 				m.lead(5, metadata.MetadataTopic)
 				m.lead(1, "t")
 				m.Cut(2, 5, true) // so that a fenced replica is not replaced
@@ -221,7 +219,6 @@ func TestAShrinkWaitsForAReplicaThatFailedBeforeTheGroupSlept(t *testing.T) {
 // replica, and the partition would stop.
 func TestAShrinkWaitsForAFencedReplicaWhileAnotherIsSlow(t *testing.T) {
 	m := newMover(t, 5, 1, 2, 3)
-	m.w.Config.Current = true
 	m.lead(5, metadata.MetadataTopic)
 	m.lead(1, "t")
 	m.Cut(2, 5, true) // so that the fenced replica is not replaced yet
@@ -246,7 +243,6 @@ func TestAShrinkWaitsForAFencedReplicaWhileAnotherIsSlow(t *testing.T) {
 // can't catch up. The shrink must go on waiting: writes would need this replica.
 func TestAShrinkWaitsForAReplicaThatLags(t *testing.T) {
 	m := newMover(t, 5, 1, 2, 3)
-	m.w.Config.Current = true
 	m.lead(5, metadata.MetadataTopic)
 	m.lead(1, "t")
 	m.Kill(2)
@@ -276,7 +272,6 @@ func TestAShrinkWaitsForAReplicaThatLags(t *testing.T) {
 // leadership: each attempt stops the writes, and the change does not go on.
 func TestACancelledMoveEndsBesideAReplicaThatLags(t *testing.T) {
 	m := newMover(t, 5, 1, 2, 3)
-	m.w.Config.Current = true
 	m.lead(5, metadata.MetadataTopic)
 	m.lead(1, "t")
 	m.lagOnAFullDisk(2)
@@ -315,7 +310,6 @@ func (m mover) lagOnAFullDisk(node int32) {
 // Raft does not let it campaign. The leader that is to go must turn to another one.
 func TestAMoveEndsBesideAReplicaThatAppliesNothing(t *testing.T) {
 	m := newMover(t, 5, 1, 2, 3)
-	m.w.Config.Current = true
 	m.lead(5, metadata.MetadataTopic)
 	m.lead(1, "t")
 	m.must(m.Run(time.Second))
@@ -332,7 +326,6 @@ func TestAMoveEndsBesideAReplicaThatAppliesNothing(t *testing.T) {
 // get nowhere. They must not keep other partitions from being repaired or moved.
 func TestMovesToAHangingDiskDoNotHoldUpOthers(t *testing.T) {
 	m := mover{newTrial(t, 5)}
-	m.w.Config.Current = true
 	m.lead(2, metadata.MetadataTopic)
 	for i := range 8 {
 		topic := fmt.Sprint("moved", i)
@@ -366,7 +359,6 @@ func TestMovesToAHangingDiskDoNotHoldUpOthers(t *testing.T) {
 // them. Once the log of node 5 hangs, its replicas answer heartbeats, and nothing is committed.
 func besideNode5(t *testing.T, n int) (m mover, topics []string) {
 	m = mover{newTrial(t, 5)}
-	m.w.Config.Current = true
 	m.lead(2, metadata.MetadataTopic)
 	for i := range n {
 		topics = append(topics, fmt.Sprint("stopped", i))
@@ -437,7 +429,6 @@ func TestAHangingDiskDoesNotStopADrain(t *testing.T) {
 // that of the dead one.
 func TestMovesTurnedBackToADeadNodeDoNotStopADrain(t *testing.T) {
 	m := mover{newTrial(t, 5)}
-	m.w.Config.Current = true
 	m.lead(2, metadata.MetadataTopic)
 	var topics []string
 	for i := range 16 {
@@ -489,7 +480,6 @@ func TestMovesThatStandStillDoNotStopADrain(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := mover{newTrial(t, 6)}
-			m.w.Config.Current = true
 			m.lead(2, metadata.MetadataTopic)
 			var topics []string
 			for i := range 16 {
@@ -515,7 +505,6 @@ func TestMovesThatStandStillDoNotStopADrain(t *testing.T) {
 func TestCopiesThatDoNotFitDoNotHoldUpOthers(t *testing.T) {
 	long.Test(t)
 	m := mover{newTrial(t, 5)}
-	m.w.Config.Current = true
 	m.lead(2, metadata.MetadataTopic)
 	var topics []string
 	for i := range 8 {

@@ -21,7 +21,6 @@ import (
 func (s *settings) machines(o Options) engine.Config {
 	return engine.Config{
 		Seed: o.Seed, Nodes: s.nodes, Tick: s.tick, DiskTime: s.syncTime, StepTime: s.stepTime, NetDelay: s.netDelay,
-		Current:      s.transactional.transactional > 0,
 		WALFileBytes: s.walFile, WALCacheBytes: s.walCache, WALExtentBytes: s.extent, WALLimits: s.walLimits, Configure: s.configure, Tune: s.tune, Trace: o.Trace,
 	}
 }

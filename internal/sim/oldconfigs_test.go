@@ -109,7 +109,6 @@ func TestANodeWithOldMetadataHoldsNoUncleanElection(t *testing.T) {
 		s.limits.FlushInterval = time.Minute
 	})}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 3, "", 3, 1, 2))
 	s.lead(3, "t")

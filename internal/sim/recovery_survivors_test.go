@@ -93,7 +93,6 @@ func TestARecoveryKeepsWhatANewReplicaHasCopied(t *testing.T) {
 	m.serves(1)
 	m.lead(1, "t")
 	m.put(1, "new")
-	m.w.Config.Current = true
 	m.empty(2)
 	first := m.replica(m.w.Nodes[0], "t")
 	m.await("a second replica with all records", func() bool {

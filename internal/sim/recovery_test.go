@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
-	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
@@ -134,22 +133,6 @@ func TestARecoveryKeepsTheRecordsOfAnUnfinishedCatchUp(t *testing.T) {
 	if got, err := m.Produce(1, "t", "new", -1, 0, 0); err != nil || m.replica(m.w.Nodes[0], "t").HighWatermark() < 48 || !strings.HasPrefix(got, "offset") {
 		t.Fatalf("%s (%v): %s", got, err, m.w.Describe())
 	}
-}
-
-func TestAnUncleanElectionWaitsUntilNoNodeIsOlder(t *testing.T) {
-	m := wreck{newLostDisks(t, 3, 2, 3)}
-	m.Kill(3)
-	m.w.Members = m.w.Nodes[:2]
-	m.must(m.Run(2 * time.Second))
-	for _, current := range []bool{false, true} {
-		m.w.Config.Current = current
-		got, err := m.client(func(c *clients.Client) string { return fmt.Sprint(c.ElectUnclean(m.w.LatestImage())) })
-		begun := m.w.LatestImage().Topics.At("t").Partitions[0].Recovery.Number > 0
-		if err != nil || got != fmt.Sprint(current) || begun != current {
-			t.Fatalf("all nodes are upgraded: %v; begun: %v; ended: %s (%v)", current, begun, got, err)
-		}
-	}
-	m.holds(2, "t", "0:kept")
 }
 
 func TestASurvivorFollowsItsLastLeaderOnlyIfTheMajorityIsGone(t *testing.T) {

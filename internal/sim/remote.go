@@ -58,7 +58,6 @@ func (w *world) startRemoteReplication(r *rand.Rand) {
 	limits := drawRemoteLimits(r)
 	memory := engine.Pick[int64](r, 16<<10, 1<<20, 1<<20)
 	tune := w.Config.Tune
-	w.Config.Current = true
 	w.Config.ReplicationStore = store
 	w.Config.Tune = func(t *nodepkg.Tuning) {
 		tune(t)

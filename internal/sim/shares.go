@@ -15,7 +15,6 @@ const firstShareSeed = 18
 
 // startShares adds a share group to a cluster whose nodes have not started yet.
 func (w *world) startShares(r *rand.Rand) {
-	w.Config.Current = true
 	w.Config.Configure = func(c *config.Node) {
 		w.set.configure(c)
 		c.Kafka["group."+config.ShareLockDuration] = strconv.FormatInt(checks.ShareLock.Milliseconds(), 10)

@@ -21,7 +21,6 @@ type queueTrial struct {
 
 func newQueueTrial(t *testing.T) queueTrial {
 	s := queueTrial{trial: newTrial(t, 3)}
-	s.w.Config.Current = true
 	s.must(s.Topic("t", 1, 3, ""))
 	s.lead(1, "t")
 	s.put("a=1", "b=2", "c=3")

@@ -11,7 +11,6 @@ func TestGroupsWorkAfterAShrinkToOneNode(t *testing.T) {
 		t.Run(fmt.Sprint("used before: ", usedBefore), func(t *testing.T) {
 			s := newScript(2, 1, func(set *settings) { set.replication = 3 })
 			defer s.Close()
-			s.w.Config.Current = true
 			m := mover{trial{s, t}}
 			m.must(m.Topic("t", 1, 1, "", 2))
 			commit := func() {

@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/sim/source"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/testutil/long"
@@ -113,8 +112,6 @@ func TestOnlyAForcedPromotionRaisesTheIDsOfSchemas(t *testing.T) {
 			l.promote("t", true, 0)
 			got := l.w.LatestImage().SchemaFloor
 			l.require(got == want, "the floor is %d, and not %d", got, want)
-			keptOut := l.w.LatestImage().MinVersion >= transport.StandbyVersion
-			l.require(keptOut == force, "nodes that would ignore the floor are kept out: %v", keptOut)
 		})
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 // startStreams adds a streams group to a cluster whose nodes have not started yet.
 func (w *world) startStreams(r *rand.Rand) {
-	w.Config.Current = true
 	w.Config.Configure = func(c *config.Node) {
 		w.set.configure(c)
 		for name, value := range map[string]int64{

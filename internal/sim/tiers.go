@@ -51,7 +51,7 @@ func withStore(cfg *engine.Config, r *rand.Rand, objects map[string][]byte, sett
 	limits.Memory = engine.Pick[int64](r, 2, 8) * limits.ObjectBytes
 	interval, memory := engine.Pick(r, 300*ms, 2*time.Second), engine.Pick[int64](r, 512<<10, 8<<20)
 	configure, tune := cfg.Configure, cfg.Tune
-	cfg.Current, cfg.Store, settings.URL = true, engine.NewStore(r, objects), "simulated"
+	cfg.Store, settings.URL = engine.NewStore(r, objects), "simulated"
 	cfg.Configure = func(c *config.Node) {
 		configure(c)
 		c.Remote, c.Limits.RemoteMemory = settings, memory

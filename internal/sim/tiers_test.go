@@ -17,13 +17,11 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	nodepkg "github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/sim/clients"
 	"github.com/chronik-go/chronik/internal/sim/engine"
@@ -425,30 +423,6 @@ func TestDeadLettersDoNotTakeADownloadForAFailure(t *testing.T) {
 	}
 }
 
-// A cluster with an older node makes the backup. A transaction ends while another is open, so that
-// the list ends before its marker.
-func TestARestoreEndsTheTransactionsWhoseMarkersWereNotSaved(t *testing.T) {
-	s := newTiered(t, 2, []int32{1})
-	s.untier()
-	s.must(s.Run(time.Second))
-	s.w.Config.Current = false
-	s.beginTransaction(1)
-	s.beginTransaction(2)
-	s.must(s.execute(adminapi.BucketCommand{Create: "b"}))
-	s.says("the transaction of producer 1 is open")
-	s.beginTransaction(3)
-	s.endTransaction(1, false)
-	s.endTransaction(2, true)
-	s.says("not one moment")
-	s.must(s.execute(adminapi.BucketCommand{Restore: "t", From: "b", As: "u"}))
-	s.must(s.Run(3 * time.Second))
-	restored := cmp.Or(s.replica(s.w.Nodes[0], "u"), s.replica(s.w.Nodes[1], "u"))
-	got, err := restored.Fetch(partition.FetchRequest{MaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1, Committed: true})
-	if err != nil || got.LastStable != 4 || len(got.Aborted) != 1 || got.Aborted[0].ProducerID != 1 {
-		t.Errorf("stable up to %d, aborted %+v (%v)", got.LastStable, got.Aborted, err)
-	}
-}
-
 func TestAClusterLeavesABucketAloneThatIsNotItsOwn(t *testing.T) {
 	for want, change := range map[string]func(tiered){
 		"belong to another cluster": func(s tiered) { s.claim(2, "heir") },
@@ -587,32 +561,6 @@ func TestARestoredClusterHasItsShareGroupsAndNewNumbers(t *testing.T) {
 	}
 }
 
-func TestTheBucketWaitsForOlderNodesAndKeepsThemOut(t *testing.T) {
-	s := tiered{trial: trial{newScript(3, 1, func(*settings) {}), t}, end: new(int64)}
-	t.Cleanup(s.Close)
-	withStore(&s.w.Config, engine.RandStreams(1)(1), nil, config.Remote{})
-	s.store = s.w.Config.Store
-	version, tune := uint32(transport.BucketVersion-1), s.w.Config.Tune
-	s.w.Config.Tune = func(t *nodepkg.Tuning) {
-		tune(t)
-		drawn := t.Controller
-		t.Controller = func(c *controller.Config) {
-			drawn(c)
-			c.PeerVersion = func(int32) uint32 { return version }
-		}
-	}
-	s.must(s.Topic("t", 1, 3, ""))
-	s.says("older release")
-	if err := s.set(config.RemoteEnable, "true"); err != kerr.UnsupportedVersion || s.execute(adminapi.BucketCommand{Create: "b"}) == nil || len(s.keys("")) > 0 {
-		t.Errorf("beside older nodes: %v, and the bucket has %v", err, s.keys(""))
-	}
-	version++
-	s.must(s.set(config.RemoteEnable, "true"))
-	if s.upload(5); s.w.LatestImage().MinVersion != version {
-		t.Error("an older node could join")
-	}
-}
-
 func TestARecordFromTheFutureHoldsUpNeitherUploadsNorLocalRetention(t *testing.T) {
 	s := newTiered(t, 1, []int32{1}, "local.retention.ms", "2000", "remote.copy.lag.ms", "1000", "remote.copy.lag.bytes", "-1",
 		"message.timestamp.after.max.ms", "9223372036854775807")
@@ -626,4 +574,30 @@ func TestARecordFromTheFutureHoldsUpNeitherUploadsNorLocalRetention(t *testing.T
 	s.must(s.Run(5 * time.Second))
 	s.lists(partition.TimestampEarliestLocal, *s.end)
 	s.readsFrom(0)
+}
+
+// Two transactions end while a third is open, so the uploads stop before their markers.
+func TestAnObjectKnowsTheAbortsWhoseMarkersFollowIt(t *testing.T) {
+	s := newTiered(t, 2, []int32{1}, "local.retention.bytes", "0")
+	s.beginTransaction(1)
+	s.beginTransaction(2)
+	s.beginTransaction(3)
+	s.endTransaction(1, false)
+	s.endTransaction(2, true)
+	s.must(s.Run(10 * time.Second))
+	_, p := s.leader()
+	if end := p.Tier().List().End; end != 2 {
+		t.Fatalf("the bucket has the records below %d", end)
+	}
+
+	s.endTransaction(3, true)
+	s.await("the local deletion", func() bool { return p.Tier().LocalStart() >= 2 })
+	req, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	part.PartitionMaxBytes = 1
+	req.IsolationLevel, req.SessionEpoch, req.MinBytes, req.MaxWaitMillis = 1, -1, 1, 5000
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{part}}}
+	got := s.ask(req, 12).(*kmsg.FetchResponse).Topics[0].Partitions[0]
+	if len(got.AbortedTransactions) != 1 || got.AbortedTransactions[0].ProducerID != 1 {
+		t.Errorf("the response has the aborts %+v and the error %d", got.AbortedTransactions, got.ErrorCode)
+	}
 }

@@ -45,7 +45,6 @@ func walks(t *testing.T, count uint64, do func(w *walk)) {
 // earlier releases do.
 func (w *walk) start(nodes int, change func(*settings)) {
 	w.Script = newScript(nodes, w.seed, change)
-	w.w.Config.Current = w.seed%4 != 0
 }
 
 func (w *walk) say(format string, args ...any) {

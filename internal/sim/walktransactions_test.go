@@ -23,7 +23,6 @@ func TestRandomTransactions(t *testing.T) {
 	long.Test(t)
 	walks(t, 4, func(w *walk) {
 		w.Script = NewScript(3+w.r.IntN(3), w.seed)
-		w.w.Config.Current = true // so that there are transactions
 		w.must(w.Run(time.Second))
 		topics := []string{"a", "b", "again"}
 		for _, topic := range topics {

@@ -11,7 +11,6 @@ import (
 func TestASoleVoterWithAWrongClockWaitsForItsPeers(t *testing.T) {
 	s := trial{newScript(1, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 1, "delete"))
 	s.setConfigAt(1, "retention.ms", "3600000")
@@ -41,7 +40,6 @@ func TestRetentionGoesOnAfterAStartBesideAClockThatIsAhead(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	s := trial{newScript(3, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 1, "delete", 1))
 	s.setConfigAt(1, "message.timestamp.type", "LogAppendTime")

@@ -13,7 +13,6 @@ import (
 func TestAWrongClockDoesNotJoinWhileTheClusterStalls(t *testing.T) {
 	walks(t, 2, func(w *walk) {
 		w.start(1, nil)
-		w.w.Config.Current = true
 		w.must(w.Run(5 * time.Second))
 		n := w.w.AddNode()
 		n.JumpClock(48 * time.Hour)
@@ -38,7 +37,6 @@ func TestAClockThatJumpsRightAfterTheThirdNodeHasJoinedIsOutvoted(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			s := trial{newScript(1, 1, func(*settings) {}), t}
 			t.Cleanup(s.Close)
-			s.w.Config.Current = true
 			s.must(s.Run(time.Second))
 			_, err := s.Join()
 			s.must(err)
@@ -61,7 +59,6 @@ func TestAClockThatJumpsRightAfterTheThirdNodeHasJoinedIsOutvoted(t *testing.T) 
 func withYoungRecord(t *testing.T, nodes int) trial {
 	s := trial{newScript(nodes, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 3, "delete", 1, 2, 3))
 	s.lead(1, "t")
@@ -147,7 +144,6 @@ func TestACoordinatorWhoseClockJumpsDeletesNoOffsets(t *testing.T) {
 	long.Test(t)
 	s := trial{newScript(3, 1, func(s *settings) { s.retention = 24 * time.Hour }), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 3, "delete"))
 	_, err := s.Keep("g", "t", 1)
@@ -170,7 +166,6 @@ func TestACoordinatorWhoseClockJumpsDeletesNoOffsets(t *testing.T) {
 func TestRetentionGoesOnBesideLostNodesWithoutAVote(t *testing.T) {
 	s := trial{newScript(1, 1, func(s *settings) { s.segment.RetentionAge = 0 }), t}
 	t.Cleanup(s.Close)
-	s.w.Config.Current = true
 	s.must(s.Run(time.Second))
 	s.must(s.Topic("t", 1, 1, "delete"))
 	for range 2 {
@@ -212,7 +207,6 @@ func TestNothingExpiresByOneWrongClock(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := trial{newScript(c.nodes, 1, func(s *settings) { s.segment.RetentionAge, s.retention = 24*time.Hour, 24*time.Hour }), t}
 			t.Cleanup(s.Close)
-			s.w.Config.Current = true
 			s.must(s.Run(time.Second))
 			s.must(s.Topic("t", 1, 1, "delete", 1))
 			_, err := s.Put(1, "t", "young")

@@ -136,10 +136,7 @@ func script(t *testing.T) []step {
 		second, _, _ := strings.Cut(rest, " ")
 		return known[name] == nil && known[name+" "+second] == nil && second != "ls"
 	})
-	if older.release >= v050 {
-		steps = append(steps, queueScript...)
-	}
-	return steps
+	return append(steps, queueScript...)
 }
 
 const queueFile = `
@@ -242,14 +239,12 @@ func shape(text string) string {
 // TestCommandsAndScriptsGoOn runs the script with the previous release's command against the
 // servers of both releases, and with this build's command. Each step must do and print the same.
 func TestCommandsAndScriptsGoOn(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	steps := script(t)
 	start := func(b *build) *cluster {
 		c := newCluster(t, b)
-		if older.release >= v040 {
-			c.addRegistry()
-			c.own = registryFlags
-		}
+		c.addRegistry()
+		c.own = registryFlags
 		c.startAll()
 		return c
 	}
@@ -288,7 +283,7 @@ var nowTheDefault = []string{"server --oidc-require-groups-claim", "consume --st
 // TestCommandsKeepTheirFlags compares the help of both releases: no command and no flag may be
 // missing.
 func TestCommandsKeepTheirFlags(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	before, now := commands(t, older, nil), commands(t, newer, nil)
 	if len(before) < 25 {
 		t.Fatalf("only %d commands found: %v", len(before), before)
@@ -341,7 +336,7 @@ func commands(t *testing.T, b *build, path []string) map[string][]string {
 // TestLocalClusterGoesOn starts a cluster with "chronik cluster up" of the previous release, and
 // continues it with that of this build.
 func TestLocalClusterGoesOn(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	ports, err := freeport.Run(9)
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 // The previous release recovers a cluster from one node. Each release fences an excluded node of the other, and honours
 // and lifts the fence that the other has stored.
 func TestAFencedNodeStaysFenced(t *testing.T) {
-	needsRelease(t, v060)
+	needsRolling(t)
 	c := startCluster(t, older)
 	c.create("kept", numberedPartitions)
 	c.writeNumbered("kept", 1)

@@ -18,7 +18,7 @@ import (
 // with its records. (A cluster that this build has formed may refuse servers of the previous
 // release.)
 func TestNodesJoinAcrossReleases(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	for _, of := range []struct{ cluster, joins *build }{{older, newer}, {newer, older}} {
 		t.Run(strings.ReplaceAll(of.joins.name+" joins "+of.cluster.name, " ", "-"), func(t *testing.T) {
 			c := startCluster(t, older)
@@ -45,39 +45,6 @@ func TestNodesJoinAcrossReleases(t *testing.T) {
 				t.Errorf("the partition holds %q", got)
 			}
 		})
-	}
-}
-
-// Servers of the first two releases can't connect to a node with id 0. It joins once they are
-// upgraded.
-func TestNodeZeroJoinsOnceTheClusterIsUpgraded(t *testing.T) {
-	needsBuilds(t)
-	if older.release > v020 {
-		t.Skip("this release knows nodes with id 0")
-	}
-	c := startCluster(t, older)
-	zero := c.another(0)
-	zero.Use(newer.server, newer.flags...)
-	c.runs[0] = newer
-	if err := zero.Start(); err != nil {
-		t.Fatal(err)
-	}
-	c.eventually("node 0 is refused", func(context.Context) error {
-		if log := zero.Tail(); !strings.Contains(log, "upgrade the older one") {
-			return fmt.Errorf("it logs %s", log)
-		}
-		return nil
-	})
-	for _, n := range c.Nodes[:3] {
-		c.stop(n, false)
-		c.start(n, newer)
-	}
-	c.within("node 0 is ready", zero.AwaitReady)
-	c.must(newer, "", "topic", "create", "lines", "-r", "3")
-	c.must(newer, "one\n", "produce", "lines")
-	c.must(newer, "", "reassign", "start", "--topic", "lines", "--partition", "0", "--replicas", "0,1", "--wait")
-	if got := c.must(newer, "", "consume", "lines", "-e"); got != "one\n" {
-		t.Errorf("the partition holds %q", got)
 	}
 }
 

@@ -14,17 +14,15 @@
 //   - configs are the same, and no node has found corruption or divergence between replicas;
 //   - topics can be created, changed, grown, moved and deleted.
 //
-// From release 0.4.0 on, the cluster also has schemas, share groups, streams groups, a tiered topic,
-// backups and a link. From 0.5.0 on, it has a cluster file, ordered and delayed jobs, HTTP cursors,
-// schema validation and consistent backups. After each server they are as they were, and do further
-// work. From 0.6.0 on, further clusters have group ACLs, a login's profile, a fenced node and Iceberg
-// tables, which must survive both the upgrade and a rollback. From 0.7.0 on, so must three voters in
-// three racks, a pinned topic, stored signing keys and a partitioned table. From 0.8.0 on, so must a topic
-// policy, Kerberos and remote replication.
+// The cluster also has schemas, share groups, streams groups, a tiered topic, backups, a link, a
+// cluster file, ordered and delayed jobs, HTTP cursors and schema validation. After each server they
+// are as they were, and do further work. Further clusters have group ACLs, a login's profile, a fenced
+// node, Iceberg tables, racks, a pinned topic, a topic policy, Kerberos and remote replication, which
+// must survive both the upgrade and a rollback.
 //
 // New servers catch up from old ones and the other way round, and a server of each release joins a
-// cluster of the other. A server of the old release refuses the directories that this build has
-// opened if their format is newer, and otherwise serves all of their data.
+// cluster of the other. Releases before 0.8.0 can't run beside this build, so their clusters are killed
+// and started again with it.
 //
 // These tests run only if CHRONIK_UPGRADE_FROM names the commit of a release, because that has to be
 // built first. With CHRONIK_TEST_DURATION they upgrade further clusters for that time.
@@ -140,12 +138,12 @@ func needsBuilds(t *testing.T) {
 	t.Parallel()
 }
 
-// needsRelease is needsBuilds for a test of something that the given release has brought.
-func needsRelease(t *testing.T, first release) {
+// needsRolling is needsBuilds for a test in which both releases run together, or the previous one runs again.
+func needsRolling(t *testing.T) {
 	t.Helper()
 	needsBuilds(t)
-	if older.release < first {
-		t.Skipf("this needs release %s", releases[first].version)
+	if older.release < v080 {
+		t.Skip("nodes before 0.8.0 are upgraded all at once")
 	}
 }
 

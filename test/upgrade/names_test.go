@@ -53,7 +53,7 @@ func (c *cluster) keepMetrics(before map[string]bool) {
 // TestLogFieldsKeepTheirNames compares the log lines in the source code of both releases. A line
 // that still exists must have the same fields, and no field's name may disappear.
 func TestLogFieldsKeepTheirNames(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	before, now := logFields(t, older.tree), logFields(t, newer.tree)
 	addAuditFields(t, newer.tree, now)
 	all := map[string]bool{}

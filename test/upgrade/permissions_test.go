@@ -33,10 +33,7 @@ type guarded struct {
 // previous release has made. Nodes of each release forward the user's requests to the other, and
 // the commands of each release change her password.
 func TestPermissionsGoOnInProxyMode(t *testing.T) {
-	needsBuilds(t)
-	if older.release == v010 {
-		t.Skip("the first release has no permissions")
-	}
+	needsRolling(t)
 	ports, err := freeport.Ports(3)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ const programSource, settingsSource = "testdata/program/main.go", "testdata/prog
 // TestProgramsGoOn compiles a program that was written for the package chronik of the previous
 // release with the package of both releases, and runs both binaries on the same data.
 func TestProgramsGoOn(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	var source []byte
 	for _, path := range programFiles() {
 		b, err := os.ReadFile(path)
@@ -54,9 +54,6 @@ func TestProgramsGoOn(t *testing.T) {
 }
 
 func programFiles() []string {
-	if older.release == v010 {
-		return []string{programSource}
-	}
 	return []string{programSource, settingsSource}
 }
 

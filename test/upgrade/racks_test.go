@@ -16,7 +16,7 @@ const pinnedTopic = "pinned"
 // The first rack has three of five nodes, so the cluster has only three voters, one in each rack. A pinned topic has all
 // of its replicas in the first rack. Neither the upgrade nor the rollback may change the voters or these replicas.
 func TestVotersAndPinnedReplicasStay(t *testing.T) {
-	needsRelease(t, v070)
+	needsRolling(t)
 	racks := []string{"a", "a", "a", "b", "c"}
 	c := newClusterOf(t, older, t.TempDir(), len(racks))
 	c.own = func(n *harness.Node) []string { return []string{"--rack", racks[n.ID-1]} }

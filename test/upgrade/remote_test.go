@@ -17,7 +17,7 @@ import (
 // The previous release sets a topic policy, enables Kerberos and replicates a topic through a bucket. All three must
 // work after each node of the upgrade and of the rollback.
 func TestPolicyKerberosAndRemoteReplicationGoOn(t *testing.T) {
-	needsRelease(t, v080)
+	needsRolling(t)
 	c := newCluster(t, older)
 	tickets := c.addKerberos()
 	remote := c.addRemoteReplication()

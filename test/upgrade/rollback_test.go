@@ -10,7 +10,7 @@ import (
 // Nothing automatic may prevent a rollback. The cluster has three zones, and does ordinary work while all nodes run this
 // build. The first old server must then be accepted by new ones, and all must read this build's checkpoints.
 func TestAClusterThatEnabledNothingRollsBack(t *testing.T) {
-	needsRelease(t, v060)
+	needsRolling(t)
 	for _, founder := range []*build{older, newer} {
 		t.Run("bootstrapped by "+founder.name, func(t *testing.T) {
 			c := newCluster(t, founder)

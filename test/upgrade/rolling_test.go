@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	mathrand "math/rand/v2"
 	"reflect"
 	"slices"
@@ -43,11 +42,8 @@ func (p plan) String() string {
 // TestServersAreReplacedOneByOne upgrades clusters of the previous release under load, once with
 // SIGTERM and once with kill -9, and checks all of their data after each step.
 func TestServersAreReplacedOneByOne(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	plans := []plan{{order: []int{0, 1, 2}, away: true, producers: 150}, {order: []int{2, 0, 1}, kill: true, producers: 150}}
-	if older.release < v030 && testenv.Duration(0) == 0 {
-		plans = plans[:1] // the short form has both for the later releases only
-	}
 	for _, p := range plans {
 		t.Run(p.String(), func(t *testing.T) {
 			t.Parallel()
@@ -73,7 +69,7 @@ type round struct {
 	members   *members
 	configs   configs
 	aged      *aged
-	features  *features // nil before 0.4.0
+	features  *features
 	stage     int
 }
 
@@ -136,11 +132,6 @@ func upgrade(t *testing.T, p plan) {
 func (r *round) goBack(kill bool) {
 	r.t.Helper()
 	r.configs = r.cluster.configs() // The reassignment's throttle has been removed since the last check.
-
-	// Releases up to 0.7.0 keep Kafka's internal configs, but do not describe them.
-	if older.release <= v070 {
-		maps.DeleteFunc(r.configs, func(name, _ string) bool { return strings.Contains(name, `" internal.`) })
-	}
 
 	for _, n := range r.Nodes {
 		r.stop(n, kill)

@@ -134,7 +134,7 @@ var notForFlag = regexp.MustCompile(`--kafka-config: "?([\w.]+)"? (?:is set by|h
 // that its server returns: as flags, as variables and in a file. First a server of that release
 // shows that the settings are valid, then one of this build runs on the same data.
 func TestSettingsGoOn(t *testing.T) {
-	needsBuilds(t)
+	needsRolling(t)
 	forms := map[string]func(s *server, kafka map[string]string) (flags, variables []string){
 		"flags": func(s *server, kafka map[string]string) (flags, variables []string) {
 			for _, name := range sorted(s.values) {

@@ -28,7 +28,7 @@ type signOn struct {
 
 // The previous release creates the ACLs and logs the users in. Nobody logs in again during the upgrade and the rollback.
 func TestGroupACLsAndLoginsGoOn(t *testing.T) {
-	needsRelease(t, v060)
+	needsRolling(t)
 	s := startSignOn(t)
 	s.login("ann", "payments")
 	s.login("bob", "payments", "contractors")
@@ -46,7 +46,7 @@ func TestGroupACLsAndLoginsGoOn(t *testing.T) {
 // The previous release stores the provider's signing keys. The provider then sends no keys during the whole upgrade and
 // the rollback, so each release has only those that the other has left.
 func TestStoredSigningKeysGoOn(t *testing.T) {
-	needsRelease(t, v070)
+	needsRolling(t)
 	s := startSignOn(t)
 	s.login("ann", "payments")
 	s.eventually("all nodes have stored the keys", func(context.Context) error {

@@ -34,7 +34,7 @@ type sale struct {
 // the previous release does so again after a rollback. Each record must be exactly one row. From 0.7.0 on, each
 // catalog also has a portable table that is partitioned by day and Kafka partition.
 func TestEachWriterContinuesTheOthersTables(t *testing.T) {
-	needsRelease(t, v060)
+	needsRolling(t)
 	c := newClusterOf(t, older, t.TempDir(), 1)
 	c.addRegistry()
 	c.own = registryFlags
@@ -62,9 +62,6 @@ func TestEachWriterContinuesTheOthersTables(t *testing.T) {
 			c.chronik("", "table", "status", salesTable, flag)
 			if got := readSales(t, catalog, salesTable); !slices.Equal(got, salesUpTo(step)) {
 				t.Fatalf("%s, step %d: the table of %s has the rows %v", c.versions(), step, flag, got)
-			}
-			if older.release < v070 {
-				continue
 			}
 
 			c.chronik("", "table", "write-all", "sal*", "all", flag, registry, "--until-end", "--partition-by", "day(_time),_kafka_partition")

@@ -15,9 +15,9 @@ import (
 // nothing. Then the other follower dies. Beside a leader of 0.3.0 the operator must lift the
 // throttle.
 func TestAThrottleHoldsUntilItsReplicaIsNeeded(t *testing.T) {
-	needsBuilds(t)
-	if older.release < v030 || testenv.Duration(0) == 0 {
-		t.Skip("only the long form has this, and only from 0.3.0 on")
+	needsRolling(t)
+	if testenv.Duration(0) == 0 {
+		t.Skip("only the long form has this")
 	}
 	t.Run("old leader", func(t *testing.T) { throttledFollower(t, older) })
 	t.Run("new leader", func(t *testing.T) { throttledFollower(t, newer) })
@@ -55,9 +55,7 @@ func throttledFollower(t *testing.T, others *build) {
 	if away.CountLogged(mark, `"snapshot staged","topic":"`+bulkTopic+`"`) > 0 {
 		t.Fatal("the follower has caught up in spite of its throttle")
 	}
-	if c.stop(other, true); others.release == v030 {
-		c.must(older, "", "reassign", "throttle", "none")
-	}
+	c.stop(other, true)
 	c.within("writing with the follower", func(ctx context.Context) error {
 		return c.client.ProduceSync(ctx, &kgo.Record{Topic: bulkTopic}).FirstErr()
 	})

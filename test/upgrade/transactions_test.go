@@ -43,10 +43,7 @@ type writer struct {
 // their connections. Transactions are open while a node is replaced. Clients of each node write and
 // read all partitions, so that nodes of each release forward requests to the other.
 func TestTransactionsGoOnInProxyMode(t *testing.T) {
-	needsBuilds(t)
-	if older.release == v010 {
-		t.Skip("the first release has neither transactions nor certificates")
-	}
+	needsRolling(t)
 	certs, err := harness.NewTLS(t.TempDir(), 3)
 	if err != nil {
 		t.Fatal(err)
@@ -214,10 +211,7 @@ func (l *ledger) check() {
 // A coordinator of the previous release writes no record above message.max.bytes. It must be able
 // to end the largest transaction that a coordinator of this build has let begin.
 func TestThePreviousReleaseEndsTheLargestTransaction(t *testing.T) {
-	needsBuilds(t)
-	if older.release == v010 {
-		t.Skip("the first release has no transactions")
-	}
+	needsRolling(t)
 	c := newCluster(t, older, "--kafka-config", "message.max.bytes=1000",
 		"--kafka-config", "transaction.state.log.num.partitions=3")
 	upgraded := c.Nodes[0]

@@ -7,7 +7,7 @@ type Racks struct {
 	// Voters are the nodes that should vote on the metadata, in ascending order. During a membership change they
 	// differ from those of DescribeQuorum.
 	Voters []int32 `json:"voters"`
-	// Upgraded says that all nodes run a release that takes racks into account for its majorities.
+	// Upgraded is always set. The commands of release 0.8.0 need it.
 	Upgraded bool `json:"upgraded"`
 	// Required says that the operator wants the cluster to survive the loss of a rack.
 	Required bool `json:"required,omitempty"`

@@ -170,9 +170,6 @@ func applyCreateTopics(b *metadata.Builder, op *controllerpb.CreateTopics) (reje
 		topics[i].Partitions = newPartitions(b, 0, t.Partitions, t.Provisional)
 		b.PutTopic(topics[i])
 	}
-	for _, t := range topics {
-		applyTopicConfigs(b, t.Configs)
-	}
 	return nil, nil
 }
 
@@ -300,14 +297,13 @@ func applySetConfigs(b *metadata.Builder, op *controllerpb.SetConfigs) (rejectio
 	for _, u := range op.Updates {
 		switch {
 		case u.Group != "":
-			applyGroupConfigs(b, u.Group, updatedConfigs(b.GroupConfigs(u.Group), u))
+			b.PutGroupConfigs(u.Group, updatedConfigs(b.GroupConfigs(u.Group), u))
 		case len(u.Topic) > 0:
 			t := *b.TopicByID(uuid.UUID(u.Topic))
 			t.Configs = updatedConfigs(t.Configs, u)
-			applyTopicConfigs(b, t.Configs)
 			b.PutTopic(&t)
 		default:
-			applyBrokerConfigs(b, u.Node, updatedConfigs(b.BrokerConfigs(u.Node), u))
+			b.PutBrokerConfigs(u.Node, updatedConfigs(b.BrokerConfigs(u.Node), u))
 		}
 	}
 	return nil, nil

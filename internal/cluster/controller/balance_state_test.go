@@ -9,7 +9,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/gossip"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // report gives the controller the nodes' reports, and lets it start moves.
@@ -62,17 +61,11 @@ func TestADrainChecksTheDiskSpaceFirst(t *testing.T) {
 
 func TestOnlyADrainOrALostNodeMovesAPinnedTopic(t *testing.T) {
 	b := newBalanced(t, 5, placed("t", 8, 1, 2, 3))
-	pin := func(peers uint32) error {
-		b.c.cfg.Version = transport.ProtocolVersion
-		b.c.cfg.PeerVersion = func(int32) uint32 { return peers }
-		change := ConfigChange{Resource: Resource{ResourceTopic, "t"}, Ops: []config.Op{set(config.ReplicasPinned, "true")}}
-		return b.c.AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err
-	}
-	wantErr(t, "beside older nodes", pin(transport.PinnedReplicasVersion-1), ErrOlderNode)
-	wantErr(t, "pinning", pin(transport.PinnedReplicasVersion), nil)
+	change := ConfigChange{Resource: Resource{ResourceTopic, "t"}, Ops: []config.Op{set(config.ReplicasPinned, "true")}}
+	wantErr(t, "pinning", b.c.AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
 	pinned := b.c.machine.Image()
-	if pinned.MinVersion != transport.PinnedReplicasVersion || !b.c.DescribePlacement().Topics["t"].Pinned {
-		t.Errorf("the cluster needs version %d, and tells clients %+v", pinned.MinVersion, b.c.DescribePlacement())
+	if !b.c.DescribePlacement().Topics["t"].Pinned {
+		t.Errorf("the cluster tells clients %+v", b.c.DescribePlacement())
 	}
 
 	b.clk.ahead.Add(int64(time.Hour))

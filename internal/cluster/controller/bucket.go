@@ -6,11 +6,9 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// UseBucket records that the cluster has claimed its object storage location. It may be called on any node, after
-// RequireVersion.
+// UseBucket records that the cluster has claimed its object storage location. It may be called on any node.
 //
 // If image holds the encoded metadata of a backup, UseBucket also restores the users, ACLs, quotas, topic policies,
 // and the configs of groups and of all brokers, and marks the cluster as restored. A cluster that is already marked as
@@ -46,10 +44,10 @@ func restoreMetadata(b *metadata.Builder, backup *metadata.Image) {
 	b.PutUsers(backup.Users, backup.HasFirstUsers)
 	b.PutACLs(backup.ACLs)
 	b.PutQuotas(backup.Quotas)
-	applyPolicies(b, backup.Policies)
-	applyBrokerConfigs(b, allBrokers, backup.BrokerConfigs[allBrokers])
+	b.PutPolicies(backup.Policies)
+	b.PutBrokerConfigs(allBrokers, backup.BrokerConfigs[allBrokers])
 	for group, configs := range backup.GroupConfigs.All() {
-		applyGroupConfigs(b, group, configs)
+		b.PutGroupConfigs(group, configs)
 	}
 
 	// Skip the ids that the old cluster may have used after the backup. It may also have created the schema registry's
@@ -95,7 +93,7 @@ func (r *round) checkTiering(topic string, have, want map[string]string) *Error 
 	if metadata.IsInternal(topic) || topic == metadata.SchemasTopic {
 		return reject(ErrInvalidConfig, "%s can't be tiered: the cluster copies what a restore needs of it by itself", topic)
 	}
-	return r.checkPeerVersion(transport.BucketVersion)
+	return nil
 }
 
 func originProto(o *metadata.Origin) *controllerpb.Origin {

@@ -99,15 +99,12 @@ func (r *round) configUpdate(d *decision, ch *controllerpb.AskAlterConfigs_Chang
 	if err != nil {
 		return nil, err
 	}
-	if r.mustClamp() {
-		clampChanged(have, want)
-	}
 
 	switch kind {
 	case ResourceBroker:
 		err = r.completeBrokerConfigs(u.Node, ch, have, want)
 	case ResourceGroup:
-		err = r.checkGroupConfigs(ch, have, want)
+		err = r.checkConfigGrowth(ch, want, configBytes(have))
 	case ResourceTopic:
 		err = r.completeTopicConfigs(ch, have, want)
 	}
@@ -166,25 +163,12 @@ func (r *round) completeBrokerConfigs(node int32, ch *controllerpb.AskAlterConfi
 	if err := r.checkBrokerOps(node, ch); err != nil {
 		return err
 	}
-	if err := r.keepPreviousClaim(have, want); err != nil {
-		return err
-	}
+	r.keepPreviousClaim(have, want)
 	if history, stored := have[metadata.BalancerHistory]; stored {
 		want[metadata.BalancerHistory] = history // A client that replaces all configs does not know of it.
 	}
 
-	if err := r.checkConfigGrowth(ch, want, max(configBytes(have), freeBrokerConfigBytes)); err != nil {
-		return err
-	}
-	return r.checkPeerVersion(config.Brokers.PeerVersion(want))
-}
-
-// checkGroupConfigs checks a change of a group's configs from have to want.
-func (r *round) checkGroupConfigs(ch *controllerpb.AskAlterConfigs_Change, have, want map[string]string) *Error {
-	if err := r.checkConfigGrowth(ch, want, configBytes(have)); err != nil {
-		return err
-	}
-	return r.checkPeerVersion(config.Groups.PeerVersion(want))
+	return r.checkConfigGrowth(ch, want, max(configBytes(have), freeBrokerConfigBytes))
 }
 
 // completeTopicConfigs checks a change of a topic's configs from have to want. It edits want to keep the configs that
@@ -202,9 +186,6 @@ func (r *round) completeTopicConfigs(ch *controllerpb.AskAlterConfigs_Change, ha
 		}
 	}
 	if err := r.checkTiering(topic, have, want); err != nil {
-		return err
-	}
-	if err := r.checkTopicConfigs(want); err != nil {
 		return err
 	}
 	return protectRegistry(r.builder.Topic(topic), want, ch.Replace)
@@ -234,20 +215,6 @@ func diffConfigs(have, want map[string]string) (set []*controllerpb.Config, remo
 	return set, remove
 }
 
-// clampChanged clamps each value of want that differs from have to the supported range of its config.
-func clampChanged(have, want map[string]string) {
-	clamped := config.Topics.InForce(config.Brokers.InForce(want))
-	for name, value := range want {
-		if value != have[name] {
-			want[name] = clamped[name]
-		}
-	}
-}
-
-// mustClamp reports whether a number outside a config's supported range must be clamped before it is stored. A
-// node of an earlier release would use the default for such a number, and reject further changes to its topic.
-func (r *round) mustClamp() bool { return r.cfg.WideBounds != nil && !r.cfg.WideBounds() }
-
 // freeBrokerConfigBytes is the size up to which a broker's configs may grow even after the image has reached
 // Limits.ImageBytes, so that an operator can still drain a node or name a super user.
 const freeBrokerConfigBytes = 16 << 10
@@ -262,8 +229,8 @@ func configBytes(configs map[string]string) (n int) {
 	return n
 }
 
-// checkBrokerOps rejects a cluster-wide config that is set for a single node, a drain that is set for all nodes,
-// and a config that a node of an older release would ignore. A deletion is always allowed.
+// checkBrokerOps rejects a cluster-wide config that is set for a single node, and a drain that is set for all
+// nodes. A deletion is always allowed.
 func (r *round) checkBrokerOps(node int32, ch *controllerpb.AskAlterConfigs_Change) *Error {
 	for _, op := range ch.Ops {
 		if op.Kind == int32(config.OpDelete) {
@@ -284,11 +251,6 @@ func (r *round) checkBrokerOps(node int32, ch *controllerpb.AskAlterConfigs_Chan
 		if node != allBrokers {
 			return reject(ErrInvalidRequest,
 				"%s applies to the whole cluster: set it for all brokers, and not for broker %d", op.Name, node)
-		}
-		if op.Name == config.AuthorizerMode {
-			if err := r.checkSecuritySupport(); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

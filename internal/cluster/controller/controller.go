@@ -111,15 +111,6 @@ type Config struct {
 	Live func() []int32
 	// Degraded reports whether a node should get new replicas only as a last resort. It may be nil.
 	Degraded func(node int32) bool
-	// Current returns which of these nodes are not known to run this release or a later one. Commands that the
-	// previous release can't read are not issued until the result is empty. Nil means that all nodes are up to date.
-	Current func(nodes []int32) (others []int32)
-	// TakesZero reports whether all nodes are known to support node id 0, which older releases can't connect to.
-	// Nil means that all do.
-	TakesZero func() bool
-	// WideBounds reports whether every node is known to clamp a numeric config that is outside its supported range
-	// (config.Def.InForce). Nil means that all nodes do.
-	WideBounds func() bool
 	// Version is the newest version of the protocol between nodes that this node speaks.
 	// PeerVersion returns the one in use with a node, 0 while it is not connected. It may be nil.
 	Version     uint32

@@ -8,7 +8,6 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -296,23 +295,6 @@ func TestJoiningNodeFindsLeaderAndBecomesLearner(t *testing.T) {
 	}
 }
 
-// Nodes of release e197422 can't connect to a node with id 0.
-func TestNodeZeroJoinsOnceAllNodesCanConnectToIt(t *testing.T) {
-	upgraded := false
-	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.TakesZero = func() bool { return upgraded } })
-	zero := node7
-	zero.ID = 0
-	if err := fc.ctl(1).RegisterNode(testContext(t), zero); !errors.Is(err, ErrOlderNode) || !strings.Contains(err.Error(), "another id") {
-		t.Errorf("before: %v", err)
-	}
-	wantErr(t, "another node", fc.ctl(1).RegisterNode(testContext(t), node7), nil)
-	upgraded = true
-	zero.Dir = uuid.UUID{15: 8}
-	wantErr(t, "node 0, once all nodes are upgraded", fc.ctl(1).RegisterNode(testContext(t), zero), nil)
-	upgraded = false // a node is down
-	wantErr(t, "node 0 again", fc.ctl(1).RegisterNode(testContext(t), zero), nil)
-}
-
 // A node comes back, and hears from the metadata's leader, which has another address than when the
 // node left. The other nodes know it.
 func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
@@ -338,16 +320,9 @@ func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
 	}
 }
 
-// A node of an earlier release needs a new node id after its disk was emptied.
-func TestRegisterNodeRefusesAnotherDirectory(t *testing.T) {
+func TestAKnownNodeRegistersANewAddress(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 2)
 	c := fc.ctl(2)
-	wiped := metadata.Node{ID: 3, Dir: uuid.UUID{9}, KafkaHost: "h", KafkaPort: 1}
-	err := c.RegisterNode(testContext(t), wiped)
-	wantErr(t, "wiped", err, ErrNodeIdentity)
-	if err == nil || !strings.Contains(err.Error(), "--node-id") {
-		t.Errorf("%v: does not say what to do", err)
-	}
 	same := metadata.Node{ID: 3, Dir: uuid.UUID{15: 3}, KafkaHost: "moved", KafkaPort: 4}
 	if err := c.RegisterNode(testContext(t), same); err != nil {
 		t.Fatal(err)

@@ -17,7 +17,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // A node that has lost its disk registers with its old id and a new data directory:
@@ -100,7 +99,7 @@ func (ds *Directories) connected(node int32) bool {
 // claimant returns the node that a request registers, if it has a new directory for a known id.
 func claimant(img *metadata.Image, a *controllerpb.Ask) *metadata.Node {
 	n, err := nodeFromProto(a.GetRegisterNode())
-	if err != nil || n.Version < transport.NewDirectoryVersion || slices.Contains(img.Retired, n.Dir) {
+	if err != nil || slices.Contains(img.Retired, n.Dir) {
 		return nil
 	}
 	if old := img.Nodes[n.ID]; old == nil || old.Dir == n.Dir {
@@ -169,9 +168,6 @@ func (ds *Directories) examine(ctx context.Context, a *controllerpb.Ask) (*retir
 
 	old := img.Nodes[n.ID]
 	b := metadata.NewBuilder(img)
-	if err := ds.checkSupport(b, n); err != nil {
-		return nil, ds.recordClaim(img, n, err.Msg, 0)
-	}
 
 	// The metadata group must always confirm. The partitions need not if an operator abandons the old directory.
 	replicas := map[uint64]uint64{metadata.MetadataGroup: old.MetadataReplica}
@@ -198,23 +194,6 @@ func (ds *Directories) examine(ctx context.Context, a *controllerpb.Ask) (*retir
 		return nil, rejection
 	}
 	return &retirementApproval{node: n, img: img}, nil
-}
-
-// checkSupport returns an error unless all other nodes support replacing a directory, like the check in
-// RequireVersion. For a node with a claim, the version in the claim counts instead of the registered version.
-func (ds *Directories) checkSupport(b *metadata.Builder, n *metadata.Node) *Error {
-	if b.MinVersion() >= transport.NewDirectoryVersion {
-		return nil
-	}
-
-	waiting := ds.current()
-	var others []*metadata.Node
-	b.EachNode(func(m *metadata.Node) {
-		if m.ID != n.ID {
-			others = append(others, cmp.Or(waiting[m.ID].node, m))
-		}
-	})
-	return ds.controller.cfg.checkVersions(transport.NewDirectoryVersion, others)
 }
 
 // namePartitions names the first few partitions with these Raft groups, for a message.
@@ -244,14 +223,11 @@ func partitionsIn(b *metadata.Builder, n *metadata.Node) (out []*metadata.Partit
 
 // checkDirectoryReplacement returns nil if n, which has a new data directory, can take the place of old.
 func (r *round) checkDirectoryReplacement(d *decision, old, n *metadata.Node) *Error {
-	if n.Version < transport.NewDirectoryVersion {
-		return checkSameDirectory(old, n)
-	}
 	if !r.approvalHolds(d, old) {
 		return reject(ErrNodeInUse,
 			"the old data directory of node %d can't be retired yet: the cluster has changed while it was asked", n.ID)
 	}
-	return r.controller.Directories.checkSupport(r.builder, n)
+	return nil
 }
 
 // approvalHolds reports whether a request is still approved to retire the data directory of old. An approval holds
@@ -308,7 +284,6 @@ func applyReplaceDirectory(b *metadata.Builder, op *controllerpb.ReplaceDirector
 			errStale, n.ID, n.MetadataReplica), nil
 	}
 
-	b.RequireVersion(transport.NewDirectoryVersion)
 	b.Retire(old.Dir)
 	b.TakeReplica()
 	b.PutNode(n)

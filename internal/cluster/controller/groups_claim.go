@@ -5,26 +5,20 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // keepPreviousClaim completes a change of the cluster-wide configs from have to want, by editing want. If the change
 // replaces the groups claim while groups are denied, the same command records the old claim, because the new one may be
 // a typo. Every change passes here, whether it follows the nodes' flags or comes from an operator.
-//
-// The record does not raise the cluster's minimum version. After a rollback, it is kept and ignored.
-func (r *round) keepPreviousClaim(have, want map[string]string) *Error {
+func (r *round) keepPreviousClaim(have, want map[string]string) {
 	old := have[config.AuthorizerGroupsClaim]
 	next := want[config.AuthorizerGroupsClaim]
 	if old == next {
-		return nil
+		return
 	}
 
 	previous := config.SplitList(want[config.AuthorizerPreviousClaims])
 	if old != "" && len(r.builder.ACLs().DeniedGroups()) > 0 {
-		if err := r.checkPeerVersion(transport.PreviousClaimsVersion); err != nil {
-			return err
-		}
 		previous = append(previous, old)
 	}
 
@@ -35,5 +29,4 @@ func (r *round) keepPreviousClaim(have, want map[string]string) *Error {
 	} else {
 		want[config.AuthorizerPreviousClaims] = strings.Join(slices.Compact(previous), ",")
 	}
-	return nil
 }

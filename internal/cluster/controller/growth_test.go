@@ -137,11 +137,11 @@ func TestInternalTopicsWithoutAPolicyGetOne(t *testing.T) {
 }
 
 // The image has given the only vote to node 2, which is lost before the Raft group has followed.
-// A drain takes the vote back, even if the leader has not seen node 2's release since its start.
+// A drain takes the vote back.
 func TestALostNodeWithTheOnlyVoteIsRemovedAfterADrain(t *testing.T) {
 	img, l := testImage(2), &liveness{dead: []int32{2}}
 	img.Nodes[1].Voter = false
-	fc := newFakeCluster(t, img, 1, l.nodes(2), func(c *Config) { c.Current = func(nodes []int32) []int32 { return nodes } })
+	fc := newFakeCluster(t, img, 1, l.nodes(2))
 	ctl, ctx := fc.ctl(1), testContext(t)
 	wantErr(t, "removing the only voter", ctl.RemoveNode(ctx, 2), ErrNodeInUse)
 	drain := ConfigChange{Resource: Resource{ResourceBroker, "2"}, Ops: []config.Op{set(config.Drain, "true")}}
@@ -159,20 +159,6 @@ func TestTheAbsenceOfARemovedNodeIsForgotten(t *testing.T) {
 	now = now.Add(voterAbsence)
 	if g.voters(testImage(3), live, now); !g.away[3].Equal(now) {
 		t.Errorf("the new node has been away for %v", now.Sub(g.away[3]))
-	}
-}
-
-// Node 3 is away, and its release is unknown, so its vote can't move. The offsets of consumer
-// groups get their third replica all the same.
-func TestInternalTopicsGrowWhileTheVotesCannotMove(t *testing.T) {
-	img, l := testImage(4), &liveness{dead: []int32{3}}
-	img.Nodes[3].Voter, img.Nodes[4].Voter = false, false
-	fc := newFakeCluster(t, img, 1, l.nodes(4), func(c *Config) { c.Current = func([]int32) []int32 { return []int32{3} } })
-	c := fc.ctl(1)
-	mustCreate(t, c, placed(metadata.OffsetsTopic, 1, 1, 2))
-	wantErr(t, "growing", c.Grow(testContext(t), map[string]int{metadata.OffsetsTopic: 3}), ErrOlderNode)
-	if got := c.machine.Image().Topics.At(metadata.OffsetsTopic).Partitions[0].Nodes(); len(got) != 3 {
-		t.Errorf("the offsets stay on the nodes %v", got)
 	}
 }
 

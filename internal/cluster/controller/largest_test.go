@@ -11,7 +11,6 @@ import (
 	"github.com/chronik-go/chronik/internal/auth/quota"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // mostItems returns as many items as a request may have. Each gets a topic's name with the prefix of one of 1,000 teams.
@@ -45,7 +44,7 @@ func longestLogin(b *testing.B, c *Controller, request func() error) (longest ti
 
 // Each request works on what the earlier ones have stored. Run it with -benchtime 1x.
 func BenchmarkLargestRequests(b *testing.B) {
-	c := newFakeCluster(b, testImage(9), 1, speaking(transport.PoliciesVersion)).ctl(1)
+	c := newFakeCluster(b, testImage(9), 1).ctl(1)
 	ctx := b.Context()
 	run := func(name string, request func() error) {
 		b.Run(name, func(b *testing.B) { b.ReportMetric(longestLogin(b, c, request).Seconds()*1000, "ms/login") })

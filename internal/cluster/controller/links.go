@@ -28,7 +28,7 @@ type LinkChange struct {
 }
 
 // ChangeLink makes a change, and waits until this node's image has it. It may be called on any
-// node, after RequireVersion. The error matches ErrInvalidRequest if another change came first.
+// node. The error matches ErrInvalidRequest if another change came first.
 func ChangeLink(ctx context.Context, c *Controller, change LinkChange) error {
 	ans, err := c.ask(ctx, &controllerpb.Ask{What: &controllerpb.Ask_ChangeLink{ChangeLink: encodeJSON(&change)}}, 1)
 	if err != nil {

@@ -76,9 +76,6 @@ func (r *round) checkRegistration(n *metadata.Node) *Error {
 	if err := checkAddresses(n); err != nil {
 		return err
 	}
-	if err := r.checkEndpoints(n); err != nil {
-		return err
-	}
 	// The node may have connected before MinVersion was raised.
 	if n.Version < r.builder.MinVersion() {
 		return reject(ErrOlderNode,
@@ -87,47 +84,14 @@ func (r *round) checkRegistration(n *metadata.Node) *Error {
 	return checkNotRetired(r.builder, n)
 }
 
-// checkJoin rejects a new node if the cluster has reached the largest supported size, or if other nodes may be unable
-// to connect to its id.
+// checkJoin rejects a new node if the cluster has reached the largest supported size.
 func (r *round) checkJoin(id int32) *Error {
 	if nodes := len(r.nodesByID()); nodes >= config.MaxNodes {
 		return reject(ErrPolicy, "node %d can't join: the cluster has %d nodes, and supports at most %d. "+
 			"Remove a node first (chronik cluster drain, then chronik cluster remove), or use larger nodes",
 			id, nodes, config.MaxNodes)
 	}
-	if id == 0 && r.cfg.TakesZero != nil && !r.cfg.TakesZero() {
-		return reject(ErrOlderNode,
-			"a node with id 0 can't join while others are down, or run a release that can't connect to it: start and "+
-				"upgrade them first, or give it another id")
-	}
 	return nil
-}
-
-// checkEndpoints rejects a node with multiple or named listeners while another node may run a release that drops such
-// listeners from the metadata.
-func (r *round) checkEndpoints(n *metadata.Node) *Error {
-	if len(n.Endpoints) == 0 || r.cfg.Current == nil {
-		return nil
-	}
-
-	var others []int32
-	inUse := false // If any node has endpoints already, all nodes can read them.
-	r.builder.EachNode(func(m *metadata.Node) {
-		if len(m.Endpoints) > 0 {
-			inUse = true
-		}
-		if m.ID != n.ID {
-			others = append(others, m.ID)
-		}
-	})
-
-	older := r.cfg.Current(others)
-	if inUse || len(older) == 0 {
-		return nil
-	}
-	return reject(ErrInvalidRequest, "node %d has listeners that older releases do not support, and node %d may run "+
-		"such a release: upgrade and start it, or give node %d one listener of the form host:port until then",
-		n.ID, older[0], n.ID)
 }
 
 // MaxEndpoints is how many listeners a node may have.

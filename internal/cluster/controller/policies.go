@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"maps"
-	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // The leader checks topic policies while it decides a request, where requests are serialized. Applying a command checks
@@ -30,7 +27,7 @@ type policyChange struct {
 }
 
 // SetPolicy creates the policy of a prefix, or replaces it. It returns once this node's image has the change, and may
-// be called on any node. The error matches ErrOlderNode while the cluster may have a node that would ignore the policy.
+// be called on any node.
 func (c *Controller) SetPolicy(ctx context.Context, p policy.Policy, validateOnly bool) error {
 	return c.changePolicy(ctx, policyChange{Policy: p}, validateOnly)
 }
@@ -42,13 +39,6 @@ func (c *Controller) DeletePolicy(ctx context.Context, prefix string, validateOn
 }
 
 func (c *Controller) changePolicy(ctx context.Context, change policyChange, validateOnly bool) error {
-	// The leader repeats this check, but may itself be too old to understand the request.
-	if img := c.machine.Image(); img.MinVersion < transport.PoliciesVersion {
-		if err := c.cfg.checkVersions(transport.PoliciesVersion, slices.Collect(maps.Values(img.Nodes))); err != nil {
-			return err
-		}
-	}
-
 	what := &controllerpb.Ask_ChangePolicy{ChangePolicy: encodeJSON(&change)}
 	ans, err := c.ask(ctx, &controllerpb.Ask{ValidateOnly: validateOnly, What: what}, 1)
 	if err != nil {
@@ -93,7 +83,7 @@ func (r *round) checkPolicyChange(text []byte) *Error {
 	case r.builder.Policies().Len() >= maxPolicies:
 		return reject(ErrPolicy, "a cluster takes at most %d topic policies", maxPolicies)
 	}
-	return cmp.Or(r.checkPeerVersion(transport.PoliciesVersion), r.checkImageSize())
+	return r.checkImageSize()
 }
 
 func applyChangePolicy(b *metadata.Builder, text []byte) (corruption error) {
@@ -103,19 +93,11 @@ func applyChangePolicy(b *metadata.Builder, text []byte) (corruption error) {
 	}
 
 	if change.Delete {
-		applyPolicies(b, b.Policies().Without(change.Policy.Prefix))
+		b.PutPolicies(b.Policies().Without(change.Policy.Prefix))
 	} else {
-		applyPolicies(b, b.Policies().With(change.Policy))
+		b.PutPolicies(b.Policies().With(change.Policy))
 	}
 	return nil
-}
-
-// applyPolicies stores the policies, and excludes the nodes that would ignore them.
-func applyPolicies(b *metadata.Builder, policies *policy.Set) {
-	if policies.Len() > 0 {
-		b.RequireVersion(transport.PoliciesVersion)
-	}
-	b.PutPolicies(policies)
 }
 
 // policiesJSON encodes the policies for an image. It returns no bytes if there are none.

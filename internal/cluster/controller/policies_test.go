@@ -9,27 +9,18 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// withPolicies returns a cluster of three nodes of this release.
+// withPolicies returns a cluster of three nodes.
 func withPolicies(t *testing.T, policies ...policy.Policy) *fakeCluster {
-	fc := newFakeCluster(t, testImage(3), 3, speaking(transport.PoliciesVersion))
+	fc := newFakeCluster(t, testImage(3), 3)
 	for _, p := range policies {
 		wantErr(t, "setting a policy", fc.ctl(2).SetPolicy(testContext(t), p, false), nil)
 	}
 	return fc
 }
 
-// speaking makes a node believe that its peers have a version of the peer protocol.
-func speaking(version uint32) func(*Config) {
-	return func(c *Config) {
-		c.Version = transport.PoliciesVersion
-		c.PeerVersion = func(int32) uint32 { return version }
-	}
-}
-
-func TestPoliciesAreOnEveryNodeAndExcludeOlderOnes(t *testing.T) {
+func TestPoliciesAreOnEveryNode(t *testing.T) {
 	fc := withPolicies(t)
 	ctx := testContext(t)
 	p := policy.Policy{Prefix: "a", Owner: "ann", Bounds: map[string]policy.Bound{"retention.ms": {Max: "5"}}}
@@ -37,8 +28,8 @@ func TestPoliciesAreOnEveryNodeAndExcludeOlderOnes(t *testing.T) {
 	wantErr(t, "a dry run", fc.ctl(2).SetPolicy(ctx, p, true), nil)
 	wantErr(t, "a malformed policy", fc.ctl(2).SetPolicy(ctx, policy.Policy{Prefix: "a*"}, false), ErrInvalidRequest)
 	wantErr(t, "deleting none", fc.ctl(2).DeletePolicy(ctx, "a", false), ErrInvalidRequest)
-	if img := fc.ctl(1).machine.Image(); img.Policies != nil || img.MinVersion >= transport.PoliciesVersion {
-		t.Fatalf("nothing was set, and the image has %v and version %d", img.Policies.All(), img.MinVersion)
+	if img := fc.ctl(1).machine.Image(); img.Policies != nil {
+		t.Fatalf("nothing was set, and the image has %v", img.Policies.All())
 	}
 
 	wantErr(t, "setting", fc.ctl(2).SetPolicy(ctx, p, false), nil)
@@ -46,19 +37,14 @@ func TestPoliciesAreOnEveryNodeAndExcludeOlderOnes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := img.Policies.Get("a"); got.String() != p.String() || img.MinVersion != transport.PoliciesVersion {
-		t.Errorf("the snapshot has %v and version %d", got, img.MinVersion)
+	if got, _ := img.Policies.Get("a"); got.String() != p.String() {
+		t.Errorf("the snapshot has %v", got)
 	}
 
 	wantErr(t, "deleting", fc.ctl(3).DeletePolicy(ctx, "a", false), nil)
 	if left := fc.ctl(3).machine.Image().Policies; left != nil {
 		t.Errorf("after the deletion: %v", left.All())
 	}
-}
-
-func TestNoPolicyWhileANodeWouldIgnoreIt(t *testing.T) {
-	fc := newFakeCluster(t, testImage(2), 2, speaking(transport.PoliciesVersion-1))
-	wantErr(t, "a policy", fc.ctl(1).SetPolicy(testContext(t), policy.Policy{Prefix: "a"}, false), ErrOlderNode)
 }
 
 func TestConcurrentRequestsStayWithinABudget(t *testing.T) {
@@ -120,8 +106,8 @@ func TestARestoreBringsBackThePolicies(t *testing.T) {
 	fc := withPolicies(t)
 	wantErr(t, "the restore", fc.ctl(1).UseBucket(testContext(t), image), nil)
 	err = fc.ctl(1).CreateTopics(testContext(t), []NewTopic{{Name: "a", Partitions: 1, ReplicationFactor: 1}}, false)[0].Err
-	if !strings.Contains(fmt.Sprint(err), "min_replication_factor") || fc.ctl(1).machine.Image().MinVersion != transport.PoliciesVersion {
-		t.Errorf("got %v and version %d", err, fc.ctl(1).machine.Image().MinVersion)
+	if !strings.Contains(fmt.Sprint(err), "min_replication_factor") {
+		t.Errorf("got %v", err)
 	}
 }
 

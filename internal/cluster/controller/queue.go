@@ -279,6 +279,7 @@ func (c *Controller) decideAll(requests []*request, members multiraft.Configurat
 	r.members = members
 	decided, rest := c.fill(r, requests)
 	c.requeue(rest, nil)
+	r.requireOldestVersion()
 
 	p := &pending{requests: decided, batch: r.batch}
 	if len(r.batch.Commands) == 0 {

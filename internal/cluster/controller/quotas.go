@@ -29,16 +29,12 @@ func (c *Controller) ChangeQuotas(ctx context.Context, entities [][]quota.Change
 
 func (r *round) changeQuotas(d *decision, entities []*controllerpb.ChangeQuotas, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.ChangeQuotas{}
-	unsupported := r.checkSecuritySupport()
 	have := r.builder.Quotas()
 	added := map[quota.Entity]bool{} // the entities that get their first quota from this command
 
 	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
 		if alreadyDone {
 			return nil, 0, nil
-		}
-		if unsupported != nil {
-			return nil, 0, unsupported
 		}
 
 		encoded := entities[i].Quotas

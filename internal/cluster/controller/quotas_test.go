@@ -37,8 +37,3 @@ func TestQuotasAreOnEveryNode(t *testing.T) {
 		t.Errorf("after the last quota was removed the image begins with %q", b[:4])
 	}
 }
-
-func TestNoQuotasBeforeEveryNodeKnowsThem(t *testing.T) {
-	fc := newFakeCluster(t, testImage(2), 1, func(c *Config) { c.Current = func(others []int32) []int32 { return others } })
-	wantErr(t, "a quota", fc.ctl(1).ChangeQuotas(testContext(t), [][]quota.Change{produceQuota("a", 1)}, false)[0].Err, ErrOlderNode)
-}

@@ -13,7 +13,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // This file records in the metadata which stage each partition's recovery has reached. Package recovery performs the
@@ -32,8 +31,7 @@ type RecoveryStep struct {
 	SchemaFloor int32
 }
 
-// Recover commits steps, and returns once this node's image has them. The caller must first call RequireVersion with
-// transport.RecoveryVersion. It may be called on any node.
+// Recover commits steps, and returns once this node's image has them. It may be called on any node.
 func (c *Controller) Recover(ctx context.Context, steps []RecoveryStep) error {
 	for chunk := range slices.Chunk(steps, c.cfg.Limits.Items) {
 		op := &controllerpb.Recover{}
@@ -208,7 +206,6 @@ func Rebootstrap(old *metadata.Image, incarnation, index uint64, survivors []int
 
 	b := metadata.NewBuilder(&img)
 	b.SetIndex(index)
-	b.RequireVersion(transport.RecoveryVersion)
 	for _, id := range slices.Sorted(maps.Keys(old.Nodes)) {
 		n := *old.Nodes[id]
 		n.Voter = id == survivors[0]

@@ -111,29 +111,15 @@ func securityResults(ans *controllerpb.Answer, err error, n int) []SecurityResul
 	return out
 }
 
-// checkSecuritySupport rejects the first user, ACL or quota of a cluster while a node may run a release that does not
-// know them: such a node would stop, or ignore them. Once a user, ACL or quota exists, the cluster admits no such node
-// (node.Node.clusterVersion).
-func (r *round) checkSecuritySupport() *Error {
-	b := r.builder
-	hasUsers := b.Users() != nil || b.HasFirstUsers()
-	hasAuthorizer := b.ACLs() != nil || b.BrokerConfigs(allBrokers)[config.AuthorizerMode] != ""
-	if hasUsers || hasAuthorizer || b.Quotas() != nil {
-		return nil
-	}
-	return r.checkAllCurrent("users, ACLs and quotas")
-}
-
 func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, marks itemMarks) *controllerpb.Command {
 	const secretBytes = 32
 
 	op := &controllerpb.ChangeUsers{First: ask.First}
 	changes := &userChanges{
-		round:       r,
-		op:          op,
-		unsupported: r.checkSecuritySupport(),
-		requested:   map[credentialKey]bool{},
-		added:       map[string]bool{},
+		round:     r,
+		op:        op,
+		requested: map[credentialKey]bool{},
+		added:     map[string]bool{},
 	}
 	for _, ch := range ask.Changes {
 		changes.requested[keyOf(ch.Credential)] = true
@@ -165,11 +151,10 @@ func (r *round) changeUsers(d *decision, ask *controllerpb.AskChangeUsers, marks
 
 // userChanges builds the command for one request to change users.
 type userChanges struct {
-	round       *round
-	op          *controllerpb.ChangeUsers
-	unsupported *Error                 // the result of round.checkSecuritySupport
-	requested   map[credentialKey]bool // the credentials that the request names
-	added       map[string]bool        // the users that op creates
+	round     *round
+	op        *controllerpb.ChangeUsers
+	requested map[credentialKey]bool // the credentials that the request names
+	added     map[string]bool        // the users that op creates
 }
 
 // decide adds one change to the command, and returns by how many bytes the command grows.
@@ -181,9 +166,6 @@ func (u *userChanges) decide(ch *controllerpb.AskChangeUsers_Change) (bytes int,
 		return encodedSize(login) + timestampBytes, nil
 	}
 
-	if u.unsupported != nil {
-		return 0, u.unsupported
-	}
 	change, err := credentialFromProto(ch.Credential, ch.Remove)
 	if err != nil {
 		return 0, reject(ErrInvalidRequest, "%v", err)
@@ -266,13 +248,9 @@ func invalidatedCredentials(users *auth.Users, c auth.UserChange) (old []*contro
 
 func (r *round) createACLs(d *decision, asked []*controllerpb.ACL, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.ChangeACLs{}
-	unsupported := r.checkSecuritySupport()
 	r.decideItems(d, marks, func(i int, alreadyDone bool) (*controllerpb.Item, int, *Error) {
 		if alreadyDone {
 			return nil, 0, nil
-		}
-		if unsupported != nil {
-			return nil, 0, unsupported
 		}
 
 		acl := aclFromProto(asked[i])

@@ -126,26 +126,6 @@ func TestOlderNodesRefuseAnImageWithACLs(t *testing.T) {
 	}
 }
 
-func TestNoUsersAndACLsBeforeEveryNodeKnowsThem(t *testing.T) {
-	older := []int32{2, 3}
-	fc := newFakeCluster(t, testImage(3), 1, func(c *Config) { c.Current = func([]int32) []int32 { return older } })
-	c, ctx := fc.ctl(1), testContext(t)
-	mode := c.AlterConfigs(ctx, []ConfigChange{{Resource: Resource{Type: ResourceBroker},
-		Ops: []config.Op{set(config.AuthorizerMode, "enforce")}}}, false)[0].Err
-	for what, err := range map[string]error{
-		"a user": c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("x"))})[0].Err,
-		"an ACL": c.CreateACLs(ctx, []auth.ACL{readACL("t")})[0].Err, "the mode": mode,
-	} {
-		if !errors.Is(err, ErrOlderNode) || !strings.Contains(err.Error(), "nodes [2 3] are down, or run") {
-			t.Errorf("%s: %v", what, err)
-		}
-	}
-	older = nil
-	wantErr(t, "a user, once all nodes know them", c.ChangeUsers(ctx, []auth.UserChange{user("a", credential("x"))})[0].Err, nil)
-	older = []int32{3} // the cluster takes no older node from here on, so this one is only down
-	wantErr(t, "an ACL while a node is down", c.CreateACLs(ctx, []auth.ACL{readACL("t")})[0].Err, nil)
-}
-
 func TestFirstUsersAreCreatedOnce(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 3)
 	ctx := testContext(t)

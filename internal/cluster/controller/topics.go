@@ -152,9 +152,6 @@ func (r *round) newTopic(d *decision, t *controllerpb.AskCreateTopics_Topic, id 
 		Origin:   t.Origin,
 		Mirror:   t.Mirror,
 	}
-	if r.mustClamp() {
-		made.Configs = configsProto(config.Topics.InForce(configsFromProto(t.Configs)))
-	}
 	if err := checkItemSize(made); err != nil {
 		return nil, err
 	}
@@ -182,11 +179,6 @@ func (r *round) checkNewName(d *decision, name string) *Error {
 	if err := checkTopicName(name); err != nil {
 		return err
 	}
-	if name == metadata.TransactionTopic {
-		if err := r.checkAllCurrent("transactions"); err != nil {
-			return err
-		}
-	}
 
 	if d.duplicates[name] {
 		return reject(ErrInvalidRequest, "topic %q is in the request twice", name)
@@ -209,7 +201,7 @@ func (r *round) checkNewConfigs(t *controllerpb.AskCreateTopics_Topic) *Error {
 	if err := r.checkTiering(t.Name, nil, configsFromProto(t.Configs)); err != nil && t.Origin == nil {
 		return err
 	}
-	return r.checkTopicConfigs(configsFromProto(t.Configs))
+	return nil
 }
 
 // linkExists reports whether an encoded metadata.Mirror is readable, and names an existing link.

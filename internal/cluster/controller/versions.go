@@ -8,7 +8,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // RequireVersion permanently excludes nodes that do not support a version of the peer protocol
@@ -33,12 +33,6 @@ func (c *Controller) RequireVersion(ctx context.Context, version uint32) error {
 	return c.askOne(ctx, &controllerpb.Ask{What: what})
 }
 
-// AllSpeak reports whether all nodes currently support a version of the peer protocol. Unlike RequireVersion, it does
-// not stop older nodes from joining later.
-func (c *Controller) AllSpeak(version uint32) bool {
-	return c.cfg.checkVersions(version, slices.Collect(maps.Values(c.machine.Image().Nodes))) == nil
-}
-
 // checkVersions returns an error unless all nodes support a version of the peer protocol. A node that is down counts
 // with the version of its last registration.
 func (cfg *Config) checkVersions(version uint32, nodes []*metadata.Node) *Error {
@@ -50,7 +44,7 @@ func (cfg *Config) checkVersions(version uint32, nodes []*metadata.Node) *Error 
 		} else if cfg.PeerVersion != nil {
 			supported = cmp.Or(cfg.PeerVersion(n.ID), supported)
 		}
-		if supported < version {
+		if max(supported, transport.MinProtocolVersion) < version {
 			older = append(older, n.ID)
 		}
 	}
@@ -66,71 +60,20 @@ func (r *round) requireVersion(op *controllerpb.RequireVersion) (*controllerpb.C
 	if r.builder.MinVersion() >= op.Version {
 		return nil, nil
 	}
-	if err := r.checkPeerVersion(op.Version); err != nil {
+	if err := r.cfg.checkVersions(op.Version, slices.Collect(maps.Values(r.nodesByID()))); err != nil {
 		return nil, err
 	}
 	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: op}}, nil
 }
 
-// checkPeerVersion returns an error while the cluster may have a node that does not support a version of the peer
-// protocol.
-func (r *round) checkPeerVersion(version uint32) *Error {
-	if r.builder.MinVersion() >= version {
-		return nil
+// requireOldestVersion adds to a batch of changes that the cluster needs the oldest version which this release talks to.
+// Nodes of release 0.8.0 raise MinVersion while they apply certain commands, so only that keeps all images equal.
+func (r *round) requireOldestVersion() {
+	version := min(r.cfg.Version, transport.MinProtocolVersion)
+	if len(r.batch.Commands) == 0 || r.builder.MinVersion() >= version {
+		return
 	}
 
-	var nodes []*metadata.Node
-	r.builder.EachNode(func(n *metadata.Node) { nodes = append(nodes, n) })
-	return r.cfg.checkVersions(version, nodes)
-}
-
-// excludeOlderNodes raises the cluster's minimum protocol version, to exclude the nodes that would ignore any of the
-// configs (config.Def.PeerVersion).
-func excludeOlderNodes(b *metadata.Builder, table *config.Table, configs map[string]string) {
-	if version := table.PeerVersion(configs); version > 0 {
-		b.RequireVersion(version)
-	}
-}
-
-// applyGroupConfigs stores a group's configs.
-func applyGroupConfigs(b *metadata.Builder, group string, configs map[string]string) {
-	excludeOlderNodes(b, config.Groups, configs)
-	b.PutGroupConfigs(group, configs)
-}
-
-// applyBrokerConfigs stores the configs of a node, or of all nodes.
-func applyBrokerConfigs(b *metadata.Builder, node int32, configs map[string]string) {
-	excludeOlderNodes(b, config.Brokers, configs)
-	b.PutBrokerConfigs(node, configs)
-}
-
-// checkTopicConfigs rejects topic configs while an older node would ignore them.
-func (r *round) checkTopicConfigs(want map[string]string) *Error {
-	return r.checkPeerVersion(config.Topics.PeerVersion(want))
-}
-
-// applyTopicConfigs excludes the nodes that would ignore a topic's configs.
-func applyTopicConfigs(b *metadata.Builder, configs map[string]string) {
-	excludeOlderNodes(b, config.Topics, configs)
-}
-
-// checkAllCurrent rejects a feature unless all other nodes are known to run this release or a later one.
-func (r *round) checkAllCurrent(feature string) *Error {
-	if r.cfg.Current == nil {
-		return nil
-	}
-
-	var others []int32
-	r.builder.EachNode(func(n *metadata.Node) {
-		if n.ID != r.cfg.NodeID {
-			others = append(others, n.ID)
-		}
-	})
-	slices.Sort(others)
-
-	if older := r.cfg.Current(others); len(older) > 0 {
-		return reject(ErrOlderNode,
-			"nodes %v are down, or run a release that knows no %s: start, upgrade or remove them first", older, feature)
-	}
-	return nil
+	op := &controllerpb.Command_RequireVersion{RequireVersion: &controllerpb.RequireVersion{Version: version}}
+	r.batch.Commands = append(r.batch.Commands, &controllerpb.Command{Op: op})
 }

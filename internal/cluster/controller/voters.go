@@ -14,7 +14,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/quorum"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // voterAbsence is the default of Config.VoterAbsence.
@@ -129,17 +128,6 @@ func mostAreLive(img *metadata.Image, live []int32) bool {
 
 // setVoters decides which nodes vote on the metadata.
 func (r *round) setVoters(op *controllerpb.SetVoters) (*controllerpb.Command, *Error) {
-	// If the image lists the leader itself as a non-voter, an earlier SetVoters command removed its vote. The cluster
-	// then uses the command already, so the release check is skipped. Otherwise a node that is down would keep its
-	// vote only because its release is unknown.
-	self := r.builder.Node(r.cfg.NodeID)
-	usedBefore := self != nil && !self.Voter
-	// A leader that has started during an outage knows the releases of the absent nodes from their registrations.
-	supported := usedBefore || r.checkPeerVersion(transport.SetVotersVersion) == nil
-	if err := r.checkAllCurrent("changes of the metadata's voters"); err != nil && !supported {
-		return nil, err
-	}
-
 	for _, id := range op.Nodes {
 		if r.builder.Node(id) == nil {
 			return nil, reject(ErrUnknownNode, "node %d is not registered", id)

@@ -77,9 +77,7 @@ func (v *View) RunLag(ctx context.Context) {
 		peers := slices.Sorted(maps.Keys(v.live))
 		v.mu.Unlock()
 		for _, id := range peers {
-			if v.sender.PeerVersion(id) >= transport.SleepVersion { // an older release has no use for it
-				v.sender.Send(id, transport.Envelope{Kind: transport.KindLagging, Body: body})
-			}
+			v.sender.Send(id, transport.Envelope{Kind: transport.KindLagging, Body: body})
 		}
 		if clock.Sleep(ctx, v.clk, lagPause) != nil {
 			return

@@ -30,7 +30,7 @@ func TestMain(m *testing.M) { leaktest.Main(m) }
 type discard struct{}
 
 func (discard) Send(int32, transport.Envelope) {}
-func (discard) PeerVersion(int32) uint32       { return transport.SleepVersion }
+func (discard) PeerVersion(int32) uint32       { return transport.ProtocolVersion }
 
 // idle is a state machine that is never called, because the shards do not run.
 type idle struct{ multiraft.StateMachine }
@@ -72,7 +72,7 @@ type sent struct {
 // outbox is a Sender that keeps the messages.
 type outbox struct{ all []sent }
 
-func (o *outbox) PeerVersion(int32) uint32 { return transport.SleepVersion }
+func (o *outbox) PeerVersion(int32) uint32 { return transport.ProtocolVersion }
 
 func (o *outbox) Send(node int32, env transport.Envelope) {
 	if env.Kind != transport.KindLeaders {

@@ -139,9 +139,9 @@ func (m *Monitor) turnOff(now time.Time, faster []int32) {
 	m.publish(now, &Status{Faster: faster})
 }
 
-// takesPart reports whether a node is a connected peer whose release supports health reports.
+// takesPart reports whether a node is a connected peer.
 func (m *Monitor) takesPart(node int32) bool {
-	return node != m.cfg.Node && m.cfg.Peers.PeerVersion(node) >= transport.HealthVersion
+	return node != m.cfg.Node && m.cfg.Peers.PeerVersion(node) != 0
 }
 
 // updatePeers refreshes the peer list, and records which peers are up.
@@ -239,19 +239,13 @@ func (m *Monitor) countRetired(s *survey) (retired int) {
 	return retired
 }
 
-// send sends this node's report to its peers, in the short form to those that can read it.
+// send sends this node's report to its peers.
 func (m *Monitor) send(s *survey, own *report) {
-	complete := own.encode()
 	short := s.withoutQuietLinks(own).encode()
 	for _, id := range s.nodes {
-		if !m.takesPart(id) {
-			continue
+		if m.takesPart(id) {
+			m.cfg.Peers.Send(id, transport.Envelope{Kind: transport.KindHealth, Body: short})
 		}
-		body := complete
-		if m.cfg.Peers.PeerVersion(id) >= transport.ShortHealthVersion {
-			body = short
-		}
-		m.cfg.Peers.Send(id, transport.Envelope{Kind: transport.KindHealth, Body: body})
 	}
 }
 

@@ -45,7 +45,7 @@ func (c *cluster) PeerVersion(node int32) uint32 {
 	if c.nodes[node].Monitor == nil {
 		return 0
 	}
-	return transport.TimeVersion
+	return transport.ProtocolVersion
 }
 
 func (c *cluster) Call(_ context.Context, node int32, _ uint16, _ []byte) ([]byte, error) {

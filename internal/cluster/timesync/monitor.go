@@ -147,8 +147,6 @@ func (m *Monitor) compare(ctx context.Context) {
 	case len(samples) > 0:
 		m.count(nodes, samples, true)
 	case !registered || m.source.state.Load().confirmed:
-	case slices.ContainsFunc(peers, m.cannotReport):
-		m.followMachine()
 	case m.cfg.SoleVoter(ctx):
 		m.continueAlone()
 	}

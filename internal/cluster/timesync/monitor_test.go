@@ -37,7 +37,7 @@ func (m *machine) Now() time.Time { return clock.ShiftWall(m.correct, m.skew) }
 
 func (m *machine) PeerVersion(node int32) uint32 {
 	if _, ok := m.peers[node]; ok {
-		return transport.TimeVersion
+		return transport.ProtocolVersion
 	}
 	return 0
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // callTimeout bounds the wait for a peer's time.
@@ -154,12 +153,6 @@ func (m *Monitor) askAll(ctx context.Context, nodes []int32, progress func([]sam
 	return samples
 }
 
-// cannotReport reports whether a node is connected, and runs a release without rpc.MethodTime.
-func (m *Monitor) cannotReport(node int32) bool {
-	v := m.cfg.Peers.PeerVersion(node)
-	return v != 0 && v < transport.TimeVersion
-}
-
 // skewError describes a wrong clock, and says what to do.
 func skewError(skew time.Duration) error {
 	direction := "ahead of"
@@ -174,11 +167,7 @@ func skewError(skew time.Duration) error {
 // calls waiting with the reason for the wait. When ctx ends, the error names that reason.
 func (m *Monitor) AwaitAgreement(ctx context.Context, peers []int32, waiting func(string)) error {
 	for {
-		older := slices.ContainsFunc(peers, m.cannotReport)
 		samples := m.askAll(ctx, peers, func([]sample) {})
-		if len(samples) == 0 && older {
-			return ctx.Err()
-		}
 		if len(samples) == 0 {
 			if err := clock.Sleep(ctx, m.cfg.Machine, startInterval); err != nil {
 				return fmt.Errorf("no node of --peers answers: %w", err)

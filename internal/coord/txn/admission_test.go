@@ -59,11 +59,9 @@ func (w spreadWorld) checkpoint(number int) (admitted int) {
 	return admitted
 }
 
-// A rolling upgrade stops one node after another, while the cluster has nodes of release 0.7.0.
-func TestWhatAClusterHasAdmittedDuringAnUpgradeFitsAfterTheLossOfANode(t *testing.T) {
+func TestWhatAClusterHasAdmittedFitsAfterTheLossOfANode(t *testing.T) {
 	w := newSpreadWorld(t, func(_ int, c *Config) {
 		c.IDBytes = config.TransactionalIDBudget.Size(4 << 20)
-		c.HasLegacyNodes = func() bool { return true }
 	})
 	fullest := func() (ratio float64) {
 		for _, c := range w.nodes {
@@ -81,25 +79,6 @@ func TestWhatAClusterHasAdmittedDuringAnUpgradeFitsAfterTheLossOfANode(t *testin
 	w.loseLastNode()
 	if n := w.checkpoint(checkpoints); n != 40 {
 		t.Errorf("Flink gets %d of 40 ids, with the budget at %.0f %%", n, 100*fullest())
-	}
-}
-
-// Release 0.7.0 stops a leak like this one at its budget, and keeps a reserve for the others.
-func TestALeakThatTheLastReleaseContainsLocksNobodyOutDuringAnUpgrade(t *testing.T) {
-	const memory = 4 << 20
-	w := newSpreadWorld(t, func(_ int, c *Config) {
-		c.IDBytes = config.TransactionalIDBudget.Size(memory)
-		c.HasLegacyNodes = func() bool { return true }
-	})
-	w.checkpoint(0)
-
-	budgetOfLastRelease := 3 * (memory / 4) / int(legacySize(sinkID(1000)))
-	for i := range 2 * budgetOfLastRelease {
-		_ = w.create(sinkID(i)) // The leak may be rejected.
-	}
-
-	if n := w.checkpoint(1); n != 40 {
-		t.Errorf("Flink gets %d of 40 ids", n)
 	}
 }
 

@@ -20,9 +20,6 @@ func (t *transaction) size() int64 {
 	return int64(idBytes + len(t.id) + len(t.partitions)*partitionBytes)
 }
 
-// legacySize is the memory that an id takes on a node of release 0.7.0, which keeps all ids in memory.
-func legacySize(id string) int64 { return int64(idBytes + len(id)) }
-
 // pool is a node's memory for one purpose. Each partition of Topic has an equal share of the limit, no matter which node
 // leads it. So a partition has as much room after a failover as before, and a node that leads all of them has room for all.
 // A partition may exceed its share while the whole node uses no more than the floor.
@@ -58,8 +55,6 @@ type budgets struct {
 	idle    pool // idle ids in memory; when it is full, they are evicted
 	busy    pool // busy ids; when it is full, requests for other ids are told to retry
 	markers pool // when it is full, wide transactions wait before their markers are sent
-	// legacy counts what the ids would take on a node of release 0.7.0. It limits nothing, and only warns the operator.
-	legacy pool
 
 	countRejections budget.Rejections // because of Config.IDsPerShard
 }
@@ -70,9 +65,6 @@ func (b *budgets) setLimits(ids, open int64) {
 	b.stored.limit = ids
 	b.stored.floor = ids / 16
 
-	// That release allows 7/16 of the memory with its reserve, and ids is a third of the memory.
-	b.legacy.limit = ids / 16 * 21
-
 	for _, p := range []*pool{&b.idle, &b.busy, &b.markers} {
 		p.limit = open / 2
 		p.floor = open / 2
@@ -80,16 +72,16 @@ func (b *budgets) setLimits(ids, open int64) {
 }
 
 // accounts are a shard's parts of the budgets.
-type accounts struct{ stored, idle, busy, markers, legacy account }
+type accounts struct{ stored, idle, busy, markers account }
 
 func (b *budgets) accounts(partitions int32) accounts {
 	of := func(p *pool) account { return account{pool: p, share: p.limit / int64(max(partitions, 1))} }
-	return accounts{stored: of(&b.stored), idle: of(&b.idle), busy: of(&b.busy), markers: of(&b.markers), legacy: of(&b.legacy)}
+	return accounts{stored: of(&b.stored), idle: of(&b.idle), busy: of(&b.busy), markers: of(&b.markers)}
 }
 
 // close returns all memory to the pools.
 func (as *accounts) close() {
-	for _, a := range []*account{&as.stored, &as.idle, &as.busy, &as.markers, &as.legacy} {
+	for _, a := range []*account{&as.stored, &as.idle, &as.busy, &as.markers} {
 		a.add(-a.used)
 	}
 }
@@ -111,13 +103,6 @@ func (s *shard) admitNew(id string) error {
 		s.log.Warn("no memory for another transactional id", "id", id, "bytes", s.memory.stored.fill(), "limit", c.budgets.stored.limit)
 	}
 	return errNoMemory
-}
-
-// TooManyForLegacyNodes reports whether the cluster has a node of release 0.7.0 or earlier, and such a node with the memory
-// of this one could not load the ids that this one coordinates.
-func (c *Coordinator) TooManyForLegacyNodes() bool {
-	legacy := &c.budgets.legacy
-	return legacy.used.Load() > legacy.limit && c.cfg.HasLegacyNodes != nil && c.cfg.HasLegacyNodes()
 }
 
 // admitBusy returns an error if a request may not bring another id into memory now. Busy ids become idle without any

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/budget"
-	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"
 )
@@ -49,7 +48,7 @@ func (w *world) holdsNothing() {
 func holdsNothing(t *testing.T, c *Coordinator) {
 	t.Helper()
 	b := &c.budgets
-	for i, p := range []*pool{&b.stored, &b.idle, &b.busy, &b.markers, &b.legacy} {
+	for i, p := range []*pool{&b.stored, &b.idle, &b.busy, &b.markers} {
 		if used := p.used.Load(); used != 0 {
 			t.Errorf("pool %d still counts %d bytes", i, used)
 		}
@@ -161,37 +160,6 @@ func TestWhatAClusterHasAdmittedFitsAfterTheLossOfNodes(t *testing.T) {
 	}
 	for i := range 40 {
 		transact(sinkID(2800 + i))
-	}
-}
-
-func TestMoreIDsThanANodeOfTheLastReleaseCanLoadAreAdmittedAndReported(t *testing.T) {
-	const memory = 1 << 20
-	upgrading := true
-	w := newWorld(t, 1, func(c *Config) {
-		c.IDBytes = config.TransactionalIDBudget.Size(memory)
-		c.HasLegacyNodes = func() bool { return upgrading }
-	})
-
-	n := 0
-	for ; n < 10_000 && !w.nodes[0].TooManyForLegacyNodes(); n++ {
-		w.init(sinkID(n), anew).ok()
-	}
-	if want := int(memory / 16 * 7 / legacySize(sinkID(100))); n < want || n > want+2 {
-		t.Errorf("%d ids are reported as too many, want %d", n, want)
-	}
-	w.transact(sinkID(n))
-
-	upgrading = false
-	if w.nodes[0].TooManyForLegacyNodes() {
-		t.Error("the ids are still too many after the upgrade")
-	}
-}
-
-func TestThreeNodesHoldTenTimesTheIDsOfTheLastRelease(t *testing.T) {
-	const memory = 1 << 30
-	before := 3 * (memory / 4) / legacySize("orders-sink-7-60480")
-	if now := config.TransactionalIDBudget.Size(memory) / entryBytes; now < 10*before {
-		t.Errorf("%d ids fit, and %d did", now, before)
 	}
 }
 

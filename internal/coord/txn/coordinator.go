@@ -47,8 +47,6 @@ type Config struct {
 	// OpenBytes is the node's memory for transactions; default 128 MiB. Idle ids, busy ids and markers each get half of it,
 	// or up to all of it if some partitions have much more of them than others.
 	OpenBytes int64
-	// HasLegacyNodes reports whether the cluster has a node of release 0.7.0 or earlier; may be nil.
-	HasLegacyNodes func() bool
 	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. The record of an ongoing
 	// transaction stays within this limit, because a coordinator of an earlier release can't end a transaction with a
 	// larger record.

@@ -63,7 +63,7 @@ func (s *shard) deleteIDs(gone []*transaction, then func(error)) {
 	batchCommitted := func(first, count int, base int64) {
 		for i, t := range gone[first : first+count] {
 			t.txnMetadata = newMetadata(-1)
-			s.deleted(t.id, t.digest, base+int64(i))
+			s.deleted(t.digest, base+int64(i))
 		}
 	}
 	allEnded := func(err error) {

@@ -51,7 +51,7 @@ func (s *shard) Replay(offset int64, key, value []byte) error {
 	}
 	d := digestOf(id)
 	if value == nil {
-		s.deleted(id, d, offset)
+		s.deleted(d, offset)
 		return nil
 	}
 
@@ -103,7 +103,6 @@ func (s *shard) stored(id string, d digest, offset, updated int64) {
 	added := s.index.put(d, offset, updated)
 	if added {
 		s.memory.stored.add(entryBytes)
-		s.memory.legacy.add(legacySize(id))
 		s.sample.add(d, id)
 	}
 }
@@ -115,13 +114,12 @@ func (s *shard) written(t *transaction, offset, updated int64) {
 }
 
 // deleted removes an id from the index after its tombstone is committed.
-func (s *shard) deleted(id string, d digest, offset int64) {
+func (s *shard) deleted(d digest, offset int64) {
 	s.logEnd = offset + 1
 	s.untrack(d)
 	removed := s.index.remove(d)
 	if removed {
 		s.memory.stored.add(-entryBytes)
-		s.memory.legacy.add(-legacySize(id))
 		s.sample.remove(d)
 	}
 }

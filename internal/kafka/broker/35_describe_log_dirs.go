@@ -56,9 +56,6 @@ func handleDescribeLogDirs(b *Broker, ctx context.Context, rc *request.Context, 
 func (b *Broker) describeLogDirs(ctx context.Context, rc *request.Context, req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	resp := req.ResponseKind().(*kmsg.DescribeLogDirsResponse)
 	may, err := b.authorizer.permitCluster(rc, auth.Describe)
-	if err == nil && rc.Mode.Name == request.OlderListener {
-		err = request.Coded(kerr.UnsupportedVersion, "a node of an earlier release describes its directory to clients only")
-	}
 	var answer kmsg.Response
 	var forwarded bool
 	if err == nil {

@@ -9,10 +9,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
-	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // ShareGroupDescribe (key 77), 1. KIP-932.
@@ -94,10 +92,6 @@ func shareDescription[G any](
 		return share.Description{}, true, nil
 	}
 	if err != nil {
-		noShareGroups := b.features.neverRequired(ctx, transport.ShareVersion)
-		if noShareGroups {
-			err = group.NotFound(id)
-		}
 		return share.Description{}, false, err
 	}
 

@@ -19,7 +19,6 @@ import (
 	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // StreamsGroupHeartbeat (key 88), 0–1. KIP-1071.
@@ -57,9 +56,6 @@ func (b *Broker) streamsHeartbeat(
 ) (*kmsg.StreamsGroupHeartbeatResponse, error) {
 	if req.Topology != nil && b.guard.Sees(rc.Subject, auth.Read, auth.Group, req.Group) { // routeMember logs the decision.
 		if err := b.checkStreamsTopics(rc, streams.TopicsOf(req.Topology)); err != nil {
-			return nil, err
-		}
-		if err := b.features.requireVersion(ctx, transport.StreamsVersion, "streams groups"); err != nil {
 			return nil, err
 		}
 	}

@@ -11,10 +11,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
-	"github.com/chronik-go/chronik/internal/coord/group"
 	"github.com/chronik-go/chronik/internal/coord/group/streams"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // StreamsGroupDescribe (key 89), 0–1. KIP-1071.
@@ -73,9 +71,6 @@ func (b *Broker) describeStreamsGroup(ctx context.Context, rc *request.Context, 
 	answer, forwarded, err := routeOneGroup(b.router, ctx, rc, may, id, ask, func(r kmsg.Response) []describedStreams {
 		return r.(*kmsg.StreamsGroupDescribeResponse).Groups
 	})
-	if err != nil && b.features.neverRequired(ctx, transport.StreamsVersion) {
-		return nil, group.NotFound(id)
-	}
 	if forwarded || err != nil {
 		return answer, err
 	}

@@ -41,7 +41,6 @@ type Broker struct {
 	health      *healthReporter
 
 	// These serve groups and transactions.
-	features     *featureGate
 	coordinators *coordinators
 	router       *coordinatorRouter
 	producerIDs  *producerIDs
@@ -132,16 +131,15 @@ func (b *Broker) buildParts() {
 	b.nodeConfigs = &nodeConfigs{env: env}
 	b.health = &healthReporter{
 		env: env, guard: b.guard, nodeConfigs: b.nodeConfigs,
-		clocks: cfg.Clocks, allRackAware: cfg.AllRackAware,
+		clocks: cfg.Clocks,
 	}
 
-	b.features = &featureGate{env: env, require: cfg.RequireVersion}
 	b.coordinators = &coordinators{
 		env: env, view: b.view,
 		groups: cfg.Groups, offsetsTopic: cfg.OffsetsTopic,
 		transactions: cfg.Transactions, transactionsTopic: cfg.TransactionsTopic,
 	}
-	b.router = &coordinatorRouter{env: env, guard: b.guard, coordinators: b.coordinators, features: b.features}
+	b.router = &coordinatorRouter{env: env, guard: b.guard, coordinators: b.coordinators}
 	b.producerIDs = newProducerIDs(env)
 	b.joiner = &transactionJoiner{env: env, coordinators: b.coordinators, background: b.txnCalls}
 	b.markers = &markerWriter{env: env, groups: cfg.Groups, background: b.txnCalls, queues: map[int32]*endQueue{}}

@@ -86,8 +86,6 @@ type Config struct {
 
 	// Quorum returns the local replica of the metadata group, nil while there is none.
 	Quorum func() Quorum
-	// AllRackAware reports whether all nodes speak transport.RacksVersion. Nil means that they do.
-	AllRackAware func() bool
 	// Clocks describes the clocks of the nodes. It may be nil.
 	Clocks func() []adminapi.Clock
 	// Diagnostics may be nil.
@@ -147,9 +145,6 @@ type Config struct {
 	Schemas produce.Schemas
 	// Remote is nil on a node without remote replication.
 	Remote produce.Remote
-	// RequireVersion is controller.Controller.RequireVersion, which fails while a node may be too old for the given
-	// version of the protocol between nodes. If it is nil, all nodes are assumed to run this release.
-	RequireVersion func(ctx context.Context, version uint32) error
 
 	// PermissionAge is the maximum age of the metadata used for authorization; default 30 s.
 	PermissionAge time.Duration

@@ -16,7 +16,6 @@ import (
 	"github.com/chronik-go/chronik/internal/kafka/activity"
 	"github.com/chronik-go/chronik/internal/kafka/capacity"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 const (
@@ -108,14 +107,9 @@ func (b *Broker) gatherClients(ctx context.Context, rc *request.Context, q admin
 // clientsOfNode asks a node in the name of the request's user, whose permissions that node checks. The error is
 // adminapi.ErrAbsent if the node runs an earlier release.
 func (b *Broker) clientsOfNode(ctx context.Context, rc *request.Context, node int32, q adminapi.ClientQuery) (adminapi.ClientList, error) {
-	if node != b.env.Cluster.NodeID() {
-		version := b.env.Forwarder.PeerVersion(node)
-		if version == 0 || !b.env.Cluster.Live(node) {
-			return adminapi.ClientList{}, errUnreached
-		}
-		if version < transport.ConsoleVersion { // AnswerConsole would let this node respond in its place.
-			return adminapi.ClientList{}, adminapi.ErrAbsent
-		}
+	isPeer := node != b.env.Cluster.NodeID()
+	if isPeer && (b.env.Forwarder.PeerVersion(node) == 0 || !b.env.Cluster.Live(node)) {
+		return adminapi.ClientList{}, errUnreached
 	}
 
 	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, clientQueryTimeout)

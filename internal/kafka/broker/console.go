@@ -6,28 +6,20 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"slices"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // The web console makes ordinary requests of Kafka's protocol for the person using it. These requests use no client
 // connection: the node that serves the page answers them itself, or sends them to the node that they are for. Either
 // node checks the person's permissions.
 
-// localAPIs are the APIs that this node answers from its own state on behalf of a node of an older
-// release. All others are about partitions, groups and transactions.
-var localAPIs = []kmsg.Key{kmsg.Metadata, kmsg.FindCoordinator, kmsg.DescribeCluster, kmsg.DescribeTopicPartitions, kmsg.DescribeConfigs, kmsg.DescribeQuorum}
-
 // listenerMode returns the mode of a listener.
 func (b *Broker) listenerMode(name string) request.ListenerConfig {
 	mode := b.cfg.Listeners[name]
-	mode.ProxyMode = mode.ProxyMode || name == request.OlderListener || name == request.HTTPListener
+	mode.ProxyMode = mode.ProxyMode || name == request.HTTPListener
 	mode.Name = name
 	return mode
 }
@@ -44,14 +36,6 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 		return nil, err
 	}
 
-	version := b.env.Forwarder.PeerVersion(node)
-	if version < transport.ConsoleVersion {
-		if len(frame) > 1 && !slices.Contains(localAPIs, kmsg.Key(binary.BigEndian.Uint16(frame))) {
-			as.Listener = request.OlderListener
-		}
-		return b.answerConsole(ctx, as, frame)
-	}
-
 	if as.User != "" { // only this node can tell whether the console session has ended
 		if err := b.guard.AwaitCurrent(ctx); err != nil {
 			return nil, err
@@ -64,10 +48,8 @@ func (b *Broker) AnswerConsole(ctx context.Context, node int32, as auth.Connecti
 			return nil, err
 		}
 		person.Certificate = as.Name()
-		if version >= transport.TokenGroupsVersion { // A cluster with an older node has not enabled groups.
-			person.Groups = as.Token.Groups
-			person.NeedsACLs = as.Token.NeedsACLs
-		}
+		person.Groups = as.Token.Groups
+		person.NeedsACLs = as.Token.NeedsACLs
 	}
 
 	method, body := person.Call(frame)

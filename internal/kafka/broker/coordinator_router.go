@@ -30,7 +30,6 @@ type coordinatorRouter struct {
 	env          *request.Env
 	guard        *access.Guard
 	coordinators *coordinators
-	features     *featureGate
 }
 
 // errUnreached says that the coordinator has certainly not got a request.
@@ -65,9 +64,6 @@ func (cr *coordinatorRouter) routeShareCreation(
 	if cr.guard.Sees(rc.Subject, auth.Read, auth.Group, id) {
 		if len(id) > share.MaxID {
 			return nil, false, request.Coded(kerr.InvalidGroupID, fmt.Sprintf("the id of a share group has at most %d bytes", share.MaxID))
-		}
-		if err := cr.features.requireVersion(ctx, transport.ShareVersion, "share groups"); err != nil {
-			return nil, false, err
 		}
 	}
 

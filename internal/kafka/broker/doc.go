@@ -34,7 +34,6 @@
 // Handlers share the parts of Broker, which Broker.buildParts connects. None of them refers to Broker:
 //   - clusterView, missingLeaders and frontBroker decide which brokers and leaders clients see;
 //   - coordinators finds a coordinator, and coordinatorRouter forwards requests to it;
-//   - featureGate holds back the features that older nodes lack;
 //   - producerIDs, transactionJoiner and markerWriter serve idempotent and transactional producers;
 //   - authorizer and dlqAuthorizer have the authorization rules;
 //   - nodeConfigs reads configs, and configEditor changes them;

@@ -11,17 +11,13 @@ import (
 
 	"github.com/chronik-go/chronik/internal/kafka/request"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // countingPeers counts the calls for high watermarks, and gives all peers one protocol version.
 type countingPeers struct {
 	Forwarder
-	version uint32
-	calls   *atomic.Int32
+	calls *atomic.Int32
 }
-
-func (p countingPeers) PeerVersion(int32) uint32 { return p.version }
 
 func (p countingPeers) Call(ctx context.Context, node int32, method uint16, body []byte) ([]byte, error) {
 	if method == rpc.MethodLeaderEnds {
@@ -54,7 +50,7 @@ func (p hangingLeaders) Call(ctx context.Context, node int32, method uint16, bod
 func TestAHangingLeaderDoesNotHoldBackADirectFetch(t *testing.T) {
 	var exhausted atomic.Bool
 	f := newFleet(t, 2, func(_ int32, cfg *Config) {
-		peers := countingPeers{cfg.Forwarder, transport.LeaderEndsVersion, new(atomic.Int32)}
+		peers := countingPeers{cfg.Forwarder, new(atomic.Int32)}
 		cfg.Forwarder = hangingLeaders{peers, request.ConfirmTimeout * 9 / 10, &exhausted}
 	})
 	topic := f.topic("t", 2)
@@ -75,23 +71,20 @@ func TestAHangingLeaderDoesNotHoldBackADirectFetch(t *testing.T) {
 
 // The leader has five records in each partition, of which the follower knows three to be committed.
 func TestAFollowerBehindASingleEndpointReportsTheLeadersEnd(t *testing.T) {
-	const current, older = transport.LeaderEndsVersion, transport.LeaderEndsVersion - 1
 	for _, c := range []struct {
 		name        string
-		version     uint32
 		unreachable bool
 		offset      int64
 		calls       int32
 		recordsEnd  int64
 	}{
-		{name: "the follower has records", version: current, offset: 1, calls: 1, recordsEnd: 3},
-		{name: "only the leader has records", version: current, offset: 3, calls: 1, recordsEnd: 5},
-		{name: "the leader runs an earlier release", version: older, offset: 1, recordsEnd: 5},
-		{name: "the leader can't be reached", version: current, unreachable: true, offset: 3},
+		{name: "the follower has records", offset: 1, calls: 1, recordsEnd: 3},
+		{name: "only the leader has records", offset: 3, calls: 1, recordsEnd: 5},
+		{name: "the leader can't be reached", unreachable: true, offset: 3},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			var calls atomic.Int32
-			f := newFleet(t, 2, func(_ int32, cfg *Config) { cfg.Forwarder = countingPeers{cfg.Forwarder, c.version, &calls} })
+			f := newFleet(t, 2, func(_ int32, cfg *Config) { cfg.Forwarder = countingPeers{cfg.Forwarder, &calls} })
 			topic := f.topic("t", 2, 2)
 			for i := range int32(2) {
 				fillPart(t, f, topic, i, 5, 10)

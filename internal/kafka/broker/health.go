@@ -23,8 +23,7 @@ type healthReporter struct {
 	nodeConfigs *nodeConfigs
 
 	// These are from Config, and may be nil.
-	clocks       func() []adminapi.Clock
-	allRackAware func() bool
+	clocks func() []adminapi.Clock
 }
 
 // topicsPerRack bounds adminapi.RackLoss.Topics.
@@ -76,7 +75,7 @@ func (hr *healthReporter) unknownRacks(img *metadata.Image) []string {
 // describeRacks says what the loss of each rack would stop.
 func (hr *healthReporter) describeRacks(rc *request.Context) *adminapi.Racks {
 	img := hr.env.Cluster.Image()
-	out := &adminapi.Racks{Upgraded: hr.allRackAware == nil || hr.allRackAware()}
+	out := &adminapi.Racks{Upgraded: true}
 	for _, n := range sortedNodes(img) {
 		if n.Voter {
 			out.Voters = append(out.Voters, n.ID)

@@ -108,9 +108,6 @@ func (nc *nodeConfigs) configOfNode(ctx context.Context, node int32, name string
 		stop()
 		answer, err = nc.env.AskPeer(ctx, access.OwnPermit, node, req)
 	}
-	if _, refused := errors.AsType[*transport.RemoteError](err); refused && nc.env.Forwarder.PeerVersion(node) < transport.ConsoleVersion {
-		return nil, nil // nodes of an earlier release answer such a request only to clients
-	}
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // EnableGroups records this node's groups claim, and enables groups unless an operator has turned them off. It fails
@@ -44,12 +42,6 @@ func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 		return nil
 	}
 
-	// The metadata leader checks this too, unless it is of the older release itself.
-	replacesDenying := img.GroupsClaim() != "" && img.GroupsClaim() != claim && len(img.ACLs.DeniedGroups()) > 0
-	if replacesDenying && !b.peersSpeak(img, transport.PreviousClaimsVersion) {
-		return errors.New("groups are denied, so their claim changes only after all nodes are upgraded")
-	}
-
 	result := b.env.Controller.AlterConfigs(ctx, []controller.ConfigChange{{
 		Resource: controller.Resource{Type: controller.ResourceBroker},
 		Ops:      edits,
@@ -58,16 +50,6 @@ func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 		b.env.Logger.Info("groups are enabled: ACLs and super.users now apply to the groups in tokens", "claim", claim)
 	}
 	return result.Err
-}
-
-// peersSpeak says whether this node is connected to all others with at least a version of the peer protocol.
-func (b *Broker) peersSpeak(img *metadata.Image, version uint32) bool {
-	for id := range img.Nodes {
-		if id != b.env.Cluster.NodeID() && b.env.Forwarder.PeerVersion(id) < version {
-			return false
-		}
-	}
-	return true
 }
 
 // groupEdits returns the changes of the cluster-wide configs that are due if all nodes have a groups claim.

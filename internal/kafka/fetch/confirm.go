@@ -9,7 +9,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // A follower stands in for the leader in proxy mode, and for a moment after a leader change. Its client takes the high
@@ -96,7 +95,7 @@ func (op *fetchOp) unconfirmed() map[int32][]*fetchRead {
 	}
 
 	maps.DeleteFunc(byLeader, func(node int32, _ []*fetchRead) bool {
-		return !proxy.IsNode(node) || op.env.Forwarder.PeerVersion(node) < transport.LeaderEndsVersion
+		return !proxy.IsNode(node) || op.env.Forwarder.PeerVersion(node) == 0
 	})
 	return byLeader
 }

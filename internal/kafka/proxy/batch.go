@@ -42,8 +42,7 @@ const (
 const transactional = 2
 
 // faulty is the first byte of a list of schema validation errors. The list precedes a batch, of either format, that has
-// such errors. It is sent only for topics with schema validation, which requires all nodes to understand it
-// (transport.GuardVersion).
+// such errors. It is sent only for topics with schema validation.
 const faulty = 3
 
 // encode writes these fields in big-endian order: the format byte, RaftGroup, Epoch, Conn and Incarnation. A

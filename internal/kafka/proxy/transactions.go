@@ -26,8 +26,7 @@ type Ending struct {
 // transaction or, with req.Add, to add the partition. It returns the number by which the coordinator identifies that
 // transaction.
 func AskJoin(ctx context.Context, to Forwarder, node int32, req *partition.JoinRequest) (number int64, code int16, err error) {
-	version := to.PeerVersion(node)
-	if version == 0 {
+	if to.PeerVersion(node) == 0 {
 		return 0, 0, transport.ErrPeerDown
 	}
 	b := []byte{format, 0}
@@ -38,9 +37,7 @@ func AskJoin(ctx context.Context, to Forwarder, node int32, req *partition.JoinR
 	b = binary.BigEndian.AppendUint16(b, uint16(req.Epoch))
 	b = binary.BigEndian.AppendUint32(b, uint32(req.Partition))
 	b = appendText(appendText(b, req.ID), req.Topic)
-	if version >= transport.TopicIDsVersion {
-		b = append(b, req.TopicID[:]...)
-	}
+	b = append(b, req.TopicID[:]...)
 	answer, err := to.Call(ctx, node, rpc.MethodJoin, b)
 	if err != nil {
 		return 0, 0, err

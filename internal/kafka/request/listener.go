@@ -23,18 +23,13 @@ type ListenerConfig struct {
 // Kafka's clients see all nodes at one address.
 const ConsoleListener = "(console)"
 
-// OlderListener replaces ConsoleListener when a console request is for a node of an earlier release, which can't serve
-// another node's console. This node then handles the request as in proxy mode, whose forwarded requests every release
-// supports. The response lacks what only the older node knows about its disk and its configs.
-const OlderListener = "(console for an older node)"
-
 // HTTPListener is the listener of the requests that the HTTP gateway makes for its clients. It is in
 // proxy mode, but its metadata name the real leaders and replicas.
 const HTTPListener = "(http)"
 
 // Private says whether the listener has no socket, because the node itself makes its requests.
 func (m ListenerConfig) Private() bool {
-	return m.Name == ConsoleListener || m.Name == OlderListener || m.Name == HTTPListener
+	return m.Name == ConsoleListener || m.Name == HTTPListener
 }
 
 // consoleEndpoint returns a node's address for requests of the console.

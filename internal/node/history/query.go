@@ -8,8 +8,6 @@ import (
 )
 
 const (
-	// Version is the first version of the protocol between nodes that has rpc.MethodHistory.
-	Version = 4
 	// AllTopics stands for the sum of all topics' traffic in a query.
 	AllTopics = ""
 

@@ -86,9 +86,8 @@ func (c *Cleaned) scheduleRounds() {
 	c.cfg.Partition.Schedule(Prove, 0)
 }
 
-// peers returns the other replicas. ok is false if one of them is on a node of an older release,
-// which can't answer. Tombstones then stay until that node is upgraded. ok is also false while this
-// node's metadata lack a member of the Raft group, which may hold deleted records.
+// peers returns the other replicas. ok is false while this node's metadata lack a member of the Raft group, which may
+// hold deleted records.
 func (c *Cleaned) peers() (all []multiraft.Peer, ok bool) {
 	r := c.cfg.Partition.Raft()
 	if r == nil {
@@ -103,19 +102,7 @@ func (c *Cleaned) peers() (all []multiraft.Peer, ok bool) {
 		}
 	}
 
-	if slices.ContainsFunc(all, c.tooOld) {
-		return nil, false
-	}
 	return all, true
-}
-
-// tooOld reports whether a replica's node is known to run a release that can't answer AskCleaned.
-func (c *Cleaned) tooOld(peer multiraft.Peer) bool {
-	if c.cfg.Node.PeerVersion == nil {
-		return false
-	}
-	version := c.cfg.Node.PeerVersion(peer.Node)
-	return version != 0 && version < transport.CleanedVersion
 }
 
 // receive handles a follower's message on the leader, or the leader's message on a follower.

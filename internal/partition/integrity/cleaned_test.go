@@ -3,7 +3,6 @@ package integrity
 import (
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
@@ -23,9 +22,6 @@ func TestAllReplicasLearnTheLowestCompactedOffset(t *testing.T) {
 		{"a follower is corrupt", func(_, f *fakeReplica) { f.corrupt(3) }, 0},
 		{"the leader is corrupt", func(l, _ *fakeReplica) { l.corrupt(3) }, 0},
 		{"the metadata lack a member", func(l, _ *fakeReplica) { l.membersNotListed = []uint64{9} }, 0},
-		{"a node is too old to answer", func(l, _ *fakeReplica) {
-			l.node.PeerVersion = func(int32) uint32 { return transport.CleanedVersion - 1 }
-		}, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			g := newRaftGroup(t, cleanTo(8), cleanTo(5), cleanTo(7))

@@ -104,9 +104,6 @@ type Node struct {
 	ChunkBytes int
 	// SourceTimeout is how long a repair waits for one replica before it asks the next.
 	SourceTimeout time.Duration
-	// PeerVersion returns the protocol version to use with a node, or 0 while it is not connected.
-	// If PeerVersion is nil, all nodes run this release.
-	PeerVersion func(node int32) uint32
 	// Sessions numbers the fetches of this node, catch-ups included.
 	Sessions *atomic.Uint64
 

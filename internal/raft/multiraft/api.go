@@ -15,7 +15,7 @@ import (
 // metadata.
 //
 // Two goroutines call it. The replica's shard calls Prepare, Abort, LeaderReady, LeaderLost,
-// Snapshot, Stage, Receive and Translator's SnapshotFor, one at a time. The replica's applier calls
+// Snapshot, Stage and Receive, one at a time. The replica's applier calls
 // Apply and Install, one at a time, and Close at the end. Both run concurrently, so an
 // implementation guards their shared state. Methods called by the shard must not wait for a disk,
 // the network or another Raft group.
@@ -73,13 +73,6 @@ type LocalKeeper interface {
 	// index. It must not be older than any that Replica.CheckpointLocal was given. The shard
 	// calls it.
 	LocalFor(index uint64) []byte
-}
-
-// Translator is implemented by a StateMachine whose snapshots have changed since the first release.
-type Translator interface {
-	// SnapshotFor returns a snapshot's data in the form for nodes of a protocol version. That is 0
-	// without Config.PeerVersion.
-	SnapshotFor(version uint32, data []byte) ([]byte, error)
 }
 
 // Cacher says which entries of a StateMachine may be acknowledged before they are synced

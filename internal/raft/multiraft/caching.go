@@ -8,7 +8,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/chronik-go/chronik/internal/raft/multiraft/leadership"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 )
 
@@ -117,7 +116,7 @@ func (c *caching) holdsSnapshot(r *Replica, m *raftpb.Message) bool {
 // mayCacheWith says whether another member's node allows cached entries (rules 4 and 5 above).
 func (sh *shard) mayCacheWith(node int32) bool {
 	version := sh.svc.cfg.PeerVersion
-	return sh.peers[node] == leadership.Alive && version != nil && version(node) >= transport.CachingVersion
+	return sh.peers[node] == leadership.Alive && version != nil && version(node) != 0
 }
 
 // tell sets the RejectHint of this replica's responses to the term of which it may have lost cached entries. If there

@@ -41,7 +41,7 @@ func newCachedCluster(t *testing.T, opts ...func(*cluster)) *cachedCluster {
 		base.cacher = c.cacher
 		base.tune = func(cfg *Config) {
 			id := cfg.NodeID
-			cfg.PeerVersion = func(int32) uint32 { return transport.CachingVersion }
+			cfg.PeerVersion = func(int32) uint32 { return transport.ProtocolVersion }
 			cfg.OnFence = func(_ *Replica, err error) { c.fenced[id] = err }
 		}
 		for _, o := range opts {
@@ -194,47 +194,6 @@ func TestADoubtfulVoteTravelsAsARefusal(t *testing.T) {
 	}
 	if c.tick(100); votes == 0 {
 		t.Error("no vote was asked for")
-	}
-}
-
-// A replica of an earlier release takes doubtful votes for refusals. If it alone had an entry, it
-// could not be elected, and it would elect no other replica.
-func TestEntriesAreSyncedBesideAnEarlierRelease(t *testing.T) {
-	for _, replicas := range []int{2, 3} {
-		var old int32
-		c := newCluster(t, replicas, func(c *cluster) {
-			c.cacher = &cacheAll{}
-			c.tune = func(cfg *Config) {
-				id := cfg.NodeID
-				cfg.PeerVersion = func(peer int32) uint32 {
-					if id == old || peer == old {
-						return transport.CachingVersion - 1
-					}
-					return transport.CachingVersion
-				}
-			}
-		})
-		lead := c.leader()
-		old = c.others(lead)[0]
-		c.cut = func(_, to int32, env *transport.Envelope) bool {
-			if to == old && isVote(env.Raft) {
-				env.Raft.RejectHint = nil // that release does not read it
-			}
-			return false
-		}
-		for _, id := range c.order {
-			c.connect(id)
-		}
-		c.tick(5)
-		c.mustPropose(lead, "synced")
-		c.mustPropose(lead, cached)
-		for _, id := range c.others(old) {
-			c.nodes[id].fs.CrashWith(vfs.LoseUnsynced())
-			c.restart(id)
-			c.connect(id)
-		}
-		c.mustPropose(c.leader(), "later")
-		c.expect("synced", cached, "later")
 	}
 }
 

@@ -24,8 +24,8 @@ func (r *Replica) send(m *raftpb.Message) {
 	}
 
 	node, sendable := r.nodeOf(m.GetTo())
-	if sendable && isSnapshot {
-		sendable = r.adaptSnapshot(m, node)
+	if version := r.svc.cfg.PeerVersion; sendable && isSnapshot && version != nil {
+		sendable = version(node) != 0 // Raft would wait for a snapshot that was never sent.
 	}
 	if !sendable {
 		r.reportUnsent(m.GetTo(), isSnapshot)
@@ -52,26 +52,6 @@ func (r *Replica) send(m *raftpb.Message) {
 	}
 	r.notices.withholdCommit(m)
 	r.transmit(node, m)
-}
-
-// adaptSnapshot gives a MsgSnap the form that node's version understands. It returns false if it can't.
-func (r *Replica) adaptSnapshot(m *raftpb.Message, node int32) (ok bool) {
-	const unknownVersion uint32 = 0 // of a node that is not connected
-
-	version := unknownVersion
-	if peerVersion := r.svc.cfg.PeerVersion; peerVersion != nil {
-		version = peerVersion(node)
-		if version == unknownVersion {
-			return false
-		}
-	}
-
-	if err := r.translateSnapshot(m, version); err != nil {
-		r.logger.Error("a snapshot can't be sent to a node that runs an earlier version", "node", node, "error", err)
-		r.copyFails[m.GetTo()] = true
-		return false
-	}
-	return true
 }
 
 // transmit gives a message to the transport as it is, and nobody may change it afterwards. Any goroutine may call it.

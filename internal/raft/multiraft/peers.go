@@ -86,7 +86,7 @@ func (s *Service) tellHang(node int32, hangs bool) {
 // pulseTick sends pulses, and notices those that are missing.
 func (s *Service) pulseTick() {
 	for _, node := range s.nextPulses() {
-		if known := s.cfg.PeerVersion; known != nil && known(node) >= transport.SleepVersion {
+		if known := s.cfg.PeerVersion; known != nil && known(node) != 0 {
 			s.cfg.Sender.Send(node, transport.Envelope{Kind: transport.KindPulse, Body: s.pulseBody(node)})
 		}
 	}

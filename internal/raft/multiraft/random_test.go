@@ -162,7 +162,7 @@ func newMayhem(t *testing.T, seed uint64) *mayhem {
 	c.tune = func(cfg *Config) {
 		cfg.MaxEntryBytes, cfg.MaxUnappliedBytes, cfg.PrefetchBytes, cfg.MaxInflightBytes = 8<<10, 64<<10, 8<<10, 32<<10
 		cfg.MaxAppendBacklog = 48 << 10
-		cfg.PeerVersion = func(int32) uint32 { return transport.CachingVersion }
+		cfg.PeerVersion = func(int32) uint32 { return transport.ProtocolVersion }
 		cfg.OnFence = func(r *Replica, err error) { t.Errorf("replica %d fenced: %v", r.ID(), err) }
 	}
 	if seed%3 == 0 {

@@ -15,7 +15,7 @@ func newSleepers(t *testing.T, opts ...func(*cluster)) *cluster { return newSlee
 
 func newSleepersOf(t *testing.T, nodes int, opts ...func(*cluster)) *cluster {
 	c := newCluster(t, nodes, append([]func(*cluster){func(c *cluster) {
-		c.tune = func(cfg *Config) { cfg.PeerVersion = func(int32) uint32 { return transport.SleepVersion } }
+		c.tune = func(cfg *Config) { cfg.PeerVersion = func(int32) uint32 { return transport.ProtocolVersion } }
 	}}, opts...)...)
 	for _, id := range c.order {
 		c.connect(id)

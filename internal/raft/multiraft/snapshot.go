@@ -77,18 +77,6 @@ func (r *Replica) snapshotOffered(m *raftpb.Message, from Peer) {
 	})
 }
 
-// translateSnapshot turns the state machine's data in a MsgSnap into the form that the follower's
-// node understands.
-func (r *Replica) translateSnapshot(m *raftpb.Message, version uint32) error {
-	t, ok := r.sm.(Translator)
-	if !ok || m.GetType() != raftpb.MsgSnap || m.Snapshot == nil {
-		return nil
-	}
-	data, err := t.SnapshotFor(version, m.Snapshot.Data)
-	m.Snapshot = &raftpb.Snapshot{Metadata: m.Snapshot.Metadata, Data: data} // raft keeps the original
-	return err
-}
-
 // staged ends the staging of a snapshot on the follower.
 func (r *Replica) staged(s *staging, err error) {
 	if r.staging != s {

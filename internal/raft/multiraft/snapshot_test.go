@@ -252,20 +252,18 @@ func TestColdEntriesAreSentWithoutSnapshot(t *testing.T) {
 	c.expect(want...)
 }
 
-// TestSnapshotWaitsForTheFollowersVersion: the transport queues messages for a node that is not
-// connected. A snapshot in the first release's form would reach it, without most producers.
-func TestSnapshotWaitsForTheFollowersVersion(t *testing.T) {
+func TestASnapshotWaitsUntilTheFollowerIsConnected(t *testing.T) {
 	c, l, f, want := behind(t)
 	version := uint32(0)
 	c.replica(l).svc.cfg.PeerVersion = func(int32) uint32 { return version }
 	c.seen = func(_, _ int32, env *transport.Envelope) {
 		if env.Kind == transport.KindRaft && env.Raft.GetType() == raftpb.MsgSnap && version == 0 {
-			t.Error("a snapshot was sent to a node whose version is unknown")
+			t.Error("a snapshot was sent to a node that is not connected")
 		}
 	}
 	c.restart(f)
 	c.tick(50)
-	version = transport.ManyProducersVersion
+	version = transport.ProtocolVersion
 	c.mustPropose(l, "last")
 	c.expect(append(want, "last")...)
 }

@@ -39,17 +39,15 @@ const (
 	MethodJoin uint16 = 0x0b05
 	MethodEnd  uint16 = 0x0b06
 	// MethodConsole is a whole Kafka request of a user of the console. The node that answers checks
-	// the user's permissions. Nodes since transport.ConsoleVersion know it.
+	// the user's permissions.
 	MethodConsole uint16 = 0x0b07
-	// MethodShares asks partitions about their state of a share group. It is sent only once there
-	// are share groups, and then all nodes know it.
+	// MethodShares asks partitions about their state of a share group.
 	MethodShares uint16 = 0x0b08
 	// MethodRequestGroups and MethodConsoleGroups are MethodRequestFor and MethodConsole with the groups of the client's
-	// token as well. Nodes since transport.TokenGroupsVersion know them.
+	// token as well.
 	MethodRequestGroups uint16 = 0x0b09
 	MethodConsoleGroups uint16 = 0x0b0a
-	// MethodLeaderEnds asks a node for the high watermarks of partitions that it leads. Nodes since
-	// transport.LeaderEndsVersion know it.
+	// MethodLeaderEnds asks a node for the high watermarks of partitions that it leads.
 	MethodLeaderEnds uint16 = 0x0b0b
 )
 

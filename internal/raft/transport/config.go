@@ -15,109 +15,12 @@ import (
 )
 
 const (
-	// ProtocolVersion is the newest version of the peer protocol that this code supports,
-	// minProtocolVersion the oldest. Two nodes can talk to each other if their ranges overlap.
+	// ProtocolVersion is the newest version of the peer protocol that this code supports, and MinProtocolVersion the
+	// oldest, which is that of release 0.8.0. Two nodes can talk to each other if their ranges overlap.
 	ProtocolVersion    = 8
-	minProtocolVersion = 1
-	// KafkaGroupsVersion is the first version whose nodes assign consumer groups to partitions as
-	// Kafka does. Clusters formed by such nodes need it.
-	KafkaGroupsVersion = 2
-	// ManyProducersVersion is the first version whose nodes can read a partition's snapshot with
-	// any number of idempotent producers.
-	ManyProducersVersion = 2
-	// DerivedTimesVersion is the first version whose nodes, as leaders, take a batch's largest
-	// timestamp from its records.
-	DerivedTimesVersion = 2
-	// SecurityVersion is the first version whose nodes know users and ACLs. Clusters that have any
-	// need it.
-	SecurityVersion = 2
-	// TransactionVersion is the first version whose nodes know transactions. Clusters that have any
-	// need it.
-	TransactionVersion = 2
-	// SleepVersion is the first version whose nodes let Raft groups sleep.
-	SleepVersion = 2
-	// HealthVersion is the first version whose nodes detect degraded nodes (package health).
-	HealthVersion = 5
-	// ShortHealthVersion is the first version whose nodes read health reports that leave out quiet links.
-	ShortHealthVersion = 7
-	// RacksVersion is the first version whose nodes take racks into account for the metadata voters and for the detection
-	// of network partitions.
-	RacksVersion = 7
-	// SetVotersVersion is the first version whose nodes can change the metadata voters.
-	SetVotersVersion = 2
-	// TimeVersion is the first version whose nodes report the time of their clocks.
-	TimeVersion = 2
-	// CleanedVersion is the first version whose nodes report how far they have compacted a partition.
-	CleanedVersion = 3
-	// StatePartsVersion is the first version whose nodes fetch a partition's state in parts if it
-	// is too large for a message.
-	StatePartsVersion = 3
-	// MembersVersion is the first version whose nodes report the members of the Raft groups that they lead.
-	MembersVersion = 3
-	// NodeZeroVersion is the first version whose nodes can talk to a node with id 0. Clusters that
-	// have one need it.
-	NodeZeroVersion = 3
-	// TopicIDsVersion is the first version whose nodes accept a topic id in the request that adds a partition to a
-	// transaction.
-	TopicIDsVersion = 3
-	// ConsoleVersion is the first version whose nodes answer the requests of another node's
-	// console.
-	ConsoleVersion = 3
-	// CachingVersion is the first version whose nodes know the votes of replicas that may have
-	// lost cached entries.
-	CachingVersion = 3
-	// WideBoundsVersion is the first version whose nodes clamp an out-of-range config value to the
-	// nearest bound. Earlier ones ignore it, and use the default.
-	WideBoundsVersion = 4
-	// ShareVersion is the first version whose nodes know share groups. Clusters that have any need
-	// it.
-	ShareVersion = 4
-	// JobsVersion is the first version whose share groups can order, delay and keep their jobs. Clusters
-	// that have had such a group need it.
-	JobsVersion = 5
-	// LeaderEndsVersion is the first version whose leaders tell a follower their high watermarks on request.
-	LeaderEndsVersion = 7
-	// BucketVersion is the first version whose nodes know tiered storage and backups.
-	BucketVersion = 4
-	// MomentVersion is the first version whose nodes make point-in-time backups.
-	MomentVersion = 5
-	// LinkVersion is the first version whose nodes support cluster links and mirror topics.
-	LinkVersion = 4
-	// StandbyVersion is the first version whose cluster links copy share groups, and can hold back a mirror's log start
-	// offset.
-	StandbyVersion = 5
-	// StreamsVersion is the first version whose nodes support streams groups.
-	StreamsVersion = 4
-	// RecoveryVersion is the first whose nodes know recoveries (package recovery).
-	RecoveryVersion = 4
-	// RecoveryImportVersion is the first whose recoveries import records from object storage.
-	RecoveryImportVersion = 5
-	// RegistryVersion is the first version whose nodes have the schema registry, and keep clients
-	// from writing to its topic. Clusters that have used it need it.
-	RegistryVersion = 4
-	// GuardVersion is the first version whose nodes support schema validation. Clusters that have
-	// had a topic with it need this version.
-	GuardVersion = 5
-	// PinnedReplicasVersion is the first version whose nodes obey replicas.pinned. Clusters that have had a topic with
-	// that config need it.
-	PinnedReplicasVersion = 7
-	// NewDirectoryVersion is the first version whose nodes can give a node's id to a new data
-	// directory. Clusters that have done so need it.
-	NewDirectoryVersion = 4
-	// TokenGroupsVersion is the first version whose nodes apply ACLs to the groups in tokens. Clusters that have enabled
-	// groups need it.
-	TokenGroupsVersion = 6
-	// PreviousClaimsVersion is the first version whose nodes apply denials to the groups in an earlier groups claim.
-	PreviousClaimsVersion = 7
-	// CompactSessionVersion is the first version whose consoles read compressed single sign-on cookies.
-	CompactSessionVersion = 7
-	// IdleIDsVersion is the first version whose transaction coordinators leave idle transactional ids on disk.
-	IdleIDsVersion = 8
-	// PoliciesVersion is the first version whose nodes enforce topic policies. Clusters that have had one need it.
-	PoliciesVersion = 8
+	MinProtocolVersion = 8
 
-	// LeastCalls is how many concurrent calls and streams every node accepts on one connection. Releases up to 0.7.0
-	// accept exactly this many.
+	// LeastCalls is how many concurrent calls and streams every node accepts on one connection.
 	LeastCalls = 8192
 
 	// MaxFrameBytes is the largest size of a frame, for the sender and the receiver.
@@ -141,7 +44,7 @@ type Config struct {
 	Incarnation func() uint64
 	// Dir is the UUID of this node's data directory.
 	Dir uuid.UUID
-	// Version and MinVersion default to ProtocolVersion and minProtocolVersion; other values are
+	// Version and MinVersion default to ProtocolVersion and MinProtocolVersion; other values are
 	// for tests.
 	Version, MinVersion uint32
 	// ClusterVersion returns the oldest protocol version whose nodes can join the cluster as it was
@@ -273,7 +176,7 @@ func (c Config) withDefaults() Config {
 		c.ClusterID = func() string { return "" }
 	}
 	defaults.Set(&c.Version, ProtocolVersion)
-	defaults.Set(&c.MinVersion, min(minProtocolVersion, c.Version))
+	defaults.Set(&c.MinVersion, min(MinProtocolVersion, c.Version))
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}

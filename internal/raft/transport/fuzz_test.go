@@ -37,7 +37,7 @@ func marshalled(f *testing.F, m proto.Message) []byte {
 // FuzzHello tests both sides of the first contact: the request and the answer of an unknown node.
 func FuzzHello(f *testing.F) {
 	dir := uuid.UUID{7}
-	node := &peerpb.Node{NodeId: 2, Dir: dir[:], ClusterId: "c", Version: 1, MinVersion: 1, Payload: []byte("p"),
+	node := &peerpb.Node{NodeId: 2, Dir: dir[:], ClusterId: "c", Version: ProtocolVersion, MinVersion: MinProtocolVersion, Payload: []byte("p"),
 		Founding: []*peerpb.Founder{{NodeId: 2, Dir: dir[:], Address: "h:1"}}}
 	f.Add(marshalled(f, &peerpb.HelloRequest{From: node}))
 	f.Add(marshalled(f, &peerpb.HelloResponse{Self: node}))
@@ -82,7 +82,7 @@ func FuzzHeaders(f *testing.F) {
 			}
 			return
 		}
-		if p.ClusterID != "c" || p.NodeID == 1 || p.NodeID < 0 || p.Version < minProtocolVersion || p.MinVersion > ProtocolVersion {
+		if p.ClusterID != "c" || p.NodeID == 1 || p.NodeID < 0 || p.Version < MinProtocolVersion || p.MinVersion > ProtocolVersion {
 			t.Fatalf("%v is let in as %+v", md, p)
 		}
 	})
@@ -94,7 +94,7 @@ func FuzzCall(f *testing.F) {
 	f.Add(marshalled(f, &peerpb.CallResponse{Error: &peerpb.CallError{Code: 4, Message: "no"}}))
 	f.Add(marshalled(f, &peerpb.CallRequest{Method: 1 << 31}))
 	s := fuzzServer(new(recorder))
-	md := PeerInfo{NodeID: 2, ClusterID: "c", Version: 1, MinVersion: 1}.headers()
+	md := PeerInfo{NodeID: 2, ClusterID: "c", Version: ProtocolVersion, MinVersion: MinProtocolVersion}.headers()
 	md.Set(mdTarget, "1")
 	ctx := metadata.NewIncomingContext(context.Background(), md)
 	f.Fuzz(func(t *testing.T, b []byte) {

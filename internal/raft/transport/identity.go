@@ -133,6 +133,9 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 // they can.
 func mismatch(self, peer PeerInfo) string {
 	switch {
+	case peer.Version < MinProtocolVersion && self.MinVersion >= MinProtocolVersion:
+		return fmt.Sprintf("node %d runs a release before 0.8.0, which can't work with that of node %d: "+
+			"upgrade all nodes to 0.8.0 first, or stop them all and start them with the new release", peer.NodeID, self.NodeID)
 	case peer.Version < self.MinVersion || peer.MinVersion > self.Version:
 		return fmt.Sprintf("node %d speaks peer protocol %d to %d, node %d speaks %d to %d: upgrade the older one",
 			peer.NodeID, peer.MinVersion, peer.Version, self.NodeID, self.MinVersion, self.Version)

@@ -79,11 +79,21 @@ func TestVersionsThatDoNotOverlapAreRefused(t *testing.T) {
 
 // A cluster may have been formed in a way that only nodes of a later version understand.
 func TestNodeTooOldForTheClusterIsRefused(t *testing.T) {
-	needs := func(c *Config, _ *recorder) { c.ClusterVersion = func() uint32 { return KafkaGroupsVersion } }
-	old := func(c *Config, _ *recorder) { c.Version, c.MinVersion = 1, 1 }
-	refusedBoth(t, newNode(t, 1, still, old), newNode(t, 2, still, needs).started(), "upgrade the older one")
+	const next = ProtocolVersion + 1
+	needs := func(c *Config, _ *recorder) {
+		c.Version = next
+		c.ClusterVersion = func() uint32 { return next }
+	}
+	refusedBoth(t, newNode(t, 1, still), newNode(t, 2, still, needs).started(), "upgrade the older one")
 	newNode(t, 1, needs).connect(newNode(t, 2, needs).started())
-	newNode(t, 1, old).connect(newNode(t, 2).started())
+}
+
+func TestANodeBeforeRelease8IsToldHowToUpgrade(t *testing.T) {
+	old := PeerInfo{NodeID: 2, Version: 7, MinVersion: 1}
+	this := PeerInfo{NodeID: 1, Version: ProtocolVersion, MinVersion: MinProtocolVersion}
+	if got := mismatch(this, old); !strings.Contains(got, "upgrade all nodes to 0.8.0 first, or stop them all") {
+		t.Errorf("the message is %q", got)
+	}
 }
 
 func TestVersionsThatOverlapConnect(t *testing.T) {
@@ -152,11 +162,11 @@ func TestOnlyHelloBeforeTheClusterIsFormed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := PeerInfo{NodeID: 2, Dir: b.cfg.Dir, Version: ProtocolVersion, MinVersion: 1, Payload: []byte("empty"), Founding: founders}
+	want := PeerInfo{NodeID: 2, Dir: b.cfg.Dir, Version: ProtocolVersion, MinVersion: MinProtocolVersion, Payload: []byte("empty"), Founding: founders}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("hello says %+v, want %+v", got, want)
 	}
-	wantFrom := PeerInfo{NodeID: 1, Dir: a.cfg.Dir, Version: ProtocolVersion, MinVersion: 1, Payload: []byte("from a"), Founding: founders[:1]}
+	wantFrom := PeerInfo{NodeID: 1, Dir: a.cfg.Dir, Version: ProtocolVersion, MinVersion: MinProtocolVersion, Payload: []byte("from a"), Founding: founders[:1]}
 	if from := asked.Load(); from == nil || !reflect.DeepEqual(*from, wantFrom) {
 		t.Errorf("b was told %+v, want %+v", from, wantFrom)
 	}

@@ -11,8 +11,7 @@ import (
 )
 
 // verifyMethod is the request method with which a broker asks the registry's leader to check the schemas of
-// produced records. Clients do not use it. It requires inter-broker protocol version transport.GuardVersion or
-// later.
+// produced records. Clients do not use it.
 const verifyMethod = "VERIFY"
 
 // verifyClaims answers a list of claims with a list of the subjects that make them true, without their contexts. A

@@ -41,7 +41,6 @@ func (a *attempt) await(ctx context.Context, step tier.Step, groups []uint64, fi
 			step:      step,
 			left:      len(groups),
 			idleTicks: int(a.clock.Now().Sub(progressAt) / a.Tier.Tick),
-			mixed:     a.mixed(),
 			lost:      firstReason(img, groups, func(g uint64) string { return got[g].Lost }),
 			obstacle:  firstReason(img, groups, func(g uint64) string { return got[g].Obstacle }),
 		}
@@ -73,7 +72,6 @@ type waiting struct {
 	step      tier.Step
 	left      int
 	idleTicks int    // since the last progress
-	mixed     bool   // the cluster has a node of release 0.4.0
 	lost      string // why the first invalid cut became invalid, or empty
 	obstacle  string // what the first blocked partition waits for, or empty
 }
@@ -83,8 +81,6 @@ func (w waiting) check(tick time.Duration) error {
 	switch {
 	case w.lost != "":
 		return fmt.Errorf("%w: %s", errRoundInvalid, w.lost)
-	case w.mixed && w.step != tier.StepOwnEnd:
-		return fmt.Errorf("%w: a node runs an older release", errRoundInvalid)
 	case w.step.NeedsCut() && w.obstacle != "" && w.idleTicks > blockedCutTicks:
 		return fmt.Errorf("%w: %s", errRoundInvalid, w.obstacle)
 	case w.idleTicks > progressTimeoutTicks:

@@ -14,8 +14,6 @@ func TestAStepIsAwaitedWhileItCanSucceed(t *testing.T) {
 		want error
 	}{
 		"a cut is lost":                 {waiting{step: tier.StepPin, lost: "x"}, errRoundInvalid},
-		"a node has gone back":          {waiting{step: tier.StepUpload, mixed: true}, errRoundInvalid},
-		"older nodes know the step":     {waiting{step: tier.StepOwnEnd, mixed: true}, nil},
 		"an obstacle before the moment": {waiting{step: tier.StepUpload, obstacle: "x", idleTicks: 61}, nil},
 		"an obstacle after it":          {waiting{step: tier.StepPin, obstacle: "x", idleTicks: 61}, errRoundInvalid},
 		"a brief one":                   {waiting{step: tier.StepPin, obstacle: "x", idleTicks: 60}, nil},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
@@ -37,9 +36,6 @@ func (s *Service) claimIfWanted(ctx context.Context) error {
 
 // claim makes the bucket this cluster's as decideClaim says, and notes that in the metadata.
 func (s *Service) claim(ctx context.Context, takeOver bool) error {
-	if err := s.Controller.RequireVersion(ctx, transport.BucketVersion); err != nil {
-		return err
-	}
 	cluster := s.Tier.Image().ClusterID
 	present, _, err := objformat.OwnerOf(ctx, s.store)
 	if err != nil {

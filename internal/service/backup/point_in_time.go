@@ -50,12 +50,11 @@ func decideRetry(invalidated int, since, tick time.Duration) retry {
 	}
 }
 
-// pinCluster pins all topics at one point in time, in as many rounds as that takes. If the cluster has nodes of release
-// 0.4.0, it pins the topics in stages instead (pinInOrder).
+// pinCluster pins all topics at one point in time, in as many rounds as that takes.
 func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 	next := retry{hold: firstHold}
 	var firstInvalidated time.Time
-	for invalidated := 1; !a.mixed(); invalidated++ {
+	for invalidated := 1; ; invalidated++ {
 		r, err := a.round(ctx, next.hold)
 		if !errors.Is(err, errRoundInvalid) {
 			return r, err
@@ -72,7 +71,6 @@ func (a *attempt) pinCluster(ctx context.Context) (result, error) {
 			return result{}, err
 		}
 	}
-	return a.pinInOrder(ctx)
 }
 
 // round runs the steps of the backup protocol (tier.Step) once. limit bounds the write pause.

@@ -10,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // create checks that every node reaches the source, and lists what would be copied. A link that
@@ -40,11 +39,6 @@ func (c *command) create(ctx context.Context) error {
 		return err
 	}
 	c.note("users, quotas and the configs of brokers are not copied: create those that your clients need in this cluster")
-	if c.Execute {
-		if err := c.s.Controller.RequireVersion(ctx, transport.LinkVersion); err != nil {
-			return err
-		}
-	}
 	return c.probeNodes(ctx)
 }
 

@@ -124,9 +124,6 @@ func groupConfigOps(copied, atSource, here map[string]string) []config.Op {
 
 // copyGroupConfigs makes the groups' configs follow the source's.
 func (d *driver) copyGroupConfigs(ctx context.Context, o *outcome) error {
-	if !supportsStandbys(d.Image()) {
-		return nil
-	}
 	atSource, err := d.source.groupConfigs(ctx, d.link(), o)
 	if err != nil {
 		return err

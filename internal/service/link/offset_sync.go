@@ -105,9 +105,6 @@ func (d *driver) noteOffsetSync(o *outcome) {
 	if d.waiting != nil && d.waiting.waited >= d.TopicsEvery {
 		o.note("consumer offset sync is waiting for the records or open transactions of %v", shorten(d.awaited))
 	}
-	if d.link().Groups != "" && !supportsStandbys(d.Image()) {
-		o.note("share groups and groups' configs are copied once all nodes are upgraded")
-	}
 	for _, topic := range slices.Sorted(maps.Keys(d.kept)) {
 		o.note("the groups %q have read %s here, so their offsets are not copied: "+
 			"if that was a test, stop it, and run chronik group delete here before you promote", d.kept.of(topic), topic)

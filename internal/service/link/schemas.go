@@ -10,7 +10,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -33,7 +32,7 @@ func (d *driver) copySchemaFloor(ctx context.Context) error {
 		return nil
 	}
 	floor, err := askChronik[int32](ctx, d.source, adminapi.SchemaFloorTag)
-	if err != nil || floor <= d.Image().SchemaFloor || !supportsStandbys(d.Image()) {
+	if err != nil || floor <= d.Image().SchemaFloor {
 		return err
 	}
 	return controller.ChangeLink(ctx, d.Controller, controller.LinkChange{Name: d.name, SchemaFloor: floor})
@@ -45,10 +44,6 @@ func (r *runningLink) raiseSchemaFloor(ctx context.Context, change *controller.L
 	img := r.Image()
 	if !r.reservesIDs() || !losesSchemas(img, change) {
 		return nil
-	}
-	// An older node would ignore the floor. But a failover must not wait for the end of an upgrade.
-	if err := r.Controller.RequireVersion(ctx, transport.StandbyVersion); err != nil && !errors.Is(err, controller.ErrOlderNode) {
-		return err
 	}
 	highest := img.SchemaFloor
 	if t := img.Topics.At(metadata.SchemasTopic); t != nil {

@@ -50,8 +50,7 @@ func (d *driver) listGroups(ctx context.Context) error {
 	listed, err := d.source.groups(ctx)
 	maps.Copy(d.groups, listed)
 	selects := metadata.Matcher(pattern)
-	withShares := supportsStandbys(d.Image())
-	maps.DeleteFunc(d.groups, func(id string, g sourceGroup) bool { return !selects(id) || g.share && !withShares })
+	maps.DeleteFunc(d.groups, func(id string, _ sourceGroup) bool { return !selects(id) })
 	return err
 }
 

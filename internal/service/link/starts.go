@@ -3,9 +3,7 @@ package link
 import (
 	"context"
 
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -16,17 +14,6 @@ import (
 type release struct {
 	Round int32
 	Start int64
-}
-
-// supportsStandbys reports whether all nodes speak at least transport.StandbyVersion. A link needs that version to copy
-// share groups and group configs, and to hold back log start offsets.
-func supportsStandbys(img *metadata.Image) bool {
-	for _, n := range img.Nodes {
-		if n.Version < transport.StandbyVersion {
-			return false
-		}
-	}
-	return true
 }
 
 // releaseStarts sends a snapshot's log start offsets to the leaders, and reports whether any has yet to advance.
@@ -40,7 +27,7 @@ func (d *driver) releaseStarts(ctx context.Context, r *offsetSnapshot, here repo
 			}
 		}
 	}
-	if len(releases) == 0 || !supportsStandbys(d.Image()) {
+	if len(releases) == 0 {
 		return false
 	}
 	d.collect(ctx, Request{Releases: releases}) // A missed release is repeated with the next snapshot.
@@ -64,7 +51,7 @@ func (m *mirror) dueStart(at *partition.Position, atSource int64) int64 {
 		return at.Start
 	}
 	img := m.s.Image()
-	if l := img.Links[m.meta.Link]; l == nil || l.Groups == "" || !supportsStandbys(img) {
+	if l := img.Links[m.meta.Link]; l == nil || l.Groups == "" {
 		return start
 	}
 	return min(start, max(m.released.Load(), at.MissedTo))

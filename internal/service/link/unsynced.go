@@ -64,9 +64,6 @@ func (r *offsetSnapshot) groupPartitions() (all []groupPartition, complete bool)
 // storeUnsynced stores which groups of the newest snapshot lack an offset in this cluster. It asks the nodes only about
 // the group partitions that were not synced at its last call.
 func (d *driver) storeUnsynced(ctx context.Context) error {
-	if !supportsStandbys(d.Image()) {
-		return nil
-	}
 	all, complete := d.newest.groupPartitions()
 	synced := map[groupPartition]bool{}
 	var doubtful []groupPartition

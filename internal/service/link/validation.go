@@ -21,7 +21,7 @@ var validationConfigs = []string{
 // followsValidation reports whether a link's mirrors follow their sources' validationConfigs.
 func followsValidation(img *metadata.Image, link string) bool {
 	t := img.Topics.At(metadata.SchemasTopic)
-	return supportsStandbys(img) && belongsTo(t, link) && metadata.Marked(t.Configs)
+	return belongsTo(t, link) && metadata.Marked(t.Configs)
 }
 
 // copiesValidation is followsValidation for new mirrors, which may include the mirror of _schemas.
@@ -30,7 +30,7 @@ func (c *source) copiesValidation(ctx context.Context, link *metadata.Link, md *
 	if img.Topics.At(metadata.SchemasTopic) != nil {
 		return followsValidation(img, c.link), nil
 	}
-	if !supportsStandbys(img) || md.topics[metadata.SchemasTopic] == nil || !link.Selects()(metadata.SchemasTopic) {
+	if md.topics[metadata.SchemasTopic] == nil || !link.Selects()(metadata.SchemasTopic) {
 		return false, nil
 	}
 	described, err := c.describeConfigs(ctx, kmsg.ConfigResourceTypeTopic, []string{metadata.SchemasTopic}, []string{config.RegistryMark})

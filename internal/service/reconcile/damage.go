@@ -1,7 +1,6 @@
 package reconcile
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -148,17 +147,16 @@ func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 	}
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, replaceTimeout)
 	defer cancel()
-	_, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, 0)
-	if err != nil {
+	if _, err := r.cfg.askMembers(ctx, d.raftGroup, 0); err != nil {
 		return fmt.Errorf("%w: the replica's records may be needed: %w", controller.ErrNoQuorum, err)
 	}
-	if self, ok := ref.Partition.Replica(d.replica); ok && confirmed && !d.marked {
+	if self, ok := ref.Partition.Replica(d.replica); ok && !d.marked {
 		if err := r.keepFenced(ctx, d, ref.Partition.LogOf(self)); err != nil {
 			return err
 		}
 		d.marked = true
 	}
-	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, confirmed)
+	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, true)
 }
 
 // keepFenced durably marks a replica's log as corrupt, so that the replica never runs again. The controller relies on
@@ -168,8 +166,8 @@ func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 // A restart may be the only way for a partition to get a majority again. So the leader must first confirm that no
 // ongoing membership change needs the replica. The confirmation writes one Raft entry.
 func (r *replacer) keepFenced(ctx context.Context, d *damagedReplica, log uint64) error {
-	if _, confirmed, err := r.cfg.askMembers(ctx, d.raftGroup, d.replica); err != nil || !confirmed {
-		return fmt.Errorf("%w: the replica's vote may be needed: %w", controller.ErrNoQuorum, cmp.Or(err, errNoAnswer))
+	if _, err := r.cfg.askMembers(ctx, d.raftGroup, d.replica); err != nil {
+		return fmt.Errorf("%w: the replica's vote may be needed: %w", controller.ErrNoQuorum, err)
 	}
 	marked := make(chan error, 1)
 	r.cfg.Logs.MarkDamaged(log, wal.Damage{Reason: "the replica was found damaged, and is to be replaced"}, func(err error) { marked <- err })

@@ -14,7 +14,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/rpc"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // A node deletes its replica of an existing partition only if the partition's Raft group says that
@@ -111,40 +110,36 @@ func (c *Config) confirmedMembers(ctx context.Context, raftGroup, fenced uint64)
 	return a.members, errors.Join(a.err, late)
 }
 
-// askMembers asks the leader of a Raft group for its members. known is false if the leader runs a release that does not
-// support the query. A leader with corrupt records rejects the query. fenced is 0, or a replica whose vote the leader
-// must not depend on from now on.
-func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, known bool, err error) {
+// askMembers asks the leader of a Raft group for its members. A leader with corrupt records rejects the query.
+// fenced is 0, or a replica whose vote the leader must not depend on from now on.
+func (c *Config) askMembers(ctx context.Context, raftGroup, fenced uint64) (members []multiraft.Member, err error) {
 	ctx, cancel := clock.WithTimeout(ctx, c.Clock, queryTimeout(fenced))
 	defer cancel()
 	leader := c.Leader(raftGroup)
 	switch {
 	case leader == c.Node:
-		members, err = c.confirmedMembers(ctx, raftGroup, fenced)
-		return members, true, err
+		return c.confirmedMembers(ctx, raftGroup, fenced)
 	case leader < 0 || c.Peers.PeerVersion(leader) == 0:
-		return nil, true, errNoAnswer
-	case c.Peers.PeerVersion(leader) < transport.MembersVersion:
-		return nil, false, nil
+		return nil, errNoAnswer
 	}
 	b, err := c.Peers.Call(ctx, leader, rpc.MethodMembers, binary.AppendUvarint(binary.AppendUvarint(nil, raftGroup), fenced))
 	switch {
 	case err != nil:
-		return nil, true, err
+		return nil, err
 	case len(b) > 0 && b[0] == 2:
-		return nil, true, errLeaderDamaged
+		return nil, errLeaderDamaged
 	case len(b) == 0 || b[0] != 1:
-		return nil, true, errNoAnswer
+		return nil, errNoAnswer
 	}
 	for b = b[1:]; len(b) > 0; {
 		id, n := binary.Uvarint(b)
 		node, m := binary.Uvarint(b[max(n, 0):])
 		if n <= 0 || m <= 0 {
-			return nil, true, fmt.Errorf("node %d's answer for the members of group %d does not decode", leader, raftGroup)
+			return nil, fmt.Errorf("node %d's answer for the members of group %d does not decode", leader, raftGroup)
 		}
 		members, b = append(members, multiraft.Member{Replica: id, Node: int32(node) - 1}), b[n+m:]
 	}
-	return members, true, nil
+	return members, nil
 }
 
 // leftover is an orphaned replica: it is on this node, but the metadata no longer assign it here.
@@ -247,7 +242,7 @@ func (d *departures) step(ctx context.Context) (again bool) {
 
 // isNoMember asks the Raft group's leader whether a leftover has left the group, and reports whether it may be deleted.
 func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
-	members, known, err := d.cfg.askMembers(ctx, x.raftGroup, 0)
+	members, err := d.cfg.askMembers(ctx, x.raftGroup, 0)
 	if errors.Is(err, errLeaderDamaged) {
 		d.warnOnce(x, err)
 		return false
@@ -256,7 +251,7 @@ func (d *departures) isNoMember(ctx context.Context, x leftover) bool {
 		d.cfg.Logger.Debug("a replica that the metadata do not name any more is kept", "group", x.raftGroup, "replica", x.replica, "reason", err)
 		return false
 	}
-	if !known || x.damaged {
+	if x.damaged {
 		return true // the leader has a quorum without the corrupt replica
 	}
 	ref := d.cfg.Metadata.Image().Groups.At(x.raftGroup)

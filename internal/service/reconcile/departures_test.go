@@ -68,17 +68,16 @@ func TestAMemberIsNotDeletedWhateverTheMetadataSay(t *testing.T) {
 		leader  int32
 		deleted bool
 	}{
-		{"no member", replica, others, nil, transport.MembersVersion, 2, true},
-		{"a member", replica, all, nil, transport.MembersVersion, 2, false},
-		{"no quorum", replica, others, multiraft.ErrNotLeader, transport.MembersVersion, 2, false},
-		{"no leader", replica, others, nil, transport.MembersVersion, -1, false},
+		{"no member", replica, others, nil, transport.ProtocolVersion, 2, true},
+		{"a member", replica, all, nil, transport.ProtocolVersion, 2, false},
+		{"no quorum", replica, others, multiraft.ErrNotLeader, transport.ProtocolVersion, 2, false},
+		{"no leader", replica, others, nil, transport.ProtocolVersion, -1, false},
 		{"not connected", replica, others, nil, 0, 2, false},
-		{"the leader's release does not tell", replica, all, nil, transport.MembersVersion - 1, 2, true},
-		{"damaged, and the others go on", damaged, all, nil, transport.MembersVersion, 2, true},
-		{"damaged, and the others can't go on", damaged, all, multiraft.ErrNotLeader, transport.MembersVersion, 2, false},
-		{"a log of no member", log, others, nil, transport.MembersVersion, 2, true},
-		{"a member's log", log, all, nil, transport.MembersVersion, 2, false},
-		{"a member on an unknown node", log, append(others, multiraft.Member{Replica: 40, Node: -1}), nil, transport.MembersVersion, 2, false},
+		{"damaged, and the others go on", damaged, all, nil, transport.ProtocolVersion, 2, true},
+		{"damaged, and the others can't go on", damaged, all, multiraft.ErrNotLeader, transport.ProtocolVersion, 2, false},
+		{"a log of no member", log, others, nil, transport.ProtocolVersion, 2, true},
+		{"a member's log", log, all, nil, transport.ProtocolVersion, 2, false},
+		{"a member on an unknown node", log, append(others, multiraft.Member{Replica: 40, Node: -1}), nil, transport.ProtocolVersion, 2, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			img := metadata.Empty()

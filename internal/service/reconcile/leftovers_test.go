@@ -64,8 +64,10 @@ func TestALogIsAskedForOnceAndThenForgotten(t *testing.T) {
 	metadatatest.Put(img, &metadata.Topic{Name: "t", Partitions: []*metadata.Partition{p}})
 	for _, goneBeforeTheAnswer := range []bool{false, true} {
 		disk, questions := &slowRemoval{logs: []uint64{7}}, 0
+		leader := New(Config{Node: 2, Clock: clock.System{}, Metadata: fakeMetadata{img},
+			RaftGroup: func(uint64) (RaftReplica, bool) { return fakeRaftGroup{}, true }})
 		r := New(Config{Node: 1, Dir: uuid.UUID{1}, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler),
-			Metadata: fakeMetadata{img}, Logs: disk, Partitions: disk, Peers: fakePeers{version: transport.MembersVersion - 1},
+			Metadata: fakeMetadata{img}, Logs: disk, Partitions: disk, Peers: fakePeers{transport.ProtocolVersion, leader},
 			OpenReplica: func(uint64) (uint64, bool) { return 0, false },
 			Leader:      func(uint64) int32 { questions++; return 2 }})
 		for range 5 {

@@ -64,13 +64,11 @@ func (r changingRaftGroup) ConfirmWithout(_ uint64, done func(error)) { done(r.o
 func TestAFencedReplicaIsMarkedOnlyIfItIsNotNeeded(t *testing.T) {
 	for name, c := range map[string]struct {
 		leader        changingRaftGroup
-		version       uint32
 		asked, marked bool
 	}{
-		"confirmed":                   {changingRaftGroup{}, transport.MembersVersion, true, true},
-		"no quorum":                   {changingRaftGroup{fakeRaftGroup: fakeRaftGroup{confirm: multiraft.ErrNotLeader}}, transport.MembersVersion, false, false},
-		"a change under way needs it": {changingRaftGroup{outcome: multiraft.ErrNotLeader}, transport.MembersVersion, false, false},
-		"an earlier release leads":    {changingRaftGroup{}, transport.MembersVersion - 1, true, false},
+		"confirmed":                   {changingRaftGroup{}, true, true},
+		"no quorum":                   {changingRaftGroup{fakeRaftGroup: fakeRaftGroup{confirm: multiraft.ErrNotLeader}}, false, false},
+		"a change under way needs it": {changingRaftGroup{outcome: multiraft.ErrNotLeader}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			img, logs := metadata.Empty(), &markedLogs{}
@@ -80,7 +78,7 @@ func TestAFencedReplicaIsMarkedOnlyIfItIsNotNeeded(t *testing.T) {
 				RaftGroup: func(uint64) (RaftReplica, bool) { return c.leader, true },
 				Leader:    func(uint64) int32 { return 2 }}
 			other := New(cfg)
-			cfg.Node, cfg.Peers = 1, fakePeers{version: c.version, other: other}
+			cfg.Node, cfg.Peers = 1, fakePeers{version: transport.ProtocolVersion, other: other}
 			err := New(cfg).replacer.replace(t.Context(), &damagedReplica{raftGroup: 7, replica: 10})
 			if (err == nil) != c.asked || slices.Contains(logs.marked, 70) != c.marked {
 				t.Errorf("marked are %v, and the request ends with %v", logs.marked, err)
@@ -114,7 +112,7 @@ func TestReplacementsDoNotWaitForEachOther(t *testing.T) {
 	cfg := Config{Node: 2, Clock: clock.System{}, Logger: slog.New(slog.DiscardHandler), Metadata: fakeMetadata{img}, Logs: &logless{},
 		Controller: replacing{}, RaftGroup: func(uint64) (RaftReplica, bool) { return leader, true }, Leader: func(uint64) int32 { return 2 }}
 	other := New(cfg)
-	cfg.Node, cfg.Peers = 1, fakePeers{version: transport.MembersVersion, other: other}
+	cfg.Node, cfg.Peers = 1, fakePeers{version: transport.ProtocolVersion, other: other}
 	r := New(cfg).replacer
 	r.add(7, 10)
 	r.add(8, 20)

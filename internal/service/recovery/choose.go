@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 
-	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
@@ -17,28 +14,11 @@ import (
 func (r *round) choose(ctx context.Context) error {
 	surveys := r.survey(ctx, r.where(inStage(metadata.Choosing)))
 	r.compareWithBucket(ctx, surveys, func(s *survey) bool { return s.lostErr == nil && !s.copying })
-	r.prepareImports(ctx, surveys)
 	steps, waits := chooseLogs(surveys)
 	if err := r.commit(ctx, steps); err != nil {
 		return err
 	}
 	return waits
-}
-
-// prepareImports keeps older nodes out of the cluster if any partition is to be recovered from the bucket. While the
-// cluster has such nodes, the partitions that need the bucket wait.
-func (r *round) prepareImports(ctx context.Context, surveys []survey) {
-	if !slices.ContainsFunc(surveys, func(s survey) bool { return s.list != nil }) {
-		return
-	}
-	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, callTimeout)
-	defer cancel()
-	err := r.cfg.Controller.RequireVersion(ctx, transport.RecoveryImportVersion)
-	for i := range surveys {
-		if surveys[i].list != nil {
-			surveys[i].bucketErr = err
-		}
-	}
 }
 
 // chooseLogs decides with which logs some partitions continue. A partition waits for every survivor and for the bucket,

@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +11,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
-	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // Elect plans an unclean leader election for each of the named partitions that has no leader. With order.Execute it
@@ -216,14 +214,6 @@ func (r *round) begin(ctx context.Context, elections []*election) error {
 	}
 	if len(steps) == 0 {
 		return nil
-	}
-	err := r.cfg.Controller.RequireVersion(ctx, transport.RecoveryVersion)
-	if errors.Is(err, controller.ErrOlderNode) {
-		return fmt.Errorf("%w. If their disks are lost, start them all with this release and empty data directories, "+
-			"and see chronik cluster status", err)
-	}
-	if err != nil {
-		return err
 	}
 	return r.commit(ctx, steps)
 }

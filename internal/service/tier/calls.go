@@ -14,9 +14,8 @@ import (
 type Step int
 
 const (
-	// StepOwnEnd pins each list once it has the records that its leader had at the request. It is
-	// the only step that release 0.4.0 knows.
-	StepOwnEnd Step = iota
+	// noStep marks the requests that are not about a backup.
+	noStep Step = iota
 	// StepUpload uploads the stable records.
 	StepUpload
 	// StepHold pauses the proposals of the node's partitions. Each leader then records a partition.Cut, which is the
@@ -105,7 +104,7 @@ func (s *Service) Register(m *rpc.Mux) {
 func (s *Service) Ask(ctx context.Context, node int32, req Request) (Response, error) {
 	ctx, cancel := clock.WithTimeout(ctx, s.Clock, callTimeout)
 	defer cancel()
-	if req.Step != StepOwnEnd {
+	if req.Step != noStep {
 		return s.endpoint(rpc.MethodMoment).Call(ctx, node, req)
 	}
 	return s.endpoint(rpc.MethodTier).Call(ctx, node, req)

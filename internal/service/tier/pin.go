@@ -131,8 +131,6 @@ func (j *job) pendingPin(ctx context.Context) (*pinRequest, error) {
 	var needsObjectList bool
 	var err error
 	switch pin.step {
-	case StepOwnEnd:
-		needsObjectList, err = j.chooseOwnEnd(ctx, pin)
 	case StepUpload:
 		needsObjectList, err = j.beginUpload(pin)
 	case StepConfirm:
@@ -194,15 +192,11 @@ func (j *job) finishPin(ctx context.Context, pin *pinRequest) error {
 		return nil
 	}
 
-	switch pin.step {
-	case StepUpload:
+	if pin.step == StepUpload {
 		j.answer(pin, PinStatus{Uploaded: true})
 		return nil
-	case StepPin:
-		return j.pinCut(ctx, pin)
-	default: // StepOwnEnd has no cut, and pins the object list as it is.
-		return j.writePin(ctx, pin, j.tier.Saved())
 	}
+	return j.pinCut(ctx, pin)
 }
 
 // writePin stores a copy of an object list for a backup. The pin counts only if this replica still leads afterwards,
@@ -224,4 +218,14 @@ func (j *job) writePin(ctx context.Context, pin *pinRequest, saved objformat.Sav
 
 	j.answer(pin, PinStatus{Pin: &written})
 	return nil
+}
+
+// blockingTransaction describes the open transaction that keeps the uploads below end, if there is one.
+func (j *job) blockingTransaction(end int64) string {
+	open := j.partition.OpenTransactions()
+	if len(open) == 0 || open[0].TransactionStart >= end {
+		return ""
+	}
+	return fmt.Sprintf("the transaction of producer %d is open since offset %d (chronik txn list)",
+		open[0].ID, open[0].TransactionStart)
 }

@@ -120,7 +120,7 @@ func (n *Numbered) Start(alone bool) {
 		for _, w := range []*numberedWriter{
 			{kind: idempotent}, {kind: plain}, {kind: transactional}, {kind: transactional, version2: true},
 		} {
-			if w.kind == transactional && (!n.w.Config.Current || !w.version2 && !alone) {
+			if w.kind == transactional && !w.version2 && !alone {
 				continue
 			}
 			w.user = n.newUser(name([]string{"idempotent", "plain", "transactional"}[w.kind]))

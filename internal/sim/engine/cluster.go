@@ -38,9 +38,6 @@ type Config struct {
 	// ExtentBytes.
 	WALFileBytes, WALCacheBytes, WALExtentBytes int64
 	WALLimits                                   wal.Limits
-	// Current is true if all nodes speak the newest protocol, as they must where there are
-	// transactions.
-	Current bool
 	// Marks is true if nodes keep and exchange the marks that reveal an old copy of a disk.
 	Marks bool
 	// Store is the cluster's object store, and ForeignStore is the store that --restore-from names. Both may be nil.

@@ -548,16 +548,12 @@ func (p *Process) Connected(to int32) bool {
 	return l != nil && l.up
 }
 
-// PeerVersion implements node.Peers. Half of the pairs of nodes speak the first release's protocol, unless
-// Config.Current is set.
+// PeerVersion implements node.Peers.
 func (p *Process) PeerVersion(to int32) uint32 {
 	if !p.Connected(to) {
 		return 0
 	}
-	if p.Node.w.Config.Current {
-		return transport.ProtocolVersion
-	}
-	return uint32(1 + (p.Node.ID+to)%2)
+	return transport.ProtocolVersion
 }
 
 var _ nodepkg.Peers = (*Process)(nil)

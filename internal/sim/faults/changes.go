@@ -99,7 +99,7 @@ func wipeDisk(w *Nemesis, r *rand.Rand) bool {
 	if img.Nodes[n.ID] == nil {
 		return false // it has not joined yet
 	}
-	if way := r.IntN(5); way > 0 && w.Config.Current {
+	if way := r.IntN(5); way > 0 {
 		when := remountNever
 		if n.FlippedBits == 0 && n.SyncFault == nil {
 			when = [...]remount{1: remountNever, 2: remountSoon, 3: remountLate, 4: remountLate}[way]

@@ -15,7 +15,7 @@ func clockJump(w *Nemesis, r *rand.Rand) bool {
 	n := w.anyNode(r)
 	by := engine.Between(r, -time.Minute, time.Minute)
 	changing := w.Change != nil && !w.Change.over
-	if r.IntN(4) == 0 || changing || !w.Config.Current { // The first release does not report its time.
+	if r.IntN(4) == 0 || changing {
 		n.JumpClock(by)
 		return true
 	}

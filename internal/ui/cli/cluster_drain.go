@@ -217,7 +217,7 @@ func clusterRestartReady(o *session.Options) *cobra.Command {
 			"other nodes stay available without it. Pass a node id to check one node; by default every node is checked. " +
 			"Problems that waiting does not solve, such as topics with a single replica, are reported but do not fail " +
 			"the check. With --rack, the metadata and every partition with three or more replicas must keep a majority " +
-			"while all nodes of that rack are stopped. That check needs release 0.7.0 or later on all nodes.",
+			"while all nodes of that rack are stopped.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			wholeRack := cmd.Flags().Changed("rack")
 			if wholeRack && len(args) > 0 {

@@ -53,7 +53,7 @@ func changeError(code int16, message *string, tags *kmsg.Tags) error {
 		return nil
 	}
 	only, err := adminapi.Get[bool](tags, adminapi.SuperOnlyTag)
-	if err == nil && only || err != nil && message != nil && superOnlyIn(*message) {
+	if err == nil && only {
 		return SuperOnly{refusal}
 	}
 	return refusal

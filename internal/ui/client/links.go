@@ -65,9 +65,6 @@ func (s *Cluster) ExecuteLinkCommand(ctx context.Context, cmd adminapi.LinkComma
 // about the link, and the obstacles of these topics only.
 func (l Link) PromotionNotes(topics []string) []string {
 	obstacles := l.Obstacles
-	if obstacles == nil {
-		obstacles = obstaclesIn(l.Notes)
-	}
 	notes := slices.DeleteFunc(slices.Clone(l.Notes), func(note string) bool {
 		return slices.ContainsFunc(obstacles, func(o adminapi.Obstacle) bool { return o.Note == note })
 	})

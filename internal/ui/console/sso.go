@@ -27,8 +27,6 @@ type SingleSignOn interface {
 	LoginConfig() oidc.LoginConfig
 	// LoginClaims returns the claims that a login's ID token should have.
 	LoginClaims() oidc.Claims
-	// CompactSessions says whether all nodes read compressed cookies.
-	CompactSessions() bool
 	// EnsureSecret returns nil once Node.Users has the secret that seals cookies.
 	EnsureSecret(ctx context.Context) error
 	// AwaitLogouts returns nil once Node.Users is recent enough to tell whether a session has ended.

@@ -47,10 +47,7 @@ func (c *Console) storeSSO(w http.ResponseWriter, r *http.Request, s *ssoSession
 			"An administrator can have the identity provider send only the groups that this cluster uses", count(len(sealed)), count(maxParts*partBytes))}
 	}
 
-	if c.node.CompactSessions() {
-		sealed = c.sealCompact(*s)
-	}
-	c.ssoCookies(w, r).setSession(sealed, time.Unix(s.Ends, 0).Sub(c.now()))
+	c.ssoCookies(w, r).setSession(c.sealCompact(*s), time.Unix(s.Ends, 0).Sub(c.now()))
 	return nil
 }
 

@@ -390,10 +390,8 @@ func listUndecided(ctx context.Context, s *client.Cluster, o *Overview, req *kms
 
 // undecidedOf lists the undecided changes in a response, for display.
 func undecidedOf(resp *kmsg.DescribeQuorumResponse) string {
-	if changes, err := adminapi.Get[[]string](&resp.UnknownTags, adminapi.UndecidedTag); err == nil {
-		return strings.Join(changes, ", ")
-	}
-	return undecidedIn(*cmp.Or(resp.ErrorMessage, new(string)))
+	changes, _ := adminapi.Get[[]string](&resp.UnknownTags, adminapi.UndecidedTag) // Kafka sends none.
+	return strings.Join(changes, ", ")
 }
 
 // quorumLag is how many metadata log entries a voter may lack without counting as lagging. Some are always in flight.
@@ -528,11 +526,4 @@ func (o *Overview) addNodeConfigs(shards []kgo.ResponseShard) {
 			o.noConfigs = append(o.noConfigs, n.ID)
 		}
 	}
-}
-
-// undecidedIn stands in for adminapi.UndecidedTag, which nodes of release 0.4.0 lack. Their message
-// texts can't change any more, so it is safe to parse them.
-func undecidedIn(message string) string {
-	_, changes, _ := strings.Cut(message, "; undecided changes: ")
-	return changes
 }

@@ -124,8 +124,6 @@ func (o *Overview) forRackLoss(l adminapi.RackLoss) suggestion {
 		return suggestion{advice: "Start each node with its zone as --rack, or set zones.fromNodes in the Helm chart.", step: ShowNodes}
 	case len(usable) < quorum.FewestRacks:
 		return suggestion{advice: "Start or add nodes, so that three racks have running nodes that are not drained.", step: ShowNodes}
-	case l.Metadata && !o.health.Racks.Upgraded:
-		return suggestion{advice: "Finish the upgrade: earlier releases do not spread the metadata voters over racks.", step: ShowNodes}
 	case l.Partitions == 0:
 		return suggestion{advice: "The voters are spread over the racks within seconds, while all of them are running.", step: ShowNodes}
 	case o.Paused:
@@ -143,10 +141,7 @@ func (o *Overview) forRackLoss(l adminapi.RackLoss) suggestion {
 	}
 }
 
-// errRacksUnknown is returned instead of a guess. A node of an earlier release may consider itself network-partitioned
-// once a large rack is down, and as the metadata leader it may give further votes to one rack.
-var errRacksUnknown = errors.New("a rack can be checked only if all nodes run release 0.7.0 or later, and you may " +
-	"describe the cluster: until then, restart one node at a time")
+var errRacksUnknown = errors.New("a rack can be checked only if you may describe the cluster")
 
 // RackStoppable is like Stoppable, for stopping all nodes of a rack at once. Every node must be running.
 func (o *Overview) RackStoppable(rack string) (reason string, remarks []string, err error) {
@@ -158,9 +153,6 @@ func (o *Overview) RackStoppable(rack string) (reason string, remarks []string, 
 	reason, remarks, err = o.Stoppable(-1)
 	if reason != "" || err != nil {
 		return reason, nil, err
-	}
-	if !o.health.Racks.Upgraded { // This is certain only now that all nodes are connected.
-		return "", nil, errRacksUnknown
 	}
 
 	for _, n := range o.nodes {

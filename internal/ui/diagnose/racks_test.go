@@ -33,7 +33,6 @@ func TestWhenARackIsStoppable(t *testing.T) {
 		"it has most replicas":    {func(o *Overview) { o.health.Racks.Losses[0].Partitions = 2 }, `wait: the loss of rack "a" would stop 2 partitions`},
 		"a vote has yet to leave": {func(o *Overview) { o.quorum = []int32{1, 2, 4} }, "wait: the voters"},
 		"an old node responds":    {func(o *Overview) { o.health.Racks = nil }, "error: a rack can be checked only"},
-		"another node is old":     {func(o *Overview) { o.health.Racks.Upgraded = false }, "error: a rack can be checked only"},
 		"a misspelled rack":       {func(o *Overview) { o.health.Racks.Losses[0].Rack = "A" }, "error: no node is in the rack"},
 		"the only rack":           {func(o *Overview) { o.health.Racks.Losses = []adminapi.RackLoss{{Rack: "a", Metadata: true}} }, "error: the loss"},
 	} {

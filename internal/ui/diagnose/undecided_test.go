@@ -8,11 +8,10 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-func TestUndecidedChangesComeFromTheFieldOrFromRelease4(t *testing.T) {
+func TestUndecidedChangesComeFromTheField(t *testing.T) {
 	for _, c := range []struct{ field, message, want string }{
 		{`["a","b"]`, "other words", "a, b"},
 		{`null`, "no leader; undecided changes: a", ""},
-		{"", "no leader; undecided changes: a, b", "a, b"},
 		{"", "no leader", ""},
 	} {
 		resp := &kmsg.DescribeQuorumResponse{ErrorMessage: &c.message, UnknownTags: tagsWith(adminapi.UndecidedTag, c.field)}

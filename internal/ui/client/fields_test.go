@@ -19,14 +19,13 @@ func tagsWith(tag uint32, text string) (tags kmsg.Tags) {
 	return tags
 }
 
-func TestSuperOnlyComesFromTheFieldOrFromRelease4(t *testing.T) {
+func TestSuperOnlyComesFromTheField(t *testing.T) {
 	for _, c := range []struct {
 		field, message string
 		want           bool
 	}{
 		{"true", "other words", true},
 		{"false", "Only a super user may", false},
-		{"", "Only a super user may", true},
 		{"", "Only super users, and users with an ACL", false},
 	} {
 		err := changeError(kerr.ClusterAuthorizationFailed.Code, &c.message, new(tagsWith(adminapi.SuperOnlyTag, c.field)))
@@ -36,15 +35,13 @@ func TestSuperOnlyComesFromTheFieldOrFromRelease4(t *testing.T) {
 	}
 }
 
-func TestObstaclesComeFromTheFieldOrFromRelease4(t *testing.T) {
-	const ofA, ofB = "the promotion of a waits: x", "the promotion of b waits: y"
+func TestObstaclesComeFromTheField(t *testing.T) {
 	for _, c := range []struct {
 		notes     []string
 		obstacles []adminapi.Obstacle
 		want      []string
 	}{
 		{[]string{"b is late", "general"}, []adminapi.Obstacle{{Topic: "b", Note: "b is late"}, {Topic: "a", Note: "cut off"}}, []string{"general", "cut off"}},
-		{[]string{ofA, ofB, "general"}, nil, []string{"general", ofA}},
 	} {
 		var l Link
 		l.Notes, l.Obstacles = c.notes, c.obstacles
