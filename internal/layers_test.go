@@ -36,7 +36,7 @@ var folders = []folder{
 		"netlimit": {"waits"}, "partitioner": nil, "probe": nil, "ratelog": {"clock"}, "semaphore": {"waits"}, "socket": nil, "spool": nil,
 		"throttle": nil, "uuids": nil, "version": nil, "vfs": nil, "waits": {"clock"},
 	}},
-	{"config", map[string][]string{".": nil, "charset": {"."}}},
+	{"config", map[string][]string{".": {"charset"}, "charset": nil}},
 	{"storage", map[string][]string{
 		"record":              nil,
 		"batchgen":            nil,

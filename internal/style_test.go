@@ -16,7 +16,7 @@ import (
 // densePackages have not been rewritten to do one thing in a statement. The list only shrinks: a new package must pass.
 var densePackages = []string{
 	"auth", "auth/certs", "auth/quota", "base/clock", "base/cow", "base/loglines", "base/netlimit", "base/version",
-	"base/vfs", "cluster/adminapi", "cluster/gossip", "cluster/health", "cluster/metadata", "config", "config/charset",
+	"base/vfs", "cluster/adminapi", "cluster/gossip", "cluster/health", "cluster/metadata", "config",
 	"gateway", "kafka/access", "kafka/broker", "kafka/proxy", "kafka/server", "node", "node/history", "node/httpserver",
 	"node/nodetest", "partition", "partition/catchup", "partition/cleaner", "partition/producers", "partition/share",
 	"partition/store", "raft/multiraft", "raft/multiraft/leadership", "raft/transport", "schema", "schema/catalog",

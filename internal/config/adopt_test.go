@@ -233,8 +233,12 @@ func TestProperties(t *testing.T) {
 			t.Errorf("UTF-16: %q, %v", f.kafka, err)
 		}
 	}
-	if f, err := parseConfig("X.PROPERTIES", []byte("# f\xfcr uns\nport=\xe4")); err != nil || f.kafka["port"] != "ä" {
-		t.Errorf("Latin-1: %q, %v", f.kafka, err)
+	if f, err := parseConfig("X.PROPERTIES", []byte("# f\xfcr uns\nport=ä")); err != nil || f.kafka["port"] != "ä" {
+		t.Errorf("a comment in Latin-1: %q, %v", f.kafka, err)
+	}
+	if _, err := parseConfig("x.properties", []byte("\nport=\xe4")); err == nil ||
+		err.Error() != "line 2 is not utf-8: save the file as UTF-8" {
+		t.Errorf("a value in Latin-1: %v", err)
 	}
 	if f, err := parseConfig("x.toml", []byte("\ufeffrack = 'r'\r\n")); err != nil || f.flags["rack"] != "r" {
 		t.Errorf("a byte-order mark: %q, %v", f.flags, err)

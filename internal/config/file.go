@@ -12,6 +12,8 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/pelletier/go-toml/v2/unstable"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // configFile is the content of the file that --config names.
@@ -42,7 +44,11 @@ func isProperties(path string) bool { return strings.HasSuffix(strings.ToLower(p
 
 // parseConfig reads the file of --config.
 func parseConfig(path string, raw []byte) (f configFile, err error) {
-	text, err := plainText(raw, isProperties(path))
+	decode := charset.Text
+	if isProperties(path) {
+		decode = charset.MixedText
+	}
+	text, err := decode(raw)
 	if err != nil {
 		return f, err
 	}

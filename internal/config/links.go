@@ -1,5 +1,7 @@
 package config
 
+import "github.com/chronik-go/chronik/internal/config/charset"
+
 func linkSettings() []setting {
 	return []setting{
 		text("links-dir", "dir", "the directory with a NAME.properties file for each cluster link, which holds the "+
@@ -10,7 +12,7 @@ func linkSettings() []setting {
 // ClientProperties reads the properties file of a Kafka client. Values may have several lines, as
 // certificates do. Errors show no value.
 func ClientProperties(raw []byte) (map[string]string, error) {
-	text, err := plainText(raw, true)
+	text, err := charset.MixedText(raw)
 	if err != nil {
 		return nil, err
 	}

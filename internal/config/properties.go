@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // parseProperties reads the format of Java's properties, which Kafka's server.properties has:
@@ -29,6 +32,9 @@ func parseProperties(text string) (out map[string]string, at map[string][]int, e
 			}
 		}
 		whole.WriteString(line)
+		if !utf8.ValidString(whole.String()) { // Comments are exempt, because Kafka's files may have them in Latin-1.
+			return nil, nil, charset.Error{Line: first, Encoding: charset.UTF8}
+		}
 
 		name, value := cutProperty(whole.String())
 		var errs [2]error

@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // This file implements Kafka's built-in config providers (KIP-297, KIP-421, KIP-632, KIP-887, KIP-993). Its errors never
@@ -125,7 +127,7 @@ func (p providers) fileInDirectory(allowlist, dir, name string) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	text, err := plainText(raw, false)
+	text, err := charset.Text(raw)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}

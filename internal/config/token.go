@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // minToken is the least length of a token in bytes. Wrong tokens are answered without a delay, so a
@@ -14,12 +15,14 @@ const minToken = 20
 // ReadToken returns the token in a file, without the white space around it. The error never
 // contains the token.
 func ReadToken(path string) (string, error) {
-	text, err := inputs.ReadRegular(path)
+	raw, err := inputs.ReadRegular(path)
 	if err != nil {
 		return "", err
 	}
-	token := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
-	if len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
+
+	text, err := charset.Text(raw)
+	token := strings.TrimSpace(text)
+	if err != nil || len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
 		return "", fmt.Errorf("%s must have one word of at least %d ASCII characters: openssl rand -hex 32 makes one", path, minToken)
 	}
 	return token, nil

@@ -27,7 +27,7 @@ func (x *exchange) text() ([]byte, error) {
 		return nil, err
 	}
 	defer x.workMemory.reuse(readerBytes + cap(body))
-	return x.readGrowing(charset.NewReader(bytes.NewReader(body), name, nil), &x.workMemory)
+	return x.readGrowing(charset.NewReader(bytes.NewReader(body), name), &x.workMemory)
 }
 
 var utf8Mark = []byte("\ufeff")
@@ -44,48 +44,12 @@ func charsetOf(body []byte, declared string) (string, error) {
 		return charset.UTF8, nil // This reader follows the mark, and rejects incomplete characters.
 	case !likeUTF8 && declared != "utf-16" && charset.Known(declared):
 		return declared, nil
-	case declared == "utf-16", mayBeUTF16(body): // Senders disagree on the default byte order.
-		return "", malformed("the body looks like UTF-16 without a byte order mark: add charset=utf-16le or utf-16be to its " +
-			"Content-Type, or charset=binary to keep its bytes")
+	case declared == "utf-16": // Senders disagree on the default byte order.
+		return "", malformed("the body has no byte order mark: give charset=utf-16le or utf-16be in its Content-Type")
 	case !likeUTF8 && !utf8.Valid(body):
 		return "", Refuse(http.StatusUnsupportedMediaType, "the charset %.40q is unknown: send UTF-8", declared)
 	}
 	return "", nil
-}
-
-// mayBeUTF16 recognizes UTF-16 by a first line of ASCII characters, or by its line ends. It also recognizes a single word
-// of an alphabet such as Greek, Cyrillic or Arabic, in which every second byte is a control character. A stray NUL is
-// not enough, because log files have them.
-func mayBeUTF16(body []byte) bool {
-	if firstLine, _, _ := bytes.Cut(body, []byte("\n")); charset.LooksLikeUTF16(firstLine) {
-		return true
-	}
-	if len(body) == 0 || len(body)%2 == 1 {
-		return false
-	}
-	controlsFrom := func(first int) bool {
-		for i := first; i < len(body); i += 2 {
-			if c := body[i]; c >= ' ' || c == '\t' || c == '\n' || c == '\r' {
-				return false
-			}
-		}
-		return true
-	}
-	return hasWideLineEnds(body) || controlsFrom(0) || controlsFrom(1)
-}
-
-// hasWideLineEnds reports whether most LF bytes in a body of even length share their code unit with a NUL.
-func hasWideLineEnds(body []byte) bool {
-	if bytes.IndexByte(body, 0) < 0 {
-		return false
-	}
-	wide := 0
-	for unit := range slices.Chunk(body, 2) {
-		if string(unit) == "\n\x00" || string(unit) == "\x00\n" {
-			wide++
-		}
-	}
-	return 2*wide > bytes.Count(body, []byte("\n"))
 }
 
 // lineEnd returns the separator of a body's lines. A carriage return alone ends lines only in a text without newlines.

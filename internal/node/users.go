@@ -11,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 const (
@@ -112,7 +112,7 @@ func readLogins(path string) (logins []login, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("--bootstrap-user-file: %w", err)
 	}
-	text, err := config.PlainText(raw)
+	text, err := charset.Text(raw)
 	if err != nil {
 		return nil, fmt.Errorf("--bootstrap-user-file %s: %w", path, err)
 	}

@@ -48,13 +48,7 @@ func TestTextIsStoredAsItWasMeant(t *testing.T) {
 		{lines, "", "a\rb\r", 200, "a|b"},
 		{lines, "", "a\rb\nc", 200, "a\rb|c"},
 		{lines, "", "\xfc\r\xfc", 200, "\xfc\r\xfc"},
-		{lines, "", "a\x00b\x00\n\x00", 400, ""},
-		{lines, "text/plain", "c\x00\n\x00d\x00\n\x00", 400, ""},
-		{lines, "", "\x00\n\x00c", 400, ""},
-		{lines, "", "\x34\x04\x30\x04\n\x00", 400, ""}, // These three are "да".
-		{lines, "", "\x34\x04\x30\x04", 400, ""},
-		{lines, "", "\x04\x34\x04\x30", 400, ""},
-		{lines, "", "\x2d\x4e\n\x00", 400, ""},
+		{lines, "", "a\x00b\x00", 200, "a\x00b\x00"}, // No encoding is guessed.
 		{lines, "", "ab\x00c\n\x00\x00de\n", 200, "ab\x00c|\x00\x00de"},
 		{lines, "", "a\tb\nc\x01d\n", 200, "a\tb|c\x01d"},
 		{lines, "", "\xff\xfea\x00b", 400, ""},

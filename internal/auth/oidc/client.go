@@ -14,6 +14,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 const (
@@ -57,11 +58,16 @@ func (c *Client) secret() (string, error) {
 	if c.cfg.ClientSecretFile == "" {
 		return "", nil
 	}
-	text, err := inputs.ReadRegular(c.cfg.ClientSecretFile)
+	raw, err := inputs.ReadRegular(c.cfg.ClientSecretFile)
 	if err != nil {
 		return "", fmt.Errorf("--oidc-client-secret-file: %w", err)
 	}
-	secret := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+	text, err := charset.Text(raw)
+	if err != nil {
+		return "", fmt.Errorf("--oidc-client-secret-file: %s: %w", c.cfg.ClientSecretFile, err)
+	}
+
+	secret := strings.TrimSpace(text)
 	if secret == "" || strings.ContainsFunc(secret, func(r rune) bool { return r < ' ' }) {
 		return "", fmt.Errorf("--oidc-client-secret-file: %s must have one line, with only the secret", c.cfg.ClientSecretFile)
 	}

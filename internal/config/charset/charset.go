@@ -1,11 +1,14 @@
-// Package charset converts text input to UTF-8. The CLI and the HTTP gateway share it.
+// Package charset converts text input to UTF-8. A text is UTF-8, unless a byte order mark or the user names another
+// encoding. Nothing is guessed.
 package charset
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding"
@@ -13,23 +16,21 @@ import (
 	"golang.org/x/text/encoding/ianaindex"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
-
-	"github.com/chronik-go/chronik/internal/config"
 )
 
-// These are names of encodings. Auto chooses between UTF-8 and Windows-1252.
 const (
-	Auto        = "auto"
-	UTF8        = "utf-8"
-	Windows1252 = "windows-1252"
+	// UTF8 is the default encoding.
+	UTF8 = "utf-8"
+	// Any is UTF8 for input that may also have other bytes, which stay as they are.
+	Any = ""
 )
 
 // aliases are encoding names that Windows and Python use, and that the IANA and HTML registries lack.
 var aliases = map[string]string{"cp932": "shift_jis", "cp949": "euc-kr", "cp950": "big5", "latin-1": "latin1",
 	"macroman": "macintosh", "mac-roman": "macintosh"}
 
-// codePage returns the encoding with a name, nil if there is none.
-func codePage(name string) encoding.Encoding {
+// lookup returns the encoding with a name, nil if there is none.
+func lookup(name string) encoding.Encoding {
 	name = cmp.Or(aliases[name], name)
 	e, err := htmlindex.Get(name)
 	if err != nil {
@@ -39,37 +40,7 @@ func codePage(name string) encoding.Encoding {
 }
 
 // Known reports whether a lower-case name is that of an encoding.
-func Known(name string) bool { return codePage(name) != nil }
-
-// NewReader returns the text of r in UTF-8 and without a byte-order mark. name is Auto or a Known encoding. With Auto,
-// chosen is called with the detected encoding. Reading fails with an Error at a byte that the encoding does not have.
-func NewReader(r io.Reader, name string, chosen func(encoding string)) io.Reader {
-	if name == Auto || name == UTF8 || name == Windows1252 {
-		return newDecoder(config.Unmark(r), name, chosen)
-	}
-	// A byte-order mark overrides the name, which may be meant for another input file.
-	return newDecoder(transform.NewReader(r, unicode.BOMOverride(codePage(name).NewDecoder())), name, nil)
-}
-
-// windows1252 has the characters for the bytes 0x80 to 0x9f. Every other byte stands for the
-// Unicode character with the same number.
-const windows1252 = "€\ufffd‚ƒ„…†‡ˆ‰Š‹Œ\ufffdŽ\ufffd\ufffd‘’“”•–—˜™š›œ\ufffdžŸ"
-
-var windowsCharacters = []rune(windows1252)
-
-// decoder converts a text to UTF-8. With Auto the first character beyond ASCII decides
-// whether the text is in UTF-8 or in Windows-1252, in which spreadsheets save tables. Bytes that
-// are not valid in the text's encoding are an error, so the output is always UTF-8.
-type decoder struct {
-	in       io.Reader
-	encoding string
-	chosen   func(encoding string) // is called with the encoding that Auto has detected
-
-	buf  []byte // read, and not decoded yet
-	out  []byte // decoded, and not returned yet
-	line int    // of the text, from 1
-	err  error  // from in, or an Error
-}
+func Known(name string) bool { return lookup(name) != nil }
 
 // Error names the line with a byte that the text's encoding does not have.
 type Error struct {
@@ -78,83 +49,69 @@ type Error struct {
 }
 
 func (e Error) Error() string {
-	return fmt.Sprintf("line %d is not %s: save the file as UTF-8, or name its encoding with --encoding", e.Line, e.Encoding)
+	return fmt.Sprintf("line %d is not %s: save the file as UTF-8", e.Line, e.Encoding)
 }
 
-func newDecoder(in io.Reader, encoding string, chosen func(string)) *decoder {
-	return &decoder{in: in, encoding: encoding, chosen: chosen, line: 1}
+// Text returns the text of a file that people write, and for which no option names an encoding.
+func Text(raw []byte) (string, error) { return decode(raw, UTF8) }
+
+// MixedText is Text for a format that ignores parts of a file, such as comments, so that these may have any encoding.
+func MixedText(raw []byte) (string, error) { return decode(raw, Any) }
+
+// decode is NewReader for a whole file. It also refuses NUL characters, which no text file has.
+func decode(raw []byte, name string) (string, error) {
+	text, err := io.ReadAll(NewReader(bytes.NewReader(raw), name))
+	if err == nil && bytes.IndexByte(text, 0) >= 0 {
+		err = errors.New("it has NUL characters, so it is no text: save it as UTF-8")
+	}
+	return string(text), err
 }
 
-// Read implements io.Reader.
-func (d *decoder) Read(p []byte) (int, error) {
-	for len(d.out) == 0 {
-		if d.err != nil && len(d.buf) == 0 {
-			return 0, d.err
-		}
-		if d.err == nil {
-			chunk := make([]byte, 32<<10)
-			n, err := d.in.Read(chunk)
-			d.buf, d.err = append(d.buf, chunk[:n]...), err
-		}
-		if err := d.decode(); err != nil { // the text before the bad byte is returned first
-			d.buf, d.err = nil, err
+// NewReader waits for the start of r, and returns its text in UTF-8 and without a byte order mark. name is Any or a
+// Known encoding, and a mark overrides it. The text ends with an Error before the first invalid byte.
+func NewReader(r io.Reader, name string) io.Reader {
+	var decoder transform.Transformer = transform.Nop
+	check := &validator{name: name}
+	if name != Any && lookup(name) != unicode.UTF8 {
+		decoder = lookup(name).NewDecoder()
+		check.decoded = true
+	}
+
+	// BOMOverride waits for three bytes, which would hold back a short line that is typed. No mark begins with ASCII.
+	in := bufio.NewReader(r)
+	if first, _ := in.Peek(1); len(first) == 1 && first[0] >= utf8.RuneSelf {
+		decoder = unicode.BOMOverride(decoder)
+		if mark, _ := in.Peek(2); string(mark) == "\xff\xfe" || string(mark) == "\xfe\xff" {
+			check = &validator{name: "utf-16", decoded: true}
 		}
 	}
-	n := copy(p, d.out)
-	d.out = d.out[n:]
-	return n, nil
+
+	text := transform.NewReader(in, decoder)
+	if check.name == Any {
+		return text
+	}
+	return transform.NewReader(text, check)
 }
 
-// decode decodes the bytes in buf, except for an incomplete character at their end.
-func (d *decoder) decode() error {
-	d.out = d.out[:0]
-	for len(d.buf) > 0 {
-		b := d.buf[0]
-		if b < utf8.RuneSelf {
-			if b == '\n' {
-				d.line++
-			}
-			d.out, d.buf = append(d.out, b), d.buf[1:]
-			continue
-		}
-		if d.err == nil && !utf8.FullRune(d.buf) {
-			return nil
-		}
-		r, size := utf8.DecodeRune(d.buf)
-		// The text of another encoding arrives converted, with U+FFFD for each bad byte.
-		valid := r != utf8.RuneError || size > 1 && (d.encoding == Auto || strings.HasPrefix(d.encoding, "utf-"))
-		if d.encoding == Auto {
-			if d.encoding = UTF8; !valid {
-				d.encoding = Windows1252
-			}
-			d.chosen(d.encoding)
-		}
-		if d.encoding == Windows1252 {
-			r, size = rune(b), 1
-			if b < 0xa0 {
-				r = windowsCharacters[b-0x80]
-			}
-			valid = r != utf8.RuneError
-		}
-		if !valid {
-			return Error{d.line, d.encoding}
-		}
-		d.out, d.buf = utf8.AppendRune(d.out, r), d.buf[size:]
-	}
-	return nil
+// validator is encoding.UTF8Validator with an Error that names the line.
+type validator struct {
+	transform.NopResetter
+	name    string
+	decoded bool // The text comes from a decoder, which writes U+FFFD for invalid bytes instead of failing.
+	lines   int  // the number of complete lines so far
 }
 
-// LooksLikeUTF16 reports whether every second byte of a text is NUL and no other is.
-func LooksLikeUTF16(line []byte) bool {
-	const few = 4 // so short a line may be anything
-	if len(line) < few {
-		return false
+// Transform implements transform.Transformer.
+func (v *validator) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	n, _, err := encoding.UTF8Validator.Transform(dst, src, atEOF)
+	if replaced := bytes.Index(dst[:n], []byte("\ufffd")); v.decoded && replaced >= 0 {
+		n = replaced
+		err = encoding.ErrInvalidUTF8
 	}
-	first := line[0] == 0
-	for i, b := range line {
-		if (b == 0) != (first == (i%2 == 0)) {
-			return false
-		}
+
+	v.lines += bytes.Count(dst[:n], []byte("\n"))
+	if errors.Is(err, encoding.ErrInvalidUTF8) {
+		err = Error{v.lines + 1, v.name}
 	}
-	return true
+	return n, n, err
 }

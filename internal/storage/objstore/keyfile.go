@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // variables returns a function that looks up credentials in the environment, or in a profile of a
@@ -16,11 +17,16 @@ func variables(file, profile string) (func(name string) string, error) {
 	if file == "" {
 		return os.Getenv, nil
 	}
-	text, err := inputs.ReadSettings(file)
+	raw, err := inputs.ReadSettings(file)
 	if err != nil {
 		return nil, fmt.Errorf("reading the credentials: %w", err)
 	}
-	values, err := parseKeyFile(string(text)).choose(profile)
+	text, err := charset.MixedText(raw)
+	if err != nil {
+		return nil, fmt.Errorf("reading the credentials in %s: %w", file, err)
+	}
+
+	values, err := parseKeyFile(text).choose(profile)
 	if err != nil {
 		return nil, fmt.Errorf("reading the credentials: %s %w", file, err)
 	}
@@ -39,7 +45,7 @@ type keyFile struct {
 func parseKeyFile(text string) keyFile {
 	f := keyFile{values: map[string]map[string]string{"": {}}}
 	profile := ""
-	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
 		name, value, assigns := strings.Cut(line, "=")
 		switch {

@@ -2,6 +2,7 @@ package objstore
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -19,9 +20,14 @@ func TestKeysAreReadAsPeopleSaveThem(t *testing.T) {
 		{"no default profile", "[123_Admin]\naws_access_key_id=k", "", "k", ""},
 		{"no profiles, and AWS_PROFILE is set", "AWS_ACCESS_KEY_ID=k", "work", "k", ""},
 	} {
-		got, err := parseKeyFile(c.text).choose(c.profile)
-		if err != nil || got["AWS_ACCESS_KEY_ID"] != c.key || got["AWS_SESSION_TOKEN"] != c.token {
-			t.Errorf("%s: %v (%v), want the key %q and the token %q", c.name, got, err, c.key, c.token)
+		file := filepath.Join(t.TempDir(), "keys")
+		if err := os.WriteFile(file, []byte(c.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+
+		get, err := variables(file, c.profile)
+		if err != nil || get("AWS_ACCESS_KEY_ID") != c.key || get("AWS_SESSION_TOKEN") != c.token {
+			t.Errorf("%s: the key is not %q, or the token not %q (%v)", c.name, c.key, c.token, err)
 		}
 	}
 	_, err := parseKeyFile(shared).choose("home")

@@ -120,10 +120,6 @@ func TestLinesBecomeRecordsByteForByte(t *testing.T) {
 			t.Errorf("%q %q: %q, want %q", c.input, c.args, got, c.want)
 		}
 	}
-	half := strings.TrimPrefix(windows("text\n"), "\xff\xfe")
-	if code, _, errs := chronik(t, half, "produce", "l"); code != 1 || !strings.Contains(errs, "UTF-16 without a byte-order mark") {
-		t.Errorf("code %d, %s", code, errs)
-	}
 }
 
 func TestCompactedTopicsNeedKeys(t *testing.T) {

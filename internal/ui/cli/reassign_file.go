@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -20,7 +20,7 @@ type writtenElement struct {
 
 // parsePlan reads a plan file. Like kafka-reassign-partitions, it rejects one that is incomplete or ambiguous.
 func parsePlan(raw []byte) (plan, error) {
-	text, err := config.PlainText(raw)
+	text, err := charset.Text(raw)
 	if err != nil {
 		return plan{}, err
 	}

@@ -1,7 +1,7 @@
 package clusterfile
 
 import (
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -14,7 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // reader takes values out of the YAML of one file, and collects mistakes with their lines. Its
@@ -114,11 +114,18 @@ var misaligned = regexp.MustCompile(`did not find expected (key|'-' indicator)`)
 
 // documents returns the root node of each document in a file.
 func (r *reader) documents(raw []byte) []*yaml.Node {
-	tops, err := decode(raw)
+	text, err := charset.Text(raw)
+	if err != nil {
+		invalid, _ := errors.AsType[charset.Error](err)
+		r.fail(&yaml.Node{Line: cmp.Or(invalid.Line, 1)}, "%v", err)
+		return nil
+	}
+
+	tops, err := decode(text)
 	switch {
 	case err == nil:
 	case misaligned.MatchString(err.Error()):
-		r.fail(&yaml.Node{Line: firstLineWith(err, raw)}, "invalid YAML: check this line's indentation and quotes")
+		r.fail(&yaml.Node{Line: firstLineWith(err, text)}, "invalid YAML: check this line's indentation and quotes")
 	default:
 		r.failSyntax(1, err)
 	}
@@ -129,8 +136,8 @@ func (r *reader) documents(raw []byte) []*yaml.Node {
 	return tops
 }
 
-func decode(raw []byte) (tops []*yaml.Node, err error) {
-	decoder := yaml.NewDecoder(config.Unmark(bytes.NewReader(raw)))
+func decode(text string) (tops []*yaml.Node, err error) {
+	decoder := yaml.NewDecoder(strings.NewReader(text))
 	for {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
@@ -143,10 +150,10 @@ func decode(raw []byte) (tops []*yaml.Node, err error) {
 }
 
 // firstLineWith locates a YAML error. It returns the smallest number of leading lines that reproduces the error.
-func firstLineWith(whole error, raw []byte) int {
-	lines := slices.Collect(bytes.Lines(raw))
+func firstLineWith(whole error, text string) int {
+	lines := slices.Collect(strings.Lines(text))
 	return sort.Search(len(lines), func(count int) bool {
-		_, err := decode(bytes.Join(lines[:count], nil))
+		_, err := decode(strings.Join(lines[:count], ""))
 		return err != nil && err.Error() == whole.Error()
 	})
 }

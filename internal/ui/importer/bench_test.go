@@ -16,7 +16,7 @@ func BenchmarkImport(b *testing.B) {
 		JSON:    strings.Repeat(`{"topic":"t","partition":0,"offset":7,"key":"48151623","value":"{\"total\":129.95}"}`+"\n", count),
 	} {
 		b.Run(format, func(b *testing.B) {
-			options := Options{Format: format, Encoding: Auto}
+			options := Options{Format: format}
 			if err := options.Check(); err != nil {
 				b.Fatal(err)
 			}

@@ -8,6 +8,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 const (
@@ -156,9 +158,11 @@ func tableSample(in *bufio.Reader) ([]byte, error) {
 	case bytes.HasPrefix(first, []byte("PK\x03\x04")), bytes.HasPrefix(first, []byte("ÐÏ\x11à")):
 		return nil, errors.New("the input is a workbook or an archive: save the sheet as CSV in UTF-8")
 	case bytes.IndexByte(first, 0) >= 0:
-		return nil, errors.New("the input is not a table in UTF-8 or Windows-1252: save it as CSV in UTF-8, or name its --encoding, such as utf-16le")
+		return nil, errors.New("the input is not a table in UTF-8: save it as CSV in UTF-8, or " + nameTheEncoding)
 	case end < 0 && bytes.IndexByte(bytes.TrimSpace(first), '\r') >= 0:
 		return nil, errReturns
+	case errors.As(err, new(charset.Error)): // The lines before it may be too few to find the header.
+		return nil, err
 	case end >= 0 && !errors.Is(err, io.EOF):
 		return sample[:end+1], nil
 	}

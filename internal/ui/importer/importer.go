@@ -10,6 +10,7 @@
 package importer
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -33,6 +34,13 @@ const (
 	JSON    = "json"    // whole records, as chronik consume or kcat prints them
 	Objects = "objects" // JSON values, one after another or in an array
 )
+
+// Encodings are the usual values of Options.Encoding. The other names of IANA and of HTML work too.
+var Encodings = []string{charset.UTF8, "utf-16le", "utf-16be", "windows-1250", "windows-1251", "windows-1252",
+	"iso-8859-2", "iso-8859-15", "cp437", "cp850", "macintosh", "koi8-r", "shift_jis", "gbk", "big5", "euc-kr"}
+
+// nameTheEncoding is the advice for an input that is not text in the expected encoding.
+const nameTheEncoding = "name its encoding, such as --encoding windows-1252 or utf-16le"
 
 // Options are the flags of chronik produce that say how the input is read.
 type Options struct {
@@ -59,9 +67,9 @@ func (o *Options) Check() error {
 	switch {
 	case !slices.Contains([]string{Lines, CSV, JSON, Objects}, o.Format):
 		return fmt.Errorf("--input is lines, csv, objects or json, not %q", o.Format)
-	case o.Encoding != Auto && !charset.Known(o.Encoding):
+	case o.Encoding != "" && !charset.Known(o.Encoding):
 		return fmt.Errorf("--encoding %q is unknown: the usual ones are %s", o.Encoding, strings.Join(Encodings, ", "))
-	case o.Encoding != Auto && (o.Raw || o.Whole):
+	case o.Encoding != "" && (o.Raw || o.Whole):
 		return errors.New("--encoding is for text: leave it out with --raw and --whole")
 	case (o.Format == CSV || o.Format == Objects) && (o.KeySeparator != "" || o.Whole || o.Raw):
 		return errors.New("tables and objects have fields: leave out --key-separator, --whole and --raw, and name the key with --key-column")
@@ -159,12 +167,26 @@ func (s *stickyReader) Read(p []byte) (n int, err error) {
 	return n, s.err
 }
 
-// read sends the records of a text.
+// read sends the records of an input.
 func (w *Reader) read(r io.Reader) error {
 	r = &stickyReader{in: r}
-	if !w.Raw {
-		r = w.decoded(r)
+	switch {
+	case w.Raw:
+	case w.Format == Lines || w.Format == JSON: // Lines and kcat's records may be binary.
+		r = charset.NewReader(r, cmp.Or(w.Encoding, charset.Any))
+	default:
+		r = charset.NewReader(r, cmp.Or(w.Encoding, charset.UTF8))
 	}
+
+	err := w.parse(r)
+	if errors.As(err, new(charset.Error)) {
+		return fmt.Errorf("%w, or %s", err, nameTheEncoding)
+	}
+	return err
+}
+
+// parse sends the records of a text.
+func (w *Reader) parse(r io.Reader) error {
 	switch w.Format {
 	case JSON:
 		return w.values(r, printed, "record %d is not as chronik consume -o json prints it: %w")

@@ -75,7 +75,7 @@ func TestATableOfTextLosesNoRowSilently(t *testing.T) {
 	for _, header := range []string{"Name,City", "Vorname,Ort", "who,where", "WHO,WHERE", "Who_Is,Where"} {
 		var notes []string
 		w := &Reader{
-			Options: Options{Format: CSV, Encoding: Auto},
+			Options: Options{Format: CSV},
 			Note:    func(text string) { notes = append(notes, text) },
 			Send:    func(*kgo.Record) error { return nil },
 		}
@@ -87,7 +87,8 @@ func TestATableOfTextLosesNoRowSilently(t *testing.T) {
 }
 
 func TestEncodings(t *testing.T) {
-	for _, c := range [][3]string{{"cp1250", "n\n\xa3\xf8", "Łř"}, {"Windows-1251", "n\n\xdf", "Я"}, {"cp850", "n\n\x84", "ä"}, {"macroman", "n\r\x8a", "ä"},
+	for _, c := range [][3]string{{"windows-1252", "n\n\xe9\x80", "é€"},
+		{"cp1250", "n\n\xa3\xf8", "Łř"}, {"Windows-1251", "n\n\xdf", "Я"}, {"cp850", "n\n\x84", "ä"}, {"macroman", "n\r\x8a", "ä"},
 		{"cp932", "n\n\x83\x7c", "ポ"}, {"utf-16le", "n\x00\n\x00\x41\x01", "Ł"}, {"cp1250", "\ufeffn\nŁ", "Ł"}} {
 		if got, _, err := preview(t, c[1], func(o *Options) { o.Encoding, o.HeaderLine = c[0], 1 }); err != nil || valueOf(t, got[0]) != `{"n":"`+c[2]+`"}` {
 			t.Errorf("%s: %q, %v", c[0], got, err)
@@ -97,9 +98,27 @@ func TestEncodings(t *testing.T) {
 		!strings.Contains(err.Error(), "line 3 is not cp1250") {
 		t.Error(err)
 	}
-	for _, name := range Encodings[1:] {
+	for _, name := range Encodings {
 		if !charset.Known(name) {
 			t.Errorf("%s is offered, and unknown", name)
+		}
+	}
+}
+
+func TestNoEncodingIsGuessed(t *testing.T) {
+	for input, format := range map[string]string{
+		"who,where\nZo\xeb,York\n": CSV, "a\x00,\x00b\x00": CSV, "{\"who\":\"Zo\xeb\"}": Objects,
+	} {
+		got, _, err := preview(t, input, func(o *Options) { o.Format = format })
+		if len(got) > 0 || err == nil || !strings.Contains(err.Error(), "--encoding windows-1252") {
+			t.Errorf("%q: %q, %v", input, got, err)
+		}
+	}
+
+	for _, input := range []string{"Zo\xeb", "a\x00b\x00"} {
+		got, notes, err := preview(t, input, lines)
+		if len(got) != 1 || err != nil || !strings.Contains(notes, "--encoding windows-1252") {
+			t.Errorf("the line %q: %q, %q, %v", input, got, notes, err)
 		}
 	}
 }

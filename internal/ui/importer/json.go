@@ -30,7 +30,7 @@ var lenient = jsonv2.JoinOptions(jsontext.AllowDuplicateNames(true), jsontext.Al
 // other faults of the JSON to the decoder.
 func CheckUnicode(text jsontext.Value) error {
 	if !utf8.Valid(text) {
-		return errors.New("it is not UTF-8: name its encoding, such as --encoding windows-1252")
+		return errors.New("it is not UTF-8: " + nameTheEncoding)
 	}
 	escaped := bytes.Contains(text, []byte(`\u`))
 	if escaped && !text.IsValid(jsontext.AllowDuplicateNames(true)) && text.IsValid(lenient) {

@@ -11,8 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 func (w *Reader) lines(r io.Reader) error {
@@ -23,10 +21,8 @@ func (w *Reader) lines(r io.Reader) error {
 	})
 	for n := 1; in.Scan(); n++ {
 		line := bytes.Clone(in.Bytes())
-		if n == 1 {
-			if err := w.inspect(line); err != nil {
-				return err
-			}
+		if n == 1 && !w.Raw {
+			w.inspect(line)
 		}
 		if w.CRLF {
 			line = bytes.TrimSuffix(line, []byte("\r"))
@@ -36,8 +32,8 @@ func (w *Reader) lines(r io.Reader) error {
 		} else if blank && !w.Raw && !w.Null {
 			w.Note("blank lines count as records: --skip-blank leaves them out")
 		}
-		if w.Encoding == Auto && !w.Raw && !utf8.Valid(line) {
-			w.Note("some lines are not UTF-8, and are written as they are: with --encoding windows-1252, or the name of another, they are converted")
+		if w.Encoding == "" && !w.Raw && (!utf8.Valid(line) || bytes.IndexByte(line, 0) >= 0) {
+			w.Note("some lines are not UTF-8 text, and are written as they are: to convert the input, " + nameTheEncoding)
 		}
 		key, value := w.key(), line
 		if w.KeySeparator != "" {
@@ -73,14 +69,7 @@ var beginsJSON = regexp.MustCompile(`^(?:[\[{]$|\[\s*\{)`)
 
 // inspect finds out from the first line whether the input is probably not meant to be read as plain
 // lines.
-func (w *Reader) inspect(line []byte) error {
-	if w.Raw {
-		return nil
-	}
-	if charset.LooksLikeUTF16(line) {
-		return errors.New("the input looks like UTF-16 without a byte-order mark: give --encoding utf-16le or " +
-			"utf-16be, or write its bytes as they are with --raw")
-	}
+func (w *Reader) inspect(line []byte) {
 	if bytes.HasSuffix(line, []byte("\r")) && !w.CRLF {
 		w.Note("the lines end in a carriage return, which belongs to the records: with --crlf it does not")
 	}
@@ -99,5 +88,4 @@ func (w *Reader) inspect(line []byte) error {
 		copied.Timestamp != nil && copied.Value != nil {
 		w.Note("each line is written as a value. To copy the output of chronik consume -o json, with keys, headers and times, give --input json")
 	}
-	return nil
 }

@@ -11,13 +11,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // Offsets reads a group's offsets from a file: the output of chronik group offsets, as a table or
 // as JSON, or lines of topic, partition and offset, as Kafka's tools and rpk have them.
 func Offsets(file []byte) (kadm.Offsets, error) {
-	text, err := config.PlainText(file)
+	text, err := charset.Text(file)
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/iotest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -20,7 +19,7 @@ import (
 // preview returns the records of an input as JSON, and the notes other than the headerNote.
 func preview(t *testing.T, input string, edit func(*Options)) (records []string, notes string, err error) {
 	t.Helper()
-	w := &Reader{Options: Options{Format: CSV, Encoding: Auto}}
+	w := &Reader{Options: Options{Format: CSV}}
 	w.Note = func(text string) {
 		if !strings.HasPrefix(text, headerNote) {
 			notes += text + "\n"
@@ -57,17 +56,13 @@ func TestTablesAsPeopleSaveThem(t *testing.T) {
 		"tabs":                  "id\tname\tprice\n007\t\"Zoë, \"\"Z\"\"\"\t12,50\n",
 		"no newline at the end": "id;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50",
 		"byte-order mark":       "\ufeffid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n",
-		"Windows-1252":          "id;name;price\r\n007;\"Zo\xeb, \"\"Z\"\"\";12,50\r\n",
 		"a title row":           "Prices of 2026;;\n;;\nid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n;;\n",
 		"a title alone":         "Prices of 2026\nid;name;price\n007;\"Zoë, \"\"Z\"\"\";12,50\n",
 		"cells behind the last": "id;name;price;;\n007;\"Zoë, \"\"Z\"\"\";12,50;;\n",
 	} {
-		got, notes, err := preview(t, input, nil)
+		got, _, err := preview(t, input, nil)
 		if err != nil || len(got) != 1 || !strings.Contains(got[0], want) {
 			t.Errorf("%s: %q, %v", name, got, err)
-		}
-		if told := strings.Contains(notes, "Windows-1252"); told != (name == "Windows-1252") {
-			t.Errorf("%s: %q", name, notes)
 		}
 	}
 }
@@ -178,8 +173,8 @@ func TestTablesThatAreRefused(t *testing.T) {
 		{"at\n20260131\n", "at", `"20260131" is not a time`, 0},
 		{"at\n46053\n", "at", `"46053" is not a time`, 0},
 		{"at\n1769860800000000\n", "at", "is not a time", 0},
-		{"a;b\n1;ä\n2;\xe4\n", "", "line 3 is not utf-8", 1},
-		{"a,b\n1,\x93a\x94\x81\n", "", "line 2 is not windows-1252", 0},
+		{"a;b\n1;ä\n2;\xe4\n", "", "line 3 is not utf-8", 0},
+		{"a,b\n1,2\n1,2\n1,2\n1,2\n1,\x93\n", "", "line 6 is not utf-8: save the file as UTF-8, or name its", 4},
 		{"a,b\n1,2\n3,\"x\n4,y\n", "", "line 3: a quoted cell has no closing quote", 1},
 		{"a,b\n1,\"x\n2,\"y\"\n3,z\n", "", "line 2: a quoted cell has no closing quote", 0},
 		{"price\n12,50\n13,20\n", "", "line 2: it has numbers instead of the names", 0},
@@ -198,15 +193,6 @@ func TestSkippedRowsMayBeBad(t *testing.T) {
 	got, _, err := preview(t, "a,a\n1,2026-01-31\n", func(p *Options) { p.Columns, p.TimeColumn, p.Skip = []string{"a", "at"}, "at", 1 })
 	if err != nil || len(got) != 1 {
 		t.Errorf("%q, %v", got, err)
-	}
-}
-
-func TestAnyTextBecomesUTF8(t *testing.T) {
-	for in, want := range map[string]string{"": "", "a": "a", "é€": "é€", "\xe9\x80": "é€", "x\x85\n": "x…\n", "\xc3": "Ã"} {
-		got, err := io.ReadAll(charset.NewReader(iotest.OneByteReader(strings.NewReader(in)), Auto, func(string) {}))
-		if string(got) != want || err != nil {
-			t.Errorf("%q: %q, %v", in, got, err)
-		}
 	}
 }
 

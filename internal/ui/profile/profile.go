@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // DirVariable is the environment variable that names another directory for the profiles.
@@ -93,7 +94,7 @@ func Load(name string) (p Profile, err error) {
 	if err != nil {
 		return p, err
 	}
-	text, err := config.PlainText(raw)
+	text, err := charset.Text(raw)
 	if err == nil {
 		err = toml.NewDecoder(strings.NewReader(text)).DisallowUnknownFields().Decode(&p)
 	}

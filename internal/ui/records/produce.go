@@ -104,8 +104,8 @@ func ProduceCommand() *cobra.Command {
 	f.StringVar(&p.in.TimeFormat, "time-format", "", "the format of --time-column, if it is not detected: "+importer.TimeFormatHelp)
 	f.IntVar(&p.in.HeaderLine, "header-line", 0, "with --input csv, the line number of the header row; earlier lines are skipped")
 	f.BoolVar(&p.in.Trim, "trim", false, "with --input csv, strip spaces around cells")
-	f.StringVar(&p.in.Encoding, "encoding", importer.Auto, "the encoding of the text, such as utf-16le, windows-1250 "+
-		"or shift_jis; auto chooses utf-8 or windows-1252 for tables and objects, and leaves lines as they are")
+	f.StringVar(&p.in.Encoding, "encoding", "", "the encoding of a text without a byte-order mark, such as "+
+		"windows-1252, utf-16le or shift_jis; default: utf-8, and lines may have any bytes")
 	f.BoolVar(&p.in.CRLF, "crlf", false, "treat CRLF as the line ending, so that the carriage return is not part of the record")
 	f.BoolVar(&p.in.SkipBlank, "skip-blank", false, "skip blank lines")
 	f.IntVar(&p.in.Skip, "skip", 0, "skip this many input records, to resume an interrupted run")

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/base/printable"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
@@ -128,10 +128,14 @@ func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 		defer file.Close()
 		in = file
 	}
-	text, err := io.ReadAll(io.LimitReader(config.Unmark(session.Prompted(in)), schema.MaxText+1))
+	text, err := io.ReadAll(io.LimitReader(charset.NewReader(session.Prompted(in), charset.UTF8), schema.MaxText+1))
 	if len(text) > schema.MaxText {
 		return nil, fmt.Errorf("%s is too large: a schema may have %s", name, client.Size(schema.MaxText))
 	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+
 	kind := schema.Type(strings.ToUpper(f.kind))
 	if kind == "" && filepath.Ext(name) == ".avsc" {
 		kind = schema.Avro
@@ -146,7 +150,7 @@ func (f *schemaFile) body(name string, in io.Reader) (map[string]any, error) {
 		}
 		references = append(references, reference)
 	}
-	return map[string]any{"schema": string(text), "schemaType": kind, "references": references}, err
+	return map[string]any{"schema": string(text), "schemaType": kind, "references": references}, nil
 }
 
 func schemaRegister(c *registryClient) *cobra.Command {

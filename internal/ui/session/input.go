@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // ReadInput returns the content of a file, or of standard input for - if stdin is given.
@@ -26,7 +26,7 @@ func ReadPassword(path string, stdin io.Reader) (string, error) {
 	raw, err := readUpTo(inputs.MaxSettings, path, stdin)
 	text := ""
 	if err == nil {
-		text, err = config.PlainText(raw)
+		text, err = charset.Text(raw)
 	}
 	if err != nil {
 		return "", fmt.Errorf("reading the password in %s: %w", path, err)

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // maxFileBytes bounds a token file and the console's response.
@@ -76,7 +76,7 @@ func (f *File) read() error {
 
 // parseToken finds the token in a file as editors, shells, curl and jq write it.
 func parseToken(raw []byte) (string, error) {
-	text, err := config.PlainText(raw)
+	text, err := charset.Text(raw)
 	if err != nil {
 		return "", err
 	}

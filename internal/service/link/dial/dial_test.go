@@ -44,7 +44,7 @@ func TestFilesAsPeopleSaveThem(t *testing.T) {
 		plainModule + `username='ann' password='a"/+';`:                                                          `a"/+`,
 		plainModule + `username = ann password = word;`:                                                          "word",
 		plainModule + `username="ann" password="a\\"b\\\\";`:                                                     `a"b\`,
-		plainModule + "username=\"ann\" password=\"gr\xfcn\";":                                                   "grün",
+		plainModule + "username=\"ann\" password=\"grün\";":                                                      "grün",
 		"\ufeff" + strings.ReplaceAll(plainModule+"\\\n username=\"ann\" \\\n\tpassword=\"x\";\n", "\n", "\r\n"): "x",
 		"# kcat\nmetadata.broker.list = SASL_SSL://a:1, [::1]:2,\nsecurity.protocol: sasl_ssl \n" +
 			"sasl.mechanisms=plain\nsasl.username=ann\nsasl.password=#x\nacks=all": "#x",

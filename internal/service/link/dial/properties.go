@@ -16,6 +16,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // settings say how to reach a source.
@@ -144,7 +145,7 @@ func (p properties) readPEM(name string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if text, err := config.PlainText(raw); err == nil && pemBlock.MatchString(text) {
+	if text, err := charset.MixedText(raw); err == nil && pemBlock.MatchString(text) {
 		return text, nil
 	}
 	return p.storeAsPEM(name, raw)

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/config/charset"
 )
 
 // caLocation is librdkafka's property for the trusted certificates. It names a file or a directory.
@@ -33,7 +33,7 @@ func readCADirectory(dir string) (string, error) {
 			skipped = err
 			continue
 		}
-		text, _ := config.PlainText(raw) // A binary file has no PEM blocks.
+		text, _ := charset.MixedText(raw) // A binary file has no PEM blocks.
 		for _, block := range pemBlock.FindAllStringSubmatch(text, -1) {
 			if block[1] == "CERTIFICATE" {
 				certificates = append(certificates, block[0])
