@@ -1,9 +1,10 @@
 package config
 
 import (
+	"encoding/json/jsontext"
 	"errors"
 	"fmt"
-	"strconv"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -70,39 +71,21 @@ func cutProperty(line string) (name, value string) {
 	return line, ""
 }
 
-func unescape(s string) (string, error) {
-	if !strings.Contains(s, `\`) {
-		return s, nil
-	}
-	var out strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] != '\\' || i+1 == len(s) {
-			out.WriteByte(s[i])
-			continue
+// escape matches a backslash with the next character, or a run of UTF-16 code units, of which a character may take two.
+var escape = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4})+|\\.`)
+
+func unescape(s string) (text string, err error) {
+	text = escape.ReplaceAllStringFunc(s, func(escaped string) string {
+		if escaped == `\u` {
+			err = errors.New(`\u needs four hexadecimal digits`)
 		}
-		i++
-		switch s[i] {
-		case 't':
-			out.WriteByte('\t')
-		case 'n':
-			out.WriteByte('\n')
-		case 'r':
-			out.WriteByte('\r')
-		case 'f':
-			out.WriteByte('\f')
-		case 'u':
-			if i+5 > len(s) {
-				return "", errors.New(`\u needs four hexadecimal digits`)
-			}
-			n, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
-			if err != nil {
-				return "", errors.New(`\u needs four hexadecimal digits`)
-			}
-			out.WriteRune(rune(n))
-			i += 4
-		default:
-			out.WriteByte(s[i])
+		if !strings.Contains("tnrfu", escaped[1:2]) {
+			return escaped[1:]
 		}
-	}
-	return out.String(), nil
+
+		// JSON has the same escapes. Half of a surrogate pair becomes U+FFFD.
+		characters, _ := jsontext.AppendUnquote(nil, `"`+escaped+`"`)
+		return string(characters)
+	})
+	return text, err
 }
