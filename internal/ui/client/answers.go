@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -59,17 +60,12 @@ func changeError(code int16, message *string, tags *kmsg.Tags) error {
 	return refusal
 }
 
-// Size formats a byte count in human-readable form.
+// Size formats a byte count in binary units, such as 1.5 GiB. A negative one, which means unknown, is a dash.
 func Size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, i := float64(n), 0
-	for f >= 1024 && i < len(units)-1 {
-		f, i = f/1024, i+1
+	if n < 0 {
+		return "-"
 	}
-	if i == 0 {
-		return fmt.Sprintf("%d B", n)
-	}
-	return fmt.Sprintf("%.1f %s", f, units[i])
+	return humanize.IBytes(uint64(n))
 }
 
 // List joins numbers for a table.

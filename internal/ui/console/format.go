@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/printable"
@@ -89,21 +90,12 @@ func count(v any) string {
 	return s
 }
 
-// size writes a number of bytes with three digits, so that columns of them can be compared.
+// size writes a number of bytes in decimal units, and a dash if it is negative.
 func size(n int64) string {
 	if n < 0 {
 		return "–"
 	}
-	if n < 1000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	f := float64(n)
-	for _, unit := range []string{"kB", "MB", "GB", "TB", "PB"} {
-		if f /= 1000; f < 999.5 || unit == "PB" {
-			return strconv.FormatFloat(f, 'f', max(0, 3-len(strconv.Itoa(int(f)))-1), 64) + " " + unit
-		}
-	}
-	return ""
+	return humanize.Bytes(uint64(n))
 }
 
 // visible replaces control and formatting characters, such as U+202E, with visible symbols.

@@ -8,7 +8,9 @@ import (
 	"strings"
 	"time"
 	"unicode"
+	"unicode/utf8"
 
+	"github.com/hbollon/go-edlib"
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -122,40 +124,19 @@ func (s *Session) NoteMisspelt(ctx context.Context, cmd *cobra.Command, err erro
 // such as worker-1 and worker-2, are taken as intended.
 func closest(name string, known []string) (best string) {
 	withoutDigits := func(s string) string { return strings.Join(strings.FieldsFunc(s, unicode.IsDigit), "") }
-	typed := []rune(strings.ToLower(name))
-	allowed := min(len(typed)/4, 2)
+	length := utf8.RuneCountInString(name)
+	allowed := min(length/4, 2)
 	for _, candidate := range known {
-		other := []rune(strings.ToLower(candidate))
-		if max(len(typed)-len(other), len(other)-len(typed)) > allowed {
+		if longer := utf8.RuneCountInString(candidate) - length; max(longer, -longer) > allowed {
 			continue
 		}
-		if edits := editDistance(typed, other); edits <= allowed && withoutDigits(candidate) != withoutDigits(name) {
+
+		// Unlike Levenshtein's distance, this one counts a swap of neighbours as one edit.
+		edits := edlib.OSADamerauLevenshteinDistance(strings.ToLower(name), strings.ToLower(candidate))
+		if edits <= allowed && withoutDigits(candidate) != withoutDigits(name) {
 			best = candidate
 			allowed = edits - 1
 		}
 	}
 	return best
-}
-
-// editDistance counts the insertions, deletions, replacements and swaps of neighbours that turn a into b.
-func editDistance(a, b []rune) int {
-	var previous, beforePrevious []int
-	for i := range len(a) + 1 {
-		row := make([]int, len(b)+1) // row[j] is the distance between a[:i] and b[:j].
-		for j := range row {
-			switch {
-			case i == 0 || j == 0:
-				row[j] = i + j
-			case a[i-1] == b[j-1]:
-				row[j] = previous[j-1]
-			case i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]:
-				row[j] = 1 + min(previous[j], row[j-1], beforePrevious[j-2])
-			default:
-				row[j] = 1 + min(previous[j], row[j-1], previous[j-1])
-			}
-		}
-		beforePrevious = previous
-		previous = row
-	}
-	return previous[len(b)]
 }
