@@ -2,10 +2,14 @@ package objstore
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
+
+	"gopkg.in/ini.v1"
 
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/config/charset"
@@ -26,77 +30,46 @@ func variables(file, profile string) (func(name string) string, error) {
 		return nil, fmt.Errorf("reading the credentials in %s: %w", file, err)
 	}
 
-	values, err := parseKeyFile(text).choose(profile)
+	values, err := readProfile(text, profile)
 	if err != nil {
 		return nil, fmt.Errorf("reading the credentials: %s %w", file, err)
 	}
 	return func(name string) string { return values[name] }, nil
 }
 
-// keyFile is a credentials file. It is either AWS's shared credentials or config file, or has the
-// assignments of a shell or of systemd's EnvironmentFile.
-type keyFile struct {
-	profiles []string // in the file's order
-	// values are by profile, and then by name in upper case. Those outside of any profile are under "".
-	values map[string]map[string]string
-}
+// keyword matches the words that a shell puts before a name, and AWS's config file before a profile.
+var keyword = regexp.MustCompile(`(?m)^ *(?:export|(\[) *profile) +`)
 
-// parseKeyFile skips the lines that it does not understand, because an error must not show them.
-func parseKeyFile(text string) keyFile {
-	f := keyFile{values: map[string]map[string]string{"": {}}}
-	profile := ""
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
-		name, value, assigns := strings.Cut(line, "=")
-		switch {
-		case strings.HasPrefix(line, "#"), strings.HasPrefix(line, ";"):
-		case strings.HasPrefix(line, "["):
-			header, _, _ := strings.Cut(line[1:], "]")
-			profile = withoutKeyword(header, "profile")
-			if f.values[profile] == nil {
-				f.profiles = append(f.profiles, profile)
-				f.values[profile] = map[string]string{}
-			}
-		case assigns:
-			f.values[profile][strings.ToUpper(withoutKeyword(name, "export"))] = unquoted(value)
-		}
-	}
-	return f
-}
+var keyFileSyntax = ini.LoadOptions{KeyValueDelimiters: "=", SkipUnrecognizableLines: true, IgnoreContinuation: true,
+	SpaceBeforeInlineComment: true, UnescapeValueDoubleQuotes: true}
 
-// withoutKeyword trims a text, and drops a keyword that stands before its other words.
-func withoutKeyword(text, keyword string) string {
-	words := strings.Fields(text)
-	if len(words) > 1 && words[0] == keyword {
-		words = words[1:]
+// readProfile returns the values of a profile, by their names in upper case. The text is either AWS's shared
+// credentials or config file, or has the assignments of a shell or of systemd's EnvironmentFile. Without a name it
+// takes the default profile, or else the first one. A file without profiles has the same values for every name.
+func readProfile(text, profile string) (map[string]string, error) {
+	// The library knows neither a tab before a comment, nor a shell's semicolon behind single quotes.
+	text = strings.NewReplacer("\t", " ", "';", "'").Replace(text)
+	text = keyword.ReplaceAllString(text, "$1")
+	file, err := ini.LoadSources(keyFileSyntax, []byte(text))
+	if err != nil { // It would show the line, which may have a secret.
+		return nil, errors.New("has a quote or a bracket that is not closed")
 	}
-	return strings.Join(words, " ")
-}
 
-// unquoted returns a value without its quotes, and without a comment after it.
-func unquoted(value string) string {
-	value = strings.TrimSpace(value)
-	if strings.HasPrefix(value, `"`) || strings.HasPrefix(value, "'") {
-		inside, _, _ := strings.Cut(value[1:], value[:1])
-		return inside
-	}
-	for _, comment := range []string{" #", "\t#", " ;", "\t;"} {
-		value, _, _ = strings.Cut(value, comment)
-	}
-	return strings.TrimSpace(value)
-}
-
-// choose returns the values of a profile. Without a name it takes the default profile, or else the
-// first one. A file without profiles has the same values for every name.
-func (f keyFile) choose(profile string) (map[string]string, error) {
-	wanted := cmp.Or(profile, "default")
+	profiles := file.SectionStrings()[1:] // The first section has the lines above any profile.
+	section := cmp.Or(profile, "default")
 	switch {
-	case slices.Contains(f.profiles, wanted):
-		return f.values[wanted], nil
-	case len(f.profiles) == 0, profile == "" && len(f.values[""]) > 0:
-		return f.values[""], nil
+	case slices.Contains(profiles, section):
+	case len(profiles) == 0, profile == "" && len(file.Section("").Keys()) > 0:
+		section = ""
 	case profile == "":
-		return f.values[f.profiles[0]], nil
+		section = profiles[0]
+	default:
+		return nil, fmt.Errorf("has no profile %q: put one of %q into the URL, as profile=NAME", profile, profiles)
 	}
-	return nil, fmt.Errorf("has no profile %q: put one of %q into the URL, as profile=NAME", profile, f.profiles)
+
+	values := map[string]string{}
+	for _, key := range file.Section(section).Keys() {
+		values[strings.ToUpper(key.Name())] = key.Value()
+	}
+	return values, nil
 }

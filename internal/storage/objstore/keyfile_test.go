@@ -12,7 +12,11 @@ func TestKeysAreReadAsPeopleSaveThem(t *testing.T) {
 	for _, c := range []struct{ name, text, profile, key, token string }{
 		{"plain lines", "AWS_ACCESS_KEY_ID=k\nAWS_SESSION_TOKEN=a#b;c==", "", "k", "a#b;c=="},
 		{"a shell's lines", "export AWS_ACCESS_KEY_ID='k' # new\nexport\tAWS_SESSION_TOKEN=\"t #1\";", "", "k", "t #1"},
+		{"a semicolon", "export AWS_ACCESS_KEY_ID='k';", "", "k", ""},
 		{"comments", "AWS_ACCESS_KEY_ID=k # new\n# AWS_ACCESS_KEY_ID=old\n;AWS_SESSION_TOKEN=old", "", "k", ""},
+		{"a comment behind a tab", "AWS_ACCESS_KEY_ID=k\t# new\n=====\nset -e\n", "", "k", ""},
+		{"no expansion", "AWS_ACCESS_KEY_ID=k\nAWS_SESSION_TOKEN=%(AWS_ACCESS_KEY_ID)s", "", "k", "%(AWS_ACCESS_KEY_ID)s"},
+		{"no inheritance", "[a]\naws_session_token=t\n[a.b]\naws_access_key_id=k", "a.b", "k", ""},
 		{"from Windows", "\ufeff[default]\r\naws_access_key_id = k\r\n", "default", "k", ""},
 		{"the default profile gets no token of another", shared, "", "d", ""},
 		{"a named profile", shared, "work", "w", "t"},
@@ -30,8 +34,16 @@ func TestKeysAreReadAsPeopleSaveThem(t *testing.T) {
 			t.Errorf("%s: the key is not %q, or the token not %q (%v)", c.name, c.key, c.token, err)
 		}
 	}
-	_, err := parseKeyFile(shared).choose("home")
+	_, err := readProfile(shared, "home")
 	says(t, err, `one of ["work" "default"]`)
+}
+
+func TestAMalformedKeyFileIsNotShown(t *testing.T) {
+	for _, text := range []string{`KEY="hunter2`, "[hunter2"} {
+		if _, err := readProfile(text, ""); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
 }
 
 func TestAFileWithoutKeysIsNamed(t *testing.T) {
