@@ -125,7 +125,7 @@ func (x *exchange) retrying(attempt func() error) error {
 	if x.streaming {
 		late = time.Now().Add(streamRetryTimeout)
 	}
-	for pause := leastPause; statusOf(err) == http.StatusServiceUnavailable; pause = min(2*pause, mostPause) {
+	for pause := retryBackoff.Min; statusOf(err) == http.StatusServiceUnavailable; pause = retryBackoff.Next(pause) {
 		if x.conn.broken || err == errBudgetExhausted || time.Until(late) < pause || !x.pause(pause) {
 			break
 		}

@@ -27,9 +27,10 @@ const (
 	maxWait = 30 * time.Second
 	// retryTimeout is how long a request waits for a leader, a coordinator or the schema registry.
 	retryTimeout = 5 * time.Second
-	// The pause between a request's attempts doubles from leastPause to mostPause.
-	leastPause, mostPause = 50 * time.Millisecond, 500 * time.Millisecond
 )
+
+// retryBackoff is the pause between a request's attempts.
+var retryBackoff = clock.Backoff{Min: 50 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // Config configures a Gateway. All fields but Waits and Spool are required.
 type Config struct {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/inputs"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config/charset"
@@ -73,11 +74,8 @@ func (n *Node) createFirstUsers(c *Core) error {
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-ctx.Done()
-}
+// pause waits for d, or until ctx ends.
+func pause(ctx context.Context, d time.Duration) { _ = clock.Sleep(ctx, clock.System{}, d) }
 
 // warnOfOldPasswords names the users in --bootstrap-user-file whose password there is not valid.
 // The file creates users once, so a change of it has no effect.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
 )
@@ -115,7 +116,7 @@ func retry(ctx context.Context, b *backoff, try func() error) error {
 		pause := b.fail(began, outage)
 		// After a conflict the catalog is working, however long the attempt has taken, and the files are uploaded already.
 		givesUp := b.exhausted() && (attempt >= conflictAttempts || !errors.Is(err, iceberg.ErrConflict))
-		if givesUp || !sleep(ctx, pause) {
+		if givesUp || clock.Sleep(ctx, clock.System{}, pause) != nil {
 			return err
 		}
 	}
@@ -140,14 +141,4 @@ func (w *writer) retry(ctx context.Context, try func() error) error {
 		}
 		return &Outage{catalogService, err}
 	})
-}
-
-// sleep reports false if ctx ended first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 )
 
@@ -96,7 +97,7 @@ func (p *Pool) Run(reading, committing context.Context) error {
 			p.writers.Wait()
 			return errors.Join(err, p.outcome())
 		}
-		if !sleep(reading, min(listEvery, p.cfg.Writer.Every)) {
+		if clock.Sleep(reading, clock.System{}, min(listEvery, p.cfg.Writer.Every)) != nil {
 			break
 		}
 	}
@@ -241,7 +242,7 @@ func (p *Pool) follow(reading, committing context.Context, w *writer, report Rep
 			since = time.Now()
 		}
 		state := turnResult{failed: failing, caughtUp: caughtUp, empty: report.TableRows == 0, lasted: time.Since(since)}
-		sleep(reading, time.Until(began.Add(state.interval(p.cfg.Writer.Every))))
+		_ = clock.Sleep(reading, clock.System{}, time.Until(began.Add(state.interval(p.cfg.Writer.Every))))
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/table/columns"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
@@ -225,7 +226,7 @@ func (w *writer) fill(ctx context.Context, outages *backoff) error {
 		if w.finished() || w.due(time.Since(opened)) {
 			return nil
 		}
-		if !advanced && !sleep(ctx, pause) {
+		if !advanced && clock.Sleep(ctx, clock.System{}, pause) != nil {
 			return nil
 		}
 	}

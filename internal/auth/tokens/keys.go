@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -106,16 +107,17 @@ func (s *keySource) restore(file *keyFile) {
 }
 
 func (s *keySource) run(ctx context.Context) {
-	backoff := s.cfg.Backoff
+	backoff := clock.Backoff{Min: s.cfg.Backoff, Max: max(s.cfg.MaxBackoff, s.cfg.Backoff)}
+	var pause time.Duration
 	for ctx.Err() == nil {
 		s.refresh(ctx)
 
 		if s.state.Load().failure == nil {
-			backoff = s.cfg.Backoff
+			pause = 0
 			s.sleep(ctx, s.interval)
 		} else {
-			s.sleep(ctx, backoff)
-			backoff = min(2*backoff, max(s.cfg.MaxBackoff, s.cfg.Backoff))
+			pause = backoff.Next(pause)
+			s.sleep(ctx, pause)
 		}
 	}
 }

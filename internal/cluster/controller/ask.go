@@ -28,14 +28,12 @@ const (
 	statusForgotten         // see errForgotten
 )
 
-// The backoff between the attempts of a request grows from firstBackoff to maxBackoff. An attempt on another node
-// times out after attemptTimeout, so that a hung node does not use up the request's deadline. Retries are safe
-// because the request keeps its id.
-const (
-	firstBackoff   = 5 * time.Millisecond
-	maxBackoff     = 250 * time.Millisecond
-	attemptTimeout = 5 * time.Second
-)
+// askBackoff is the pause between the attempts of a request.
+var askBackoff = clock.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// attemptTimeout bounds an attempt on another node, so that a hung node does not use up the request's deadline.
+// Retries are safe because the request keeps its id.
+const attemptTimeout = 5 * time.Second
 
 // withDefaultTimeout applies Config.Timeout to ctx, unless ctx has a deadline already.
 func (c *Controller) withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -91,7 +89,7 @@ type sender struct {
 
 // run makes attempts until one succeeds, one fails with an error that a retry can't fix, or ctx ends.
 func (s *sender) run(ctx context.Context) (*controllerpb.Answer, error) {
-	backoff := firstBackoff
+	backoff := askBackoff.Min
 	for {
 		ans, err := s.attempt(ctx)
 		if err == nil {
@@ -116,7 +114,7 @@ func (s *sender) run(ctx context.Context) (*controllerpb.Answer, error) {
 		if err := s.controller.pause(ctx, backoff); err != nil {
 			return nil, s.giveUp(err)
 		}
-		backoff = min(2*backoff, maxBackoff)
+		backoff = askBackoff.Next(backoff)
 	}
 }
 

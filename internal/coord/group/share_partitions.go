@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord/group/consumer"
 	"github.com/chronik-go/chronik/internal/coord/group/share"
 	delivery "github.com/chronik-go/chronik/internal/partition/share"
@@ -37,11 +38,8 @@ type leaderCall struct {
 	dropped func(error) // is called without the lock if the shard is unloaded first
 }
 
-// minBackoff and maxBackoff bound the backoff after a failed call, which doubles each time.
-const (
-	minBackoff = 100 * time.Millisecond
-	maxBackoff = 5 * time.Second
-)
+// callBackoff is the pause after a failed call.
+var callBackoff = clock.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 
 // call sends changes to the leaders of their partitions. The callback then gets the outcome of each change, with the
 // shard's lock held. If the shard is unloaded first, dropped is called instead.
@@ -96,12 +94,13 @@ func (sg *shareGroup) prepare(topics []share.Topic, done func(error)) {
 		finished, failure := finishedTopics(topics, each)
 
 		// A failure is logged only once, when the backoff reaches its maximum.
-		if failure != nil && sg.backoff < maxBackoff && 2*sg.backoff >= maxBackoff {
+		next := callBackoff.Next(sg.backoff)
+		if failure != nil && next == callBackoff.Max && sg.backoff < next {
 			s.log.Warn("failed to create or remove share group state; retrying", "group", sg.group.id, "error", failure)
 		}
 
 		// The timer is set even after a successful call, because the write may fail too.
-		sg.backoff = min(max(2*sg.backoff, minBackoff), maxBackoff)
+		sg.backoff = next
 		s.SetTimer(&sg.retry, s.coordinator.Now()+sg.backoff)
 
 		sg.enqueue(operation{

@@ -129,7 +129,7 @@ func TestAnAbortWithTheNextProducerIDWaitsForTheMarkers(t *testing.T) {
 	abort := w.finish("x", next.ok(), false, true)
 	abort.waits()
 	w.away = false
-	w.clock.Advance(minBackoff)
+	w.clock.Advance(markerBackoff.Min)
 	if got := abort.ok(); got != (who{8, 1}) {
 		t.Errorf("the producer goes on as %v", got)
 	}

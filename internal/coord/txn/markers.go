@@ -3,15 +3,13 @@ package txn
 import (
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/coord"
 	"github.com/chronik-go/chronik/internal/partition"
 )
 
-// minBackoff and maxBackoff bound the backoff between attempts to send markers that partitions have failed to write.
-const (
-	minBackoff = 20 * time.Millisecond
-	maxBackoff = time.Second
-)
+// markerBackoff is the pause between attempts to send markers that partitions have failed to write.
+var markerBackoff = clock.Backoff{Min: 20 * time.Millisecond, Max: time.Second}
 
 // fewPartitions is the size up to which a transaction never waits for memory for its markers. Otherwise wide
 // transactions with offline partitions could hold up everyone.
@@ -92,7 +90,7 @@ func (s *shard) markerFailed(o *openTransaction, p Partition, err error) {
 	m.failed = append(m.failed, p)
 	s.log.Debug("a transaction marker was not written; it is sent again", "id", m.id, "topic", p.Topic, "partition", p.Index, "error", err)
 	if !o.timer.IsSet() {
-		m.backoff = min(max(2*m.backoff, minBackoff), maxBackoff)
+		m.backoff = markerBackoff.Next(m.backoff)
 		s.SetTimer(&o.timer, s.coordinator.Now()+m.backoff)
 	}
 }
@@ -129,7 +127,7 @@ func (s *shard) save(t *transaction) {
 	s.Append([]coord.Record{t.record(t.id)}, func(offset int64, err error) {
 		if err != nil {
 			s.log.Debug("failed to write a transaction's completion record", "id", t.id, "error", err)
-			s.SetTimer(&t.saveTimer, s.coordinator.Now()+maxBackoff)
+			s.SetTimer(&t.saveTimer, s.coordinator.Now()+markerBackoff.Max)
 			return
 		}
 		s.written(t, offset, updated)
@@ -143,7 +141,7 @@ func (s *shard) saveAgain(t *transaction) {
 		return
 	}
 	if t.writing { // The older metadata must not follow that write in the log.
-		s.SetTimer(&t.saveTimer, s.coordinator.Now()+maxBackoff)
+		s.SetTimer(&t.saveTimer, s.coordinator.Now()+markerBackoff.Max)
 		return
 	}
 	s.save(t)

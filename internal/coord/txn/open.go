@@ -139,7 +139,7 @@ func (s *shard) processBacklog() {
 		case s.open[o.digest] != o:
 			// The transaction has ended during the read.
 		case err != nil:
-			s.SetTimer(&o.timer, s.coordinator.Now()+maxBackoff)
+			s.SetTimer(&o.timer, s.coordinator.Now()+markerBackoff.Max)
 		default:
 			s.advance(t, o)
 		}

@@ -191,7 +191,7 @@ func TestAnEndSurvivesItsCoordinator(t *testing.T) {
 	waiting := w.join("a", p, false, 1)
 	waiting.waits()
 	w.away = false
-	w.clock.Advance(maxBackoff)
+	w.clock.Advance(markerBackoff.Max)
 	if len(w.markers) != 2 || !w.markers[0].Commit || w.markers[0].Number != number || w.markers[0].CoordinatorEpoch != 2 {
 		t.Errorf("markers %+v", w.markers)
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/waits"
 	"github.com/chronik-go/chronik/internal/storage/extent"
 )
@@ -60,14 +61,12 @@ func (s *Server) accept(l *boundListener) {
 				return
 			}
 			// Probably there are no file descriptors left. Wait until some are closed.
-			backoff = min(max(2*backoff, 5*time.Millisecond), time.Second)
+			backoff = clock.Backoff{Min: 5 * time.Millisecond, Max: time.Second}.Next(backoff)
 			s.log.Warn("accept failed", "listener", l.cfg.Name, "error", err)
-			select {
-			case <-time.After(backoff):
-				continue
-			case <-s.ctx.Done():
+			if clock.Sleep(s.ctx, clock.System{}, backoff) != nil {
 				return
 			}
+			continue
 		}
 		backoff = 0
 		s.admit(l, nc)

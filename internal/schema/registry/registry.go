@@ -52,10 +52,10 @@ const (
 	RequestTimeout = 25 * time.Second
 	// attemptTimeout bounds the wait for one leader.
 	attemptTimeout = 10 * time.Second
-	// The pause between attempts doubles from minBackoff to maxBackoff.
-	minBackoff = 2 * time.Millisecond
-	maxBackoff = 200 * time.Millisecond
 )
+
+// retryBackoff is the pause between attempts.
+var retryBackoff = clock.Backoff{Min: 2 * time.Millisecond, Max: 200 * time.Millisecond}
 
 // Config holds the dependencies of a Registry. All are required.
 type Config struct {
@@ -231,7 +231,7 @@ func (r *Registry) askLeader(ctx context.Context, c *call) (*answer, error) {
 	ctx, cancel := clock.WithTimeout(ctx, r.cfg.Clock, RequestTimeout)
 	defer cancel()
 	var busy error
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for backoff := retryBackoff.Min; ; backoff = retryBackoff.Next(backoff) {
 		a := r.attempt(ctx, c)
 		c.uncertain = c.uncertain || a.Uncertain
 		retry, err := decideRetry(a, c.Method)

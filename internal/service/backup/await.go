@@ -28,7 +28,8 @@ type filler func(node int32, req *tier.Request)
 func (a *attempt) await(ctx context.Context, step tier.Step, groups []uint64, fill filler) (answers, error) {
 	got := answers{}
 	progressAt := a.clock.Now()
-	for pause := a.Tier.Tick / 64; ; pause = min(2*pause, a.Tier.Tick) {
+	backoff := clock.Backoff{Min: a.Tier.Tick / 64, Max: a.Tier.Tick}
+	for pause := backoff.Min; ; pause = backoff.Next(pause) {
 		if got.update(groups, a.poll(ctx, step, groups, fill)) {
 			progressAt = a.clock.Now()
 		}

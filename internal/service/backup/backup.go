@@ -126,7 +126,7 @@ func (s *Service) repeat(ctx context.Context, d periodicTask) {
 		err := d.do(ctx)
 		if err != nil {
 			due = s.clock.Now().Add(backoff)
-			backoff = min(2*backoff, max(d.every, s.Tier.Check))
+			backoff = clock.Backoff{Min: s.Tier.Tick, Max: max(d.every, s.Tier.Check)}.Next(backoff)
 		} else {
 			due = s.clock.Now().Add(d.every)
 			backoff = s.Tier.Tick

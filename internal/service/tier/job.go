@@ -105,8 +105,7 @@ func (j *job) backOff(ctx context.Context, err error) {
 
 // nextBackoff doubles a pause, from one tick up to check. It always reaches quietTicks.
 func nextBackoff(last, tick, check time.Duration) time.Duration {
-	longest := max(check, quietTicks*tick)
-	return min(max(2*last, tick), longest)
+	return clock.Backoff{Min: tick, Max: max(check, quietTicks*tick)}.Next(last)
 }
 
 // recordOutcome stores err in *last for status reports. It logs only the first of consecutive failures.

@@ -52,7 +52,9 @@ func executeAndWait(o *session.Options, cmd *cobra.Command, what adminapi.Bucket
 	if cancel(); err != nil {
 		return err
 	}
-	for answered, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, time.Second) {
+
+	backoff := clock.Backoff{Min: 50 * time.Millisecond, Max: time.Second}
+	for answered, pause := time.Now(), backoff.Min; ; pause = backoff.Next(pause) {
 		limited, cancel := context.WithTimeout(ctx, o.ResponseTimeout)
 		over, err := done(limited, s)
 		if cancel(); err == nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/daemon"
 	"github.com/chronik-go/chronik/internal/ui/procattr"
@@ -252,7 +253,8 @@ func probeReady(ctx context.Context, client *http.Client, url string) (ready boo
 func (c *child) keep(ctx context.Context) {
 	runtime.LockOSThread() // the kernel ties a child's parent-death signal to the thread that started it
 	defer runtime.UnlockOSThread()
-	pause := 200 * time.Millisecond
+	backoff := clock.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
+	pause := backoff.Min
 	for {
 		began := time.Now()
 		var logged int64
@@ -266,7 +268,7 @@ func (c *child) keep(ctx context.Context) {
 		// A server that can't start ends much sooner, and is started again after longer and longer
 		// pauses.
 		if time.Since(began) > 2*time.Second {
-			pause = 200 * time.Millisecond
+			pause = backoff.Min
 		}
 		why := reasonIn(c.log, logged)
 		if why != "" {
@@ -277,12 +279,10 @@ func (c *child) keep(ctx context.Context) {
 			status = err.Error()
 		}
 		fmt.Fprintf(c.out, "node %d ended (%s)%s; starting it again in %v (see %s)\n", c.id, status, why, pause, c.log)
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, clock.System{}, pause) != nil {
 			return
-		case <-time.After(pause):
 		}
-		pause = min(2*pause, 5*time.Second)
+		pause = backoff.Next(pause)
 	}
 }
 

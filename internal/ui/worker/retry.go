@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/ui/client"
 )
@@ -86,7 +87,7 @@ func (f jobFailure) backoff(first time.Duration) time.Duration {
 	}
 	pause := first
 	for ; steps > 1 && pause < maxBackoff; steps-- {
-		pause = min(2*pause, maxBackoff)
+		pause = clock.Backoff{Min: first, Max: maxBackoff}.Next(pause)
 	}
 	return pause
 }

@@ -361,7 +361,7 @@ func (f *Formation) Run(ctx context.Context) (*Identity, error) {
 			}
 		}
 
-		if err := f.pause(ctx, interval); err != nil {
+		if err := clock.Sleep(ctx, f.opts.Clock, interval); err != nil {
 			return nil, fmt.Errorf("forming the cluster, still missing %v: %w", f.missing(), err)
 		}
 		waited += interval
@@ -485,17 +485,4 @@ func (f *Formation) round(ctx context.Context) error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// pause waits for d. It returns an error if ctx has ended.
-func (f *Formation) pause(ctx context.Context, d time.Duration) error {
-	fired := make(chan struct{})
-	timer := f.opts.Clock.AfterFunc(d, func() { close(fired) })
-	defer timer.Stop()
-	select {
-	case <-fired:
-		return ctx.Err()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
