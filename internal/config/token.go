@@ -22,7 +22,8 @@ func ReadToken(path string) (string, error) {
 
 	text, err := charset.Text(raw)
 	token := strings.TrimSpace(text)
-	if err != nil || len(token) < minToken || strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' }) {
+	isWord := !strings.ContainsFunc(token, func(c rune) bool { return c <= ' ' || c > '~' })
+	if err != nil || len(token) < minToken || !isWord {
 		return "", fmt.Errorf("%s must have one word of at least %d ASCII characters: openssl rand -hex 32 makes one", path, minToken)
 	}
 	return token, nil

@@ -55,7 +55,8 @@ func (r *reader) stream() error {
 		if !x.streaming && !retriable(why.status) {
 			return err
 		}
-		if x.sendRefusal(why, r.cursor.String()) != nil || !retriable(why.status) || x.conn.broken || !x.pause(retryBackoff.Max) {
+		if x.sendRefusal(why, r.cursor.String()) != nil || !retriable(why.status) || x.conn.broken ||
+			!x.pause(retryBackoff.Max) {
 			return nil
 		}
 	}

@@ -88,7 +88,8 @@ func TestATableOfTextLosesNoRowSilently(t *testing.T) {
 
 func TestEncodings(t *testing.T) {
 	for _, c := range [][3]string{{"windows-1252", "n\n\xe9\x80", "é€"},
-		{"cp1250", "n\n\xa3\xf8", "Łř"}, {"Windows-1251", "n\n\xdf", "Я"}, {"cp850", "n\n\x84", "ä"}, {"macroman", "n\r\x8a", "ä"},
+		{"cp1250", "n\n\xa3\xf8", "Łř"}, {"Windows-1251", "n\n\xdf", "Я"},
+		{"cp850", "n\n\x84", "ä"}, {"macroman", "n\r\x8a", "ä"},
 		{"cp932", "n\n\x83\x7c", "ポ"}, {"utf-16le", "n\x00\n\x00\x41\x01", "Ł"}, {"cp1250", "\ufeffn\nŁ", "Ł"}} {
 		if got, _, err := preview(t, c[1], func(o *Options) { o.Encoding, o.HeaderLine = c[0], 1 }); err != nil || valueOf(t, got[0]) != `{"n":"`+c[2]+`"}` {
 			t.Errorf("%s: %q, %v", c[0], got, err)
