@@ -43,13 +43,6 @@ validation:
   unrecognized_links: warn
   anchors: warn
 
-# These pages have moved, and remain because released binaries print their names.
-not_in_nav: |
-  /copies.md
-  /damage.md
-  /moving.md
-  /sick-nodes.md
-
 nav:
   - Overview: README.md
   - Get started:

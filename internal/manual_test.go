@@ -79,10 +79,9 @@ func TestReadmeHasEveryPage(t *testing.T) {
 	if !strings.Contains(pages["../README.md"], "](docs/README.md)") {
 		t.Error("README.md has no link to docs/README.md")
 	}
-	for path, text := range pages {
+	for path := range pages {
 		name, inDocs := strings.CutPrefix(path, "../docs/")
-		moved := strings.HasPrefix(text, "# This page has moved") // Messages of released binaries name such pages.
-		if inDocs && !moved && path != index && !strings.Contains(pages[index], "]("+name+")") {
+		if inDocs && path != index && !strings.Contains(pages[index], "]("+name+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}
 	}

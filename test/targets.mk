@@ -211,9 +211,3 @@ release-check: release release-check-prepare ## install, start and upgrade the p
 
 release-check-prepare: ## install the programs that it needs
 	bash test/release/prepare.sh
-
-# These are other names of targets above, for existing scripts.
-answers: conformance-recorded
-walks: sim-reassignment
-survive: disaster-recovery
-promises-kafka: guarantees-kafka
