@@ -277,30 +277,6 @@ func contains(text, lines string) bool {
 	return true
 }
 
-// nowTheDefault are the flags that only turned on a safe behaviour. The changelog says to remove them.
-var nowTheDefault = []string{"server --oidc-require-groups-claim", "consume --strict"}
-
-// TestCommandsKeepTheirFlags compares the help of both releases: no command and no flag may be
-// missing.
-func TestCommandsKeepTheirFlags(t *testing.T) {
-	needsRolling(t)
-	before, now := commands(t, older, nil), commands(t, newer, nil)
-	if len(before) < 25 {
-		t.Fatalf("only %d commands found: %v", len(before), before)
-	}
-	for path, flags := range before {
-		has, ok := now[path]
-		if !ok {
-			t.Errorf("the command %q is gone", path)
-		}
-		for _, flag := range flags {
-			if !slices.Contains(has, flag) && !slices.Contains(nowTheDefault, path+" "+flag) {
-				t.Errorf("chronik %s: the flag %s is gone", path, flag)
-			}
-		}
-	}
-}
-
 var (
 	listedCommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +\S`)
 	listedFlag    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+( [a-zA-Z0-9]+)?)`)

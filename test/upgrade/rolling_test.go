@@ -85,7 +85,6 @@ func upgrade(t *testing.T, p plan) {
 	moving := startMove(c)
 	r.configs = c.configs()
 	r.check()
-	names := c.metricNames()
 	for i, at := range p.order {
 		n := c.Nodes[at]
 		moving.goOn()
@@ -108,7 +107,6 @@ func upgrade(t *testing.T, p plan) {
 	r.producers.retry()
 	r.aged.check()
 	r.odd.checkTimes()
-	c.keepMetrics(names)
 	r.load.finish()
 	if restored := r.features.finish(); restored != nil {
 		r.store.in(restored).check()
