@@ -276,9 +276,9 @@ groups:
             {{- with first . | label "description" }} Its description is: {{ . }}{{ end }}{{ end }}
           runbook_url: https://github.com/chronik-go/chronik/blob/main/docs/troubleshooting.md#chronikgroupfallsbehind
       # The sum comes first, because a partition's lag goes to another node with its leadership.
-      # Scheduled jobs do not count. Nodes of 0.4.0 have no such series.
+      # Scheduled jobs do not count.
       - alert: ChronikQueueGrows
-        expr: sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records or chronik_share_lag_records)[15m:]) > 0
+        expr: sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records) > 1000 and delta(sum by (job, group, topic) (chronik_share_lag_records - chronik_share_scheduled_records)[15m:]) > 0
         for: 15m
         labels:
           severity: warning

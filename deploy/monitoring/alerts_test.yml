@@ -156,6 +156,8 @@ tests:
     input_series:
       - {series: 'chronik_share_lag_records{job="chronik", instance="h1", group="g", topic="t"}', values: '9000-10x9 stale'}
       - {series: 'chronik_share_lag_records{job="chronik", instance="h2", group="g", topic="t"}', values: '9000-10x9 17800-20x20'}
+      - {series: 'chronik_share_scheduled_records{job="chronik", instance="h1", group="g", topic="t"}', values: '0x9 stale'}
+      - {series: 'chronik_share_scheduled_records{job="chronik", instance="h2", group="g", topic="t"}', values: '0x30'}
     promql_expr_test:
       - expr: ALERTS
         eval_time: 15m

@@ -205,9 +205,8 @@ func (c *Core) registerDisk(m metrics) {
 	m.gauge("log_stall_seconds", "Age of the oldest in-flight write to the write-ahead log. Above 1 the disk is slow or failing.",
 		func() float64 { return c.env.WAL.Stalled().Seconds() })
 	m.gauge("log_bytes", "Size of the write-ahead log.", func() float64 { return float64(c.env.WAL.Stats().Bytes) })
-	syncs := func() float64 { return float64(c.env.WAL.Stats().Syncs) }
-	m.counter("log_syncs_total", "Syncs of the write-ahead log since startup.", syncs)
-	m.gauge("log_syncs", "The same as chronik_log_syncs_total, by its earlier name.", syncs)
+	m.counter("log_syncs_total", "Syncs of the write-ahead log since startup.",
+		func() float64 { return float64(c.env.WAL.Stats().Syncs) })
 }
 
 // registerDamage registers the metrics of the scrubber, and of corruption found and repaired.
