@@ -134,7 +134,7 @@ func script(t *testing.T) []step {
 	}, func(s step) bool { // a later release has brought it
 		name, rest, _ := strings.Cut(s.args, " ")
 		second, _, _ := strings.Cut(rest, " ")
-		return known[name] == nil && known[name+" "+second] == nil && second != "ls"
+		return !known[name] && !known[name+" "+second] && second != "ls"
 	})
 	return append(steps, queueScript...)
 }
@@ -277,28 +277,20 @@ func contains(text, lines string) bool {
 	return true
 }
 
-var (
-	listedCommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +\S`)
-	listedFlag    = regexp.MustCompile(`(?m)^ +(-\w, )?(--[a-z-]+( [a-zA-Z0-9]+)?)`)
-)
+var listedCommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +\S`)
 
-// commands lists the commands that do something, with their flags, as --help tells them.
-func commands(t *testing.T, b *build, path []string) map[string][]string {
+// commands lists the commands that do something, as --help tells them.
+func commands(t *testing.T, b *build, path []string) map[string]bool {
 	t.Helper()
 	out, err := exec.Command(b.chronik, append(slices.Clone(path), "--help")...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("chronik %s --help (%s): %v\n%s", strings.Join(path, " "), b.name, err, out)
 	}
-	help := string(out)
-	_, list, group := strings.Cut(help, " Commands:\n")
+	_, list, group := strings.Cut(string(out), " Commands:\n")
 	if !group {
-		var flags []string
-		for _, m := range listedFlag.FindAllStringSubmatch(help, -1) {
-			flags = append(flags, m[1]+m[2])
-		}
-		return map[string][]string{strings.Join(path, " "): flags}
+		return map[string]bool{strings.Join(path, " "): true}
 	}
-	all := map[string][]string{}
+	all := map[string]bool{}
 	list, _, _ = strings.Cut(list, "\nFlags:")
 	for _, m := range listedCommand.FindAllStringSubmatch(list, -1) {
 		if path == nil && m[1] == "help" {
