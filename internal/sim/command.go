@@ -54,13 +54,11 @@ Scenarios:` + scenarioHelp(),
 			}
 
 			o.seedsSaid = cmd.Flags().Changed("seeds")
-			if cmd.Flags().Changed("scenario") {
-				if err := o.applyScenario(); err != nil {
-					return err
-				}
+			if err := o.applyScenario(); err != nil {
+				return err
 			}
 			if o.cuts != 0 && !o.mode.Power {
-				return errors.New("--cuts needs --power or --scenario power")
+				return errors.New("--cuts needs --scenario power")
 			}
 
 			if cmd.Flags().Changed("seed") {
@@ -85,15 +83,11 @@ Scenarios:` + scenarioHelp(),
 	f.StringVar(&o.faults, "faults", "", "with --seed: inject only these faults, by number, for example 3,17, or none")
 	f.BoolVar(&o.bench, "bench", false, "measure how much faster than real time three nodes with eight partitions are simulated")
 	f.BoolVar(&o.mode.Brief, "brief", false, "run each cluster for a fifth of the time; this takes half as long and finds less")
-	f.BoolVar(&o.mode.Power, "power", false, "the same as --scenario power")
-	f.BoolVar(&o.mode.Recover, "recover", false, "the same as --scenario recovery")
-	f.BoolVar(&o.mode.Links, "links", false, "the same as --scenario links")
-	f.BoolVar(&o.mode.Sick, "sick", false, "the same as --scenario degraded")
-	f.BoolVar(&o.mode.Racks, "racks", false, "the same as --scenario racks")
-	cmd.MarkFlagsMutuallyExclusive("scenario", "recover", "power", "links", "sick", "racks")
-	f.IntVar(&o.cuts, "cuts", 0, "with --power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
+	f.IntVar(&o.cuts, "cuts", 0,
+		"with --scenario power: stop after this many power cuts that followed an acknowledged write; 0 runs all seeds")
 	f.BoolVar(&o.allFaults, "require-all-faults", false,
-		fmt.Sprintf("fail if %d or more seeds (%d with --power) have not covered every kind of fault and event", enoughSeeds, enoughStorms))
+		fmt.Sprintf("fail if %d or more seeds (%d for power) have not covered every kind of fault and event",
+			enoughSeeds, enoughStorms))
 	f.IntVar(&o.jobs, "jobs", runtime.GOMAXPROCS(0), "the number of seeds to run at a time, each in its own process")
 	f.BoolVar(&o.worker, "worker", false, "run the seeds that standard input names")
 	_ = f.MarkHidden("worker")

@@ -25,7 +25,7 @@ func TestMirrorsEqualTheirSourceUnderFaults(t *testing.T) {
 		}
 		r := Run(Options{Seed: seed + 1, Links: true})
 		if r.Violation != "" {
-			t.Fatalf("chronik sim --links --seed %d: %s", r.Seed, r.Violation)
+			t.Fatalf("chronik sim --scenario links --seed %d: %s", r.Seed, r.Violation)
 		}
 		if seed < 2 && Run(Options{Seed: r.Seed, Links: true}).Hash != r.Hash {
 			t.Errorf("seed %d does not repeat", r.Seed)

@@ -10,7 +10,7 @@ func TestClientsAreServedWithoutAnyOneRack(t *testing.T) {
 	long.Test(t)
 	for seed := uint64(1); seed <= 10; seed++ {
 		if r := Run(Options{Seed: seed, Racks: true}); r.Violation != "" {
-			t.Fatalf("chronik sim --racks --seed %d: %s", seed, r.Violation)
+			t.Fatalf("chronik sim --scenario racks --seed %d: %s", seed, r.Violation)
 		}
 	}
 }

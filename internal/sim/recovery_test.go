@@ -16,7 +16,7 @@ import (
 func TestLostMajoritiesAreRecovered(t *testing.T) {
 	for seed := range long.Or[uint64](1, 4) {
 		if r := Run(Options{Seed: seed + 1, Recover: true}); r.Violation != "" {
-			t.Errorf("chronik sim --recover --seed %d: %s", r.Seed, r.Violation)
+			t.Errorf("chronik sim --scenario recovery --seed %d: %s", r.Seed, r.Violation)
 		}
 	}
 }

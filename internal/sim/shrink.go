@@ -79,19 +79,19 @@ func shrink(planned, runs int, failing func(only []int) bool) (keep []int, used 
 func replayCommand(o Options, keep []int, planned int) string {
 	command := "chronik sim"
 	if o.Power {
-		command += " --power"
+		command += " --scenario power"
 	}
 	if o.Racks {
-		command += " --racks"
+		command += " --scenario racks"
 	}
 	if o.Sick {
-		command += " --sick"
+		command += " --scenario degraded"
 	}
 	if o.Links {
-		command += " --links"
+		command += " --scenario links"
 	}
 	if o.Recover {
-		command += " --recover"
+		command += " --scenario recovery"
 	}
 	if o.Brief {
 		command += " --brief"

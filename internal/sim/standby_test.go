@@ -21,7 +21,7 @@ import (
 func TestAStandbysGroupsSkipNoWork(t *testing.T) {
 	for i := range long.Or[uint64](2, 10) {
 		if r := Run(Options{Seed: (i + 1) * standbyEvery, Links: true}); r.Violation != "" {
-			t.Fatalf("chronik sim --links --seed %d: %s", r.Seed, r.Violation)
+			t.Fatalf("chronik sim --scenario links --seed %d: %s", r.Seed, r.Violation)
 		}
 	}
 }
