@@ -165,26 +165,8 @@ func parseListener(text string) (l Listener, err error) {
 	return l, nil
 }
 
-// addListeners adds listeners to those that were given before. A listener with the same name replaces the earlier one,
-// as the last --kafka-addr always did.
-func addListeners(n *Node, value string) string {
-	names := map[string]bool{}
-	for _, text := range strings.Split(value, ",") {
-		l, _ := parseListener(strings.TrimSpace(text))
-		names[l.Name] = true
-	}
-	var all []string
-	for _, text := range strings.Split(n.KafkaAddr, ",") {
-		if l, _ := parseListener(strings.TrimSpace(text)); !names[l.Name] {
-			all = append(all, text)
-		} else if text = strings.TrimSpace(text); !slices.Contains(SplitList(value), text) {
-			n.unserved = append(n.unserved,
-				unserved{text, fmt.Sprintf("--kafka-addr %s is not used, because a later listener has the same name, %s",
-					text, l.Name)})
-		}
-	}
-	return strings.Join(append(all, value), ",")
-}
+// addListeners adds listeners to those that were given before.
+func addListeners(n *Node, value string) string { return n.KafkaAddr + "," + value }
 
 func (l *Listener) option(name, value string) error {
 	switch name {

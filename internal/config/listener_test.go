@@ -15,7 +15,6 @@ func TestListenerSettings(t *testing.T) {
 		want []Listener
 	}{
 		{[]string{"--kafka-addr=h:1"}, []Listener{plain}},
-		{[]string{"--kafka-addr=x:9", "--kafka-addr=h:1"}, []Listener{plain}}, // the last one counts, as it always did
 		{[]string{"--kafka-addr=plaintext://h:1", "--kafka-addr=ssl://h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
 		{[]string{"--kafka-addr=plaintext://h:1, h:2", "--certs-dir=/c"}, []Listener{plain, secured}},
 		{[]string{"--kafka-addr=ssl://0.0.0.0:2?name=public&advertised=x:7&client-auth=none&certs=/d", "--one-address"},
@@ -61,7 +60,12 @@ func TestListenersThatCannotWork(t *testing.T) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}
-	for _, c := range [][]string{{"--peer-tls=optional"}, {"--peer-tls=maybe", "--certs-dir=/c"}, {"--peer-names=1@a,2@a", "--certs-dir=/c"}} {
+	for _, c := range [][]string{
+		{"--peer-tls=optional"},
+		{"--peer-tls=maybe", "--certs-dir=/c"},
+		{"--peer-names=1@a,2@a", "--certs-dir=/c"},
+		{"--kafka-addr=h:1", "--kafka-addr=h:2"},
+	} {
 		if n, _, _ := load(t, c, nil, ""); n.Validate() == nil {
 			t.Errorf("%v is accepted", c)
 		}

@@ -168,7 +168,7 @@ func TestValidateListsEveryProblemAtOnce(t *testing.T) {
 
 func TestValidateOneProblem(t *testing.T) {
 	cluster := []string{"--node-id=1", "--peers=1@h1:5001,2@h2:5001", "--raft-addr=0.0.0.0:5001",
-		"--kafka-addr=0.0.0.0:9092", "--advertised-kafka-addr=h1:9092"}
+		"--advertised-kafka-addr=h1:9092"}
 	with := func(args ...string) []string { return append(slices.Clone(cluster), args...) }
 	for name, c := range map[string]struct {
 		args []string

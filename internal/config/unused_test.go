@@ -34,11 +34,11 @@ func TestEachUnusedSettingGetsOneLine(t *testing.T) {
 		{"--advertised-kafka-addr=h:1 --kafka-config=advertised.listeners=A://x:1", "", "", "x:1 (from advertised.listeners) is not used"},
 		{"--kafka-addr=h:1?advertised=x:1 --advertised-kafka-addr=y:1", "", "", "--advertised-kafka-addr is not used"},
 		{"--kafka-addr=h:1?mode=direct --one-address", "", "", "mode=direct"},
-		{"--kafka-addr=0.0.0.0:1 --kafka-addr=[::]:1 --advertised-kafka-addr=h:1", "", "", "[::]:1 serves that address too"},
+		{"--kafka-config=listeners=A://0.0.0.0:1,B://h:1 --advertised-kafka-addr=h:1", "", "", "serves that address too"},
 		{"--admin-addr= --metrics-access=users", "", "", "--metrics-access is not used"},
 		{"--peer-names=1@a", "", "", "--peer-names is not used"},
 		{"", "KAFKA_CFG_NUM_PARTITIONS=3", "", "set CHRONIK_NUM_PARTITIONS"},
-		{"--idle-timeout=1m --idle-timeout=60s --kafka-addr=h:1 --kafka-addr=h:1", "CHRONIK_IDLE_TIMEOUT=1m KAFKA_PORT=1 KAFKA_HOME=/k", "", ""},
+		{"--idle-timeout=1m --idle-timeout=60s", "CHRONIK_IDLE_TIMEOUT=1m KAFKA_PORT=1 KAFKA_HOME=/k", "", ""},
 	} {
 		n, warnings, err := load(t, strings.Fields(c.args+" --config=chronik.toml"), strings.Fields(c.env), c.file)
 		got := said(t, n, warnings...)
@@ -56,15 +56,13 @@ func TestEachUnusedSettingGetsOneLine(t *testing.T) {
 }
 
 func TestTheAdviceForUnusedListenersServesAll(t *testing.T) {
-	for _, c := range []struct{ args, file, before, after string }{
-		{"--kafka-addr=127.0.0.1:1 --kafka-addr=[::1]:1", "", "PLAINTEXT://[::1]:1", "PLAINTEXT://[::1]:1,PLAINTEXT2://127.0.0.1:1"},
-		{"--kafka-addr=:1 --kafka-addr=g:2 --kafka-addr=h:3", "", "PLAINTEXT://h:3", "PLAINTEXT://h:3,PLAINTEXT2://h:1,PLAINTEXT3://g:2"},
-		{"--kafka-addr=0.0.0.0:1 --kafka-addr=[::1]:1", "", "PLAINTEXT://[::1]:1", "PLAINTEXT://[::1]:1"},
-		{"", "listeners=INTERNAL://:1,EXTERNAL://:2\nadvertised.listeners=EXTERNAL://x:7,INTERNAL://h:1", "PLAINTEXT://:1", "PLAINTEXT://h:1,EXTERNAL://x:7"},
-		{"", "listeners=A://h:1,PLAINTEXT://h:2", "PLAINTEXT://h:1", "PLAINTEXT://h:1,PLAINTEXT2://h:2"},
-		{"", "advertised.listeners=A://h:9092,B://x:2", "PLAINTEXT://:9092", "PLAINTEXT://h:9092,B://x:2"},
+	for _, c := range []struct{ file, before, after string }{
+		{"listeners=A://127.0.0.1:1,B://[::1]:1", "PLAINTEXT://127.0.0.1:1", "PLAINTEXT://127.0.0.1:1,B://[::1]:1"},
+		{"listeners=INTERNAL://:1,EXTERNAL://:2\nadvertised.listeners=EXTERNAL://x:7,INTERNAL://h:1", "PLAINTEXT://:1", "PLAINTEXT://h:1,EXTERNAL://x:7"},
+		{"listeners=A://h:1,PLAINTEXT://h:2", "PLAINTEXT://h:1", "PLAINTEXT://h:1,PLAINTEXT2://h:2"},
+		{"advertised.listeners=A://h:9092,B://x:2", "PLAINTEXT://:9092", "PLAINTEXT://h:9092,B://x:2"},
 	} {
-		n := loadProperties(t, c.file, strings.Fields(c.args)...)
+		n := loadProperties(t, c.file)
 		_, advice, _ := strings.Cut(said(t, n), "--kafka-addr '")
 		advice, _, _ = strings.Cut(advice, "'")
 		if got := n.Static()["listeners"]; got != c.before {

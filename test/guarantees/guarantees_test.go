@@ -44,7 +44,8 @@ func cluster(t *testing.T) ([]endpoint, *netfault.Network) {
 	t.Cleanup(front.Close)
 	behind := harness.AddrsForTest(t, len(c.Nodes))
 	for i, n := range c.Nodes {
-		n.Use("", "--rack", fmt.Sprint("rack", n.ID), "--kafka-addr", fmt.Sprintf("%s,%s?name=front&mode=one-address&advertised=%s", n.Kafka, behind[i], front.Addr()))
+		n.Use("", "--rack", fmt.Sprint("rack", n.ID),
+			"--kafka-addr", fmt.Sprintf("%s?name=front&mode=one-address&advertised=%s", behind[i], front.Addr()))
 	}
 	links := c.LinksForTest(t)
 	if err := c.Start(t.Context()); err != nil {
