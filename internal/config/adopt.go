@@ -34,11 +34,8 @@ func (n *Node) adopt(hostname func() (string, error)) {
 		if !own {
 			continue
 		}
-		switch {
-		case name == "broker.id" && value == "0" && n.NodeID != 0: // Releases up to e197422 accepted this combination.
-			n.note("node.id=0 is ignored, because this node has been given the id %d", n.NodeID)
-			value = ""
-		case name == "broker.id" && value == "-1", strings.HasPrefix(name, "max.connections") && value == fmt.Sprint(unlimited):
+		if name == "broker.id" && value == "-1" ||
+			strings.HasPrefix(name, "max.connections") && value == fmt.Sprint(unlimited) {
 			value = "" // the same as unset
 		}
 		value, caveat := asFlagValue(name, value)

@@ -83,16 +83,6 @@ func TestKafkasNodeIDsCarryOver(t *testing.T) {
 	}
 }
 
-// Release e197422 ignored Kafka's node id 0, so its nodes may have it beside another id.
-func TestNodeIDZeroYieldsToAnotherID(t *testing.T) {
-	for _, name := range []string{"node.id", "broker.id"} {
-		n := loadProperties(t, "", "--node-id=3", "--kafka-config", name+"=0")
-		if err := n.Validate(); err != nil || n.ID() != 3 || len(n.Notes()) != 1 {
-			t.Errorf("%s: id %d, notes %q, %v", name, n.ID(), n.Notes(), err)
-		}
-	}
-}
-
 func TestAnEmptyBooleanIsAnError(t *testing.T) {
 	for _, name := range []string{"auto.create.topics.enable", "log.cleaner.enable"} {
 		if err := loadProperties(t, name+"= \n").Validate(); err == nil || !strings.Contains(err.Error(), name) ||
