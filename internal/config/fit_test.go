@@ -105,27 +105,6 @@ func TestLimitsFitTheMemory(t *testing.T) {
 	}
 }
 
-// Release d31a3a6 counted no memory for producers, and less for decompression. The limits that it
-// accepted must still fit. Each case has the largest --request-memory that it started with.
-func TestLimitsOfTheFirstReleaseStillFit(t *testing.T) {
-	for limit, requests := range map[string]string{
-		"512MiB": "180MiB", "1000MiB": "541MiB", "1GiB": "404MiB", "4GiB": "3077MiB", "16GiB": "15365MiB",
-	} {
-		n, notes := fitted(t, Machine{}, "--memory-limit", limit, "--request-memory", requests)
-		if err := n.Validate(); err != nil {
-			t.Errorf("%s of %s: %v", requests, limit, err)
-			continue
-		}
-		l := n.Limits
-		if need, parts := n.memoryNeeded(); need > l.MemoryLimit || l.InflateMemory < leastInflateMemory || l.ProducerMemory < 16<<20 {
-			t.Errorf("%s of %s: %s", requests, limit, parts)
-		}
-		if !strings.Contains(strings.Join(notes, "\n"), "idempotent producers") {
-			t.Errorf("%s of %s: no note tells of the reduction: %q", requests, limit, notes)
-		}
-	}
-}
-
 func TestWhatDoesNotFitIsSaid(t *testing.T) {
 	for name, c := range map[string]struct {
 		m     Machine

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"iter"
 	"math"
-	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -12,8 +11,27 @@ import (
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
+// setup has the settings that the limits depend on.
+type setup struct {
+	Machine
+	peers                   int64 // other nodes
+	bucket, apis, ssoGroups bool
+	explicit
+}
+
+// explicit has limits in bytes, or as counts. A limit of 0 is not set.
+type explicit struct {
+	requests, frame, cache, remote, connections, perAddr, openFiles int64
+}
+
 // node returns a fitted node with these settings.
-func (s settings070) node() *Node {
+func (s setup) node() *Node {
+	n := s.unfitted()
+	n.Fit(s.Machine)
+	return n
+}
+
+func (s setup) unfitted() *Node {
 	n := Default()
 	n.NodeID = 1
 	for id := range int32(s.peers) {
@@ -38,29 +56,12 @@ func (s settings070) node() *Node {
 			n.Set(flag, strconv.FormatInt(value, 10))
 		}
 	}
-	n.Fit(s.Machine)
 	return n
 }
 
-// comparable070 returns the limits of a node that release 0.7.0 had too.
-func comparable070(n *Node) limits070 {
-	l := n.Limits
-	got := limits070{
-		requests: l.RequestMemory, frame: l.MaxFrameBytes, cache: l.WALCacheBytes, remote: n.Budget(RemoteBudget),
-		connections: int64(l.MaxConnections), perAddr: int64(l.MaxConnectionsPerAddr), openFiles: int64(l.MaxOpenFiles),
-		fetch: l.FetchMemory, responses: l.ResponseMemory, decoded: l.DecodedMemory, inflate: l.InflateMemory,
-		keys: l.CleanerMemory, groups: l.GroupMemory, producers: l.ProducerMemory,
-		peerConnections: int64(l.PeerConnections), extents: int64(l.MaxExtents),
-	}
-	if hasPeers(n) {
-		got.peer = l.PeerMemory
-	}
-	return got
-}
-
 // explicitLimits returns sets of explicit limits for a machine. Many are on either side of what fits.
-func explicitLimits(m Machine) []limits070 {
-	all := []limits070{
+func explicitLimits(m Machine) []explicit {
+	all := []explicit{
 		{},
 		{requests: 48 << 20, cache: 32 << 20, connections: 10_000, perAddr: 2000, openFiles: 32 << 10}, // equal to defaults
 		{requests: 16 << 20, frame: 1 << 20, cache: 1 << 20, connections: 100, openFiles: 16},
@@ -75,27 +76,27 @@ func explicitLimits(m Machine) []limits070 {
 		{openFiles: m.Files / 4 * 3},
 	}
 	for _, percent := range []int64{25, 45, 60, 70, 80, 90, 97} {
-		all = append(all, limits070{requests: m.Memory / 100 * percent})
+		all = append(all, explicit{requests: m.Memory / 100 * percent})
 	}
 	return all
 }
 
 // grid yields combinations of machines, peers, features and explicit limits.
-func grid() iter.Seq[settings070] {
-	var bases []settings070
+func grid() iter.Seq[setup] {
+	var bases []setup
 	for _, mib := range []int64{256, 300, 512, 1023, 1024, 2048, 4096, 4097, 4300, 6000, 24_000, 256 << 10, 4 << 20} {
 		for _, files := range []int64{1024, 4096, 12_000, 20_000, 65_536, 524_288, 1 << 30} {
 			for _, peers := range []int64{0, 2, long.Or[int64](8, 99)} {
 				m := Machine{Memory: mib << 20, Files: files}
-				bases = append(bases, settings070{Machine: m, peers: peers}, settings070{Machine: m, peers: peers, bucket: true},
-					settings070{Machine: m, peers: peers, bucket: true, apis: true, ssoGroups: true})
+				bases = append(bases, setup{Machine: m, peers: peers}, setup{Machine: m, peers: peers, bucket: true},
+					setup{Machine: m, peers: peers, bucket: true, apis: true, ssoGroups: true})
 			}
 		}
 	}
 
-	return func(yield func(settings070) bool) {
+	return func(yield func(setup) bool) {
 		for _, s := range bases {
-			for _, s.limits070 = range explicitLimits(s.Machine) {
+			for _, s.explicit = range explicitLimits(s.Machine) {
 				if (s.bucket || s.remote == 0) && !yield(s) {
 					return
 				}
@@ -104,16 +105,13 @@ func grid() iter.Seq[settings070] {
 	}
 }
 
-func TestWhateverStartedWithRelease070StartsWithNoLowerLimits(t *testing.T) {
+func TestGrowthStaysWithinTheMachine(t *testing.T) {
 	outcomes := map[bool]int{}
 	for s := range grid() {
-		before, started := fit070(s)
 		n := s.node()
-		outcomes[started]++
-		if starts := len(n.problems) == 0; starts != started {
-			t.Fatalf("%+v: release 0.7.0 starts: %t; now: %v", s, started, n.problems)
-		}
-		if !started {
+		starts := len(n.problems) == 0
+		outcomes[starts]++
+		if !starts {
 			continue
 		}
 
@@ -123,16 +121,11 @@ func TestWhateverStartedWithRelease070StartsWithNoLowerLimits(t *testing.T) {
 		if need, parts := n.filesNeeded(); need > s.Files {
 			t.Fatalf("%+v: too many descriptors: %s", s, parts)
 		}
-		if problem := compareLimits(s, before, comparable070(n)); problem != "" {
+		if problem := checkExplicitLimits(s, n); problem != "" {
 			t.Fatalf("%+v: %s", s, problem)
 		}
 		if problem := checkDependentLimits(s, n); problem != "" {
 			t.Fatalf("%+v: %s: %+v", s, problem, n.Limits)
-		}
-
-		// The collector's goal for a quiet node, and so the base sizes of its caches, are unchanged.
-		if goal := min(80<<20+before.requests+before.cache+before.remote, n.mostGoal()); n.MemoryGoal(0, 0) != goal {
-			t.Fatalf("%+v: the collector's goal is %d, want %d", s, n.MemoryGoal(0, 0), goal)
 		}
 	}
 
@@ -142,14 +135,13 @@ func TestWhateverStartedWithRelease070StartsWithNoLowerLimits(t *testing.T) {
 	}
 }
 
-// compareLimits describes the first limit that is wrong. None may shrink, and only defaults above 4 GiB may grow.
-func compareLimits(s settings070, before, now limits070) string {
-	fields := reflect.TypeFor[limits070]()
-	for i := range fields.NumField() {
-		value := func(l limits070) int64 { return reflect.ValueOf(l).Field(i).Int() }
-		mayGrow := value(s.limits070) == 0 && s.Memory > 4<<30
-		if value(now) < value(before) || value(now) > value(before) && !mayGrow {
-			return fmt.Sprintf("%s was %d, and is %d", fields.Field(i).Name, value(before), value(now))
+// checkExplicitLimits describes a limit that was set, and has changed.
+func checkExplicitLimits(s setup, n *Node) string {
+	given := s.unfitted()
+	for flag := range given.given {
+		get := settingNamed(flag).get
+		if get(n) != get(given) {
+			return fmt.Sprintf("--%s was set to %s, and is %s", flag, get(given), get(n))
 		}
 	}
 	return ""
@@ -158,9 +150,14 @@ func compareLimits(s settings070, before, now limits070) string {
 func TestDefaultsGrowInProportionToTheMemory(t *testing.T) {
 	const factor = 16
 	fit := func(memory int64) *Node {
-		return settings070{Machine: Machine{Memory: memory, Files: 1 << 30}, peers: 2, bucket: true, apis: true}.node()
+		return setup{Machine: Machine{Memory: memory, Files: 1 << 30}, peers: 2, bucket: true, apis: true}.node()
 	}
 	small, large := fit(usualMemory), fit(factor*usualMemory)
+
+	// The collector's goal for a quiet node, and so the base sizes of its caches, do not grow.
+	if small.MemoryGoal(0, 0) != large.MemoryGoal(0, 0) {
+		t.Errorf("the collector's goal has grown from %d to %d", small.MemoryGoal(0, 0), large.MemoryGoal(0, 0))
+	}
 
 	for b := range budgetCount {
 		r := &budgetRules[b]
@@ -185,7 +182,7 @@ func TestDefaultsGrowInProportionToTheMemory(t *testing.T) {
 }
 
 // checkDependentLimits describes the first limit that has not grown with one that it depends on.
-func checkDependentLimits(s settings070, n *Node) string {
+func checkDependentLimits(s setup, n *Node) string {
 	l := n.Limits
 	_, pending := n.PendingWrites()
 	switch {
@@ -201,8 +198,8 @@ func checkDependentLimits(s settings070, n *Node) string {
 
 func TestExplicitLimitsLeaveLessRoomForGrowth(t *testing.T) {
 	m := Machine{Memory: 64 << 30, Files: 1 << 30}
-	free := settings070{Machine: m}.node().Limits
-	tight := settings070{Machine: m, limits070: limits070{cache: 54 << 30}}.node().Limits
+	free := setup{Machine: m}.node().Limits
+	tight := setup{Machine: m, explicit: explicit{cache: 54 << 30}}.node().Limits
 	if tight.RequestMemory <= 2*defaultRequestMemory || tight.RequestMemory >= free.RequestMemory ||
 		tight.MaxConnections <= 2*defaultMaxConnections || tight.MaxConnections >= free.MaxConnections {
 		t.Errorf("beside a large cache: %+v\nwithout it: %+v", tight, free)
@@ -210,7 +207,7 @@ func TestExplicitLimitsLeaveLessRoomForGrowth(t *testing.T) {
 }
 
 func TestConnectionsGrowOnlyWithKnownDescriptors(t *testing.T) {
-	l := settings070{Machine: Machine{Memory: 64 << 30}}.node().Limits
+	l := setup{Machine: Machine{Memory: 64 << 30}}.node().Limits
 	if l.MaxConnections != defaultMaxConnections || l.MaxOpenFiles != defaultMaxOpenFiles || l.RequestMemory <= defaultRequestMemory {
 		t.Errorf("%+v", l)
 	}
@@ -218,7 +215,7 @@ func TestConnectionsGrowOnlyWithKnownDescriptors(t *testing.T) {
 
 // A memory limit can be a way to say "no limit". Kafka's configs for these counts have 32 bits.
 func TestAHugeMemoryLimitOverflowsNothing(t *testing.T) {
-	n := settings070{Machine: Machine{Memory: 1 << 62, Files: 1 << 40}, apis: true}.node()
+	n := setup{Machine: Machine{Memory: 1 << 62, Files: 1 << 40}, apis: true}.node()
 	l := n.Limits
 	for _, count := range []int{l.MaxConnections, l.MaxConnectionsPerAddr, l.HTTPConnections, l.SessionPartitions, l.PeerCalls, l.MaxOpenFiles} {
 		if count <= 0 || count > math.MaxInt32 || len(n.problems) > 0 {

@@ -25,8 +25,6 @@ const (
 	// LeastFrameBytes is the smallest limit for requests that a node chooses by itself. It has room
 	// for the largest batch and the rest of its request.
 	LeastFrameBytes = MaxBatchBytes + 1<<20
-	// leastProducerMemory is the floor when producer state memory is reduced to fit explicit limits.
-	leastProducerMemory = 16 << 20
 	// leastPeerBytes is the minimum of Limits.PeerMemory, which replication needs, even if memory is scarce.
 	leastPeerBytes = 4 << 20
 )
@@ -60,7 +58,6 @@ func (n *Node) fitMemory(machine Machine) (notes []string) {
 	}
 	notes = append(notes, n.reduceBudgets()...)
 	notes = append(notes, n.reduceConnections()...)
-	notes = append(notes, n.yieldMemory()...)
 	if need, parts := n.memoryNeeded(); need > total {
 		n.problem("memory-limit",
 			"%d MiB is less than the %d MiB that the settings need (%s): raise the limit, or lower the settings",
@@ -130,28 +127,8 @@ func (n *Node) reduceConnections() (notes []string) {
 	return notes
 }
 
-// yieldMemory reduces the memory for decompression and for producers, in proportion, if the given limits do not fit
-// otherwise. Release d31a3a6 counted 36 MiB or more for the two, which is their minimum here. So each set of limits
-// that this earlier release accepted still fits.
-func (n *Node) yieldMemory() (notes []string) {
-	l := &n.Limits
-	need, _ := n.memoryNeeded()
-	over := need - l.MemoryLimit
-	inflate := max(l.InflateMemory-leastInflateMemory, 0)
-	spare := inflate + max(l.ProducerMemory-leastProducerMemory, 0)
-	if over <= 0 || over > spare {
-		return nil
-	}
-
-	share := over * inflate / spare
-	l.InflateMemory -= share
-	l.ProducerMemory -= over - share
-	return []string{fmt.Sprintf("the memory for decompressed batches is reduced to %d MiB, and that for idempotent producers to %d MiB, "+
-		"to fit the limits that are set into %d MiB of memory", l.InflateMemory>>20, l.ProducerMemory>>20, l.MemoryLimit>>20)}
-}
-
 // growStateBudgets lets the budgets for the state that clients leave behind follow the node's memory. They grow only
-// into memory that the other limits leave. So all settings that an earlier release accepted still fit.
+// into memory that the other limits leave. So their growth can't make a start fail.
 func (n *Node) growStateBudgets() {
 	l := &n.Limits
 	if l.MemoryLimit <= usualMemory {
