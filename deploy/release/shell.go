@@ -48,9 +48,10 @@ var debianFiles = []string{
 
 // utilities has the names of the links to each program.
 var utilities = map[string][]string{
-	"toolbox": strings.Fields("awk bash cp cut date dirname env grep head hostname ls mv nc rm sed sh sleep sort tail tee timeout tr xargs"),
-	"busybox": strings.Fields(`base64 basename cat chmod chown cmp df diff du echo egrep expr false find gzip id kill less ln mkdir
-		mktemp netstat nslookup printf ps readlink realpath rmdir seq sha256sum stat tar test touch true uname uniq vi wc wget which whoami yes`),
+	"toolbox": strings.Fields("bash cut env grep head nc sed sh sleep tail timeout xargs"),
+	"busybox": strings.Fields(`awk base64 basename cat chmod chown cmp cp date df diff dirname du echo egrep expr false
+		find gzip hostname id kill less ln ls mkdir mktemp mv netstat nslookup printf ps readlink realpath rm rmdir seq
+		sha256sum sort stat tar tee test touch tr true uname uniq vi wc wget which whoami yes`),
 }
 
 // shell returns Bash, BusyBox and the toolbox, with their links and licences.

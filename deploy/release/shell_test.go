@@ -59,8 +59,6 @@ func TestScripts(t *testing.T) {
 		{`seq 9 11 >f; sed -i '/9/d' f; sed 's|1|x|' f; sed 's/1/y/g' <f`, "x0 x1 y0 yy"},
 		{`mkdir -p a/b; touch a/b/s; echo 'echo $X' >>a/b/s; chmod +x a/b/s; X=1 a/b/s; env X=2 sh a/b/s`, "1 2"},
 		{`mkdir a b; echo 1 >a/f; cp a/f g; cp -r a g b; n=$(ls -la b | wc -l); ls -1 b; ls b/a/*; cat b/a/f; echo $n`, "a g b/a/f 1 5"},
-		{`mkdir -p a/v1; echo 1 >a/v1/f; ln -s v1 a/now; cp -r a b && cp -r a/. b && cat b/now/f`, "1"},
-		{`mkdir a b; echo 1 >a/f; ln -s f b/f; cp -r a/. b && cat b/f`, "1"},
 		{`printf '#!%s\necho own' "$(which sh)" >date; chmod +x date; env PATH=$PWD date`, "own"},
 		{`mkdir -p a/b; touch f ./-g h; rm -rf a x "" && rm -- f -g && ls`, "h"},
 		{`(echo a:b; until test -f seen; do sleep 0.01; done) | grep a | cut -d: -f2 | head -1 | (grep -m1 b; touch seen)`, "b"},
@@ -69,10 +67,9 @@ end=$((SECONDS+1)); { while ((SECONDS < end)); do sleep 0.1; done; echo a; } | c
 		{`SECONDS=7000; false; echo $((SECONDS/1000)) $? SECONDS; eval '((SECONDS=0))'; [[ SECONDS -lt 999 ]] && echo reset`, "7 1 SECONDS reset"},
 		{`umask 002; (umask 077; >a; mkdir b); >c; umask; ls -ld a b c | cut -d' ' -f1`, "0002 -rw------- drwx------ -rw-rw-r--"},
 		{`echo a,,b-1 | tr -s , '\n' | tr '[:lower:]-' A-Z_; echo a.b | tr -dc 'a-z\012'`, "A B_1 ab"},
-		{`date -ud @90 '+%F %T.%3N %s'; date -ud @0 -Iseconds`, "1970-01-01 00:01:30.000 90 1970-01-01T00:00:00+00:00"},
 		{`seq 9 10 | tee f | sort; echo 09 | tee -a f; sort -nru f; tee x/y || echo refused`, "10 9 09 10 9 refused"},
 		{`mkdir d; echo 1 >a; echo 2 >b; mv -n b a; mv -f a c; mv b c d; mv x y || cat d/*; ls`, "2 1 d"},
-		{`basename /a/b.sh .sh; basename a/; basename a-value -value; dirname ./a/b/ a /a /`, "b a a ./a . / /"},
+		{`basename /a/b.sh .sh; basename a/; basename a-value -value; dirname ./a/b/`, "b a a ./a"},
 		{`mkdir a; >a/f; chmod 777 a/f; touch -d @1 a a/f; touch -d @2 n; cp -a a b; cp -p a/f g
 			ls -td b g n | head -1; ls -l g | cut -d' ' -f1`, "n -rwxrwxrwx"},
 		{`ls -A; touch -d @1 .h a; touch b; ls -A; ls -t; ls -tr; ls -r; mkdir d; >d/f; ls -RF`, ".h a b b a a b b a .: a b d/ ./d: f"},
@@ -98,45 +95,22 @@ end=$((SECONDS+1)); { while ((SECONDS < end)); do sleep 0.1; done; echo a; } | c
 		{`yes | head -1; seq 50000 | sed -n p | cmp - <(seq 50000) && echo intact`, "y intact"},
 		{`echo 'a-b() { echo f; }' >lib; source lib; a-b`, "f"},
 		{`env -u A B=1 sh -c 'echo ${BASH_VERSION:+bash}'; echo $PORT | xargs -n 1 nc -z localhost && echo open`, "bash open"},
-		{`date -ud @90 '+%a %A %b %B %d %e %H %j %m %M %N %S %y %Y %z %:z %Z %%N'`, "Thu Thursday Jan January 01 1 00 001 01 01 000000000 30 70 1970 +0000 +00:00 UTC %N"},
-		{`(date +%s%3N; date -d now +%s%3N) | grep -cE '^[0-9]{13}$'; date --utc --date=@0 --iso-8601; TZ=EET-2 date +%:z`, "2 1970-01-01 +02:00"},
-		{`echo --quiet | grep -e --quiet | grep -- --quiet | grep --count --max-count 1 --ignore-case Q`, "1"},
-		{`seq 9 12 | sort --numeric-sort --reverse | head --lines=2 | tail --lines 1 | tee --append f; rm --force f x; ls`, "11"},
-		{`echo a:b,c | cut --delimiter=: --fields 2 | awk --field-separator , '{print $2 "x"}' | tr --delete x | xargs --max-args=1 echo --null`, "--null c"},
-		{`echo 5000000000 | awk '{ n += $1 } END { print n; printf "%.0f", n }'; sleep 1ms`, "5000000000 5000000000"},
+		{`echo 5000000000 | awk '{ n += $1 } END { print n; printf "%.0f", n }'`, "5000000000 5000000000"},
 		{`timeout 1m bash-static -c '(trap "echo stopped; exit" TERM; >ready; while :; do sleep 0.01; done); echo on' &
 			until [ -f ready ]; do sleep 0.01; done; kill $!; wait $!; echo $?`, "stopped 143"},
-		{`mkdir a; touch f; ls x || cp x f a || cp a b || cp -r a a || cp f f/x || rm a || rm -r x || rm -rf a/.. || ls a`, "f"},
-		{`mkdir -p a/b c/d; touch a/f; cp -r a/b/.. c/d; ls c/d`, "b f"},
-		{`echo 1 >f; ln -s f l; cp f l || cp -P l f || cat f; cp l g; rm f; cat g`, "1 1"},
-		{`mkdir a; touch a/f; ln -s a l; rm -r l/ || ls l; rm l; ls`, "f a"},
-		{`echo "a 'b c' ''" | xargs -n2 sh -c 'echo $#' -; echo ' a b' | xargs -I{} echo -{}-; xargs -r echo no; xargs test; echo $?`, "2 1 -a b- 123"},
-		{`mkdir a b d; echo 1 >a/f; echo 2 >b/f; cp */f d || mv a/f b/f d || cat */f; cp -r a/. b/. d && cat d/f`, "1 2 2"},
-		{`echo 1 >f; ln -s f l; ln -s f m; ln f h; mv l f || mv h f || cat f; mv l m && cat m`, "1 1"},
 		{`seq 99 >f; sh -c 'ulimit -f 1; sed -i s/$/-far-too-long/ f' || tail -1 f; sed -i 1,98d f; sed -i s/9/123/ f; cat f`, "99 1239"},
 		{`echo a >f; sed -in s/a/b/ f; cat fn f`, "a b"},
-		{`echo a >f; ln f h; ln -s f l; sed -i s/a/b/ f; sed -e s/b/c/ --in-place l; sed -i 's/\(/' f || cat h`, "c"},
-		{`mkdir a b; echo 1 >a/f; >b/f; ln b/f h; cp a/f b; cat h; echo 2 >a/f; cp -r a/. b; cat h`, "1 2"},
-		{`>a; until [ b -nt a ]; do touch b; done; ls -t; ls -tr; ls -t a b; ls -1t "$PWD"`, "b a a b b a b a"},
-		{`echo a12.d | grep -oE '\d+'; echo a12.d | grep -o '[\d\.]*'; echo a1 | sed '/\d/s/\D/[\t]/'; echo '\d' | grep -F '\d' | grep '\\d'`, `12 12. [ ]1 \d`},
-		{`echo 'a-[b]/c d' | sed 's/[\[\]\-\/\s]//g'; printf 'a\tb' | grep -c 'a\tb'; echo '^\' | grep '[\^][\\]' | grep -c '[\]'`, "abcd 1 1"},
-		{`printf 'a§b\nc\n' | cut -d§ -f2; echo 'a, b,c' | cut -d ', ' -f 2; seq 3 | head -n +2`, "b c b,c 1 2"},
-		{`echo '"a"' | xargs -I{} echo {}; echo b | xargs -P2 echo`, "a b"},
+		{`echo a >f; ln f h; ln -s f l; sed -i s/a/b/ f; sed -e s/b/c/ -i l; sed -i 's/\(/' f || cat h`, "c"},
 		{`set -eo pipefail; seq 20000 | grep -q 1; seq 20000 | head -1`, "1"},
 		{`echo a >f; seq 2 | while read n; do grep a f; grep -e a <(cat f); grep -rh a .; head -1 x; echo $n; done`, "a a a 1 a a a 2"},
 		{`(echo a b; until test -f seen; do sleep 0.01; done) | awk '{ print $2 }' | awk '{ printf "%s\n", $1 }' | (timeout 10 grep -m1 b; touch seen)`, "b"},
-		{`echo 1e19 -2.7 010 | awk '{ printf "%d %d %d", $1, $2, $3 }'`, "10000000000000000000 -2 10"},
-		{`echo 5000000001 | awk -v f=%d '/"|printf/ || $1 / 2 { printf("%s%%d %012d;", "}", $1 / 2); printf f, # "
-			-$1 > "f"; print sprintf(" %.11i", $1) }'; cat f`, "}%d 002500000000; 05000000001 -5000000001"},
 		{`timeout 1m sh -c 'trap "echo never" TERM; sh -c ">ready; exec sleep 15"; echo on' &
 			until [ -f ready ]; do sleep 0.01; done; kill $!; wait $!; echo $?`, "143"},
-		{`mkdir a b; echo 1 >a/f; ln -s ../a/f b/f; ln -s a/f l; cp l b/f || cp -r a/. b || cat a/f`, "1"},
 		{`echo ac >f; sed -i -e s/a/b/ -i -e s/c/d/ f; sed -i -i.bak s/b/e/ f; cat f`, "ed"},
 		{`echo a >f; sed -i 's/a/b/w /dev/stdout' f >/dev/null; cat f`, "b"},
+		{`echo a >f; sed --expression s/a/b/ -i f; sed --in-place s/b/c/ f; cat f`, "c"},
+		{`echo a >f; seq 2 | while read n; do sed --expression=s/a/b/ f; echo $n; done`, "b 1 b 2"},
 		{`echo a >f; sed -i s/a/b/ missing f || cat f`, "b"},
-		{`echo a5/- | sed 's/[\.-9]//g'; echo b,. | sed 's/[+-\.]//g'; echo c-_ | sed 's/[-\_-]//g'; echo d-. | grep -o '[\w-\.]*'`, "a- b c d-."},
-		{`echo '#' | awk 'function f() { return /#/ } { printf "%d", f() }'`, "1"},
-		{`mkdir a; echo 1 >f; cp -sf "$PWD/f" a && cp -sf "$PWD/f" a && cat a/f`, "1"},
 		{`echo 'trap "sleep 0.1; echo stopping && >stopped; exit" TERM; until [ -f log ]; do :; done; >ready; while :; do sleep 0.01; done' >server
 			timeout 1m sh -c 'bash-static server | tee log >/dev/null' &
 			until [ -f ready ]; do sleep 0.01; done; kill $!; wait $!; ls stopped`, "stopped"},
@@ -152,37 +126,6 @@ end=$((SECONDS+1)); { while ((SECONDS < end)); do sleep 0.1; done; echo a; } | c
 
 		if got := strings.Join(strings.Fields(out), " "); err != nil || got != c.want {
 			t.Errorf("%s: got %q, want %q: %v", c.script, got, c.want, err)
-		}
-	}
-}
-
-func TestAwkProgramsRunAsInTheMachinesAwk(t *testing.T) {
-	bin := installShell(t)
-	run := func(awk, source string) string {
-		cmd := exec.Command(awk, source)
-		cmd.Stdin = strings.NewReader("TOPIC LAG\norders:3  10 x\n\n# note\n audit:1\t9\nidle -")
-		out, err := cmd.Output()
-		return fmt.Sprintf("%q, %v", out, err)
-	}
-
-	for _, source := range []string{
-		`{print $1}`, `NF {print NR": "$NF, $(NF-1)}`, `NR>1`, `!/^#/ && NF`, `$2 > 9`, `$2 > "9"`, `$3 == 0`, `length > 6; /a\/|x/`,
-		`NR > 1 { sum += $2; n++ } END { print sum, sum/n, n % 3, -n * 2, unset, unset+0, 1/3, 1 " " 2+3, 7-2-1 }`,
-		`BEGIN { FS = ":"; OFS = "\t"; ORS = "|" } { print $1, $2 + 0 }`,
-		`BEGIN { FS = "[: ]+" } $1 ~ /^ord/ || $2 !~ "[a-z]" { print $2 }`,
-		`/:/ { if (system("echo \"" $1 "\"; exit 3") != 3) exit 1 }`,
-		"{\n  # comment\n  if ($2 == 10)\n print \"ten\"; else if (NF <= 1) next\n else { print (NF > 2) }\n print }",
-		`/orders/ { found = 1; exit 4 } { print } END { print found, $1 }`, `END { exit !found }`,
-		`{ printf "%-9s|%03d|%.1f%%\n", toupper($1), $2, $2; printf("%s\n", tolower(substr($0, 2, 3)) substr($1, 7) length($2)) }`,
-		`BEGIN { FS = "[ \t]*" } { print NF, $2 }`, `BEGIN { FS = ":|:3" } { print $2 }`, `BEGIN { print "\033[1m\42\x27\a\\033" }`,
-		`{ if (NF) printf ("%d") "%c|", NR, 65; else printf "%d",
-			(NR > 1) }`,
-		`match($0, /[0-9]+/) { printf "%d %s ", NR, sprintf("%x", 255); print RSTART, RLENGTH }`,
-	} {
-		got := run(filepath.Join(bin, "awk"), source)
-		want := run("awk", source)
-		if got != want {
-			t.Errorf("%s: got %s; want %s", source, got, want)
 		}
 	}
 }

@@ -4,13 +4,10 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"syscall"
 	"time"
 
@@ -81,78 +78,4 @@ func drainInput() {
 	case <-ended:
 	case <-time.After(time.Second):
 	}
-}
-
-// date adds "-d now", and the conversions %N, %3N and %:z.
-func date(args []string) error {
-	now := time.Now()
-	seconds := fmt.Sprintf("@%d", now.Unix())
-	nanos := fmt.Sprintf("%09d", now.Nanosecond())
-	timeOption := regexp.MustCompile(`^-u?[dr]`)
-
-	// The seconds and their fraction must come from one reading of the clock. A later -d overrides this one.
-	options := []string{"-d", seconds}
-	format := ""
-	otherTime := false
-	for _, arg := range syntaxes["date"].adapt(args) {
-		switch {
-		case strings.HasPrefix(arg, "+"):
-			format = arg
-			continue
-		case arg == "now", arg == "-dnow":
-			arg = strings.TrimSuffix(arg, "now") + seconds
-			otherTime = false
-		case timeOption.MatchString(arg):
-			otherTime = true
-		}
-		options = append(options, arg)
-	}
-	if otherTime {
-		options = options[2:]
-		nanos = "000000000"
-	}
-	if format == "" {
-		return busybox("date", options)
-	}
-
-	zone := ""
-	if strings.Contains(format, "%:z") {
-		offset, err := appletCommand("date", append(options, "+%z")...).Output()
-		if err != nil || len(offset) != len("+0000\n") {
-			return exitStatus(1) // BusyBox has said why.
-		}
-		zone = fmt.Sprintf("%s:%s", offset[:3], offset[3:5])
-	}
-
-	format = strings.NewReplacer("%%", "%%", "%N", nanos, "%3N", nanos[:3], "%:z", zone).Replace(format)
-	return busybox("date", append(options, format))
-}
-
-// dirname takes several paths.
-func dirname(paths []string) error {
-	if len(paths) > 0 && paths[0] == "--" {
-		paths = paths[1:]
-	}
-	if len(paths) == 0 {
-		return errors.New("a path is missing")
-	}
-
-	for _, path := range paths {
-		cmd := appletCommand("dirname", "--", path)
-		cmd.Stdout = os.Stdout
-		if err := cmd.Run(); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// sleep adds durations such as 500ms and 1m30s.
-func sleep(args []string) error {
-	for i, arg := range args {
-		if length, err := time.ParseDuration(arg); err == nil {
-			args[i] = fmt.Sprintf("%f", length.Seconds())
-		}
-	}
-	return busybox("sleep", args)
 }

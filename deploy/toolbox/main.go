@@ -3,9 +3,8 @@
 // Command toolbox fills the gaps of Debian's static Bash and BusyBox in the image chronik:VERSION-kafka.
 // The name that it is invoked by selects the utility.
 //
-// Only timeout, xargs and the port tests of nc are implemented here. The other utilities adapt their arguments,
-// and run Bash or BusyBox from the toolbox's own directory. deploy/release lists the links to the
-// toolbox, and tests the three programs together.
+// Only timeout and the port tests of nc are implemented here. The other utilities run Bash or BusyBox from the
+// toolbox's own directory. deploy/release lists the links to the toolbox, and tests the three programs together.
 package main
 
 import (
@@ -45,38 +44,25 @@ func run(name string, args []string) error {
 	case "sh", "bash":
 		// Under the name sh, Bash would enter POSIX mode, where "source FILE" ignores the working directory.
 		return become("bash-static", "bash", args)
-	case "cp":
-		return copyFiles(args)
-	case "date":
-		return date(args)
-	case "dirname":
-		return dirname(args)
 	case "nc":
 		return netcat(args)
-	case "sleep":
-		return sleep(args)
 	case "timeout":
 		return timeout(args)
-	case "awk":
-		return awk(args)
 	case "cut":
-		return cut(args)
+		return lineBuffered(name, args, false)
 	case "grep":
 		return grep(args)
 	case "head":
 		return head(args)
-	case "ls":
-		return list(args)
-	case "mv":
-		return move(args)
-	case "rm":
-		return remove(args)
 	case "sed":
 		return sed(args)
+	case "env":
+		return busybox(name, withCommandPath(args, "u"))
 	case "xargs":
-		return xargs(args)
+		return busybox(name, withCommandPath(args, "ansEIP"))
 	default:
-		return busybox(name, syntaxes[name].adapt(args))
+		// sleep and tail often keep a container running, and then need the signal handling of become.
+		return busybox(name, args)
 	}
 }
 

@@ -4,7 +4,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"regexp"
@@ -12,42 +11,14 @@ import (
 	"strings"
 )
 
-// grep adds the escape sequences of posixPattern.
 func grep(args []string) error {
-	call := syntaxes["grep"].parse(args)
-	files := call.operands
-	if !call.hasAny("ef") && len(files) > 0 {
-		files = files[1:]
-		if !call.hasAny("F") {
-			call.operands[0] = posixPattern(call.operands[0])
-		}
-	}
-	return lineBuffered("grep", call.args(), len(files) == 0 && !call.hasAny("rR"))
+	call := parse(args, "efmABC")
+	call.takeScript()
+	return lineBuffered("grep", args, call.namesNoFile() && !call.hasAny("rR"))
 }
 
-// head accepts a plus sign before its count.
 func head(args []string) error {
-	call := syntaxes["head"].parse(args)
-	for i, option := range call.options {
-		call.options[i] = strings.Replace(option, "+", "", 1)
-	}
-	return lineBuffered("head", call.args(), len(call.operands) == 0)
-}
-
-// cutField is an AWK program that prints one field of each line.
-const cutField = `{ n = split($0, fields, ENVIRON["DELIMITER"]); print (n == 1 ? $0 : fields[%d]) }`
-
-// cut adds delimiters of several bytes, for one field.
-func cut(args []string) error {
-	flags := quietFlags()
-	delimiter := flags.StringP("delimiter", "d", "\t", "what separates the fields")
-	field := flags.IntP("fields", "f", 1, "the field to print, from 1")
-	if err := flags.Parse(args); err != nil || len(*delimiter) <= 1 {
-		return lineBuffered("cut", syntaxes["cut"].adapt(args), false)
-	}
-
-	os.Setenv("DELIMITER", regexp.QuoteMeta(*delimiter))
-	return busybox("awk", append([]string{fmt.Sprintf(cutField, *field)}, flags.Args()...))
+	return lineBuffered("head", args, parse(args, "cn").namesNoFile())
 }
 
 var (
@@ -57,24 +28,21 @@ var (
 	writeCommand = regexp.MustCompile(`(?:^|[^\pL\\])[gpiI]*w\s*/dev/`)
 )
 
-// sed adds the escape sequences of posixPattern. With -i it writes into its files: BusyBox replaces them,
-// which fails on a mounted file and in a read-only directory.
+// sed writes into its files with -i. BusyBox replaces them, which fails on a mounted file and in a read-only directory.
 func sed(args []string) error {
-	call := syntaxes["sed"].parse(args)
-	if !call.hasAny("ef") && len(call.operands) > 0 {
-		call.options = append(call.options, "-e", posixScript(call.operands[0]))
-		call.operands = call.operands[1:]
-	}
+	call := parse(args, "ef")
+	call.takeScript()
 
 	inPlace := slices.IndexFunc(call.options, inPlaceOption.MatchString)
 	if inPlace < 0 || len(call.operands) == 0 {
-		return lineBuffered("sed", call.args(), len(call.operands) == 0)
+		return lineBuffered("sed", args, call.namesNoFile())
 	}
 
 	// With a second -i, or a script that writes there itself, the standard output is not the file's new content.
+	// With a long option, the operands may not be the files.
 	repeatsInPlace := strings.Count(call.letters, "i") > 1
-	if repeatsInPlace || slices.ContainsFunc(call.options, writeCommand.MatchString) {
-		return busybox("sed", call.args())
+	if repeatsInPlace || call.hasAny("-") || slices.ContainsFunc(call.options, writeCommand.MatchString) {
+		return busybox("sed", args)
 	}
 
 	options := slices.Clone(call.options)
