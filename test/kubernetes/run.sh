@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")"
 go=${GO:-go}
-earlier=e2732a96 # release 0.4.0
+earlier=$(sed -n 's/^PREVIOUS_RELEASE = //p' ../../Makefile)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/chronik
 tools=$cache/kubernetes-1.34
 export CGO_ENABLED=0 PATH=$tools/bin:$PATH
@@ -23,7 +23,7 @@ if [ ! -x "$tools/bin/kube-apiserver" ]; then
 fi
 if [ ! -x "$cache/$earlier/chronik" ]; then
   mkdir -p "$cache/$earlier"
-  git -C ../.. archive $earlier | tar -x -C "$cache/$earlier"
+  git -C ../.. archive "$earlier" | tar -x -C "$cache/$earlier"
   "$go" build -C "$cache/$earlier" -buildvcs=false ./cmd/chronik
 fi
 
@@ -35,7 +35,7 @@ if [ "${1:-}" != up ]; then
   command=("$work/tests" -test.v -test.timeout 90m -test.parallel 3 "$@")
 fi
 export PATH=$work:$PATH CHRONIK_EARLIER_CHART=$cache/$earlier/deploy/helm/chronik
-if ! plane -dir "$work/state" -image "chronik:latest=$work/chronik" -image "chronik:v0.4.0=$cache/$earlier/chronik" "${command[@]}"; then
+if ! plane -dir "$work/state" -image "chronik:latest=$work/chronik" -image "chronik:earlier=$cache/$earlier/chronik" "${command[@]}"; then
   echo "The logs are in $work/state/logs." >&2
   exit 1
 fi

@@ -81,11 +81,10 @@ func TestTheCheckWorksWithoutLookups(t *testing.T) {
 func TestUpgradeFromTheEarlierChart(t *testing.T) {
 	r := newRelease(t)
 	r.must(r.manual("With chronik cert", 0))
-	r.must("helm install orders $CHRONIK_EARLIER_CHART --set image.tag=v0.4.0,tls.secretName=orders-certs,settings.num-partitions=2")
+	r.must("helm install orders $CHRONIK_EARLIER_CHART --set image.tag=earlier,tls.secretName=orders-certs,settings.num-partitions=2")
 	r.ready()
 	r.works()
-	r.refused(upgrade+"--set nodes=1", "one node at a time")
-	r.must(upgrade, "an image before 0.5.0")
+	r.must(upgrade)
 	r.ready()
 	r.must(upgrade + "--set image.tag=latest --set 'settings.kafka-addr={0.0.0.0:9092,0.0.0.0:9094?name=second}'")
 	r.ready()
@@ -113,11 +112,10 @@ func TestEachValueOfRepairCountsOnce(t *testing.T) {
 	}
 }
 
-// A pod that restarts while another is down serves, but does not get ready. An old image has no Job
-// that would notice.
+// A pod that restarts while another is down serves, but does not get ready.
 func TestAPodThatServesUnreadyIsNotStoppedWhileOneIsDown(t *testing.T) {
 	r := newRelease(t)
-	r.must(install + unscheduled + "--set image.tag=v0.4.0")
+	r.must(install + unscheduled)
 	r.pretendRunning("1", "True")
 	r.pretendRunning("3", "False")
 	r.refused(upgrade+"--set resources.limits.memory=4Gi", "orders-chronik-2 is not ready", "would stop orders-chronik-3")

@@ -92,7 +92,6 @@ func TestValuesAreChecked(t *testing.T) {
 		"listeners.a.port=9092,listeners.a.protocol=plaintext": "port 9092 is taken",
 		"listeners[0].port=9094":                               "map by name",
 		"tls.certManager.issuerRef.name=a":                     "enabled=true",
-		"image.tag=v0.4.0,zones.fromNodes=true":                "0.5.0",
 	} {
 		r.refused(dryRun+"--set '"+values+"'", suggestion)
 	}

@@ -160,7 +160,6 @@ rejected settings.peer-tls=off,listeners.default.protocol=plaintext,listeners.pu
   'anonymous probes'
 rejected "$tables,tables.catalogSecretName=" 'catalog.properties'
 rejected "$tables,tables.userSecretName=user" 'needs SASL'
-rejected "$tables,image.tag=0.6.0" '0.7.0 or later'
 
 # The StatefulSet, the table writer, and the Jobs for apply, upgrades and rollbacks.
 every_pod="$tables,apply.file=topics"
@@ -206,7 +205,7 @@ count replaced 'topologyKey: topology.kubernetes.io/zone' 1
 rejected "$own_spread=DoNotSchedule,zones.spread=hard" 'remove one of them'
 rejected zones.spread=required 'soft or hard'
 rejected zones.spread=hard,nodes=2 'at least 3 nodes'
-rejected zones.mustSurviveLoss=true,image.tag=v0.7.0 '0.8.0 or later'
+rejected image.tag=v0.7.0 '0.8.0 or later'
 
 render observed --set podMonitor.enabled=true,prometheusRule.enabled=true,grafanaDashboard.enabled=true
 expect observed 'grafana_dashboard: "1"'

@@ -85,7 +85,7 @@ Compares the values with what runs, and returns JSON. It finds nothing in helm t
   {{- fail (include "chronik.otherSize" .) -}}
 {{- end -}}
 {{- if not $change.repair -}}
-  {{- with or (include "chronik.opens" .) (include "chronik.podIsDown" .) (include "chronik.missingCertificate" .) (include "chronik.uncheckedShrink" .) -}}
+  {{- with or (include "chronik.opens" .) (include "chronik.podIsDown" .) (include "chronik.missingCertificate" .) -}}
     {{- fail (printf "\n\n%s\nNothing was changed. %s" . (include "chronik.override" $)) -}}
   {{- end -}}
 {{- end -}}
@@ -130,15 +130,6 @@ This upgrade would turn {{ $change.opens }} off. To keep the earlier values, add
   {{- with $missing -}}
 The secret {{ $.Values.tls.secretName }} lacks {{ join ", " . }}. Add them first, or use tls.certManager for cert-manager's secrets.
   {{- end -}}
-{{- end -}}
-{{- end -}}
-
-{{/* An old image can't tell whether nodes are drained, so only one node at a time may leave, and three must stay. */}}
-{{- define "chronik.uncheckedShrink" -}}
-{{- $before := int (include "chronik.change" . | fromJson).before -}}
-{{- $nodes := int .Values.nodes -}}
-{{- if and (include "chronik.oldImage" .) (lt $nodes $before) (lt $nodes (max 3 (sub $before 1))) -}}
-Going from {{ $before }} nodes to {{ $nodes }} can take the majority away. Drain and remove one node at a time: chronik cluster drain {{ $before }} --wait
 {{- end -}}
 {{- end -}}
 

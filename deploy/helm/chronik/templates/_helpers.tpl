@@ -68,11 +68,6 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end -}}
 
-{{/* "true" if the image is of a release before 0.5.0, which lacks the commands below "chronik pod". */}}
-{{- define "chronik.oldImage" -}}
-{{- if regexMatch `^v?0\.[0-4](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) }}true{{ end -}}
-{{- end -}}
-
 {{/* "true" if extraEnv has a variable. The argument is a list of the values and its name. */}}
 {{- define "chronik.hasEnv" -}}
 {{- range (first .).extraEnv }}{{ if eq .name (last $) }}true{{ end }}{{ end -}}

@@ -7,7 +7,6 @@
 {{- define "chronik.pod" -}}
 {{- with .root -}}
 {{- $stopWait := hasKey .Values "stopWaitSeconds" | ternary .Values.stopWaitSeconds 300 | int -}}
-{{- if include "chronik.oldImage" . }}{{ $stopWait = 0 }}{{ end -}}
 metadata:
   labels:
     {{- include "chronik.labels" . | nindent 4 }}

@@ -8,11 +8,8 @@
 {{- if and (.Values.tls.certManager).issuerRef (not (include "chronik.tls" .)) -}}
   {{- fail "tls.certManager.issuerRef needs tls.certManager.enabled=true" -}}
 {{- end -}}
-{{- if and (include "chronik.oldImage" .) (or (.Values.admin).secretName (.Values.zones).fromNodes (.Values.apply).file (.Values.http).enabled) -}}
-  {{- fail "admin, apply, http and zones need an image of release 0.5.0 or later: change image.tag" -}}
-{{- end -}}
-{{- if and .Values.keytabSecretName (include "chronik.imageBefore080" .) -}}
-  {{- fail "keytabSecretName needs an image of release 0.8.0 or later: change image.tag" -}}
+{{- if regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) -}}
+  {{- fail "this chart needs an image of release 0.8.0 or later: change image.tag" -}}
 {{- end -}}
 {{- range $name, $value := dict "openShift" .Values.openShift "zones.mustSurviveLoss" (.Values.zones).mustSurviveLoss
     "prometheusRule.enabled" (.Values.prometheusRule).enabled "grafanaDashboard.enabled" (.Values.grafanaDashboard).enabled -}}
@@ -57,17 +54,10 @@
 {{- end -}}
 {{- end -}}
 
-{{- define "chronik.imageBefore080" -}}
-{{- if regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) }}true{{ end -}}
-{{- end -}}
-
 {{- define "chronik.validateZones" -}}
 {{- $spread := (.Values.zones).spread | default "soft" -}}
 {{- if not (has $spread (list "soft" "hard")) }}{{ fail "zones.spread is soft or hard" }}{{ end -}}
 {{- if and (eq $spread "hard") (lt (int .Values.nodes) 3) }}{{ fail "zones.spread=hard needs at least 3 nodes, one for each zone" }}{{ end -}}
-{{- if and (.Values.zones).mustSurviveLoss (include "chronik.imageBefore080" .) -}}
-  {{- fail "zones.mustSurviveLoss needs an image of release 0.8.0 or later: change image.tag" -}}
-{{- end -}}
 {{- end -}}
 
 {{- define "chronik.validateListeners" -}}

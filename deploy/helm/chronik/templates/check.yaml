@@ -11,7 +11,6 @@ so that one must not depend on what runs now.
 {{- if and (not $change.repair) (or $unseen $shrinks (and $change.running (or $change.restarts $change.claims))) }}
 {{- $events = prepend $events "upgrade" }}
 {{- end }}
-{{- if include "chronik.oldImage" . }}{{ $events = list }}{{ end }}
 {{- range $event := $events }}
 ---
 apiVersion: batch/v1

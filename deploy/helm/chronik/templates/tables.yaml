@@ -6,9 +6,6 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- if (.Values.tables).topics }}
 {{- $tables := .Values.tables }}
 {{- $name := print (include "chronik.name" .) "-tables" }}
-{{- if regexMatch `^v?0\.[0-6](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) }}
-{{- fail "tables needs an image of release 0.7.0 or later: change image.tag" }}
-{{- end }}
 
 {{- /* The writer never gets the administrator's secrets. Unless it has its own, an init container admits it. */}}
 {{- $listener := include "chronik.ownListener" . | fromJson }}
