@@ -118,7 +118,6 @@ expect issuers 'keys=https%3A%2F%2Fkubernetes.default.svc%2Fopenid'
 expect issuers 'audience=api%3A%2F%2Fb'
 expect issuers 'path: k8s-token'
 expect issuers 'path: okta-ca.crt'
-render earlier --set oidc=null
 rejected() { # rejected VALUES MESSAGE
   if "$helm" template rejected "$chart" --set "$1" >"$temp/rejected" 2>&1; then echo "the chart accepts $1" >&2; exit 1; fi
   expect rejected "$2"
@@ -132,7 +131,6 @@ rejected $sso,oidc.cliClientId=123456789012345678 'numeric client id'
 rejected $sso,settings.oidc-issuer=https://other.example.com 'remove it from settings'
 
 refuse plain write-all
-render before --set tables=null
 tables='tables.topics={shop.*,*.eu},tables.namespace=shop,tables.catalogSecretName=lake'
 render lake --set "$tables" --set-json 'networkPolicy.clients=[{"podSelector":{}}]' --show-only templates/network.yaml
 expect lake 'app.kubernetes.io/name: chronik-tables'
@@ -213,15 +211,12 @@ refuse observed ChronikTableFails
 rejected prometheusRule.enabled=true 'needs podMonitor'
 rejected 'podMonitor.enabled=true,prometheusRule.enabled=true,prometheusRule.disabled={NodeDown}' 'no alert NodeDown'
 
-# Values that the chart of release e197422 has accepted.
-for dir in /data/own /var/lib/chronik; do # its nodes have their data in /data all the same
+for dir in /data/own /var/lib/chronik; do # the volume is at /data all the same
   render stays --set settings.data-dir=$dir
   if grep -q CHRONIK_DATA_DIR "$temp/stays"; then echo "nodes lose their data" >&2; exit 1; fi
 done
 render encrypted --set tls.secretName=certs,settings.kafka-addr=0.0.0.0:9092
 expect encrypted 'value: ssl://0.0.0.0:9092'
-render reused --set networkPolicy=null # helm upgrade --reuse-values adds no new defaults
-expect reused 'kind: NetworkPolicy'
 render unset --set settings=null # "settings:" with only comments below it
 render empty --set settings.admin-addr=,settings.kafka-addr=,tls.secretName=certs
 expect empty 'containerPort: 9644'
@@ -232,5 +227,5 @@ render open --set networkPolicy.enabled=false,tls.secretName=certs \
 expect open 'value: ssl://0.0.0.0:9092,plaintext://0.0.0.0:9093?advertised=$(POD_NAME).open-chronik-nodes.default.svc.cluster.local:9093'
 if grep -q NetworkPolicy "$temp/open"; then echo "the policy can't be turned off" >&2; exit 1; fi
 
-render grown --set nodes=3,founders=1 # earlier charts have this value
+render grown --set nodes=3
 expect grown ',3@grown-chronik-3.' # or pod 1 founds a second cluster when its volume is lost

@@ -41,7 +41,6 @@ bash $check/module.sh
 
 say "the chart"
 bash $check/chart.sh "$dist/chronik-chart.tgz"
-bash $check/chart-earlier.sh "$dist/chronik-chart.tgz"
 sh test/monitoring/run.sh bash $check/chart-monitoring.sh "$dist/chronik-chart.tgz"
 
 if [ "$(id -u)" = 0 ]; then

@@ -34,7 +34,7 @@
 - name: CHRONIK_CERTS_DIR
   value: /etc/chronik-certs/{{ if .Values.tls.secretName }}node{{ else }}nodes/$(CHRONIK_NODE_ID){{ end }}
 {{- end }}
-{{- if (.Values.admin).secretName }}
+{{- if .Values.admin.secretName }}
 - name: CHRONIK_BOOTSTRAP_USER_FILE
   value: /etc/chronik-prepared/admins
 {{- end }}
@@ -43,11 +43,11 @@
 - name: CHRONIK_BOOTSTRAP_USER_CERT
   value: /etc/chronik-certs/client/client.crt
 {{- end }}
-{{- with (.Values.bucket).url }}
+{{- with .Values.bucket.url }}
 - name: CHRONIK_REMOTE_URL
   value: {{ quote . }}
 {{- end }}
-{{- with (.Values.bucket).replicationUrl }}
+{{- with .Values.bucket.replicationUrl }}
 - name: CHRONIK_REMOTE_REPLICATION_URL
   value: {{ quote . }}
 {{- end }}
@@ -93,7 +93,7 @@
 - name: CHRONIK_CLIENT_CERTS_DIR
   value: /etc/chronik-certs/client
 {{- end }}
-{{- if and $listener.sasl (.Values.admin).secretName }}
+{{- if and $listener.sasl .Values.admin.secretName }}
 - name: CHRONIK_USER
   valueFrom:
     secretKeyRef: {name: {{ .Values.admin.secretName }}, key: username, optional: true}

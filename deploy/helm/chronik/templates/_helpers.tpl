@@ -1,8 +1,3 @@
-{{/*
-helm upgrade --reuse-values adds no new defaults. So templates read values that an earlier release
-lacks as (.Values.a).b, and repeat their defaults.
-*/}}
-
 {{/* The name of everything that belongs to the release. */}}
 {{- define "chronik.name" -}}
 {{- if contains .Chart.Name .Release.Name -}}
@@ -61,7 +56,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 
 {{/* The address of the HTTP gateway, or nothing. */}}
 {{- define "chronik.httpAddr" -}}
-{{- with include "chronik.setting" (list .Values "http-addr") }}{{ . }}{{ else }}{{ if (.Values.http).enabled }}0.0.0.0:8082{{ end }}{{ end -}}
+{{- with include "chronik.setting" (list .Values "http-addr") }}{{ . }}{{ else }}{{ if .Values.http.enabled }}0.0.0.0:8082{{ end }}{{ end -}}
 {{- end -}}
 
 {{- define "chronik.image" -}}
@@ -75,12 +70,12 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 
 {{/* "true" if the nodes have certificates. */}}
 {{- define "chronik.tls" -}}
-{{- if or .Values.tls.secretName (.Values.tls.certManager).enabled }}true{{ end -}}
+{{- if or .Values.tls.secretName .Values.tls.certManager.enabled }}true{{ end -}}
 {{- end -}}
 
 {{/* "true" if the nodes read their zones from the Node objects. */}}
 {{- define "chronik.readsZone" -}}
-{{- if and (.Values.zones).fromNodes (not (include "chronik.setting" (list .Values "rack"))) }}true{{ end -}}
+{{- if and .Values.zones.fromNodes (not (include "chronik.setting" (list .Values "rack"))) }}true{{ end -}}
 {{- end -}}
 
 {{- define "chronik.serviceAccount" -}}

@@ -10,7 +10,7 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $labels := omit (.Values.podLabels | default dict) "sidecar.istio.io/inject" -}}
 metadata:
   labels: {{- merge (include "chronik.jobSelector" . | fromYaml) $labels | toYaml | nindent 4 }}
-  annotations: {{- mergeOverwrite $noSidecar ((.Values.jobs).podAnnotations | default dict) | toYaml | nindent 4 }}
+  annotations: {{- mergeOverwrite $noSidecar (.Values.jobs.podAnnotations | default dict) | toYaml | nindent 4 }}
 spec:
   restartPolicy: Never
   {{- include "chronik.clientPod" (list .Values .Values.jobs) | nindent 2 }}

@@ -13,7 +13,7 @@
 
 {{/*
 One element of the value listeners. The argument is a list of the root, its name and its values. The default
-listener is named after its protocol, as in earlier releases, because all nodes must agree on the name.
+listener is named after its protocol, because all nodes must agree on the name.
 */}}
 {{- define "chronik.listener" -}}
 {{- $root := first . -}}

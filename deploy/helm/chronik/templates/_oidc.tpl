@@ -50,7 +50,7 @@
 
 {{/* The sources of the volume with the files that --oidc-service-issuer names, or nothing. */}}
 {{- define "chronik.issuerFiles" -}}
-{{- range $prefix, $values := (.Values.oidc).serviceIssuers }}
+{{- range $prefix, $values := .Values.oidc.serviceIssuers }}
 {{- if ($values).kubernetes }}
 - serviceAccountToken: {path: {{ $prefix }}-token}
 {{- end }}

@@ -6,7 +6,7 @@
 {{/* The pod of a node. It must not depend on the number of nodes. The argument has root and checksum. */}}
 {{- define "chronik.pod" -}}
 {{- with .root -}}
-{{- $stopWait := hasKey .Values "stopWaitSeconds" | ternary .Values.stopWaitSeconds 300 | int -}}
+{{- $stopWait := int .Values.stopWaitSeconds -}}
 metadata:
   labels:
     {{- include "chronik.labels" . | nindent 4 }}
@@ -28,14 +28,14 @@ spec:
   {{- end }}
   {{- include "chronik.everyPod" (list .Values dict) | nindent 2 }}
   {{- include "chronik.nodePlacement" . | nindent 2 }}
-  {{- if or (.Values.admin).secretName (include "chronik.readsZone" .) }}
+  {{- if or .Values.admin.secretName (include "chronik.readsZone" .) }}
   initContainers: {{- include "chronik.prepare" . | nindent 4 }}
   {{- end }}
   containers:
     - name: chronik
       {{- include "chronik.everyContainer" . | nindent 6 }}
       args: ["--config", "/etc/chronik{{ if include "chronik.readsZone" . }}-prepared{{ end }}/chronik.toml"]
-      {{- with (.Values.bucket).secretName }}
+      {{- with .Values.bucket.secretName }}
       envFrom:
         - secretRef: {name: {{ . }}}
       {{- end }}
@@ -109,7 +109,7 @@ spec:
     - pod
     - prepare
     - /etc/chronik-prepared
-    {{- if (.Values.admin).secretName }}
+    {{- if .Values.admin.secretName }}
     - --admin=$(ADMIN)
     - --admin-password-file=/etc/chronik-admin/password
     {{- end }}
@@ -121,7 +121,7 @@ spec:
     - name: MACHINE
       valueFrom:
         fieldRef: {fieldPath: spec.nodeName}
-    {{- with (.Values.admin).secretName }}
+    {{- with .Values.admin.secretName }}
     - name: ADMIN
       valueFrom:
         secretKeyRef: {name: {{ . }}, key: username}
@@ -131,7 +131,7 @@ spec:
   {{- end }}
   volumeMounts:
     - {name: prepared, mountPath: /etc/chronik-prepared}
-    {{- if (.Values.admin).secretName }}
+    {{- if .Values.admin.secretName }}
     - {name: admin, mountPath: /etc/chronik-admin, readOnly: true}
     {{- end }}
     {{- if include "chronik.readsZone" . }}

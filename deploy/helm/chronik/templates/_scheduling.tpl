@@ -61,7 +61,7 @@ podAntiAffinity:
 {{/* Kubernetes allows one constraint for each pair of topologyKey and whenUnsatisfiable, so the values may replace the chart's. */}}
 {{- define "chronik.spread" -}}
 {{- $zoneKey := "topology.kubernetes.io/zone" -}}
-{{- $hard := eq ((.Values.zones).spread | default "soft") "hard" -}}
+{{- $hard := eq .Values.zones.spread "hard" -}}
 {{- $otherwise := ternary "DoNotSchedule" "ScheduleAnyway" $hard -}}
 {{- $replaced := false -}}
 {{- range .Values.topologySpreadConstraints -}}

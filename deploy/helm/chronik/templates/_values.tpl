@@ -2,23 +2,23 @@
 {{- define "chronik.validate" -}}
 {{- if lt (int .Values.nodes) 1 }}{{ fail "nodes is the number of nodes: at least 1" }}{{ end -}}
 {{- if not (has .Values.antiAffinity (list "soft" "hard")) }}{{ fail "antiAffinity is soft or hard" }}{{ end -}}
-{{- if and .Values.tls.secretName (.Values.tls.certManager).enabled -}}
+{{- if and .Values.tls.secretName .Values.tls.certManager.enabled -}}
   {{- fail "set either tls.secretName or tls.certManager.enabled" -}}
 {{- end -}}
-{{- if and (.Values.tls.certManager).issuerRef (not (include "chronik.tls" .)) -}}
+{{- if and .Values.tls.certManager.issuerRef (not (include "chronik.tls" .)) -}}
   {{- fail "tls.certManager.issuerRef needs tls.certManager.enabled=true" -}}
 {{- end -}}
 {{- if regexMatch `^v?0\.[0-7](\.[0-9]+)?(-[a-z].*|@.*)?$` (toString .Values.image.tag) -}}
   {{- fail "this chart needs an image of release 0.8.0 or later: change image.tag" -}}
 {{- end -}}
-{{- range $name, $value := dict "openShift" .Values.openShift "zones.mustSurviveLoss" (.Values.zones).mustSurviveLoss
-    "prometheusRule.enabled" (.Values.prometheusRule).enabled "grafanaDashboard.enabled" (.Values.grafanaDashboard).enabled -}}
+{{- range $name, $value := dict "openShift" .Values.openShift "zones.mustSurviveLoss" .Values.zones.mustSurviveLoss
+    "prometheusRule.enabled" .Values.prometheusRule.enabled "grafanaDashboard.enabled" .Values.grafanaDashboard.enabled -}}
   {{- if and $value (not (kindIs "bool" $value)) }}{{ fail (printf "%s is true or false, without quotes" $name) }}{{ end -}}
 {{- end -}}
 {{- include "chronik.validateZones" . -}}
 {{- include "chronik.validateListeners" . -}}
 {{- include "chronik.validateOidc" . -}}
-{{- $login := (.Values.admin).secretName -}}
+{{- $login := .Values.admin.secretName -}}
 {{- range list "CHRONIK_USER" "CHRONIK_BROKERS" "CHRONIK_KAFKA_ADDR" -}}
   {{- $login = or $login (include "chronik.hasEnv" (list $.Values .)) -}}
 {{- end -}}
@@ -26,7 +26,7 @@
   {{- fail "the first listener asks for passwords, so the pods' probes need a login: set admin.secretName to a secret with the keys username and password" -}}
 {{- end -}}
 {{- $chosen := or (include "chronik.tls" .) ((.Values.listeners).default).protocol (include "chronik.setting" (list .Values "kafka-addr")) (include "chronik.hasEnv" (list .Values "CHRONIK_KAFKA_ADDR")) -}}
-{{- $asked := or (.Values.admin).secretName .Values.keytabSecretName (.Values.oidc).issuer (.Values.oidc).serviceIssuers (include "chronik.kafkaAddr" . | contains "sasl_") -}}
+{{- $asked := or .Values.admin.secretName .Values.keytabSecretName .Values.oidc.issuer .Values.oidc.serviceIssuers (include "chronik.kafkaAddr" . | contains "sasl_") -}}
 {{- if and $asked (not $chosen) -}}
   {{- fail "the values ask for credentials, but the default listener would admit every client: set listeners.default.protocol to sasl_plaintext or sasl_ssl, or to plaintext to leave it open" -}}
 {{- end -}}
@@ -55,7 +55,7 @@
 {{- end -}}
 
 {{- define "chronik.validateZones" -}}
-{{- $spread := (.Values.zones).spread | default "soft" -}}
+{{- $spread := .Values.zones.spread -}}
 {{- if not (has $spread (list "soft" "hard")) }}{{ fail "zones.spread is soft or hard" }}{{ end -}}
 {{- if and (eq $spread "hard") (lt (int .Values.nodes) 3) }}{{ fail "zones.spread=hard needs at least 3 nodes, one for each zone" }}{{ end -}}
 {{- end -}}

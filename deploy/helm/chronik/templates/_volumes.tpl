@@ -1,7 +1,7 @@
 {{- define "chronik.nodeMounts" -}}
 - {name: data, mountPath: /data}
 - {name: config, mountPath: /etc/chronik}
-{{- if or (.Values.admin).secretName (include "chronik.readsZone" .) }}
+{{- if or .Values.admin.secretName (include "chronik.readsZone" .) }}
 - {name: prepared, mountPath: /etc/chronik-prepared, readOnly: true}
 {{- end }}
 {{- if .Values.tls.secretName }}
@@ -21,7 +21,7 @@
 {{- if include "chronik.tokenSecret" . }}
 - {name: metrics-token, mountPath: /etc/chronik-metrics, readOnly: true}
 {{- end }}
-{{- if or (.Values.oidc).clientSecretName (.Values.oidc).caSecretName }}
+{{- if or .Values.oidc.clientSecretName .Values.oidc.caSecretName }}
 - {name: chronik-oidc, mountPath: /etc/chronik-oidc, readOnly: true}
 {{- end }}
 {{- if include "chronik.issuerFiles" . }}
@@ -43,7 +43,7 @@
 - name: config
   configMap:
     name: {{ include "chronik.name" . }}
-{{- if or (.Values.admin).secretName (include "chronik.readsZone" .) }}
+{{- if or .Values.admin.secretName (include "chronik.readsZone" .) }}
 - name: prepared
   emptyDir: {medium: Memory}
 {{- end }}
@@ -97,7 +97,7 @@
     items:
       - {key: token, path: token}
 {{- end }}
-{{- if or (.Values.oidc).clientSecretName (.Values.oidc).caSecretName }}
+{{- if or .Values.oidc.clientSecretName .Values.oidc.caSecretName }}
 - name: chronik-oidc
   projected:
     defaultMode: 0440
@@ -147,7 +147,7 @@
 {{- if include "chronik.tls" . }}
 - {name: client, mountPath: /etc/chronik-certs/client, readOnly: true}
 {{- end }}
-{{- if (.Values.admin).secretName }}
+{{- if .Values.admin.secretName }}
 - {name: admin, mountPath: /etc/chronik-admin, readOnly: true}
 {{- end }}
 {{- end -}}

@@ -1,4 +1,4 @@
-{{- with $file := (.Values.apply).file }}
+{{- with $file := .Values.apply.file }}
 {{- $name := print (include "chronik.name" $) "-apply" }}
 apiVersion: v1
 kind: ConfigMap

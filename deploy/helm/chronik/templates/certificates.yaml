@@ -1,4 +1,4 @@
-{{- if and (.Values.tls.certManager).enabled .Values.tls.certManager.issuerRef }}
+{{- if and .Values.tls.certManager.enabled .Values.tls.certManager.issuerRef }}
 {{- $name := include "chronik.name" . }}
 # The certificate of the pods' own commands.
 apiVersion: cert-manager.io/v1

@@ -13,10 +13,10 @@ data:
     {{- end }}
 
     [kafka-config]
-    {{- if and (.Values.zones).followerFetching (not (hasKey (.Values.kafkaConfig | default dict) "replica.selector.class")) }}
+    {{- if and .Values.zones.followerFetching (not (hasKey (.Values.kafkaConfig | default dict) "replica.selector.class")) }}
     "replica.selector.class" = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
     {{- end }}
-    {{- if and (.Values.zones).mustSurviveLoss (not (hasKey (.Values.kafkaConfig | default dict) "rack.fault.tolerance.required")) }}
+    {{- if and .Values.zones.mustSurviveLoss (not (hasKey (.Values.kafkaConfig | default dict) "rack.fault.tolerance.required")) }}
     "rack.fault.tolerance.required" = "true"
     {{- end }}
     {{- range $name, $value := .Values.kafkaConfig }}

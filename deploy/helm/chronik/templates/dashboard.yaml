@@ -1,4 +1,4 @@
-{{- $values := .Values.grafanaDashboard | default dict }}
+{{- $values := .Values.grafanaDashboard }}
 {{- if $values.enabled }}
 {{- $job := include "chronik.job" . }}
 {{- $name := printf "%s-%s" .Release.Namespace (include "chronik.name" .) }}

@@ -1,6 +1,5 @@
-{{- /* Values that are reused from release e197422 have no networkPolicy. */}}
-{{- $policy := .Values.networkPolicy | default dict }}
-{{- if dig "enabled" true $policy }}
+{{- $policy := .Values.networkPolicy }}
+{{- if $policy.enabled }}
 # Only nodes reach the port for nodes. You decide which programs may use the other ports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -34,7 +33,7 @@ spec:
             matchLabels: {{- include "chronik.selector" $ | nindent 14 }}
         - podSelector:
             matchLabels: {{- include "chronik.jobSelector" $ | nindent 14 }}
-        {{- if ($.Values.tables).topics }}
+        {{- if $.Values.tables.topics }}
         - podSelector:
             matchLabels: {{- include "chronik.tablesSelector" $ | nindent 14 }}
         {{- end }}

@@ -1,5 +1,5 @@
 {{- $stuck := (include "chronik.change" . | fromJson).stuck }}
-{{- if and $stuck (dig "replacePods" true (.Values.jobs | default dict)) }}
+{{- if and $stuck .Values.jobs.replacePods }}
 {{- $name := print (include "chronik.name" .) "-replace" }}
 # Deletes the pods that can't start with the earlier values. Kubernetes would first wait for the last pod, which
 # waits for them. This is no hook, because helm upgrade --wait runs those only when all pods are ready.

@@ -38,7 +38,7 @@ chronik-tables:
       runbook_url: {{ $runbook }}
 {{- end -}}
 
-{{- $values := .Values.prometheusRule | default dict }}
+{{- $values := .Values.prometheusRule }}
 {{- if $values.enabled }}
 {{- if not .Values.podMonitor.enabled }}{{ fail "prometheusRule needs podMonitor.enabled=true, because its rules select that PodMonitor's series" }}{{ end }}
 
@@ -61,7 +61,7 @@ chronik-tables:
     {{- if not (has $rule.alert $disabled) }}{{ $rules = append $rules $rule }}{{ end }}
   {{- end }}
 
-  {{- if and $rules (or (not $forTables) ($.Values.tables).topics) }}
+  {{- if and $rules (or (not $forTables) $.Values.tables.topics) }}
     {{- $groups = append $groups (set $group "rules" $rules) }}
   {{- end }}
 {{- end }}

@@ -55,7 +55,7 @@ spec:
     - name: admin
       port: {{ include "chronik.adminPort" . }}
       targetPort: admin
-{{- if (.Values.oidc).consoleUrl }}
+{{- if .Values.oidc.consoleUrl }}
 ---
 # The backend for an Ingress. It includes unready pods, because the console is needed most while the cluster is out of sync.
 apiVersion: v1

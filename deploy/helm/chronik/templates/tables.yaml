@@ -3,7 +3,7 @@ app.kubernetes.io/name: {{ .Chart.Name }}-tables
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end -}}
 
-{{- if (.Values.tables).topics }}
+{{- if .Values.tables.topics }}
 {{- $tables := .Values.tables }}
 {{- $name := print (include "chronik.name" .) "-tables" }}
 
@@ -16,11 +16,11 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- $clientAuth := include "chronik.kafkaAddr" . | splitList "," | first | regexFind "client-auth=[a-z]+" }}
 {{- $needsCertificate := and $tls $listener.tls (or (eq $clientAuth "client-auth=required") (not (or $listener.sasl $clientAuth))) }}
 {{- $newCertificate := and $needsCertificate (not $tables.certificateSecretName) }}
-{{- if and $newCertificate (not (.Values.tls.certManager).issuerRef) }}
+{{- if and $newCertificate (not .Values.tls.certManager.issuerRef) }}
 {{- fail "the table writer must not have the administrator's certificate: give it its own in tables.certificateSecretName, and its ACLs (docs/tables.md)" }}
 {{- end }}
 {{- $admitted := or $newPassword (and $newCertificate (not $listener.sasl)) }}
-{{- if and $admitted (.Values.apply).file (eq (toString .Values.apply.pruneAll) "true") }}
+{{- if and $admitted .Values.apply.file (eq (toString .Values.apply.pruneAll) "true") }}
 {{- fail "apply.pruneAll would remove the table writer's user and ACLs: list them in apply.file, and set tables.userSecretName or tables.certificateSecretName" }}
 {{- end }}
 {{- $groupPrefix := "table-" }}
@@ -104,8 +104,7 @@ spec:
             - {{ quote . }}
             {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError
-          {{- $resources := dict "requests" (dict "cpu" "250m" "memory" "512Mi") "limits" (dict "memory" "1Gi") }}
-          resources: {{- $tables.resources | default $resources | toYaml | nindent 12 }}
+          resources: {{- $tables.resources | toYaml | nindent 12 }}
           ports:
             - {name: admin, containerPort: 9645}
           # Neither probe uses /readyz, because one failing table must not fail the upgrade of the whole release.
@@ -176,8 +175,8 @@ spec:
         {{- if $admitted }}
         {{- include "chronik.loginVolumes" (dict "root" . "optional" false) | indent 8 }}
         {{- end }}
-{{- $policy := .Values.networkPolicy | default dict }}
-{{- if dig "enabled" true $policy }}
+{{- $policy := .Values.networkPolicy }}
+{{- if $policy.enabled }}
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -218,7 +217,7 @@ spec:
       # The alerts take every job with "chronik" in its name for nodes.
       relabelings:
         - {action: replace, targetLabel: job, replacement: iceberg-tables}
-        {{- if (.Values.prometheusRule).enabled }}
+        {{- if .Values.prometheusRule.enabled }}
         - {action: replace, targetLabel: source_job, replacement: {{ include "chronik.job" . | quote }}}
         {{- end }}
 {{- end }}
