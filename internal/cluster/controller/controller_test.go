@@ -320,9 +320,11 @@ func TestAReturningNodeLearnsTheLeadersNewAddress(t *testing.T) {
 	}
 }
 
-func TestAKnownNodeRegistersANewAddress(t *testing.T) {
+func TestRegisterNodeRefusesAnotherDirectory(t *testing.T) {
 	fc := newFakeCluster(t, testImage(3), 2)
 	c := fc.ctl(2)
+	wiped := metadata.Node{ID: 3, Dir: uuid.UUID{9}, KafkaHost: "h", KafkaPort: 1}
+	wantErr(t, "without the confirmation of its Raft groups", c.RegisterNode(testContext(t), wiped), ErrNodeInUse)
 	same := metadata.Node{ID: 3, Dir: uuid.UUID{15: 3}, KafkaHost: "moved", KafkaPort: 4}
 	if err := c.RegisterNode(testContext(t), same); err != nil {
 		t.Fatal(err)
