@@ -53,7 +53,7 @@ func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]strin
 	}
 	for _, op := range ops {
 		d, known := Brokers.Lookup(op.Name)
-		if op.Kind == OpDelete && (!known || d.Inert) {
+		if op.Kind == OpDelete && (!known || d.lenient()) {
 			continue // Kafka's tools remove configs that they have not set
 		}
 		if err := d.fixed(op.Name, next[op.Name]); err != nil {

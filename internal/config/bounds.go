@@ -79,6 +79,8 @@ func (t *Table) Caveat(name, value string) string {
 		return remoteReplicationCaveat
 	case name == MaxReauthenticated && n > 0 && n < shortSession:
 		return fmt.Sprintf("%s=%d is in force, but some clients need at least %d to re-authenticate in time", name, n, shortSession)
+	case d.lenient() && !d.Inert && n < 0:
+		return fmt.Sprintf("%s=%d is not used, because it is negative", name, n)
 	}
 	return ""
 }

@@ -114,12 +114,16 @@ func brokerDefs() []*Def {
 		}
 	}
 	for _, d := range defs {
-		if k, ok := kafka[d.Name]; ok && d.Inert {
+		if k, ok := kafka[d.Name]; ok && d.lenient() {
 			d.ReadOnly, d.Min, d.Max, d.OneOf = !k.dynamic, k.Min, k.Max, k.OneOf
 		}
 	}
 	return defs
 }
+
+// lenient reports whether a broker config accepts every value that Kafka accepts, because it has no
+// effect, or had none in an earlier release. A value that is invalid for the topic config is ignored.
+func (d *Def) lenient() bool { return d.Inert || strings.HasPrefix(d.Name, "log.flush.") }
 
 // unlimitedOrSome refuses a retention of 0, which deletes all records at once: a topic may have it,
 // but it must not be the default of all topics.

@@ -28,7 +28,6 @@ var differs = map[string]map[string]string{
 		"max.connections": "default values dynamic", "max.connections.per.ip": "default values dynamic",
 		// Kafka refuses the other numbers too, outside of its definitions.
 		CleanerMapBytes: "values", "log.roll.jitter.ms": "values", "log.roll.ms": "values",
-		"log.flush.interval.ms": "values", "log.flush.scheduler.interval.ms": "values",
 		// Chronik accepts the names of built-in classes only.
 		"group.consumer.assignors": "values", ReplicaSelector: "values",
 		// The mechanisms that Chronik has.

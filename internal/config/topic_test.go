@@ -347,20 +347,8 @@ func TestWriteCachingIsListedOnlyIfSetOrAskedFor(t *testing.T) {
 	}
 }
 
-// Releases up to 0.8.0 have stored a negative interval.
-func TestAnInvalidStoredFlushIntervalIsSkipped(t *testing.T) {
-	const name = "log.flush.interval.ms"
-	if _, err := AlterBroker(nil, []Op{{Kind: OpSet, Name: name, Value: new("-1")}}, Layers{}); err == nil {
-		t.Error("a negative interval is accepted")
-	}
-
-	stored := map[string]string{name: "-1"}
-	if got := (Layers{Cluster: stored}).Topic(nil).String("flush.ms"); got != longMax {
-		t.Errorf("topics get flush.ms=%s", got)
-	}
-	for _, op := range []Op{{Kind: OpSet, Name: "log.roll.ms", Value: new("5")}, {Kind: OpDelete, Name: name}} {
-		if _, err := AlterBroker(stored, []Op{op}, Layers{}); err != nil {
-			t.Errorf("%s: %v", op.Name, err)
-		}
+func TestAConfigThatHadNoEffectCanStillBeDeleted(t *testing.T) {
+	if _, err := AlterBroker(nil, []Op{{Kind: OpDelete, Name: "log.flush.scheduler.interval.ms"}}, Layers{}); err != nil {
+		t.Error(err)
 	}
 }
