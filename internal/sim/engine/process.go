@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -129,11 +130,13 @@ func (p *Process) tuning() *nodepkg.Tuning {
 	return t
 }
 
-// fenced is called when a replica is fenced. Disk corruption is the only valid reason.
+// fenced is called when a replica is fenced. The only valid reasons are disk corruption, and a data directory
+// that was mounted again after its retirement.
 func (p *Process) fenced(r *multiraft.Replica, err error) {
 	w := p.Node.w
 	switch {
 	case p.Dead || p.fatal != nil: // A disk failure fences replicas before it stops the node.
+	case p.identity != nil && slices.Contains(w.LatestImage().Retired, p.identity.Dir):
 	case p.Node.FlippedBits > 0 && (errors.Is(err, multiraft.ErrFenced) || errors.Is(err, wal.ErrDamaged) || errors.Is(err, partition.ErrDamaged)):
 		w.Counts["replicas fenced for damage"]++
 	default:
