@@ -66,8 +66,8 @@ func (r *round) requireVersion(op *controllerpb.RequireVersion) (*controllerpb.C
 	return &controllerpb.Command{Op: &controllerpb.Command_RequireVersion{RequireVersion: op}}, nil
 }
 
-// requireOldestVersion adds to a batch of changes that the cluster needs the oldest version which this release talks to.
-// Nodes of release 0.8.0 raise MinVersion while they apply certain commands, so only that keeps all images equal.
+// requireOldestVersion makes a batch of changes also raise MinVersion to transport.MinProtocolVersion. Nodes of release
+// 0.8.0 raise MinVersion by themselves for some commands, and their images would otherwise differ from this node's.
 func (r *round) requireOldestVersion() {
 	version := min(r.cfg.Version, transport.MinProtocolVersion)
 	if len(r.batch.Commands) == 0 || r.builder.MinVersion() >= version {

@@ -11,8 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// progressTimeoutTicks is the number of ticks without progress after which a backup fails. That is longer than the
-// default of transaction.max.timeout.ms, so pinInOrder can wait for an open transaction to end.
+// progressTimeoutTicks is the number of ticks without progress after which a backup fails.
 const progressTimeoutTicks = 1200
 
 var (
