@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // probedPartitions is how many partitions are written to during a backup. That is enough for every

@@ -24,8 +24,8 @@ var densePackages = []string{
 	"sim/source", "storage/batchgen", "storage/notation", "storage/objformat", "storage/objstore",
 	"storage/objstore/buckettest", "storage/record", "table", "table/columns", "table/columns/typed", "table/command",
 	"table/iceberg", "table/iceberg/restcatalog", "table/source", "testutil/freeport", "testutil/numbered", "ui/cli",
-	"ui/client", "ui/clusterfile", "ui/console", "ui/importer", "ui/inspect", "ui/kafkatools", "ui/profile",
-	"ui/search", "ui/worker",
+	"admin/client", "admin/clusterfile", "ui/console", "ui/importer", "ui/inspect", "ui/kafkatools", "ui/profile",
+	"records/search", "ui/worker",
 }
 
 // denseStatements returns a line for each statement in a file that does more than one thing.

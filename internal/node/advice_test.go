@@ -7,12 +7,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	uiclient "github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	uiclient "github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // awaitFault waits until `cluster status` has a fault with a text, or none if that is empty.

@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	uiclient "github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	uiclient "github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // In these tests all clients are anonymous. The operator's changes go to the controller.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 func TestAStalledQueueIsANoteUntilAJobIsFinished(t *testing.T) {

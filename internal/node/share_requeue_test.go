@@ -8,11 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	uiclient "github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/share"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // startWithLetter returns a cluster in which a job with a timestamp has got a dead-letter record without a copy.

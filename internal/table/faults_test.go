@@ -14,12 +14,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/iceberg/icebergtest"
 	"github.com/chronik-go/chronik/internal/table/source"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // watcher is an observer that passes on only the progress of reading.

@@ -8,10 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table/columns"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // resume loads or creates the table, and sets the reader to its position.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table/columns"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // mirrorMaxAge is how long a writer relies on whether the topic of schemas is a mirror topic.

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // Status describes a table, and how far it is behind its topic.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/table/columns"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const (

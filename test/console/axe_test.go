@@ -9,9 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	uiclient "github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
-	uiclient "github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // everyPage has the addresses of all pages about a topic and a group, both with that name.

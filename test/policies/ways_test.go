@@ -17,9 +17,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // strict uses up its partition budget with its two topics, so that no further topic fits. payments.inherits depends on

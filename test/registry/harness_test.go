@@ -13,11 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/leaktest"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const topic = client.SchemasTopic

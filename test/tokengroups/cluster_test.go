@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/tokens/tokenstest"
 	"github.com/chronik-go/chronik/internal/config"
@@ -23,7 +24,6 @@ import (
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/freeport"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/console"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestAClientLearnsWhoItIs(t *testing.T) {

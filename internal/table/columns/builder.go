@@ -14,9 +14,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table/columns/datafile"
 	"github.com/chronik-go/chronik/internal/table/columns/typed"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const (

@@ -13,10 +13,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/connect"
 	"github.com/chronik-go/chronik/internal/table/columns/typed"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // Lookup returns a registered schema, or the zero value if the registry has no such schema. An id that has only a

@@ -17,8 +17,8 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // fixture is a Builder with a registry.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/iceberg/dircatalog"
 	"github.com/chronik-go/chronik/internal/table/iceberg/restcatalog"
-	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/records"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/table"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func statusCommand(o *options) *cobra.Command {

@@ -21,7 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 // Cursor says how far one partition has been read.

@@ -17,13 +17,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/clusterfile"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/base/version"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/node/diagnostics"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/clusterfile"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // Bundle is the content of an archive.

@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/clusterfile"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/certs"
-	"github.com/chronik-go/chronik/internal/ui/clusterfile"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestApplyKeepsPinnedReplicasWhenItAddsOthers(t *testing.T) {

@@ -15,10 +15,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 	"github.com/chronik-go/chronik/internal/ui/worker"
 )

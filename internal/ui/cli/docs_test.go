@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/sim"
 	"github.com/chronik-go/chronik/internal/table/command"
 	"github.com/chronik-go/chronik/internal/testutil/docpage"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // TestDocs fails when docs/command-line.md differs from the commands that exist. With

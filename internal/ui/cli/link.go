@@ -11,12 +11,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

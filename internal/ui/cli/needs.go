@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // need is an operation that a command needs on the resources that its arguments or flags name.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

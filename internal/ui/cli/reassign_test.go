@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 )
 
 func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {

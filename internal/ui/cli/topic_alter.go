@@ -5,7 +5,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

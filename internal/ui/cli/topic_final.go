@@ -10,84 +10,34 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/change"
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // This file has the commands on topics whose effect can't be undone (see session.Consent).
 
 func topicGrow(o *session.Options) *cobra.Command {
-	var to int
-	var dry bool
+	var to string
 	var do session.Consent
 	cmd := &cobra.Command{Use: "grow TOPIC... --partitions N", Short: "Increase the partition count of topics", Args: cobra.MinimumNArgs(1),
 		Long: "Increase the partition count of topics. Keys then map to different partitions, so per-key ordering is " +
 			"not preserved across the change. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
-			if to < 1 {
+			if to == "" {
 				return errors.New("--partitions is missing: give the number of partitions that the topic should have")
 			}
-			for _, name := range names {
-				for _, warning := range s.OrderWarnings(ctx, name) {
-					fmt.Fprintln(s.Errs, "warning:", warning)
-				}
-			}
-			grow := s.Admin.ValidateUpdatePartitions
-			if !dry {
-				if !do.Yes {
-					return showGrow(ctx, s, names, to)
-				}
-				grow = s.Admin.UpdatePartitions
-			}
-			all, err := grow(ctx, to, names...)
+
+			grow, err := change.ParseGrowTopics(names, to)
 			if err != nil {
 				return err
 			}
-			var errs []error
-			for _, r := range all.Sorted() {
-				switch {
-				case r.Err != nil:
-					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.Refusal(r.Err, r.ErrMessage)))
-				case dry:
-					fmt.Fprintf(s.Errs, "%s could have %d partitions\n", r.Topic, to)
-				default:
-					fmt.Fprintf(s.Errs, "%s has %d partitions\n", r.Topic, to)
-				}
-			}
-			return errors.Join(errs...)
+			return s.Make(ctx, grow, do)
 		})}
-	cmd.Flags().IntVarP(&to, "partitions", "p", 0, "the new total number of partitions")
-	cmd.Flags().BoolVar(&dry, "dry-run", false, "validate the request without applying it")
+	cmd.Flags().StringVarP(&to, "partitions", "p", "", "the new total `number` of partitions")
+	do.DryFlag(cmd.Flags())
 	do.Flag(cmd.Flags())
 	return cmd
-}
-
-// growRow is a topic that would get more partitions.
-type growRow struct {
-	Name string `json:"name"`
-	From int    `json:"from"`
-	To   int    `json:"to"`
-}
-
-func showGrow(ctx context.Context, s *session.Session, names []string, to int) error {
-	topics, err := s.Admin.ListTopicsWithInternal(ctx, names...)
-	if err != nil {
-		return err
-	}
-	rows := []growRow{}
-	for _, t := range topics.Sorted() {
-		if t.Err != nil {
-			return fmt.Errorf("%s: %w", t.Topic, t.Err)
-		}
-		rows = append(rows, growRow{t.Topic, len(t.Partitions), to})
-	}
-	return errors.Join(s.Print(rows, func() {
-		var lines [][]string
-		for _, r := range rows {
-			lines = append(lines, []string{r.Name, strconv.Itoa(r.From), strconv.Itoa(r.To)})
-		}
-		s.Table("TOPIC PARTITIONS TO", lines)
-	}), session.ErrNotExecuted)
 }
 
 // trimRow is a partition after a trim.

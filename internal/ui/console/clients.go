@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // period is the length in seconds of the period that a list's counts cover. Its methods write them in the units of the graphs.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 type linksPage struct {

@@ -17,6 +17,8 @@ type plan struct {
 	// What describes the change in a sentence, and Notes have its side effects.
 	What  string   `json:"what"`
 	Notes []string `json:"notes,omitempty"`
+	// Losses say what is deleted or put at risk.
+	Losses []string `json:"losses,omitempty"`
 	// Rows is a table of the changes. Cells of columns whose head ends in # are numbers.
 	Head []string   `json:"columns,omitempty"`
 	Rows [][]string `json:"rows,omitempty"`

@@ -23,15 +23,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
 	"github.com/chronik-go/chronik/internal/base/clock"
@@ -39,9 +43,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/records/search"
 	"github.com/chronik-go/chronik/internal/schema/registry"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/search"
 )
 
 // Node is the node that serves the pages.
@@ -189,8 +192,8 @@ type view struct {
 // page answers a GET request. Errors are shown on a page.
 type page func(r *request) (view, error)
 
-// change answers a POST request: it makes a change, and returns the page to go to.
-type change func(r *request) (to string, err error)
+// action answers a POST request: it makes a change, and returns the page to go to.
+type action func(r *request) (to string, err error)
 
 // show serves a page with the template of that name. A page must change nothing.
 func (c *Console) show(path, name string, p page) { c.showFor("GET "+path, name, p) }
@@ -216,7 +219,7 @@ func (c *Console) showFor(pattern, name string, p page) {
 func refresh(took time.Duration) int { return int(min(max((100*took).Seconds(), 3), 60)) }
 
 // do serves a form that changes something. logs has the audit events of the requests that f makes for the user.
-func (c *Console) do(path string, logs audit.Declaration, f change) {
+func (c *Console) do(path string, logs audit.Declaration, f action) {
 	c.mux.HandleFunc("POST "+path, logs, func(w http.ResponseWriter, hr *http.Request) {
 		c.with(w, hr, func(r *request) {
 			var to string
@@ -395,7 +398,7 @@ var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is
 
 // fail shows an error with a suggested action.
 func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
-	status := http.StatusInternalServerError
+	status := statusOf(err)
 	p := problem{Error: sentence(err)}
 	var f failure
 	switch {
@@ -414,6 +417,22 @@ func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
 	}
 	c.render(w, r, status, "problem", view{Title: "The request failed", Data: p,
 		Live: status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)})
+}
+
+// statusOf tells the failures of the cluster from the mistakes of users.
+func statusOf(err error) int {
+	code, answered := errors.AsType[*kerr.Error](err)
+	_, unreachable := errors.AsType[net.Error](err)
+
+	switch {
+	case code == kerr.UnknownTopicOrPartition, code == kerr.UnknownTopicID, code == kerr.GroupIDNotFound:
+		return http.StatusNotFound
+	case code == kerr.UnknownServerError:
+		return http.StatusInternalServerError
+	case answered && code.Retriable, unreachable, errors.Is(err, io.EOF), errors.Is(err, kgo.ErrClientClosed):
+		return http.StatusBadGateway
+	}
+	return http.StatusBadRequest
 }
 
 // problem is the content of an error page.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/testutil/long"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // The button of each finding leads to a page.

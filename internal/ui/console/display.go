@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/search"
-	"github.com/chronik-go/chronik/internal/ui/serde"
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records/search"
+	"github.com/chronik-go/chronik/internal/records/serde"
 )
 
 // maxColumns is how many fields a list of records shows as columns.

@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 // foundPerKind is how many topics, and how many groups, the page of a search lists.

@@ -7,8 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // graphs are the graphs of a page, with what is missing from them.

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // sinceTime bounds the lookup of a page's oldest unread records, which may be in object storage.

@@ -9,10 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/node"
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestAGroupsPageHasOneLagWithTotalsAndTimes(t *testing.T) {

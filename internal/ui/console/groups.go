@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 type groupsPage struct {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // The overview can't measure thousands of groups at each refresh. The nodes sample all lags for the graphs anyway, so their samples

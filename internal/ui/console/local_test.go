@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // A proxy's requests can look exactly like those of this test.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // memberSite has ann logged in. She may use the topic and the group "hers", and only write to the topic "outbox".

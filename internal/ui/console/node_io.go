@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/node/history"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // ioClass is a class of the I/O scheduler. Name is its label in the metrics.

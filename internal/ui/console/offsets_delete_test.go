@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const deleteOffsetsPath = "/group/delete-offsets"

@@ -4,8 +4,8 @@ import (
 	"html/template"
 	"net/netip"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // permissions decides which links and buttons a user gets. It reads the node's ACLs, because probing with requests would

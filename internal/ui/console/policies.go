@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // ChangePolicies reports whether the user may set and delete topic policies.

@@ -3,8 +3,8 @@ package console
 import (
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestThePermissionCheckCountsGroups(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 const againPath = "/record/produce"

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 // planRequeue shows how many jobs of a share group's dead letters would be queued again.

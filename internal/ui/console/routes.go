@@ -65,6 +65,8 @@ func (c *Console) changeRoutes() {
 	c.do("/access/user", audit.Logs(audit.CredentialChanged), createUser)
 	c.do("/schema/register", audit.Logs(audit.SchemaRegistered), registerVersion)
 
+	confirmed(c, "/topic/grow", audit.Logs(audit.TopicsGrown), growForm)
+
 	deleteSchema := schemaPlanner(schemaDeletion)
 	setCompatibility := schemaPlanner(compatibilityChange)
 
@@ -72,10 +74,9 @@ func (c *Console) changeRoutes() {
 	for _, x := range []struct {
 		path string
 		plan page
-		do   change
+		do   action
 		logs audit.Declaration
 	}{
-		{"/topic/grow", planGrow, grow, audit.Logs(audit.TopicsGrown)},
 		{"/topic/trim", planTrim, trim, audit.Logs(audit.RecordsDeleted)},
 		{"/topic/delete", planDeleteTopic, deleteTopic, audit.Logs(audit.TopicsDeleted)},
 		{"/topic/replicas", planReplicas, addReplicas, audit.Logs(audit.ReplicasReassigned)},

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // schemaChange is a request to the schema registry with its preview. The registry checks the user's permissions, the

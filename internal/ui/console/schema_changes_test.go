@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/registry"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // serveSubject starts a node whose registry has the subject a/b.

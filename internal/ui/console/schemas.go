@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // withSchemas calls f with the current contents of the schemas topic, which the user must be allowed to

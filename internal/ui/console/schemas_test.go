@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func TestSubjectsAreShownAndEncodeWhatIsWritten(t *testing.T) {

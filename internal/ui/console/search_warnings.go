@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/ui/search"
+	"github.com/chronik-go/chronik/internal/records/search"
 )
 
 const (

@@ -4,12 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 type partitionsPage struct {
@@ -95,40 +94,6 @@ func topicGroups(r *request) (view, error) {
 	readerColumns.sort(r, all)
 	p.Groups, p.pager = paged(r, all, func(g client.Reader) string { return g.Group })
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: p}, nil
-}
-
-func planGrow(r *request) (view, error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return view{}, err
-	}
-	to, err := strconv.Atoi(strings.TrimSpace(r.FormValue("partitions")))
-	if err != nil || to <= t.Partitions {
-		return view{}, badRequest("%s has %d partitions: give a higher number", t.Name, t.Partitions)
-	}
-	return confirmView("Add partitions", "Topics",
-		plan{What: fmt.Sprintf("Topic %s will grow from %d to %d partitions. That can't be undone.", t.Name, t.Partitions, to),
-			Notes: append(r.OrderWarnings(r.ctx, t.Name),
-				"Keys then map to other partitions, so the order of a key's records is not kept across the change."),
-			Fields:  [][2]string{{"name", t.Name}, {"partitions", fmt.Sprint(to)}, {"seen", seen(t)}},
-			Button:  "Add " + times(to-t.Partitions, "partition", "partitions"),
-			Command: fmt.Sprintf("chronik topic grow %s --partitions %d --execute", t.Name, to), Back: string(path("/topic/partitions", "name", t.Name))}), nil
-}
-
-func grow(r *request) (string, error) {
-	t, err := r.sameTopic()
-	if err != nil {
-		return "", err
-	}
-	to, err := strconv.Atoi(r.PostFormValue("partitions"))
-	if err != nil {
-		return "", errDamaged
-	}
-	all, err := r.Admin.UpdatePartitions(r.ctx, to, t.Name)
-	if err == nil {
-		err = client.Refusal(all[t.Name].Err, all[t.Name].ErrMessage)
-	}
-	return string(path("/topic/partitions", "name", t.Name)), err
 }
 
 // sameTopic returns the topic of a form, if it is still the one that the page has shown.

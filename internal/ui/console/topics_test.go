@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 )
 
 func TestTablesAreSortedAcrossTheirPages(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // versionPage is the form for a new version of a subject, and the result of its check.

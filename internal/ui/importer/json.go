@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 // maxJSON bounds the text of one JSON value, in bytes. An escaped byte of a record takes six.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config/charset"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // preview returns the records of an input as JSON, and the notes other than the headerNote.

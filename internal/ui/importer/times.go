@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/ui/client"
+	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
 // TimeFormatHelp describes the values of Options.TimeFormat.

@@ -10,12 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // committedDump is the state of `log dump --committed`. It reads everything twice: first to learn

@@ -11,9 +11,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 func (d *dumper) damaged(bad *segment.DamageError) error {

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // discoveryInterval is how soon a consumer notices new topics and partitions.

@@ -22,10 +22,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/link/dial"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // apiTimeout is Kafka's default.api.timeout.ms. Scripts rely on the tools waiting this long for a broker.

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/base/printable"
+	"github.com/chronik-go/chronik/internal/records/search"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
-	"github.com/chronik-go/chronik/internal/ui/search"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

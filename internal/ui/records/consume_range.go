@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // pass is one reading of a partition up to an end. A compacted topic may need several, see client.Cluster.LaterEnds.

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 	"github.com/chronik-go/chronik/internal/ui/worker"
 )

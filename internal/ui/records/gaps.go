@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // The first release accepted batches whose records can't be parsed, or have wrong offsets. The

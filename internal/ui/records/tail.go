@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // There may be no record just before the end of a partition: compaction removes records,

@@ -19,6 +19,7 @@ import (
 type Consent struct {
 	Given bool // the flag was given, as true or false
 	Yes   bool
+	Dry   bool // --dry-run was given
 }
 
 var _ pflag.Value = (*Consent)(nil)
@@ -39,6 +40,11 @@ const ConsentHelp = "This can't be undone, so the command only shows its plan, u
 // Flag adds --execute to the flags of a command.
 func (c *Consent) Flag(f *pflag.FlagSet) {
 	f.VarPF(c, "execute", "", "apply the change; --execute=false is a dry run").NoOptDefVal = "true"
+}
+
+// DryFlag adds --dry-run to the flags of a command.
+func (c *Consent) DryFlag(f *pflag.FlagSet) {
+	f.BoolVar(&c.Dry, "dry-run", false, "validate the request without applying it")
 }
 
 // ErrNotExecuted is the error of a command that has only shown its plan.

@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // WithMissingPermissions adds to a command's authorization error what the user lacks, and how to grant it. It returns other errors

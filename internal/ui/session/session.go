@@ -24,11 +24,11 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/client"
-	"github.com/chronik-go/chronik/internal/ui/diagnose"
 )
 
 // BrokersVariable is the environment variable that gives --brokers its default.

@@ -6,8 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // keptJobs has the jobs that have failed their last attempt in this worker, and stay in the queue. --until-empty would

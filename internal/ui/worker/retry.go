@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/partition/share"
-	"github.com/chronik-go/chronik/internal/ui/client"
 )
 
 // maxBackoff is the pause from which the backoff no longer doubles.

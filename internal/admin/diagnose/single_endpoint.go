@@ -1,0 +1,34 @@
+package diagnose
+
+import (
+	"context"
+	"net"
+	"strconv"
+
+	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+)
+
+// SingleEndpoint returns the advertised address of a listener that shows several nodes as one. It returns "" for other
+// listeners, if the user may not describe the cluster, and after an error, which the command's own requests will report.
+func SingleEndpoint(ctx context.Context, s *client.Cluster) string {
+	if len(s.Client.DiscoveredBrokers()) > 1 {
+		return ""
+	}
+
+	o := &Overview{}
+	resp, err := describeCluster().RequestWith(ctx, s.Client)
+	if err != nil || len(resp.Brokers) != 1 {
+		return ""
+	}
+	if mayDescribe := adminapi.Has(&resp.UnknownTags, adminapi.HealthTag); !mayDescribe {
+		return ""
+	}
+
+	front := resp.Brokers[0]
+	o.nodes = []*Node{{ID: front.NodeID}}
+	if listVoters(ctx, s, o) != nil || !o.ProxyMode() {
+		return ""
+	}
+	return net.JoinHostPort(front.Host, strconv.Itoa(int(front.Port)))
+}
