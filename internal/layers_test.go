@@ -122,8 +122,9 @@ var folders = []folder{
 		"resolver": {".", "catalog"},
 	}},
 	{"records", map[string][]string{
-		"search": nil,
-		"serde":  nil,
+		"importer": nil,
+		"search":   nil,
+		"serde":    nil,
 	}},
 	{"service", map[string][]string{
 		"reconcile": nil,
@@ -175,7 +176,6 @@ var folders = []folder{
 	{"ui", map[string][]string{
 		"profile":    nil,
 		"sso":        {"profile"},
-		"importer":   nil,
 		"bundle":     nil,
 		"kafkatools": nil,
 		"console":    nil,
@@ -183,8 +183,8 @@ var folders = []folder{
 		"inspect":    nil,
 		"worker":     {"procattr"},
 		"session":    {"profile", "sso"},
-		"records":    {"importer", "session", "worker"},
-		"cli":        {"bundle", "console", "importer", "inspect", "procattr", "profile", "records", "session", "sso"},
+		"recordcmd":  {"session", "worker"},
+		"cli":        {"bundle", "console", "inspect", "procattr", "profile", "recordcmd", "session", "sso"},
 	}},
 	{"table", map[string][]string{
 		"iceberg":             nil,

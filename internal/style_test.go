@@ -24,7 +24,7 @@ var densePackages = []string{
 	"sim/source", "storage/batchgen", "storage/notation", "storage/objformat", "storage/objstore",
 	"storage/objstore/buckettest", "storage/record", "table", "table/columns", "table/columns/typed", "table/command",
 	"table/iceberg", "table/iceberg/restcatalog", "table/source", "testutil/freeport", "testutil/numbered", "ui/cli",
-	"admin/client", "admin/clusterfile", "ui/console", "ui/importer", "ui/inspect", "ui/kafkatools", "ui/profile",
+	"admin/client", "admin/clusterfile", "ui/console", "records/importer", "ui/inspect", "ui/kafkatools", "ui/profile",
 	"records/search", "ui/worker",
 }
 

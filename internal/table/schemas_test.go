@@ -19,9 +19,10 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema"
+	"github.com/chronik-go/chronik/internal/table"
+	"github.com/chronik-go/chronik/internal/table/source"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/records"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -41,14 +42,18 @@ func orderSchema(field string) string {
 // lookUp asks for a schema as a new writer with these flags does.
 func (w *world) lookUp(id int32, flags ...string) (*schema.Schema, error) {
 	var options session.Options
-	var schemas records.SchemaLookup
+	registry := session.RegistryClient{Options: &options}
 	cmd := session.AddFlags(&cobra.Command{}, &options)
-	schemas.AddFlag(cmd, &options)
+	registry.AddFlag(cmd.Flags(), "")
 	check(w, cmd.ParseFlags(append(flags, "-b", w.addr)))
 	s, ctx, done, err := options.Open(cmd, true)
 	check(w, err)
 	defer done()
-	found, err := schemas.Schema(ctx, s.Cluster, records.SchemaQuery{ID: client.SchemaID{Subject: "orders-value", ID: id}, Fetched: time.Now(), Broker: 1})
+	schemas := table.SchemaLookup{Cluster: s.Cluster}
+	if registry.URLs != "" {
+		schemas.Registry = registry.Get
+	}
+	found, err := schemas.Schema(ctx, client.SchemaID{Subject: "orders-value", ID: id}, source.Fetch{At: time.Now(), Broker: 1}, false)
 	return found.Schema, err
 }
 

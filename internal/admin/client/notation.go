@@ -8,12 +8,11 @@ import (
 
 // The tools write records and positions as package notation describes them.
 type (
-	Record      = notation.Record
-	RecordInput = notation.RecordInput
-	Header      = notation.Header
-	Stamp       = notation.Stamp
-	Position    = notation.Position
-	Extent      = notation.Extent
+	Record   = notation.Record
+	Header   = notation.Header
+	Stamp    = notation.Stamp
+	Position = notation.Position
+	Extent   = notation.Extent
 )
 
 // PositionHelp describes the forms of a position.
@@ -32,17 +31,4 @@ func NewRecord(r *kgo.Record) Record {
 		m.Headers = append(m.Headers, notation.MessageHeader(h))
 	}
 	return notation.NewRecord(&m)
-}
-
-// ToProduce is RecordInput.ToProduce for the client.
-func ToProduce(in *RecordInput) (*kgo.Record, error) {
-	m, err := in.ToProduce()
-	if err != nil {
-		return nil, err
-	}
-	r := &kgo.Record{Partition: m.Partition, Timestamp: m.Timestamp, Key: m.Key, Value: m.Value}
-	for _, h := range m.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader(h))
-	}
-	return r, nil
 }

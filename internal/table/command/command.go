@@ -11,14 +11,13 @@ import (
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/iceberg/dircatalog"
 	"github.com/chronik-go/chronik/internal/table/iceberg/restcatalog"
-	"github.com/chronik-go/chronik/internal/ui/records"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // options are the flags of all subcommands.
 type options struct {
 	connection session.Options
-	schemas    records.SchemaLookup
+	registry   session.RegistryClient
 	catalog    string
 	dir        string
 
@@ -28,6 +27,7 @@ type options struct {
 // New returns the command chronik table.
 func New() *cobra.Command {
 	o := &options{}
+	o.registry.Options = &o.connection
 	cmd := &cobra.Command{Use: "table", Short: "Write topics to Apache Iceberg tables", GroupID: session.TopicCommands}
 	f := cmd.PersistentFlags()
 	f.StringVar(&o.catalog, "catalog", "", "a properties `file` that names an Iceberg REST catalog, with uri, warehouse and credentials")

@@ -16,9 +16,6 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/table"
-	"github.com/chronik-go/chronik/internal/table/columns"
-	"github.com/chronik-go/chronik/internal/table/source"
-	"github.com/chronik-go/chronik/internal/ui/records"
 )
 
 const (
@@ -41,7 +38,7 @@ func (o *writeOptions) register(cmd *cobra.Command, everyUsage string) {
 	config.DurationVar(f, &o.cfg.SchemaWait, "schema-wait", time.Minute, "how long a record on a standby waits for the link to copy its schema")
 	f.BoolVarP(&o.cfg.UntilEnd, "until-end", "e", false, "exit once the table has the records that were committed at the start")
 	o.setup.register(f)
-	o.schemas.AddFlag(cmd, &o.connection)
+	o.registry.AddFlag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
 }
 
 func writeCommand(shared *options) *cobra.Command {
@@ -108,7 +105,7 @@ func (o *writeOptions) run(cmd *cobra.Command, name string, write func(reading, 
 	defer release()
 
 	cfg.Topic.Cluster = cluster
-	cfg.Schemas = o.lookup
+	cfg.Schemas = o.schemaLookup().Schema
 	return write(reading, committing, cfg)
 }
 
@@ -161,18 +158,11 @@ func outlast(reading context.Context) (committing context.Context, release func(
 	}
 }
 
-// lookup implements table.Config.Schemas.
-func (o *options) lookup(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
-	query := records.SchemaQuery{ID: id, Fetched: fetch.At, Broker: fetch.Broker, Resumed: fetch.Resumed, Recheck: recheck}
-	result, err := o.schemas.Schema(ctx, o.session.Cluster, query)
-	found := columns.Registered(result)
-	switch {
-	case err == nil, errors.Is(err, records.ErrRegistryDenied):
-		return found, err
-	case errors.Is(err, records.ErrInvalidSchema):
-		return found, fmt.Errorf("%w: %w", columns.ErrInvalidSchema, err)
-	case o.schemas.Registry() == "":
-		return found, table.ClusterError(client.SchemasTopic, err)
+// schemaLookup returns the lookup that all tables of the process share.
+func (o *options) schemaLookup() *table.SchemaLookup {
+	l := &table.SchemaLookup{Cluster: o.session.Cluster}
+	if o.registry.URLs != "" {
+		l.Registry = o.registry.Get
 	}
-	return found, &table.Outage{Of: "the schema registry", Err: err}
+	return l
 }

@@ -3,7 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/ui/records"
+	"github.com/chronik-go/chronik/internal/ui/recordcmd"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -11,12 +11,12 @@ import (
 func addCommands(root *cobra.Command) {
 	addGroup(root, session.TopicCommands,
 		session.AddCompletion(topicCommand()),
-		session.AddCompletion(records.ProduceCommand()),
-		session.AddCompletion(records.ConsumeCommand()),
+		session.AddCompletion(recordcmd.ProduceCommand()),
+		session.AddCompletion(recordcmd.ConsumeCommand()),
 		session.AddCompletion(groupCommand()),
 		session.AddCompletion(clientCommand()),
 		session.AddCompletion(txnCommand()),
-		session.AddCompletion(records.SchemaCommand()),
+		session.AddCompletion(recordcmd.SchemaCommand()),
 	)
 	addGroup(root, "Cluster Commands",
 		serverCommand(),

@@ -15,7 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
-	"github.com/chronik-go/chronik/internal/ui/importer"
+	"github.com/chronik-go/chronik/internal/records/importer"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

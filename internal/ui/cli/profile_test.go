@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/chronik-go/chronik/internal/ui/profile"
-	"github.com/chronik-go/chronik/internal/ui/records"
+	"github.com/chronik-go/chronik/internal/ui/recordcmd"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -55,17 +55,17 @@ func runQuietly(cmd *cobra.Command, args string) error {
 
 func TestAProfileStaysAwayFromAnotherRegistry(t *testing.T) {
 	prod, other := twoRegistries(t)
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil || other.logins.Load() > 0 {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil || other.logins.Load() > 0 {
 		t.Errorf("the other registry got the password %d times: %v", other.logins.Load(), err)
 	}
-	if err := runQuietly(records.ConsumeCommand(), "t --timeout 1s --registry "+other.addr); err == nil || !strings.Contains(err.Error(), "--profile prod") {
+	if err := runQuietly(recordcmd.ConsumeCommand(), "t --timeout 1s --registry "+other.addr); err == nil || !strings.Contains(err.Error(), "--profile prod") {
 		t.Errorf("with the profile's brokers and another registry: %v", err)
 	}
 	t.Setenv(session.RegistryVariable, other.addr)
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err != nil || prod.requests.Load() > 0 {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m"); err != nil || prod.requests.Load() > 0 {
 		t.Errorf("a command for the other registry made %d requests to the profile's: %v", prod.requests.Load(), err)
 	}
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --profile prod"); err != nil || prod.logins.Load() == 0 {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m --profile prod"); err != nil || prod.logins.Load() == 0 {
 		t.Errorf("the profile's registry got no password: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestVariablesThatNameTwoClustersAreRefused(t *testing.T) {
 		t.Errorf("the script's cluster is %s: %v", other.addr, err)
 	}
 	t.Setenv(session.BrokersVariable, prod.addr)
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err != nil {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m"); err != nil {
 		t.Errorf("with variables that agree: %v", err)
 	}
 }
@@ -88,10 +88,10 @@ func TestVariablesThatNameTwoRegistriesAreRefused(t *testing.T) {
 	_, other := twoRegistries(t)
 	t.Setenv(session.ProfileVariable, "prod")
 	t.Setenv(session.RegistryVariable, other.addr)
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m"); err == nil || other.requests.Load() > 0 {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m"); err == nil || other.requests.Load() > 0 {
 		t.Errorf("a command for prod made %d requests to the other registry: %v", other.requests.Load(), err)
 	}
-	if err := runQuietly(records.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil {
+	if err := runQuietly(recordcmd.SchemaCommand(), "list --timeout 1m --registry "+other.addr); err != nil {
 		t.Errorf("with the flag: %v", err)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // TimeFormatHelp describes the values of Options.TimeFormat.
@@ -124,7 +124,7 @@ func anyTime(text string, zone *time.Location) (time.Time, error) {
 			return at, nil
 		}
 	}
-	if at, _, ok := client.ParseTime(text, time.Now().In(zone)); ok && text[0] <= '9' { // not "today"
+	if at, _, ok := notation.ParseTime(text, time.Now().In(zone)); ok && text[0] <= '9' { // not "today"
 		return at, nil
 	}
 	if at, ok := byLayouts(text, plainLayouts, zone); ok {

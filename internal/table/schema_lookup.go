@@ -1,4 +1,4 @@
-package records
+package table
 
 import (
 	"cmp"
@@ -9,60 +9,48 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
-	"github.com/chronik-go/chronik/internal/ui/session"
-)
-
-var (
-	// ErrInvalidSchema means that a schema is registered, but can't be parsed.
-	ErrInvalidSchema = errors.New("invalid schema")
-	// ErrRegistryDenied means that the schema registry has rejected the user.
-	ErrRegistryDenied = errors.New("the schema registry denies access")
+	"github.com/chronik-go/chronik/internal/table/columns"
+	"github.com/chronik-go/chronik/internal/table/source"
 )
 
 const (
 	// schemaMaxAge is how long a schema from a registry's REST API is used while the topic is read without interruption.
 	schemaMaxAge = 10 * time.Second
+	// maxKnown is how many results of the REST API are kept.
+	maxKnown = 1000
+	// freeMisses is how many unknown ids are looked up for a subject. Binary numbers can look like frames.
+	freeMisses = 20
 	// missWindow is the time in which the records of one subject may cause requests for freeMisses unknown ids.
 	missWindow = time.Minute
 	// maxLookupBytes bounds the texts of the schemas that are kept from the REST API.
 	maxLookupBytes = 4 * schema.MaxText
 )
 
-// SchemaQuery asks for the schema of a record.
-type SchemaQuery struct {
+// schemaQuery asks for the schema of a record that has arrived with a fetch.
+type schemaQuery struct {
 	// ID is what the record names. With only a subject, it stands for that subject's latest version.
 	ID client.SchemaID
-	// Fetched is when the record has arrived, and Broker the node that has sent it.
-	Fetched time.Time
-	Broker  int32
-	// Resumed is the end of the last interruption of reading, during which the cluster may have been restored.
-	Resumed time.Time
+	source.Fetch
 	// Recheck asks whether the subject has got the schema since it was cached.
 	Recheck bool
 }
 
-func (q SchemaQuery) wantsLatest() bool { return q.ID.GUID == "" && q.ID.ID == 0 }
+func (q schemaQuery) wantsLatest() bool { return q.ID.GUID == "" && q.ID.ID == 0 }
 
-// FoundSchema is the result of a SchemaQuery.
-type FoundSchema struct {
-	// Schema is nil if the registry lacks it.
-	Schema *schema.Schema
-	// Subjects has the subjects that have the schema's id, without their contexts.
-	Subjects []string
-}
-
-// SchemaLookup finds the schemas of records for a command that stores what it decodes, and so must not use a schema that
-// a restore has replaced. Only its method Schema is safe for concurrent use.
+// SchemaLookup finds the schemas of records. A writer stores what it decodes, and so must not use a schema that a
+// restore has replaced.
 type SchemaLookup struct {
-	// mu is held during a whole lookup, and guards all other fields.
+	Cluster *client.Cluster
+	// Registry reaches a registry's REST API. If it is nil, schemas come from client.SchemasTopic.
+	Registry resolver.Transport
+
+	// mu is held during a whole lookup, and guards the fields below.
 	mu      sync.Mutex
-	source  schemaSource
+	topic   client.Registry
 	updated time.Time // when the last complete read of the schemas' topic began
 
 	// These are for the REST API.
@@ -71,17 +59,12 @@ type SchemaLookup struct {
 	misses    map[string]*recentMisses // by subject
 }
 
-// AddFlag adds --registry to a command.
-func (l *SchemaLookup) AddFlag(cmd *cobra.Command, o *session.Options) {
-	l.source.strict = true
-	l.source.flag(cmd, o)
+func (l *SchemaLookup) api() resolver.Resolver {
+	return resolver.Resolver{Get: l.Registry, Strict: true}
 }
 
-// Registry returns the value of --registry. If it is empty, schemas come from client.SchemasTopic.
-func (l *SchemaLookup) Registry() string { return l.source.client.urls }
-
 type lookupResult struct {
-	FoundSchema
+	columns.Registered
 	invalid error
 	asked   time.Time
 }
@@ -90,11 +73,11 @@ func (r lookupResult) exists() bool { return r.Schema != nil || r.invalid != nil
 
 // holdsFor reports whether a result is recent enough for a query. A missing schema may be registered at any moment, but
 // only a restore changes an existing one.
-func (r lookupResult) holdsFor(q SchemaQuery) bool {
-	if r.asked.After(q.Fetched) {
+func (r lookupResult) holdsFor(q schemaQuery) bool {
+	if r.asked.After(q.At) {
 		return true
 	}
-	return r.exists() && !q.Recheck && r.asked.After(q.Resumed) && q.Fetched.Sub(r.asked) < schemaMaxAge
+	return r.exists() && !q.Recheck && r.asked.After(q.Resumed) && q.At.Sub(r.asked) < schemaMaxAge
 }
 
 // recentMisses has the unknown ids and GUIDs that the records of one subject have named within a missWindow.
@@ -109,29 +92,34 @@ type recentMisses struct {
 	listed time.Time
 }
 
-// Schema returns the schema that a record names. It is missing only if the registry lacked it when the record arrived, or
-// if it is of another subject and the records name very many unknown ids. Schema is safe for concurrent use.
-func (l *SchemaLookup) Schema(ctx context.Context, cluster *client.Cluster, q SchemaQuery) (FoundSchema, error) {
+// Schema implements Config.Schemas. A schema is missing only if the registry lacked it when the record arrived, or if
+// it is of another subject and the records name very many unknown ids. Schema is safe for concurrent use.
+func (l *SchemaLookup) Schema(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
-	if l.Registry() == "" {
-		return l.schemaInTopic(ctx, cluster, q)
+	q := schemaQuery{ID: id, Fetch: fetch, Recheck: recheck}
+	if l.Registry == nil {
+		return l.schemaInTopic(ctx, q)
 	}
 
 	found, err := l.schemaAtRegistry(ctx, q)
-	if r, ok := errors.AsType[*resolver.Error](err); ok && (r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden) {
-		err = fmt.Errorf("%w to schema %v: %w", ErrRegistryDenied, q.ID, err)
+	refusal, responded := errors.AsType[*resolver.Error](err)
+	switch {
+	case err == nil, errors.Is(err, columns.ErrInvalidSchema):
+		return found, err
+	case responded && (refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusForbidden):
+		return found, fmt.Errorf("the schema registry denies access to schema %v: %w", id, err)
 	}
-	return found, err
+	return found, &Outage{Of: "the schema registry", Err: err}
 }
 
-func (l *SchemaLookup) schemaInTopic(ctx context.Context, cluster *client.Cluster, q SchemaQuery) (FoundSchema, error) {
-	topic := &l.source.topic
-	if !l.updated.After(q.Fetched) { // Even a known id may have another schema after a restore.
+func (l *SchemaLookup) schemaInTopic(ctx context.Context, q schemaQuery) (columns.Registered, error) {
+	topic := &l.topic
+	if !l.updated.After(q.At) { // Even a known id may have another schema after a restore.
 		began := time.Now()
-		if err := cluster.SyncRegistry(ctx, topic, q.Broker); err != nil {
-			return FoundSchema{}, err
+		if err := l.Cluster.SyncRegistry(ctx, topic, q.Broker); err != nil {
+			return columns.Registered{}, ClusterError(client.SchemasTopic, err)
 		}
 		l.updated = began
 	}
@@ -141,11 +129,11 @@ func (l *SchemaLookup) schemaInTopic(ctx context.Context, cluster *client.Cluste
 		v = topic.Latest(catalog.Qualify("", q.ID.Subject))
 	}
 	if v == nil {
-		return FoundSchema{}, nil
+		return columns.Registered{}, nil
 	}
 
 	parsed, err := markInvalid(topic.Parse(v))
-	found := FoundSchema{Schema: parsed}
+	found := columns.Registered{Schema: parsed}
 	for _, same := range topic.ByID(catalog.ContextOf(v.Subject), v.ID) {
 		_, name := catalog.Split(same.Subject)
 		found.Subjects = append(found.Subjects, name)
@@ -153,10 +141,10 @@ func (l *SchemaLookup) schemaInTopic(ctx context.Context, cluster *client.Cluste
 	return found, err
 }
 
-func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q SchemaQuery) (FoundSchema, error) {
+func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q schemaQuery) (columns.Registered, error) {
 	last := l.results[q.ID]
 	if q.ID.ID < 0 || last.holdsFor(q) { // Some registries reject a request for a negative id.
-		return last.FoundSchema, last.invalid
+		return last.Registered, last.invalid
 	}
 
 	if l.results == nil || len(l.results) >= maxKnown || l.textBytes > maxLookupBytes {
@@ -174,7 +162,7 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q SchemaQuery) (Fou
 	if isNewID && len(misses.ids) >= freeMisses {
 		isOwn, err := l.subjectHas(ctx, q, misses)
 		if !isOwn {
-			return FoundSchema{}, err
+			return columns.Registered{}, err
 		}
 	}
 
@@ -184,29 +172,29 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q SchemaQuery) (Fou
 	if q.Recheck && last.exists() && !misses.rechecked[q.ID] {
 		isOwn, err := l.subjectHas(ctx, q, misses)
 		if !isOwn {
-			return last.FoundSchema, cmp.Or(err, last.invalid)
+			return last.Registered, cmp.Or(err, last.invalid)
 		}
 	}
 
 	result, err := l.askRegistry(ctx, q)
 	if err != nil {
-		return FoundSchema{}, err
+		return columns.Registered{}, err
 	}
 	l.results[q.ID] = result
 	if !result.exists() {
 		misses.ids[q.ID] = true
 	}
-	return result.FoundSchema, result.invalid
+	return result.Registered, result.invalid
 }
 
 // subjectHas reports whether the query's subject has its id. That takes one request for each fetch, and one for each new version.
-func (l *SchemaLookup) subjectHas(ctx context.Context, q SchemaQuery, misses *recentMisses) (bool, error) {
+func (l *SchemaLookup) subjectHas(ctx context.Context, q schemaQuery, misses *recentMisses) (bool, error) {
 	if !misses.listed.After(q.Resumed) {
 		misses.own = map[int32]resolver.Identity{}
 	}
-	if !misses.listed.After(q.Fetched) {
+	if !misses.listed.After(q.At) {
 		began := time.Now()
-		if err := l.source.api().AddVersions(ctx, q.ID.Subject, misses.own); err != nil {
+		if err := l.api().AddVersions(ctx, q.ID.Subject, misses.own); err != nil {
 			return false, err
 		}
 		misses.listed = began
@@ -223,27 +211,29 @@ func (l *SchemaLookup) subjectHas(ctx context.Context, q SchemaQuery, misses *re
 }
 
 // askRegistry returns an error only if a request fails.
-func (l *SchemaLookup) askRegistry(ctx context.Context, q SchemaQuery) (result lookupResult, err error) {
+func (l *SchemaLookup) askRegistry(ctx context.Context, q schemaQuery) (result lookupResult, err error) {
 	result.asked = time.Now()
 
 	var v *catalog.Version
 	if q.wantsLatest() {
-		v, err = l.source.api().Latest(ctx, q.ID.Subject)
+		v, err = l.api().Latest(ctx, q.ID.Subject)
+	} else if q.ID.GUID != "" {
+		v, err = l.api().FindGUID(ctx, q.ID.GUID)
 	} else {
-		v, err = l.source.byID(ctx, q.ID)
+		v, err = l.api().FindID(ctx, int64(q.ID.ID), q.ID.Subject)
 	}
 	if v == nil || err != nil {
 		return result, err
 	}
 
 	if q.ID.ID > 0 {
-		result.Subjects, err = l.source.api().Subjects(ctx, int64(q.ID.ID), v.Subject)
+		result.Subjects, err = l.api().Subjects(ctx, int64(q.ID.ID), v.Subject)
 		if err != nil {
 			return result, err
 		}
 	}
 
-	imports, invalid, err := l.source.api().Imports(ctx, v)
+	imports, invalid, err := l.api().Imports(ctx, v)
 	if err != nil {
 		return result, err
 	}
@@ -262,7 +252,7 @@ func (l *SchemaLookup) askRegistry(ctx context.Context, q SchemaQuery) (result l
 
 func markInvalid(s *schema.Schema, err error) (*schema.Schema, error) {
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalidSchema, err)
+		return nil, fmt.Errorf("%w: %w", columns.ErrInvalidSchema, err)
 	}
 	return s, nil
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // maxJSON bounds the text of one JSON value, in bytes. An escaped byte of a record takes six.
@@ -165,13 +165,13 @@ var knownFields = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsonv2.RejectUnkno
 
 // printed returns a record that chronik consume -o json or kcat -J has printed.
 func printed(raw json.RawMessage) (*kgo.Record, error) {
-	var own client.RecordInput
+	var own notation.RecordInput
 	err := jsonv2.Unmarshal(raw, &own, knownFields)
 	if err == nil {
 		if err := CheckUnicode(raw); err != nil {
 			return nil, err
 		}
-		return client.ToProduce(&own)
+		return toProduce(&own)
 	}
 	if k, ok := asKcat(raw); ok {
 		return k.record()
@@ -180,6 +180,20 @@ func printed(raw json.RawMessage) (*kgo.Record, error) {
 		return nil, fmt.Errorf(`%w: a header has "name" and "value"`, err)
 	}
 	return nil, fmt.Errorf("%w (to write each object as a value, give --input objects)", err)
+}
+
+// toProduce returns the record that a line of chronik consume -o json stands for.
+func toProduce(in *notation.RecordInput) (*kgo.Record, error) {
+	m, err := in.ToProduce()
+	if err != nil {
+		return nil, err
+	}
+
+	r := &kgo.Record{Partition: m.Partition, Timestamp: m.Timestamp, Key: m.Key, Value: m.Value}
+	for _, h := range m.Headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader(h))
+	}
+	return r, nil
 }
 
 // kcatRecord is a line of kcat -J.

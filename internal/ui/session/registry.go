@@ -1,4 +1,4 @@
-package records
+package session
 
 import (
 	"bytes"
@@ -17,27 +17,27 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
-	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
-// registryClient speaks the REST API of a schema registry, with the certificates and the login of
+// RegistryClient speaks the REST API of a schema registry, with the certificates and the login of
 // the other commands.
-type registryClient struct {
-	*session.Options
-	urls     string // --registry
+type RegistryClient struct {
+	*Options
+	URLs     string // --registry
 	http     *http.Client
 	password string
 }
 
-func (c *registryClient) flag(f *pflag.FlagSet, otherwise string) {
-	f.StringVar(&c.urls, "registry", os.Getenv(session.RegistryVariable), "the schema registry's URLs, separated by commas; "+
-		session.RegistryVariable+" sets the default, which is otherwise "+otherwise)
+// AddFlag adds --registry. otherwise says what a command does without it.
+func (c *RegistryClient) AddFlag(f *pflag.FlagSet, otherwise string) {
+	f.StringVar(&c.URLs, "registry", os.Getenv(RegistryVariable), "the schema registry's URLs, separated by commas; "+
+		RegistryVariable+" sets the default, which is otherwise "+otherwise)
 }
 
 // errNoToken tells an unreachable identity provider from an unreachable registry.
 var errNoToken = errors.New("there is no token for the schema registry")
 
-func (c *registryClient) prepare() (err error) {
+func (c *RegistryClient) prepare() (err error) {
 	secure, err := c.TLSConfig()
 	if err != nil {
 		return err
@@ -46,15 +46,15 @@ func (c *registryClient) prepare() (err error) {
 	if err != nil {
 		return err
 	}
-	if c.urls == "" {
+	if c.URLs == "" {
 		host, _, _ := strings.Cut(c.Brokers, ",")
 		if name, _, err := net.SplitHostPort(host); err == nil {
 			host = name
 		}
-		c.urls = net.JoinHostPort(host, "8081")
+		c.URLs = net.JoinHostPort(host, "8081")
 	}
 	c.http = &http.Client{Timeout: c.ResponseTimeout, Transport: &http.Transport{
-		TLSClientConfig: secure, DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: session.DialTimeout}).DialContext,
+		TLSClientConfig: secure, DisableKeepAlives: true, DialContext: (&net.Dialer{Timeout: DialTimeout}).DialContext,
 	}}
 	if c.Token != nil { // A redirection could take the token to another server.
 		c.http.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
@@ -62,14 +62,14 @@ func (c *registryClient) prepare() (err error) {
 	return nil
 }
 
-// call sends a request, whose body may be nil, to the first URL that accepts a connection.
-func (c *registryClient) call(ctx context.Context, method, path string, body, result any) (err error) {
+// Call sends a request, whose body may be nil, to the first URL that accepts a connection.
+func (c *RegistryClient) Call(ctx context.Context, method, path string, body, result any) (err error) {
 	if c.http == nil {
 		if err := c.prepare(); err != nil {
 			return err
 		}
 	}
-	for _, base := range config.SplitList(c.urls) {
+	for _, base := range config.SplitList(c.URLs) {
 		if !strings.Contains(base, "://") {
 			base = map[bool]string{false: "http://", true: "https://"}[c.Encrypted()] + base
 		}
@@ -78,15 +78,15 @@ func (c *registryClient) call(ctx context.Context, method, path string, body, re
 			return err
 		}
 	}
-	return fmt.Errorf("no schema registry responds (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, session.RegistryVariable)
+	return fmt.Errorf("no schema registry responds (%v): start the nodes with --schema-registry-addr, and name it with --registry or %s", err, RegistryVariable)
 }
 
-// get is a resolver.Transport.
-func (c *registryClient) get(ctx context.Context, path string, result any) error {
-	return c.call(ctx, http.MethodGet, path, nil, result)
+// Get is a resolver.Transport.
+func (c *RegistryClient) Get(ctx context.Context, path string, result any) error {
+	return c.Call(ctx, http.MethodGet, path, nil, result)
 }
 
-func (c *registryClient) send(ctx context.Context, method, address string, body, result any) error {
+func (c *RegistryClient) send(ctx context.Context, method, address string, body, result any) error {
 	var content []byte
 	if body != nil {
 		content = catalog.Marshal(body)
@@ -99,7 +99,7 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 	if err := c.authenticate(req); err != nil {
 		return err
 	}
-	defer session.Announce(c.Stderr(), session.Always("the schema registry at "+req.URL.Host))()
+	defer Announce(c.Stderr(), Always("the schema registry at "+req.URL.Host))()
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return err
@@ -117,9 +117,9 @@ func (c *registryClient) send(ctx context.Context, method, address string, body,
 }
 
 // authenticate adds the password or the token to a request.
-func (c *registryClient) authenticate(req *http.Request) error {
+func (c *RegistryClient) authenticate(req *http.Request) error {
 	const unencrypted = "the %s would go to the schema registry unencrypted: give --certs-dir, and a --registry with https"
-	exposed := req.URL.Scheme != "https" && !session.IsLoopback(req.URL.Hostname())
+	exposed := req.URL.Scheme != "https" && !IsLoopback(req.URL.Hostname())
 	switch {
 	case c.User != "" && exposed:
 		return fmt.Errorf(unencrypted, "password")

@@ -1,4 +1,4 @@
-package records
+package recordcmd
 
 import (
 	"encoding/json"
@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 func TestEscapes(t *testing.T) {
@@ -74,7 +75,7 @@ func TestRecordsSurviveJSON(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		var in client.RecordInput
+		var in notation.RecordInput
 		if err := json.Unmarshal(line, &in); err != nil {
 			t.Errorf("%s: %s: %v", name, line, err)
 			continue

@@ -1,4 +1,4 @@
-package records
+package recordcmd
 
 import (
 	"cmp"
@@ -25,8 +25,8 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/partitioner"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/records/importer"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/ui/importer"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config/charset"
+	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // preview returns the records of an input as JSON, and the notes other than the headerNote.
@@ -32,7 +32,11 @@ func preview(t *testing.T, input string, edit func(*Options)) (records []string,
 		if w.sent <= w.Skip {
 			return nil
 		}
-		line, err := json.Marshal(client.NewRecord(r))
+		m := notation.Message{Partition: r.Partition, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
+		for _, h := range r.Headers {
+			m.Headers = append(m.Headers, notation.MessageHeader(h))
+		}
+		line, err := json.Marshal(notation.NewRecord(&m))
 		records = append(records, string(line))
 		return err
 	}

@@ -1,4 +1,4 @@
-package records
+package recordcmd
 
 import (
 	"cmp"
@@ -15,24 +15,22 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
+	"github.com/chronik-go/chronik/internal/records/importer"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
-	"github.com/chronik-go/chronik/internal/ui/importer"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // schemaSource finds schemas at --registry, or without it in the cluster's topic of schemas.
 type schemaSource struct {
-	client registryClient
+	client session.RegistryClient
 	topic  client.Registry
-	// strict is resolver.Resolver.Strict.
-	strict bool
 }
 
 func (f *schemaSource) flag(cmd *cobra.Command, o *session.Options) {
 	f.client.Options = o
-	f.client.flag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
+	f.client.AddFlag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
 }
 
 // find returns the version that atAPI or inTopic chooses, with its schema.
@@ -41,7 +39,7 @@ func (f *schemaSource) find(ctx context.Context, s *session.Session, atAPI func(
 	inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
-	if f.client.urls == "" {
+	if f.client.URLs == "" {
 		if inTopic() == nil {
 			if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
 				err = client.Needing(err, client.OnTopic(auth.Read, client.SchemasTopic))
@@ -66,7 +64,7 @@ func (f *schemaSource) find(ctx context.Context, s *session.Session, atAPI func(
 
 // api returns the resolver for --registry.
 func (f *schemaSource) api() resolver.Resolver {
-	return resolver.Resolver{Get: f.client.get, Strict: f.strict}
+	return resolver.Resolver{Get: f.client.Get}
 }
 
 // byID is like client.Registry.Find, but uses the registry's REST API.

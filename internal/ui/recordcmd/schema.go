@@ -1,4 +1,4 @@
-package records
+package recordcmd
 
 import (
 	"cmp"
@@ -22,13 +22,16 @@ import (
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
+// registryClient runs the subcommands of chronik schema.
+type registryClient struct{ session.RegistryClient }
+
 // SchemaCommand returns chronik schema with its subcommands.
 func SchemaCommand() *cobra.Command {
-	c := &registryClient{Options: &session.Options{}}
+	c := &registryClient{session.RegistryClient{Options: &session.Options{}}}
 	cmd := session.AddFlags(&cobra.Command{Use: "schema", Short: "Manage schemas in the schema registry",
 		Long: "Manage the schema registry. A subject holds the numbered versions of a schema. Serializers use the " +
 			"subjects TOPIC-value and TOPIC-key."}, c.Options)
-	c.flag(cmd.PersistentFlags(), "port 8081 on the first of --brokers")
+	c.AddFlag(cmd.PersistentFlags(), "port 8081 on the first of --brokers")
 	cmd.AddCommand(schemaList(c), schemaShow(c), schemaRegister(c), schemaCheck(c), schemaCompatibility(c), schemaDelete(c))
 	return cmd
 }
@@ -60,7 +63,7 @@ func schemaList(c *registryClient) *cobra.Command {
 		RunE: c.command(func(ctx context.Context, s *session.Session, args []string) error {
 			query := url.Values{"deleted": {fmt.Sprint(deleted)}, "latestOnly": {fmt.Sprint(len(args) == 0)}, "subjectPrefix": args}
 			var all []catalog.Version
-			if err := c.call(ctx, "GET", "/schemas?"+query.Encode(), nil, &all); err != nil {
+			if err := c.Call(ctx, "GET", "/schemas?"+query.Encode(), nil, &all); err != nil {
 				return err
 			}
 			shown := []catalog.Version{}
@@ -97,7 +100,7 @@ func schemaShow(c *registryClient) *cobra.Command {
 				path = fmt.Sprintf("%s/versions/%s?deleted=%t", resolver.SubjectPath(args[0]), url.PathEscape(version), version != "latest")
 			}
 			var v catalog.Version
-			if err := c.call(ctx, "GET", path, nil, &v); err != nil {
+			if err := c.Call(ctx, "GET", path, nil, &v); err != nil {
 				return err
 			}
 			return s.Print(v, func() { fmt.Fprintln(s.Out, strings.TrimSpace(client.SchemaText(&v))) })
@@ -163,10 +166,10 @@ func schemaRegister(c *registryClient) *cobra.Command {
 			body, err := f.body(args[1], s.In)
 			var v catalog.Version
 			if err == nil {
-				err = c.call(ctx, "POST", resolver.SubjectPath(args[0])+"/versions", body, &v)
+				err = c.Call(ctx, "POST", resolver.SubjectPath(args[0])+"/versions", body, &v)
 			}
 			if err == nil && v.Version == 0 { // other registries answer with the id alone
-				err = c.call(ctx, "POST", resolver.SubjectPath(args[0]), body, &v)
+				err = c.Call(ctx, "POST", resolver.SubjectPath(args[0]), body, &v)
 			}
 			if err != nil {
 				return err
@@ -188,12 +191,12 @@ func schemaCheck(c *registryClient) *cobra.Command {
 				Messages   []string `json:"messages"`
 			}
 			if err == nil {
-				err = c.call(ctx, "POST", "/compatibility"+resolver.SubjectPath(args[0])+"/versions?verbose=true", body, &result)
+				err = c.Call(ctx, "POST", "/compatibility"+resolver.SubjectPath(args[0])+"/versions?verbose=true", body, &result)
 			}
 			if err != nil {
 				return err
 			}
-			if err := c.call(ctx, "GET", resolver.SubjectPath(args[0])+"/versions", nil, new(any)); err != nil {
+			if err := c.Call(ctx, "GET", resolver.SubjectPath(args[0])+"/versions", nil, new(any)); err != nil {
 				s.Note("there may have been nothing to compare with: " + err.Error())
 			}
 			lines := []string{"compatible"}
@@ -211,11 +214,11 @@ func schemaCompatibility(c *registryClient) *cobra.Command {
 		RunE: c.command(func(ctx context.Context, s *session.Session, args []string) (err error) {
 			path := strings.TrimSuffix("/config/"+url.PathEscape(strings.Join(args, "")), "/")
 			if level != "" {
-				err = c.call(ctx, "PUT", path, map[string]string{"compatibility": strings.ToUpper(level)}, new(any))
+				err = c.Call(ctx, "PUT", path, map[string]string{"compatibility": strings.ToUpper(level)}, new(any))
 			}
 			var now map[string]any
 			if err == nil {
-				err = c.call(ctx, "GET", path+"?defaultToGlobal=true", nil, &now)
+				err = c.Call(ctx, "GET", path+"?defaultToGlobal=true", nil, &now)
 			}
 			if err != nil {
 				return err
@@ -243,7 +246,7 @@ func schemaDelete(c *registryClient) *cobra.Command {
 				return session.ErrNotExecuted
 			}
 			var versions any
-			if err := c.call(ctx, "DELETE", fmt.Sprint(path, "?permanent=", permanent), nil, &versions); err != nil {
+			if err := c.Call(ctx, "DELETE", fmt.Sprint(path, "?permanent=", permanent), nil, &versions); err != nil {
 				return err
 			}
 			return s.Print(versions, func() { fmt.Fprintln(s.Out, "deleted", what) })
