@@ -122,6 +122,7 @@ var folders = []folder{
 		"resolver": {".", "catalog"},
 	}},
 	{"records", map[string][]string{
+		".":        {"serde"},
 		"importer": nil,
 		"search":   nil,
 		"serde":    nil,

@@ -15,6 +15,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
@@ -43,7 +44,7 @@ func serveProduce(x *exchange) error {
 		return malformed("the body is not UTF-8: %s", nameTheCharset)
 	}
 	in := input{x: x, confluent: true}
-	key, value := givenSchema{part: keyPart}, givenSchema{part: valuePart}
+	key, value := givenSchema{part: records.Key}, givenSchema{part: records.Value}
 	fields := map[string]any{"key_schema": &key.text, "key_schema_id": &key.id, "value_schema": &value.text, "value_schema_id": &value.id}
 	if err := in.readConfluent(body, form, index, fields); err != nil {
 		return err

@@ -15,6 +15,7 @@ import (
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/payload"
 	"github.com/chronik-go/chronik/internal/kafka/server"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -69,7 +70,7 @@ func TestARegistryOutageSkipsAndGarblesNothing(t *testing.T) {
 			t.Errorf("a take: %s, %v", take.jobs.text, err)
 		}
 		r.x.query.Set("subject", "t-value")
-		if err := (&input{x: r.x}).encodeBySubject(valuePart, "subject", "message"); statusOf(err) != 503 {
+		if err := (&input{x: r.x}).encodeBySubject(records.Value, "subject", "message"); statusOf(err) != 503 {
 			t.Errorf("a write: %v", err)
 		}
 		time.Sleep(time.Minute)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -17,14 +18,14 @@ import (
 
 // encodeBySubject serializes a part of all records with the latest schema of a subject, as chronik produce does. The
 // arguments name the parameters for the subject and the Protobuf message. Without them it does nothing.
-func (in *input) encodeBySubject(p part, subjectParam, messageParam string) error {
+func (in *input) encodeBySubject(p records.Part, subjectParam, messageParam string) error {
 	x := in.x
 	if !x.query.Has(subjectParam) && !x.query.Has(messageParam) {
 		return nil
 	}
 	subject := x.query.Get(subjectParam)
 	if subject == "" {
-		return malformed("the subject is missing: give one such as %s=%.300s", subjectParam, p.subject(x.r.PathValue("topic")))
+		return malformed("the subject is missing: give one such as %s=%.300s", subjectParam, p.Subject(x.r.PathValue("topic")))
 	}
 	v, err := x.resolver().Latest(x.ctx, subject)
 	if err != nil {
@@ -42,7 +43,7 @@ func (in *input) encodeBySubject(p part, subjectParam, messageParam string) erro
 
 // givenSchema is how a request of Confluent's API names the schema of a part. The id takes precedence.
 type givenSchema struct {
-	part  part
+	part  records.Part
 	id    *int32
 	text  string
 	isNew bool // the subject does not have the text yet
@@ -79,8 +80,8 @@ func (in *input) encodeByGiven(of schema.Type, schemas ...*givenSchema) (err err
 func (in *input) encodePart(of schema.Type, given *givenSchema) (*int32, error) {
 	p := given.part
 	if given.id == nil && given.text == "" {
-		if slices.ContainsFunc(in.records, func(r *notation.Message) bool { return *p.of(r) != nil }) {
-			code := map[part]int{keyPart: codeNoKeySchema, valuePart: codeNoValueSchema}[p]
+		if slices.ContainsFunc(in.records, func(r *notation.Message) bool { return p.Of(r.Key, r.Value) != nil }) {
+			code := map[records.Part]int{records.Key: codeNoKeySchema, records.Value: codeNoValueSchema}[p]
 			return nil, Refuse(code, "the records have %ss, so the body needs %[1]s_schema or %[1]s_schema_id", p)
 		}
 		return nil, nil
@@ -102,9 +103,9 @@ func (in *input) encodePart(of schema.Type, given *givenSchema) (*int32, error) 
 // resolve returns the registry's version of a given schema. For a new text it sets isNew, and the id is 0.
 func (x *exchange) resolve(of schema.Type, given *givenSchema) (*catalog.Version, error) {
 	name := x.r.PathValue("topic")
-	subject := given.part.subject(name)
+	subject := given.part.Subject(name)
 	if given.id != nil {
-		return x.versionByID(*given.id, subject)
+		return x.version(records.SchemaID{Subject: subject, ID: *given.id})
 	}
 	if err := schema.Check(of, given.text, nil); err != nil {
 		return nil, Refuse(codeBadSchema, "%s_schema: %v", given.part, err)
@@ -122,7 +123,7 @@ func (x *exchange) resolve(of schema.Type, given *givenSchema) (*catalog.Version
 
 // register registers a new schema, and puts its id into the records that were serialized with it.
 func (in *input) register(of schema.Type, given *givenSchema) error {
-	subject := given.part.subject(in.x.r.PathValue("topic"))
+	subject := given.part.Subject(in.x.r.PathValue("topic"))
 	v, err := in.x.askRegistry(given.request(resolver.SubjectPath(subject)+"/versions", of))
 	if err != nil {
 		return err
@@ -130,7 +131,7 @@ func (in *input) register(of schema.Type, given *givenSchema) error {
 	in.registered = append(in.registered, subject)
 	given.id = new(v.ID)
 	for _, r := range in.records {
-		if framed := *given.part.of(r); framed != nil {
+		if framed := given.part.Of(r.Key, r.Value); framed != nil {
 			binary.BigEndian.PutUint32(framed[1:], uint32(v.ID)) // The id follows the magic byte.
 		}
 	}
@@ -147,7 +148,7 @@ func (in *input) noteRegistered(err error) error {
 
 // advise replaces the broker's advice for a record without a schema id, which is meant for Kafka clients.
 func (in *input) advise(fault string) string {
-	for p, param := range map[part]string{keyPart: "key_subject", valuePart: "subject"} {
+	for p, param := range map[records.Part]string{records.Key: "key_subject", records.Value: "subject"} {
 		problem := "the " + string(p) + " has no schema id"
 		if !strings.HasPrefix(fault, problem) {
 			continue
@@ -155,15 +156,15 @@ func (in *input) advise(fault string) string {
 		if in.confluent {
 			return fmt.Sprintf("%s: use the format avro, protobuf or jsonschema, and give %s_schema or %[2]s_schema_id", problem, p)
 		}
-		return fmt.Sprintf("%s: send it as JSON, and add a parameter such as %s=%s", problem, param, p.subject(in.x.r.PathValue("topic")))
+		return fmt.Sprintf("%s: send it as JSON, and add a parameter such as %s=%s", problem, param, p.Subject(in.x.r.PathValue("topic")))
 	}
 	return fault
 }
 
 // encode replaces the JSON in a part of all records by its serialized form. Null stays null.
-func (in *input) encode(p part, id int32, serialize func(id uint32, json []byte) ([]byte, error)) error {
+func (in *input) encode(p records.Part, id int32, serialize func(id uint32, json []byte) ([]byte, error)) error {
 	for i, r := range in.records {
-		text := *p.of(r)
+		text := p.Of(r.Key, r.Value)
 		if text == nil {
 			continue
 		}
@@ -177,7 +178,7 @@ func (in *input) encode(p part, id int32, serialize func(id uint32, json []byte)
 		if invalid != nil {
 			return Refuse(codeMismatch, "nothing was written: record %d: the %s does not match %s: %.1000v", i+1, p, schemaName(id), invalid)
 		}
-		*p.of(r) = encoded
+		*p.Of(&r.Key, &r.Value) = encoded
 		in.size += len(encoded) - len(text)
 		if in.size > maxInput {
 			return errLargeInput

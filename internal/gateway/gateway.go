@@ -19,6 +19,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/server"
 	"github.com/chronik-go/chronik/internal/partition"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
@@ -83,7 +84,7 @@ type Client struct {
 type Gateway struct {
 	cfg      Config
 	budget   *budget
-	schemas  schemaCache
+	schemas  records.Cache
 	waiting  waiters
 	requests *prometheus.CounterVec
 
@@ -99,7 +100,7 @@ func New(cfg Config) *Gateway {
 	g := &Gateway{cfg: cfg}
 	g.running, g.drain = context.WithCancel(context.Background())
 	g.budget = newBudget(cfg.MemoryLimit, g.running.Done())
-	g.schemas.limit = g.budget.schemaBytes
+	g.schemas.Limit = g.budget.schemaBytes
 	g.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "chronik_http_requests_total", Help: "HTTP gateway requests, by operation and status.",
 	}, []string{"operation", "status"})

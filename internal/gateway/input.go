@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
@@ -82,10 +83,10 @@ func serveWrite(x *exchange) error {
 	if err := read(&in, body, common); err != nil {
 		return err
 	}
-	if err := in.encodeBySubject(keyPart, "key_subject", "key_message"); err != nil {
+	if err := in.encodeBySubject(records.Key, "key_subject", "key_message"); err != nil {
 		return err
 	}
-	if err := in.encodeBySubject(valuePart, "subject", "message"); err != nil {
+	if err := in.encodeBySubject(records.Value, "subject", "message"); err != nil {
 		return err
 	}
 	outcomes, err := x.write(&in)

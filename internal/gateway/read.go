@@ -201,7 +201,7 @@ func (r *reader) collect(out *page, fetched []kmsg.FetchResponseTopicPartition) 
 	for i := 0; i < len(fetched) && err == nil; i++ {
 		p := &c.positions[i]
 		err = p.advance(x, &fetched[i], func(offset int64, rec record.Record) error {
-			if out.count == r.most || schemas != nil && len(schemas.known) >= maxLookups {
+			if out.count == r.most || schemas != nil && schemas.lookups >= maxLookups {
 				return errFull
 			}
 			s, err := x.show(schemas, r.name, p.index, offset, rec)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/storage/notation"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -99,10 +100,10 @@ func (x *exchange) show(d *decoder, topic string, index int32, offset int64, r r
 		m.Headers = append(m.Headers, notation.MessageHeader{Key: string(h.Key), Value: h.Value})
 	}
 	if d != nil {
-		if s.KeyError, err = d.decode(keyPart, &m); err != nil {
+		if s.KeyError, err = d.decode(records.Key, &m); err != nil {
 			return s, err
 		}
-		if s.ValueError, err = d.decode(valuePart, &m); err != nil {
+		if s.ValueError, err = d.decode(records.Value, &m); err != nil {
 			return s, err
 		}
 	}

@@ -2,18 +2,16 @@ package gateway
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"strings"
-	"sync"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
-	"github.com/chronik-go/chronik/internal/storage/notation"
 )
 
 // Every request looks its schemas and their imports up in the registry, with the client's identity, so that the
@@ -74,21 +72,20 @@ func fromRegistry(status int, body []byte) error {
 	return Refuse(code, "schema registry: %.2000s", said.Message)
 }
 
-// versionByID looks up a schema id. The subject selects the schema context.
-func (x *exchange) versionByID(id int32, subject string) (*catalog.Version, error) {
-	return x.resolver().ByID(x.ctx, int64(id), subject)
-}
+// version looks up a schema's id or GUID.
+func (x *exchange) version(id records.SchemaID) (*catalog.Version, error) {
+	if id.GUID == "" {
+		return x.resolver().ByID(x.ctx, int64(id.ID), id.Subject)
+	}
 
-// versionByGUID looks up a schema's GUID.
-func (x *exchange) versionByGUID(guid, subject string) (*catalog.Version, error) {
-	v, err := x.resolver().ByGUID(x.ctx, guid)
+	v, err := x.resolver().ByGUID(x.ctx, id.GUID)
 	if err != nil || len(v.References) == 0 {
 		return v, err
 	}
 	// Only a lookup by id tells in which context the references are.
-	v, err = x.versionByID(v.ID, subject)
-	if err == nil && v.GUID != guid {
-		return nil, Refuse(codeNoSchema, "the schema %s has references, and is not in the context of the subject %s", guid, subject)
+	v, err = x.resolver().ByID(x.ctx, int64(v.ID), id.Subject)
+	if err == nil && v.GUID != id.GUID {
+		return nil, Refuse(codeNoSchema, "the schema %s has references, and is not in the context of the subject %s", id, id.Subject)
 	}
 	return v, err
 }
@@ -107,15 +104,10 @@ func (x *exchange) parseSchema(v *catalog.Version) (*schema.Schema, error) {
 	if err := x.workMemory.add(x.ctx, size); err != nil {
 		return nil, err
 	}
-	key := schemaKey(v, imports)
-	if parsed := x.g.schemas.get(key); parsed != nil {
-		return parsed, nil
-	}
-	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
+	parsed, err := x.g.schemas.Parse(v.Type(), v.Text, imports...)
 	if err != nil {
 		return nil, unusableSchema(v, err)
 	}
-	x.g.schemas.put(key, parsed, size)
 	return parsed, nil
 }
 
@@ -129,46 +121,6 @@ func schemaName(id int32) string {
 		return "the schema"
 	}
 	return fmt.Sprint("the schema ", id)
-}
-
-// schemaKey returns a hash of everything that a parsed schema depends on.
-func schemaKey(v *catalog.Version, imports []schema.Import) string {
-	hash := sha256.New()
-	for _, part := range append([]schema.Import{{Name: string(v.Type()), Text: v.Text}}, imports...) {
-		fmt.Fprintf(hash, "%q %d %s", part.Name, len(part.Text), part.Text)
-	}
-	return string(hash.Sum(nil))
-}
-
-// schemaCache holds parsed schemas by their schemaKey. It is emptied as a whole when it is full.
-type schemaCache struct {
-	limit int // in bytes
-
-	mu     sync.Mutex
-	parsed map[string]*schema.Schema
-	bytes  int
-}
-
-func (c *schemaCache) get(key string) *schema.Schema {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.parsed[key]
-}
-
-func (c *schemaCache) put(key string, s *schema.Schema, size int) {
-	const overhead = 16 << 10 // schema.Memory leaves out the fixed costs of a parser.
-	size += overhead
-	if size > c.limit {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.parsed == nil || c.bytes+size > c.limit {
-		c.parsed = map[string]*schema.Schema{}
-		c.bytes = 0
-	}
-	c.parsed[key] = s
-	c.bytes += size
 }
 
 // convert encodes or decodes a value within the memory budget. invalid is the error of the conversion itself. The
@@ -186,21 +138,3 @@ func (x *exchange) convert(value []byte, by func([]byte) ([]byte, error)) (out [
 	})
 	return out, invalid, err
 }
-
-// part is the key or the value of records.
-type part string
-
-const (
-	keyPart   part = "key"
-	valuePart part = "value"
-)
-
-func (p part) of(m *notation.Message) *[]byte {
-	if p == keyPart {
-		return &m.Key
-	}
-	return &m.Value
-}
-
-// subject returns the subject that serializers use by default.
-func (p part) subject(topic string) string { return topic + "-" + string(p) }

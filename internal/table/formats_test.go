@@ -22,9 +22,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/table"
 	"github.com/chronik-go/chronik/internal/table/columns"
@@ -206,7 +206,7 @@ func TestASchemaIDThatIsReusedWithinABatchFillsItsOwnColumn(t *testing.T) {
 	field := "total"
 	cfg := w.config(w.client())
 	cfg.UntilEnd = false
-	cfg.Schemas = func(_ context.Context, id client.SchemaID, _ source.Fetch, _ bool) (columns.Registered, error) {
+	cfg.Schemas = func(_ context.Context, id records.SchemaID, _ source.Fetch, _ bool) (columns.Registered, error) {
 		parsed, err := schema.Parse(orderSchema(field), "")
 		return columns.Registered{Schema: parsed, Subjects: []string{id.Subject}}, err
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
@@ -33,13 +34,11 @@ const (
 // schemaQuery asks for the schema of a record that has arrived with a fetch.
 type schemaQuery struct {
 	// ID is what the record names. With only a subject, it stands for that subject's latest version.
-	ID client.SchemaID
+	ID records.SchemaID
 	source.Fetch
 	// Recheck asks whether the subject has got the schema since it was cached.
 	Recheck bool
 }
-
-func (q schemaQuery) wantsLatest() bool { return q.ID.GUID == "" && q.ID.ID == 0 }
 
 // SchemaLookup finds the schemas of records. A writer stores what it decodes, and so must not use a schema that a
 // restore has replaced.
@@ -54,7 +53,7 @@ type SchemaLookup struct {
 	updated time.Time // when the last complete read of the schemas' topic began
 
 	// These are for the REST API.
-	results   map[client.SchemaID]lookupResult
+	results   map[records.SchemaID]lookupResult
 	textBytes int
 	misses    map[string]*recentMisses // by subject
 }
@@ -83,9 +82,9 @@ func (r lookupResult) holdsFor(q schemaQuery) bool {
 // recentMisses has the unknown ids and GUIDs that the records of one subject have named within a missWindow.
 type recentMisses struct {
 	since time.Time
-	ids   map[client.SchemaID]bool
+	ids   map[records.SchemaID]bool
 	// rechecked has the ids of other subjects' schemas. They have a limit of their own, so that they hide no new schema.
-	rechecked map[client.SchemaID]bool
+	rechecked map[records.SchemaID]bool
 
 	// Once there are too many, only the subject's own ids are looked up.
 	own    map[int32]resolver.Identity // by version
@@ -94,7 +93,7 @@ type recentMisses struct {
 
 // Schema implements Config.Schemas. A schema is missing only if the registry lacked it when the record arrived, or if
 // it is of another subject and the records name very many unknown ids. Schema is safe for concurrent use.
-func (l *SchemaLookup) Schema(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
+func (l *SchemaLookup) Schema(ctx context.Context, id records.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -106,7 +105,7 @@ func (l *SchemaLookup) Schema(ctx context.Context, id client.SchemaID, fetch sou
 	found, err := l.schemaAtRegistry(ctx, q)
 	refusal, responded := errors.AsType[*resolver.Error](err)
 	switch {
-	case err == nil, errors.Is(err, columns.ErrInvalidSchema):
+	case err == nil, errors.Is(err, records.ErrInvalidSchema):
 		return found, err
 	case responded && (refusal.Status == http.StatusUnauthorized || refusal.Status == http.StatusForbidden):
 		return found, fmt.Errorf("the schema registry denies access to schema %v: %w", id, err)
@@ -125,14 +124,11 @@ func (l *SchemaLookup) schemaInTopic(ctx context.Context, q schemaQuery) (column
 	}
 
 	v := topic.Find(q.ID)
-	if q.wantsLatest() {
-		v = topic.Latest(catalog.Qualify("", q.ID.Subject))
-	}
 	if v == nil {
 		return columns.Registered{}, nil
 	}
 
-	parsed, err := markInvalid(topic.Parse(v))
+	parsed, err := topic.Parse(v)
 	found := columns.Registered{Schema: parsed}
 	for _, same := range topic.ByID(catalog.ContextOf(v.Subject), v.ID) {
 		_, name := catalog.Split(same.Subject)
@@ -148,17 +144,17 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q schemaQuery) (col
 	}
 
 	if l.results == nil || len(l.results) >= maxKnown || l.textBytes > maxLookupBytes {
-		l.results = map[client.SchemaID]lookupResult{}
+		l.results = map[records.SchemaID]lookupResult{}
 		l.misses = map[string]*recentMisses{}
 		l.textBytes = 0
 	}
 	misses := l.misses[q.ID.Subject]
 	if misses == nil || time.Since(misses.since) > missWindow {
-		misses = &recentMisses{since: time.Now(), ids: map[client.SchemaID]bool{}, rechecked: map[client.SchemaID]bool{}}
+		misses = &recentMisses{since: time.Now(), ids: map[records.SchemaID]bool{}, rechecked: map[records.SchemaID]bool{}}
 		l.misses[q.ID.Subject] = misses
 	}
 
-	isNewID := !q.wantsLatest() && !last.exists() && !misses.ids[q.ID]
+	isNewID := !q.ID.IsLatest() && !last.exists() && !misses.ids[q.ID]
 	if isNewID && len(misses.ids) >= freeMisses {
 		isOwn, err := l.subjectHas(ctx, q, misses)
 		if !isOwn {
@@ -214,14 +210,7 @@ func (l *SchemaLookup) subjectHas(ctx context.Context, q schemaQuery, misses *re
 func (l *SchemaLookup) askRegistry(ctx context.Context, q schemaQuery) (result lookupResult, err error) {
 	result.asked = time.Now()
 
-	var v *catalog.Version
-	if q.wantsLatest() {
-		v, err = l.api().Latest(ctx, q.ID.Subject)
-	} else if q.ID.GUID != "" {
-		v, err = l.api().FindGUID(ctx, q.ID.GUID)
-	} else {
-		v, err = l.api().FindID(ctx, int64(q.ID.ID), q.ID.Subject)
-	}
+	v, err := q.ID.Resolve(ctx, l.api())
 	if v == nil || err != nil {
 		return result, err
 	}
@@ -238,7 +227,7 @@ func (l *SchemaLookup) askRegistry(ctx context.Context, q schemaQuery) (result l
 		return result, err
 	}
 	if invalid != nil {
-		_, result.invalid = markInvalid(nil, invalid)
+		result.invalid = records.Invalid(invalid)
 		return result, nil
 	}
 
@@ -246,13 +235,7 @@ func (l *SchemaLookup) askRegistry(ctx context.Context, q schemaQuery) (result l
 	for _, imported := range imports {
 		l.textBytes += len(imported.Text)
 	}
-	result.Schema, result.invalid = markInvalid(schema.ParseAs(v.Type(), v.Text, imports...))
+	result.Schema, err = schema.ParseAs(v.Type(), v.Text, imports...)
+	result.invalid = records.Invalid(err)
 	return result, nil
-}
-
-func markInvalid(s *schema.Schema, err error) (*schema.Schema, error) {
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", columns.ErrInvalidSchema, err)
-	}
-	return s, nil
 }

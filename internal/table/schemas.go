@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/table/columns"
 )
 
@@ -28,7 +29,7 @@ func (s *schemaWait) covers(partition int32, offset int64) bool {
 }
 
 // lookup is the columns.Lookup for the record that is being added.
-func (w *writer) lookup(ctx context.Context, id client.SchemaID) (columns.Registered, error) {
+func (w *writer) lookup(ctx context.Context, id records.SchemaID) (columns.Registered, error) {
 	found, err := w.Schemas(ctx, id, w.fetch, false)
 	if err == nil && id.ID > 0 && w.settings.Rejects(found, w.Topic.Name, id.Subject) {
 		// The subject may have got the schema since it was cached, so only an answer from after this fetch counts.
@@ -42,7 +43,7 @@ func (w *writer) lookup(ctx context.Context, id client.SchemaID) (columns.Regist
 }
 
 // awaitSchema returns an *Outage as long as the current record should wait for a missing schema.
-func (w *writer) awaitSchema(ctx context.Context, id client.SchemaID) error {
+func (w *writer) awaitSchema(ctx context.Context, id records.SchemaID) error {
 	s := &w.schemaWait
 	if time.Since(s.checked) > mirrorMaxAge {
 		mirror, err := w.Topic.Cluster.Mirror(ctx, client.SchemasTopic)

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/table"
 	"github.com/chronik-go/chronik/internal/table/source"
@@ -53,7 +53,7 @@ func (w *world) lookUp(id int32, flags ...string) (*schema.Schema, error) {
 	if registry.URLs != "" {
 		schemas.Registry = registry.Get
 	}
-	found, err := schemas.Schema(ctx, client.SchemaID{Subject: "orders-value", ID: id}, source.Fetch{At: time.Now(), Broker: 1}, false)
+	found, err := schemas.Schema(ctx, records.SchemaID{Subject: "orders-value", ID: id}, source.Fetch{At: time.Now(), Broker: 1}, false)
 	return found.Schema, err
 }
 

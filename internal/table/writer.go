@@ -8,8 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/clock"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/table/columns"
 	"github.com/chronik-go/chronik/internal/table/iceberg"
 	"github.com/chronik-go/chronik/internal/table/source"
@@ -30,7 +30,7 @@ type Config struct {
 	Setup   Setup
 	// Schemas is a columns.Lookup that must know all schemas that were registered before the record's fetch. It returns an
 	// *Outage if the writer should wait. With recheck, the subjects must be from after the fetch too.
-	Schemas func(ctx context.Context, id client.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error)
+	Schemas func(ctx context.Context, id records.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error)
 	// SchemaWait is how long a record on a standby waits for the link to copy its schema.
 	SchemaWait time.Duration
 	// Every is the time between commits.
@@ -282,7 +282,7 @@ func (w *writer) add(ctx context.Context, r *kgo.Record) error {
 	w.offset = r.Offset
 
 	err := w.pending.Add(ctx, r)
-	if err == nil || errors.Is(err, columns.ErrRegistry) || errors.Is(err, columns.ErrNoSubject) {
+	if err == nil || errors.Is(err, records.ErrUnavailable) || errors.Is(err, columns.ErrNoSubject) {
 		return err
 	}
 	return fmt.Errorf("%w: %s-%d at offset %d: %w", errBroken, r.Topic, r.Partition, r.Offset, err)

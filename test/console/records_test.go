@@ -136,3 +136,32 @@ func TestARecordIsDecodedAndProducedAgain(t *testing.T) {
 	}
 	quiet(t, p)
 }
+
+// The forms of a page pass the chosen schema on, so that a record which is written there is Avro like the others.
+func TestARecordIsWrittenWithTheChosenSchema(t *testing.T) {
+	if !wanted() {
+		return
+	}
+	n := nodes(t, 1)[0]
+	cl := client(t, n)
+	write(t, cl, &kgo.Record{Topic: "names", Value: []byte("\x06ann")})
+	p := startBrowser(t).tab(t, 1280, false, true)
+	p.open(t, "http://"+n.AdminAddr()+"/topic?name=names")
+	p.press(t, "Decode")
+	p.eval(t, `document.querySelector("textarea[name=text]").value = '"string"'`)
+	p.eval(t, `document.querySelector("textarea[name=text]").form.requestSubmit()`)
+	p.until(t, `document.querySelector("#records")?.innerText.includes('"ann"')`)
+
+	p.press(t, "Write a record")
+	p.until(t, `document.body.innerText.includes("encoded with the chosen schema")`)
+	p.eval(t, `document.querySelector("textarea[name=value]").value = '"bob"'`)
+	p.look(t, "write-avro")
+	p.press(t, "Write")
+	p.until(t, `document.querySelector("#records")?.innerText.includes('"bob"')`)
+
+	cl.AddConsumePartitions(map[string]map[int32]kgo.Offset{"names": {0: kgo.NewOffset().At(1)}})
+	if got := cl.PollFetches(t.Context()).Records()[0]; string(got.Value) != "\x06bob" {
+		t.Errorf("the record has %q", got.Value)
+	}
+	quiet(t, p)
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/table/source"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -85,7 +86,7 @@ func TestAnIsolatedNodeHidesNoPartitionAndNoSchema(t *testing.T) {
 		reader := client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
 		var registry client.Registry
 		if err := reader.SyncRegistry(ctx, &registry, 1); err == nil {
-			if registry.Find(client.SchemaID{ID: 1}) == nil {
+			if registry.Find(records.SchemaID{ID: 1}) == nil {
 				t.Fatalf("the schema is missing after %d clients have found it", synced)
 			}
 			synced++

@@ -59,6 +59,9 @@ func (f Field) In(r *kgo.Record) []byte {
 // envelopes, unless they have such a field themselves.
 func (f Field) of(r *kgo.Record) value {
 	if f.Name == "key" {
+		if data := Unwrap(r.Key).Data; len(data) < len(r.Key) && decode(data).kind != nested { // as its row shows it
+			return value{data, words}
+		}
 		return lookup(r.Key, nil)
 	}
 	v := lookup(r.Value, f.path)

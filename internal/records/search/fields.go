@@ -35,7 +35,7 @@ func lookup(b []byte, path []string) value {
 	case b == nil && len(path) == 0:
 		return value{[]byte("null"), literal}
 	case len(path) == 0:
-		return value{b, words}
+		return whole(b)
 	}
 	at := connect.Trim(b)
 	object := len(at) > 0 && at[0] == '{'
@@ -46,6 +46,14 @@ func lookup(b []byte, path []string) value {
 		return pair(b, strings.Join(path, "."))
 	}
 	return decode(at[:connect.Length(at)])
+}
+
+// whole returns a key or a value as a field. A JSON string, to which an Avro string is decoded too, loses its quotes.
+func whole(b []byte) value {
+	if len(b) > 0 && b[0] == '"' && jsontext.Value(b).IsValid() {
+		return decode(b)
+	}
+	return value{b, words}
 }
 
 // member finds a member, by name or index, in the JSON object or array at the start of b. It returns the rest of b

@@ -84,3 +84,22 @@ func FuzzSearchesFindWhatIsThere(f *testing.F) {
 		}
 	})
 }
+
+func TestAKeyOrAValueThatIsAJSONStringIsComparedWithoutItsQuotes(t *testing.T) {
+	for _, c := range []struct {
+		typed, key, value string
+		want              bool
+	}{
+		{typed: "key = ann", key: `"ann"`, want: true},
+		{typed: `key = "a\"é"`, key: `"a\"\u00e9"`, want: true},
+		{typed: "key != ann", key: `"ann"`},
+		{typed: "key = ann", key: `"ann" and "bob"`},
+		{typed: "key = ann", key: `{"schema":{"type":"string"},"payload":"ann"}`, want: true},
+		{typed: "key > 5", key: `{"schema":{"type":"int32"},"payload":7}`, want: true},
+		{typed: "value = ann", value: `"ann"`, want: true},
+	} {
+		if got := Parse(c.typed).Match(&kgo.Record{Key: []byte(c.key), Value: []byte(c.value)}); got != c.want {
+			t.Errorf("%s in %s %s: got %v", c.typed, c.key, c.value, got)
+		}
+	}
+}

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/table/columns/datafile"
 	"github.com/chronik-go/chronik/internal/table/columns/typed"
 )
@@ -76,8 +76,8 @@ func New(l Layout, lookup Lookup) (*Builder, error) {
 
 	return &Builder{
 		Limit: MaxSize, committed: l, table: t, own: own, partitioner: partitioner,
-		keys:   newFormats(client.KeyPart, l.Settings.Key, "", lookup),
-		values: newFormats(client.ValuePart, l.Settings.Value, l.Settings.ValueSubject, lookup),
+		keys:   newFormats(records.Key, l.Settings.Key, "", lookup),
+		values: newFormats(records.Value, l.Settings.Value, l.Settings.ValueSubject, lookup),
 	}, nil
 }
 
@@ -102,8 +102,8 @@ func (b *Builder) HasRoom(r *kgo.Record) bool {
 	return b.batch.Rows == 0 || b.Size()+recordCopies*int64(size) < b.Limit
 }
 
-// Add adds a record as one row. The caller may change the record afterwards. After an error that wraps ErrRegistry or
-// ErrNoSubject, nothing was added. After any other error, the Builder can't be used.
+// Add adds a record as one row. The caller may change the record afterwards. After an error that wraps
+// records.ErrUnavailable or ErrNoSubject, nothing was added. After any other error, the Builder can't be used.
 func (b *Builder) Add(ctx context.Context, r *kgo.Record) error {
 	keyFormat, key, err := b.keys.of(ctx, r)
 	if err != nil {

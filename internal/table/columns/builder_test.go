@@ -18,6 +18,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -64,11 +65,11 @@ func TestOnlyAnUnreachableRegistryIsAnError(t *testing.T) {
 	value := f.encode(record("R", "a", `"int"`), `{"a":1}`)
 	f.failure = io.ErrClosedPipe
 	for _, r := range []*kgo.Record{{Value: value}, {Key: value}} {
-		if err := f.Add(t.Context(), r); !errors.Is(err, ErrRegistry) || !errors.Is(err, f.failure) {
+		if err := f.Add(t.Context(), r); !errors.Is(err, records.ErrUnavailable) || !errors.Is(err, f.failure) {
 			t.Errorf("got %v", err)
 		}
 	}
-	f.failure = ErrInvalidSchema
+	f.failure = records.ErrInvalidSchema
 	f.add([]byte{0, 0, 0, 0, 9})
 	f.failure = nil
 	f.add(value, value[:5])

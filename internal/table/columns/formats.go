@@ -13,18 +13,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/connect"
 	"github.com/chronik-go/chronik/internal/table/columns/typed"
 )
 
 // Lookup returns a registered schema, or the zero value if the registry has no such schema. An id that has only a
-// subject stands for that subject's latest version. If the schema can't be parsed, the error wraps ErrInvalidSchema. Any
-// other error means that the registry is unreachable.
+// subject stands for that subject's latest version. If the schema can't be parsed, the error matches
+// records.ErrInvalidSchema. Any other error means that the registry is unreachable.
 //
 // A Builder remembers the schemas until Recheck, but asks for a missing one with each record.
-type Lookup func(ctx context.Context, id client.SchemaID) (Registered, error)
+type Lookup func(ctx context.Context, id records.SchemaID) (Registered, error)
 
 // Registered is a schema in the registry.
 type Registered struct {
@@ -43,10 +43,6 @@ func (r Registered) belongsTo(topic, subject string) bool {
 }
 
 var (
-	// ErrInvalidSchema marks an error of a Lookup that waiting does not fix.
-	ErrInvalidSchema = errors.New("the schema is not valid")
-	// ErrRegistry marks an error of Builder.Add after which the caller may wait and add the record again.
-	ErrRegistry = errors.New("the schema registry is unavailable")
 	// ErrNoSubject marks an error of Builder.Add for plain JSON whose subject has no schema.
 	ErrNoSubject = errors.New("the format json needs a registered schema")
 
@@ -81,13 +77,13 @@ type format struct {
 var plain = &format{}
 
 type formatID struct {
-	client.SchemaID
+	records.SchemaID
 	indexes string
 }
 
 // formats finds the formats of the keys or of the values of one topic.
 type formats struct {
-	part       client.Part
+	part       records.Part
 	lookup     Lookup
 	encoding   Encoding
 	subject    string  // replaces the topic's usual subject
@@ -103,7 +99,7 @@ type formats struct {
 	lastEnvelope *format
 }
 
-func newFormats(part client.Part, encoding Encoding, subject string, lookup Lookup) formats {
+func newFormats(part records.Part, encoding Encoding, subject string, lookup Lookup) formats {
 	c := formats{part: part, lookup: lookup, encoding: cmp.Or(encoding, auto), subject: subject}
 	c.registered = map[formatID]*format{}
 	c.envelopes = map[string]*format{}
@@ -124,13 +120,14 @@ func (c *formats) takesAsText(data []byte) bool {
 	return isText(data)
 }
 
-// of returns the format of a record's part, and the bytes to decode with it. An error wraps ErrRegistry or ErrNoSubject.
+// of returns the format of a record's part, and the bytes to decode with it. An error wraps
+// records.ErrUnavailable or ErrNoSubject.
 func (c *formats) of(ctx context.Context, r *kgo.Record) (*format, []byte, error) {
 	if c.memory > maxCached {
 		*c = newFormats(c.part, c.encoding, c.subject, c.lookup)
 	}
 
-	data := *c.part.Of(r)
+	data := c.part.Of(r.Key, r.Value)
 	switch {
 	case data == nil, c.encoding == plainText, c.encoding == plainBytes:
 		return plain, nil, nil
@@ -138,14 +135,14 @@ func (c *formats) of(ctx context.Context, r *kgo.Record) (*format, []byte, error
 		return c.number, data, nil
 	}
 
-	id, framed, hasFrame := c.part.Framed(r)
+	id, framed, hasFrame := c.part.Framed(r.Topic, data, r.Headers)
 	switch {
-	case hasFrame && !isLatest(id): // Registries count from 1, and many binary numbers begin with five zeros.
+	case hasFrame:
 		return c.ofFrame(ctx, r.Topic, id, framed)
 	case c.encoding == registered, c.encoding == ownSubject:
 		return &format{err: errNotFramed}, nil, nil
 	case c.encoding == plainJSON:
-		latest := client.SchemaID{Subject: cmp.Or(c.subject, c.part.Subject(r.Topic))}
+		latest := records.SchemaID{Subject: cmp.Or(c.subject, c.part.Subject(r.Topic))}
 		f, err := c.ofID(ctx, r.Topic, latest, nil)
 		return f, data, err
 	}
@@ -154,14 +151,8 @@ func (c *formats) of(ctx context.Context, r *kgo.Record) (*format, []byte, error
 	return f, payload, nil
 }
 
-// isLatest reports whether an id has only a subject.
-func isLatest(id client.SchemaID) bool { return id.GUID == "" && id.ID == 0 }
-
-func (c *formats) ofFrame(ctx context.Context, topic string, id client.SchemaID, framed []byte) (*format, []byte, error) {
+func (c *formats) ofFrame(ctx context.Context, topic string, id records.SchemaID, framed []byte) (*format, []byte, error) {
 	id.Subject = cmp.Or(c.subject, id.Subject)
-	if id.Subject == "" { // A GUID needs no subject, but the lookups of unknown schemas are limited for each.
-		id.Subject = c.part.Subject(topic)
-	}
 
 	_, data, _ := schema.Frame(framed)
 	f, err := c.ofID(ctx, topic, id, nil)
@@ -177,7 +168,7 @@ func (c *formats) ofFrame(ctx context.Context, topic string, id client.SchemaID,
 	return f, data, err
 }
 
-func (c *formats) ofID(ctx context.Context, topic string, id client.SchemaID, indexes []byte) (*format, error) {
+func (c *formats) ofID(ctx context.Context, topic string, id records.SchemaID, indexes []byte) (*format, error) {
 	known := c.registered[formatID{id, string(indexes)}]
 	if known != nil && known.generation == c.generation {
 		return known, nil
@@ -186,19 +177,19 @@ func (c *formats) ofID(ctx context.Context, topic string, id client.SchemaID, in
 	found, err := c.lookup(ctx, id)
 	f := &format{source: weak.Make(found.Schema)}
 	switch {
-	case errors.Is(err, ErrInvalidSchema):
-		f.err = fmt.Errorf("schema %s: %.500v", id, err)
+	case errors.Is(err, records.ErrInvalidSchema):
+		f.err = fmt.Errorf("schema %s is not valid: %.500v", id, err)
 	case err != nil:
-		return nil, fmt.Errorf("%w: schema %s: %w", ErrRegistry, id, err)
-	case found.Schema == nil && isLatest(id):
+		return nil, fmt.Errorf("%w: schema %s: %w", records.ErrUnavailable, id, err)
+	case found.Schema == nil && id.IsLatest():
 		return nil, fmt.Errorf("%w: register one under the subject %s, or give another --value-subject or --value-format", ErrNoSubject, id.Subject)
 	case found.Schema == nil:
-		return &format{err: fmt.Errorf("the registry has no schema %s", id)}, nil
+		return &format{err: &records.UnknownSchemaError{ID: id}}, nil
 	case c.encoding == ownSubject && !found.belongsTo(topic, id.Subject):
 		return &format{err: fmt.Errorf("schema %s is not known to be of the subject %s", id, id.Subject)}, nil
 	case known != nil && known.source == f.source:
 		f = known
-	case isLatest(id):
+	case id.IsLatest():
 		f.Format, f.err = typed.CompileForJSON(found.Schema)
 		f.keepsOriginal = found.Schema.Type != schema.JSON
 	case found.Schema.Type == schema.Protobuf && indexes == nil:

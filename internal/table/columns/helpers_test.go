@@ -17,7 +17,7 @@ import (
 	"github.com/parquet-go/parquet-go"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema"
 )
 
@@ -47,7 +47,7 @@ func (f *fixture) check(err error) {
 // open restarts the Builder. Every GUID and every subject names the first schema.
 func (f *fixture) open(l Layout) {
 	var err error
-	f.Builder, err = New(l, func(_ context.Context, id client.SchemaID) (Registered, error) {
+	f.Builder, err = New(l, func(_ context.Context, id records.SchemaID) (Registered, error) {
 		if id.ID == 0 {
 			id.ID = 1
 		}

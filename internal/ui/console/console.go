@@ -43,6 +43,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/node/history"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/records/search"
 	"github.com/chronik-go/chronik/internal/schema/registry"
 )
@@ -94,7 +95,7 @@ type Console struct {
 	followers followLimiter
 	version   string // a hash of the embedded ui files, for their URLs
 	templates templates
-	given     givenSchemas
+	given     records.Cache // of the schemas in URLs
 	refreshes refreshes
 }
 

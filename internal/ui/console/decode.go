@@ -2,9 +2,11 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"html/template"
 	"io"
@@ -15,21 +17,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/records/serde"
 	"github.com/chronik-go/chronik/internal/schema"
-	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
 // Keys and values with a schema are shown as JSON. The schema is embedded in the value, referenced in the
 // cluster's registry, or supplied by the user. A user-supplied schema is carried in page URLs, so it works
 // on every node and can be shared in a link.
 
-const (
-	// maxPacked limits the size of a schema in a URL, because request headers are limited to 16 KB.
-	maxPacked = 10 << 10
-	// maxGiven is the capacity of the givenSchemas cache.
-	maxGiven = 64
-)
+// maxPacked limits the size of a schema in a URL, because request headers are limited to 16 KB.
+const maxPacked = 10 << 10
 
 // given is a user-supplied schema: its text, or its name in the registry. Message is the Protobuf message
 // type, which may be empty.
@@ -69,177 +67,145 @@ func unpack(s string) (given, error) {
 // definition never is.
 func (g given) named() bool { return !strings.ContainsAny(g.Text, " \t\n{[\"") }
 
-// givenSchemas caches the parsed schemas of recent URLs.
-type givenSchemas struct {
-	mu sync.Mutex
-	by map[string]*schema.Schema
-}
-
-func (c *givenSchemas) parse(packed string, g given) (*schema.Schema, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if s := c.by[packed]; s != nil {
-		return s, nil
-	}
-	s, err := schema.Parse(g.Text, g.Message)
-	if err != nil {
-		return nil, badRequest("the schema can't be read: %w", err)
-	}
-	if c.by == nil || len(c.by) >= maxGiven {
-		c.by = map[string]*schema.Schema{}
-	}
-	c.by[packed] = s
-	return s, nil
-}
-
-// decoder shows the values of a topic as JSON, as far as it finds their schemas. It is safe for
-// concurrent use.
+// decoder shows the keys and values of a topic as text, and collects why it could not. It is safe for concurrent use.
 type decoder struct {
 	display
 	r        *request
 	ctx      context.Context
 	Given    given
-	only     *schema.Schema // supplied by the user; nil if the values identify their schema
-	off      bool           // values are not decoded by schemas
-	guessers map[client.Part]*serde.Guesser
+	codec    records.Codec
+	raw      bool // only chosen encodings apply, as API clients expect
+	guessers map[records.Part]*serde.Guesser
 
 	mu      sync.Mutex
-	updated bool                 // the registry was read for this request
-	denied  bool                 // the user may not read the registry
-	locked  map[client.Part]bool // the parts that have named a schema in that case
-	found   map[client.SchemaID]*catalog.Version
-	unknown string      // the first schema id in a value that the registry lacks
-	failed  int         // values that do not fit their schema
-	why     error       // the error of the first such value
-	misfit  client.Part // has not fitted its format in some record
+	locked  map[records.Part]bool // the parts that have named a schema which the user may not read
+	unknown string                // the first schema id in a value that the registry lacks
+	failed  int                   // values that do not fit their schema
+	why     error                 // the error of the first such value
+	misfit  records.Part          // has not fitted its format in some record
 }
 
-// decoder returns the decoder for a request, whose schema parameter holds a user-supplied schema. API
-// clients that supply none get raw values.
-func (r *request) decoder(ctx context.Context) (*decoder, error) {
-	d := &decoder{r: r, ctx: ctx, found: map[client.SchemaID]*catalog.Version{}, locked: map[client.Part]bool{}}
-	d.guessers = map[client.Part]*serde.Guesser{client.KeyPart: {}, client.ValuePart: {}}
-	var err error
+// errSchemasDenied is the result of each lookup for a user who may not read the registry.
+var errSchemasDenied = topicError{"read", client.SchemasTopic, kerr.TopicAuthorizationFailed}
+
+// decoder returns the decoder for a request, whose schema parameter holds a user-supplied schema.
+func (r *request) decoder(ctx context.Context) (d *decoder, err error) {
+	d = &decoder{r: r, ctx: ctx, raw: wantsJSON(r.Request), locked: map[records.Part]bool{}}
+	d.guessers = map[records.Part]*serde.Guesser{records.Key: {}, records.Value: {}}
 	if d.display, err = displayOf(r); err != nil {
 		return nil, err
 	}
-	packed := d.Schema
-	if d.off = packed == "" && wantsJSON(r.Request); packed == "" {
-		return d, nil
-	}
-	if d.Given, err = unpack(packed); err != nil {
-		return nil, err
-	}
-	if !d.Given.named() {
-		d.only, err = r.console.given.parse(packed, d.Given)
-		return d, err
-	}
-	err = r.who.registered(func(g *client.Registry) error {
-		if err := r.UpdateRegistry(ctx, g); err != nil {
-			return topicError{"read", client.SchemasTopic, err}
+
+	d.codec.Lookup = r.schemaLookup()
+	if d.Schema != "" {
+		if d.Given, err = unpack(d.Schema); err != nil {
+			return nil, err
 		}
-		if d.only, err = g.Parse(g.Named(d.Given.Text)); d.only != nil {
-			d.only, err = d.only.For(d.Given.Message)
-		}
-		return err
-	})
-	if err == nil && d.only == nil {
-		err = notFound("no schema registry of this cluster has %q: paste the text of the schema instead", visible(d.Given.Text))
+		d.codec.Value, err = r.encodingOf(ctx, d.Given)
 	}
+	d.codec.Key.Format = d.KeyFormat
+	d.codec.Value.Format = d.ValueFormat
 	return d, err
 }
 
-// record replaces the key and the value of a record by their text, if they have a chosen format or a schema. A key that
-// does not match its schema is not an error, because binary numbers look like the schema wire format.
+// encodingOf returns a user-supplied schema, with its id if it is from the registry.
+func (r *request) encodingOf(ctx context.Context, g given) (e records.Encoding, err error) {
+	if g.named() {
+		err = r.who.registered(func(registry *client.Registry) (err error) {
+			if err := r.UpdateRegistry(ctx, registry); err != nil {
+				return topicError{"read", client.SchemasTopic, err}
+			}
+			v := registry.Named(g.Text)
+			if v == nil {
+				return notFound("no schema registry of this cluster has %q: paste the text of the schema instead", visible(g.Text))
+			}
+			e.ID.ID = v.ID
+			e.Schema, err = registry.Parse(v)
+			return err
+		})
+	} else {
+		e.Schema, err = r.console.given.Parse(schema.Guess(g.Text), g.Text)
+	}
+
+	if err == nil {
+		e.Schema, err = e.Schema.For(g.Message)
+		err = records.Invalid(err)
+	}
+	if errors.Is(err, records.ErrInvalidSchema) {
+		err = badRequest("the schema can't be read: %w", err)
+	}
+	return e, err
+}
+
+// schemaLookup returns a Lookup that reads the registry once, which also checks that the user may still read it.
+func (r *request) schemaLookup() func(context.Context, records.SchemaID) (*schema.Schema, error) {
+	var updated, denied bool
+	return func(ctx context.Context, id records.SchemaID) (found *schema.Schema, err error) {
+		err = r.who.registered(func(g *client.Registry) (err error) {
+			if !updated {
+				updated = true
+				denied = refused(r.UpdateRegistry(ctx, g))
+			}
+			if denied {
+				*g = client.Registry{}
+				return errSchemasDenied
+			}
+			found, err = g.Parse(g.Find(id))
+			return err
+		})
+		return found, err
+	}
+}
+
+// record replaces the key and the value of a record by their text, if they have a chosen format or a schema.
 func (d *decoder) record(r *kgo.Record) {
 	if d.ctx.Err() != nil {
 		return
 	}
-	if d.KeyFormat.Chosen() {
-		d.byFormat(r, client.KeyPart)
-	} else if !wantsJSON(d.r.Request) {
-		if key, err := d.part(r, client.KeyPart, nil); key != nil && err == nil {
-			r.Key = key
+	for _, part := range records.Parts {
+		data := part.Of(&r.Key, &r.Value)
+		if !d.raw || !d.codec.Chosen(part).IsPlain() {
+			text, err := d.text(r, part, *data)
+			*data = text
+			d.report(part, err)
+		}
+		d.guessers[part].Observe(*data)
+	}
+}
+
+// text is Codec.Decode, but also opens a value that is an Avro container file.
+func (d *decoder) text(r *kgo.Record, part records.Part, data []byte) ([]byte, error) {
+	if part == records.Value && !d.ValueFormat.Chosen() {
+		if text, contained, err := schema.Contained(data); err != nil {
+			return data, err
+		} else if contained && text != nil {
+			return text, nil
 		}
 	}
-	if d.ValueFormat.Chosen() {
-		d.byFormat(r, client.ValuePart)
-	} else if !d.off {
-		d.valueBySchema(r)
-	}
-	d.guessers[client.KeyPart].Observe(r.Key)
-	d.guessers[client.ValuePart].Observe(r.Value)
+	return d.codec.Decode(d.ctx, part, r.Topic, data, r.Headers)
 }
 
-func (d *decoder) byFormat(r *kgo.Record, part client.Part) {
-	text, ok := d.format(part).Decode(*part.Of(r))
-	*part.Of(r) = text
-	if !ok {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.misfit = part
+// report notes an error of decoding for remark and missingPermission.
+func (d *decoder) report(part records.Part, err error) {
+	if err == nil {
+		return
 	}
-}
 
-func (d *decoder) valueBySchema(r *kgo.Record) {
-	value, contained, err := schema.Contained(r.Value)
-	if !contained {
-		value, err = d.part(r, client.ValuePart, d.only)
-	}
-	if err != nil {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if d.failed++; d.why == nil {
-			d.why = err
-		}
-	} else if value != nil {
-		r.Value = value
-	}
-}
-
-// part decodes a record's key or value. If no schema is passed, it looks up the schema id in the record. It
-// returns nil if it finds no schema.
-func (d *decoder) part(r *kgo.Record, part client.Part, of *schema.Schema) (_ []byte, err error) {
-	id, b, framed := part.Framed(r)
-	if of == nil && framed {
-		of, err = d.byID(id, part)
-	}
-	if of == nil || len(b) == 0 {
-		return nil, err
-	}
-	return of.Decode(b)
-}
-
-// byID returns the schema of the registry with an id, nil if there is none. The registry is read
-// once for a page, which also checks that the user may still read it.
-func (d *decoder) byID(id client.SchemaID, part client.Part) (of *schema.Schema, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	err = d.r.who.registered(func(g *client.Registry) error {
-		if !d.updated {
-			d.updated = true
-			d.denied = refused(d.r.UpdateRegistry(d.ctx, g))
-			if d.denied { // values are shown as they are
-				*g = client.Registry{}
-			}
-		}
-		v := d.found[id]
-		if v == nil {
-			v = g.Find(id)
-		}
-		switch {
-		case v != nil:
-			d.found[id] = v
-		case id.String() == "0": // No schema has this id, but small binary numbers seem to name it.
-		case d.denied:
-			d.locked[part] = true
-		case part == client.ValuePart && d.unknown == "":
-			d.unknown = id.String()
-		}
-		of, err = g.Parse(v)
-		return err
-	})
-	return of, err
+	unknown, isUnknown := errors.AsType[*records.UnknownSchemaError](err)
+	switch {
+	case errors.Is(err, errSchemasDenied):
+		d.locked[part] = true
+	case errors.Is(err, records.ErrMisfit):
+		d.misfit = part
+	case part == records.Key: // Keys are often binary numbers, which look like the schema wire format.
+	case !isUnknown:
+		d.failed++
+		d.why = cmp.Or(d.why, err)
+	case d.unknown == "":
+		d.unknown = unknown.ID.String()
+	}
 }
 
 // remark explains why some values were not decoded, or returns "".
@@ -250,7 +216,7 @@ func (d *decoder) remark() string {
 	case d.failed > 0:
 		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
 	case d.misfit != "":
-		return fmt.Sprintf("Some %ss do not fit the format %s, and are shown as they are.", d.misfit, d.format(d.misfit))
+		return fmt.Sprintf("Some %ss do not fit the format %s, and are shown as they are.", d.misfit, d.codec.Chosen(d.misfit).Format)
 	case d.unknown != "":
 		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster. Decode takes its text.", d.unknown)
 	}
@@ -263,7 +229,7 @@ func (d *decoder) missingPermission() *problem {
 	defer d.mu.Unlock()
 
 	var parts []string
-	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+	for _, part := range records.Parts {
 		if d.locked[part] {
 			parts = append(parts, string(part)+"s")
 		}
@@ -272,22 +238,22 @@ func (d *decoder) missingPermission() *problem {
 		return nil
 	}
 
-	p := d.r.refusal(topicError{"read", client.SchemasTopic, kerr.TopicAuthorizationFailed})
+	p := d.r.refusal(errSchemasDenied)
 	p.Error = fmt.Sprintf("Some %s seem to have a registered schema, and were not decoded. %s", strings.Join(parts, " and "), p.Error)
 	return &p
 }
 
 // guess is a format that the keys or values of a page seem to have, with the URL that chooses it.
 type guess struct {
-	Part   client.Part
+	Part   records.Part
 	Format string
 	To     template.URL
 }
 
 func (d *decoder) guesses(p recordsPage) (all []guess) {
-	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
+	for _, part := range records.Parts {
 		decoded := p
-		if name := d.guessers[part].Guess(); name != "" && decoded.format(part).Set(name) == nil {
+		if name := d.guessers[part].Guess(); name != "" && part.Of(&decoded.KeyFormat, &decoded.ValueFormat).Set(name) == nil {
 			all = append(all, guess{part, name, decoded.First()})
 		}
 	}

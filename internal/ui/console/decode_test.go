@@ -14,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
 const personSchema = `{"type":"record","name":"Person","fields":[{"name":"id","type":"long"},{"name":"name","type":"string"}]}`
@@ -96,5 +97,18 @@ func TestValuesAreShownWithTheSchemasOfARegistry(t *testing.T) {
 		"to": {"/topic?name=t"}}); status != 200 || strings.Contains(html.UnescapeString(body), `"id"`) ||
 		!strings.Contains(body, "00000000") {
 		t.Errorf("who may not read the schemas sees: %d\n%s", status, body)
+	}
+}
+
+func TestAKeyThatIsAnAvroStringIsFound(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	s.topic(client.SchemasTopic, 1)
+	stored := catalog.Put(&catalog.Version{Subject: "t-key", Version: 1, ID: 1, Text: `"string"`})
+	s.write(&kgo.Record{Topic: client.SchemasTopic, Key: stored.Key, Value: stored.Value})
+	s.write(&kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\x06ann"), Value: []byte("hers")},
+		&kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\x08anna"), Value: []byte("another's")})
+	if body := s.page("/topic/export?name=t&find=" + url.QueryEscape("key = ann")); strings.Count(body, "\n") != 1 || !strings.Contains(body, "hers") {
+		t.Error(body)
 	}
 }

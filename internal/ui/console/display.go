@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/records/search"
 	"github.com/chronik-go/chronik/internal/records/serde"
 )
@@ -58,14 +57,6 @@ func (d display) fields(wanted *search.Search) []search.Field {
 		}
 	}
 	return all
-}
-
-// format returns the format of keys or of values.
-func (d *display) format(part client.Part) *serde.Format {
-	if part == client.KeyPart {
-		return &d.KeyFormat
-	}
-	return &d.ValueFormat
 }
 
 // Decodes reports whether the user has chosen a schema or a format.

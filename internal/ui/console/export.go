@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -84,9 +85,11 @@ func (a *attachment) fill(ctx context.Context) error {
 	a.name, a.kind = s.topic.Name+"."+format, "application/x-ndjson"
 	write := func(rec *kgo.Record) error { return json.NewEncoder(out).Encode(client.NewRecord(rec)) }
 	if format == "csv" {
-		a.kind, write = "text/csv; charset=utf-8", func(rec *kgo.Record) error { return writeRow(out, rec, s.decoder.Columns) }
+		columns := s.decoder.fields(s.wanted)
+		a.kind = "text/csv; charset=utf-8"
+		write = func(rec *kgo.Record) error { return writeRow(out, rec, columns) }
 		_, _ = out.WriteString("\ufefftime,partition,offset,key,value,headers") // Excel needs the byte-order mark
-		for _, f := range s.decoder.Columns {
+		for _, f := range columns {
 			_, _ = out.WriteString("," + cell([]byte(f.Name)))
 		}
 		_, _ = out.WriteString("\r\n")
@@ -131,6 +134,17 @@ func writeRow(w io.Writer, rec *kgo.Record, columns []search.Field) error {
 	return err
 }
 
+const (
+	// formulaSigns make a spreadsheet run a cell as a formula.
+	formulaSigns = "=+@＝＋－＠-"
+	// otherSeparators end a cell in a spreadsheet that does not separate with commas. It ignores our quotes, because
+	// they are not at the start of its cells.
+	otherSeparators = ";\t\r\n"
+)
+
+// innerFormula matches such a separator, and the start of a formula after it.
+var innerFormula = regexp.MustCompile(`([` + otherSeparators + `])([\pZ\v\f\x85"]*[` + formulaSigns + `])`)
+
 // cell writes bytes for CSV. An apostrophe keeps a spreadsheet from running text as a formula.
 func cell(b []byte) string {
 	text := string(b)
@@ -139,8 +153,12 @@ func cell(b []byte) string {
 		return ""
 	case !utf8.Valid(b) || bytes.IndexByte(b, 0) >= 0:
 		text = "base64:" + base64.StdEncoding.EncodeToString(b)
-	case strings.IndexAny(start, "=+-@＝＋－＠") == 0 && !json.Valid(b): // a negative number is harmless
+	case strings.IndexAny(start, formulaSigns) == 0 && !json.Valid(b): // a negative number is harmless
 		text = "'" + text
+	}
+
+	if strings.ContainsAny(text, otherSeparators) {
+		text = innerFormula.ReplaceAllString(text, "$1'$2")
 	}
 	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 }

@@ -93,3 +93,30 @@ func TestAnExportHasTheKeysThatCompactionMovesBehindItsEnd(t *testing.T) {
 		t.Errorf("the export has the keys %s", got)
 	}
 }
+
+func TestNoSpreadsheetFindsAFormulaInACell(t *testing.T) {
+	for text, want := range map[string]string{
+		"=1+1":      `"'=1+1"`,
+		"x;=1+1":    `"x;'=1+1"`,
+		"x\t@a;+b":  "\"x\t'@a;'+b\"",
+		"x;\t-a":    "\"x;\t'-a\"",
+		"x\r\n＝1":   "\"x\r\n'＝1\"",
+		`x; "=1+1"`: `"x;' ""=1+1"""`,
+		"-1.5":      `"-1.5"`,
+		"a=1;b=-2":  `"a=1;b=-2"`,
+	} {
+		if got := cell([]byte(text)); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestAnExportHasTheColumnsOfItsPage(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	s.write(&kgo.Record{Topic: "t", Value: []byte(`{"total":300,"city":"Oslo"}`)})
+	body := s.page("/topic/export?name=t&format=csv&column=city&find=" + url.QueryEscape("total > 250"))
+	if !strings.Contains(body, `headers,"city","total"`+"\r\n") || !strings.HasSuffix(body, `,"Oslo","300"`+"\r\n") {
+		t.Error(body)
+	}
+}

@@ -6,14 +6,16 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 )
 
-// byKey is the partition of a record that the default partitioner places.
+// byKey is the partition of a record that goes where its key is, or anywhere without a key.
 const byKey = -1
 
 // writeRecord writes a record.
@@ -22,7 +24,7 @@ func writeRecord(r *request) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	d, err := displayOf(r)
+	d, err := r.decoder(r.ctx)
 	if err != nil {
 		return "", err
 	}
@@ -39,12 +41,18 @@ func writeRecord(r *request) (string, error) {
 	if rec.Partition, err = partitionOf(t, r.FormValue("partition")); err != nil {
 		return "", err
 	}
-	var bySchema []client.Part
-	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
-		b := part.Of(rec)
-		if f := d.format(part); !f.Chosen() {
+	if d.codec.Value.Schema != nil && rec.Value != nil {
+		if err := r.matchFraming(t, &d.codec.Value); err != nil {
+			return "", err
+		}
+	}
+
+	var bySchema []records.Part
+	for _, part := range records.Parts {
+		b := part.Of(&rec.Key, &rec.Value)
+		if chosen := d.codec.Chosen(part); chosen.IsPlain() {
 			bySchema = append(bySchema, part)
-		} else if *b, err = f.Encode(*b); err != nil {
+		} else if *b, err = chosen.Encode(*b); err != nil {
 			return "", badRequest("the %s can't be encoded: %w", part, err)
 		}
 	}
@@ -53,7 +61,31 @@ func writeRecord(r *request) (string, error) {
 			return "", err
 		}
 	}
-	return string(d.Link("/topic", "name", t.Name)), r.produce(rec)
+	return string(d.Link("/topic", "name", t.Name)), r.produce(t, rec)
+}
+
+// matchFraming makes a chosen schema write values with a schema id, or without one, as the topic's newest value is
+// written. The topic's consumers can read only that form.
+func (r *request) matchFraming(t client.Topic, e *records.Encoding) error {
+	hasValue := func(rec *kgo.Record) bool { return len(rec.Value) > 0 }
+	found, err := r.Newest(r.ctx, client.Newest{Topic: t.Name, Match: hasValue, Most: 1, Within: time.Second, Bytes: neighbourBytes})
+	if refused(err) || err == nil && len(found.Records) == 0 {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	newest := found.Records[0]
+	id, _, framed := records.Value.Framed(t.Name, newest.Value, newest.Headers)
+	if framed && e.ID.ID == 0 {
+		return badRequest("the newest value of %s names schema %s, but a pasted schema has no id: give Decode a subject, "+
+			"or use chronik produce --subject with --registry", visible(t.Name), id)
+	}
+	if _, err := e.Decode(newest.Value); !framed && err == nil {
+		e.ID = records.SchemaID{}
+	}
+	return nil
 }
 
 // textArea returns a form field as it was typed. Browsers send each end of a line as CR LF.
@@ -96,11 +128,16 @@ func writeError(topic string, cause error) error {
 }
 
 // produce writes a record with the current time, and sets its partition and offset.
-func (r *request) produce(rec *kgo.Record) error {
+func (r *request) produce(t client.Topic, rec *kgo.Record) (err error) {
 	partitioner := kgo.ManualPartitioner()
-	if rec.Partition == byKey {
-		partitioner = kgo.StickyKeyPartitioner(nil)
+	if rec.Partition == byKey && rec.Key == nil {
+		partitioner = kgo.StickyPartitioner()
+	} else if rec.Partition == byKey {
+		if rec.Partition, err = r.PartitionOfKey(r.ctx, t, rec.Key); err != nil {
+			return writeError(t.Name, err)
+		}
 	}
+
 	const overhead = 4 << 10 // of a request with one batch, in bytes
 	cl, err := r.console.pool.client(r.as(), kgo.RecordPartitioner(partitioner), kgo.ProducerBatchMaxBytes(maxRequest-overhead))
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 )
 
 // A stored record can be produced again, with or without changes. A browser's form can't carry arbitrary bytes, so the
@@ -41,38 +42,38 @@ func (d *draft) offer(text string) {
 // Rows returns the height of the text area.
 func (d draft) Rows() int { return min(1+strings.Count(d.Text, "\n")+len(d.Text)/64, 16) }
 
-func partDraft(d *decoder, rec *kgo.Record, part client.Part) draft {
+func partDraft(d *decoder, rec *kgo.Record, part records.Part) draft {
 	out := draft{Name: string(part)}
-	stored := *part.Of(rec)
-	text := stored
-	encode := func(b []byte) ([]byte, error) { return b, nil }
-	if f := d.format(part); f.Chosen() {
-		text, _ = f.Decode(stored) // Bytes that do not fit fail the comparison below.
-		encode = f.Encode
-		out.Remark = "encoded as " + f.String()
-	} else if id, framed, ok := part.Framed(rec); ok {
-		of, err := d.byID(id, part)
-		if of == nil || err != nil {
-			return out
-		}
-		if text, err = of.Decode(framed); err != nil {
-			return out
-		}
-		encode = func(b []byte) ([]byte, error) { return of.Encode(uint32(id.ID), b) }
-		out.Remark = "encoded with schema " + id.String()
+	stored := part.Of(rec.Key, rec.Value)
+	encoding, framed, err := d.codec.Encoding(d.ctx, part, rec.Topic, stored, rec.Headers)
+	if err != nil {
+		return out
+	}
+	text, err := encoding.Decode(framed)
+	if err != nil {
+		return out
+	}
+
+	switch {
+	case encoding.Format.Chosen():
+		out.Remark = "encoded as " + encoding.Format.String()
+	case encoding.ID.ID != 0:
+		out.Remark = "encoded with schema " + encoding.ID.String()
+	case encoding.Schema != nil:
+		out.Remark = "encoded with the chosen schema"
 	}
 	if stored == nil {
 		out.Remark = "null if left empty"
 	}
-	if again, err := encode(text); err == nil && bytes.Equal(again, stored) {
+	if again, err := encoding.Encode(text); err == nil && bytes.Equal(again, stored) {
 		out.offer(string(text))
 	}
 	out.set = func(rec *kgo.Record, text string) (err error) {
-		if part == client.KeyPart && text == "" {
+		if part == records.Key && text == "" {
 			rec.Key = nil
 			return nil
 		}
-		*part.Of(rec), err = encode([]byte(text))
+		*part.Of(&rec.Key, &rec.Value), err = encoding.Encode([]byte(text))
 		return err
 	}
 	return out
@@ -127,7 +128,7 @@ func newAgainPage(r *request) (p againPage, err error) {
 	if err != nil {
 		return p, err
 	}
-	drafts := []draft{partDraft(d, rec, client.KeyPart), partDraft(d, rec, client.ValuePart), headersDraft(rec)}
+	drafts := []draft{partDraft(d, rec, records.Key), partDraft(d, rec, records.Value), headersDraft(rec)}
 	return againPage{Drafts: drafts, Seen: seen([]any{t.ID, drafts}), Record: rec, display: d.display}, nil
 }
 
@@ -171,14 +172,25 @@ func produceAgain(r *request) (string, error) {
 			return "", badRequest("the %s can't be encoded: %w", d.Name, err)
 		}
 	}
-	// A key stays in its partition, because the original's producer may have used another partitioner.
-	if rec.Partition == byKey && name == original.Topic && bytes.Equal(rec.Key, original.Key) {
-		rec.Partition = original.Partition
+	if rec.Partition == byKey && bytes.Equal(rec.Key, original.Key) {
+		rec.Partition = homeOf(original, target)
 	}
-	if err := r.produce(rec); err != nil {
+	if err := r.produce(target, rec); err != nil {
 		return "", err
 	}
 	return string(recordLink(p.display, "/record", original, "copy", fmt.Sprint(name, " ", rec.Partition, " ", rec.Offset))), nil
+}
+
+// homeOf returns the partition of a topic in which a record is, or from which it came as a dead letter, or else byKey.
+// Hashing the key could give another one, because producers differ in their partitioners.
+func homeOf(rec *kgo.Record, t client.Topic) int32 {
+	if rec.Topic == t.Name {
+		return rec.Partition
+	}
+	if source, ok := client.SourcePartition(rec, t); ok {
+		return source
+	}
+	return byKey
 }
 
 // producedCopy returns the position of the record that produceAgain has just written, or nil.

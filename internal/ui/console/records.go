@@ -147,8 +147,8 @@ func newSelection(ctx context.Context, r *request) (s selection, err error) {
 	return s, err
 }
 
-// records shows the newest or the oldest records of a topic, or those that are searched for.
-func records(r *request) (view, error) {
+// listRecords shows the newest or the oldest records of a topic, or those that are searched for.
+func listRecords(r *request) (view, error) {
 	s, err := newSelection(r.ctx, r)
 	if err != nil {
 		return view{}, err

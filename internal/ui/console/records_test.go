@@ -83,7 +83,9 @@ func TestRecordsComeOldestFirstAndAreExportedWhole(t *testing.T) {
 func TestExportsHaveNoFormulasAndNeedThePermissionToRead(t *testing.T) {
 	s := serve(t, enforced)
 	s.topic("t", 1)
-	cells := [][2]string{{"=1+1", "'=1+1"}, {"\t@x", "'\t@x"}, {"-1+2", "'-1+2"}, {"-5", "-5"}, {"a\",\n=b", "a\",\n=b"}, {"\xff", "base64:/w=="}}
+	cells := [][2]string{
+		{"=1+1", "'=1+1"}, {"\t@x", "'\t'@x"}, {"-1+2", "'-1+2"}, {"-5", "-5"}, {"a\",\n=b", "a\",\n'=b"}, {"\xff", "base64:/w=="},
+	}
 	for _, c := range cells {
 		s.write(&kgo.Record{Topic: "t", Key: []byte(c[0]), Value: []byte(c[0])})
 	}

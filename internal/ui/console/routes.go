@@ -39,7 +39,7 @@ func (c *Console) routes() {
 	}{
 		{"/{$}", "overview", overview}, {"/topics", "topics", topics}, {"/groups", "groups", groups}, {"/nodes", "nodes", nodes}, {"/moves", "moves", moves},
 		{"/access", "access", access}, {"/quotas", "quotas", quotas}, {"/transactions", "transactions", transactions}, {"/settings", "settings", settings},
-		{"/topic", "records", records}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions},
+		{"/topic", "records", listRecords}, {"/record", "record", record}, {"/topic/partitions", "partitions", partitions},
 		{"/topic/groups", "topicgroups", topicGroups},
 		{"/topic/settings", "topicsettings", topicSettings}, {"/group", "group", group}, {"/setting", "edit", edit}, {"/quota", "quota", quota},
 		{"/topic/traffic", "traffic", traffic}, {"/find", "find", find}, {"/schemas", "subjects", subjects}, {"/schema", "subject", subject},

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
 )
 
@@ -173,10 +174,10 @@ func diff(before, after []string) (out []diffLine) {
 
 // encode serializes the JSON in some parts of a record with the latest schemas of the topic's subjects, if there are any.
 // The record stays unchanged if the user may not read the schemas.
-func (r *request) encode(rec *kgo.Record, parts []client.Part) error {
+func (r *request) encode(rec *kgo.Record, parts []records.Part) error {
 	err := r.withSchemas(func(g *client.Registry) error {
 		for _, part := range parts {
-			v, b := g.Latest(part.Subject(rec.Topic)), part.Of(rec)
+			v, b := g.Latest(part.Subject(rec.Topic)), part.Of(&rec.Key, &rec.Value)
 			if v == nil || *b == nil {
 				continue
 			}

@@ -45,7 +45,6 @@ type consuming struct {
 	null       bool
 	layout     format // nil without --format
 	schemas    decoding
-	formats    deserializers
 	// uncommitted has, for each partition with an offset to commit, the last printed record or a transaction marker
 	// after it. The client's rebalance callbacks change the map only during polls.
 	uncommitted map[record.TopicPartition]*kgo.Record
@@ -104,7 +103,6 @@ func ConsumeCommand() *cobra.Command {
 	f.StringVarP(&c.format, "format", "f", "", `print each record with this kcat format string, for example '%k %v\n'`)
 	f.BoolVarP(&c.null, "null", "Z", false, "print NULL instead of an empty string for a null key or value")
 	c.schemas.flags(cmd, c.Options)
-	c.formats.flags(f)
 	_ = cmd.RegisterFlagCompletionFunc("isolation", cobra.FixedCompletions([]string{"all", "committed"}, cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -183,6 +181,7 @@ func (c *consuming) run(cmd *cobra.Command) error {
 	s.NoteMissingTopics(ctx, c.topics...)
 	s.Waits.Follow(func() string { return c.awaited(s.Waits) })
 	s.Out = printable.Raw(s.Out) // Records are bytes.
+	c.schemas.start(s)
 	r := &reader{c: c, s: s, source: s.Client, out: bufio.NewWriterSize(s.Out, 64<<10), checked: map[record.TopicPartition]int64{}}
 	if c.share.group != "" {
 		return r.takeJobs(ctx)
@@ -414,10 +413,7 @@ func (r *reader) take(ctx context.Context, rec *kgo.Record) error {
 }
 
 func (r *reader) print(ctx context.Context, rec *kgo.Record) error {
-	if err := r.decode(ctx, rec); err != nil {
-		return err
-	}
-	if wanted, err := r.wants(ctx, rec); !wanted {
+	if wanted, err := r.decodeWanted(ctx, rec); !wanted {
 		return err
 	}
 

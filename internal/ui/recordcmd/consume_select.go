@@ -69,24 +69,27 @@ func (r *reader) stops(ctx context.Context, from client.TopicPosition) (map[int3
 // warnAfter is the number of records without a match after which the command warns of likely mistakes in --where.
 const warnAfter = 1000
 
-// wants reports whether a record matches --where. A record with a schema is decoded for the search, even if the command
-// prints its raw bytes.
-func (r *reader) wants(ctx context.Context, rec *kgo.Record) (bool, error) {
-	if r.c.wanted == nil {
-		return true, nil
+// decodeWanted decodes a record for the output, and reports whether it matches --where. A record with a schema is
+// decoded for the search, even if the command prints its raw bytes.
+func (r *reader) decodeWanted(ctx context.Context, rec *kgo.Record) (bool, error) {
+	d := &r.c.schemas
+	searched := rec
+	if r.c.wanted != nil && !d.on {
+		searched = new(*rec)
+		if err := d.decode(ctx, r.s, searched, true); err != nil {
+			return false, err
+		}
 	}
+	if err := d.decode(ctx, r.s, rec, d.on); err != nil || r.c.wanted == nil {
+		return err == nil, err
+	}
+
 	r.searched++
 	if r.searched == warnAfter && r.printed == 0 && !r.c.untilEnd {
 		r.explainSearch()
 	}
-	if !r.c.schemas.on {
-		rec = new(*rec)
-		if err := r.decodeBySchema(ctx, rec); err != nil {
-			return false, err
-		}
-	}
-	r.c.formats.observe(rec)
-	return r.c.wanted.Match(rec), nil
+	d.observe(searched)
+	return r.c.wanted.Match(searched), nil
 }
 
 // explainSearch tells the user how --where was read, and its likely mistakes so far.
@@ -97,7 +100,7 @@ func (r *reader) explainSearch() {
 	for _, text := range append([]string{r.c.wanted.Reading()}, r.c.wanted.Doubts()...) {
 		r.s.Note("--where: " + text)
 	}
-	r.c.formats.suggest(r.s)
+	r.c.schemas.suggest(r.s)
 	if r.c.group != "" {
 		r.s.Note("the group also commits past the records that --where filters out")
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,6 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
+	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/records/importer"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
@@ -33,46 +33,33 @@ func (f *schemaSource) flag(cmd *cobra.Command, o *session.Options) {
 	f.client.AddFlag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
 }
 
-// find returns the version that atAPI or inTopic chooses, with its schema.
-// Both are nil if there is none.
-func (f *schemaSource) find(ctx context.Context, s *session.Session, atAPI func(context.Context) (*catalog.Version, error),
-	inTopic func() *catalog.Version) (*catalog.Version, *schema.Schema, error) {
+// find returns the version that an id names, with its schema. Both are nil if there is none.
+func (f *schemaSource) find(ctx context.Context, s *session.Session, id records.SchemaID) (*catalog.Version, *schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
 	if f.client.URLs == "" {
-		if inTopic() == nil {
+		if f.topic.Find(id) == nil {
 			if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
 				err = client.Needing(err, client.OnTopic(auth.Read, client.SchemasTopic))
 				return nil, nil, fmt.Errorf("reading %s (with --registry the schema registry is asked instead): %w", client.SchemasTopic, err)
 			}
 		}
-		v := inTopic()
+		v := f.topic.Find(id)
 		parsed, err := f.topic.Parse(v)
 		return v, parsed, err
 	}
-	v, err := atAPI(ctx)
+
+	api := resolver.Resolver{Get: f.client.Get}
+	v, err := id.Resolve(ctx, api)
 	if v == nil || err != nil {
 		return nil, nil, err
 	}
-	imports, invalid, err := f.api().Imports(ctx, v)
+	imports, invalid, err := api.Imports(ctx, v)
 	if err := cmp.Or(err, invalid); err != nil {
 		return nil, nil, err
 	}
 	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
 	return v, parsed, err
-}
-
-// api returns the resolver for --registry.
-func (f *schemaSource) api() resolver.Resolver {
-	return resolver.Resolver{Get: f.client.Get}
-}
-
-// byID is like client.Registry.Find, but uses the registry's REST API.
-func (f *schemaSource) byID(ctx context.Context, id client.SchemaID) (*catalog.Version, error) {
-	if id.GUID != "" {
-		return f.api().FindGUID(ctx, id.GUID)
-	}
-	return f.api().FindID(ctx, int64(uint32(id.ID)), id.Subject) // A record's id is unsigned.
 }
 
 // onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
@@ -86,89 +73,6 @@ func onScreen(out io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-const (
-	// maxKnown is how many ids a consumer remembers.
-	maxKnown = 1000
-	// freeMisses is how many unknown schema ids are tolerated for keys or for values before lookups pause.
-	// Binary numbers can look like the schema wire format, each with a different id.
-	freeMisses = 20
-)
-
-// decoding is the part of consume that shows keys and values as JSON.
-type decoding struct {
-	schemaSource
-	on bool
-	// required makes a schema that can't be read an error. Otherwise its records stay as they are.
-	required bool
-	known    map[client.SchemaID]*schema.Schema // nil for an id that the registry lacks
-	misses   map[string]int                     // by subject
-	paused   map[string]time.Time               // by subject, until when no id is looked up
-}
-
-func (d *decoding) flags(cmd *cobra.Command, o *session.Options) {
-	d.known = map[client.SchemaID]*schema.Schema{}
-	d.misses = map[string]int{}
-	d.paused = map[string]time.Time{}
-	cmd.Flags().BoolVar(&d.on, "decode", false,
-		"decode keys and values to JSON with their registered schema; default: true on a terminal or with "+
-			"--registry, unless --format or -o json is given")
-	d.flag(cmd, o)
-}
-
-// decode replaces the parts of a record that have a schema by their JSON. Others stay as they are.
-func (d *decoding) decode(ctx context.Context, s *session.Session, r *kgo.Record) error {
-	for _, part := range []client.Part{client.KeyPart, client.ValuePart} {
-		id, framed, ok := part.Framed(r)
-		if !ok {
-			continue
-		}
-
-		of, err := d.schema(ctx, s, id)
-		if err != nil {
-			return fmt.Errorf("%s-%d@%d: the schema of the %s can't be read: %w\n"+
-				"To go on without schemas, add --decode=false", r.Topic, r.Partition, r.Offset, part, err)
-		}
-		if of == nil {
-			continue
-		}
-
-		if text, err := of.Decode(framed); err != nil {
-			s.Note(fmt.Sprintf("%ss that can't be decoded with the schema %v are printed as they are", part, id))
-		} else {
-			*part.Of(r) = text
-		}
-	}
-	return nil
-}
-
-// schema returns nil for an id that has no usable schema. It fails only if d.required is set.
-func (d *decoding) schema(ctx context.Context, s *session.Session, id client.SchemaID) (*schema.Schema, error) {
-	of, known := d.known[id]
-	if known || time.Now().Before(d.paused[id.Subject]) {
-		return of, nil
-	}
-	atAPI := func(ctx context.Context) (*catalog.Version, error) { return d.byID(ctx, id) }
-	v, of, err := d.find(ctx, s, atAPI, func() *catalog.Version { return d.topic.Find(id) })
-	if err != nil && d.required {
-		return nil, err
-	}
-	if err != nil && d.misses[id.Subject] < freeMisses {
-		s.Note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", s.WithLack(ctx, err)))
-	}
-	if of == nil {
-		d.misses[id.Subject]++
-	}
-	if unreached := v == nil && err != nil; unreached || of == nil && d.misses[id.Subject] > freeMisses {
-		d.paused[id.Subject] = time.Now().Add(s.ResponseTimeout)
-		return nil, nil
-	}
-	if len(d.known) >= maxKnown {
-		clear(d.known)
-	}
-	d.known[id] = of
-	return of, nil
-}
-
 // encoder is the part of produce that serializes JSON input with the latest schema of a subject.
 type encoder struct {
 	schemaSource
@@ -176,15 +80,15 @@ type encoder struct {
 }
 
 type encodedPart struct {
-	part             client.Part
+	part             records.Part
 	subject, message string
 	version          *catalog.Version
 	schema           *schema.Schema
 }
 
 func (e *encoder) flags(cmd *cobra.Command, o *session.Options) {
-	e.key.part = client.KeyPart
-	e.value.part = client.ValuePart
+	e.key.part = records.Key
+	e.value.part = records.Value
 	f := cmd.Flags()
 	f.StringVar(&e.value.subject, "subject", "", "serialize JSON values with the latest schema of this subject, such as TOPIC-value")
 	f.StringVar(&e.key.subject, "key-subject", "", "the same for keys")
@@ -206,10 +110,7 @@ func (e *encoder) load(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		atAPI := func(ctx context.Context) (*catalog.Version, error) {
-			return e.api().Latest(ctx, p.subject)
-		}
-		p.version, p.schema, err = e.find(ctx, s, atAPI, func() *catalog.Version { return e.topic.Latest(catalog.Qualify("", p.subject)) })
+		p.version, p.schema, err = e.find(ctx, s, records.SchemaID{Subject: p.subject})
 		done()
 		if err != nil {
 			return err
@@ -228,7 +129,7 @@ func (e *encoder) load(cmd *cobra.Command) error {
 // value is a CSV row, and the key is one of its cells.
 func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 	for _, p := range []*encodedPart{&e.key, &e.value} {
-		b := p.part.Of(r)
+		b := p.part.Of(&r.Key, &r.Value)
 		if p.schema == nil || *b == nil {
 			continue
 		}
@@ -237,7 +138,7 @@ func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 		}
 
 		encode := p.schema.Encode
-		if fromTable && p.part == client.KeyPart {
+		if fromTable && p.part == records.Key {
 			encode = p.schema.EncodeCell
 		} else if fromTable {
 			encode = p.schema.EncodeRow
