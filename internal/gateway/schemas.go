@@ -85,7 +85,8 @@ func (x *exchange) version(id records.SchemaID) (*catalog.Version, error) {
 	// Only a lookup by id tells in which context the references are.
 	v, err = x.resolver().ByID(x.ctx, int64(v.ID), id.Subject)
 	if err == nil && v.GUID != id.GUID {
-		return nil, Refuse(codeNoSchema, "the schema %s has references, and is not in the context of the subject %s", id, id.Subject)
+		return nil, Refuse(codeNoSchema, "the schema %s has references, and is not in the context of the subject %s",
+			id, id.Subject)
 	}
 	return v, err
 }

@@ -46,7 +46,8 @@ func (c *Codec) Decode[H Header](ctx context.Context, p Part, topic string, data
 
 // Encoding returns how a key or a value was written, and the bytes for Encoding.Decode. An error is that of Lookup, or
 // an *UnknownSchemaError.
-func (c *Codec) Encoding[H Header](ctx context.Context, p Part, topic string, data []byte, headers []H) (Encoding, []byte, error) {
+func (c *Codec) Encoding[H Header](ctx context.Context, p Part, topic string, data []byte,
+	headers []H) (Encoding, []byte, error) {
 	chosen := c.Chosen(p)
 	if chosen.Format.Chosen() || data == nil {
 		return *chosen, data, nil

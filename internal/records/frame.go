@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -78,13 +79,35 @@ func (s SchemaID) String() string {
 	return fmt.Sprint(uint32(s.ID))
 }
 
-// Resolve looks the schema up through a registry's REST API. It returns nil if the registry lacks it.
-func (s SchemaID) Resolve(ctx context.Context, api resolver.Resolver) (*catalog.Version, error) {
+// Loaded is a version in a registry with its schema.
+type Loaded struct {
+	Version   *catalog.Version // nil if the registry lacks it
+	Schema    *schema.Schema
+	TextBytes int // of the schema and its imports
+}
+
+// Load looks the schema up through a registry's REST API. An error matches ErrInvalidSchema, or is that of a request.
+func (s SchemaID) Load(ctx context.Context, api resolver.Resolver) (l Loaded, err error) {
 	switch {
 	case s.IsLatest():
-		return api.Latest(ctx, s.Subject)
+		l.Version, err = api.Latest(ctx, s.Subject)
 	case s.GUID != "":
-		return api.FindGUID(ctx, s.GUID)
+		l.Version, err = api.FindGUID(ctx, s.GUID)
+	default:
+		l.Version, err = api.FindID(ctx, int64(s.ID), s.Subject)
 	}
-	return api.FindID(ctx, int64(s.ID), s.Subject)
+	if l.Version == nil || err != nil {
+		return l, err
+	}
+
+	imports, invalid, err := api.Imports(ctx, l.Version)
+	if err := cmp.Or(err, Invalid(invalid)); err != nil {
+		return l, err
+	}
+	l.TextBytes = len(l.Version.Text)
+	for _, imported := range imports {
+		l.TextBytes += len(imported.Text)
+	}
+	l.Schema, err = schema.ParseAs(l.Version.Type(), l.Version.Text, imports...)
+	return l, Invalid(err)
 }

@@ -79,12 +79,14 @@ func (r lookupResult) holdsFor(q schemaQuery) bool {
 	return r.exists() && !q.Recheck && r.asked.After(q.Resumed) && q.At.Sub(r.asked) < schemaMaxAge
 }
 
+type idSet = map[records.SchemaID]bool
+
 // recentMisses has the unknown ids and GUIDs that the records of one subject have named within a missWindow.
 type recentMisses struct {
 	since time.Time
-	ids   map[records.SchemaID]bool
+	ids   idSet
 	// rechecked has the ids of other subjects' schemas. They have a limit of their own, so that they hide no new schema.
-	rechecked map[records.SchemaID]bool
+	rechecked idSet
 
 	// Once there are too many, only the subject's own ids are looked up.
 	own    map[int32]resolver.Identity // by version
@@ -93,7 +95,8 @@ type recentMisses struct {
 
 // Schema implements Config.Schemas. A schema is missing only if the registry lacked it when the record arrived, or if
 // it is of another subject and the records name very many unknown ids. Schema is safe for concurrent use.
-func (l *SchemaLookup) Schema(ctx context.Context, id records.SchemaID, fetch source.Fetch, recheck bool) (columns.Registered, error) {
+func (l *SchemaLookup) Schema(ctx context.Context, id records.SchemaID, fetch source.Fetch,
+	recheck bool) (columns.Registered, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
@@ -150,7 +153,7 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q schemaQuery) (col
 	}
 	misses := l.misses[q.ID.Subject]
 	if misses == nil || time.Since(misses.since) > missWindow {
-		misses = &recentMisses{since: time.Now(), ids: map[records.SchemaID]bool{}, rechecked: map[records.SchemaID]bool{}}
+		misses = &recentMisses{since: time.Now(), ids: idSet{}, rechecked: idSet{}}
 		l.misses[q.ID.Subject] = misses
 	}
 
@@ -183,7 +186,8 @@ func (l *SchemaLookup) schemaAtRegistry(ctx context.Context, q schemaQuery) (col
 	return result.Registered, result.invalid
 }
 
-// subjectHas reports whether the query's subject has its id. That takes one request for each fetch, and one for each new version.
+// subjectHas reports whether the query's subject has its id. That takes one request for each fetch, and one for
+// each new version.
 func (l *SchemaLookup) subjectHas(ctx context.Context, q schemaQuery, misses *recentMisses) (bool, error) {
 	if !misses.listed.After(q.Resumed) {
 		misses.own = map[int32]resolver.Identity{}
@@ -209,33 +213,18 @@ func (l *SchemaLookup) subjectHas(ctx context.Context, q schemaQuery, misses *re
 // askRegistry returns an error only if a request fails.
 func (l *SchemaLookup) askRegistry(ctx context.Context, q schemaQuery) (result lookupResult, err error) {
 	result.asked = time.Now()
-
-	v, err := q.ID.Resolve(ctx, l.api())
-	if v == nil || err != nil {
+	found, err := q.ID.Load(ctx, l.api())
+	if errors.Is(err, records.ErrInvalidSchema) {
+		result.invalid = err
+	} else if err != nil || found.Version == nil {
 		return result, err
 	}
 
-	if q.ID.ID > 0 {
-		result.Subjects, err = l.api().Subjects(ctx, int64(q.ID.ID), v.Subject)
-		if err != nil {
-			return result, err
-		}
-	}
-
-	imports, invalid, err := l.api().Imports(ctx, v)
-	if err != nil {
-		return result, err
-	}
-	if invalid != nil {
-		result.invalid = records.Invalid(invalid)
+	l.textBytes += found.TextBytes
+	result.Schema = found.Schema
+	if q.ID.ID <= 0 {
 		return result, nil
 	}
-
-	l.textBytes += len(v.Text)
-	for _, imported := range imports {
-		l.textBytes += len(imported.Text)
-	}
-	result.Schema, err = schema.ParseAs(v.Type(), v.Text, imports...)
-	result.invalid = records.Invalid(err)
-	return result, nil
+	result.Subjects, err = l.api().Subjects(ctx, int64(q.ID.ID), found.Version.Subject)
+	return result, err
 }

@@ -53,7 +53,8 @@ func (w *world) lookUp(id int32, flags ...string) (*schema.Schema, error) {
 	if registry.URLs != "" {
 		schemas.Registry = registry.Get
 	}
-	found, err := schemas.Schema(ctx, records.SchemaID{Subject: "orders-value", ID: id}, source.Fetch{At: time.Now(), Broker: 1}, false)
+	fetch := source.Fetch{At: time.Now(), Broker: 1}
+	found, err := schemas.Schema(ctx, records.SchemaID{Subject: "orders-value", ID: id}, fetch, false)
 	return found.Schema, err
 }
 

@@ -42,7 +42,8 @@ func (s *Cluster) PartitionOfKey(ctx context.Context, t Topic, key []byte) (int3
 		return bytes.Equal(r.Key, key)
 	}
 
-	found, err := s.Newest(ctx, Newest{Topic: t.Name, Match: match, Most: 1, Within: keySearchTime, Bytes: keySearchBytes, Clip: 1})
+	q := Newest{Topic: t.Name, Match: match, Most: 1, Within: keySearchTime, Bytes: keySearchBytes, Clip: 1}
+	found, err := s.Newest(ctx, q)
 	if err != nil && !Denied(err) {
 		return 0, err
 	}

@@ -114,7 +114,7 @@ func (g *Registry) Named(name string) *catalog.Version {
 	return v
 }
 
-// Parse returns the schema of one of the registry's versions, and nil for nil. An error matches records.ErrInvalidSchema.
+// Parse returns the schema of a version, and nil for nil. An error matches records.ErrInvalidSchema.
 func (g *Registry) Parse(v *catalog.Version) (*schema.Schema, error) {
 	if v == nil || g.parsed == nil {
 		return nil, nil

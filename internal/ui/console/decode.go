@@ -117,7 +117,8 @@ func (r *request) encodingOf(ctx context.Context, g given) (e records.Encoding, 
 			}
 			v := registry.Named(g.Text)
 			if v == nil {
-				return notFound("no schema registry of this cluster has %q: paste the text of the schema instead", visible(g.Text))
+				return notFound("no schema registry of this cluster has %q: paste the text of the schema instead",
+					visible(g.Text))
 			}
 			e.ID.ID = v.ID
 			e.Schema, err = registry.Parse(v)
@@ -216,7 +217,8 @@ func (d *decoder) remark() string {
 	case d.failed > 0:
 		return fmt.Sprintf("%s not fit the schema: %v", times(d.failed, "value does", "values do"), d.why)
 	case d.misfit != "":
-		return fmt.Sprintf("Some %ss do not fit the format %s, and are shown as they are.", d.misfit, d.codec.Chosen(d.misfit).Format)
+		return fmt.Sprintf("Some %ss do not fit the format %s, and are shown as they are.",
+			d.misfit, d.codec.Chosen(d.misfit).Format)
 	case d.unknown != "":
 		return fmt.Sprintf("Some values may name schema %s of a registry, which is not in this cluster. Decode takes its text.", d.unknown)
 	}
@@ -253,7 +255,8 @@ type guess struct {
 func (d *decoder) guesses(p recordsPage) (all []guess) {
 	for _, part := range records.Parts {
 		decoded := p
-		if name := d.guessers[part].Guess(); name != "" && part.Of(&decoded.KeyFormat, &decoded.ValueFormat).Set(name) == nil {
+		format := part.Of(&decoded.KeyFormat, &decoded.ValueFormat)
+		if name := d.guessers[part].Guess(); name != "" && format.Set(name) == nil {
 			all = append(all, guess{part, name, decoded.First()})
 		}
 	}

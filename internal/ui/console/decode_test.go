@@ -108,7 +108,8 @@ func TestAKeyThatIsAnAvroStringIsFound(t *testing.T) {
 	s.write(&kgo.Record{Topic: client.SchemasTopic, Key: stored.Key, Value: stored.Value})
 	s.write(&kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\x06ann"), Value: []byte("hers")},
 		&kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\x08anna"), Value: []byte("another's")})
-	if body := s.page("/topic/export?name=t&find=" + url.QueryEscape("key = ann")); strings.Count(body, "\n") != 1 || !strings.Contains(body, "hers") {
+	body := s.page("/topic/export?name=t&find=" + url.QueryEscape("key = ann"))
+	if strings.Count(body, "\n") != 1 || !strings.Contains(body, "hers") {
 		t.Error(body)
 	}
 }

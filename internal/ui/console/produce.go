@@ -68,7 +68,8 @@ func writeRecord(r *request) (string, error) {
 // written. The topic's consumers can read only that form.
 func (r *request) matchFraming(t client.Topic, e *records.Encoding) error {
 	hasValue := func(rec *kgo.Record) bool { return len(rec.Value) > 0 }
-	found, err := r.Newest(r.ctx, client.Newest{Topic: t.Name, Match: hasValue, Most: 1, Within: time.Second, Bytes: neighbourBytes})
+	q := client.Newest{Topic: t.Name, Match: hasValue, Most: 1, Within: time.Second, Bytes: neighbourBytes}
+	found, err := r.Newest(r.ctx, q)
 	if refused(err) || err == nil && len(found.Records) == 0 {
 		return nil
 	}
@@ -79,8 +80,8 @@ func (r *request) matchFraming(t client.Topic, e *records.Encoding) error {
 	newest := found.Records[0]
 	id, _, framed := records.Value.Framed(t.Name, newest.Value, newest.Headers)
 	if framed && e.ID.ID == 0 {
-		return badRequest("the newest value of %s names schema %s, but a pasted schema has no id: give Decode a subject, "+
-			"or use chronik produce --subject with --registry", visible(t.Name), id)
+		return badRequest("the newest value of %s names schema %s, but a pasted schema has no id: "+
+			"give Decode a subject, or use chronik produce --subject with --registry", visible(t.Name), id)
 	}
 	if _, err := e.Decode(newest.Value); !framed && err == nil {
 		e.ID = records.SchemaID{}

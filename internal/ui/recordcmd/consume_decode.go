@@ -39,7 +39,8 @@ func (d *decoding) flags(cmd *cobra.Command, o *session.Options) {
 		"decode keys and values to JSON with their registered schema; default: true on a terminal or with "+
 			"--registry, unless --format or -o json is given")
 	d.flag(cmd, o)
-	f.Var(&d.codec.Key.Format, "key-format", "decode keys that one of Kafka's standard serializers has written: "+serde.Help)
+	f.Var(&d.codec.Key.Format, "key-format",
+		"decode keys that one of Kafka's standard serializers has written: "+serde.Help)
 	f.Var(&d.codec.Value.Format, "value-format", "decode values, as --key-format does for keys")
 }
 
@@ -47,7 +48,9 @@ func (d *decoding) flags(cmd *cobra.Command, o *session.Options) {
 func (d *decoding) start(s *session.Session) {
 	d.misses = map[string]int{}
 	d.paused = map[string]time.Time{}
-	d.codec.Lookup = func(ctx context.Context, id records.SchemaID) (*schema.Schema, error) { return d.lookUp(ctx, s, id) }
+	d.codec.Lookup = func(ctx context.Context, id records.SchemaID) (*schema.Schema, error) {
+		return d.lookUp(ctx, s, id)
+	}
 }
 
 // decode replaces a record's key and value by their text, if they have a chosen format, or with bySchema a schema.
@@ -67,7 +70,8 @@ func (d *decoding) decode(ctx context.Context, s *session.Session, r *kgo.Record
 		switch {
 		case err == nil, unknown, errors.Is(err, records.ErrUnavailable):
 		case mismatched:
-			s.Note(fmt.Sprintf("%ss that can't be decoded with the schema %v are printed as they are", part, mismatch.ID))
+			s.Note(fmt.Sprintf("%ss that can't be decoded with the schema %v are printed as they are",
+				part, mismatch.ID))
 		case errors.Is(err, records.ErrMisfit):
 			s.Note(fmt.Sprintf("%ss that do not fit the format %s are printed as they are", part, format))
 		case d.required:
@@ -84,16 +88,17 @@ func (d *decoding) lookUp(ctx context.Context, s *session.Session, id records.Sc
 		return nil, records.ErrUnavailable
 	}
 
-	v, found, err := d.find(ctx, s, id)
-	if found != nil || err != nil && d.required {
-		return found, err
+	found, err := d.find(ctx, s, id)
+	if found.Schema != nil || err != nil && d.required {
+		return found.Schema, err
 	}
 	if err != nil && d.misses[id.Subject] < freeMisses {
 		s.Note(fmt.Sprintf("records are printed as they are while their schema can't be read: %v", s.WithLack(ctx, err)))
 	}
 
 	d.misses[id.Subject]++
-	if unreached := v == nil && err != nil; unreached || d.misses[id.Subject] > freeMisses {
+	unreached := err != nil && !errors.Is(err, records.ErrInvalidSchema)
+	if unreached || d.misses[id.Subject] > freeMisses {
 		d.paused[id.Subject] = time.Now().Add(s.ResponseTimeout)
 		return nil, records.ErrUnavailable
 	}

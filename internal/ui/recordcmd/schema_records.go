@@ -1,7 +1,6 @@
 package recordcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,8 +15,6 @@ import (
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/records"
 	"github.com/chronik-go/chronik/internal/records/importer"
-	"github.com/chronik-go/chronik/internal/schema"
-	"github.com/chronik-go/chronik/internal/schema/catalog"
 	"github.com/chronik-go/chronik/internal/schema/resolver"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -33,33 +30,23 @@ func (f *schemaSource) flag(cmd *cobra.Command, o *session.Options) {
 	f.client.AddFlag(cmd.Flags(), "to read the topic "+client.SchemasTopic)
 }
 
-// find returns the version that an id names, with its schema. Both are nil if there is none.
-func (f *schemaSource) find(ctx context.Context, s *session.Session, id records.SchemaID) (*catalog.Version, *schema.Schema, error) {
+// find is records.SchemaID.Load for either source.
+func (f *schemaSource) find(ctx context.Context, s *session.Session, id records.SchemaID) (records.Loaded, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
 	defer cancel()
-	if f.client.URLs == "" {
-		if f.topic.Find(id) == nil {
-			if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
-				err = client.Needing(err, client.OnTopic(auth.Read, client.SchemasTopic))
-				return nil, nil, fmt.Errorf("reading %s (with --registry the schema registry is asked instead): %w", client.SchemasTopic, err)
-			}
-		}
-		v := f.topic.Find(id)
-		parsed, err := f.topic.Parse(v)
-		return v, parsed, err
+	if f.client.URLs != "" {
+		return id.Load(ctx, resolver.Resolver{Get: f.client.Get})
 	}
 
-	api := resolver.Resolver{Get: f.client.Get}
-	v, err := id.Resolve(ctx, api)
-	if v == nil || err != nil {
-		return nil, nil, err
+	if f.topic.Find(id) == nil {
+		if err := s.UpdateRegistry(ctx, &f.topic); err != nil {
+			return records.Loaded{}, fmt.Errorf("reading %s (with --registry the schema registry is asked instead): %w",
+				client.SchemasTopic, client.Needing(err, client.OnTopic(auth.Read, client.SchemasTopic)))
+		}
 	}
-	imports, invalid, err := api.Imports(ctx, v)
-	if err := cmp.Or(err, invalid); err != nil {
-		return nil, nil, err
-	}
-	parsed, err := schema.ParseAs(v.Type(), v.Text, imports...)
-	return v, parsed, err
+	v := f.topic.Find(id)
+	parsed, err := f.topic.Parse(v)
+	return records.Loaded{Version: v, Schema: parsed}, err
 }
 
 // onScreen reports whether output goes to a device such as a terminal, and not to a pipe or a file,
@@ -82,8 +69,7 @@ type encoder struct {
 type encodedPart struct {
 	part             records.Part
 	subject, message string
-	version          *catalog.Version
-	schema           *schema.Schema
+	records.Loaded
 }
 
 func (e *encoder) flags(cmd *cobra.Command, o *session.Options) {
@@ -110,14 +96,14 @@ func (e *encoder) load(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
-		p.version, p.schema, err = e.find(ctx, s, records.SchemaID{Subject: p.subject})
+		p.Loaded, err = e.find(ctx, s, records.SchemaID{Subject: p.subject})
 		done()
 		if err != nil {
 			return err
-		} else if p.version == nil {
+		} else if p.Version == nil {
 			return errNoSubject(p.subject)
 		}
-		p.schema, err = p.schema.For(p.message)
+		p.Schema, err = p.Schema.For(p.message)
 		if err != nil {
 			return err
 		}
@@ -130,22 +116,22 @@ func (e *encoder) load(cmd *cobra.Command) error {
 func (e *encoder) encode(r *kgo.Record, fromTable bool) (err error) {
 	for _, p := range []*encodedPart{&e.key, &e.value} {
 		b := p.part.Of(&r.Key, &r.Value)
-		if p.schema == nil || *b == nil {
+		if p.Schema == nil || *b == nil {
 			continue
 		}
 		if err := importer.CheckUnicode(*b); err != nil {
 			return fmt.Errorf("the %s: %w", p.part, err)
 		}
 
-		encode := p.schema.Encode
+		encode := p.Schema.Encode
 		if fromTable && p.part == records.Key {
-			encode = p.schema.EncodeCell
+			encode = p.Schema.EncodeCell
 		} else if fromTable {
-			encode = p.schema.EncodeRow
+			encode = p.Schema.EncodeRow
 		}
-		*b, err = encode(uint32(p.version.ID), *b)
+		*b, err = encode(uint32(p.Version.ID), *b)
 		if err != nil {
-			return fmt.Errorf("the %s does not match version %d of %s: %w", p.part, p.version.Version, p.subject, err)
+			return fmt.Errorf("the %s does not match version %d of %s: %w", p.part, p.Version.Version, p.subject, err)
 		}
 	}
 	return nil
