@@ -110,6 +110,13 @@ func TestMetricsTellWhatACrashDoes(t *testing.T) {
 	})
 	becomes(t, nodes, 4, "chronik_group_lag_records", "group=readers", "topic=single")
 
+	// Deleted records do not count, although only the leaders know of the deletion.
+	_, err := kadm.NewClient(c).DeleteRecords(testContext(t), kadm.Offsets{"single": {0: {At: 2}, 1: {At: 2}}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	becomes(t, nodes, 2, "chronik_group_lag_records", "group=readers", "topic=single")
+
 	for _, n := range nodes {
 		if text := n.unhealthyPartitions(true); text != "" {
 			t.Errorf("node %d of a sound cluster says: %s", n.cfg.ID(), text)

@@ -2,12 +2,14 @@ package broker
 
 import (
 	"context"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
+	"github.com/chronik-go/chronik/internal/kafka/proxy"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
 
@@ -16,16 +18,17 @@ type PartitionEnd struct {
 	Topic     string
 	Partition int32
 	// Start is the log start offset, and End the offset after the last record. If another node leads, End may include
-	// records that are not committed yet. End is -1 if it is unknown. Start is 0 if this node has no replica.
+	// records that are not committed yet. End is -1 if it is unknown. Start is 0 if it is unknown.
 	Start, End int64
 }
 
-// FindEnds fills in the end offsets of partitions, with one request to each other node that leads some.
+// FindEnds fills in the offsets of partitions, with few requests to each other node that leads some.
 // Unlike ListOffsets it does not confirm leadership with a quorum, so idle Raft groups stay quiescent,
 // and the result may be slightly stale.
 func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 	img := b.env.Cluster.Image()
 	asked := map[int32]map[string][]*PartitionEnd{} // by node and topic
+	elsewhere := map[int32][]*PartitionEnd{}        // those without a replica here, by node
 	for i := range all {
 		e := &all[i]
 		e.Start, e.End = 0, -1
@@ -40,6 +43,9 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 		if leader < 0 || leader == b.env.Cluster.NodeID() {
 			continue
 		}
+		if e.End < 0 {
+			elsewhere[leader] = append(elsewhere[leader], e)
+		}
 		if asked[leader] == nil {
 			asked[leader] = map[string][]*PartitionEnd{}
 		}
@@ -49,8 +55,31 @@ func (b *Broker) FindEnds(ctx context.Context, all []PartitionEnd) {
 	for node, topics := range asked {
 		work = append(work, func() { b.askEnds(ctx, img, node, topics) })
 	}
+	for node, ends := range elsewhere {
+		for some := range slices.Chunk(ends, proxy.MaxReadable) {
+			work = append(work, func() { b.askStarts(ctx, img, node, some) })
+		}
+	}
 	if len(work) > 0 {
 		request.InParallel(b.env.Clock, work, request.ParallelLookups)
+	}
+}
+
+// askStarts asks a node for the log starts of its replicas.
+func (b *Broker) askStarts(ctx context.Context, img *metadata.Image, node int32, ends []*PartitionEnd) {
+	replicas := make([]proxy.Readable, len(ends))
+	for i, e := range ends {
+		replicas[i].RaftGroup = img.Topics.At(e.Topic).Partitions[e.Partition].Group
+	}
+
+	ctx, cancel := clock.WithTimeout(ctx, b.env.Clock, b.env.RequestTimeout)
+	defer cancel()
+	starts, err := proxy.AskReadable(ctx, b.env.Forwarder, node, replicas)
+	if err != nil {
+		return // the starts remain unknown
+	}
+	for i, start := range starts {
+		ends[i].Start = max(start, 0)
 	}
 }
 

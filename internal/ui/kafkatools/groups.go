@@ -179,7 +179,7 @@ func (t *groupsTool) printOffsets(g client.GroupDetail) {
 	for _, p := range g.Partitions {
 		lag := ""
 		if p.Committed >= 0 && p.End >= 0 {
-			lag = fmt.Sprint(p.End - p.Committed)
+			lag = fmt.Sprint(min(p.Lag, p.End-p.Committed)) // As in Kafka, it is negative for an offset beyond the end.
 		}
 		if m := members[p.Member]; p.Committed >= 0 || p.Member != "" {
 			rows = append(rows, []any{g.Group, p.Topic, p.Partition, client.Number(p.Committed), client.Number(p.End), lag, m.Member, m.Host, m.Client})
