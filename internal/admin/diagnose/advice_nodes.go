@@ -32,6 +32,11 @@ func (o *Overview) number(name string) (least int64, known bool) {
 	return least, known
 }
 
+// quorumLost reports whether no majority of the metadata's voters is up. Its leader needs a moment to notice that.
+func (o *Overview) quorumLost() bool {
+	return len(o.quorum) > 0 && 2*len(without(o.quorum, o.ids(false))) <= len(o.quorum)
+}
+
 // checkDown reports an unreachable node. It asks the controller's own planner whether the node's replicas
 // have anywhere to go.
 func (o *Overview) checkDown(j *checker, c *census, n *Node) {
@@ -44,7 +49,7 @@ func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 	}
 	id := fmt.Sprint(n.ID)
 	do := suggestion{advice: "Start it again.", step: ShowNodes}
-	needed := o.headless || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
+	needed := o.headless || o.quorumLost() || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
 	if !needed && o.upgraded() {
 		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the " +
 			"other nodes, or it may bootstrap a second cluster."
