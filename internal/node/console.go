@@ -72,6 +72,15 @@ func (n *Node) Reaches(node int32) error {
 	return b.ConsoleReaches(node)
 }
 
+// Unreachable returns the nodes that this node can't reach, and the size of the cluster by its own metadata.
+func (n *Node) Unreachable() (nodes []int32, of int) {
+	b := identities{n}.broker()
+	if b == nil {
+		return nil, 0
+	}
+	return b.ConsoleUnreachable()
+}
+
 // ConsoleAccess returns the value of --console-access in force.
 func (n *Node) ConsoleAccess() string { return n.cfg.ConsoleFor() }
 

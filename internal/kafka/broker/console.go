@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/kafka/proxy"
@@ -65,6 +66,18 @@ func (b *Broker) ConsoleReaches(node int32) error {
 		return fmt.Errorf("node %d can't be reached", node)
 	}
 	return nil
+}
+
+// ConsoleUnreachable returns the nodes for which ConsoleReaches fails, in order, and the number of all nodes.
+func (b *Broker) ConsoleUnreachable() (nodes []int32, of int) {
+	all := b.env.Cluster.Image().Nodes
+	for id := range all {
+		if b.ConsoleReaches(id) != nil {
+			nodes = append(nodes, id)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes, len(all)
 }
 
 // handleConsole answers a request that another node's console has made.

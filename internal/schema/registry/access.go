@@ -138,6 +138,11 @@ func (p Permissions) rule(allowed bool, op auth.Operation, kind auth.ResourceTyp
 	return p.Policy.Rule(p.Identity, p.Host, op, kind, name)
 }
 
+// Allows reports whether the client may perform an operation on a subject. It logs nothing.
+func (p Permissions) Allows(op auth.Operation, subject string) bool {
+	return p.Policy == nil || p.allows(op, subject)
+}
+
 // allows reports whether the ACLs of a subject, or those of its topic, allow an operation. A client
 // that may write may read too, because serializers look schemas up.
 func (p Permissions) allows(op auth.Operation, subject string) bool {

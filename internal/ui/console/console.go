@@ -23,17 +23,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net"
 	"net/http"
 	"net/url"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
@@ -77,6 +72,8 @@ type Node interface {
 	RegistryAddr() string
 	// Reaches returns an error if a node can't answer now.
 	Reaches(node int32) error
+	// Unreachable returns the nodes that this node can't reach, and the size of the cluster. It needs no quorum.
+	Unreachable() (nodes []int32, of int)
 	// ClientAddr is the address at which Kafka's clients reach this node.
 	ClientAddr() string
 	// History returns the cluster's metrics for the last hour, and the nodes whose data is incomplete.
@@ -97,6 +94,8 @@ type Console struct {
 	templates templates
 	given     records.Cache // of the schemas in URLs
 	refreshes refreshes
+	pages     map[string]templated // by path
+	sent      submissions
 }
 
 //go:embed ui
@@ -188,6 +187,8 @@ type view struct {
 	Live bool
 	// Search, if not nil, is the search that produced Data. API clients get its warnings in a header.
 	Search *search.Search
+	// Retry is the form that has failed, or nil.
+	Retry *retry
 }
 
 // page answers a GET request. Errors are shown on a page.
@@ -197,7 +198,19 @@ type page func(r *request) (view, error)
 type action func(r *request) (to string, err error)
 
 // show serves a page with the template of that name. A page must change nothing.
-func (c *Console) show(path, name string, p page) { c.showFor("GET "+path, name, p) }
+func (c *Console) show(path, name string, p page) {
+	if c.pages == nil {
+		c.pages = map[string]templated{}
+	}
+	c.pages[strings.TrimSuffix(path, "{$}")] = templated{p, name}
+	c.showFor("GET "+path, name, p)
+}
+
+// templated is a page with the name of its template.
+type templated struct {
+	page     page
+	template string
+}
 
 // showFor is show for a pattern with any method.
 func (c *Console) showFor(pattern, name string, p page) {
@@ -207,8 +220,11 @@ func (c *Console) showFor(pattern, name string, p page) {
 			v, err := p(r)
 			w.Header().Set("X-Refresh", strconv.Itoa(refresh(time.Since(began))))
 			if err != nil {
-				c.fail(w, r, err)
+				c.failForm(w, r, err)
 				return
+			}
+			if preview, ok := v.Data.(plan); ok && preview.Blocked != "" {
+				v.Retry = c.retry(r)
 			}
 			c.render(w, r, http.StatusOK, name, v)
 		})
@@ -226,11 +242,11 @@ func (c *Console) do(path string, logs audit.Declaration, f action) {
 			var to string
 			err := parseForm(hr)
 			if err == nil {
-				to, err = f(r)
+				to, err = c.sent.once(r, f)
 			}
 			switch {
 			case err != nil:
-				c.fail(w, r, err)
+				c.failForm(w, r, err)
 			case wantsJSON(hr):
 				w.WriteHeader(http.StatusNoContent)
 			default:
@@ -262,7 +278,7 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 	defer cancel()
 	r := &request{Request: hr, ctx: ctx, console: c, visitor: v, user: user, sso: sso, zone: zoneOf(hr)}
 	if c.node.Reaches(c.node.ID()) != nil {
-		c.fail(w, r, errStarting)
+		c.failForm(w, r, errStarting)
 		return
 	}
 	entered := v.Entered
@@ -277,13 +293,13 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 			return
 		}
 		if err != nil {
-			c.fail(w, r, failure{http.StatusServiceUnavailable, err})
+			c.failForm(w, r, failure{http.StatusServiceUnavailable, err})
 			return
 		}
 	}
 	p, err := c.pool.get(r.as(), entered)
 	if err != nil {
-		c.fail(w, r, err)
+		c.failForm(w, r, err)
 		return
 	}
 	defer c.pool.put(p)
@@ -339,6 +355,10 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 		_ = e.Encode(v.Data)
 		return
 	}
+	c.write(w, r.Request, status, name, r.zone, c.frameOf(r, v))
+}
+
+func (c *Console) frameOf(r *request, v view) frame {
 	f := frame{view: v, Version: c.version, Host: r.Host, Path: r.URL.Path, User: r.user, Cluster: c.node.ClusterID(),
 		Login: r.user != "" || r.sso != nil, Invite: c.offersLogin(r.visitor), Notes: r.notes,
 		query: r.URL.Query()}
@@ -357,7 +377,7 @@ func (c *Console) render(w http.ResponseWriter, r *request, status int, name str
 			f.Menu = append(f.Menu, m)
 		}
 	}
-	c.write(w, r.Request, status, name, r.zone, f)
+	return f
 }
 
 // write sends a page, or says that it has not changed since the browser got it.
@@ -376,71 +396,7 @@ func (c *Console) write(w http.ResponseWriter, r *http.Request, status int, name
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
-	send(w, r, status, relative(b.Bytes(), rootOf(r)))
-}
-
-// failure is an error with an HTTP status code.
-type failure struct {
-	status int
-	error
-}
-
-func (f failure) Unwrap() error { return f.error }
-
-func notFound(format string, args ...any) error {
-	return failure{http.StatusNotFound, fmt.Errorf(format, args...)}
-}
-
-func badRequest(format string, args ...any) error {
-	return failure{http.StatusBadRequest, fmt.Errorf(format, args...)}
-}
-
-var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is still starting. This page reloads when it is ready")}
-
-// fail shows an error with a suggested action.
-func (c *Console) fail(w http.ResponseWriter, r *request, err error) {
-	status := statusOf(err)
-	p := problem{Error: sentence(err)}
-	var f failure
-	switch {
-	case refused(err):
-		status, p = http.StatusForbidden, r.refusal(err)
-	case errors.As(err, new(*kgo.ErrFirstReadEOF)): // the client library's message would wrongly blame TLS
-		status, p.Error = http.StatusBadGateway, "A node has stopped responding. Reload the page to query the others."
-	case errors.Is(err, client.ErrUnread):
-		status = http.StatusServiceUnavailable
-	case errors.As(err, &f):
-		status = f.status
-	}
-	if errors.Is(r.ctx.Err(), context.DeadlineExceeded) {
-		status, p.Error = http.StatusGatewayTimeout, fmt.Sprintf("The cluster has not answered within %v.", requestTime)
-		p.Help = "A node may hang: the overview says which can't be reached."
-	}
-	c.render(w, r, status, "problem", view{Title: "The request failed", Data: p,
-		Live: status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)})
-}
-
-// statusOf tells the failures of the cluster from the mistakes of users.
-func statusOf(err error) int {
-	code, answered := errors.AsType[*kerr.Error](err)
-	_, unreachable := errors.AsType[net.Error](err)
-
-	switch {
-	case code == kerr.UnknownTopicOrPartition, code == kerr.UnknownTopicID, code == kerr.GroupIDNotFound:
-		return http.StatusNotFound
-	case code == kerr.UnknownServerError:
-		return http.StatusInternalServerError
-	case answered && code.Retriable, unreachable, errors.Is(err, io.EOF), errors.Is(err, kgo.ErrClientClosed):
-		return http.StatusBadGateway
-	}
-	return http.StatusBadRequest
-}
-
-// problem is the content of an error page.
-type problem struct {
-	Error   string `json:"error"`
-	Help    string `json:"help,omitempty"`
-	Command string `json:"command,omitempty"`
+	send(w, r, status, relative(stamped(b.Bytes()), rootOf(r)))
 }
 
 // parseForm rejects a truncated form, which could make a different change than the user intended.

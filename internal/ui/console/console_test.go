@@ -147,6 +147,7 @@ func (s *site) fields(body, action string) url.Values {
 	for _, m := range regexp.MustCompile(`name="([^"]*)" value="([^"]*)"`).FindAllStringSubmatch(rest, -1) {
 		out.Set(m[1], html.UnescapeString(m[2]))
 	}
+	out.Del(onceField) // Tests send a form again on purpose.
 	return out
 }
 

@@ -18,10 +18,12 @@ type display struct {
 	Schema                 string // a packed given schema
 	KeyFormat, ValueFormat serde.Format
 	Columns                []search.Field
+
+	mayProduce bool // the user may write to some topic
 }
 
 func displayOf(r *request) (display, error) {
-	d := display{Schema: r.FormValue("schema")}
+	d := display{Schema: r.FormValue("schema"), mayProduce: r.permissions().Produce()}
 	if err := d.KeyFormat.Set(r.FormValue("key-format")); err != nil {
 		return d, badRequest("%w", err)
 	}

@@ -16,6 +16,9 @@ import (
 	"github.com/chronik-go/chronik/internal/records/search"
 )
 
+// heartbeat is the longest pause in a stream. The page's script takes a much longer one for a lost connection.
+const heartbeat = 5 * time.Second
+
 // follow streams a topic's new committed records until the client disconnects. Browsers receive HTML table rows, and
 // API clients receive JSON lines as in chronik consume -o json.
 func (c *Console) follow(w http.ResponseWriter, hr *http.Request) {
@@ -87,7 +90,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	for r.Context().Err() == nil && c.pool.ctx.Err() == nil && c.still(r) {
 		// A poll that ends without records writes an empty line, so that the connection is known to
 		// live.
-		ctx, cancel := context.WithTimeout(r.Context(), 15*time.Second)
+		ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
 		stop := context.AfterFunc(c.pool.ctx, cancel)
 		fetches := cl.PollRecords(ctx, recordsPerPage)
 		stop()

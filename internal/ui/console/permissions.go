@@ -3,9 +3,13 @@ package console
 import (
 	"html/template"
 	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/schema/registry"
 )
 
 // permissions decides which links and buttons a user gets. It reads the node's ACLs, because probing with requests would
@@ -61,6 +65,60 @@ func (p permissions) Topic(operation, name string) (bool, error) {
 func (p permissions) Group(operation, name string) (bool, error) {
 	op, err := auth.ParseOperation(operation)
 	return p.has(op, auth.Group, name), err
+}
+
+// Cluster is like Topic, for the cluster.
+func (p permissions) Cluster(operation string) (bool, error) {
+	op, err := auth.ParseOperation(operation)
+	return p.onCluster(op), err
+}
+
+// Subject is like Topic, for a subject of the schema registry.
+func (p permissions) Subject(operation, name string) (bool, error) {
+	op, err := auth.ParseOperation(operation)
+	return registry.Permissions{Policy: p.policy, Identity: p.who, Host: p.host}.Allows(op, name), err
+}
+
+// Abort reports whether the user may abort the transaction of a transactional id.
+func (p permissions) Abort(id string) bool { return p.has(auth.Write, auth.TransactionalID, id) }
+
+// Configure reports whether the user may change the configs of an owner, such as "topic:orders" or "brokers".
+func (p permissions) Configure(owner string) bool {
+	if topic, ok := strings.CutPrefix(owner, "topic:"); ok {
+		return p.has(auth.AlterConfigs, auth.Topic, topic)
+	}
+	return p.onCluster(auth.AlterConfigs)
+}
+
+// SetMode reports whether the user may decide whether ACLs apply. Once there is a super user, nobody else may.
+func (p permissions) SetMode() bool {
+	return p.policy == nil || p.policy.IsSuper(p.who) || len(p.policy.Super) == 0 && p.onCluster(auth.AlterConfigs)
+}
+
+// Produce reports whether the user may write to some topic, or register a schema under some subject.
+func (p permissions) Produce() bool {
+	return p.policy == nil || p.policy.AllowedOnAny(p.who, p.host, auth.Write, auth.Topic)
+}
+
+// Requeue reports whether the user may requeue the dead letters of a share group.
+func (p permissions) Requeue(g groupPage) bool {
+	writes := func(t client.TopicLag) bool { return p.has(auth.Write, auth.Topic, t.Topic) }
+	return slices.ContainsFunc(g.Topics, writes) &&
+		p.has(auth.Read, auth.Topic, g.Letters) &&
+		p.has(auth.Read, auth.Group, g.Group+client.RequeuedSuffix)
+}
+
+// Take reports whether the user may take the step that a finding suggests.
+func (p permissions) Take(f finding) bool {
+	switch f.Step {
+	case diagnose.RemoveNode, diagnose.AddReplicas:
+		return p.onCluster(auth.Alter)
+	case diagnose.ResumeMoves:
+		return p.onCluster(auth.AlterConfigs)
+	case diagnose.LowerRetention:
+		return p.Configure("topic:" + f.Of)
+	}
+	return true
 }
 
 // CreateTopics reports whether the user may create a topic with some name.

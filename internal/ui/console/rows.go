@@ -115,6 +115,9 @@ func newRow(r client.Clipped, fields []search.Field, d display) row {
 // Link returns the URL of a page about the record.
 func (r row) Link(to string) template.URL { return recordLink(r.display, to, r.Record) }
 
+// MayProduce reports whether the user may produce the record again. Rows are also sent without a page and its frame.
+func (r row) MayProduce() bool { return r.display.mayProduce }
+
 func recordLink(d display, to string, rec *kgo.Record, more ...any) template.URL {
 	return d.Link(to, append(more, "name", rec.Topic, "partition", rec.Partition, "offset", rec.Offset)...)
 }

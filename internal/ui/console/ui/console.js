@@ -47,21 +47,33 @@ function tell(text) {
   stale.hidden = !text;
 }
 
-// reason returns what the server says in a page that it could not make.
+const notResponding = "The node is not responding.";
+
+// reason returns what the server says and advises in a page that it could not make.
 async function reason(answer) {
   const page = new DOMParser().parseFromString(html.createHTML(await answer.text()), "text/html");
-  return $(".error", page)?.textContent || "";
+  return $$(".error, .help", page).map((p) => p.textContent).join(" ");
 }
 
 // live fetches the page again while it is visible. The server says how many seconds later, by what the page costs.
+// A page says so when it is stale, whether a fetch has failed, takes long, or is not due yet.
 async function live() {
   const main = $("main[data-live]");
   if (!main) return;
-  let tag = "", since = new Date(), wait = 3;
+  const freshFor = 8000; // milliseconds
+  let tag = "", since = new Date(), wait = 3, trouble = "";
+  const sayAge = () => {
+    const stale = trouble || Date.now() - since > freshFor;
+    const why = trouble || "The page is slow to refresh.";
+    tell(stale ? why + " This is as of " + since.toLocaleTimeString() + "." : "");
+  };
+  setInterval(sayAge, 1000);
+
   for (;;) {
     await new Promise((done) => setTimeout(done, wait * 1000));
     if (document.hidden) await new Promise((done) => document.addEventListener("visibilitychange", done, { once: true }));
     try {
+      const asked = new Date();
       const answer = await fetch(location.href, { headers: tag ? { "If-None-Match": tag } : {}, signal: AbortSignal.timeout(20000) });
       if (answer.status === 401) return location.reload();
       wait = Number(answer.headers.get("X-Refresh")) || 3;
@@ -71,19 +83,21 @@ async function live() {
         morph(main, $("main", page));
         ready();
       } else if (answer.status !== 304) throw { refusal: await reason(answer) };
-      since = new Date();
-      tell("");
+      since = asked;
+      trouble = "";
     } catch (e) {
-      tell((e.refusal || "The node is not responding.") + " This is as of " + since.toLocaleTimeString() + ".");
+      trouble = e.refusal || notResponding;
       wait = 3;
     }
+    sayAge();
   }
 }
 
 // follow puts new records on top of the list, until it is pressed again or the page is hidden.
 function follow(button) {
   const list = $("#records"), most = 500;
-  let stop = null, waiting = [];
+  const silence = 12000; // in milliseconds; the server writes a line at least every five seconds
+  let stop = null, waiting = [], connected = false;
   const next = new Map(button.dataset.since.split(",").filter(Boolean).map((p) => p.split(":"))); // the offset to go on from, by partition
   const show = () => {
     if (!waiting.length || busy(list) || $("details[open]", list)) return say();
@@ -96,19 +110,28 @@ function follow(button) {
   };
   const say = () => {
     button.setAttribute("aria-pressed", String(!!stop));
-    button.textContent = !stop ? "Follow" : waiting.length ? "Following, " + waiting.length + " new" : "Following";
+    const state = !stop ? "Follow" : connected ? "Following" : "Connecting…";
+    button.textContent = stop && waiting.length ? state + ", " + waiting.length + " new" : state;
   };
   const run = async (mine) => {
     while (stop === mine && !document.hidden) {
+      const silent = new AbortController();
+      let watchdog = setTimeout(() => silent.abort(), 20000);
       try {
-        const answer = await fetch(button.dataset.follow + "&since=" + encodeURIComponent("<" + [...next].map((p) => p.join(":")).join(",")), { signal: mine.signal });
+        const answer = await fetch(button.dataset.follow + "&since=" + encodeURIComponent("<" + [...next].map((p) => p.join(":")).join(",")), { signal: AbortSignal.any([mine.signal, silent.signal]) });
         if (answer.status === 401 || answer.status === 409) return location.reload(); // logged out, or another topic has the name now
-        if (!answer.ok) tell(await reason(answer));
-        if (answer.status === 403 || answer.status === 503) return toggle(false);
-        if (!answer.ok) throw new Error(); // a topic that was deleted may be made again
+        if (answer.status === 403) {
+          tell(await reason(answer));
+          return toggle(false);
+        }
+        if (!answer.ok) throw { refusal: await reason(answer) }; // the node may be starting, or a deleted topic be made again
+        connected = true;
         tell("");
+        say();
         const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
         for (let text = ""; ;) {
+          clearTimeout(watchdog);
+          watchdog = setTimeout(() => silent.abort(), silence);
           const { value, done } = await reader.read();
           if (done) break;
           text += value;
@@ -125,15 +148,21 @@ function follow(button) {
           waiting = waiting.slice(-most);
           show();
         }
-      } catch {
-        if (stop !== mine) break;
+      } catch (e) {
+        if (!mine.signal.aborted) tell((e.refusal || notResponding) + " New records are not shown.");
+      } finally {
+        clearTimeout(watchdog);
       }
+      if (stop !== mine) break;
+      connected = false;
+      say();
       await new Promise((done) => setTimeout(done, 1000));
     }
   };
   const toggle = (on) => {
     stop?.abort();
     stop = on ? new AbortController() : null;
+    connected = false;
     say();
     if (on) run(stop);
   };
@@ -171,6 +200,8 @@ document.addEventListener("keydown", (e) => {
   }
 });
 document.addEventListener("click", (e) => {
+  // The second click of a double click could reach another node, or hit a button of the next page.
+  if (e.detail > 1 && e.target.closest("form button")) e.preventDefault();
   for (const menu of $$("details.pop[open]")) if (!menu.contains(e.target)) menu.open = false;
 });
 document.addEventListener("toggle", (e) => {
