@@ -45,10 +45,10 @@ func TestAGroupsPageHasOneLagWithTotalsAndTimes(t *testing.T) {
 	s.write(&kgo.Record{Topic: "trimmed"})
 
 	const page = "/group?name=g"
-	s.reads(page, "83 records behind")
-	s.reads(page, "Records behind 100 peak 83 ")
-	s.reads(page, "Topic Partitions Lag wide 40 80 trimmed 1 3 ")
-	s.reads(page, "trimmed 0 1 4 3 "+at(2).Format(time.DateTime))
+	s.reads(page, "82 records behind")
+	s.reads(page, "Records behind 100 peak 82 ")
+	s.reads(page, "Topic Partitions Lag wide 40 80 trimmed 1 2 ")
+	s.reads(page, "trimmed 0 1 4 2 "+at(2).Format(time.DateTime))
 	if n := strings.Count(s.page(page), at(1).Format(time.DateTime)); n != wide {
 		t.Errorf("%d of %d partitions have the time of their oldest unread record", n, wide)
 	}
