@@ -25,7 +25,7 @@ func TestApplyAndExport(t *testing.T) {
 		c.must("apply --check --prune -f " + c.file(same))
 	}
 
-	large := "topics: [{name: payments.large, partitions: 201, configs: {retention.bytes: 1}}]\n"
+	large := "topics: [{name: payments.large, partitions: 201, configs: {retention.bytes: 1B}}]\n"
 	output, err := c.chronik("apply", "-f", c.file(example+large))
 	fails(t, output, err, "nothing was changed", "max_partitions")
 

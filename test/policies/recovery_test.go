@@ -15,7 +15,7 @@ import (
 
 // forbidAll allows no new topic, and no change of an existing one.
 const forbidAll = "policy set * --name-pattern none --min-replication-factor 3 --max-partitions 1 --max-bytes 1 " +
-	"--max retention.ms=1 --default segment.ms=12345 --protect deletion,truncation,retention,cleanup_policy"
+	"--max retention.ms=1ms --default segment.ms=12345 --protect deletion,truncation,retention,cleanup_policy"
 
 // await runs a command until it prints all parts.
 func (c *cluster) await(line string, parts ...string) {

@@ -4,7 +4,7 @@
 // A change goes through three steps:
 //
 //  1. A function Parse… turns what a user has typed into a Change. It sends no request.
-//  2. Change.Plan asks the cluster whether it would accept the change, and measures what would be lost.
+//  2. Change.Plan asks the cluster whether it would accept the change. Plan.Measure finds what would be lost.
 //  3. Plan.Execute does what was planned, once.
 //
 // An entrance only collects input, shows the plan, and obtains the user's consent.
@@ -38,6 +38,37 @@ type Report struct {
 	Rows [][]string
 	// Data is the report for programs, which get it as JSON.
 	Data any
+	// Pause is how long a quota makes this client wait before its next request.
+	Pause time.Duration
+}
+
+// Refusal is the cluster's reason for refusing the change of one resource.
+type Refusal struct {
+	Name string
+	Err  error
+}
+
+func (r Refusal) Error() string { return r.Name + ": " + r.Err.Error() }
+
+// Unwrap returns the reason.
+func (r Refusal) Unwrap() error { return r.Err }
+
+// Refusals returns the refusals that errors.Join has put into err. only says that it has no other error.
+func Refusals(err error) (all []Refusal, only bool) {
+	switch err := err.(type) {
+	case Refusal:
+		return []Refusal{err}, true
+	case interface{ Unwrap() []error }:
+		for _, part := range err.Unwrap() {
+			refusals, only := Refusals(part)
+			if !only {
+				return nil, false
+			}
+			all = append(all, refusals...)
+		}
+		return all, true
+	}
+	return nil, false
 }
 
 // Plan is a change that the cluster has validated.
@@ -56,17 +87,34 @@ type Plan struct {
 	Warnings []string
 	// Losses say in figures what is deleted or put at risk. A plan with losses needs the user's consent.
 	Losses []string
+	// Unchecked says why the losses are not known. Such a plan needs consent too.
+	Unchecked error
+	// Idle says that the cluster is in the planned state already. Executing the plan does no harm.
+	Idle bool
 	// Final says that the change needs consent even without losses, because it can't be undone.
 	Final bool
 	// Refused has the reasons why the cluster would refuse the change, or parts of it.
 	Refused error
 
+	// measure fills in what only the showing of a plan needs. It may be nil.
+	measure func(context.Context)
 	// execute makes the parts that are not refused. It is nil if there are none.
 	execute func(context.Context) (Report, error)
 }
 
+// Measure completes a plan with its figures, its losses and its basis. That reads more than the change itself may, so
+// an entrance skips it if the user has consented in advance.
+func (p *Plan) Measure(ctx context.Context) {
+	if measure := p.measure; measure != nil {
+		p.measure = nil
+		measure(ctx)
+	}
+}
+
 // NeedsConsent reports whether the user must have seen the plan, or passed a flag, before it is executed.
-func (p *Plan) NeedsConsent() bool { return p.Final || len(p.Losses) > 0 }
+func (p *Plan) NeedsConsent() bool {
+	return p.Final || p.measure != nil || len(p.Losses) > 0 || p.Unchecked != nil
+}
 
 // Executable reports whether Execute would change something.
 func (p *Plan) Executable() bool { return p.execute != nil }

@@ -100,7 +100,7 @@ func (g GrowTopics) send(ctx context.Context, c *client.Cluster, dry bool) (acce
 			continue
 		}
 		refusal := client.Needing(client.Refusal(r.Err, r.ErrMessage), client.OnTopic(auth.Alter, r.Topic))
-		refused = errors.Join(refused, fmt.Errorf("%s: %w", r.Topic, refusal))
+		refused = errors.Join(refused, Refusal{r.Topic, refusal})
 	}
 	return accepted, refused, nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -25,9 +26,7 @@ type Alteration struct {
 	From   *string `json:"from"`
 	To     *string `json:"to"`      // null: the default
 	Loses  bool    `json:"deletes"` // the change may lose data
-	// What and Why are those of the dataloss.Loss.
-	What string `json:"what,omitempty"`
-	Why  string `json:"why,omitempty"`
+	dataloss.Loss
 }
 
 // Alterations returns the changes that edits would make in topics. If some topics can't be
@@ -66,9 +65,9 @@ func topicLosses(
 	have := all.From(kmsg.ConfigSourceDynamicTopicConfig)
 	lossesOf := func(next map[string]string) dataloss.Losses {
 		defaults := all.layers()
-		losses := dataloss.Topic(defaults.Topic(have), defaults.Topic(next))
+		losses := dataloss.Topic(topic, defaults.Topic(have), defaults.Topic(next))
 		defaults.Broker = nil // The other brokers lack the overrides of the one that has responded.
-		maps.Copy(losses, dataloss.Topic(defaults.Topic(have), defaults.Topic(next)))
+		maps.Copy(losses, dataloss.Topic(topic, defaults.Topic(have), defaults.Topic(next)))
 		return losses
 	}
 
@@ -77,7 +76,7 @@ func topicLosses(
 	policies.ResetToDefaults(topic, have, next)
 	losses := lossesOf(next)
 
-	if len(withoutPolicy) > 0 && !maps.Equal(losses, withoutPolicy) && !upgraded() {
+	if len(withoutPolicy) > 0 && !reflect.DeepEqual(losses, withoutPolicy) && !upgraded() {
 		maps.Copy(losses, withoutPolicy)
 	}
 	return losses
@@ -178,9 +177,9 @@ func (s *Cluster) brokerLosses(ctx context.Context, of Owner, all Described, edi
 	}
 	topics := map[string]dataloss.Losses{}
 	for name, own := range configs {
-		topics[name] = dataloss.Topic(before.Topic(own), after.Topic(own))
+		topics[name] = dataloss.Topic(name, before.Topic(own), after.Topic(own))
 	}
-	return dataloss.Brokers(before, after, topics), nil
+	return dataloss.Brokers(before, after, topics, s.ScheduledBackups(ctx)), nil
 }
 
 // topicOverrides returns the configs that are set on each topic, apart from the server's own topics.
@@ -215,7 +214,7 @@ func alterations(topic string, edits []kadm.AlterConfig, current func(string) *s
 		loss, loses := losses[e.Name]
 		rows = append(rows, Alteration{
 			Topic: topic, Config: e.Name, From: from, To: afterEdit(from, e),
-			Loses: loses, What: loss.What, Why: loss.Why,
+			Loses: loses, Loss: loss,
 		})
 	}
 	return rows

@@ -26,6 +26,22 @@ func (s *Cluster) DescribeBucket(ctx context.Context) (*Bucket, error) {
 	return describeTagged[Bucket](ctx, s, adminapi.BucketTag, nil, ErrNoBucket)
 }
 
+// ScheduledBackups returns the ages of the backups that the schedule replaces, the oldest first. It returns none if the
+// cluster does not tell.
+func (s *Cluster) ScheduledBackups(ctx context.Context) (ages []time.Duration) {
+	bucket, err := s.DescribeBucket(ctx)
+	if err != nil {
+		return nil
+	}
+
+	for _, b := range bucket.Backups {
+		if b.InRotation() {
+			ages = append(ages, s.now().Sub(b.Began))
+		}
+	}
+	return ages
+}
+
 // DescribeTopicInBucket is DescribeBucket with the problems of only one topic, and of the nodes.
 func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (adminapi.BucketUsage, error) {
 	q := adminapi.BucketQuery{Topic: topic}

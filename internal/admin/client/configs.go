@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -131,44 +130,6 @@ func (of Owner) String() string {
 	return "broker:" + of.Name
 }
 
-// FromTyped converts human-readable values, such as 7d and 1GB, to Kafka's format. Unknown configs pass
-// through unchanged, because the cluster may know them.
-func (s *Cluster) FromTyped(table *config.Table, values map[string]*string) error {
-	var errs []error
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		d, ok := table.Lookup(name)
-		if !ok {
-			continue
-		}
-		typed := *values[name]
-		value, err := d.FromTyped(typed)
-		errs = append(errs, err)
-		if value != typed {
-			values[name] = &value
-			if n, err := config.ParseBytes(typed); err == nil && strconv.FormatInt(n, 10) == value { // a user may read 5m as minutes
-				s.Note(config.SayBytes(typed))
-			}
-		}
-		s.Note(table.Caveat(name, value))
-	}
-	return errors.Join(errs...)
-}
-
-// NoteInert prints a note for each config that is set and has no effect. It also notes the deletion of an unknown config,
-// which the cluster accepts, and which may be a typo.
-func (s *Cluster) NoteInert(table *config.Table, ops []kadm.AlterConfig) {
-	for _, op := range ops {
-		d, known := table.Lookup(op.Name)
-		deletes := op.Op == kadm.DeleteConfig
-		switch {
-		case known && d.Inert && !deletes:
-			s.Note(fmt.Sprintf("%s: %s", op.Name, d.Doc))
-		case !known && deletes:
-			s.Note(fmt.Sprintf("%s is not a known config: check its spelling", op.Name))
-		}
-	}
-}
-
 func configSet(name, value string) kadm.AlterConfig {
 	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
 }
@@ -183,11 +144,21 @@ func brokerNames(brokers kadm.BrokerDetails) (names []string) {
 // Alter changes the configs of topics or brokers. The broker with an empty name stands for all of
 // them.
 func (s *Cluster) Alter(ctx context.Context, kind kmsg.ConfigResourceType, names []string, ops ...kadm.AlterConfig) error {
-	return s.AlterOrCheck(ctx, kind, names, false, ops...)
+	failures := s.AlterEach(ctx, kind, names, false, ops...)
+
+	var errs []error
+	for _, name := range names {
+		if failures[name] != nil {
+			errs = append(errs, fmt.Errorf("configs of %s %s: %w", strings.ToLower(kind.String()), OrDash(name), failures[name]))
+		}
+	}
+	return errors.Join(errs...)
 }
 
-// AlterOrCheck is like Alter, but if dry is set it only asks whether the change would be accepted.
-func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType, names []string, dry bool, ops ...kadm.AlterConfig) error {
+// AlterEach is like Alter, and returns the failures by name. With dry it only asks whether the change would be accepted.
+func (s *Cluster) AlterEach(
+	ctx context.Context, kind kmsg.ConfigResourceType, names []string, dry bool, ops ...kadm.AlterConfig,
+) map[string]error {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	req.ValidateOnly = dry
 	for _, name := range names {
@@ -201,19 +172,23 @@ func (s *Cluster) AlterOrCheck(ctx context.Context, kind kmsg.ConfigResourceType
 		}
 		req.Resources = append(req.Resources, r)
 	}
-	var errs []error
+
+	failures := map[string]error{}
+	for _, name := range names {
+		failures[name] = errors.New("the broker's response lacks it")
+	}
 	for _, shard := range s.Client.RequestSharded(ctx, req) {
 		if shard.Err != nil {
-			errs = append(errs, shard.Err)
+			for _, r := range shard.Req.(*kmsg.IncrementalAlterConfigsRequest).Resources {
+				failures[r.ResourceName] = shard.Err
+			}
 			continue
 		}
 		for _, r := range shard.Resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
-			if err := changeError(r.ErrorCode, r.ErrorMessage, &r.UnknownTags); err != nil {
-				errs = append(errs, fmt.Errorf("configs of %s %s: %w", strings.ToLower(kind.String()), OrDash(r.ResourceName), err))
-			}
+			failures[r.ResourceName] = changeError(r.ErrorCode, r.ErrorMessage, &r.UnknownTags)
 		}
 	}
-	return errors.Join(errs...)
+	return failures
 }
 
 // Configure sets a config of one broker, or of all brokers if broker is empty. A nil value unsets the config.

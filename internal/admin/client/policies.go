@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -62,26 +63,18 @@ func (s *Cluster) CreationViolation(ctx context.Context, topic string) error {
 	return nil
 }
 
-// DeletionProtection returns the error with which a topic's policy would reject its deletion, for which Kafka's protocol
-// has no dry run. The result is nil if the policies can't be read, because the cluster decides in any case.
-func (s *Cluster) DeletionProtection(ctx context.Context, topic string) error {
-	policies, _ := s.StoredPolicies(ctx, topic)
-	violation := policies.CheckDeletion(topic)
-	if violation == nil {
-		return nil
+// PartitionBudget words a policy's use of partitions, such as "12 of 100".
+func PartitionBudget(r policy.Report) string {
+	if r.MaxPartitions == 0 {
+		return fmt.Sprint(r.Usage.Partitions)
 	}
-
-	if mirror, _ := s.Mirror(ctx, topic); mirror.ReadOnly() {
-		return nil
-	}
-	return Refusal(kerr.PolicyViolation, violation.Error())
+	return fmt.Sprintf("%d of %d", r.Usage.Partitions, r.MaxPartitions)
 }
 
-// TruncationProtection is like DeletionProtection for the deletion of records, whose response has no message.
-func (s *Cluster) TruncationProtection(ctx context.Context, topic string) error {
-	policies, _ := s.StoredPolicies(ctx, topic)
-	if violation := policies.CheckTruncation(topic); violation != nil {
-		return Refusal(kerr.PolicyViolation, violation.Error())
+// ByteBudget words a policy's use of its byte budget. It is empty if there is none.
+func ByteBudget(r policy.Report) string {
+	if r.MaxBytes == 0 {
+		return ""
 	}
-	return nil
+	return Size(r.Usage.Bytes) + " of " + Size(r.MaxBytes)
 }

@@ -144,6 +144,7 @@ func (s *Cluster) askLeaders(ctx context.Context, topics kadm.TopicDetails, mill
 				for _, p := range t.Partitions {
 					if o, asked := out.Lookup(t.Topic, p.Partition); asked {
 						o.Offset, o.Err = p.Offset, kerr.ErrorForCode(p.ErrorCode)
+						o.Timestamp = p.Timestamp
 						out[t.Topic][p.Partition] = o
 					}
 				}

@@ -6,10 +6,10 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -87,25 +87,31 @@ func (t *Topic) id() (id [16]byte, err error) {
 	return id, nil
 }
 
-// DeleteTopic deletes a topic by its id, so that a newer topic of the same name is not affected.
-func (s *Cluster) DeleteTopic(ctx context.Context, t Topic) error {
-	id, err := t.id()
-	if err != nil {
-		return err
-	}
+// DeleteTopics deletes topics by their ids, so that newer topics of the same names are not affected. It returns the
+// failures by name.
+func (s *Cluster) DeleteTopics(ctx context.Context, topics []Topic) (map[string]error, error) {
 	req := kmsg.NewPtrDeleteTopicsRequest()
-	req.Topics = []kmsg.DeleteTopicsRequestTopic{{TopicID: id}}
-	req.TimeoutMillis = int32(s.Timeout / time.Millisecond)
+	req.TimeoutMillis = int32(min(s.Timeout.Milliseconds(), math.MaxInt32))
+	names := map[[16]byte]string{}
+	for _, t := range topics {
+		id, err := t.id()
+		if err != nil {
+			return nil, err
+		}
+		req.Topics = append(req.Topics, kmsg.DeleteTopicsRequestTopic{TopicID: id})
+		names[id] = t.Name
+	}
+
 	resp, err := req.RequestWith(ctx, s.Client)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, x := range resp.Topics {
-		if err := ResponseError(x.ErrorCode, x.ErrorMessage); err != nil {
-			return fmt.Errorf("topic %s: %w", t.Name, err)
-		}
+
+	failures := map[string]error{}
+	for _, r := range resp.Topics {
+		failures[names[r.TopicID]] = ResponseError(r.ErrorCode, r.ErrorMessage)
 	}
-	return nil
+	return failures, nil
 }
 
 // Totals are the numbers of records and bytes in a topic. Records counts offsets, so it is too high

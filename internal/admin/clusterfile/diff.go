@@ -2,7 +2,6 @@ package clusterfile
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -13,9 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/dataloss"
-	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -31,6 +29,8 @@ type Options struct {
 	All bool
 	// AllowDataLoss lets Prune also remove a group's delivery delay, key ordering and dead-letter configs.
 	AllowDataLoss bool
+	// PoliciesLast sets new policies after the topics, so that an export with older topics can rebuild a cluster.
+	PoliciesLast bool
 }
 
 // Diff returns the plan that makes a cluster match a file. Only with Prune does it remove anything, and never a topic.
@@ -141,12 +141,7 @@ var (
 )
 
 // typed returns a value as users type it.
-func (o owner) typed(name, value string) string {
-	if def, ok := o.table.Lookup(name); ok {
-		return cmp.Or(def.InUnits(value), value)
-	}
-	return value
-}
+func (o owner) typed(name, value string) string { return change.TypedValue(o.table, name, value) }
 
 // same reports whether two values of a config differ only in their spelling.
 func (o owner) same(name, a, b string) bool {
@@ -175,12 +170,12 @@ func isTrue(text string) bool { return strings.EqualFold(strings.TrimSpace(text)
 // alter adds the step that changes the configs of a resource.
 func (d *differ) alter(when phase, o owner, want configured, have map[string]string, losses dataloss.Losses) {
 	var changes []Change
-	var ops []kadm.AlterConfig
+	alter := change.AlterConfigs{Kind: o.resource, Names: []string{want.name}}
 	for _, name := range keysOf(have, want.configs) {
 		from, had := have[name]
 		to, wanted := want.configs[name]
 		c := Change{Action: modify, Kind: o.kind, Name: want.name}
-		op := kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &to}
+		edit := change.Edit{Op: kadm.SetConfig, Name: name, Value: to}
 		switch {
 		case wanted && !had:
 			c.Detail = fmt.Sprintf("%s (default) -> %s", name, o.typed(name, to))
@@ -191,7 +186,7 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 			continue
 		case !wanted && prunable(name) && d.Scope.covers(want.name) && d.prunes(name+" of "+c.subject()):
 			c.Detail = fmt.Sprintf("%s %s -> (default)", name, o.typed(name, from))
-			op = kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
+			edit = change.Edit{Op: kadm.DeleteConfig, Name: name}
 		default:
 			continue
 		}
@@ -203,25 +198,12 @@ func (d *differ) alter(when phase, o owner, want configured, have map[string]str
 		default:
 			c.Needs = LosesData
 			c.Why = loss.Why
+			c.loss = loss
 		}
 		changes = append(changes, c)
-		ops = append(ops, op)
+		alter.Edits = append(alter.Edits, edit)
 	}
-	d.add(step{when, want.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		err := c.AlterOrCheck(ctx, o.resource, []string{want.name}, dry, ops...)
-		return client.Needing(err, o.alterNeed(want.name))
-	}})
-}
-
-// alterNeed returns the permission for changing the configs of the owner with a name.
-func (o owner) alterNeed(name string) client.Need {
-	switch o.resource {
-	case kmsg.ConfigResourceTypeTopic:
-		return client.OnTopic(auth.AlterConfigs, name)
-	case kmsg.ConfigResourceTypeGroupConfig:
-		return client.OnGroup(auth.AlterConfigs, name)
-	}
-	return client.OnCluster(auth.AlterConfigs)
+	d.add(step{when, want.at, changes, making(alter)})
 }
 
 // keysOf returns the keys that either map has, in order.

@@ -1,15 +1,13 @@
 package clusterfile
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/dataloss"
-	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 )
 
@@ -41,7 +39,7 @@ func (d *differ) diffTopics() {
 
 func (d *differ) configureTopic(t topic, have topicState) {
 	next := d.after(have.configs, t.configured)
-	transition := d.planTransition(have.configs, next)
+	transition := d.planTransition(t.name, have.configs, next)
 	if !maps.Equal(have.configs, next) {
 		d.effects = append(d.effects, effect{transition.overridePhase, t.at, policy.Topic{Name: t.name, Configs: next}})
 	}
@@ -61,15 +59,7 @@ func (d *differ) growTopic(t topic, have topicState) {
 		Needs: MovesKeys, Why: "keys move to other partitions",
 	}}
 	d.effects = append(d.effects, effect{resizing, t.at, policy.Topic{Name: t.name, Partitions: t.partitions}})
-	d.add(step{resizing, t.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		grow := c.Admin.UpdatePartitions
-		if dry {
-			grow = c.Admin.ValidateUpdatePartitions
-		}
-		results, err := grow(ctx, t.partitions, t.name)
-		err = cmp.Or(err, client.Refusal(results[t.name].Err, results[t.name].ErrMessage))
-		return client.Needing(err, client.OnTopic(auth.Alter, t.name))
-	}})
+	d.add(step{resizing, t.at, changes, making(change.GrowTopics{Topics: []string{t.name}, Partitions: t.partitions})})
 }
 
 func (d *differ) replicateTopic(t topic, have topicState) {

@@ -22,14 +22,14 @@ type topicTransition struct {
 // The order matters, because records can be deleted between the two requests. Suppose that a file removes a topic's
 // retention.ms of 30 days, and raises the default from 7 days to 30. Removing the override first would leave the topic
 // with 7 days for a moment.
-func (d *differ) planTransition(have, next map[string]string) topicTransition {
+func (d *differ) planTransition(topic string, have, next map[string]string) topicTransition {
 	oldDefaults := d.state.defaults
 	newDefaults := d.next
 	current := oldDefaults.Topic(have)
 
 	// 1. Choose the order whose intermediate state has fewer losses. In a tie, the overrides change first.
-	ifOverridesFirst := dataloss.Topic(current, oldDefaults.Topic(next))
-	ifDefaultsFirst := dataloss.Topic(current, newDefaults.Topic(have))
+	ifOverridesFirst := dataloss.Topic(topic, current, oldDefaults.Topic(next))
+	ifDefaultsFirst := dataloss.Topic(topic, current, newDefaults.Topic(have))
 
 	transition := topicTransition{overrideLosses: dataloss.Losses{}, defaultLosses: dataloss.Losses{}}
 	if len(ifOverridesFirst) <= len(ifDefaultsFirst) {
@@ -41,7 +41,7 @@ func (d *differ) planTransition(have, next map[string]string) topicTransition {
 	}
 
 	// 2. Add the losses of the final state, which no order avoids.
-	for name, loss := range dataloss.Topic(current, newDefaults.Topic(next)) {
+	for name, loss := range dataloss.Topic(topic, current, newDefaults.Topic(next)) {
 		if overrideChanges(name, have, next) {
 			transition.overrideLosses[name] = loss
 		} else {
@@ -63,9 +63,9 @@ func (d *differ) lossesByDefaults() dataloss.Losses {
 	byTopic := map[string]dataloss.Losses{}
 	for topic, next := range d.plannedOverrides() {
 		have := d.state.topics[topic].configs
-		byTopic[topic] = d.planTransition(have, next).defaultLosses
+		byTopic[topic] = d.planTransition(topic, have, next).defaultLosses
 	}
-	return dataloss.Brokers(d.state.defaults, d.next, byTopic)
+	return dataloss.Brokers(d.state.defaults, d.next, byTopic, d.state.backups)
 }
 
 // plannedOverrides returns the overrides that each existing user topic will have. It includes the topics that the file

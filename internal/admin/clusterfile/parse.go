@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -172,7 +173,7 @@ func configValue(table *config.Table, name string, typed []string) (string, erro
 	if def.Type == config.Int || def.Type == config.Long {
 		value = withoutExponent(value)
 	}
-	if value, err = def.FromTyped(value); err != nil {
+	if value, err = change.ParseConfigValue(table, name, value); err != nil {
 		return "", err
 	}
 	return value, def.Validate(value)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
+	"github.com/chronik-go/chronik/internal/admin/dataloss"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/printable"
 )
@@ -38,6 +40,8 @@ type Change struct {
 	Needs  Risk   `json:"needs,omitempty"`
 	// Why gives the reason for Needs.
 	Why string `json:"why,omitempty"`
+
+	loss dataloss.Loss
 }
 
 func (c Change) subject() string {
@@ -72,7 +76,7 @@ const (
 	inheriting // Topics are created, or return to the defaults, once those are final.
 	resizing
 	limiting    // Groups may name new topics, and quotas may slow this client.
-	introducing // New policies come after the topics, so that an export with older topics can rebuild a cluster.
+	introducing // With Options.PoliciesLast, new policies come after the topics.
 	revoking    // Permissions are removed late, because earlier steps may need them.
 	ownLogin    // This client's password changes last, because it can't reconnect afterwards.
 )
@@ -91,19 +95,39 @@ type rejections []error
 
 func (r rejections) Error() string { return errors.Join(r...).Error() }
 
-// errThrottled says that a step has changed nothing, and can be repeated after Cluster.throttledUntil.
-var errThrottled = errors.New("a quota is exhausted")
+// making returns the function with which a step makes a change. The change is planned again when its turn comes, because
+// earlier steps alter the cluster.
+func making(ch change.Change) func(ctx context.Context, c *Cluster, dry bool) error {
+	return func(ctx context.Context, c *Cluster, dry bool) error {
+		plan, err := ch.Plan(ctx, c.Cluster)
+		if err != nil {
+			return err
+		}
+		if dry {
+			c.warnings = append(c.warnings, plan.Warnings...)
+			return plan.Refused
+		}
+
+		done, err := plan.Execute(ctx)
+		c.throttledUntil = time.Now().Add(done.Pause)
+		return err
+	}
+}
 
 // send returns how many of the step's changes were accepted, and the errors of the others.
 func (s step) send(ctx context.Context, c *Cluster, dry bool) (accepted int, errs []error) {
 	err := s.attempt(ctx, c, dry)
-	for errors.Is(err, errThrottled) {
+	for throttled := (change.Throttled{}); errors.As(err, &throttled); {
+		c.throttledUntil = time.Now().Add(throttled.Pause)
 		err = s.attempt(ctx, c, dry)
 	}
 	if rejected, ok := errors.AsType[rejections](err); ok {
 		return len(s.changes) - len(rejected), rejected
 	}
 	if err != nil {
+		if refusals, only := change.Refusals(err); only && len(refusals) == 1 {
+			err = refusals[0].Err // The subject names the resource.
+		}
 		return 0, []error{s.at.errorf("%s: %w", s.changes[0].subject(), err)}
 	}
 	return len(s.changes), nil
@@ -178,10 +202,37 @@ func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
 				errs = append(errs, err)
 			}
 		}
+		for _, text := range c.warnings {
+			p.Warnings = append(p.Warnings, s.changes[0].subject()+": "+text)
+		}
+		c.warnings = nil
+
 		done += len(s.changes)
 		c.Progress(done, total, "changes validated")
 	}
+
+	p.explainLosses(ctx, c)
 	return errors.Join(errs...)
+}
+
+// explainLosses adds to the reasons of the changes what they cost today.
+func (p *Plan) explainLosses(ctx context.Context, c *Cluster) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+
+	var losses []dataloss.Loss
+	for _, planned := range p.Changes() {
+		losses = append(losses, planned.loss)
+	}
+	explainer := change.NewExplainer(ctx, c.Cluster, losses)
+
+	for _, s := range p.steps {
+		for i, planned := range s.changes {
+			if len(planned.loss.Retentions) > 0 {
+				s.changes[i].Why = explainer.Explain(ctx, planned.loss)
+			}
+		}
+	}
 }
 
 func forbidden(err error) bool {

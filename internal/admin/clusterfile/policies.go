@@ -11,8 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
-	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -128,7 +127,7 @@ func (d *differ) diffPolicies() {
 	for _, want := range d.file.policies {
 		listed[want.Prefix] = true
 		when := introducing
-		if _, overrides := d.state.policies.For(want.Prefix); overrides {
+		if _, overrides := d.state.policies.For(want.Prefix); overrides || !d.PoliciesLast {
 			when = governing
 			d.policies = d.policies.With(want.Policy)
 		} else {
@@ -137,7 +136,7 @@ func (d *differ) diffPolicies() {
 
 		have, exists := d.state.policies.Get(want.Prefix)
 		if changes := policyChanges(have, want.Policy, exists); len(changes) > 0 {
-			d.changePolicy(when, want.at, changes, adminapi.PolicyCommand{Policy: want.Policy})
+			d.changePolicy(when, want.at, changes, change.SetPolicy{Policy: want.Policy})
 		}
 	}
 
@@ -153,30 +152,22 @@ func (d *differ) diffPolicies() {
 			when = governing
 			d.policies = d.policies.Without(have.Prefix)
 		}
-		d.changePolicy(when, d.file.sections[policiesSection], []Change{c}, adminapi.PolicyCommand{Policy: have, Delete: true})
+		d.changePolicy(when, d.file.sections[policiesSection], []Change{c}, change.DeletePolicy{Prefix: have.Prefix})
 	}
 }
 
-func (d *differ) changePolicy(when phase, at location, changes []Change, cmd adminapi.PolicyCommand) {
+func (d *differ) changePolicy(when phase, at location, changes []Change, ch change.Change) {
 	if when == governing {
 		d.outdatesDryRun = true
 	}
-	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		warnings, err := c.ChangePolicy(ctx, cmd, dry)
-		if dry {
-			for _, text := range warnings {
-				d.warn(changes[0].subject(), text)
-			}
-		}
-		return err
-	}})
+	d.add(step{when, at, changes, making(ch)})
 }
 
 // policyChanges returns one change for a new policy, and otherwise one for each field that differs.
 func policyChanges(have, want policy.Policy, exists bool) []Change {
 	var changes []Change
 	var parts []string
-	for _, diff := range client.PolicyDifferences(have, want) {
+	for _, diff := range change.PolicyDifferences(have, want) {
 		parts = append(parts, diff.Field+" "+diff.After)
 		detail := fmt.Sprintf("%s %s -> %s", diff.Field, cmp.Or(diff.Before, "(none)"), cmp.Or(diff.After, "(none)"))
 		changes = append(changes, Change{Action: modify, Kind: policyKind, Name: want.Prefix, Detail: detail})

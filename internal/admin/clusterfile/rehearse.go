@@ -50,8 +50,8 @@ func (d *differ) foreseeCreations(topics []topic) {
 	}
 
 	if len(early) > 0 {
-		d.Warnings = append(d.Warnings, "these topics are created before their new policy, so they get none of its defaults and may break it: "+
-			dataloss.Some(early)+"; to avoid that, apply the policy first")
+		const precede = "these topics are created before their new policy, so they get none of its defaults and may break it: "
+		d.Warnings = append(d.Warnings, precede+dataloss.Some(early))
 	}
 }
 
@@ -78,7 +78,7 @@ func (d *differ) rehearse() {
 
 		switch {
 		case d.state.isCertain(inOrder):
-			errs = append(errs, e.at.errorf("%w", inOrder))
+			errs = append(errs, e.at.errorf("%w%s", inOrder, d.adviceOn(inOrder)))
 		case e.phase == defaults:
 			review.AcceptBroker(-1, d.next.Cluster)
 		default:
@@ -90,6 +90,14 @@ func (d *differ) rehearse() {
 	if d.outdatesDryRun {
 		d.errs = append(d.errs, errs...)
 	}
+}
+
+// adviceOn says how an export with older topics is applied, if a violation is of a policy that the file introduces.
+func (d *differ) adviceOn(v *policy.Violation) string {
+	if _, exists := d.state.policies.Get(v.Prefix); exists {
+		return ""
+	}
+	return "; --policies-last lets the file's topics break its new policies"
 }
 
 // checkEffect returns the violation that an effect on the topics would be, or nil.
@@ -105,19 +113,10 @@ func (d *differ) checkEffect(review *policy.Review, e effect, topics map[string]
 	return violation
 }
 
-// isCertain reports whether there is a violation that the cluster would find too. The brokers' defaults are read from
-// the existing topics, so without any, only a count of partitions is certain.
+// isCertain reports whether there is a violation that the cluster would find too. Without the brokers' defaults, only
+// the rules that do not depend on them are certain.
 func (s *State) isCertain(v *policy.Violation) bool {
-	if v == nil {
-		return false
-	}
-
-	for _, t := range s.topics {
-		if t.configs != nil {
-			return true
-		}
-	}
-	return v.Rule == "max_partitions"
+	return v != nil && (s.knowsDefaults || slices.Contains([]string{"max_partitions", "name_pattern"}, v.Rule))
 }
 
 // topicsForPolicies returns the topics that the user sees, by name. One with hidden configs takes nothing of a byte budget.

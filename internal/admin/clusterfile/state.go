@@ -30,6 +30,8 @@ type Cluster struct {
 
 	// throttledUntil is the end of the pause that a quota has imposed on this client.
 	throttledUntil time.Time
+	// warnings are those of the step that is being validated.
+	warnings []string
 }
 
 // State is the part of a cluster that files describe. Configs are those set at run time.
@@ -55,6 +57,10 @@ type State struct {
 	dormantACLs   bool // The cluster stores ACLs that it does not list, because they are off.
 	quotas        []client.Quota
 	policies      *policy.Set
+	// backups has the ages of the scheduled backups.
+	backups []time.Duration
+	// knowsDefaults says that defaults is complete.
+	knowsDefaults bool
 
 	deadLetters deadLetterState
 }
@@ -131,13 +137,31 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 	err = c.DescribeEach(ctx, kmsg.ConfigResourceTypeTopic, slices.Sorted(maps.Keys(replicas)), func(name string, all client.Described) {
 		configs[name] = withoutInternal(config.Topics, all.From(kmsg.ConfigSourceDynamicTopicConfig))
 		all.AddDefaults(s.defaults)
+		s.knowsDefaults = true
 	})
+	if err == nil && !s.knowsDefaults {
+		err = c.readDefaults(ctx, s)
+	}
+
 	s.topics = map[string]topicState{}
 	for _, t := range topics {
 		own := t.Internal || configs[t.Name][config.RegistryMark] == "true"
 		s.topics[t.Name] = topicState{t.Partitions, replicas[t.Name], configs[t.Name], own}
 	}
 	return err
+}
+
+// readDefaults asks the brokers for the defaults of topics, if the user may. That is for a user who sees no topic.
+func (c *Cluster) readDefaults(ctx context.Context, s *State) error {
+	caller, err := c.Check(ctx, client.OnCluster(auth.DescribeConfigs))
+	if err != nil || slices.Contains(caller.Allowed, false) {
+		return nil // The cluster decides alone then.
+	}
+
+	return c.DescribeEachBroker(ctx, func(_ string, all client.Described) {
+		all.AddDefaults(config.Layers{Static: s.defaults.Static, Cluster: s.defaults.Cluster})
+		s.knowsDefaults = true
+	})
 }
 
 // replicas returns each topic's replication factor after its reassignments finish. The metadata overcounts
@@ -180,6 +204,8 @@ func (c *Cluster) readCluster(ctx context.Context, _ *File, s *State) error {
 			s.hidden++
 		}
 	}
+	s.backups = c.ScheduledBackups(ctx)
+
 	// The topics show only some of the nodes' settings, and the user may see no topic at all.
 	err = c.DescribeEachBroker(ctx, func(_ string, all client.Described) { all.AddDefaults(config.Layers{Static: s.defaults.Static}) })
 	if err != nil {

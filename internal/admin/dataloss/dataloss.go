@@ -8,9 +8,11 @@ package dataloss
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -18,9 +20,19 @@ import (
 // Loss is the effect of changing one config. The zero value is no loss.
 type Loss struct {
 	// What is a word for a table column, such as "records".
-	What string
+	What string `json:"what,omitempty"`
 	// Why is a clause for a message, such as "the oldest backups may be deleted".
-	Why string
+	Why string `json:"why,omitempty"`
+	// Retentions has the new limits of each topic that loses records.
+	Retentions map[string]Retention `json:"-"`
+}
+
+// Retention says which records a topic keeps. A negative limit is none.
+type Retention struct {
+	Age   time.Duration
+	Bytes int64
+	// Unpredictable says that the limits do not tell which records are lost, as with compaction.
+	Unpredictable bool
 }
 
 // Losses has the losses of a change by config name.
@@ -32,17 +44,40 @@ var TopicConfigs = config.Topics.Names(losesData)
 func losesData(d *config.Def) bool { return d.LosesData }
 
 // Topic returns the losses of a topic whose effective configs change.
-func Topic(before, after config.Values) Losses {
+func Topic(topic string, before, after config.Values) Losses {
 	losses := Losses{}
 	for _, name := range TopicConfigs {
-		if deletesRecords(name, before, after) {
-			losses[name] = Loss{"records", "the new " + name + " may delete records"}
+		if !deletesRecords(name, before, after) {
+			continue
 		}
-	}
-	if _, ok := losses[config.RemoteEnable]; ok {
-		losses[config.RemoteEnable] = Loss{"records", "the topic would lose the records that exist only in object storage"}
+
+		retention := retentionAfter(name, before, after)
+		why := "the new " + name + " deletes records sooner"
+		switch {
+		case name == config.RemoteEnable:
+			why = "the topic would lose the records that exist only in object storage"
+		case retention.Unpredictable:
+			why = "the new " + name + " may delete records"
+		}
+		losses[name] = Loss{"records", why, map[string]Retention{topic: retention}}
 	}
 	return losses
+}
+
+// retentionAfter returns the limits that a change of one config brings into force.
+func retentionAfter(name string, before, after config.Values) Retention {
+	startsCompaction := after.Has("cleanup.policy", "compact") && !before.Has("cleanup.policy", "compact")
+	limits := strings.HasPrefix(name, "retention.") || name == "cleanup.policy" && !startsCompaction
+	hidden := after.Placeholder("retention.ms")+after.Placeholder("retention.bytes")+after.Placeholder("cleanup.policy") != ""
+	if !limits || hidden {
+		return Retention{Unpredictable: true}
+	}
+
+	r := Retention{Age: -1, Bytes: after.Int("retention.bytes")}
+	if ms := after.Int("retention.ms"); ms >= 0 {
+		r.Age = config.Milliseconds(ms)
+	}
+	return r
 }
 
 func deletesRecords(name string, before, after config.Values) bool {
@@ -81,34 +116,60 @@ func limit(v config.Values, name string) int64 {
 // config overrides.
 const HiddenTopics = "topics that you may not describe"
 
-// Brokers returns the losses of a change of broker configs. topics has the losses that the new
-// defaults cause in each topic.
-func Brokers(before, after config.Layers, topics map[string]Losses) Losses {
-	affected := map[string][]string{}
-	for topic, losses := range topics {
-		for name := range losses {
-			affected[name] = append(affected[name], topic)
+// Brokers returns the losses of a change of broker configs. topics has the losses that the new defaults cause in each
+// topic, and backups the ages of the scheduled backups, the oldest first.
+func Brokers(before, after config.Layers, topics map[string]Losses, backups []time.Duration) Losses {
+	affected := map[string]map[string]Retention{}
+	for _, losses := range topics {
+		for name, loss := range losses {
+			if affected[name] == nil {
+				affected[name] = map[string]Retention{}
+			}
+			maps.Copy(affected[name], loss.Retentions)
 		}
 	}
-	losses := Losses{}
-	for name, topics := range affected {
-		slices.Sort(topics)
+
+	losses := ofBackups(before, after, backups)
+	for name, retentions := range affected {
+		why := "the new default deletes records sooner in " + Some(slices.Sorted(maps.Keys(retentions)))
 		for _, synonym := range defaultsOf(name) {
-			losses[synonym] = Loss{"records", "the new default may delete records of " + Some(topics)}
+			losses[synonym] = Loss{"records", why, retentions}
 		}
-	}
-	if mayFall(config.BackupKeep, before, after) {
-		losses[config.BackupKeep] = Loss{"backups", "the oldest backups may be deleted"}
 	}
 	if mayFall(config.ClockJumpDelay, before, after) {
-		losses[config.ClockJumpDelay] = Loss{"records", "a node whose clock has jumped may delete records and committed offsets at once"}
+		const why = "a node whose clock has jumped may delete records and committed offsets at once"
+		losses[config.ClockJumpDelay] = Loss{What: "records", Why: why}
 	}
-	unknown := func(name string) bool { return hasPlaceholder(name, before, after) }
+	return losses
+}
+
+// ofBackups returns the losses of a new backup schedule.
+func ofBackups(before, after config.Layers, ages []time.Duration) Losses {
+	losses := Losses{}
+	if mayFall(config.BackupKeep, before, after) {
+		why := "the oldest backups may be deleted"
+		if surplus := int64(len(ages)) - after.BrokerNumber(config.BackupKeep); surplus > 0 {
+			why = fmt.Sprintf("the oldest %d of %d scheduled backups are deleted", surplus, len(ages))
+		}
+		losses[config.BackupKeep] = Loss{What: "backups", Why: why}
+	}
+
+	unknown := hasPlaceholder(config.BackupInterval, before, after) || hasPlaceholder(config.BackupKeep, before, after)
 	scheduled := after.BrokerNumber(config.BackupInterval) > 0 || config.HasPlaceholder(after.BrokerValue(config.BackupInterval))
-	shorter := backupWindow(after) < backupWindow(before) || unknown(config.BackupInterval) || unknown(config.BackupKeep)
-	if scheduled && mayFall(config.BackupInterval, before, after) && shorter {
-		losses[config.BackupInterval] = Loss{"backups", "the oldest backups are replaced sooner, unless you raise " + config.BackupKeep}
+	shortens := mayFall(config.BackupInterval, before, after) && (backupWindow(after) < backupWindow(before) || unknown)
+	resumes := before.BrokerNumber(config.BackupInterval) == 0 && len(ages) > 0 && float64(ages[0].Milliseconds()) > backupWindow(after)
+	if !scheduled || !shortens && !resumes {
+		return losses
 	}
+
+	why := "the oldest backups are replaced sooner, unless you raise " + config.BackupKeep
+	if !unknown {
+		why += fmt.Sprintf(": the schedule then reaches back %v", config.Milliseconds(int64(min(backupWindow(after), 1<<62))))
+	}
+	if len(ages) > 0 {
+		why += fmt.Sprintf("; the oldest of today's %d is %v old", len(ages), ages[0].Round(time.Second))
+	}
+	losses[config.BackupInterval] = Loss{What: "backups", Why: why}
 	return losses
 }
 
@@ -150,22 +211,22 @@ func Group(have, next map[string]string) Losses {
 	after := config.Layers{}.Group(next)
 	losses := Losses{}
 	if topics := KeptLonger(have, next); len(topics) > 0 {
-		losses[config.ShareKeep] = Loss{"jobs", "retention may then delete unfinished jobs of " + Some(topics)}
+		losses[config.ShareKeep] = Loss{What: "jobs", Why: "retention may then delete unfinished jobs of " + Some(topics)}
 	}
 	if after.Int(config.ShareDeliveryDelay) < before.Int(config.ShareDeliveryDelay) {
-		losses[config.ShareDeliveryDelay] = Loss{"schedule", "delayed jobs may be delivered early"}
+		losses[config.ShareDeliveryDelay] = Loss{What: "schedule", Why: "delayed jobs may be delivered early"}
 	}
 	if before.String(config.ShareOrder) == "key" && after.String(config.ShareOrder) != "key" {
-		losses[config.ShareOrder] = Loss{"order", "jobs with the same key may be delivered out of order"}
+		losses[config.ShareOrder] = Loss{What: "order", Why: "jobs with the same key may be delivered out of order"}
 	}
 	if before.String(config.DeadLetterTopic) == "" {
 		return losses
 	}
 	if after.String(config.DeadLetterTopic) == "" {
-		losses[config.DeadLetterTopic] = Loss{"jobs", "failed jobs are then dropped without a dead-letter record"}
+		losses[config.DeadLetterTopic] = Loss{What: "jobs", Why: "failed jobs are then dropped without a dead-letter record"}
 	}
 	if before.Bool(config.DeadLetterCopy) && !after.Bool(config.DeadLetterCopy) {
-		losses[config.DeadLetterCopy] = Loss{"jobs", "dead-letter records then lack the contents of failed jobs"}
+		losses[config.DeadLetterCopy] = Loss{What: "jobs", Why: "dead-letter records then lack the contents of failed jobs"}
 	}
 	return losses
 }

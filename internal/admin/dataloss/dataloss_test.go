@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 )
@@ -55,7 +56,7 @@ func TestTopic(t *testing.T) {
 		{"remote.storage.enable=TRUE", "", "remote.storage.enable"},
 		{"", "remote.storage.enable=true local.retention.ms=1", ""},
 	}, func(before, after map[string]string) Losses {
-		return Topic(defaults.Topic(before), defaults.Topic(after))
+		return Topic("t", defaults.Topic(before), defaults.Topic(after))
 	})
 }
 
@@ -76,7 +77,7 @@ func TestBrokers(t *testing.T) {
 	}, func(have, next map[string]string) Losses {
 		before := config.Layers{Cluster: have}
 		after := config.Layers{Cluster: next}
-		return Brokers(before, after, map[string]Losses{"t": Topic(before.Topic(nil), after.Topic(nil))})
+		return Brokers(before, after, map[string]Losses{"t": Topic("t", before.Topic(nil), after.Topic(nil))}, nil)
 	})
 }
 
@@ -138,12 +139,12 @@ func TestEveryDynamicConfigIsClassified(t *testing.T) {
 func TestRulesAgreeWithDefinitions(t *testing.T) {
 	type configs = map[string]string
 	topic := func(have, next configs) Losses {
-		return Topic(config.Layers{}.Topic(have), config.Layers{}.Topic(next))
+		return Topic("t", config.Layers{}.Topic(have), config.Layers{}.Topic(next))
 	}
 	brokers := func(have, next configs) Losses {
 		before := config.Layers{Cluster: have}
 		after := config.Layers{Cluster: next}
-		return Brokers(before, after, map[string]Losses{"t": Topic(before.Topic(nil), after.Topic(nil))})
+		return Brokers(before, after, map[string]Losses{"t": Topic("t", before.Topic(nil), after.Topic(nil))}, nil)
 	}
 	changes := [][2]string{{"2", "1"}, {"true", "false"}, {"compact", "delete"}, {"key", "none"}, {"t:1d", ""}}
 
@@ -183,13 +184,30 @@ func TestAValueBehindAPlaceholderMayBeAny(t *testing.T) {
 		{"", "cleanup.policy=delete", "cleanup.policy"},
 		{"", "delete.retention.ms=1", "delete.retention.ms"},
 	}, func(before, after map[string]string) Losses {
-		return Topic(defaults.Topic(before), defaults.Topic(after))
+		return Topic("t", defaults.Topic(before), defaults.Topic(after))
 	})
 	check(t, []change{
 		{"", "backup.keep=100", "backup.keep"},
 		{"", "backup.interval.ms=10", ""},
 		{"backup.interval.ms=10", "backup.interval.ms=5", "backup.interval.ms"},
 	}, func(before, after map[string]string) Losses {
-		return Brokers(config.Layers{Static: static, Cluster: before}, config.Layers{Static: static, Cluster: after}, nil)
+		return Brokers(config.Layers{Static: static, Cluster: before}, config.Layers{Static: static, Cluster: after}, nil, nil)
 	})
+}
+
+func TestAResumedScheduleReplacesTheBackupsOfItsPast(t *testing.T) {
+	hourly := config.Layers{Cluster: map[string]string{config.BackupInterval: "3600000"}}
+	for _, c := range []struct {
+		ages []time.Duration
+		want string
+	}{
+		{nil, ""},
+		{[]time.Duration{2 * time.Hour}, ""},
+		{[]time.Duration{72 * time.Hour, 48 * time.Hour}, "reaches back 7h0m0s; the oldest of today's 2 is 72h0m0s old"},
+	} {
+		why := Brokers(config.Layers{}, hourly, nil, c.ages)[config.BackupInterval].Why
+		if (why == "") != (c.want == "") || !strings.HasSuffix(why, c.want) {
+			t.Errorf("with backups of the ages %v: %q, want %q", c.ages, why, c.want)
+		}
+	}
 }

@@ -133,7 +133,8 @@ const nearlyFull = 90
 
 // freeSpace is the advice for a full disk.
 const freeSpace = "Lower the retention of topics (chronik topic alter TOPIC --set retention.bytes=64MiB --set " +
-	"segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. Never delete files by hand."
+	"segment.bytes=16MiB --execute leaves 64 MiB in each partition), delete topics, or enlarge the disk. If a topic " +
+	"policy refuses that, its message has the chronik policy command that allows it. Never delete files by hand."
 
 // Report evaluates the health of the cluster.
 func (o *Overview) Report() *Report {

@@ -22,6 +22,7 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		ContainmentTag:   audit.ReadOnly,
 		DamagedTag:       audit.ReadOnly,
 		DeadLetterTag:    audit.ReadOnly,
+		DeletionsTag:     audit.ReadOnly,
 		HealthTag:        audit.ReadOnly,
 		IdleTag:          audit.ReadOnly,
 		JobsTag:          audit.ReadOnly,

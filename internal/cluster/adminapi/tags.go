@@ -37,6 +37,9 @@ const (
 	// each partition whose replica is known to be corrupt.
 	DamagedTag uint32 = 0x63_6864
 
+	// DeletionsTag has a DeletionQuery in DescribeCluster, and a DeletionResult for each of its topics in the response.
+	DeletionsTag uint32 = 0x63_6844
+
 	// DiagnosticsTag has a DiagnosticsQuery in DescribeCluster, and a Diagnostics in the response.
 	DiagnosticsTag uint32 = 0x63_6867
 

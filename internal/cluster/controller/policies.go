@@ -201,11 +201,14 @@ func (r *round) reviewKeptJobs(before, after string) *Error {
 	return rejectViolation(cmp.Or(r.builder.Policies().CheckKeptJobs(before, after), r.policies().CheckReleasedJobs(before, after)))
 }
 
-// checkDeletion returns nil if the policies allow a topic's deletion. A mirror topic is only a copy, and deleting it is
-// how a link is repaired.
-func (r *round) checkDeletion(t *metadata.Topic) *Error {
-	if t.Mirror.ReadOnly() {
+// CheckDeletion returns nil if a topic may be deleted. No policy protects a mirror topic: it is only a copy, and
+// deleting it is how a link is repaired.
+func CheckDeletion(t *metadata.Topic, policies *policy.Set) *Error {
+	switch {
+	case t.OfRegistry():
+		return rejectForRegistry("be deleted")
+	case t.Mirror.ReadOnly():
 		return nil
 	}
-	return rejectViolation(r.builder.Policies().CheckDeletion(t.Name))
+	return rejectViolation(policies.CheckDeletion(t.Name))
 }

@@ -339,10 +339,7 @@ func (r *round) deleteTopics(d *decision, asked []*controllerpb.AskDeleteTopics_
 		if d.duplicates[deleteKey(key)] || deleted[t.ID] {
 			return namedItem(key.Name), 0, reject(ErrInvalidRequest, "topic %q is in the request twice", t.Name)
 		}
-		if t.OfRegistry() {
-			return namedItem(t.Name), 0, rejectForRegistry("be deleted")
-		}
-		if err := r.checkDeletion(t); err != nil {
+		if err := CheckDeletion(t, r.builder.Policies()); err != nil {
 			return namedItem(t.Name), 0, err
 		}
 

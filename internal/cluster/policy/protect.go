@@ -30,7 +30,11 @@ func (c protectedChange) check() *Violation {
 	startsCompaction := !c.before.Has(cleanupPolicy, "compact") && c.after.Has(cleanupPolicy, "compact")
 	forbidden := p.Protects(CleanupPolicy) && next != today || protectsRetention && startsCompaction
 	if forbidden && !c.cleanupPolicyIsDemanded() {
-		return p.violation(c.topic, "protect", "cleanup.policy is %s today, and is protected from a change to %s",
+		broken := Retention
+		if p.Protects(CleanupPolicy) {
+			broken = CleanupPolicy
+		}
+		return p.protection(broken, c.topic, "cleanup.policy is %s today, and is protected from a change to %s",
 			Show(cleanupPolicy, today), Show(cleanupPolicy, next))
 	}
 
@@ -82,7 +86,7 @@ func (c protectedChange) maximum(name string) int64 {
 // checkRetention returns a violation if the topic would remove records sooner.
 func (c protectedChange) checkRetention() *Violation {
 	if c.before.Bool(config.RemoteEnable) && !c.after.Bool(config.RemoteEnable) && !c.fixes(config.RemoteEnable) {
-		return c.policy.violation(c.topic, "protect", "the retention is protected, and disabling %s deletes records", config.RemoteEnable)
+		return c.policy.protection(Retention, c.topic, "the retention is protected, and disabling %s deletes records", config.RemoteEnable)
 	}
 
 	for _, name := range []string{retentionMs, retentionBytes} {
@@ -114,7 +118,7 @@ func (c protectedChange) checkLimit(name string, today, next int64) *Violation {
 	}
 
 	show := func(n int64) string { return Show(name, strconv.FormatInt(n, 10)) }
-	violation := c.policy.violation(c.topic, "protect", "%s is %s today, and is protected from a reduction to %s", name, show(today), show(next))
+	violation := c.policy.protection(Retention, c.topic, "%s is %s today, and is protected from a reduction to %s", name, show(today), show(next))
 	switch {
 	case lowest < today:
 		violation.Detail += "; to meet the policy, it may fall to " + show(lowest)

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
@@ -21,6 +22,8 @@ type Violation struct {
 	Rule string `json:"rule"`
 	// Detail is a clause with the limit and today's usage.
 	Detail string `json:"detail"`
+
+	remedy string // the command that lifts a protection
 }
 
 // Error returns the message for the client whose request is rejected.
@@ -29,6 +32,9 @@ func (v *Violation) Error() string {
 	if v.Owner != "" {
 		text += "; the policy's owner is " + v.Owner
 	}
+	if v.remedy != "" {
+		text += "; an administrator can lift the protection with: " + v.remedy
+	}
 	return text
 }
 
@@ -36,10 +42,24 @@ func (p *compiled) violation(topic, rule, format string, args ...any) *Violation
 	return &Violation{Topic: topic, Prefix: p.Prefix, Owner: p.Owner, Rule: rule, Detail: fmt.Sprintf(format, args...)}
 }
 
+// protection returns the violation of a protection, with the command that lifts it.
+func (p *compiled) protection(broken Protection, topic, format string, args ...any) *Violation {
+	var others []string
+	for _, other := range p.Protect {
+		if other != broken {
+			others = append(others, string(other))
+		}
+	}
+
+	v := p.violation(topic, "protect", format, args...)
+	v.remedy = fmt.Sprintf("chronik policy set '%s' --protect '%s'", p.Prefix, strings.Join(others, ","))
+	return v
+}
+
 // CheckDeletion returns nil if a topic may be deleted.
 func (s *Set) CheckDeletion(topic string) *Violation {
 	if p := s.deciding(topic); p != nil && p.Protects(Deletion) {
-		return p.violation(topic, "protect", "the topic is protected from deletion")
+		return p.protection(Deletion, topic, "the topic is protected from deletion")
 	}
 	return nil
 }
@@ -47,7 +67,7 @@ func (s *Set) CheckDeletion(topic string) *Violation {
 // CheckTruncation returns nil if a client may delete a topic's oldest records.
 func (s *Set) CheckTruncation(topic string) *Violation {
 	if p := s.deciding(topic); p != nil && p.Protects(Truncation) && !p.exempts(topic) {
-		return p.violation(topic, "protect", "the topic is protected from truncation")
+		return p.protection(Truncation, topic, "the topic is protected from truncation")
 	}
 	return nil
 }

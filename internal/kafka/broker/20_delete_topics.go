@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"slices"
-	"strings"
 	"uuid"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -49,7 +48,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 		}
 	}
 	img, errUnknownID := b.imageWithIDs(ctx, topics)
-	disabled := strings.EqualFold(b.nodeConfigs.configLayers(img).BrokerValue("delete.topic.enable"), "false")
+	disabled := b.deletionDisabled(img)
 	// From v5 on, a client that has exhausted its partition mutation quota gets an error (KIP-599).
 	exceeded := mayMutate(rc, 5)
 	dup := findDuplicates(topics, img)
@@ -80,7 +79,7 @@ func handleDeleteTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 			}
 		}
 		if err == nil && metadata.IsInternal(name) {
-			err = request.Coded(kerr.InvalidTopicException, "The topic is internal and can't be deleted: it has the state of consumer groups or transactions.")
+			err = errDeletesInternal
 		}
 		if err == nil {
 			err = exceeded
@@ -177,7 +176,7 @@ func checkDelete(t *kmsg.DeleteTopicsRequestTopic, duplicate, disabled bool, ver
 	case disabled && version < 3:
 		return request.Coded(kerr.InvalidRequest, "Topic deletion is disabled.")
 	case disabled:
-		return request.Coded(kerr.TopicDeletionDisabled, "Topic deletion is disabled.")
+		return errDeletionDisabled
 	case t.Topic != nil && *t.Topic == metadata.MetadataTopic:
 		return request.Coded(kerr.UnknownTopicOrPartition, "")
 	}

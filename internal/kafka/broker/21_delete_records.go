@@ -17,7 +17,6 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/kafka/access"
 	"github.com/chronik-go/chronik/internal/kafka/request"
-	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
@@ -311,14 +310,13 @@ func (b *Broker) deletable(
 	rc *request.Context, img *metadata.Image, rt *kmsg.DeleteRecordsRequestTopic, index int32, offset int64,
 ) (part request.Partition, node int32, err error) {
 	t, kerror := topicAsked(rc, img, rt.Topic, &rt.UnknownTags)
-	switch {
-	case kerror != nil || t.Name == metadata.MetadataTopic || index < 0 || int(index) >= len(t.Partitions):
+	if kerror != nil || t.Name == metadata.MetadataTopic || index < 0 || int(index) >= len(t.Partitions) {
 		return nil, -1, kerr.UnknownTopicOrPartition
-	case t.Internal, t.OfRegistry():
-		return nil, -1, request.Coded(kerr.InvalidTopicException, "Cannot delete records of internal topic "+t.Name)
-	case t.Mirror.ReadOnly():
-		return nil, -1, partition.ErrMirror
-	case offset < -1:
+	}
+	if err := checkTruncatable(t); err != nil {
+		return nil, -1, err
+	}
+	if offset < -1 {
 		return nil, -1, kerr.OffsetOutOfRange
 	}
 	if violation := img.Policies.CheckTruncation(t.Name); violation != nil {

@@ -69,9 +69,9 @@ func withName(all []objformat.Backup, name string) []objformat.Backup {
 func decideCreate(name string, all []objformat.Backup) (replaced []objformat.Backup, err error) {
 	named := withName(all, name)
 	switch {
-	case strings.HasPrefix(name, scheduledPrefix):
+	case strings.HasPrefix(name, objformat.ScheduledPrefix):
 		return nil, fmt.Errorf("names that begin with %q are for the backups that the cluster makes "+
-			"and deletes by itself", scheduledPrefix)
+			"and deletes by itself", objformat.ScheduledPrefix)
 	case slices.ContainsFunc(named, func(b objformat.Backup) bool { return b.State != objformat.Failed }):
 		return nil, fmt.Errorf("a backup named %q exists: delete it, or choose another name", name)
 	case len(all) >= maxBackups:

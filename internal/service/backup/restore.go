@@ -188,7 +188,7 @@ func decideInheritance(b objformat.Backup) objformat.State {
 	switch {
 	case b.State == objformat.Begun:
 		return objformat.Failed
-	case inRotation(b):
+	case b.InRotation():
 		return objformat.Kept
 	}
 	return ""

@@ -3,16 +3,12 @@ package backup
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/tier"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
-
-// scheduledPrefix begins the names of the backups that the cluster makes and deletes by itself.
-const scheduledPrefix = "scheduled-"
 
 // schedule is what decideSchedule needs to know beside the backups.
 type schedule struct {
@@ -49,21 +45,16 @@ func decideSchedule(backups []objformat.Backup, sch schedule) scheduleDecision {
 		return scheduleDecision{do: expireBackups, expired: expired}
 	}
 	if sch.isDue(backups) {
-		name := scheduledPrefix + sch.now.UTC().Format("20060102-150405")
+		name := objformat.ScheduledPrefix + sch.now.UTC().Format("20060102-150405")
 		return scheduleDecision{do: beginBackup, backup: objformat.Backup{Name: name, Began: sch.now}}
 	}
 	return scheduleDecision{}
 }
 
-// inRotation reports whether a backup is one of those that the schedule replaces with newer ones.
-func inRotation(b objformat.Backup) bool {
-	return strings.HasPrefix(b.Name, scheduledPrefix) && b.State == objformat.Done && !b.Kept
-}
-
 // counts reports whether a backup counts for the schedule now. A backup with a timestamp in the future, from a clock
 // that was ahead, does not count until that time, because it would displace newer backups.
 func (sch schedule) counts(b objformat.Backup) bool {
-	return inRotation(b) && b.Began.Sub(sch.now) < sch.interval
+	return b.InRotation() && b.Began.Sub(sch.now) < sch.interval
 }
 
 // expired returns the backups to delete, newest first: all scheduled backups except the sch.keep newest, and every

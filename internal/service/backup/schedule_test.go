@@ -20,7 +20,7 @@ func byUser(minutes time.Duration, state objformat.State) objformat.Backup {
 // bySchedule is byUser for a scheduled backup.
 func bySchedule(minutes time.Duration, state objformat.State) objformat.Backup {
 	b := byUser(minutes, state)
-	b.Name = scheduledPrefix + b.Began.Format("20060102-150405")
+	b.Name = objformat.ScheduledPrefix + b.Began.Format("20060102-150405")
 	return b
 }
 

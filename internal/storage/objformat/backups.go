@@ -63,6 +63,14 @@ type Backup struct {
 	lacksTopics bool
 }
 
+// ScheduledPrefix begins the names of the backups that the cluster makes and deletes by itself.
+const ScheduledPrefix = "scheduled-"
+
+// InRotation reports whether the backup is one of those that the schedule replaces.
+func (b Backup) InRotation() bool {
+	return strings.HasPrefix(b.Name, ScheduledPrefix) && b.State == Done && !b.Kept
+}
+
 // ID distinguishes backups with the same name. IDs ascend with Began.
 func (b Backup) ID() string { return fmt.Sprintf("%013d-%s", b.Began.UnixMilli(), b.Name) }
 

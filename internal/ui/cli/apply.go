@@ -24,6 +24,7 @@ type applying struct {
 	execute, check, prune bool
 	loseData, moveKeys    bool
 	pruneAll              bool
+	policiesLast          bool
 	detailedCode          bool
 }
 
@@ -74,6 +75,8 @@ func applyCommand() *cobra.Command {
 			"key ordering and dead-letter configs")
 	f.BoolVar(&a.moveKeys, string(clusterfile.MovesKeys), false,
 		"allow adding partitions, which changes the partition that a key maps to")
+	f.BoolVar(&a.policiesLast, "policies-last", false,
+		"set new policies after the topics, which then get none of their defaults and may break them; for rebuilding from an export")
 	cmd.MarkFlagsMutuallyExclusive("execute", "check")
 	cmd.MarkFlagsMutuallyExclusive("prune-all", "prune-prefix")
 	cmd.MarkFlagsMutuallyExclusive("execute", "detailed-exit-code")
@@ -150,7 +153,9 @@ func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfil
 	if err != nil {
 		return unchanged(err)
 	}
-	options := clusterfile.Options{Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData}
+	options := clusterfile.Options{
+		Prune: a.prune, Scope: a.prefixes, All: a.pruneAll, AllowDataLoss: a.loseData, PoliciesLast: a.policiesLast,
+	}
 	plan, err := clusterfile.Diff(file, state, options)
 	if err := errors.Join(err, plan.Validate(ctx, cluster, a.execute)); err != nil {
 		return unchanged(err)

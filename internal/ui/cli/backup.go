@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -204,16 +206,13 @@ func topicRestore(o *session.Options) *cobra.Command {
 		Long: "Restore a topic from a backup, or undelete a tiered topic within seven days. The command first warns if " +
 			"retention.bytes will delete restored records. It then stops, unless you pass --execute.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			set, err := pairs(configs)
-			if err == nil {
-				err = (&client.Cluster{Note: func(string) {}}).FromTyped(config.Topics, set)
-			}
+			edits, err := change.ParseEdits(config.Topics, kadm.SetConfig, configs)
 			if err != nil {
 				return err
 			}
 			what.Restore, what.Configs = args[0], map[string]string{}
-			for name, value := range set {
-				what.Configs[name] = *value
+			for _, e := range edits {
+				what.Configs[e.Name] = e.Value
 			}
 			name := cmp.Or(what.As, what.Restore)
 			confirm := func(ctx context.Context, s *session.Session) error { return mayRestore(ctx, s, what, &do) }

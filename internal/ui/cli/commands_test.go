@@ -157,7 +157,7 @@ func TestTopicsFromTheCommandLine(t *testing.T) {
 	if out := must(t, "", "topic", "describe", "a"); !strings.Contains(out, "retention.ms=50000\n") {
 		t.Errorf("after alter:\n%s", out)
 	}
-	for _, args := range [][]string{{"create", "inert", "-c", "min.insync.replicas=2", "-c", "retention.ms=5"},
+	for _, args := range [][]string{{"create", "inert", "-c", "min.insync.replicas=2", "-c", "retention.ms=5ms"},
 		{"alter", "inert", "--set", "min.insync.replicas=3", "--set", "segment.jitter.ms=5"}} {
 		if code, _, errs := chronik(t, "", append([]string{"topic"}, args...)...); code != 0 ||
 			strings.Count(errs, "note:") != 1 || !strings.Contains(errs, "note: min.insync.replicas: Without effect") {

@@ -2,15 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -73,36 +70,17 @@ func configAlter(o *session.Options) *cobra.Command {
 			if of.Table == config.Groups {
 				s.NoteSimilar(ctx, session.GroupKind, of.Name)
 			}
-			changes, err := e.list(s, of.Table)
-			if err != nil {
-				return err
-			}
-			err = mayAlter(ctx, s, &e, func(ctx context.Context) ([]client.Alteration, error) {
-				return s.OwnerAlterations(ctx, of, changes)
-			})
-			if err != nil {
-				return err
-			}
-			if err := s.AlterOrCheck(ctx, of.Kind, []string{of.Name}, e.dry, changes...); err != nil {
-				return err
-			}
-			s.NoteInert(of.Table, changes)
-			s.NoteUnkept(ctx, of.Name, changes)
-			if e.dry {
-				fmt.Fprintf(s.Errs, "%s could be altered\n", of)
-			} else {
-				fmt.Fprintf(s.Errs, "%s altered\n", of)
-			}
-			return nil
+			return e.alter(ctx, s, change.AlterConfigs{Kind: of.Kind, Names: []string{of.Name}})
 		})}
 	e.flags(cmd.Flags())
 	return cmd
 }
 
+const alterHelp = "The command only shows such a change, unless you pass --execute."
+
 // edits are the flags that change configs.
 type edits struct {
 	set, unset, add, remove []string
-	dry                     bool
 	do                      session.Consent
 }
 
@@ -111,32 +89,25 @@ func (e *edits) flags(f *pflag.FlagSet) {
 	f.StringArrayVar(&e.unset, "unset", nil, "reset a config to its default; may be repeated")
 	f.StringArrayVar(&e.add, "append", nil, "add values to a list, name=value; may be repeated")
 	f.StringArrayVar(&e.remove, "subtract", nil, "remove values from a list, name=value; may be repeated")
-	f.BoolVar(&e.dry, "dry-run", false, "validate the request without applying it")
+	e.do.DryFlag(f)
 	e.do.Flag(f)
 }
 
-// list returns the changes that the flags ask for.
-func (e *edits) list(s *session.Session, table *config.Table) (changes []kadm.AlterConfig, err error) {
+// alter adds the edits of the flags to a change, and makes it.
+func (e *edits) alter(ctx context.Context, s *session.Session, a change.AlterConfigs) error {
 	for _, group := range []struct {
-		args []string
-		op   kadm.IncrementalOp
+		arguments []string
+		op        kadm.IncrementalOp
 	}{{e.set, kadm.SetConfig}, {e.add, kadm.AppendConfig}, {e.remove, kadm.SubtractConfig}} {
-		values, err := pairs(group.args)
-		if err == nil {
-			err = s.FromTyped(table, values)
-		}
+		edits, err := change.ParseEdits(a.Table(), group.op, group.arguments)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		for _, name := range slices.Sorted(maps.Keys(values)) {
-			changes = append(changes, kadm.AlterConfig{Op: group.op, Name: name, Value: values[name]})
-		}
+		a.Edits = append(a.Edits, edits...)
 	}
+
 	for _, name := range e.unset {
-		changes = append(changes, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name})
+		a.Edits = append(a.Edits, change.Edit{Op: kadm.DeleteConfig, Name: name})
 	}
-	if len(changes) == 0 {
-		return nil, errors.New("nothing to change: give --set, --unset, --append or --subtract")
-	}
-	return changes, nil
+	return s.Make(ctx, a, e.do)
 }

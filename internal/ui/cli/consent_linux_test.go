@@ -164,7 +164,7 @@ func TestCommandsThatDestroyNeedExecute(t *testing.T) {
 		{"topic trim t --before 2", "0          0      2          2        3"},
 		{"topic delete t", "t      1           3"},
 		{"topic grow t -p 4", "t      1           4"},
-		{"topic alter t --set retention.ms=7", "retention.ms  90000000  7   records"},
+		{"topic alter t --set retention.ms=7ms", "retention.ms  25h   7ms  records"},
 		{"config alter brokers --set backup.keep=1", "backup.keep  (default)  1   backups"},
 		{"config alter group:w --unset share.order", "share.order  key   (default)  order"},
 		{"group delete g", "g      Empty  0        1"},

@@ -2,13 +2,13 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/policy"
@@ -77,7 +77,7 @@ func printPolicy(s *session.Session, r policy.Report) {
 		}
 	}
 	line("prefix", r.Prefix)
-	for _, f := range client.PolicyFields {
+	for _, f := range change.PolicyFields {
 		line(f.Name, f.Show(r.Policy))
 	}
 
@@ -107,7 +107,7 @@ func policySet(o *session.Options) *cobra.Command {
 		Example: "  chronik policy set payments. --owner team-payments --max-partitions 200 --max retention.ms=30d\n" +
 			"  chronik policy set payments. --protect deletion,truncation --exempt '.*-repartition' --exempt '.*-changelog'"}
 	typed := map[string]*[]string{}
-	for _, f := range client.PolicyFields {
+	for _, f := range change.PolicyFields {
 		typed[f.Name] = new([]string)
 		if f.Many {
 			cmd.Flags().StringArrayVar(typed[f.Name], f.Name, nil, f.Help+"; may be repeated")
@@ -143,24 +143,20 @@ func setPolicy(ctx context.Context, s *session.Session, prefix string, typed map
 		return err
 	}
 
-	p, _ := stored.Get(prefix)
-	p.Prefix = prefix
-	var errs []error
-	for _, f := range client.PolicyFields {
-		if values := *typed[f.Name]; len(values) > 0 {
-			errs = append(errs, f.Set(&p, values))
-		}
+	now, _ := stored.Get(prefix)
+	now.Prefix = prefix
+	values := map[string][]string{}
+	for name, flag := range typed {
+		values[name] = *flag
 	}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-
-	warnings, err := s.ChangePolicy(ctx, adminapi.PolicyCommand{Policy: p}, false)
+	set, err := change.ParsePolicy(now, values)
 	if err != nil {
 		return err
 	}
-	for _, text := range warnings {
-		s.Warn(text)
+
+	err = s.Make(ctx, set, session.Consent{Yes: true})
+	if err != nil {
+		return err
 	}
 
 	report, err := policyReport(ctx, s, prefix)
@@ -175,17 +171,7 @@ func policyDelete(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete PREFIX", Short: "Delete a policy, and leave its topics as they are", Args: cobra.ExactArgs(1),
 		Long: "Delete a policy. Its topics stay as they are, but lose its limits and protection. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			deletion := adminapi.PolicyCommand{Policy: policy.Policy{Prefix: args[0]}, Delete: true}
-			if _, err := s.ChangePolicy(ctx, deletion, !do.Yes); err != nil {
-				return err
-			}
-			if !do.Yes {
-				fmt.Fprintf(s.Errs, "the policy for %s would be deleted, and its topics would lose its limits and protection\n", args[0])
-				return session.ErrNotExecuted
-			}
-
-			fmt.Fprintf(s.Errs, "the policy for %s was deleted\n", args[0])
-			return nil
+			return s.Make(ctx, change.DeletePolicy{Prefix: args[0]}, do)
 		})}
 	do.Flag(cmd.Flags())
 	return cmd

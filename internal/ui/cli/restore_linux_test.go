@@ -74,7 +74,7 @@ func TestEveryRestoreWarnsBeforeASizeLimitDeletesItsRecords(t *testing.T) {
 
 	answers(t, "topic restore plain --from b --as x --execute=false", 1, "would keep")
 	answers(t, "topic restore plain --from b --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
-	answers(t, "topic restore mixed --from b --as x --execute=false -c retention.bytes=100", 1, "about 1 of the 2")
+	answers(t, "topic restore mixed --from b --as x --execute=false -c retention.bytes=100B", 1, "about 1 of the 2")
 	answers(t, "topic restore plain --from none --as x --execute=false", 1, "no complete backup")
 	answers(t, "topic restore tiered --from newest --as x -c retention.bytes=0 --execute=false", 1, expires+"x")
 	must(t, "", "topic", "delete", "plain", "tiered", "--execute")

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,7 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
@@ -52,102 +53,33 @@ func topicList(o *session.Options) *cobra.Command {
 }
 
 func topicCreate(o *session.Options) *cobra.Command {
-	var partitions int32
-	var replication int16
+	var partitions, replicas string
 	var configs []string
-	var dry, mayExist bool
+	var create change.CreateTopics
+	var do session.Consent
 	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
 		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
-			set, err := pairs(configs)
+			edits, err := change.ParseEdits(config.Topics, kadm.SetConfig, configs)
 			if err != nil {
 				return err
 			}
-			if err := s.FromTyped(config.Topics, set); err != nil {
-				return err
-			}
-			create := s.Admin.CreateTopics
-			if dry {
-				create = s.Admin.ValidateCreateTopics
-			}
-			all, err := create(ctx, partitions, replication, set, names...)
-			if err != nil {
-				return err
-			}
-			var changes []kadm.AlterConfig
-			for _, name := range slices.Sorted(maps.Keys(set)) {
-				changes = append(changes, kadm.AlterConfig{Name: name, Value: set[name]})
-			}
-			s.NoteInert(config.Topics, changes)
-			var errs []error
-			for _, r := range all.Sorted() {
-				if r.Err == nil && r.NumPartitions < 0 { // The response has the counts only with describe-configs (KIP-525).
-					r.NumPartitions, r.ReplicationFactor = createdCounts(ctx, s, r.Topic, partitions, replication, dry)
-				}
 
-				switch {
-				case mayExist && errors.Is(r.Err, kerr.TopicAlreadyExists):
-					fmt.Fprintf(s.Errs, "%s exists, and stays as it is\n", r.Topic)
-				case r.Err != nil:
-					errs = append(errs, fmt.Errorf("%s: %w", r.Topic, client.CreateRefusal(r.Err, r.ErrMessage)))
-				case dry:
-					fmt.Fprintf(s.Errs, "%s could be created\n", r.Topic)
-				default:
-					fmt.Fprintln(s.Errs, createdLine(r))
+			for _, name := range names {
+				topic, err := change.ParseNewTopic(name, partitions, replicas, edits)
+				if err != nil {
+					return err
 				}
-				if r.Err == nil {
-					s.Note(config.ReplicationCaveat(r.Topic, int(r.ReplicationFactor)))
-				}
+				create.Topics = append(create.Topics, topic)
 			}
-			return errors.Join(errs...)
+			return s.Make(ctx, create, do)
 		})}
 	f := cmd.Flags()
-	f.Int32VarP(&partitions, "partitions", "p", -1, "the number of partitions; -1 uses the cluster's default")
-	f.Int16VarP(&replication, "replication-factor", "r", -1, "the number of replicas of each partition; -1 uses the cluster's default")
+	f.StringVarP(&partitions, "partitions", "p", "", "the `number` of partitions, instead of the cluster's default")
+	f.StringVarP(&replicas, "replication-factor", "r", "", "the `number` of replicas of each partition, instead of the cluster's default")
 	f.StringArrayVarP(&configs, "config", "c", nil, "a config as name=value, for example retention.ms=7d; may be repeated")
-	f.BoolVar(&mayExist, "if-not-exists", false, "succeed if the topic already exists, regardless of its partitions and configs")
-	f.BoolVar(&dry, "dry-run", false, "validate the request without applying it")
+	f.BoolVar(&create.MayExist, "if-not-exists", false, "succeed if the topic already exists, regardless of its partitions and configs")
+	do.DryFlag(f)
 	return cmd
-}
-
-// createdCounts returns the partitions and the replication factor of a new topic from its metadata. If the user may not
-// describe it, or after a dry run, it returns those that were requested.
-func createdCounts(ctx context.Context, s *session.Session, name string, partitions int32, replication int16, dry bool) (int32, int16) {
-	if dry {
-		return partitions, replication
-	}
-
-	t, err := s.Topic(ctx, name)
-	if err != nil {
-		return partitions, replication
-	}
-	return int32(t.Partitions), int16(t.Replication)
-}
-
-// createdLine reports a new topic. Negative counts are the cluster's defaults.
-func createdLine(r kadm.CreateTopicResponse) string {
-	partitions := "the default number of partitions"
-	if r.NumPartitions >= 0 {
-		partitions = fmt.Sprintf("%d partitions", r.NumPartitions)
-	}
-
-	replication := "the default replication factor"
-	if r.ReplicationFactor >= 0 {
-		replication = fmt.Sprintf("replication factor %d", r.ReplicationFactor)
-	}
-	return fmt.Sprintf("%s created: %s, %s", r.Topic, partitions, replication)
-}
-
-// pairs parses name=value arguments.
-func pairs(args []string) (map[string]*string, error) {
-	out := map[string]*string{}
-	for _, a := range args {
-		name, value, ok := strings.Cut(a, "=")
-		if !ok || name == "" {
-			return nil, fmt.Errorf("%q is not name=value", a)
-		}
-		out[name] = &value
-	}
-	return out, nil
 }
 
 func topicDescribe(o *session.Options) *cobra.Command {
@@ -248,37 +180,7 @@ func topicAlter(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "alter TOPIC...", Short: "Alter topic configs", Args: cobra.MinimumNArgs(1),
 		Long: "Alter topic configs. Lowering retention or changing the cleanup policy can delete records. " + alterHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
-			changes, err := e.list(s, config.Topics)
-			if err != nil {
-				return err
-			}
-			alter := s.Admin.AlterTopicConfigs
-			if e.dry {
-				alter = s.Admin.ValidateAlterTopicConfigs
-			}
-			err = mayAlter(ctx, s, &e, func(ctx context.Context) ([]client.Alteration, error) {
-				return s.Alterations(ctx, changes, names)
-			})
-			if err != nil {
-				return err
-			}
-			all, err := alter(ctx, changes, names...)
-			if err != nil {
-				return err
-			}
-			s.NoteInert(config.Topics, changes)
-			var errs []error
-			for _, r := range all {
-				switch {
-				case r.Err != nil:
-					errs = append(errs, fmt.Errorf("%s: %w", r.Name, client.Refusal(r.Err, r.ErrMessage)))
-				case e.dry:
-					fmt.Fprintf(s.Errs, "%s could be altered\n", r.Name)
-				default:
-					fmt.Fprintf(s.Errs, "%s altered\n", r.Name)
-				}
-			}
-			return errors.Join(errs...)
+			return e.alter(ctx, s, change.AlterConfigs{Kind: kmsg.ConfigResourceTypeTopic, Names: names})
 		})}
 	e.flags(cmd.Flags())
 	return cmd

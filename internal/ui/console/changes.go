@@ -41,6 +41,10 @@ func (f form[C]) preview(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+	p.Measure(r.ctx)
+	if p.Unchecked != nil {
+		p.Losses = append(p.Losses, "The check for losses has failed: "+p.Unchecked.Error())
+	}
 	if p.Refused != nil && (len(p.Lines) == 0 || refused(p.Refused)) {
 		return view{}, p.Refused
 	}
@@ -58,8 +62,9 @@ func (f form[C]) preview(r *request) (view, error) {
 	switch {
 	case p.Refused != nil:
 		page.Blocked = sentence(p.Refused)
-	case !p.Executable():
+	case !p.Executable(), p.Idle:
 		page.Blocked = "There is nothing to change."
+		page.Command = ""
 	}
 	return confirmView(f.title, f.nav, page), nil
 }
@@ -79,6 +84,7 @@ func (f form[C]) confirm(r *request) (string, error) {
 	if refused(p.Refused) {
 		return "", p.Refused
 	}
+	p.Measure(r.ctx)
 	if seenIn(p) != r.PostFormValue("seen") {
 		return "", errChanged
 	}
@@ -117,7 +123,7 @@ func (f form[C]) execute(r *request, c C, p *change.Plan) (string, error) {
 
 // toType returns the name that the user must type, or "".
 func (f form[C]) toType(c C, p *change.Plan) string {
-	if f.name == nil || len(p.Losses) == 0 {
+	if f.name == nil || !risky(p) {
 		return ""
 	}
 	return f.name(c)
@@ -125,7 +131,9 @@ func (f form[C]) toType(c C, p *change.Plan) string {
 
 // seenIn returns the hash of what must not change between a preview and its confirmation. The figures of a loss change
 // with each record, so it only matters whether there is one.
-func seenIn(p *change.Plan) string { return seen([]any{p.Basis, len(p.Losses) > 0}) }
+func seenIn(p *change.Plan) string { return seen([]any{p.Basis, risky(p)}) }
+
+func risky(p *change.Plan) bool { return len(p.Losses) > 0 || p.Unchecked != nil }
 
 // grouped returns the rows of a report, with separators in their numbers.
 func grouped(r change.Report) [][]string {

@@ -1,12 +1,12 @@
 package console
 
 import (
-	"encoding/json"
-	"fmt"
+	"html/template"
 	"net/http"
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
@@ -56,13 +56,13 @@ type policyPage struct {
 
 // policyInput is a field of a policy with its values, one in a line.
 type policyInput struct {
-	client.PolicyField
+	change.PolicyField
 	Value string
 }
 
 func policyInputs(p policy.Policy) []policyInput {
 	var inputs []policyInput
-	for _, f := range client.PolicyFields {
+	for _, f := range change.PolicyFields {
 		inputs = append(inputs, policyInput{f, strings.Join(f.Get(p), "\n")})
 	}
 	return inputs
@@ -93,19 +93,6 @@ func errNoPolicy(prefix string) error {
 	return notFound("there is no policy for the prefix %q", visible(prefix))
 }
 
-// policyNow returns the policy of the request's prefix. If it does not exist, it has only that prefix.
-func (r *request) policyNow() (p policy.Policy, exists bool, err error) {
-	prefix := strings.TrimSpace(r.FormValue("prefix"))
-	if err := policy.CheckPrefix(prefix); err != nil {
-		return p, false, failure{http.StatusBadRequest, err}
-	}
-
-	stored, err := r.StoredPolicies(r.ctx, "")
-	p, exists = stored.Get(prefix)
-	p.Prefix = prefix
-	return p, exists, err
-}
-
 type policyForm struct {
 	Prefix string
 	Inputs []policyInput
@@ -113,123 +100,42 @@ type policyForm struct {
 
 // editPolicy asks for the rules of a new or existing policy.
 func editPolicy(r *request) (view, error) {
-	now, _, err := r.policyNow()
-	return view{Title: "Policy for " + now.Prefix, Nav: "Topics", Data: policyForm{now.Prefix, policyInputs(now)}}, err
-}
-
-// typedPolicy returns the policy that the form of editPolicy describes.
-func (r *request) typedPolicy(prefix string) (policy.Policy, error) {
-	p := policy.Policy{Prefix: prefix}
-	for _, f := range client.PolicyFields {
-		values := []string{r.FormValue(f.Name)}
-		if f.Many {
-			values = strings.Split(values[0], "\n")
-		}
-		for i := range values {
-			values[i] = strings.TrimSpace(values[i])
-		}
-
-		if err := f.Set(&p, values); err != nil {
-			return p, err
-		}
-	}
-	return p, p.Check()
-}
-
-// planPolicy previews a new or changed policy.
-func planPolicy(r *request) (view, error) {
-	now, exists, err := r.policyNow()
-	if err != nil {
-		return view{}, err
-	}
-	next, err := r.typedPolicy(now.Prefix)
-	if err != nil {
+	prefix := strings.TrimSpace(r.FormValue("prefix"))
+	if err := policy.CheckPrefix(prefix); err != nil {
 		return view{}, failure{http.StatusBadRequest, err}
 	}
 
-	p := plan{
-		What:   fmt.Sprintf("The policy for %s will apply to new topics, and to changes of existing ones.", now.Prefix),
-		Notes:  []string{"No topic is changed. Those that break the policy keep working, and are listed on its page."},
-		Head:   []string{"Rule", "Now", "Then"},
-		Fields: [][2]string{{"prefix", now.Prefix}, {"seen", seen(now)}, {"policy", next.String()}},
-		Button: "Set the policy", Back: "/policies", Command: policyCommand(now, next),
-	}
-	for _, diff := range client.PolicyDifferences(now, next) {
-		p.Rows = append(p.Rows, []string{diff.Field, orNone(diff.Before), orNone(diff.After)})
-	}
-
-	warnings, _ := r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: next}, true) // The change itself reports an error.
-	for _, text := range warnings {
-		p.Notes = append(p.Notes, "Warning: "+text+".")
-	}
-
-	if exists && len(p.Rows) == 0 {
-		p.Blocked = "The policy already has these rules."
-		p.Command = ""
-	}
-	return confirmView("Set a topic policy", "Topics", p), nil
+	stored, err := r.StoredPolicies(r.ctx, "")
+	now, _ := stored.Get(prefix)
+	return view{Title: "Policy for " + prefix, Nav: "Topics", Data: policyForm{prefix, policyInputs(now)}}, err
 }
 
-// policyCommand returns the command that changes one policy into another.
-func policyCommand(now, next policy.Policy) string {
-	command := "chronik policy set " + quote(now.Prefix)
-	for _, f := range client.PolicyFields {
-		for _, value := range f.Edits(now, next) {
-			command += " --" + f.Name + " " + quote(value)
+var policyChangeForm = form[change.SetPolicy]{
+	title: "Set a topic policy", nav: "Topics", button: "Set the policy",
+	parse: func(r *request) (change.SetPolicy, error) {
+		typed := map[string][]string{}
+		for _, f := range change.PolicyFields {
+			typed[f.Name] = []string{r.FormValue(f.Name)}
+			if f.Many {
+				typed[f.Name] = strings.Split(r.FormValue(f.Name), "\n")
+			}
+			for i, value := range typed[f.Name] {
+				typed[f.Name][i] = strings.TrimSpace(value)
+			}
 		}
-	}
-	return command
+		return change.ParsePolicy(policy.Policy{Prefix: strings.TrimSpace(r.FormValue("prefix"))}, typed)
+	},
+	back: func(change.SetPolicy) template.URL { return "/policies" },
+	next: func(s change.SetPolicy) template.URL { return path("/policy", "prefix", s.Policy.Prefix) },
 }
 
-// samePolicy returns the policy of a form's prefix, if it is still the one that the page has shown.
-func (r *request) samePolicy() (policy.Policy, error) {
-	now, _, err := r.policyNow()
-	if err == nil && seen(now) != r.PostFormValue("seen") {
-		err = errChanged
-	}
-	return now, err
-}
-
-// setPolicy makes the change that planPolicy has shown.
-func setPolicy(r *request) (string, error) {
-	now, err := r.samePolicy()
-	if err != nil {
-		return "", err
-	}
-
-	var next policy.Policy
-	if err := json.Unmarshal([]byte(r.PostFormValue("policy")), &next); err != nil || next.Prefix != now.Prefix {
-		return "", errDamaged
-	}
-
-	_, err = r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: next}, false) // The preview has shown the warnings.
-	return string(path("/policy", "prefix", now.Prefix)), err
-}
-
-func planDeletePolicy(r *request) (view, error) {
-	now, exists, err := r.policyNow()
-	if err != nil {
-		return view{}, err
-	}
-	if !exists {
-		return view{}, errNoPolicy(now.Prefix)
-	}
-
-	return confirmView("Delete a topic policy", "Topics", plan{
-		What:   fmt.Sprintf("The policy for %s will be deleted, with its budgets and protections. Its topics stay as they are.", now.Prefix),
-		Fields: [][2]string{{"prefix", now.Prefix}, {"seen", seen(now)}}, Button: "Delete the policy",
-		Command: "chronik policy delete " + quote(now.Prefix) + " --execute", Back: string(path("/policy", "prefix", now.Prefix)),
-	}), nil
-}
-
-func deletePolicy(r *request) (string, error) {
-	now, err := r.samePolicy()
-	if err != nil {
-		return "", err
-	}
-
-	_, err = r.ChangePolicy(r.ctx, adminapi.PolicyCommand{Policy: now, Delete: true}, false)
-	return "/policies", err
+var policyDeletionForm = form[change.DeletePolicy]{
+	title: "Delete a topic policy", nav: "Topics", button: "Delete the policy",
+	parse: func(r *request) (change.DeletePolicy, error) {
+		return change.DeletePolicy{Prefix: strings.TrimSpace(r.FormValue("prefix"))}, nil
+	},
+	back: func(d change.DeletePolicy) template.URL { return path("/policy", "prefix", d.Prefix) },
+	next: func(change.DeletePolicy) template.URL { return "/policies" },
 }
 
 // topicPolicy returns the policy of a topic for its page. The result is nil if there is none, or if it can't be read, which
@@ -240,12 +146,4 @@ func (r *request) topicPolicy(topic string) *policy.Policy {
 		return &p
 	}
 	return nil
-}
-
-// blockedBy returns why a protection blocks a confirmation page, or "" if there is none.
-func blockedBy(protection error) string {
-	if protection == nil {
-		return ""
-	}
-	return protection.Error()
 }

@@ -66,6 +66,11 @@ func (c *Console) changeRoutes() {
 	c.do("/schema/register", audit.Logs(audit.SchemaRegistered), registerVersion)
 
 	confirmed(c, "/topic/grow", audit.Logs(audit.TopicsGrown), growForm)
+	confirmed(c, "/topic/trim", audit.Logs(audit.RecordsDeleted), trimForm)
+	confirmed(c, "/topic/delete", audit.Logs(audit.TopicsDeleted), topicDeletionForm)
+	confirmed(c, "/setting/change", audit.Logs(audit.ConfigChanged), configForm)
+	confirmed(c, "/policy/change", audit.Logs(audit.PolicySet), policyChangeForm)
+	confirmed(c, "/policy/delete", audit.Logs(audit.PolicyDeleted), policyDeletionForm)
 
 	deleteSchema := schemaPlanner(schemaDeletion)
 	setCompatibility := schemaPlanner(compatibilityChange)
@@ -77,10 +82,7 @@ func (c *Console) changeRoutes() {
 		do   action
 		logs audit.Declaration
 	}{
-		{"/topic/trim", planTrim, trim, audit.Logs(audit.RecordsDeleted)},
-		{"/topic/delete", planDeleteTopic, deleteTopic, audit.Logs(audit.TopicsDeleted)},
 		{"/topic/replicas", planReplicas, addReplicas, audit.Logs(audit.ReplicasReassigned)},
-		{"/setting/change", planSet, set, audit.Logs(audit.ConfigChanged)},
 		{"/moves/cancel", planCancel, cancelMoves, audit.Logs(audit.ReplicasReassigned)},
 		{"/transaction/abort", planAbort, abort, audit.Logs(audit.TransactionFenced)},
 		{"/access/mode", planMode, setMode, audit.Logs(audit.ConfigChanged)},
@@ -89,8 +91,6 @@ func (c *Console) changeRoutes() {
 		{"/access/grant", planGrant, grant, audit.Logs(audit.ACLCreated)},
 		{"/user/delete", planDeleteUser, deleteUser, audit.Logs(audit.CredentialChanged)},
 		{"/quota/change", planQuota, setQuota, audit.Logs(audit.QuotasChanged)},
-		{"/policy/change", planPolicy, setPolicy, audit.Logs(audit.PolicySet)},
-		{"/policy/delete", planDeletePolicy, deletePolicy, audit.Logs(audit.PolicyDeleted)},
 		{"/group/offsets", planOffsets, moveOffsets, audit.Logs(audit.OffsetsSet)},
 		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
 		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},

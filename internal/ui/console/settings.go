@@ -1,15 +1,11 @@
 package console
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/config"
@@ -22,6 +18,7 @@ type setting struct {
 	Default string
 	Own     bool   // it has a value of its own here
 	Fixed   bool   // it can't be changed while the servers run
+	Typed   string // the value as users type it
 	Units   string // the value with a unit, such as 7d, empty if that says no more
 }
 
@@ -38,6 +35,7 @@ func described(c client.Config, table *config.Table) setting {
 		out.Doc, out.Default, out.Fixed = d.Doc, d.Default, d.ReadOnly
 		if c.Value != nil {
 			out.Units = d.InUnits(*c.Value)
+			out.Typed = change.TypedValue(table, c.Name, *c.Value)
 		}
 	}
 	return out
@@ -123,10 +121,6 @@ func settings(r *request) (view, error) {
 		owner, err := r.Owner(r.ctx, of)
 		if err == nil {
 			out[of], err = r.Configs(r.ctx, owner, nil, false)
-		}
-		if errors.Is(err, kerr.InvalidRequest) { // its release describes its configs only to direct clients
-			r.Note(fmt.Sprintf("the settings of node %d are unknown until it is upgraded", n.ID))
-			continue
 		}
 		if err != nil {
 			return view{}, err
@@ -227,102 +221,4 @@ func ownerName(of string) string {
 		return "node " + name
 	}
 	return kind + " " + visible(name)
-}
-
-// planSet shows the effect of a new value.
-func planSet(r *request) (view, error) {
-	of, name := r.FormValue("of"), r.FormValue("config")
-	now, table, back, err := r.configsOf(of)
-	if err != nil {
-		return view{}, err
-	}
-	if _, ok := table.Lookup(name); !ok {
-		return view{}, notFound("there is no setting %q", visible(name))
-	}
-	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
-	command := " --unset " + name
-	if r.FormValue("reset") == "" {
-		value := strings.TrimSpace(r.FormValue("value"))
-		values := map[string]*string{name: &value}
-		if err := r.FromTyped(table, values); err != nil {
-			return view{}, failure{400, err}
-		}
-		change = kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: values[name]}
-		command = " --set " + quote(name+"="+*values[name])
-	}
-	r.NoteInert(table, []kadm.AlterConfig{change})
-	rows, err := r.alterations(of, change)
-	if err != nil {
-		return view{}, err
-	}
-	word := func(v *string) string {
-		if v == nil {
-			return "the default"
-		}
-		return *v
-	}
-	p := plan{What: fmt.Sprintf("%s will change on %s.", name, ownerName(of)), Head: []string{"Setting", "Now", "Then"}, Back: back, Button: "Change it",
-		Fields:  [][2]string{{"of", of}, {"config", name}, {"seen", seen(now)}, {"then", word(rows[0].To)}},
-		Command: "chronik config alter " + quote(of) + command}
-	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
-		p.Command = "chronik topic alter " + topic + command
-	}
-	if change.Op == kadm.DeleteConfig {
-		p.Fields[3] = [2]string{"reset", "1"}
-	}
-	for _, a := range rows {
-		p.Rows = append(p.Rows, []string{a.Config, word(a.From), word(a.To)})
-		if a.Loses {
-			p.Notes = append(p.Notes, "This can lose data: "+a.Why+".")
-			p.Command += " --execute"
-			p.Type = name
-		}
-	}
-	return confirmView("Change a setting", navOf(of), p), nil
-}
-
-func (r *request) alterations(of string, change kadm.AlterConfig) ([]client.Alteration, error) {
-	if topic, ok := strings.CutPrefix(of, "topic:"); ok {
-		return r.Alterations(r.ctx, []kadm.AlterConfig{change}, []string{topic})
-	}
-	owner, err := r.Owner(r.ctx, of)
-	if err != nil {
-		return nil, err
-	}
-	return r.OwnerAlterations(r.ctx, owner, []kadm.AlterConfig{change})
-}
-
-// set makes the change that planSet has shown.
-func set(r *request) (string, error) {
-	of, name := r.PostFormValue("of"), r.PostFormValue("config")
-	now, _, back, err := r.configsOf(of)
-	if err != nil {
-		return "", err
-	}
-	if seen(now) != r.PostFormValue("seen") {
-		return "", errChanged
-	}
-	change := kadm.AlterConfig{Op: kadm.DeleteConfig, Name: name}
-	if r.PostFormValue("reset") == "" {
-		value := r.PostFormValue("then")
-		change = kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
-	}
-	rows, err := r.alterations(of, change)
-	if err != nil {
-		return "", err
-	}
-	if rows[0].Loses {
-		if err := typed(r, name); err != nil {
-			return "", err
-		}
-	}
-	kind, who := kmsg.ConfigResourceTypeTopic, strings.TrimPrefix(of, "topic:")
-	if !strings.HasPrefix(of, "topic:") {
-		owner, err := r.Owner(r.ctx, of)
-		if err != nil {
-			return "", err
-		}
-		kind, who = owner.Kind, owner.Name
-	}
-	return back, r.Alter(r.ctx, kind, []string{who}, change)
 }

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 )
@@ -94,92 +91,6 @@ func topicGroups(r *request) (view, error) {
 	readerColumns.sort(r, all)
 	p.Groups, p.pager = paged(r, all, func(g client.Reader) string { return g.Group })
 	return view{Title: visible(t.Name), Nav: "Topics", Live: true, Data: p}, nil
-}
-
-// sameTopic returns the topic of a form, if it is still the one that the page has shown.
-func (r *request) sameTopic() (client.Topic, error) {
-	t, err := r.oneTopic()
-	if err == nil && r.PostFormValue("seen") != seen(t) {
-		err = errChanged
-	}
-	return t, err
-}
-
-func planDeleteTopic(r *request) (view, error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return view{}, err
-	}
-	all := r.Totals(r.ctx, []string{t.Name}, true)[t.Name]
-	return confirmView("Delete a topic", "Topics",
-		plan{What: fmt.Sprintf("Topic %s will be deleted with all its records: %s, %s. That can't be undone.", t.Name,
-			times(int(all.Records), "record", "records"), size(all.Bytes)),
-			Fields: [][2]string{{"name", t.Name}, {"seen", seen(t)}}, Type: t.Name, Button: "Delete the topic",
-			Blocked: blockedBy(r.DeletionProtection(r.ctx, t.Name)),
-			Command: "chronik topic delete " + t.Name + " --execute", Back: string(path("/topic", "name", t.Name))}), nil
-}
-
-func deleteTopic(r *request) (string, error) {
-	t, err := r.sameTopic()
-	if err == nil {
-		err = typed(r, t.Name)
-	}
-	if err != nil {
-		return "", err
-	}
-	return "/topics", r.DeleteTopic(r.ctx, t)
-}
-
-func planTrim(r *request) (view, error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return view{}, err
-	}
-	to := strings.TrimSpace(r.FormValue("before"))
-	found, err := r.Resolve(r.ctx, t.Name, to, nil)
-	if err != nil {
-		return view{}, failure{400, err}
-	}
-	p := plan{Button: "Delete these records", Type: t.Name, Head: []string{"Partition#", "First record now#", "Then#",
-		"Deleted#"}, Back: string(path("/topic/partitions", "name", t.Name)),
-		Command: fmt.Sprintf("chronik topic trim %s --before %s --execute", t.Name, quote(to))}
-	var n int64
-	var at []string
-	for _, x := range found.All {
-		n += x.At - x.Log.Start
-		p.Rows = append(p.Rows, []string{fmt.Sprint(x.Partition), count(x.Log.Start), count(x.At), count(x.At - x.Log.Start)})
-		at = append(at, fmt.Sprintf("%d:%d", x.Partition, x.At))
-	}
-	p.What = fmt.Sprintf("The oldest %s of topic %s will be deleted. That can't be undone.", times(int(n), "record", "records"), t.Name)
-	p.Fields = [][2]string{{"name", t.Name}, {"seen", seen(t)}, {"at", "<" + strings.Join(at, ",")}}
-	p.Blocked = blockedBy(r.TruncationProtection(r.ctx, t.Name))
-	if n == 0 {
-		p.Blocked = "No record is older than that."
-	}
-	return confirmView("Delete the oldest records", "Topics", p), nil
-}
-
-func trim(r *request) (string, error) {
-	t, err := r.sameTopic()
-	if err == nil {
-		err = typed(r, t.Name)
-	}
-	if err != nil {
-		return "", err
-	}
-	at, err := r.before(t.Name, r.PostFormValue("at"))
-	if err != nil || len(at) == 0 {
-		return "", errDamaged
-	}
-	offsets := kadm.Offsets{}
-	for p, o := range at {
-		offsets.AddOffset(t.Name, p, o, -1)
-	}
-	done, err := r.Admin.DeleteRecords(r.ctx, offsets)
-	if err == nil {
-		err = done.Error()
-	}
-	return string(path("/topic/partitions", "name", t.Name)), err
 }
 
 // missing returns the replicas that are not in sync.

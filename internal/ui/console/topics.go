@@ -1,17 +1,12 @@
 package console
 
 import (
-	"cmp"
-	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/chronik-go/chronik/internal/admin/client"
-	"github.com/chronik-go/chronik/internal/config"
+	"github.com/chronik-go/chronik/internal/auth"
 )
 
 // perPage is how many rows a page has.
@@ -113,6 +108,10 @@ func topics(r *request) (view, error) {
 		return view{Data: all}, nil
 	}
 
+	if created := r.FormValue("created"); created != "" && !r.permissions().has(auth.Describe, auth.Topic, created) {
+		r.Note("The topic was created. It is not listed, because you may not describe it.")
+	}
+
 	p := topicsPage{Internal: internal}
 	p.Topics, p.pager = measured(r, topicRows(all), topicRow.name, topicColumns, r.measureTopics, "records", "size")
 	marks := r.MarksOf(r.ctx, namesOf(p.Topics, topicRow.name)...)
@@ -120,69 +119,4 @@ func topics(r *request) (view, error) {
 		p.Topics[i].Marks = marks[t.Name]
 	}
 	return view{Title: "Topics", Nav: "Topics", Live: !p.costly, Data: p}, nil
-}
-
-// createTopic makes a topic, and goes to its records.
-func createTopic(r *request) (string, error) {
-	name := strings.TrimSpace(r.FormValue("name"))
-	partitions, err1 := countOrDefault(r, "partitions", 32)
-	replicas, err2 := countOrDefault(r, "replicas", 16)
-	configs, err3 := newConfigs(r)
-	if err := cmp.Or(err1, err2, err3); err != nil {
-		return "", failure{http.StatusBadRequest, err}
-	}
-	made, err := r.Admin.CreateTopics(r.ctx, int32(partitions), int16(replicas), configs, name)
-	if err != nil {
-		return "", err
-	}
-	for _, t := range made {
-		if t.Err != nil {
-			if err = client.Refusal(t.Err, t.ErrMessage); !kerr.IsRetriable(t.Err) {
-				err = failure{http.StatusBadRequest, err}
-			}
-			return "", err
-		}
-	}
-	return string(path("/topic", "name", name)), nil
-}
-
-// countOrDefault reads a positive number of the given number of bits from a form, and -1 from an empty field.
-func countOrDefault(r *request, field string, bits int) (int64, error) {
-	text := strings.TrimSpace(r.FormValue(field))
-	if text == "" {
-		return -1, nil
-	}
-	n, err := strconv.ParseInt(text, 10, bits)
-	if err != nil || n < 1 {
-		return 0, fmt.Errorf("%q is not a number of %s", text, field)
-	}
-	return n, nil
-}
-
-// newConfigs reads the configs of a new topic from its form.
-func newConfigs(r *request) (map[string]*string, error) {
-	configs, policy := map[string]*string{}, "compact"
-	switch keep := strings.TrimSpace(r.FormValue("retention")); {
-	case keep == "":
-	case keep == "-1" || strings.EqualFold(strings.ReplaceAll(keep, " ", ""), "forever"):
-		configs["retention.ms"] = new("-1")
-	case strings.Trim(keep, "0123456789") == "": // it would be milliseconds
-		return nil, fmt.Errorf("the retention needs a unit, as in %sd or %[1]sh", keep)
-	default:
-		configs["retention.ms"], policy = &keep, "compact,delete"
-	}
-
-	compacts := r.FormValue("compact") != ""
-	if size := strings.TrimSpace(r.FormValue("size")); size != "" {
-		configs["retention.bytes"] = &size
-		policy = "compact,delete"
-		if compacts && configs["retention.ms"] == nil {
-			configs["retention.ms"] = new("-1") // The form promises that a compacted topic has no age limit by default.
-		}
-	}
-
-	if compacts {
-		configs["cleanup.policy"] = &policy
-	}
-	return configs, r.FromTyped(config.Topics, configs)
 }

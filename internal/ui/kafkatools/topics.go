@@ -66,7 +66,7 @@ func (t *topicsTool) run(ctx context.Context, action string) error {
 		return fmt.Errorf("the topic '%s' does not exist", t.topic)
 	}
 	each := map[string]func(context.Context, client.Topic) error{
-		"list": t.list, "describe": t.describe, "alter": t.grow, "delete": t.DeleteTopic,
+		"list": t.list, "describe": t.describe, "alter": t.grow, "delete": t.delete,
 	}[action]
 	for _, topic := range found {
 		err = errors.Join(err, each(ctx, topic))
@@ -156,4 +156,12 @@ func (t *topicsTool) describe(ctx context.Context, topic client.Topic) error {
 func (t *topicsTool) grow(ctx context.Context, topic client.Topic) error {
 	results, err := t.Admin.UpdatePartitions(ctx, int(t.partitions), topic.Name)
 	return cmp.Or(err, client.Refusal(results[topic.Name].Err, results[topic.Name].ErrMessage))
+}
+
+func (t *topicsTool) delete(ctx context.Context, topic client.Topic) error {
+	failures, err := t.DeleteTopics(ctx, []client.Topic{topic})
+	if err = errors.Join(err, failures[topic.Name]); err != nil {
+		return fmt.Errorf("topic %s: %w", topic.Name, err)
+	}
+	return nil
 }

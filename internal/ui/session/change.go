@@ -22,6 +22,9 @@ func (s *Session) Make(ctx context.Context, c change.Change, consent Consent) er
 
 // Carry is Make for a change that is already planned.
 func (s *Session) Carry(ctx context.Context, plan *change.Plan, consent Consent) error {
+	if !consent.Yes || consent.Dry {
+		plan.Measure(ctx)
+	}
 	for _, warning := range plan.Warnings {
 		s.Warn(warning)
 	}
@@ -36,8 +39,16 @@ func (s *Session) Carry(ctx context.Context, plan *change.Plan, consent Consent)
 		s.Warn(loss)
 	}
 	err := errors.Join(s.show(plan.Report), plan.Refused)
-	if consent.Dry || !plan.Executable() {
+	switch {
+	case !plan.Executable():
 		return err
+	case consent.Dry:
+		s.WarnUnchecked(ctx, plan.Unchecked)
+		fmt.Fprintln(s.Errs, "this was a dry run: the cluster would accept the change")
+		return err
+	case plan.Unchecked != nil:
+		const skip = "nothing was changed, because the check for losses has failed: --execute skips it"
+		return errors.Join(err, plan.Unchecked, errors.New(skip))
 	}
 	return errors.Join(err, ErrNotExecuted)
 }

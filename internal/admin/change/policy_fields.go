@@ -1,4 +1,4 @@
-package client
+package change
 
 import (
 	"fmt"
@@ -60,7 +60,10 @@ var PolicyFields = []PolicyField{
 	textField("name-pattern", "a regular expression for the whole name of a new topic", func(p *policy.Policy) *string { return &p.NamePattern }),
 	countField("min-replication-factor", "the lowest replication factor", func(p *policy.Policy) *int { return &p.MinReplicationFactor }),
 	countField("max-partitions", "the budget for the partitions of all topics", func(p *policy.Policy) *int { return &p.MaxPartitions }),
-	{Name: "max-bytes", Help: "the budget for the sum of retention.bytes over all partitions, such as 500GiB", Get: getMaxBytes, Set: setMaxBytes},
+	{
+		Name: "max-bytes", Help: "the budget for the sum of retention.bytes over all partitions, such as 500GiB",
+		Get: getMaxBytes, Set: setMaxBytes,
+	},
 	limitField("min", "the lowest value of a config, such as retention.ms=1h", func(b *policy.Bound) *string { return &b.Min }),
 	limitField("max", "the highest value of a config, such as retention.ms=30d", func(b *policy.Bound) *string { return &b.Max }),
 	{
@@ -87,22 +90,6 @@ func PolicyDifferences(before, after policy.Policy) []PolicyDifference {
 		}
 	}
 	return all
-}
-
-// PartitionBudget words a policy's use of partitions, such as "12 of 100".
-func PartitionBudget(r policy.Report) string {
-	if r.MaxPartitions == 0 {
-		return fmt.Sprint(r.Usage.Partitions)
-	}
-	return fmt.Sprintf("%d of %d", r.Usage.Partitions, r.MaxPartitions)
-}
-
-// ByteBudget words a policy's use of its byte budget. It is empty if there is none.
-func ByteBudget(r policy.Report) string {
-	if r.MaxBytes == 0 {
-		return ""
-	}
-	return Size(r.Usage.Bytes) + " of " + Size(r.MaxBytes)
 }
 
 // nonEmpty returns the values that are not empty.
@@ -175,7 +162,7 @@ func eachConfig(values []string, set func(name, value string)) error {
 		if err != nil {
 			return err
 		}
-		value, err = def.FromTyped(strings.TrimSpace(value))
+		value, err = ParseConfigValue(config.Topics, def.Name, strings.TrimSpace(value))
 		if err != nil {
 			return err
 		}
@@ -188,10 +175,7 @@ func eachConfig(values []string, set func(name, value string)) error {
 func typedConfigs[T any](configs map[string]T, value func(T) string) []string {
 	var all []string
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		text := value(configs[name])
-		if def, known := config.Topics.Lookup(name); known && def.InUnits(text) != "" {
-			text = def.InUnits(text)
-		}
+		text := TypedValue(config.Topics, name, value(configs[name]))
 		if text != "" {
 			all = append(all, name+"="+text)
 		}
