@@ -83,14 +83,14 @@ func (e Explainer) Explain(ctx context.Context, loss dataloss.Loss) string {
 	case len(others) > 1:
 		losing = append(losing, counted(len(others), "topic")+" lose no record yet")
 	}
-	return loss.Why + ": " + strings.Join(losing, "; ")
+	return loss.Why + "; " + strings.Join(losing, "; ")
 }
 
 // ofTopic returns what a new retention deletes in a topic, also as a sentence.
 func (e Explainer) ofTopic(ctx context.Context, topic string, r dataloss.Retention) (client.Amount, string) {
 	if r.Unpredictable {
 		all := e.scales.All(ctx, topic)
-		return all, fmt.Sprintf("%s has %s", topic, worded(all))
+		return all, fmt.Sprintf("that puts %s of %s at risk", worded(all), topic)
 	}
 
 	cut := e.scales.Cut(ctx, topic, r.Age, r.Bytes)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -104,7 +103,6 @@ func (n CreateTopics) send(
 	}
 	report.Pause = time.Duration(resp.ThrottleMillis) * time.Millisecond
 
-	slices.SortFunc(resp.Topics, func(a, b kmsg.CreateTopicsResponseTopic) int { return strings.Compare(a.Topic, b.Topic) })
 	for _, r := range resp.Topics {
 		err := client.ResponseError(r.ErrorCode, r.ErrorMessage)
 		switch {

@@ -57,7 +57,7 @@ func Topic(topic string, before, after config.Values) Losses {
 		case name == config.RemoteEnable:
 			why = "the topic would lose the records that exist only in object storage"
 		case retention.Unpredictable:
-			why = "the new " + name + " may delete records"
+			why = "the new " + name + " deletes records that are kept today"
 		}
 		losses[name] = Loss{"records", why, map[string]Retention{topic: retention}}
 	}
@@ -131,7 +131,7 @@ func Brokers(before, after config.Layers, topics map[string]Losses, backups []ti
 
 	losses := ofBackups(before, after, backups)
 	for name, retentions := range affected {
-		why := "the new default deletes records sooner in " + Some(slices.Sorted(maps.Keys(retentions)))
+		why := "the new default reduces what is kept of " + Some(slices.Sorted(maps.Keys(retentions)))
 		for _, synonym := range defaultsOf(name) {
 			losses[synonym] = Loss{"records", why, retentions}
 		}

@@ -88,7 +88,7 @@ func TestAllEntrancesDeleteAlike(t *testing.T) {
 		return entranceCase{
 			name: name, setup: []string{"topic create {n} -p 1 -c retention.ms=-1", setup, records}, refusal: refusal,
 			command: "topic trim {n} --execute --before " + before, form: "/topic/trim?name={n}&before=" + before,
-			check: "consume {n} --from start --to end", want: want,
+			check: "consume {n} --from start --until end", want: want,
 		}
 	}
 	inTokyo := trim("in the browser's zone", "topic list", "2026-01-31T12:00", "", "2 3")

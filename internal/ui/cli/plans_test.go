@@ -38,7 +38,7 @@ func TestALowerRetentionIsPlannedInFigures(t *testing.T) {
 	says(t, "", "topic alter orders --set retention.ms=3d", "orders loses no record yet", oldest(50))
 	says(t, "", "topic alter orders --set retention.ms=1h", "can lose 5 records", "no record stays")
 	says(t, "", "topic alter orders --set retention.bytes=0", "can lose about 5 records", "no record stays")
-	says(t, "", "topic alter orders --set cleanup.policy=compact", "orders has 5 records")
+	says(t, "", "topic alter orders --set cleanup.policy=compact", "that puts 5 records (about ")
 	says(t, "", "config alter brokers --set log.retention.ms=1d", "orders can lose 3 records", oldest(5))
 	says(t, "topics: [{name: orders, configs: {retention.ms: 1d}}]", "apply -f -", "orders can lose 3 records", oldest(5))
 	says(t, "cluster: {configs: {log.retention.ms: 1d}}", "apply -f -", "orders can lose 3 records", oldest(5))

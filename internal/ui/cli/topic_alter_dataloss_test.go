@@ -27,16 +27,16 @@ groups: [{name: g, configs: {share.keep.unfinished: "log:90d", share.order: key,
 	for _, c := range []struct{ command, name, value, why string }{
 		{"config alter brokers", "backup.keep", "8", "backups may be deleted"},
 		{"config alter brokers", "backup.interval.ms", "1h", "replaced sooner"},
-		{"config alter brokers", "log.retention.ms", "29d", "may delete records of log"},
+		{"config alter brokers", "log.retention.ms", "29d", "reduces what is kept of log"},
 		{"config alter brokers", "log.retention.ms", "31d", ""},
-		{"config alter brokers", "log.cleaner.delete.retention.ms", "1h", "may delete records of table"},
+		{"config alter brokers", "log.cleaner.delete.retention.ms", "1h", "reduces what is kept of table"},
 		{"config alter group:g", "share.keep.unfinished", "log:1h", "unfinished jobs of log"},
 		{"config alter group:g", "share.order", "none", "out of order"},
 		{"config alter group:g", "share.delivery.delay.ms", "0", "delivered early"},
 		{"config alter group:g", "share.delivery.delay.ms", "2h", ""},
-		{"topic alter log", "retention.ms", "29d", "may delete records"},
+		{"topic alter log", "retention.ms", "29d", "deletes records"},
 		{"topic alter table", "retention.ms", "1h", ""},
-		{"topic alter table", "delete.retention.ms", "1h", "may delete records"},
+		{"topic alter table", "delete.retention.ms", "1h", "deletes records"},
 	} {
 		_, _, alter := chronik(t, "", append(strings.Fields(c.command), "--execute=false", "--set", c.name+"="+c.value)...)
 		_, plan, errs := chronik(t, fmt.Sprintf(files[c.command], c.name, c.value), "apply", "-f", "-")
@@ -47,11 +47,11 @@ groups: [{name: g, configs: {share.keep.unfinished: "log:90d", share.order: key,
 			}
 		}
 	}
-	answers(t, "config alter broker:1 --set log.retention.ms=29d --dry-run", 0, "may delete records of log")
-	answers(t, "config alter brokers --append log.cleanup.policy=compact --execute=false", 1, "may delete records of log")
+	answers(t, "config alter broker:1 --set log.retention.ms=29d --dry-run", 0, "reduces what is kept of log")
+	answers(t, "config alter brokers --append log.cleanup.policy=compact --execute=false", 1, "reduces what is kept of log")
 
 	answers(t, "config alter brokers --unset backup.keep", 1, "warning: backup.keep: the oldest backups may be deleted")
-	answers(t, "topic alter missing log --set retention.ms=1h", 1, "warning: log: the new retention.ms may delete records")
+	answers(t, "topic alter missing log --set retention.ms=1h", 1, "warning: log: the new retention.ms deletes records")
 	if got := configs(t, "brokers")["backup.keep"]; got != "9" {
 		t.Errorf("backup.keep is %q", got)
 	}
@@ -91,7 +91,7 @@ func TestOneBrokersOverrideDoesNotHideATopicsLoss(t *testing.T) {
 	single(t)
 	must(t, "", "topic", "create", "t", "-p", "1", "-c", "retention.ms=90d")
 	must(t, "", "config", "alter", "broker:1", "--set", "log.retention.ms=-1")
-	answers(t, "topic alter t --unset retention.ms --execute=false", 1, "may delete records")
+	answers(t, "topic alter t --unset retention.ms --execute=false", 1, "deletes records")
 }
 
 // The check for data loss asks every broker, while the validation needs only one.
