@@ -58,7 +58,7 @@ func TestOneBrokersOverrideDoesNotHideALoss(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := plan.Refuse(); err == nil || !strings.Contains(err.Error(), "may delete records of plain") {
+	if err := plan.Refuse(); err == nil || !strings.Contains(err.Error(), "reduces what is kept of plain") {
 		t.Errorf("got %v", err)
 	}
 }

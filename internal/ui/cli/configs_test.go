@@ -48,7 +48,7 @@ func TestConfigsOfBrokersAndGroups(t *testing.T) {
 	// --execute=false shows it.
 	code, out, errs := chronik(t, "", "config", "alter", "brokers", "--set", "log.retention.ms=1h", "--execute=false")
 	if code != 1 || !strings.Contains(errs, "nothing was changed") ||
-		strings.Join(strings.Fields(out), " ") != "CONFIG FROM TO DELETES log.retention.ms 259200000 3600000 records" {
+		strings.Join(strings.Fields(out), " ") != "CONFIG FROM TO DELETES log.retention.ms 3d 1h records" {
 		t.Errorf("code %d, %s%s", code, out, errs)
 	}
 

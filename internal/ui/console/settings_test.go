@@ -16,7 +16,7 @@ func TestAConfigChangeThatLosesDataMustBeConfirmed(t *testing.T) {
 		kadm.AlterConfig{Name: config.ShareDeliveryDelay, Value: new("5")}))
 	for of, name := range map[string]string{"brokers": config.BackupKeep, "group:g": config.ShareDeliveryDelay} {
 		page := "/setting/change?" + url.Values{"of": {of}, "config": {name}, "value": {"1"}}.Encode()
-		s.shows(page, "This can lose data", "--execute")
+		s.shows(page, "Warning:", "--execute")
 		form := s.fields(s.page(page), "/setting/change")
 		if status, _ := s.ask("POST", "/setting/change", form); status != 400 {
 			t.Errorf("%s without a confirmation: status %d", name, status)
