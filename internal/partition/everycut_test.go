@@ -170,6 +170,12 @@ func (h soloHost) Register(o Registration) (Replica, error) {
 	return soloReplica{idleReplica{}, h.s}, nil
 }
 
+func (h soloHost) Save(log uint64, cp wal.Checkpoint, done func(error)) {
+	h.host.Save(log, cp, done)
+	for h.wal.Step() || h.wal.StepBackground() || h.wal.Ready() {
+	}
+}
+
 func (h soloHost) Unregister(_ string, _ int32, done func()) error { done(); return nil }
 
 type soloReplica struct {
@@ -313,8 +319,17 @@ func (s *solo) verified(where string) {
 		if g.Group != soloLog {
 			continue
 		}
-		m, renames := s.manifestOf(g.Checkpoint)
-		list, err := segment.Inspect(s.disk, fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, m.Generation), m, renames)
+		plan := s.planOf(g.Checkpoint)
+		m := plan.Manifest
+		for _, row := range m.Rows {
+			if row.Unindexed == nil {
+				continue
+			}
+			if found, err := plan.Survey(row, true, func(int64) error { return nil }); err != nil || len(found.Faults) > 0 {
+				s.t.Fatalf("%s: the offline check of an older segment: %v, %+v", where, err, found.Faults)
+			}
+		}
+		list, err := segment.Inspect(s.disk, fmt.Sprintf("/topics/t/0.%d/%016x", soloLog, m.Generation), m)
 		if err != nil || slices.ContainsFunc(list, func(x segment.Inspected) bool { return len(x.Damage) > 0 }) {
 			s.t.Fatalf("%s: the offline check of the segments: %v, %+v", where, err, list)
 		}

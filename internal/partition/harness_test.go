@@ -228,6 +228,11 @@ func (nd *node) Create(group uint64, cp wal.Checkpoint) error {
 	return nil
 }
 
+func (nd *node) Save(_ uint64, cp wal.Checkpoint, done func(error)) {
+	nd.cp = cp
+	done(nil)
+}
+
 func (nd *node) Register(o Registration) (Replica, error) {
 	nd.unfit, nd.fenced = o.Ineligible, false
 	if nd.c.registering != nil {

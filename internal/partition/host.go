@@ -39,6 +39,9 @@ func (h *host) Create(log uint64, cp wal.Checkpoint) error {
 	return err
 }
 
+// Save implements Host.
+func (h *host) Save(log uint64, cp wal.Checkpoint, done func(error)) { h.wal.Checkpoint(log, cp, done) }
+
 // Register implements Host.
 func (h *host) Register(o Registration) (Replica, error) {
 	return h.svc.Register(multiraft.RegisterOptions{

@@ -18,12 +18,13 @@ import (
 // idleHost is a Host whose replicas receive nothing.
 type idleHost struct{}
 
-func (idleHost) Damaged(uint64) bool                             { return false }
-func (idleHost) Checkpoint(uint64) (wal.Checkpoint, bool, error) { return wal.Checkpoint{}, false, nil }
-func (idleHost) Create(uint64, wal.Checkpoint) error             { return nil }
-func (idleHost) Register(Registration) (Replica, error)          { return idleReplica{}, nil }
-func (idleHost) Unregister(string, int32, func()) error          { return nil }
-func (idleHost) Remove(_ uint64, done func(error))               { done(nil) }
+func (idleHost) Damaged(uint64) bool                               { return false }
+func (idleHost) Checkpoint(uint64) (wal.Checkpoint, bool, error)   { return wal.Checkpoint{}, false, nil }
+func (idleHost) Create(uint64, wal.Checkpoint) error               { return nil }
+func (idleHost) Save(_ uint64, _ wal.Checkpoint, done func(error)) { done(nil) }
+func (idleHost) Register(Registration) (Replica, error)            { return idleReplica{}, nil }
+func (idleHost) Unregister(string, int32, func()) error            { return nil }
+func (idleHost) Remove(_ uint64, done func(error))                 { done(nil) }
 
 type idleReplica struct{}
 

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -23,6 +24,7 @@ import (
 	"github.com/chronik-go/chronik/internal/partition/catchup"
 	"github.com/chronik-go/chronik/internal/partition/integrity"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
+	"github.com/chronik-go/chronik/internal/storage/migrate"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment"
 	"github.com/chronik-go/chronik/internal/storage/wal"
@@ -38,6 +40,8 @@ type Host interface {
 	Damaged(log uint64) bool
 	// Create begins a replica's log.
 	Create(log uint64, cp wal.Checkpoint) error
+	// Save replaces the checkpoint of a replica that has not started. done is called once that is durable.
+	Save(log uint64, cp wal.Checkpoint, done func(error))
 	// Register starts the replica.
 	Register(o Registration) (Replica, error)
 	// Unregister stops the replica. done is called once its state machine is closed.
@@ -67,6 +71,8 @@ type ManagerConfig struct {
 	Dir    string // holds all partitions; made if missing
 	Clock  clock.Clock
 	Logger *slog.Logger
+	// Context ends when the node stops, and interrupts an Open that migrates a directory. It may be nil.
+	Context context.Context
 	// Service and Log are the node's raft service and log. A simulator sets Host in their place.
 	Service *multiraft.Service
 	Log     *wal.Log
@@ -133,6 +139,7 @@ type Manager struct {
 	inFlightBytes atomic.Int64 // bytes between Produce and done, all partitions
 	stats         stats
 	traffic       traffic
+	migration     func() *migrate.Progress // calls beginMigration once
 
 	// Shared by the parts of all partitions (parts.go).
 	integrity integrity.Node
@@ -189,6 +196,7 @@ func NewManager(cfg ManagerConfig) (*Manager, error) {
 	m.stats.scheduleBudget.RetryBytes = cfg.Limits.RetryBytes
 	m.stats.scheduleBudget.Jobs = cfg.Limits.ScheduleJobs
 	m.cond.L = &m.mu
+	m.migration = sync.OnceValue(m.beginMigration)
 	// A late answer to a session from before a restart must not match a new one.
 	m.sessions.Store(uint64(cfg.Clock.Now().UnixNano()))
 	m.integrity.Clock, m.integrity.Sessions = cfg.Clock, &m.sessions
@@ -282,7 +290,7 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	// would cut off records that the log can't apply again. They may be the last copy, which an
 	// operator can save with `log dump`.
 	if !m.cfg.Host.Damaged(p.logID) {
-		if err := p.open(&cp, known); err != nil {
+		if err := p.open(&cp, known, part); err != nil {
 			return err
 		}
 	}
@@ -306,7 +314,6 @@ func (m *Manager) start(p *Partition, part *metadata.Partition, firstTerm uint64
 	if p.upkeep.dirty.Load() { // a flush before the registration did nothing, and nothing else repeats it
 		m.enqueue(p, taskFlush)
 	}
-	p.queueForIndexing()
 	return nil
 }
 

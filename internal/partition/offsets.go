@@ -49,10 +49,6 @@ func (p *Partition) ListOffset(ctx context.Context, timestamp int64, currentLead
 
 // offsetForTime is ListOffset for a real timestamp or TimestampMax.
 func (p *Partition) offsetForTime(ctx context.Context, timestamp int64, committed bool) (offset, ts int64, epoch int32, err error) {
-	if err := p.indexForTime(ctx, timestamp); err != nil {
-		return noOffset, noTimestamp, noEpoch, err
-	}
-
 	// The first record at or after a timestamp stays the first whatever is appended, so a match needs no quorum.
 	if timestamp != TimestampMax {
 		offset, ts, epoch, err = p.tier.findTime(ctx, timestamp, committed)

@@ -6,6 +6,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
@@ -15,8 +16,8 @@ import (
 // open restores the state and the files that a checkpoint describes. A replica with corrupt files
 // starts too, as ineligible to lead. logKnown says that the checkpoint was read from the
 // write-ahead log. If not, the replica is new, and open adds its first manifest to the checkpoint.
-func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
-	st, isNew, err := p.decodeCheckpoint(*cp)
+func (p *Partition) open(cp *wal.Checkpoint, logKnown bool, part *metadata.Partition) error {
+	st, err := p.decodeCheckpoint(*cp)
 	if err != nil {
 		return err
 	}
@@ -25,15 +26,10 @@ func (p *Partition) open(cp *wal.Checkpoint, logKnown bool) error {
 		return err
 	}
 	var m *manifest.Manifest
-	switch {
-	case !logKnown:
+	if logKnown {
+		m, err = p.storedManifest(*cp, &st, part, numbers)
+	} else {
 		m, err = p.firstManifest(cp, numbers)
-	case len(cp.Local) == 0:
-		m, err = p.upgradeFiles(&st, isNew, numbers)
-	default:
-		if m, err = manifest.Decode(cp.Local); err != nil {
-			err = p.unusable(st.end, err.Error())
-		}
 	}
 	if err != nil {
 		return err
@@ -74,19 +70,19 @@ func (p *Partition) firstManifest(cp *wal.Checkpoint, numbers []uint64) (*manife
 }
 
 // decodeCheckpoint returns the state in a checkpoint. An empty one is that of a new partition.
-func (p *Partition) decodeCheckpoint(cp wal.Checkpoint) (st state, isNew bool, err error) {
+func (p *Partition) decodeCheckpoint(cp wal.Checkpoint) (st state, err error) {
 	st, err = decodeState(cp.State)
 	if err != nil {
-		return st, false, p.unusable(0, err.Error())
+		return st, p.unusable(0, err.Error())
 	}
 	if len(cp.State) == 0 {
 		st.index, st.term = cp.Index, cp.Term
-		return st, true, nil
+		return st, nil
 	}
 	if st.index != cp.Index {
-		return st, false, p.unusable(st.end, fmt.Sprintf("the checkpoint at index %d describes index %d", cp.Index, st.index))
+		return st, p.unusable(st.end, fmt.Sprintf("the checkpoint at index %d describes index %d", cp.Index, st.index))
 	}
-	return st, false, nil
+	return st, nil
 }
 
 func (p *Partition) unusable(offset int64, reason string) error {

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
+	"github.com/chronik-go/chronik/internal/storage/migrate"
 )
 
 // A checkpoint is written after the flush of what it covers, so that records that are missing below
@@ -146,7 +146,7 @@ func TestChooseGeneration(t *testing.T) {
 		{state{}, true, []uint64{60}, -1},
 	} {
 		s := Summary{New: x.fresh, Writer: x.st.replica, Generation: x.st.generation, Index: x.st.index, Start: x.st.start, End: x.st.end}
-		gen, _, err := upgrade.Generation(upgrade.Checkpoint(s), 1, x.gens)
+		gen, _, err := migrate.Generation(migrate.Checkpoint(s), 1, x.gens)
 		if (err != nil) != (x.want < 0) || err == nil && int64(gen) != x.want {
 			t.Errorf("%+v of %v: %d, %v; want %d", x.st, x.gens, gen, err, x.want)
 		}

@@ -36,18 +36,20 @@ type parts struct {
 // the state is empty. It stays so if the replica's log was corrupt at the start.
 func (p *parts) Opened() bool { return p.opened.Load() }
 
+// newID returns an id for a segment index. The session counter begins at the node's start time. So ids differ between
+// starts, and are reproducible in a simulation.
+func (p *Partition) newID() uint64 {
+	return rand.NewPCG(p.manager.sessions.Add(1), p.logID<<32^p.self).Uint64()
+}
+
 // addParts makes the parts of a partition whose files are in dir.
 func (p *Partition) addParts(dir string) {
 	cfg := &p.manager.cfg
-	// The session counter begins at the node's start time. So ids differ between starts, and are reproducible in a
-	// simulation.
-	newID := func() uint64 { return rand.NewPCG(p.manager.sessions.Add(1), p.logID<<32^p.self).Uint64() }
 	p.io = cfg.IO.NewOwner()
 	p.store = store.New(store.Config{
 		FS: cfg.FS, Dir: dir, Seals: cfg.Limits.Seals, Doubtful: p.upkeep.olderEntries.possible,
 		Env: segment.Env{
-			Files: cfg.Files, IO: p.io, Clock: cfg.Clock, Logger: p.logger, NewID: newID, Changed: p.upkeep.changed,
-			Alone: func() bool { return integrity.Alone(integrityEnv{p}) },
+			Files: cfg.Files, IO: p.io, Clock: cfg.Clock, Logger: p.logger, NewID: p.newID, Changed: p.upkeep.changed,
 		},
 	})
 	integrityConfig := &integrity.Config{

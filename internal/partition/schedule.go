@@ -47,7 +47,6 @@ type schedule struct {
 	emptying bool         // a worker removes trash; the others stay free for flushes
 	slots    int          // free slots for catching up
 	slotWait []*Partition // wait for a slot
-	indexing indexQueue
 
 	unflushed   atomic.Int64 // bytes of all dirty partitions; needs no lock
 	flushes     flushPacer
@@ -97,7 +96,7 @@ func (m *Manager) work() {
 	}
 }
 
-func (m *Manager) pending() bool { return len(m.ready) > 0 || m.trashReady() || m.indexing.ready() }
+func (m *Manager) pending() bool { return len(m.ready) > 0 || m.trashReady() }
 
 func (m *Manager) trashReady() bool { return len(m.trash) > 0 && !m.emptying }
 
@@ -135,8 +134,6 @@ func (m *Manager) Step() (more bool) {
 		m.mu.Lock()
 		p.scheduled.running = false
 		m.push(p, again)
-	} else if m.indexing.ready() {
-		m.indexing.step()
 	}
 	more = m.pending()
 	m.mu.Unlock()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/record"
-	"github.com/chronik-go/chronik/internal/storage/segment"
 )
 
 // accepted commits a batch as a leader of an older release does: without changing its header.
@@ -134,7 +133,7 @@ func (nd *node) listed(ctx context.Context, ts int64) (offset int64, err error) 
 	}
 }
 
-func TestALookupWaitsForTheTimesOfOldSegmentsNoLongerThanItsContext(t *testing.T) {
+func TestALookupGoesByTheRecordsOfOldSegments(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	c.elect(0, false)
 	now := c.clk.Now().UnixMilli()
@@ -144,11 +143,6 @@ func TestALookupWaitsForTheTimesOfOldSegmentsNoLongerThanItsContext(t *testing.T
 	nd := c.nodes[0]
 	nd.olderRelease()
 	c.elect(0, false)
-	late, cancel := context.WithCancel(context.Background())
-	cancel()
-	if _, err := nd.listed(late, now+10_000); !errors.Is(err, context.Canceled) || errors.Is(err, ErrStorage) {
-		t.Fatalf("%v", err)
-	}
 	for _, x := range []struct{ ts, want int64 }{{now, 0}, {now + 10_000, 30}, {now + 10_001, 31}, {now + 29_002, 89}, {now + 30_000, -1}, {TimestampMax, 89}} {
 		if off, err := nd.listed(context.Background(), x.ts); err != nil || off != x.want {
 			t.Errorf("timestamp %d: offset %d, %v; want %d", x.ts, off, err, x.want)
@@ -327,25 +321,5 @@ func TestALookupEndsAtAnOldSegmentThatIsLost(t *testing.T) {
 	defer cancel()
 	if off, err := nd.listed(ctx, now); !errors.Is(err, ErrDamaged) {
 		t.Errorf("offset %d, %v", off, err)
-	}
-}
-
-// Seals are built without a reader, at a bounded rate.
-func TestOlderSegmentsGetTheirSealsInTheBackground(t *testing.T) {
-	c := newCluster(t, 1, func(c *cluster) { c.cfg.Segment.SegmentBytes = 1 << 30 })
-	c.elect(0, false)
-	for range 8 {
-		c.accepted(makeBatch(t, batchSpec{records: 1, value: string(make([]byte, 512<<10))}))
-	}
-	nd := c.nodes[0]
-	nd.olderRelease()
-	pauses := 0
-	for ; pauses < 10 && (segment.Indexer{Log: nd.p.current().Log}).Pending(); pauses++ {
-		c.advance(indexPause)
-	}
-	c.advance(time.Minute)
-	nd.crash(1, false)
-	if pending := (segment.Indexer{Log: nd.p.current().Log}).Pending(); pending || pauses < 2 || pauses == 10 {
-		t.Errorf("4 MiB took %d pauses; seals are missing after a restart: %v", pauses, pending)
 	}
 }

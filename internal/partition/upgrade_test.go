@@ -17,8 +17,8 @@ import (
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/partition/store"
+	"github.com/chronik-go/chronik/internal/storage/migrate"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 	"github.com/chronik-go/chronik/internal/storage/wal"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/testenv"
@@ -134,24 +134,24 @@ func save(t testing.TB, disk *vfs.Mem, h history) (d savedDisk) {
 	return d
 }
 
-// manifestOf returns the manifest that a start would use, and the present names of its files.
-func (s *solo) manifestOf(cp wal.Checkpoint) (*manifest.Manifest, map[string]string) {
+// planOf returns the plan with the manifest that a start would use.
+func (s *solo) planOf(cp wal.Checkpoint) *migrate.Plan {
+	files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprint("/topics/t/0.", soloLog)})
 	if len(cp.Local) > 0 {
 		m, err := manifest.Decode(cp.Local)
 		must(s.t, err)
-		return m, nil
+		plan, err := migrate.Resume(s.disk, files.Path(m.Generation), m)
+		must(s.t, err)
+		return plan
 	}
 	at, err := Summarize(cp.State)
 	must(s.t, err)
-	files := store.New(store.Config{FS: s.disk, Dir: fmt.Sprint("/topics/t/0.", soloLog)})
 	numbers, err := files.Numbers()
 	must(s.t, err)
 	number, copied, _ := at.Directory(s.self, numbers)
-	plan, err := upgrade.Read(s.disk, files.Path(number), number, at.Start, at.End)
-	if must(s.t, err); copied {
-		plan.AsFullCopy()
-	}
-	return plan.Manifest, plan.Renames
+	plan, err := migrate.Read(s.disk, files.Path(number), manifest.New(number, at.Start), at.End, copied)
+	must(s.t, err)
+	return plan
 }
 
 // A server of an earlier release was killed or lost its power. This build starts on its data

@@ -81,9 +81,10 @@ func (n *node) must(err error) {
 	}
 }
 
-func (*node) Damaged(uint64) bool                             { return false }
-func (*node) Checkpoint(uint64) (wal.Checkpoint, bool, error) { return wal.Checkpoint{}, false, nil }
-func (*node) Create(uint64, wal.Checkpoint) error             { return nil }
+func (*node) Damaged(uint64) bool                               { return false }
+func (*node) Checkpoint(uint64) (wal.Checkpoint, bool, error)   { return wal.Checkpoint{}, false, nil }
+func (*node) Create(uint64, wal.Checkpoint) error               { return nil }
+func (*node) Save(_ uint64, _ wal.Checkpoint, done func(error)) { done(nil) }
 
 func (n *node) Register(partition.Registration) (partition.Replica, error) {
 	l := &leader{index: 1}

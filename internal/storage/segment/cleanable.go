@@ -67,7 +67,7 @@ func (l *Log) cleanableLocked(limit int64, now time.Time, minLag time.Duration) 
 		row := &s.row
 		ages := s.aging(l, now.UnixMilli(), present)
 		young := minLag > 0 && row.End.Pos > 0 && ages.age(s.time()) < minLag.Milliseconds()
-		if !row.Closed || s.legacy != nil || row.End.Offset > limit || young {
+		if !row.Closed || row.Salvaged != nil || row.End.Offset > limit || young {
 			break
 		}
 

@@ -94,10 +94,6 @@ func (r *reader) classifyError(err error) error {
 // withIndex runs a lookup in the reader's index. If a page is unusable, it rebuilds the segment index and runs the
 // lookup again. The retries are bounded, because rebuilt pages are in memory.
 func (r *reader) withIndex(lookup func() error) error {
-	if err := r.ensureIndex(); err != nil {
-		return err
-	}
-
 	err := lookup()
 	for err != nil && r.needsIndexFile() {
 		if err := r.renewIndex(err); err != nil {

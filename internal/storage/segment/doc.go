@@ -18,9 +18,8 @@
 //   - A block is a run of consecutive batches that one checksum covers. The open block is the one that appends extend.
 //   - A segment index is stored in pages, in a .seal file. It lists a mark for each block: the offset, byte position
 //     and running checksum at a boundary between batches.
-//   - A legacy segment was written by an older release, and has no stored index yet.
 //   - A row is a segment's entry in the manifest.
-//   - A survey is the full scan that builds the first index of a legacy segment (upgrade.Survey).
+//   - A salvaged segment was already corrupt when package migrate indexed it (manifest.Salvage).
 //   - An opaque batch is intact, but its records can't be decoded.
 //   - A retired segment is no longer part of the log, but its files stay until a durable manifest omits it.
 //   - A flagged segment is one in which corruption has been found (see Damage).
@@ -39,5 +38,4 @@
 //   - lookup.go: lookups of timestamps and aborted transactions
 //   - retention.go, scrub.go, clean.go, repair.go: the background work
 //   - writer.go: the new files of compaction and repair
-//   - legacy.go: the segments of older releases, until they have segment indexes
 package segment

@@ -142,9 +142,6 @@ func (f *flush) collect() {
 
 	for i, s := range l.segs {
 		row := s.row
-		if s.legacy != nil {
-			row = s.legacy.row
-		}
 		row.Shared = s.extent != nil
 		row.Damaged = s.damage != nil
 		f.result.Rows[i] = row
@@ -309,11 +306,10 @@ func (l *Log) Durable(c *Checkpoint) error {
 	obsolete := slices.DeleteFunc(slices.Clone(l.retired), stillListed)
 	l.mu.Unlock()
 
-	firstErr := removeSideFiles(l)
+	var firstErr error
 	damaged := slices.ContainsFunc(c.Rows, func(r manifest.Row) bool { return r.Damaged })
 	if !damaged {
-		err := removeLeftovers(l)
-		firstErr = cmp.Or(firstErr, err)
+		firstErr = removeLeftovers(l)
 	}
 
 	err := l.removeRetired(obsolete)

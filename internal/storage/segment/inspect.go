@@ -22,17 +22,13 @@ type Inspected struct {
 }
 
 // Inspect scrubs the log that m describes, and changes nothing. It verifies the files as they are,
-// whatever the rows' flags say. renames has the current names of the files that m lists under other
-// names. Errors are *files.IOError.
-func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]string) ([]Inspected, error) {
-	disk := readOnly{fsys: fsys, renames: renames}
+// whatever the rows' flags say. It skips unindexed rows, which package migrate reads. Errors are *files.IOError.
+func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest) ([]Inspected, error) {
 	env := Env{
-		Files:   files.NewCache(disk, 0),
+		Files:   files.NewCache(readOnly{fsys: fsys}, 0),
 		Clock:   clock.System{},
 		Logger:  slog.New(slog.DiscardHandler),
 		Changed: func() {},
-		NewID:   func() uint64 { return 0 },  // Any id will do, because no segment index is stored.
-		Alone:   func() bool { return true }, // A survey then reports the corrupt offsets, not the whole file.
 	}
 
 	l := &Log{env: env, dir: filepath.Clean(dir), head: *m}
@@ -43,7 +39,11 @@ func Inspect(fsys vfs.FS, dir string, m *manifest.Manifest, renames map[string]s
 
 	var list []Inspected
 	for i, s := range l.segs {
-		result := Inspected{Row: m.Rows[i], File: disk.present(s.log.Path())}
+		if s.row.Unindexed != nil {
+			continue
+		}
+
+		result := Inspected{Row: m.Rows[i], File: s.log.Path()}
 		storedIndex := s.indexFile
 		if err := result.scrub(l); err != nil {
 			return nil, err
@@ -92,7 +92,6 @@ func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 	if cause == nil {
 		return
 	}
-	cause.File = x.File
 
 	last := len(x.Damage) - 1
 	switch {
@@ -107,17 +106,10 @@ func (x *Inspected) add(from, to int64, cause *files.DamageError) {
 
 // readOnly is a vfs.FS with only the two methods that a log needs for reading.
 type readOnly struct {
-	vfs.FS  // nil, so that no other call reaches the disk
-	fsys    vfs.FS
-	renames map[string]string
+	vfs.FS // nil, so that no other call reaches the disk
+	fsys   vfs.FS
 }
 
-func (r readOnly) OpenReadWrite(path string) (vfs.File, error) { return r.fsys.Open(r.present(path)) }
+func (r readOnly) OpenReadWrite(path string) (vfs.File, error) { return r.fsys.Open(path) }
 
-func (r readOnly) Stat(path string) (vfs.FileInfo, error) { return r.fsys.Stat(r.present(path)) }
-
-// present returns the current path of a file that the manifest lists.
-func (r readOnly) present(path string) string {
-	dir, name := filepath.Split(path)
-	return dir + cmp.Or(r.renames[name], name)
-}
+func (r readOnly) Stat(path string) (vfs.FileInfo, error) { return r.fsys.Stat(path) }

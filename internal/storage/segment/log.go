@@ -14,7 +14,7 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// Env is what a log needs from its node and its partition. Only IO and Alone may be nil.
+// Env is what a log needs from its node and its partition. Only IO may be nil.
 type Env struct {
 	Files  *files.Cache
 	IO     *iosched.Owner
@@ -26,9 +26,6 @@ type Env struct {
 	// one: files wait for their deletion, compaction has progressed, a segment index was rebuilt, or
 	// Damage has changed. It must neither block nor call the log.
 	Changed func()
-	// Alone reports whether the partition has no other replica: see upgrade.Survey. It must not
-	// call the log.
-	Alone func() bool
 }
 
 // Log is one replica's batches. It is safe for concurrent use.
@@ -43,8 +40,6 @@ type Log struct {
 	dir     string
 	cursors cursors
 	opaque  struct{ next, count atomic.Int64 } // limits the warnings of noteOpaque
-
-	sideFiles atomic.Bool // the directory has side files of an older release (upgrade.IsSideFile)
 
 	flushMu      sync.Mutex // held while syncing or deleting files
 	parentSynced bool       // the directory's own name is durable

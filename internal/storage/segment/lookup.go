@@ -35,12 +35,6 @@ func (v view) aborted(from, to int64) (list []index.Aborted, err error) {
 			r = v.reader(at)
 		}
 
-		// A legacy segment that certainly has no abort markers needs no survey.
-		if r.lacksIndex && !r.legacy.row.Unindexed.MayAbort {
-			at = r.index.End.Offset
-			continue
-		}
-
 		page, err := r.abortedFrom(at)
 		if err != nil {
 			return nil, err
@@ -48,13 +42,13 @@ func (v view) aborted(from, to int64) (list []index.Aborted, err error) {
 		at = r.index.End.Offset // If the segment has no more markers, the next one follows.
 
 		// The lookup fails if it would have to pass offsets at which corruption may have hidden a marker.
-		mayMissAborts := from < r.unknownAborts.To
+		mayMissAborts := r.salvaged != nil && from < r.salvaged.Blind.To
 		if mayMissAborts && len(page) == 0 {
-			return nil, r.seg.damageAt(r.unknownAborts)
+			return nil, r.salvaged.Cause
 		}
 		for _, txn := range page {
-			if mayMissAborts && txn.Last >= r.unknownAborts.From {
-				return nil, r.seg.damageAt(r.unknownAborts)
+			if mayMissAborts && txn.Last >= r.salvaged.Blind.From {
+				return nil, r.salvaged.Cause
 			}
 			if txn.First < to {
 				list = append(list, txn)
@@ -133,9 +127,6 @@ func (l *Log) MaxTimestamp(limit int64) (best Found, err error) {
 func (r *reader) firstSince(ts, from, limit int64) (Found, error) {
 	if r.index.End.Time < ts {
 		return notFound, nil
-	}
-	if err := r.ensureIndex(); err != nil {
-		return notFound, err
 	}
 
 	r.at = r.index.Before(ts)

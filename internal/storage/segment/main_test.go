@@ -138,7 +138,6 @@ type replica struct {
 	disk    *disk
 	saved   []byte // the durable manifest
 	changed atomic.Bool
-	alone   bool         // it is the only replica
 	pool    *extent.Pool // of the last extent
 	clock   *clock.Sim   // begins at t0 with each start
 
@@ -176,15 +175,16 @@ func open(mem *vfs.Mem, saved []byte) *replica {
 }
 
 // restart opens the log as after kill -9.
-func (r *replica) restart() *replica {
+func (r *replica) restart() *replica { return r.restartWith(must(manifest.Decode(r.saved))) }
+
+func (r *replica) restartWith(m *manifest.Manifest) *replica {
 	r.disk.Kill()
 	r.clock = clock.NewSim(time.UnixMilli(t0))
 	env := Env{
 		Files: files.NewCache(cmp.Or[vfs.FS](r.fs, r.disk), 16), Clock: r.clock, Logger: slog.New(slog.DiscardHandler),
 		NewID: func() uint64 { return ids.Add(1) }, Changed: func() { r.changed.Store(true) },
-		Alone: func() bool { return r.alone },
 	}
-	r.Log = must(Open(env, cmp.Or(r.path, dir), cmp.Or(r.config, small), must(manifest.Decode(r.saved))))
+	r.Log = must(Open(env, cmp.Or(r.path, dir), cmp.Or(r.config, small), m))
 	return r
 }
 

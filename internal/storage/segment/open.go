@@ -10,7 +10,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
 // Open opens the log that m describes, and makes dir if it is missing. It reads no batch and no
@@ -23,9 +22,9 @@ import (
 // A corrupt log skips step 2, because its files may only have been mixed up. If a file is missing or
 // empty, step 3 waits until the log is healthy again.
 //
-// m must be durable or come from package upgrade. Otherwise a power cut may bring back a manifest
-// that lists a deleted file. The write-ahead log must not need the extents of an earlier process
-// any more. Errors are *files.IOError. Corruption is not an error: see Log.Damage.
+// m must have no unindexed rows (package migrate). It must be durable, or else a power cut may bring
+// back a manifest that lists a deleted file. The write-ahead log must not need the extents of an earlier
+// process any more. Errors are *files.IOError. Corruption is not an error: see Log.Damage.
 func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	l := &Log{env: env, dir: filepath.Clean(dir), cfg: cfg.WithDefaults(), head: *m, clean: m.Cleaning.Clean}
 	l.head.Rows = nil
@@ -38,13 +37,6 @@ func Open(env Env, dir string, cfg Config, m *manifest.Manifest) (*Log, error) {
 	}
 	if err != nil {
 		return nil, files.WrapIO("list", l.dir, err)
-	}
-
-	l.sideFiles.Store(slices.ContainsFunc(names, upgrade.IsSideFile))
-	if l.sideFiles.Load() && len(m.Rows) > 0 {
-		// The older release may have been killed after a rename, so the first flush syncs the directory.
-		l.newNames = true
-		l.parentSynced = true
 	}
 
 	tooLong, allPresent, err := loadSegments(l, m.Rows)
@@ -89,6 +81,9 @@ func loadSegments(l *Log, rows []manifest.Row) (tooLong []*segment, allPresent b
 		s.damage = files.DamageOf(err)
 		if err != nil && s.damage == nil {
 			return nil, false, err
+		}
+		if s.damage == nil && row.Salvaged != nil {
+			s.damage = row.Salvaged.Cause
 		}
 		if s.damage != nil && size <= 0 {
 			allPresent = false

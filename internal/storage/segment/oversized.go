@@ -54,7 +54,7 @@ func intactSegment(l *Log, offset int64) (r reader, bytes int64, ok bool) {
 		return r, 0, false
 	}
 	first := rest[0]
-	if first.damage != nil || first.legacy != nil || l.head.Diverged {
+	if first.damage != nil || l.head.Diverged {
 		return r, 0, false
 	}
 

@@ -115,25 +115,16 @@ func (f *fetch) readSegment() error {
 
 // resume moves to an offset if a fetch has begun or ended there, and otherwise to the start of its block.
 func (r *reader) resume(offset int64) error {
-	if err := r.ensureIndex(); err != nil {
-		return err
-	}
-
-	if r.usesCursors() {
-		r.log.cursors.resume(r, offset)
-	}
+	r.log.cursors.resume(r, offset)
 	return r.seek(offset)
 }
 
 // remember lets later fetches resume at from, and at the reader's position.
 func (r *reader) remember(from index.Mark) {
-	if r.usesCursors() && r.at.Pos > from.Pos {
+	if r.at.Pos > from.Pos {
 		r.log.cursors.put(r, from)
 	}
 }
-
-// usesCursors is false for a legacy segment. It may be indexed again, which would invalidate its cursors.
-func (r *reader) usesCursors() bool { return r.legacy == nil }
 
 // noticeEviction forgets the segment's verified bytes if the next ones have left the page cache. Otherwise a read would
 // reload them from the disk, and its read-ahead would make further bytes look cached and verified to the next fetch.

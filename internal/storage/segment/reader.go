@@ -9,7 +9,7 @@ import (
 	"github.com/chronik-go/chronik/internal/base/vfs"
 	"github.com/chronik-go/chronik/internal/storage/record"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
+	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
 // chunkBytes is how much the background work reads or writes at a time.
@@ -27,20 +27,8 @@ type reader struct {
 	at    index.Mark  // where the next read begins
 	class iosched.Class
 	// flagged says that corruption had been found in the segment.
-	flagged bool
-
-	// The rest is zero, unless an older release wrote the segment without an index (legacy.go).
-
-	// legacy is segment.legacy as of when the reader was made.
-	legacy *legacy
-	// lacksIndex says that the segment was not scanned yet, so that index holds only estimates. ensureIndex must be
-	// called before a block is looked up.
-	//
-	// Invariant: lacksIndex implies that legacy is not nil, and that the reader has read nothing.
-	lacksIndex bool
-	// unknownAborts has the offsets at which corruption may have hidden abort markers from the scan. A lookup of aborted
-	// transactions that depends on them fails, because consumers would take aborted records for committed ones.
-	unknownAborts upgrade.Range
+	flagged  bool
+	salvaged *manifest.Salvage // see manifest.Row
 }
 
 // oneBlock is a byte limit that no block meets. With it reader.read returns just the rest of the present block.
@@ -52,12 +40,9 @@ const usualBlocks = 32
 // newReader returns a reader at the segment's start. Log.mu is held.
 func newReader(l *Log, s *segment) reader {
 	snapshot := index.Index{Geometry: l.head.Geometry, State: s.row.State, File: s.indexFile, Recent: s.recent}
-	r := reader{log: l, seg: s, index: snapshot, at: snapshot.Start(), legacy: s.legacy, lacksIndex: s.lacksIndex()}
-	r.flagged = s.damage != nil
-	if s.legacy != nil {
-		r.unknownAborts = s.legacy.unknownAborts
+	return reader{
+		log: l, seg: s, index: snapshot, at: snapshot.Start(), flagged: s.damage != nil, salvaged: s.row.Salvaged,
 	}
-	return r
 }
 
 func (r *reader) done() bool { return r.at.Offset >= r.index.End.Offset }

@@ -27,7 +27,7 @@ type recentSlot struct {
 
 // slotFor returns the slot for so many bytes of a reader's segment, or nil if they must not be shared. c may be nil.
 func (c *Recent) slotFor(r *reader, size int64) *recentSlot {
-	if c == nil || size > recentBytes || r.flagged || r.legacy != nil {
+	if c == nil || size > recentBytes || r.flagged {
 		return nil
 	}
 	return &c.slots[r.index.ID%recentSlots]

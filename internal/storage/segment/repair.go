@@ -108,12 +108,7 @@ func beginRepair(l *Log, offset int64, wholeLog bool) (*Repair, error) {
 func (r *Repair) replacesWholeLog() bool { return r.own.seg == nil }
 
 // mayCopy reports whether the repair may use the intact blocks of the old file.
-func (r *Repair) mayCopy() bool {
-	if r.replacesWholeLog() {
-		return false
-	}
-	return r.own.legacy == nil || !r.own.legacy.refuted.Load()
-}
+func (r *Repair) mayCopy() bool { return !r.replacesWholeLog() && !r.own.seg.refuted.Load() }
 
 // Done reports whether no offset is missing any more.
 func (r *Repair) Done() bool { return r.next >= r.end }
@@ -311,10 +306,10 @@ func (r *Repair) updateEpochsLocked() {
 
 // verifySum returns ErrOtherBatches unless the new batches match the checksum in the old segment's row.
 //
-// If they don't match a legacy segment's row, either its local blocks or the row's checksum may be wrong. So the first
-// mismatch fails the repair, and the next repair uses neither.
+// If they don't match a salvaged segment's row, either its local blocks or the row's checksum may be wrong. So the
+// first mismatch fails the repair, and the next repair uses neither.
 func (r *Repair) verifySum() error {
-	old := r.own.legacy
+	old := r.own.salvaged
 	if old == nil {
 		if r.sum != r.own.index.End.Sum {
 			return ErrOtherBatches
@@ -322,10 +317,10 @@ func (r *Repair) verifySum() error {
 		return nil
 	}
 
-	if !old.row.Unindexed.Summed || r.sum == old.row.End.Sum {
+	if !old.Stored.Unindexed.Summed || r.sum == old.Stored.End.Sum {
 		return nil
 	}
-	refutedBefore := old.refuted.Swap(true)
+	refutedBefore := r.own.seg.refuted.Swap(true)
 	if refutedBefore {
 		return nil
 	}

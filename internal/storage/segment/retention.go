@@ -52,12 +52,8 @@ func retentionStart(l *Log, now int64, cfg Config, since func(*segment) int64) (
 		overSize := limitsSize && bytesAfter >= cfg.RetentionBytes
 		overAge := limitsAge && age > cfg.RetentionAge.Milliseconds()
 
-		// A legacy segment's timestamp is unverified until its index is built, so only the size limit can delete it.
-		if s.lacksIndex() && !overSize {
-			break
-		}
 		// An empty segment neither moves the log start nor protects the segments after it.
-		if s.row.End.Pos == 0 && s.legacy == nil {
+		if s.row.End.Pos == 0 && s.row.Salvaged == nil {
 			continue
 		}
 		if overSize || overAge {

@@ -59,7 +59,7 @@ func (c *Scrubber) step(v view, maxBytes int64, out *Scrubbed) (err error) {
 	case inSegment:
 		c.endSegment()
 	case c.next < c.to:
-		err = c.beginSegment(v, maxBytes, out)
+		err = c.beginSegment(v)
 	default:
 		out.Done = true
 	}
@@ -81,23 +81,9 @@ func (c *Scrubber) step(v view, maxBytes int64, out *Scrubbed) (err error) {
 // beginSegment begins to check the next segment, with its file's length and its index. It reopens the segment's files,
 // because they may have been replaced on the disk. A file that has been deleted stays open, so that a repair can still
 // copy from it.
-func (c *Scrubber) beginSegment(v view, maxBytes int64, out *Scrubbed) error {
+func (c *Scrubber) beginSegment(v view) error {
 	l := c.log
 	c.reader = v.reader(c.next)
-
-	// A legacy segment is surveyed first, which may take many steps.
-	if c.reader.legacy != nil {
-		read, done, err := c.reader.seg.survey(l, maxBytes, true)
-		out.Bytes = read
-		if err != nil {
-			return err
-		}
-		if !done {
-			c.reader = reader{}
-			return nil
-		}
-		c.reader = v.reader(c.next)
-	}
 
 	r := &c.reader
 	s := r.seg
@@ -173,6 +159,7 @@ func (c *Scrubber) endSegment() {
 	passed := s.findings == c.findings
 	if s.damage != nil && passed && s.omittedBy == 0 {
 		s.damage = nil
+		s.row.Salvaged = nil // Its corrupt blocks lie below the log start.
 
 		// A restored file and its name may not be durable yet.
 		s.dirty = true

@@ -1,13 +1,13 @@
 package segment
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"iter"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/vfs"
@@ -24,7 +24,8 @@ type segment struct {
 	created time.Time  // when this process made or found it
 	checked checked    // has its own lock
 
-	resumed bool // an earlier process has begun its open block; guarded by Log.appendMu
+	resumed bool        // an earlier process has begun its open block; guarded by Log.appendMu
+	refuted atomic.Bool // a repair that reused salvaged blocks did not match the stored checksum
 
 	rebuildMu  sync.Mutex // held while the segment index is rebuilt
 	rebuildErr error      // why the last rebuild failed; only the scrubber retries
@@ -33,7 +34,6 @@ type segment struct {
 	row         manifest.Row       // changed under Log.appendMu too; Flush adds Shared and Damaged
 	appended    time.Time          // the last append, or else created; unlike row.Written it has a monotonic reading
 	extent      *extent.File       // set while the write-ahead log may use the file; changed like row
-	legacy      *legacy            // nil once it has a segment index that may be stored
 	damage      *files.DamageError // the first corruption that was found
 	findings    int                // how often corruption was found
 	dirty       bool               // the next flush must sync the .log file
@@ -61,11 +61,6 @@ func newSegment(l *Log, row manifest.Row) *segment {
 		indexFile:   indexSlot(l, &row),
 	}
 	s.appended = s.created
-
-	if row.Unindexed != nil {
-		s.row.Written = cmp.Or(row.Written, s.created.UnixMilli()) // A lost file has no modification time.
-		s.legacy = &legacy{row: s.row}
-	}
 	return s
 }
 

@@ -25,7 +25,7 @@ func (u Uploads) BytesFrom(offset int64) (bytes int64) {
 		}
 	}
 	l.mu.RUnlock()
-	if partial.seg == nil || partial.lacksIndex {
+	if partial.seg == nil {
 		return bytes
 	}
 

@@ -285,7 +285,7 @@ func (v *verifier) generation(name string, group uint64, r *replicaFiles) error 
 	if err := v.unlisted(name, r); err != nil {
 		return err
 	}
-	list, err := segment.Inspect(vfs.OS{}, r.dir, m, r.Renames)
+	list, err := r.inspect()
 	if err != nil {
 		return err
 	}
@@ -325,7 +325,7 @@ func (v *verifier) droppedMeanwhile(group uint64, row manifest.Row) bool {
 
 // unlisted reports the segment files that the checkpoint does not list. The node removes them at startup.
 func (v *verifier) unlisted(name string, r *replicaFiles) error {
-	for _, n := range r.Notes {
+	for _, n := range r.Notes() {
 		v.note("%s: %s", name, n)
 	}
 	listed := map[string]bool{}

@@ -82,6 +82,10 @@ func (c *codec) epoch(e *EpochStart) {
 }
 
 func (c *codec) row(r *Row) {
+	if r.Salvaged != nil {
+		r = &r.Salvaged.Stored
+	}
+
 	c.word(&r.ID)
 	c.ints(&r.Base, &r.Number, &r.First, &r.Written, &r.Aborts)
 

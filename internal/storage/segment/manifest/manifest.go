@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
 
@@ -39,12 +40,27 @@ type Row struct {
 	Closed  bool  // the segment has been rolled; only the last row may be active
 	Shared  bool  // its file is an extent, and may have uncommitted bytes after the segment
 	Damaged bool  // a block has failed its check, or the file is missing or short
-	// Unindexed is set for a closed segment of an older release that has no segment index yet.
+	// Unindexed is set for a closed segment of an older release that has no segment index yet. Package migrate
+	// builds it before the log opens.
 	Unindexed *Unindexed
+	// Salvaged is set if that migration has found corruption.
+	Salvaged *Salvage
 }
 
-// MayContinue reports whether the file may have the log's next batches after the row's end. An
-// upgrade closes the active segment, and marks it as shared.
+// Salvage describes a segment whose index was built from a corrupt file, so that its corrupt blocks never pass their
+// checks. The file may be restored, and then needs another index. So the manifest's encoding has Stored in the place of
+// the row, and the next start indexes the file again.
+type Salvage struct {
+	Stored Row                // the unindexed row
+	Cause  *files.DamageError // the first corruption
+	Blind  Range              // where corruption may have hidden abort markers from the index
+}
+
+// Range has the offsets [From, To). It is zero if there are none.
+type Range struct{ From, To int64 }
+
+// MayContinue reports whether the file may have the log's next batches after the row's end. A
+// migration closes the active segment, and marks it as shared.
 func (r *Row) MayContinue() bool { return !r.Closed || (r.Unindexed != nil && r.Shared) }
 
 // Unindexed describes how reliable the State of a row without a segment index is. End.Time is an

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/chronik-go/chronik/internal/storage/migrate"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 )
 
 // Unknown is the End of a file that no other one follows.
@@ -42,8 +42,8 @@ func Named(path string) File {
 // List returns the files with batches among the names in dir, by their offsets. A replacement,
 // which may be unfinished, comes before the files that it replaces.
 func List(dir string, names []string) (list []File) {
-	// upgrade.Logs knows the names without a number.
-	for _, name := range upgrade.Logs(names) {
+	// migrate.Logs knows the names without a number.
+	for _, name := range migrate.Logs(names) {
 		list = append(list, Named(filepath.Join(dir, name)))
 	}
 	for _, name := range names {

@@ -2,6 +2,7 @@ package segment
 
 import (
 	"archive/zip"
+	"context"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -12,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/vfs"
+	"github.com/chronik-go/chronik/internal/storage/migrate"
 	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
-	"github.com/chronik-go/chronik/internal/storage/segment/upgrade"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 )
 
@@ -48,7 +49,7 @@ func loadOlder(from fs.FS) *older {
 	return o
 }
 
-// eachOlder iterates over testdata/releases.zip, which has directories that this package of each release
+// eachOlder iterates over package migrate's releases.zip, which has directories that this package of each release
 // has written. Each got 27 batches with repeated keys, tombstones, four leader epochs and, since 0.2.0,
 // aborted transactions:
 //
@@ -57,7 +58,7 @@ func loadOlder(from fs.FS) *older {
 //   - killed was flushed after 20 batches, and never closed.
 func eachOlder(t *testing.T, kinds string, test func(*testing.T, *older)) {
 	long.OneThread(t)
-	archive := must(zip.OpenReader("testdata/releases.zip"))
+	archive := must(zip.OpenReader("../migrate/testdata/releases.zip"))
 	defer archive.Close()
 	for _, release := range []string{"0.1.0", "0.2.0", "0.3.0"} {
 		for kind := range strings.FieldsSeq(kinds) {
@@ -74,26 +75,36 @@ func eachOlder(t *testing.T, kinds string, test func(*testing.T, *older)) {
 
 func (o *older) copy() *disk { return &disk{Mem: o.disk.CrashCloneWith(vfs.KeepUnsynced())} }
 
-// firstStart opens an older directory whose checkpoint has the model's offsets.
-func firstStart(d *disk, m *model) *replica {
-	plan := must(upgrade.Read(d, dir, 0, m.start, m.end))
-	check(plan.Complete())
-	plan.Manifest.Geometry = tiny
-	return (&replica{disk: d, saved: plan.Manifest.Append(nil)}).restart()
+// plan reads an older directory whose checkpoint has the model's offsets.
+func plan(d *disk, m *model) *migrate.Plan {
+	empty := manifest.New(0, m.start)
+	empty.Geometry = tiny
+	return must(migrate.Read(d, dir, empty, m.end, false))
 }
 
-func (r *replica) indexAll() *replica {
-	for {
-		busy, _, err := Indexer{r.Log}.Step()
-		if check(err); !busy {
-			return r
-		}
+// migrated carries out a plan, and opens the log. alone says that it is the only replica.
+func migrated(d *disk, p *migrate.Plan, alone bool) *replica {
+	r := &replica{disk: d}
+	job := migrate.Job{Plan: p, Clock: clock.System{}, Alone: alone, Surveyed: func(int64) {}}
+	job.NewID = func() uint64 { return ids.Add(1) }
+	job.Save = func(manifest []byte) error {
+		r.saved = manifest
+		return nil
 	}
+	check(job.Run(context.Background()))
+	return r.restartWith(p.Manifest)
 }
 
-// upgraded finishes the upgrade, and checks that it is durable and has left no side file.
+func firstStart(d *disk, m *model) *replica { return migrated(d, plan(d, m), false) }
+
+// nextStart is restart for a replica that may have salvaged segments.
+func (r *replica) nextStart(alone bool) *replica {
+	return migrated(r.disk, must(migrate.Resume(r.disk, dir, must(manifest.Decode(r.saved)))), alone)
+}
+
+// upgraded checks that the migration is durable, and has left no side file.
 func (m *model) upgraded(r *replica) error {
-	r.indexAll().checkpoint()
+	r.checkpoint()
 	return errors.Join(r.tidy(), m.sound(r.afterPowerCut()))
 }
 
@@ -113,83 +124,18 @@ func TestEveryReleaseOpensAtEveryCheckpoint(t *testing.T) {
 	})
 }
 
-func TestTheFirstStartReadsNoRecords(t *testing.T) {
+func TestEveryStoppedReleaseOpensWhole(t *testing.T) {
 	eachOlder(t, "stopped compacted", func(t *testing.T, o *older) {
-		d := o.copy()
-		d.SetHook(func(op vfs.Op, name string, _ time.Duration) {
-			if op&vfs.OpRead != 0 && strings.HasSuffix(name, manifest.Log) {
-				t.Errorf("%s is read", name)
-			}
-		})
-		r := firstStart(d, o.model).checkpoint().afterPowerCut()
-		for _, row := range must(manifest.Decode(r.saved)).Rows {
+		for _, row := range plan(o.disk, o.model).Manifest.Rows {
 			if row.Unindexed.Summed != o.summed {
 				t.Errorf("segment %d has a sum: %v", row.Base, row.Unindexed.Summed)
 			}
 		}
-		check(errors.Join(o.model.compare(r.Log), o.model.upgraded(r)))
+		check(o.model.upgraded(firstStart(o.copy(), o.model)))
 	})
 }
 
-// interruptSwap leaves the second file as a compaction that has yet to replace two others.
-func (o *older) interruptSwap(d *disk, kind string) {
-	rows := must(upgrade.Read(d, dir, 0, 0, o.model.end)).Manifest.Rows
-	name := func(offset int64, ext string) string { return dir + "/" + files.Name(offset, ext) }
-	base, end := rows[1].Base, rows[1].End.Offset
-	if kind == ".repaired" {
-		check(d.Rename(name(end, ".log"), name(end, ".log.tmp")))
-		end = rows[2].End.Offset
-	}
-	check(d.Rename(name(base, ".log"), name(base, "-"+files.Name(end, kind))))
-	for _, path := range []string{name(base, ".log"), name(base+1, ".log"), name(0, ".log.cleaned")} {
-		d.put(path, history(1, 9)[0])
-	}
-}
-
-func TestThePowerFailsAtEveryOperationOfAnUpgrade(t *testing.T) {
-	eachOlder(t, "stopped killed compacted", func(t *testing.T, o *older) {
-		m, cases := o.model, 0
-		if strings.HasSuffix(t.Name(), "killed") {
-			m = newModel(0, m.batches[:20])
-		}
-		for _, swap := range []string{"", ".swap", ".repaired"} {
-			d := o.copy()
-			if swap != "" {
-				o.interruptSwap(d, swap)
-				d.Mem = d.CrashCloneWith(vfs.KeepUnsynced())
-			}
-			var durable []byte
-			d.SetHook(func(op vfs.Op, name string, _ time.Duration) {
-				for i := 0; op&vfs.OpChanges != 0 && i < 4; i++ {
-					if cases++; !sampled(cases, 41) {
-						continue
-					}
-					how := []vfs.PowerCut{vfs.LoseUnsynced(), vfs.KeepUnsynced(), vfs.RandomCut(uint64(cases))}[min(i, 2)]
-					var r *replica
-					if clone := d.CrashCloneWith(how); durable != nil {
-						r = open(clone, durable)
-					} else {
-						r = firstStart(&disk{Mem: clone}, m)
-					}
-					if err := m.upgraded(r); err != nil {
-						t.Fatalf("swap %q, before operation %b of %s: %v", swap, op, name, err)
-					}
-				}
-			})
-			r := firstStart(d, m)
-			for (Indexer{r.Log}).Pending() {
-				_, _, err := Indexer{r.Log}.Step()
-				c := must(r.Flush())
-				durable = c.Append(nil)
-				check(errors.Join(err, r.Durable(c)))
-			}
-		}
-		t.Log(cases, "cases")
-	})
-}
-
-// The promise covers the older files that have sums. Side files only speed up the first start: with
-// its indexes, the log needs none of them.
+// The promise covers the older files that have sums. With its indexes, the log needs no side file.
 func TestEveryByteSectorAndFileOfAnOlderReleaseMayBeDamaged(t *testing.T) {
 	eachOlder(t, "stopped compacted", func(t *testing.T, o *older) {
 		if !o.summed {
@@ -210,7 +156,7 @@ func TestEveryByteSectorAndFileOfAnOlderReleaseMayBeDamaged(t *testing.T) {
 			if len(o.lost(d)) > 0 {
 				lost = []run{{0, all}}
 			}
-			r := firstStart(d, o.model).indexAll()
+			r := firstStart(d, o.model)
 			if strings.Contains(x.name, epochFile) { // the batches supply the epochs, as in a copy of a log
 				if check(r.heal(peer)); !slices.Equal(r.head.Epochs, o.model.epochs) {
 					f.model = newModel(0, o.model.batches)
@@ -235,13 +181,13 @@ func TestAnOnlyReplicaKeepsTheRestOfAnOlderFile(t *testing.T) {
 				}
 				d := o.copy()
 				flip(b.log, pos).do(d)
-				r := firstStart(d, o.model)
-				r.alone = true
-				err := o.model.compare(r.indexAll().checkpoint().restart().Log, b.offsets)
+				r := migrated(d, plan(d, o.model), true).checkpoint().nextStart(true)
+				err := o.model.compare(r.Log, b.offsets)
 				if err != nil || len(r.Damage()) != 1 {
 					t.Fatalf("byte %d of %s: %v; flagged: %v", pos, b.log, err, r.Damage())
 				}
 				d.put(b.log, o.disk.get(b.log))
+				r = r.nextStart(true)
 				r.scrub()
 				check(o.model.upgraded(r))
 			}
@@ -257,7 +203,7 @@ func TestAnOlderFileThatIsLostIsDamage(t *testing.T) {
 			d := o.copy()
 			check(d.Remove(s.log.Path()))
 			lost := o.lost(d)
-			if err := o.survives(firstStart(d, o.model).indexAll(), lost, peer); err != nil {
+			if err := o.survives(firstStart(d, o.model), lost, peer); err != nil {
 				t.Errorf("%s: %v", s.log.Path(), err)
 			}
 		}
@@ -272,8 +218,8 @@ func TestDamageThatAnOlderReleaseHasMarkedStaysDamage(t *testing.T) {
 		d.put(b.log, d.get(b.log)[:b.bytes.from])
 		mark := fmt.Appendf(nil, `{"version":1,"damage":[{"from":%d,"to":%d}]}`, b.offsets.from, b.offsets.to)
 		d.put(dir+"/damage.mark", fmt.Appendf(mark, "\n%08x", crc32.Checksum(mark, crc32.MakeTable(crc32.Castagnoli))))
-		r := firstStart(d, o.model)
-		if r.alone = true; len(r.checkpoint().restart().Damage()) != 1 {
+		r := migrated(d, plan(d, o.model), true).checkpoint().nextStart(true)
+		if len(r.Damage()) != 1 {
 			t.Fatalf("flagged: %v", r.Damage())
 		}
 		check(o.survives(r, []run{{0, r.Damage()[0].To}}, firstStart(o.copy(), o.model)))
@@ -287,9 +233,9 @@ func TestOlderBatchesCountByTheTimesOfTheirRecords(t *testing.T) {
 	check(o.model.compare(firstStart(o.copy(), o.model).Log))
 	r, now := firstStart(o.copy(), o.model), time.UnixMilli(o.model.records[len(o.model.records)-1].Timestamp)
 	cfg := Config{RetentionBytes: -1, RetentionAge: 12 * time.Hour}
-	starts := []int64{r.RetentionStart(now, cfg), r.indexAll().RetentionStart(now, cfg), r.RetentionStart(now.Add(13*time.Hour), cfg)}
-	if !slices.Equal(starts, []int64{0, 0, 182}) {
-		t.Errorf("retention asks for %v: before the indexes, with them, and 13 hours later", starts)
+	starts := []int64{r.RetentionStart(now, cfg), r.RetentionStart(now.Add(13*time.Hour), cfg)}
+	if !slices.Equal(starts, []int64{0, 182}) {
+		t.Errorf("retention asks for %v: now, and 13 hours later", starts)
 	}
 }
 
@@ -298,7 +244,7 @@ func TestADamagedListOfEpochsIsMadeFromTheBatches(t *testing.T) {
 		for bit := range 8 * len(o.disk.get(epochFile)) {
 			d := o.copy()
 			check(d.FlipBit(epochFile, int64(bit/8), uint(bit%8)))
-			if got := must(upgrade.Read(d, dir, 0, 0, o.model.end)).Manifest.Epochs; !slices.Equal(got, o.model.epochs) {
+			if got := plan(d, o.model).Manifest.Epochs; !slices.Equal(got, o.model.epochs) {
 				t.Fatalf("bit %d: epochs %v, want %v", bit, got, o.model.epochs)
 			}
 		}
@@ -322,18 +268,19 @@ func TestAnotherPartitionsOlderFileIsNotServed(t *testing.T) {
 	})
 }
 
-func TestAReaderKeepsItsIOClassWhenItBuildsTheIndex(t *testing.T) {
+// Once the corrupt offsets are deleted, the salvaged index is as good as any other.
+func TestASalvagedSegmentBecomesIntactWhenItsCorruptionIsDeleted(t *testing.T) {
 	eachOlder(t, "stopped", func(t *testing.T, o *older) {
-		l := firstStart(o.copy(), o.model).Log
-		r := newReader(l, l.segs[0])
-		r.class = iosched.CatchUp
-		if !r.lacksIndex {
-			t.Fatal("the segment already has an index")
-		}
+		d := o.copy()
+		first := o.blocks[0]
+		flip(first.log, first.bytes.to-1).do(d)
+		r := migrated(d, plan(d, o.model), true)
 
-		check(r.ensureIndex())
-		if r.class != iosched.CatchUp {
-			t.Errorf("the class is %v, want %v", r.class, iosched.CatchUp)
+		r.SetStart(first.offsets.to)
+		r.scrub()
+		check(newModel(first.offsets.to, o.model.batches).upgraded(r))
+		if migrate.Needed(must(manifest.Decode(r.saved))) {
+			t.Error("the next start would survey the segment again")
 		}
 	})
 }

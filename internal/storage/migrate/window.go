@@ -1,4 +1,4 @@
-package upgrade
+package migrate
 
 import (
 	"cmp"
@@ -35,7 +35,7 @@ type window struct {
 	size int64
 	pos  int64 // of buf
 	buf  []byte
-	read int64 // bytes so far
+	read int64 // bytes that a survey has yet to report
 	err  error // the first error other than corruption; results are invalid after it
 }
 
@@ -111,7 +111,7 @@ func (w *window) batch(pos int64, h record.Header) []byte {
 	return b
 }
 
-// noteError keeps the first error of a Read in d.err. A missing or unreadable file does not count.
+// noteError keeps the first error in d.err. A missing or unreadable file does not count.
 func (d *directory) noteError(op, name string, err error) {
 	if err != nil && !isLoss(err) && !errors.Is(err, fs.ErrNotExist) {
 		d.err = cmp.Or(d.err, files.WrapIO(op, d.file(name), err))
@@ -119,7 +119,9 @@ func (d *directory) noteError(op, name string, err error) {
 }
 
 // file returns the current path of the file with a final name.
-func (d *directory) file(name string) string { return filepath.Join(d.path, d.present[name]) }
+func (d *directory) file(name string) string {
+	return filepath.Join(d.path, cmp.Or(d.present[name], name))
+}
 
 func (d *directory) stat(name string) (info vfs.FileInfo, ok bool) {
 	if !d.has(name) {

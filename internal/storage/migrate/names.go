@@ -1,4 +1,4 @@
-package upgrade
+package migrate
 
 import (
 	"fmt"
@@ -55,9 +55,9 @@ func finalName(name string) (final string, unfinished bool) {
 	return strings.CutSuffix(name, ".cleaned")
 }
 
-// IsSideFile reports whether an older release wrote files of exactly this name, which a durable
+// isSideFile reports whether an older release wrote files of exactly this name, which a durable
 // manifest makes useless.
-func IsSideFile(name string) bool {
+func isSideFile(name string) bool {
 	final, unfinished := finalName(name)
 	switch final {
 	case pointFile, summaryFile, cleanFile, epochFile, markFile, "uncommitted-tail":
@@ -78,6 +78,7 @@ func IsSideFile(name string) bool {
 // It leaves out unfinished and replaced files.
 func Logs(names []string) (logs []string) {
 	l := newListing(names)
+	l.planReplacements()
 	for _, base := range l.bases() {
 		logs = append(logs, l.present[logName(base)])
 	}
@@ -100,14 +101,17 @@ type replacement struct {
 	base, end int64
 }
 
-// newListing plans the steps that complete interrupted segment replacements. They are the same steps as in the older
-// releases, so a crash between them leaves a state that those releases could have left too.
 func newListing(names []string) *listing {
 	l := &listing{present: make(map[string]string, len(names))}
 	for _, name := range names {
 		l.present[name] = name
 	}
+	return l
+}
 
+// planReplacements plans the steps that complete interrupted segment replacements. They are the same steps as in the
+// older releases, so a crash between them leaves a state that those releases could have left too.
+func (l *listing) planReplacements() {
 	repairs := l.replacements(repairedExt)
 	if len(repairs)+len(l.replacements(swapExt)) > 0 {
 		l.sync() // A killed process may not have made the replacement's name durable.
@@ -122,18 +126,17 @@ func newListing(names []string) *listing {
 
 	// The order is ascending, so that no swap removes the result of another one.
 	for _, r := range l.replacements(swapExt) {
-		note := fmt.Sprintf("%s replaces segments from offset %d on: the next start completes that", l.present[r.name], r.base)
-		l.notes = append(l.notes, note)
+		const note = "%s replaces segments from offset %d on: the next start completes that"
+		l.notes = append(l.notes, fmt.Sprintf(note, l.present[r.name], r.base))
 		l.removeReplaced(r)
 		l.rename(r.name, logName(r.base))
 	}
 
 	for _, name := range l.names() {
-		if _, unfinished := finalName(name); unfinished && IsSideFile(name) {
+		if _, unfinished := finalName(name); unfinished && isSideFile(name) {
 			l.notes = append(l.notes, name+" was not finished: the next start removes it")
 		}
 	}
-	return l
 }
 
 // turnIntoSwaps removes the segments that a repair replaces, and renames each of the repair's files to a .swap file.

@@ -1,4 +1,4 @@
-package upgrade
+package migrate
 
 import (
 	"iter"
@@ -19,7 +19,7 @@ const (
 )
 
 // rows returns manifest rows that cover the checkpoint's offsets. Each segment ends at the base offset of the next
-// file, unless its summary ends earlier. Offsets without a file get rows too, which segment.Open then flags as corrupt.
+// file, unless its summary ends earlier. Offsets without a file get rows too, which a survey then finds corrupt.
 func (d *directory) rows() (rows []manifest.Row) {
 	if d.start >= d.end {
 		return nil
@@ -175,8 +175,8 @@ func (d *directory) headers(w *window, pos, next int64) iter.Seq2[int64, record.
 	}
 }
 
-// estimate fills in the largest timestamp and whether there are abort markers, so that lookups need
-// not wait for the segment index.
+// estimate fills in the largest timestamp and whether there are abort markers, which a survey needs
+// for corrupt blocks.
 func (d *directory) estimate(r *manifest.Row) {
 	p := d.point
 	end := r.End.Offset

@@ -1,15 +1,16 @@
-package upgrade
+package migrate
 
 import (
-	"io"
+	"cmp"
+	"fmt"
 
 	"github.com/chronik-go/chronik/internal/storage/record"
+	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// Survey builds the first segment index of an older release's file. It is not safe for concurrent
-// use.
+// survey builds the first segment index of an older release's file.
 //
 // The older releases served the rest of a corrupt file, and a partition's only replica must not
 // lose that by an upgrade. So bytes that fail become a block of their own, which never passes its
@@ -23,10 +24,11 @@ import (
 //     replica.
 //  4. In that case any gap of a compacted file may be a changed offset. The file is read again, and
 //     gaps count as faults.
-type Survey struct {
-	log manifest.Manifest // without Rows
-	row manifest.Row
-	w   window
+type survey struct {
+	log  *manifest.Manifest
+	row  manifest.Row
+	w    *window
+	path string
 	// lenient says that batches count although the checksum differs: see step 3.
 	lenient bool
 	pass
@@ -35,6 +37,7 @@ type Survey struct {
 // pass is the state of one reading of the file.
 type pass struct {
 	Result
+	corrupt  bool   // there is a corrupt block, perhaps below the log start
 	holes    int64  // gaps are allowed below this offset
 	pos      int64  // the read position; after corruption it is ahead of the index's end
 	sum      uint64 // total of record.Sum over the headers, including those of corrupt batches
@@ -42,47 +45,67 @@ type pass struct {
 	dataEnd  int64  // the offset after the failed batch, if that is certainly no marker
 }
 
-// Result is the outcome of a Survey.
+// Result is the outcome of a survey.
 type Result struct {
 	index.Builder
-	First  int64 // see manifest.Row
-	Faults Range // from the first corrupt block to the last
-	Blind  Range // the same for the blocks that may have held an abort marker
+	First   int64          // see manifest.Row
+	Batches int64          // number of intact batches from the log start on
+	Faults  []Fault        // the corrupt blocks from the log start on
+	Blind   manifest.Range // from the first to the last block that may have held an abort marker
 }
 
-// Range has the offsets [From, To), which begin at the byte Pos. It is zero if there are none.
-type Range struct{ From, To, Pos int64 }
-
-// extend makes the range include a later block, which begins at the mark from and ends at the offset to.
-func (r *Range) extend(from index.Mark, to int64) {
-	if r.To == 0 {
-		r.From = from.Offset
-		r.Pos = from.Pos
-	}
-	r.To = to
+// Fault is a range of unreadable offsets.
+type Fault struct {
+	manifest.Range
+	Cause *files.DamageError
 }
 
-// NewSurvey begins with an unindexed row of a log. Its file has size bytes, or -1 if it is lost.
-// alone says that the partition has no other replica.
-func NewSurvey(log manifest.Manifest, row manifest.Row, file io.ReaderAt, size int64, alone bool) *Survey {
-	s := &Survey{log: log, row: row, w: window{file: file, size: size}}
-	if row.Unindexed.Summed {
-		s.w.size = min(size, row.End.Pos)
-		s.lenient = alone && (size <= row.End.Pos || row.Shared)
+// Survey reads the file of an unindexed row, and changes nothing. alone says that the partition has no other replica.
+// progress gets the number of bytes read since its last call. Errors are *files.IOError and those of progress.
+func (p *Plan) Survey(row manifest.Row, alone bool, progress func(bytes int64) error) (*Result, error) {
+	d := p.dir
+	name := logName(row.Base)
+	s := &survey{log: p.Manifest, row: row, path: d.file(name)}
+
+	var err error
+	d.withFile(name, func(w *window) { err = s.run(w, alone, progress) })
+	if lost := s.w == nil; lost {
+		err = s.run(&window{size: -1}, alone, progress)
 	}
-	s.begin(log.Cleaning.Holes)
-	return s
+	return &s.Result, cmp.Or(d.err, err)
+}
+
+// run surveys the file of w, whose size is -1 if it is lost. It ends early if w or progress fails.
+func (s *survey) run(w *window, alone bool, progress func(bytes int64) error) error {
+	s.w = w
+	if s.row.Unindexed.Summed {
+		s.lenient = alone && (w.size <= s.row.End.Pos || s.row.Shared)
+		w.size = min(w.size, s.row.End.Pos)
+	}
+
+	s.begin(s.log.Cleaning.Holes)
+	for done := false; !done && w.err == nil; {
+		done = !s.advance() && s.finish()
+		if w.read == 0 && !done {
+			continue
+		}
+		if err := progress(w.read); err != nil {
+			return err
+		}
+		w.read = 0
+	}
+	return nil
 }
 
 // begin starts a pass at the file's first byte. It allows gaps below the offset holes.
-func (s *Survey) begin(holes int64) {
+func (s *survey) begin(holes int64) {
 	b := index.Builder{Geometry: s.log.Geometry, State: index.Empty(s.row.ID, s.row.Base)}
 	s.pass = pass{Result: Result{Builder: b, First: record.NoTimestamp}, holes: holes}
 }
 
 // Step reads about maxBytes, and returns how many bytes it has read. The last step has a result.
 // Errors are those of the file that do not indicate corruption, and end the survey.
-func (s *Survey) Step(maxBytes int64) (read int64, result *Result, err error) {
+func (s *survey) Step(maxBytes int64) (read int64, result *Result, err error) {
 	before := s.w.read
 	for s.w.err == nil && s.w.read-before <= maxBytes {
 		more := s.advance()
@@ -100,7 +123,7 @@ func (s *Survey) Step(maxBytes int64) (read int64, result *Result, err error) {
 }
 
 // advance indexes the next batch, or skips corrupt bytes. It returns false at the segment's end.
-func (s *Survey) advance() bool {
+func (s *survey) advance() bool {
 	if s.pos >= s.w.size || s.End.Offset >= s.row.End.Offset {
 		return false
 	}
@@ -120,7 +143,7 @@ func (s *Survey) advance() bool {
 }
 
 // addIntact indexes the batch at s.pos, after a corrupt block for the bytes that were skipped before it.
-func (s *Survey) addIntact(h record.Header, batch []byte) {
+func (s *survey) addIntact(h record.Header, batch []byte) {
 	if s.pos > s.End.Pos {
 		s.addCorrupt(h.BaseOffset)
 	} else if s.pos == 0 {
@@ -131,10 +154,13 @@ func (s *Survey) addIntact(h record.Header, batch []byte) {
 	s.Add(h, batch, newest)
 	s.pos = s.End.Pos
 	s.sum += record.Sum(h)
+	if h.LastOffset() >= s.log.Start {
+		s.Batches++
+	}
 }
 
 // batchAt returns the batch at pos if it can be the next intact one, or nil.
-func (s *Survey) batchAt(pos int64) (h record.Header, batch []byte) {
+func (s *survey) batchAt(pos int64) (h record.Header, batch []byte) {
 	h, ok := s.w.header(pos)
 	if !ok || h.BaseOffset < s.End.Offset || h.LastOffset() >= s.row.End.Offset {
 		return h, nil
@@ -149,7 +175,7 @@ func (s *Survey) batchAt(pos int64) (h record.Header, batch []byte) {
 }
 
 // plausibleOffset reports whether the batch at pos may have the base offset in its header, which its CRC does not cover.
-func (s *Survey) plausibleOffset(pos int64, h record.Header) bool {
+func (s *survey) plausibleOffset(pos int64, h record.Header) bool {
 	if afterCorruption := pos > s.End.Pos; afterCorruption {
 		return h.BaseOffset > s.End.Offset && (h.BaseOffset <= s.holes || s.confirmed(pos, h))
 	}
@@ -162,7 +188,7 @@ func (s *Survey) plausibleOffset(pos int64, h record.Header) bool {
 }
 
 // mayFollow reports whether the next batch may begin at offset without implying that batches were lost.
-func (s *Survey) mayFollow(offset int64) bool {
+func (s *survey) mayFollow(offset int64) bool {
 	if offset == s.End.Offset {
 		return true
 	}
@@ -173,7 +199,7 @@ func (s *Survey) mayFollow(offset int64) bool {
 }
 
 // confirmed reports whether the batch at pos ends where the next batch or segment begins.
-func (s *Survey) confirmed(pos int64, h record.Header) bool {
+func (s *survey) confirmed(pos int64, h record.Header) bool {
 	const offsetBytes = 8 // A batch begins with its base offset.
 	nextBase := s.w.at(pos+int64(h.Size()), offsetBytes)
 	end := h.LastOffset() + 1
@@ -185,7 +211,7 @@ const maxMarker = 256
 
 // stepOver skips the batch that has failed verification. If the length in its header leads to an intact batch, stepOver
 // skips that length, so that the records are not searched for batches. Otherwise it skips one byte.
-func (s *Survey) stepOver() {
+func (s *survey) stepOver() {
 	h, ok := s.w.header(s.pos)
 	if !ok {
 		s.pos++
@@ -214,7 +240,7 @@ func (s *Survey) stepOver() {
 
 // addCorrupt adds a corrupt block that ends at s.pos and at an offset. It gets the latest time that its
 // records can have had, so that neither lookups nor retention pass over it.
-func (s *Survey) addCorrupt(offset int64) {
+func (s *survey) addCorrupt(offset int64) {
 	newest := s.row.End.Time
 	if offset <= s.log.Start {
 		newest = record.NoTimestamp
@@ -222,15 +248,26 @@ func (s *Survey) addCorrupt(offset int64) {
 		newest = s.row.Written + index.PlausibleSpread
 	}
 
-	s.Faults.extend(s.End, offset)
+	s.corrupt = true
+	if from := max(s.End.Offset, s.log.Start); from < offset {
+		cause := &files.DamageError{File: s.path, Offset: s.End.Pos, Reason: "file is missing"}
+		if s.w.size >= 0 {
+			cause.Reason = fmt.Sprintf("batches are wrong or missing at offset %d", s.End.Offset)
+		}
+		s.Faults = append(s.Faults, Fault{Range: manifest.Range{From: from, To: offset}, Cause: cause})
+	}
+
 	if offset != s.dataEnd {
-		s.Blind.extend(s.End, offset)
+		if s.Blind.To == 0 {
+			s.Blind.From = s.End.Offset
+		}
+		s.Blind.To = offset
 	}
 	s.AddDamaged(s.pos, offset, newest)
 }
 
 // finish ends a pass. It returns false if another one follows.
-func (s *Survey) finish() bool {
+func (s *survey) finish() bool {
 	want := s.row.End
 	u := s.row.Unindexed
 
@@ -248,7 +285,7 @@ func (s *Survey) finish() bool {
 	}
 
 	sumDiffers := u.Summed && s.sum != want.Sum
-	excused := s.Faults.To != 0 && s.lenient
+	excused := s.corrupt && s.lenient
 	switch {
 	case sumDiffers && !excused: // Step 3: the whole file becomes one corrupt block.
 		s.begin(0)
@@ -262,7 +299,7 @@ func (s *Survey) finish() bool {
 	// The corrupt blocks hide no abort marker if the segment has none, or if all of them were found.
 	allAbortsFound := s.Aborts == s.row.Aborts && !lostFile
 	if !u.MayAbort || allAbortsFound {
-		s.Blind = Range{}
+		s.Blind = manifest.Range{}
 	}
 
 	s.End.Offset = want.Offset

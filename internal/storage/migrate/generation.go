@@ -1,4 +1,4 @@
-package upgrade
+package migrate
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ type Checkpoint struct {
 //   - A state that this replica has written names its generation.
 //   - Another replica's state is a snapshot that was installed just before the node stopped. If its
 //     records were fetched as a full copy, they are in the generation numbered by the snapshot's
-//     index, and copied is set: see Plan.AsFullCopy. If they were fetched as a delta, they are in
+//     index, and copied is set: see Read. If they were fetched as a delta, they are in
 //     the generation that was in use. Its number is below the snapshot's index, and it is the only
 //     such one, because a catch-up removes all others. A generation with a higher number belongs to
 //     a later catch-up that did not finish.

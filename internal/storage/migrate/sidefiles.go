@@ -1,4 +1,4 @@
-package upgrade
+package migrate
 
 import (
 	"bytes"
@@ -159,7 +159,7 @@ type marked struct {
 	Byte     int64
 }
 
-// applyMark flags the rows that the file damage.mark lists as corrupt, or all rows if that file can't be read. A Survey
+// applyMark flags the rows that the file damage.mark lists as corrupt, or all rows if that file can't be read. A survey
 // finds the corruption again, except for batches whose loss looks like a gap of compaction.
 func (d *directory) applyMark(m *manifest.Manifest) {
 	if !d.has(markFile) {
