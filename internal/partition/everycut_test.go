@@ -325,7 +325,8 @@ func (s *solo) verified(where string) {
 			if row.Unindexed == nil {
 				continue
 			}
-			if found, err := plan.Survey(row, true, func(int64) error { return nil }); err != nil || len(found.Faults) > 0 {
+			found, err := plan.Survey(row, true, func(int64) error { return nil })
+			if err != nil || len(found.Faults) > 0 {
 				s.t.Fatalf("%s: the offline check of an older segment: %v, %+v", where, err, found.Faults)
 			}
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/storage/segment/manifest"
 )
 
-// withOlderRecords returns the stopped only replica of 90 records, whose checkpoint has no manifest, and the path of its
-// first segment.
+// withOlderRecords returns the stopped only replica of 90 records, whose checkpoint has no manifest, and the path of
+// its first segment.
 func withOlderRecords(t *testing.T) (*node, string) {
 	c := newCluster(t, 1, func(c *cluster) { c.cfg.Segment.SegmentBytes = 100 << 10 })
 	c.elect(0, false)

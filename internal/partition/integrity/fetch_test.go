@@ -47,12 +47,12 @@ func TestRequestsAreRepeatedWithDoublingWaitsUntilTheTimeout(t *testing.T) {
 
 func TestAReplicaIsAloneOnlyIfNoListHasAnother(t *testing.T) {
 	only := newRaftGroup(t, logSpec{}).replica(1)
-	if !Alone(only) {
+	if !alone(only) {
 		t.Error("an only replica is not alone")
 	}
 
 	only.membersNotListed = []uint64{2}
-	if Alone(only) {
+	if alone(only) {
 		t.Error("a replica is alone although Raft knows another")
 	}
 }

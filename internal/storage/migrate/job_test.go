@@ -175,7 +175,8 @@ func TestAMigrationLeavesOnlySegmentsWithIndexes(t *testing.T) {
 
 func TestThePowerFailsAtEveryOperationOfAMigration(t *testing.T) {
 	eachRelease(t, func(t *testing.T, old *replica) {
-		if !long.Or(strings.HasSuffix(t.Name(), "0.3.0/compacted") || strings.HasSuffix(t.Name(), "0.1.0/killed"), true) {
+		sampled := strings.HasSuffix(t.Name(), "0.3.0/compacted") || strings.HasSuffix(t.Name(), "0.1.0/killed")
+		if !long.Or(sampled, true) {
 			t.Skip("a short run has two directories")
 		}
 
