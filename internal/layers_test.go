@@ -47,7 +47,7 @@ var folders = []folder{
 		"segment/compact":  {"record"},
 		"segment/files":    nil,
 		"segment/index":    {"record"},
-		"segment/manifest": {"segment/files", "segment/index"},
+		"segment/manifest": {"segment/index"},
 		"migrate":          {"record", "segment/files", "segment/manifest", "segment/index"},
 		"segment/salvage":  {"record", "segment/files", "segment/manifest", "migrate"},
 		"segment": {

@@ -83,7 +83,7 @@ func loadSegments(l *Log, rows []manifest.Row) (tooLong []*segment, allPresent b
 			return nil, false, err
 		}
 		if s.damage == nil && row.Salvaged != nil {
-			s.damage = row.Salvaged.Cause
+			s.damage = files.DamageOf(row.Salvaged.Cause)
 		}
 		if s.damage != nil && size <= 0 {
 			allPresent = false

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/chronik-go/chronik/internal/storage/segment/files"
 	"github.com/chronik-go/chronik/internal/storage/segment/index"
 )
 
@@ -51,9 +50,9 @@ type Row struct {
 // checks. The file may be restored, and then needs another index. So the manifest's encoding has Stored in the place of
 // the row, and the next start indexes the file again.
 type Salvage struct {
-	Stored Row                // the unindexed row
-	Cause  *files.DamageError // the first corruption
-	Blind  Range              // where corruption may have hidden abort markers from the index
+	Stored Row   // the unindexed row
+	Cause  error // a *files.DamageError for the first corruption
+	Blind  Range // where corruption may have hidden abort markers from the index
 }
 
 // Range has the offsets [From, To). It is zero if there are none.
