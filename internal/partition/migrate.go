@@ -65,7 +65,7 @@ func (p *Partition) migrate(
 	alone := len(MembersFor(part, p.self)) == 1 && len(members) <= 1
 
 	job := migrate.Job{Plan: plan, Clock: cfg.Clock, NewID: p.newID, Alone: alone, SaveBytes: migrationSaveBytes}
-	job.Surveyed = func(bytes int64) { progress.Advance(p.logID, bytes) }
+	job.Surveyed = func(bytes int64) { progress.Advance(0, bytes) }
 	job.Save = func(manifest []byte) error {
 		cp.Local = manifest
 		done := make(chan error, 1)
@@ -77,7 +77,7 @@ func (p *Partition) migrate(
 		return nil, p.migrationError(err)
 	}
 
-	progress.Finish(p.logID)
+	progress.Advance(1, 0)
 	return plan.Manifest, nil
 }
 
@@ -88,10 +88,10 @@ func (p *Partition) migrationError(err error) error {
 	return fmt.Errorf("migrating %s from an earlier release: %w: %w", p.store.Dir(), ErrStorage, err)
 }
 
-// beginMigration finds the replicas that need a migration, and their sizes. Manager.migration calls it for the first
+// beginMigration counts the replicas that need a migration, and their bytes. Manager.migration calls it for the first
 // such replica, so other starts do not pay for it. Errors are ignored, because the result is only logged.
 func (m *Manager) beginMigration() *migrate.Progress {
-	sizes := map[uint64]int64{}
+	progress := &migrate.Progress{Logger: m.cfg.Logger, Clock: m.cfg.Clock}
 	topics, _ := m.cfg.FS.List(m.cfg.Dir)
 	for _, topic := range topics {
 		names, _ := m.cfg.FS.List(filepath.Join(m.cfg.Dir, topic))
@@ -105,14 +105,17 @@ func (m *Manager) beginMigration() *migrate.Progress {
 			disk := store.New(store.Config{FS: m.cfg.FS, Dir: filepath.Join(m.cfg.Dir, topic, name)})
 			if len(cp.Local) == 0 {
 				numbers, _ := disk.Numbers()
-				sizes[log] = 0
+				progress.Partitions++
 				for _, n := range numbers {
-					sizes[log] += migrate.LogBytes(m.cfg.FS, disk.Path(n))
+					progress.Bytes += migrate.LogBytes(m.cfg.FS, disk.Path(n))
 				}
 			} else if stored, err := manifest.Decode(cp.Local); err == nil && migrate.Needed(stored) {
-				sizes[log] = migrate.UnindexedBytes(stored)
+				progress.Partitions++
+				progress.Bytes += migrate.UnindexedBytes(stored)
 			}
 		}
 	}
-	return migrate.NewProgress(m.cfg.Logger, m.cfg.Clock, sizes)
+
+	progress.Advance(0, 0)
+	return progress
 }

@@ -43,7 +43,7 @@ func (d *directory) readEpochs(rows []manifest.Row) manifest.Epochs {
 			continue
 		}
 		d.withFile(logName(r.Base), func(w *window) {
-			for _, h := range d.headers(w, 0, r.Base) {
+			for _, h := range d.headers(w, r.Base) {
 				if h.LastOffset() >= r.End.Offset {
 					break
 				}

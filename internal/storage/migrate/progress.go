@@ -16,67 +16,40 @@ const reportInterval = 5 * time.Second
 
 // Progress logs how far the migration of a node's partitions has come. It is safe for concurrent use.
 type Progress struct {
-	logger     *slog.Logger
-	clock      clock.Clock
-	partitions int
-	bytes      int64
+	Logger     *slog.Logger
+	Clock      clock.Clock
+	Partitions int
+	Bytes      int64 // an estimate of what the migration reads
 
-	mu         sync.Mutex
-	left       map[uint64]int64 // the bytes to read, for each unfinished partition
-	bytesLeft  int64
-	reportedAt time.Time
+	mu             sync.Mutex
+	partitionsDone int
+	bytesDone      int64
+	reportedAt     time.Time
 }
 
-// NewProgress logs the beginning. It takes ownership of sizes, which has the bytes to read by each partition's id.
-func NewProgress(logger *slog.Logger, c clock.Clock, sizes map[uint64]int64) *Progress {
-	p := &Progress{logger: logger, clock: c, partitions: len(sizes), left: sizes}
-	for _, size := range sizes {
-		p.bytes += size
-	}
-	p.bytesLeft = p.bytes
-
-	p.report("migrating the partitions of an earlier release; each opens when its records have been read once")
-	return p
-}
-
-// Advance notes that bytes of a partition were read.
-func (p *Progress) Advance(id uint64, bytes int64) {
+// Advance notes that bytes were read, and that a number of partitions were finished. It logs at the first call, for the
+// last partition, and at intervals between them.
+func (p *Progress) Advance(partitions int, bytes int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-
-	if bytes = min(bytes, p.left[id]); bytes > 0 {
-		p.left[id] -= bytes
-		p.bytesLeft -= bytes
+	if p.partitionsDone >= p.Partitions {
+		return
 	}
-	p.reportIfDue()
-}
 
-// Finish notes that a partition is migrated.
-func (p *Progress) Finish(id uint64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	p.partitionsDone += partitions
+	p.bytesDone = min(p.bytesDone+bytes, p.Bytes)
 
-	bytes, counted := p.left[id]
-	delete(p.left, id)
-	p.bytesLeft -= bytes
-
-	if counted && len(p.left) == 0 {
-		p.report("migrated the partitions of an earlier release")
-	} else {
-		p.reportIfDue()
+	message := "migrating the partitions of an earlier release; each opens when its records have been read once"
+	if p.partitionsDone == p.Partitions {
+		message = "migrated the partitions of an earlier release"
+		p.bytesDone = p.Bytes
+	} else if p.Clock.Now().Sub(p.reportedAt) < reportInterval {
+		return
 	}
-}
 
-func (p *Progress) reportIfDue() {
-	if len(p.left) > 0 && p.clock.Now().Sub(p.reportedAt) >= reportInterval {
-		p.report("still migrating the partitions of an earlier release")
-	}
-}
-
-func (p *Progress) report(message string) {
-	p.reportedAt = p.clock.Now()
-	p.logger.Info(message, "partitions_done", p.partitions-len(p.left), "partitions", p.partitions,
-		"bytes_done", p.bytes-p.bytesLeft, "bytes", p.bytes)
+	p.reportedAt = p.Clock.Now()
+	p.Logger.Info(message, "partitions_done", p.partitionsDone, "partitions", p.Partitions,
+		"bytes_done", p.bytesDone, "bytes", p.Bytes)
 }
 
 // LogBytes estimates how much the migration of a directory without a manifest reads.

@@ -12,15 +12,16 @@ import (
 func TestProgressIsLoggedAtFirstAtIntervalsAndAtLast(t *testing.T) {
 	var out strings.Builder
 	now := clock.NewSim(time.Unix(0, 0))
-	p := NewProgress(slog.New(slog.NewTextHandler(&out, nil)), now, map[uint64]int64{1: 100, 2: 50, 3: 0})
+	p := Progress{Logger: slog.New(slog.NewTextHandler(&out, nil)), Clock: now, Partitions: 3, Bytes: 150}
 
-	p.Advance(1, 130) // A corrupt file may be read twice.
-	p.Finish(1)
+	p.Advance(0, 0)
+	p.Advance(0, 100)
+	p.Advance(1, 0)
 	now.Advance(reportInterval)
-	p.Advance(2, 20)
-	p.Finish(2)
-	p.Finish(3)
-	p.Finish(3)
+	p.Advance(0, 20)
+	p.Advance(1, 0)
+	p.Advance(1, 0)
+	p.Advance(1, 0) // A partition with a corrupt segment is migrated whenever it opens.
 
 	want := []string{
 		"partitions_done=0 partitions=3 bytes_done=0 bytes=150",

@@ -13,9 +13,8 @@ import (
 
 // The sizes of the entries in Kafka's indexes.
 const (
-	indexEntry = 8  // a batch's last offset less the base, and its position
-	timeEntry  = 12 // the largest timestamp so far, and an offset
-	txnEntry   = 34
+	timeEntry = 12 // the largest timestamp so far, and an offset
+	txnEntry  = 34
 )
 
 // rows returns manifest rows that cover the checkpoint's offsets. Each segment ends at the base offset of the next
@@ -114,8 +113,7 @@ func (d *directory) findEnd(r *manifest.Row) {
 	}
 
 	d.withFile(logName(r.Base), func(w *window) {
-		from, next := d.lastIndexed(w, r.Base)
-		for pos, h := range d.headers(w, from, next) {
+		for pos, h := range d.headers(w, r.Base) {
 			batchEnd := h.LastOffset() + 1
 			if batchEnd < d.end {
 				continue
@@ -134,31 +132,10 @@ func (d *directory) findEnd(r *manifest.Row) {
 	})
 }
 
-// lastIndexed returns the position and the offset of the last batch below the checkpoint's end that
-// the offset index knows, or those of the segment's start.
-func (d *directory) lastIndexed(w *window, base int64) (pos, offset int64) {
-	lastOffset := base - 1
-	for b := d.content(files.Name(base, indexExt)); len(b) >= indexEntry; b = b[indexEntry:] {
-		entryOffset := base + int64(be.Uint32(b))
-		entryPos := int64(be.Uint32(b[4:]))
-		if entryOffset >= d.end || entryOffset <= lastOffset || entryPos <= pos {
-			break
-		}
-		lastOffset = entryOffset
-		pos = entryPos
-	}
-
-	// The index has no checksum, so the batch must confirm the entry.
-	if h, ok := w.header(pos); ok && h.LastOffset() == lastOffset {
-		return pos, h.BaseOffset
-	}
-	return 0, base
-}
-
 // headers iterates over positions and headers, as long as the offsets continue from next on.
-func (d *directory) headers(w *window, pos, next int64) iter.Seq2[int64, record.Header] {
+func (d *directory) headers(w *window, next int64) iter.Seq2[int64, record.Header] {
 	return func(yield func(int64, record.Header) bool) {
-		for w.err == nil {
+		for pos := int64(0); w.err == nil; {
 			h, ok := w.header(pos)
 			if !ok {
 				return
