@@ -24,6 +24,9 @@ const (
 	ReplicasPinned = "replicas.pinned"
 	// Drain moves all leadership and replicas off a node. It is set for a single node.
 	Drain = "node.drain"
+	// ReassignmentRate throttles all reassignments. DrainRate takes its place while a single node drains.
+	ReassignmentRate = "reassignment.throttled.rate"
+	DrainRate        = "node.drain.throttled.rate"
 	// ClockJumpDelay postpones deletion in a small cluster after a clock jump.
 	ClockJumpDelay = "clock.jump.deletion.delay.ms"
 	// NodeVersion reports which build a node runs.
@@ -73,6 +76,13 @@ func balanceDefs() []*Def {
 			ChronikOnly: true,
 			Doc: "Whether to move all leadership and replicas off the node, so that it can be decommissioned. " +
 				"`chronik cluster drain` sets this for a single node."},
+		{Name: ReassignmentRate, Type: Long, Default: "9223372036854775807", Min: 1, Max: math.MaxInt64, ForAll: true,
+			ChronikOnly: true,
+			Doc: "The bytes per second that each node may send, and receive, for all reassignments except repairs. " +
+				"A drain that starts moves the value to its node.drain.throttled.rate."},
+		{Name: DrainRate, Type: Long, Default: "9223372036854775807", Min: 1, Max: math.MaxInt64,
+			ChronikOnly: true,
+			Doc:         "Takes the place of reassignment.throttled.rate while this node is draining and holds replicas."},
 	}
 }
 

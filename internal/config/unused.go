@@ -70,7 +70,7 @@ func unusedConfigs(set map[string]string) (lines []string) {
 		switch name {
 		case NodePorts, NodeVersion:
 			lines = append(lines, name+" is not used: the node sets it by itself")
-		case Drain:
+		case Drain, DrainRate:
 			lines = append(lines, name+" is not used at a start: run chronik cluster drain")
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/partition/cleaner"
 	"github.com/chronik-go/chronik/internal/partition/scrub"
@@ -75,22 +74,6 @@ func (c *Core) cleanerMemory() int64 {
 func (c *Core) compact() {
 	defer c.cleaner.Close()
 	for clock.Sleep(c.ctx, c.env.Clock, max(c.cleaner.Step(), 0)) == nil {
-	}
-}
-
-// newThrottle creates the replication throttle. It picks up config changes immediately.
-func (c *Core) newThrottle() *throttle.Replication {
-	rate := func(name string) func() int64 {
-		return func() int64 { return c.configs.number(name) }
-	}
-	return &throttle.Replication{
-		Node:     c.cfg.ID(),
-		Leader:   throttle.NewLimit(rate(config.LeaderThrottledRate)),
-		Follower: throttle.NewLimit(rate(config.FollowerThrottledRate)),
-		Replicas: func(topic string) (leader, follower throttle.Replicas) {
-			t := c.configs.topic(topic)
-			return t.LeaderThrottled, t.FollowerThrottled
-		},
 	}
 }
 

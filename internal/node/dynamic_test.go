@@ -109,7 +109,10 @@ var accessConfigs = append(config.AuthorizationConfigs(), config.SASLMechanisms)
 
 // balanceConfigs decide where partitions are. Tests of internal/cluster/controller change them and see the
 // effect.
-var balanceConfigs = []string{config.PartitionBalance, config.PartitionAbsence, config.PartitionBalanceDelay, config.Drain}
+var balanceConfigs = []string{
+	config.PartitionBalance, config.PartitionAbsence, config.PartitionBalanceDelay, config.Drain,
+	config.ReassignmentRate, config.DrainRate,
+}
 
 // letterConfigs are changed by TestShareGroupCreatesItsTopicForDeadLetters.
 var letterConfigs = []string{config.DeadLetterPrefix, config.DeadLetterAutoCreate}

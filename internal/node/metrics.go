@@ -266,15 +266,19 @@ func (c *Core) registerCleaner(m metrics) {
 }
 
 func (c *Core) registerThrottle(reg prometheus.Registerer) {
-	for side, l := range map[string]*throttle.Limit{"leader": c.throttle.Leader, "follower": c.throttle.Follower} {
+	t := c.throttle
+	for side, limits := range map[string][2]*throttle.Limit{"leader": {t.Leader, t.MovesOut}, "follower": {t.Follower, t.MovesIn}} {
+		listed, moves := limits[0], limits[1]
 		m := metrics{reg, "replication_throttled", prometheus.Labels{"side": side}}
 		m.counter("bytes_total", "Throttled replication bytes that this node has sent as leader or received as follower.", func() float64 {
-			bytes, _ := l.Spent()
-			return float64(bytes)
+			ofListed, _ := listed.Spent()
+			ofMoves, _ := moves.Spent()
+			return float64(ofListed + ofMoves)
 		})
 		m.counter("wait_seconds_total", "Time for which the replication throttle has delayed replicas that are catching up.", func() float64 {
-			_, waited := l.Spent()
-			return waited.Seconds()
+			_, ofListed := listed.Spent()
+			_, ofMoves := moves.Spent()
+			return (ofListed + ofMoves).Seconds()
 		})
 	}
 }

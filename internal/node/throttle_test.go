@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/service/reconcile"
 	"github.com/chronik-go/chronik/internal/testutil/long"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
@@ -232,5 +234,45 @@ func testThrottledMove(t *testing.T, side string) {
 		if !bytes.Contains(b.Bytes(), []byte(name)) {
 			t.Errorf("no metric %s", name)
 		}
+	}
+}
+
+// A drain's throttle holds the moves that the balancer starts. It does not slow a replica of the same partition that has
+// fallen behind, nor writes.
+func TestAThrottledDrainSparesBystanders(t *testing.T) {
+	t.Parallel()
+	const batch = 256 << 10
+	nodes := newTestCluster(t, 4)
+	startAll(nodes)
+	t.Cleanup(func() { stopAll(nodes) })
+	alter(t, nodes, "", set(config.PartitionBalance, "false"), set(config.ReassignmentRate, "1"))
+	createOn(t, nodes, "t", 1, 2, 3)
+	c := client(t, nodes, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	write := func() {
+		for range 8 {
+			produce(t, c, "t", 0, strings.Repeat("x", batch))
+		}
+	}
+	write()
+
+	configureBroker(t, nodes[0], "3", config.Drain, "true")
+	limit := nodes[3].core.Load().throttle.MovesIn
+	poll.Until(t, bound, "the new replica waits for the throttle", func() bool {
+		_, waited := limit.Spent()
+		return waited > time.Second
+	})
+
+	// Node 2 misses records, and is then needed for the quorum.
+	nodes[1].stop()
+	write()
+	nodes[1].start()
+	nodes[2].stop()
+	write()
+
+	if bytes, _ := limit.Spent(); bytes > 4*batch || partitionOf(nodes[0], "t", 0).Change == nil {
+		t.Errorf("the new replica has received %d bytes", bytes)
+	}
+	if bytes, _ := nodes[1].core.Load().throttle.MovesIn.Spent(); bytes > 0 {
+		t.Errorf("%d bytes for an existing replica were throttled", bytes)
 	}
 }

@@ -107,7 +107,7 @@ func (d *differ) prunesUnlisted(what string) bool {
 
 // managedElsewhere reports whether a config is managed by partition reassignments or by the schema registry.
 func managedElsewhere(name string) bool {
-	return strings.Contains(name, ".replication.throttled.") || name == config.RegistryMark
+	return strings.Contains(name, ".throttled.") || name == config.RegistryMark
 }
 
 // protecting are the configs whose removal could leave the cluster unsecured, or lock its administrators out.

@@ -105,7 +105,7 @@ var harmless = map[string]string{
 	"They matter only after a fault.": "write.caching flush.* unclean.leader.election.enable log.scrub.* " +
 		"remote.upload.interval.ms producer.id.expiration.ms",
 	"They decide where records are, and how fast they move.": "replica.catchup.* local.retention.* remote.copy.lag.* remote.log.copy.disable " +
-		"remote.fetch.* remote.replication.enable remote.log.manager.* *.replication.throttled.* leader.racks rack.fault.* replicas.pinned auto.partition.balance.* node.drain sick.node.*",
+		"remote.fetch.* remote.replication.enable remote.log.manager.* *.throttled.* leader.racks rack.fault.* replicas.pinned auto.partition.balance.* node.drain sick.node.*",
 	"It only permits the change of remote.storage.enable.": "remote.log.delete.on.disable",
 	"Dead-letter records wait until they can be written.": "errors.deadletterqueue.group.enable " +
 		"errors.deadletterqueue.auto.create.topics.enable errors.deadletterqueue.topic.name.prefix",

@@ -1,7 +1,8 @@
 // Package throttle implements Kafka's replication quotas (KIP-73), which limit the bandwidth of
 // replicas that are catching up. A node has two limits in bytes per second:
 // leader.replication.throttled.rate for sending, and follower.replication.throttled.rate for
-// receiving. Topic configs select the throttled replicas.
+// receiving. Topic configs select the throttled replicas. Two more limits bound the new replicas of
+// all reassignments.
 //
 // Nothing here waits or reads a clock. A sender asks how long to wait, and reports the bytes that
 // it has sent. Everything is safe for concurrent use.
@@ -165,6 +166,10 @@ type Replication struct {
 	// Replicas returns which replicas of a topic are throttled. It is called often and must be
 	// fast.
 	Replicas func(topic string) (leader, follower Replicas)
+
+	// MovesOut and MovesIn are like Leader and Follower, for the replicas for which Moves returns true. Moves may be nil.
+	MovesOut, MovesIn *Limit
+	Moves             func(topic string, partition, node int32) bool
 }
 
 // Self returns this node's id, -1 for a nil Replication.
@@ -192,6 +197,36 @@ func (r *Replication) Receives(topic string, partition, node int32) bool {
 	}
 	_, follower := r.Replicas(topic)
 	return follower.Has(partition, node)
+}
+
+// Moving reports whether the throttle for reassignments applies to a partition's replica on a node.
+func (r *Replication) Moving(topic string, partition, node int32) bool {
+	return r != nil && r.Moves != nil && r.Moves(topic, partition, node)
+}
+
+// Outbound returns the limit for this node's traffic to a partition's replica on the node to, or nil. Of two limits,
+// the lower one counts.
+func (r *Replication) Outbound(topic string, partition, to int32) *Limit {
+	listed := r.Sends(topic, partition)
+	switch {
+	case r.Moving(topic, partition, to) && (!listed || r.MovesOut.rate() <= r.Leader.rate()):
+		return r.MovesOut
+	case listed:
+		return r.Leader
+	}
+	return nil
+}
+
+// Inbound is like Outbound, for the traffic that this node receives for its own replica.
+func (r *Replication) Inbound(topic string, partition int32) *Limit {
+	listed := r.Receives(topic, partition, r.Self())
+	switch {
+	case r.Moving(topic, partition, r.Self()) && (!listed || r.MovesIn.rate() <= r.Follower.rate()):
+		return r.MovesIn
+	case listed:
+		return r.Follower
+	}
+	return nil
 }
 
 // Earned returns the tokens that a token bucket gains in the duration d, at rate tokens per second.

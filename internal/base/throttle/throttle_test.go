@@ -100,3 +100,20 @@ func TestThrottledReplicas(t *testing.T) {
 		t.Error("the wrong replicas are throttled")
 	}
 }
+
+// Kafka's lists keep their own rates. A replica under both throttles gets the lower one.
+func TestTheLowerOfTwoThrottlesCounts(t *testing.T) {
+	at := func(rate int64) *Limit { return NewLimit(func() int64 { return rate }) }
+	r := &Replication{
+		Node: 1, Leader: at(10), Follower: at(1000), MovesOut: at(100), MovesIn: at(100),
+		Replicas: func(string) (leader, follower Replicas) { return ParseReplicas("0:1,1:1"), ParseReplicas("0:1,1:1") },
+		Moves:    func(_ string, partition, _ int32) bool { return partition == 1 || partition == 2 },
+	}
+
+	want := [][2]*Limit{{r.Leader, r.Follower}, {r.Leader, r.MovesIn}, {r.MovesOut, r.MovesIn}, {nil, nil}}
+	for partition, limits := range want {
+		if got := [2]*Limit{r.Outbound("t", int32(partition), 2), r.Inbound("t", int32(partition))}; got != limits {
+			t.Errorf("partition %d has other limits", partition)
+		}
+	}
+}

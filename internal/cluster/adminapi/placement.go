@@ -11,6 +11,10 @@ type Placement struct {
 	DiskWaitMillis int64 `json:"disk_wait_ms,omitempty"`
 	// ManualPauseMillis is how much longer balancing pauses after a manual reassignment.
 	ManualPauseMillis int64 `json:"manual_pause_ms,omitempty"`
+	// ThrottledRate is the throttle for all reassignments that is in force, in bytes per second. 0 stands for none.
+	ThrottledRate int64 `json:"throttled_rate,omitempty"`
+	// ThrottleEndsWithDrain says that ThrottledRate belongs to a drain.
+	ThrottleEndsWithDrain bool `json:"throttle_ends_with_drain,omitempty"`
 }
 
 // NodeCapacity has the fields of placement.Node with the same names.
@@ -22,6 +26,8 @@ type NodeCapacity struct {
 	Degraded        bool  `json:"degraded,omitempty"`
 	WaitMillis      int64 `json:"wait_ms,omitempty"`
 	CountIsDue      bool  `json:"count_is_due,omitempty"`
+	// Draining is config.Drain, which a node that is down can't report itself.
+	Draining bool `json:"draining,omitempty"`
 }
 
 // TopicPlacement has the fields of placement.Partition with the same names.

@@ -107,8 +107,7 @@ func (t failureLog) by(err error, told string) string {
 	return err.Error()
 }
 
-// collect asks all nodes that can be reached for their reports. The report of any other node is
-// nil, and so is that of a node of an older release.
+// collect asks all nodes that can be reached for their reports. The report of any other node is nil.
 func (b *Balancer) collect(ctx context.Context) map[int32]*gossip.Report {
 	var mu sync.Mutex
 	out := map[int32]*gossip.Report{}

@@ -129,12 +129,13 @@ func (c *Controller) startMoves(
 			changing++
 		}
 	}
-	if changing >= maxConcurrentMoves {
+	free := c.moveLimit(img, use.absent) - changing
+	if free <= 0 {
 		return true, nil
 	}
 
 	// The planner would only move the single replicas around, so it waits for these moves.
-	if moves := c.provisionalMoves(img, &state, maxConcurrentMoves-changing); !onlyLeaving && len(moves) > 0 {
+	if moves := c.provisionalMoves(img, &state, free); !onlyLeaving && len(moves) > 0 {
 		b.idleSince = time.Time{}
 		err := c.startPlanned(ctx, img, moves)
 		if err == nil || c.machine.Image() != img {
@@ -144,7 +145,7 @@ func (c *Controller) startMoves(
 		c.log.Warn("partitions with a single replica can't get more", "error", err)
 	}
 
-	plan := placement.Make(state, maxConcurrentMoves-changing)
+	plan := placement.Make(state, free)
 	if onlyLeaving {
 		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })
 	} else if !b.awaitsSizes(&state, now) {
@@ -302,6 +303,18 @@ func (r *round) checkDrain(node int32, others []int32) *Error {
 	if stuck := placement.Stuck(state); len(stuck) > 0 {
 		return reject(ErrPolicy, "node %d can't be drained: %s%s. %s",
 			node, stuck[0], andMore(len(stuck)-1), placement.StuckAdvice)
+	}
+	return nil
+}
+
+// checkCancel rejects the cancellation of a reassignment that a drain would start again from zero.
+func (r *round) checkCancel(topic string, p *metadata.Partition) *Error {
+	_, removing := p.Moves()
+	for _, node := range removing {
+		if Drains(r.builder.BrokerConfigs(node)) {
+			return reject(ErrPolicy, "%s-%d would start to move again, because node %d is draining: "+
+				"cancel the drain instead (chronik cluster drain %[3]d --cancel)", topic, p.Index, node)
+		}
 	}
 	return nil
 }

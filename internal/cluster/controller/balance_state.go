@@ -157,10 +157,16 @@ func (c *Controller) DescribePlacement() *adminapi.Placement {
 		RackWaitMillis: s.RackWait.Milliseconds(), DiskWaitMillis: s.DiskWait.Milliseconds(),
 		ManualPauseMillis: c.manualPause(c.cfg.Clock.Now()).Milliseconds(),
 	}
+	configs := c.configLayers(img)
+	if rate := ReassignmentRate(img, configs); rate != noThrottle {
+		out.ThrottledRate = rate
+		out.ThrottleEndsWithDrain = rate != configs.BrokerNumber(config.ReassignmentRate)
+	}
 	for _, n := range s.Nodes {
 		out.Nodes[n.ID] = adminapi.NodeCapacity{
 			ReplicaCapacity: n.ReplicaCapacity, MostReplicas: n.MostReplicas, DiskReserve: n.DiskReserve,
 			Absent: n.Absent, Degraded: n.Degraded, WaitMillis: n.Wait.Milliseconds(), CountIsDue: n.CountIsDue,
+			Draining: Drains(img.BrokerConfigs[n.ID]),
 		}
 	}
 

@@ -14,7 +14,7 @@ import (
 
 func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_Change, marks itemMarks) *controllerpb.Command {
 	op := &controllerpb.SetConfigs{}
-	directors := &controllerpb.ConfigUpdate{Node: allBrokers}
+	forAll := &controllerpb.ConfigUpdate{Node: allBrokers}
 	maxGroups := r.cfg.Limits.ConfiguredGroups
 
 	// The builder does not show this command's changes yet, so these variables track them.
@@ -52,10 +52,11 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 		}
 		if startsDrain {
 			drained = append(drained, u.Node)
+			r.passThrottleToDrain(u, forAll, ch)
 		}
 		bytes := 0
 		if u.Group != "" {
-			bytes += r.updateDirector(directors, ch, u)
+			bytes += r.updateDirector(forAll, ch, u)
 		}
 		if changesConfigs(u) {
 			op.Updates = append(op.Updates, u)
@@ -64,8 +65,8 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 		return nil, bytes, nil
 	})
 
-	if changesConfigs(directors) {
-		op.Updates = append(op.Updates, directors)
+	if changesConfigs(forAll) {
+		op.Updates = append(op.Updates, forAll)
 	}
 	if len(op.Updates) == 0 {
 		return nil
@@ -236,7 +237,7 @@ func (r *round) checkBrokerOps(node int32, ch *controllerpb.AskAlterConfigs_Chan
 		if op.Kind == int32(config.OpDelete) {
 			continue
 		}
-		if op.Name == config.Drain {
+		if op.Name == config.Drain || op.Name == config.DrainRate {
 			if node == allBrokers {
 				return reject(ErrInvalidRequest, "%s can only be set for a single node, "+
 					"because a drain needs other nodes to move replicas to", op.Name)

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -108,6 +109,7 @@ func (r *round) reassignPartition(
 	var err *Error
 	if a.Cancel {
 		target, err = originalSlots(a.Topic, p)
+		err = cmp.Or(err, r.checkCancel(a.Topic, p))
 	} else {
 		target, err = r.requestedSlots(a, p, keepFactor)
 	}

@@ -96,7 +96,8 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		a := &changes[i]
 		// The id in a request to drain a node always means a real node, even a removed node. It is never translated as
 		// the id of proxy mode's virtual broker.
-		drains := !a.replace && slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == config.Drain })
+		ofDrain := func(e config.Op) bool { return e.Name == config.Drain || e.Name == config.DrainRate }
+		drains := !a.replace && slices.ContainsFunc(a.edits, ofDrain)
 		if a.kind == kmsg.ConfigResourceTypeBroker && !drains {
 			a.name = ce.front.nodeNamed(rc, img, a.name)
 		}

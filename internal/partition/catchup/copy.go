@@ -121,8 +121,8 @@ func (s *Stager) takeChunk(g *store.Generation, a *attempt, c *Chunk) (progress 
 	if err != nil {
 		return false, fmt.Errorf("%w: batches from %d to %d for [%d, %d): %w", ErrMalformed, first, c.End, c.From, a.target.End, err)
 	}
-	if a.throttleable && s.receivesThrottled() {
-		s.cfg.Node.Throttle.Follower.Spend(len(c.Batches) + chunkHeader)
+	if limit := s.limit(); a.throttleable && limit != nil {
+		limit.Spend(len(c.Batches) + chunkHeader)
 	}
 	switch {
 	case s.lacksTombstones(a, c):

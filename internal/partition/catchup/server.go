@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/chronik-go/chronik/internal/base/iosched"
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/partition/store"
 	"github.com/chronik-go/chronik/internal/raft/multiraft"
 	"github.com/chronik-go/chronik/internal/raft/transport"
@@ -213,13 +214,13 @@ func (s *Server) Step() (more bool) {
 		}
 		return false
 	}
-	throttled := s.throttles(r)
-	c, next := s.read(r, throttled)
-	c.Throttleable, c.Throttled = r.peer.Throttleable, throttled
+	limit := s.limitOf(r)
+	c, next := s.read(r, limit)
+	c.Throttleable, c.Throttled = r.peer.Throttleable, limit != nil
 	body := c.Encode()
 	s.cfg.Node.Rate.Spend(len(body))
-	if throttled {
-		s.cfg.Node.Throttle.Leader.Spend(len(body))
+	if limit != nil {
+		limit.Spend(len(body))
 	}
 	r.peer.Send(transport.KindDeltaChunk, body)
 	return s.sent(r, next, c.Last)
@@ -247,9 +248,12 @@ func (s *Server) sent(r *Request, next int64, last bool) (more bool) {
 	return len(s.queue) > 0
 }
 
-// throttles says whether the answer to a request counts against leader.replication.throttled.rate.
-func (s *Server) throttles(r *Request) bool {
-	return r.peer.Throttleable && s.cfg.Node.Throttle.Sends(s.cfg.Topic, s.cfg.Index)
+// limitOf returns the throttle against which the answer to a request counts, or nil.
+func (s *Server) limitOf(r *Request) *throttle.Limit {
+	if !r.peer.Throttleable {
+		return nil
+	}
+	return s.cfg.Node.Throttle.Outbound(s.cfg.Topic, s.cfg.Index, r.peer.Node)
 }
 
 // next returns the first request that may be served now. If there is none, wait is how long the
@@ -260,8 +264,8 @@ func (s *Server) next(now time.Time) (next *Request, wait time.Duration) {
 	var tell []Request
 	for i := range s.queue {
 		q := &s.queue[i]
-		if s.throttles(q) {
-			if w := s.cfg.Node.Throttle.Leader.Wait(now); w > 0 {
+		if limit := s.limitOf(q); limit != nil {
+			if w := limit.Wait(now); w > 0 {
 				if wait == 0 || w < wait {
 					wait = w
 				}
@@ -304,13 +308,13 @@ func (s *Server) resume() {
 }
 
 // read reads the next chunk of a request.
-func (s *Server) read(r *Request, throttled bool) (c Chunk, next int64) {
+func (s *Server) read(r *Request, limit *throttle.Limit) (c Chunk, next int64) {
 	size := s.cfg.Node.ChunkBytes
 	if r.KiB > 0 {
 		size = min(size, int(r.KiB)<<10)
 	}
-	if throttled {
-		size = s.cfg.Node.Throttle.Leader.Piece(size)
+	if limit != nil {
+		size = limit.Piece(size)
 	}
 	c = Chunk{Status: Unavailable, Last: true, Session: r.Session, From: r.From, Start: s.cfg.Partition.LogStart()}
 	if r.State != 0 {

@@ -390,9 +390,9 @@ func (s *Stager) request(a *attempt, now time.Time) {
 	a.waiting = true
 	if a.target.StateBytes > 0 {
 		r.State, r.To = a.target.Index, a.target.StateBytes
-	} else if s.receivesThrottled() {
+	} else if limit := s.limit(); limit != nil {
 		r.Chunks = 1
-		r.KiB = uint16(max(1, min(s.cfg.Node.Throttle.Follower.Piece(s.cfg.Node.ChunkBytes)>>10, math.MaxUint16)))
+		r.KiB = uint16(max(1, min(limit.Piece(s.cfg.Node.ChunkBytes)>>10, math.MaxUint16)))
 	}
 	a.source.Send(transport.KindDeltaRequest, r.Encode())
 	s.retryLater(a, now)

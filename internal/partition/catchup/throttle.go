@@ -3,17 +3,20 @@ package catchup
 import (
 	"time"
 
+	"github.com/chronik-go/chronik/internal/base/throttle"
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
 // inquiryInterval is how often a throttled follower asks whether the Raft group needs it to commit.
 const inquiryInterval = time.Second
 
-// receivesThrottled says whether follower.replication.throttled.rate is configured for this
-// replica. It applies to an attempt only if that is throttleable.
-func (s *Stager) receivesThrottled() bool {
-	return s.cfg.Node.Throttle.Receives(s.cfg.Topic, s.cfg.Index, s.cfg.Node.Throttle.Self())
+// limit returns the throttle that is configured for this replica's inbound traffic, or nil. It applies to an attempt
+// only if that is throttleable.
+func (s *Stager) limit() *throttle.Limit {
+	return s.cfg.Node.Throttle.Inbound(s.cfg.Topic, s.cfg.Index)
 }
+
+func (s *Stager) receivesThrottled() bool { return s.limit() != nil }
 
 // needsSlot is false while a throttle of either side slows the attempt down, or its source can't
 // read the records. Such an attempt may take very long, and the slots are for replicas without
@@ -61,10 +64,11 @@ func (s *Stager) releaseSpareSlot(a *attempt) {
 // heldBack says whether this node's throttle forbids asking for more now. If so, it schedules a
 // step for when that is allowed.
 func (s *Stager) heldBack(a *attempt, now time.Time) bool {
-	if !a.throttleable || !s.receivesThrottled() {
+	limit := s.limit()
+	if !a.throttleable || limit == nil {
 		return false
 	}
-	wait := s.cfg.Node.Throttle.Follower.Wait(now)
+	wait := limit.Wait(now)
 	if wait > 0 && !now.Before(a.throttledUntil) {
 		a.throttledUntil = now.Add(wait)
 		s.cfg.Partition.Schedule(Stage, wait)

@@ -64,13 +64,15 @@ func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete 
 	if cs := r.confs.last(); !slices.Contains(cs.GetLearners(), m.GetTo()) {
 		return true, true
 	}
-	sends, receives := t.Sends(r.topic, r.partition), t.Receives(r.topic, r.partition, node)
-	if sends && t.Leader.Wait(r.svc.cfg.Clock.Now()) > 0 {
+	limit := t.Outbound(r.topic, r.partition, node)
+	sends := limit != nil
+	receives := t.Receives(r.topic, r.partition, node) || t.Moving(r.topic, r.partition, node)
+	if sends && limit.Wait(r.svc.cfg.Clock.Now()) > 0 {
 		return false, false
 	}
 	most := r.svc.cfg.MaxEntryBytes
 	if sends {
-		most = t.Leader.Piece(most)
+		most = limit.Piece(most)
 	}
 	a := r.allowances[m.GetTo()]
 	if receives {
@@ -97,7 +99,7 @@ func (r *Replica) throttleAppend(m *raftpb.Message, node int32) (send, complete 
 		r.setAllowance(m.GetTo(), a)
 	}
 	if sends {
-		t.Leader.Spend(size)
+		limit.Spend(size)
 	}
 	return true, complete
 }
@@ -141,12 +143,12 @@ func (r *Replica) grantAllowance() {
 	if r.asked.bytes == 0 {
 		return
 	}
-	if t := r.svc.cfg.Throttle; t.Receives(r.topic, r.partition, r.svc.cfg.NodeID) {
-		if t.Follower.Wait(r.svc.cfg.Clock.Now()) > 0 {
+	if limit := r.svc.cfg.Throttle.Inbound(r.topic, r.partition); limit != nil {
+		if limit.Wait(r.svc.cfg.Clock.Now()) > 0 {
 			return
 		}
-		r.asked.bytes = int64(t.Follower.Piece(int(r.asked.bytes)))
-		t.Follower.Spend(int(r.asked.bytes))
+		r.asked.bytes = int64(limit.Piece(int(r.asked.bytes)))
+		limit.Spend(int(r.asked.bytes))
 	}
 	r.asked.by.Send(transport.KindAllowance, allowanceBody(giveAllowance, r.asked.bytes))
 	r.asked = allowanceRequest{}

@@ -260,7 +260,8 @@ func (m *memberChanger) throttled(ref metadata.PartitionRef) bool {
 		// Only the rates that the image sets are known here, not those that the other node was
 		// started with.
 		rate := cmp.Or(m.img.BrokerConfigs[r.Node][config.FollowerThrottledRate], m.img.BrokerConfigs[-1][config.FollowerThrottledRate])
-		return rate != "" && m.cfg.Throttle.Receives(topic, index, r.Node)
+		listed := rate != "" && m.cfg.Throttle.Receives(topic, index, r.Node)
+		return listed || m.cfg.Throttle.Moving(topic, index, r.Node)
 	})
 }
 
