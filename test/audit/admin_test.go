@@ -115,7 +115,7 @@ func (c *cluster) loseANode() {
 	poll.NoError(c.t, bound, func() error {
 		return firstError(m.admin.AlterPartitionAssignments(ctx, kadm.AlterPartitionAssignmentsReq{"moving": {0: {1}}}))
 	})
-	c.submit(m, "/moves/throttle", "rate=10MiB", audit.ConfigChanged, "name=moving config=follower.replication.throttled.replicas")
+	c.submit(m, "/moves/throttle", "rate=10MiB", audit.ConfigChanged, "config=reassignment.throttled.rate")
 	c.confirm(m, "/moves/cancel", "", audit.ReplicasReassigned, "topic=moving canceled=true")
 
 	empty, err := node.Open(node.Options{Config: lost.cfg, FS: vfs.NewMem(100), Logger: slog.New(slog.DiscardHandler)})
@@ -140,7 +140,9 @@ func (c *cluster) loseANode() {
 	})
 
 	check(c.t, firstError(m.admin.DeleteTopics(ctx, "lost", "moving")))
-	c.submit(m, "/node/drain", "node=3", audit.ConfigChanged, "resource=Broker name=3")
+	c.confirm(m, "/node/drain", "node=3", audit.ConfigChanged, "resource=Broker name=3")
+	c.confirm(m, "/node/drain/cancel", "node=3", audit.ConfigChanged, "resource=Broker name=3 config=node.drain")
+	c.confirm(m, "/node/drain", "node=3", audit.ConfigChanged, "resource=Broker name=3")
 	c.stop(empty)
 	c.confirm(m, "/node/remove", "node=3", audit.NodeRemoved, "node=3")
 	c.seen[declared{"UnregisterBroker", audit.NodeRemoved}] = true // The console has sent that request.

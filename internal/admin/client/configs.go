@@ -130,10 +130,6 @@ func (of Owner) String() string {
 	return "broker:" + of.Name
 }
 
-func configSet(name, value string) kadm.AlterConfig {
-	return kadm.AlterConfig{Op: kadm.SetConfig, Name: name, Value: &value}
-}
-
 func brokerNames(brokers kadm.BrokerDetails) (names []string) {
 	for _, id := range brokers.NodeIDs() {
 		names = append(names, strconv.Itoa(int(id)))
@@ -193,16 +189,25 @@ func (s *Cluster) AlterEach(
 
 // Configure sets a config of one broker, or of all brokers if broker is empty. A nil value unsets the config.
 func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
-	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	c := kmsg.NewIncrementalAlterConfigsRequestResourceConfig()
-	c.Name = name
-	c.Value = value
-	c.Op = kmsg.IncrementalAlterConfigOpSet
+	edit := kadm.AlterConfig{Name: name, Value: value}
 	if value == nil {
-		c.Op = kmsg.IncrementalAlterConfigOpDelete
+		edit.Op = kadm.DeleteConfig
 	}
-	req.Resources = []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,
-		ResourceName: broker, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{c}}}
+	return s.ConfigureOrCheck(ctx, broker, false, edit)
+}
+
+// ConfigureOrCheck is like Configure for several configs. If dry is set, it only asks whether they would be accepted.
+func (s *Cluster) ConfigureOrCheck(ctx context.Context, broker string, dry bool, edits ...kadm.AlterConfig) error {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker}
+	for _, edit := range edits {
+		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{
+			Name: edit.Name, Op: kmsg.IncrementalAlterConfigOp(edit.Op), Value: edit.Value,
+		})
+	}
+	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	req.ValidateOnly = dry
+	req.Resources = append(req.Resources, resource)
+
 	if len(s.Client.DiscoveredBrokers()) == 0 { // this is the client's first request
 		if _, err := s.Admin.BrokerMetadata(ctx); err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 )
 
 // AbandonDisk declares the old data directory of a waiting node lost. The caller must first check that the node has a
-// Claim, because Kafka and earlier releases treat this request as the removal of the node.
+// Claim, because Kafka treats this request as the removal of the node.
 func (s *Cluster) AbandonDisk(ctx context.Context, node int32) error {
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = node

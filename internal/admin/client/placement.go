@@ -3,32 +3,18 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
+	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
-
-// Reassign starts or cancels moves.
-func (s *Cluster) Reassign(ctx context.Context, req kadm.AlterPartitionAssignmentsReq) error {
-	all, err := s.Admin.AlterPartitionAssignments(ctx, req)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, r := range all.Sorted() {
-		if r.Err != nil {
-			errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, Refusal(r.Err, r.ErrMessage)))
-		}
-	}
-	return errors.Join(errs...)
-}
 
 // Move is a partition that is moving.
 type Move struct {
@@ -48,7 +34,7 @@ func (s *Cluster) Moving(ctx context.Context, set kadm.TopicsSet) ([]Move, error
 }
 
 // Targets returns the replicas that the partitions in set have once their reassignments finish, even in
-// single-endpoint mode. Kafka and nodes of an earlier release answer for moving partitions only.
+// single-endpoint mode. Kafka answers for moving partitions only.
 func (s *Cluster) Targets(ctx context.Context, set kadm.TopicsSet) (map[record.TopicPartition][]int32, error) {
 	req := kmsg.NewPtrListPartitionReassignmentsRequest()
 	req.UnknownTags.Set(adminapi.AllPartitionsTag, nil)
@@ -117,6 +103,12 @@ func (s *Cluster) Measure(ctx context.Context, rows []Move) {
 		r.Bytes = whole * int64(len(r.Adding))
 		r.Copied = min(copied, r.Bytes)
 	}
+}
+
+// Rate formats a throttle exactly, in a form that can be typed back.
+func Rate(bytesPerSecond int64) string {
+	size := config.FormatBytes(bytesPerSecond)
+	return strings.TrimSuffix(size, "B") + "B/s"
 }
 
 // Progress says how much of the new replicas has been copied.

@@ -75,14 +75,16 @@ func (d *differ) replicateTopic(t topic, have topicState) {
 		c.Why = "copies of records may be deleted"
 	}
 	d.add(step{resizing, t.at, []Change{c}, func(ctx context.Context, c *Cluster, dry bool) error {
-		moves, err := c.PlanReplicas(ctx, t.name, t.replicas)
+		plan, err := change.SetReplication{Topic: t.name, Factor: t.replicas}.Plan(ctx, c.Cluster)
 		if err != nil {
 			return err
 		}
 		if dry {
-			return c.mayAlter(ctx)
+			return plan.Refused
 		}
+
 		c.Note("replicas move in the background: chronik reassign status shows the progress")
-		return c.Reassign(ctx, moves)
+		_, err = plan.Execute(ctx)
+		return err
 	}})
 }

@@ -23,8 +23,6 @@ type Cluster struct {
 	*client.Cluster
 	// User is the name by which the cluster knows this client, as far as the client can tell.
 	User string
-	// PlanReplicas returns the moves that give each partition of a topic the given number of replicas.
-	PlanReplicas func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error)
 	// Progress is called after each step of Validate and Execute, which need it. units says what the numbers count.
 	Progress func(done, total int, units string)
 

@@ -2,12 +2,10 @@ package diagnose
 
 import (
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/placement"
-	"github.com/chronik-go/chronik/internal/config"
 )
 
 // checkMoves reports what is blocking reassignments and drains.
@@ -49,17 +47,17 @@ func (o *Overview) checkMoves(j *checker) {
 	waits(&full, "space on", "Free some")
 	waits(&closed, "closed replicas on", "Remove the cause")
 
-	rate := int64(math.MaxInt64)
-	for _, name := range []string{config.LeaderThrottledRate, config.FollowerThrottledRate} {
-		if n, known := o.number(name); known {
-			rate = min(rate, n)
+	throttles := []string{o.reassignmentThrottle()}
+	if copying > 0 {
+		throttles = o.Throttles()
+	}
+	for _, throttle := range throttles {
+		if throttle != "" {
+			j.note(suggestion{"A throttled reassignment never finishes if producers write faster than the throttle. To " +
+				"remove the throttle:", Action{"reassign", "throttle", "none"}, ShowMoves, ""}, "%s", throttle)
 		}
 	}
-	if copying > 0 && rate < math.MaxInt64 {
-		j.note(suggestion{"A throttled reassignment never finishes if producers write faster than the throttle. To " +
-			"remove the throttle:", Action{"reassign", "throttle", "none"}, ShowMoves, ""},
-			"a throttle of %s a second is set while partitions move", client.Size(rate))
-	}
+
 	if i := slices.IndexFunc(o.nodes, func(n *Node) bool { return n.Draining && n.Replicas > 0 }); i >= 0 {
 		if stuck := placement.Stuck(o.BalanceState()); len(stuck) > 0 {
 			j.bad(suggestion{placement.StuckAdvice + " Or keep the node:", Action{"cluster", "drain", fmt.Sprint(o.nodes[i].ID), "--cancel"}, ShowMoves, ""},

@@ -117,7 +117,7 @@ func (o *Overview) completeState(s *placement.State) {
 		p.Pinned = known.Pinned
 		p.Assigned = known.Assigned
 		p.Internal = known.Internal
-		p.Shrinks = p.Shrinks || known.Shrinks // Earlier releases do not report it.
+		p.Shrinks = p.Shrinks || known.Shrinks // Only the metadata leader reports it.
 		p.LeaderRacks = known.LeaderRacks
 	}
 }

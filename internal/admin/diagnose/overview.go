@@ -283,23 +283,6 @@ func Nodes(ctx context.Context, s *client.Cluster) ([]*Node, error) {
 	return o.nodes, err
 }
 
-// AllNodeIDs returns the ids of all nodes, also of those that are offline or lack this client's listener. It returns nil
-// if they are not known, as behind a single endpoint, which shows one node in the place of all.
-func AllNodeIDs(ctx context.Context, s *client.Cluster) (ids []int32) {
-	var o Overview
-	if ListNodes(ctx, s, &o) != nil || len(o.nodes) < 2 {
-		return nil
-	}
-
-	for _, n := range o.nodes {
-		ids = append(ids, n.ID)
-	}
-	for _, gap := range o.agreement.gaps {
-		ids = slices.Concat(ids, gap.Lacking, gap.Differing)
-	}
-	return ids
-}
-
 // ListNodes fills in the cluster id, the nodes, their health and their listener gaps in o.
 func ListNodes(ctx context.Context, s *client.Cluster, o *Overview) error {
 	resp, err := describeCluster().RequestWith(ctx, s.Client)

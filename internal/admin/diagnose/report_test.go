@@ -9,7 +9,6 @@ import (
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/storage/record"
 )
 
@@ -41,24 +40,6 @@ func TestFindingsNameTheirNextStep(t *testing.T) {
 	want := "[remove node:5 partitions:dead-1 partitions:short retention:short nodes: replicas:single resume:]"
 	if fmt.Sprint(got) != want {
 		t.Errorf("the steps are\n%v, want\n%s", got, want)
-	}
-}
-
-func TestMoreReplicasGoToOtherRacksAndEmptierNodes(t *testing.T) {
-	o := troubled()
-	if _, rows := o.MoreReplicas("single"); len(rows) != 1 || client.List(rows[0].To) != client.List([]int32{1, 4, 2}) {
-		t.Errorf("%+v", rows)
-	}
-	if _, rows := o.MoreReplicas("short"); len(rows) != 0 {
-		t.Errorf("a topic with three replicas gets %+v", rows)
-	}
-}
-
-func TestMoreReplicasGoToAnAvoidedNodeLast(t *testing.T) {
-	o := troubled()
-	o.agreement.gaps = []metadata.ListenerGap{{Serving: []int32{1, 2, 5}, Lacking: []int32{3, 4}}}
-	if _, rows := o.MoreReplicas("single"); len(rows) != 1 || fmt.Sprint(rows[0].To) != "[1 2 4]" {
-		t.Errorf("%+v", rows)
 	}
 }
 

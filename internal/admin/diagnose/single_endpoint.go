@@ -9,6 +9,19 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
+// RefuseProxyMode returns ErrProxyMode if the cluster shows several nodes as one.
+func RefuseProxyMode(ctx context.Context, c *client.Cluster) error {
+	nodes, err := Nodes(ctx, c)
+	if err != nil || len(nodes) > 1 {
+		return err
+	}
+	o, err := ReadOverview(ctx, c)
+	if err == nil && o.ProxyMode() {
+		return ErrProxyMode
+	}
+	return err
+}
+
 // SingleEndpoint returns the advertised address of a listener that shows several nodes as one. It returns "" for other
 // listeners, if the user may not describe the cluster, and after an error, which the command's own requests will report.
 func SingleEndpoint(ctx context.Context, s *client.Cluster) string {

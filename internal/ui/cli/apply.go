@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/admin/clusterfile"
 	"github.com/chronik-go/chronik/internal/auth"
@@ -145,10 +143,7 @@ func (a *applying) allowed() (risks []clusterfile.Risk) {
 }
 
 func (a *applying) run(ctx context.Context, s *session.Session, file *clusterfile.File, bar *session.ProgressBar) error {
-	planner := func(ctx context.Context, topic string, replicas int) (kadm.AlterPartitionAssignmentsReq, error) {
-		return planReplicas(ctx, s, topic, replicas)
-	}
-	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: ownName(s), PlanReplicas: planner, Progress: bar.Show}
+	cluster := &clusterfile.Cluster{Cluster: s.Cluster, User: ownName(s), Progress: bar.Show}
 	state, err := cluster.Read(ctx, file)
 	if err != nil {
 		return unchanged(err)
@@ -213,43 +208,6 @@ func showPlan(s *session.Session, plan *clusterfile.Plan) error {
 			fmt.Fprintln(s.Out, c)
 		}
 	})
-}
-
-// planReplicas returns the moves of chronik reassign plan TOPIC -r REPLICAS, except that pinned replicas stay.
-func planReplicas(ctx context.Context, s *session.Session, topic string, replicas int) (moves kadm.AlterPartitionAssignmentsReq, err error) {
-	if err := refuseProxyMode(ctx, s.Cluster); err != nil {
-		return nil, err
-	}
-	// The client's cached metadata may lack partitions that were just added.
-	req := kmsg.NewPtrMetadataRequest()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &topic}}
-	resp, err := req.RequestWith(ctx, s.Client)
-	if err != nil {
-		return nil, err
-	}
-	var nodes []int32
-	for _, b := range resp.Brokers {
-		nodes = append(nodes, b.NodeID)
-	}
-	var parts []kadm.PartitionDetail
-	for _, t := range resp.Topics {
-		for _, p := range t.Partitions {
-			parts = append(parts, kadm.PartitionDetail{Topic: topic, Partition: p.Partition, Replicas: p.Replicas})
-		}
-	}
-	if nodes, err = withoutAvoided(ctx, s, nodes, parts, replicas); err != nil {
-		return nil, err
-	}
-
-	pinned, err := isPinned(ctx, s, topic)
-	if err != nil {
-		return nil, err
-	}
-	planned, err := spreadOverRacks(ctx, s, parts, nodes, spreadRules{replication: replicas, pinned: pinned})
-	for _, p := range planned.Partitions {
-		moves.Assign(p.Topic, p.Partition, p.Replicas)
-	}
-	return moves, err
 }
 
 func exportCommand() *cobra.Command {

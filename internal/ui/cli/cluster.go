@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
-	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -24,19 +23,6 @@ func clusterCommand() *cobra.Command {
 	return cmd
 }
 
-// refuseProxyMode returns client.ErrProxyMode if the cluster shows several nodes as one.
-func refuseProxyMode(ctx context.Context, c *client.Cluster) error {
-	nodes, err := diagnose.Nodes(ctx, c)
-	if err != nil || len(nodes) > 1 {
-		return err
-	}
-	o, err := diagnose.ReadOverview(ctx, c)
-	if err == nil && o.ProxyMode() {
-		return diagnose.ErrProxyMode
-	}
-	return err
-}
-
 func clusterRemove(o *session.Options) *cobra.Command {
 	var do session.Consent
 	cmd := &cobra.Command{Use: "remove NODE", Short: "Permanently remove a stopped node", Args: cobra.ExactArgs(1),
@@ -44,43 +30,14 @@ func clusterRemove(o *session.Options) *cobra.Command {
 			"first (chronik cluster drain). The cluster rejects the node's data directory afterwards. The node id can be " +
 			"reused with an empty directory. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			id, err := parseNode(args[0])
+			removal, err := change.ParseRemoveNode(args[0])
 			if err != nil {
 				return err
 			}
-			if !do.Yes {
-				return showRemove(ctx, s, id)
-			}
-			if err := s.Remove(ctx, id); err != nil {
-				return err
-			}
-			fmt.Fprintf(s.Errs, "node %d was removed from the cluster\n", id)
-			return nil
+			return s.Make(ctx, removal, do)
 		})}
 	do.Flag(cmd.Flags())
 	return cmd
-}
-
-// removeRow is a node that would be removed.
-type removeRow struct {
-	Node     int32 `json:"node"`
-	Replicas int   `json:"replicas"`
-}
-
-func showRemove(ctx context.Context, s *session.Session, id int32) error {
-	topics, err := s.Admin.ListTopicsWithInternal(ctx)
-	if err != nil {
-		return err
-	}
-	row := removeRow{Node: id}
-	topics.EachPartition(func(p kadm.PartitionDetail) {
-		if slices.Contains(p.Replicas, id) {
-			row.Replicas++
-		}
-	})
-	return errors.Join(s.Print(row, func() {
-		s.Table("NODE REPLICAS", [][]string{{fmt.Sprint(row.Node), fmt.Sprint(row.Replicas)}})
-	}), session.ErrNotExecuted)
 }
 
 func clusterElect(o *session.Options) *cobra.Command {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -19,7 +20,7 @@ func clusterAbandonDisk(o *session.Options) *cobra.Command {
 			"are rebuilt. Records that existed only on the old disk are lost, and the cluster rejects that disk " +
 			"permanently. Without --execute the command only shows why the node is waiting.",
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			id, err := parseNode(args[0])
+			id, err := change.ParseNode(args[0])
 			if err != nil {
 				return err
 			}

@@ -168,7 +168,6 @@ func TestCommandsThatDestroyNeedExecute(t *testing.T) {
 		{"config alter brokers --set backup.keep=1", "backup.keep  (default)  1   backups"},
 		{"config alter group:w --unset share.order", "share.order  key   (default)  order"},
 		{"group delete g", "g      Empty  0        1"},
-		{"cluster remove 1", "1     "},
 		{"group seek g --to start", "t      0          3     0"},
 		{"user create ann", "the user ann exists"},
 		{"user delete ann", "ann   SCRAM"},

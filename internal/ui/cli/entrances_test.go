@@ -38,6 +38,7 @@ type entranceCase struct {
 // entrances is a node with its three entrances.
 type entrances struct {
 	t       *testing.T
+	nodes   []*node.Node
 	console string
 	client  http.Client
 }
@@ -45,12 +46,21 @@ type entrances struct {
 // sendThroughAllEntrances expects the same result from the command line, the console, the console's equivalent command
 // and chronik apply.
 func sendThroughAllEntrances(t *testing.T, cases []entranceCase, edit ...func(*config.Node)) {
-	beside(t)
-	n := nodetest.Start(t, 1, func(n *node.Node) node.Console { return console.New(n) }, edit...)[0]
-	reach(t, n.KafkaAddr())
-	e := &entrances{t: t, console: "http://" + n.AdminAddr(), client: http.Client{Timeout: bound}}
-	t.Cleanup(e.client.CloseIdleConnections)
+	startEntrances(t, 1, edit...).send(cases)
+}
 
+// startEntrances starts a cluster, and uses the entrances of its first node.
+func startEntrances(t *testing.T, size int, edit ...func(*config.Node)) *entrances {
+	beside(t)
+	nodes := nodetest.Start(t, size, func(n *node.Node) node.Console { return console.New(n) }, edit...)
+	reach(t, nodes[0].KafkaAddr())
+	e := &entrances{t: t, nodes: nodes, console: "http://" + nodes[0].AdminAddr(), client: http.Client{Timeout: bound}}
+	t.Cleanup(e.client.CloseIdleConnections)
+	return e
+}
+
+func (e *entrances) send(cases []entranceCase) {
+	t := e.t
 	for i, c := range cases {
 		ways := []struct {
 			name, input string

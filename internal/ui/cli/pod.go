@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/daemon/pod"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -92,7 +93,7 @@ func podHold(o *session.Options) *cobra.Command {
 	var limit time.Duration
 	cmd := &cobra.Command{Use: "hold", Short: "Wait until this pod's node can stop without loss of quorum", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			node, err := parseNode(os.Getenv("CHRONIK_NODE_ID"))
+			node, err := change.ParseNode(os.Getenv("CHRONIK_NODE_ID"))
 			if err != nil {
 				return fmt.Errorf("CHRONIK_NODE_ID: %w", err)
 			}

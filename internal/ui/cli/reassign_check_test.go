@@ -1,55 +1,15 @@
 package cli
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/auth/certs/certstest"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/node/nodetest"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
-
-func TestAPlansMistakes(t *testing.T) {
-	topics := kadm.TopicDetails{
-		"t":      {Partitions: kadm.PartitionDetails{0: {Replicas: []int32{1, 7}}}},
-		"typo":   {Err: kerr.UnknownTopicOrPartition},
-		"hidden": {Err: kerr.TopicAuthorizationFailed},
-	}
-	for _, c := range []struct {
-		entry planElement
-		nodes []int32
-		want  string
-	}{
-		{planElement{"t", 0, []int32{1, 2}}, []int32{1, 2}, "<nil>"},
-		{planElement{"t", 0, []int32{2, 7}}, []int32{1, 2}, "<nil>"},
-		{planElement{"t", 0, []int32{9}}, nil, "<nil>"},
-		{planElement{"hidden", 4, []int32{1}}, []int32{1, 2}, "<nil>"},
-		{planElement{"t", 0, []int32{9}}, []int32{1, 2}, "no node 9"},
-		{planElement{"t", 1, []int32{1}}, []int32{1, 2}, "t-1: UNKNOWN_TOPIC_OR_PARTITION"},
-		{planElement{"typo", 0, []int32{1}}, nil, "typo-0: UNKNOWN_TOPIC_OR_PARTITION"},
-	} {
-		got := fmt.Sprint(planMistakes(plan{Partitions: []planElement{c.entry}}, topics, c.nodes))
-		if !strings.Contains(got, c.want) {
-			t.Errorf("%+v: got %s", c, got)
-		}
-	}
-}
-
-func TestAPartlyRejectedPlanSaysWhatStarted(t *testing.T) {
-	rejected := errors.Join(kerr.InvalidReplicaAssignment)
-	if err := withStarted(rejected, 3); !strings.Contains(err.Error(), "other 2 partitions are moving") {
-		t.Errorf("one of three was rejected: %v", err)
-	}
-	if err := withStarted(rejected, 1); strings.Contains(err.Error(), "moving") {
-		t.Errorf("the only one was rejected: %v", err)
-	}
-}
 
 func TestAMistakenReassignmentMovesNothing(t *testing.T) {
 	beside(t)
@@ -69,8 +29,8 @@ func TestAMistakenReassignmentMovesNothing(t *testing.T) {
 	}
 
 	// The plan has the reassignments' targets, also of those that are still in progress.
-	p, err := parsePlan([]byte(must(t, "", "reassign", "plan", "m")))
-	if err != nil || len(p.Partitions[0].Replicas) != 3 || len(p.Partitions[1].Replicas) != 3 {
+	p, err := change.ParsePlanFile([]byte(must(t, "", "reassign", "plan", "m")))
+	if err != nil || len(p[0].Replicas) != 3 || len(p[1].Replicas) != 3 {
 		t.Errorf("afterwards: %+v, %v", p, err)
 	}
 }

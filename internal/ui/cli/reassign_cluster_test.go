@@ -98,12 +98,10 @@ func TestReassignFromTheCommandLine(t *testing.T) {
 		}
 		return nil
 	})
-	if code, _, errs := chronik(t, "", "reassign", "throttle", "2KiB"); code != 1 || !strings.Contains(errs, "nothing is moving") {
-		t.Errorf("code %d: %s", code, errs)
-	}
+	must(t, "", "reassign", "throttle", "none")
 
 	code, _, errs := chronik(t, "", "reassign", "start", "--plan", plan, "--throttle", "100MiB", "--wait")
-	if code != 0 || !strings.Contains(errs, "0 still moving") || !strings.Contains(errs, "replication is not throttled") {
+	if code != 0 || !strings.Contains(errs, "0 still moving") || !strings.Contains(errs, "throttle of this reassignment was removed") {
 		t.Fatalf("code %d: %s", code, errs)
 	}
 	poll.NoError(t, bound, func() error {

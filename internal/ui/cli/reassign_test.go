@@ -4,60 +4,15 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"io"
 	"net"
 	"slices"
 	"testing"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/chronik-go/chronik/internal/admin/diagnose"
 )
-
-func TestSpreadIsEvenAndKeepsWhatMayStay(t *testing.T) {
-	var parts []kadm.PartitionDetail
-	for i := range int32(12) {
-		parts = append(parts, kadm.PartitionDetail{Topic: "t", Partition: i, Replicas: []int32{1, 2, 3}})
-	}
-	p, err := spread(parts, []int32{1, 2, 3, 4}, nil, spreadRules{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	held, led, moved := map[int32]int{}, map[int32]int{}, 0
-	for _, e := range p.Partitions {
-		if len(e.Replicas) != 3 || len(slices.Compact(slices.Sorted(slices.Values(e.Replicas)))) != 3 {
-			t.Fatalf("%+v", e)
-		}
-		led[e.Replicas[0]]++
-		for _, r := range e.Replicas {
-			held[r]++
-			if r == 4 {
-				moved++
-			}
-		}
-	}
-	for b := int32(1); b <= 4; b++ {
-		if held[b] != 9 || led[b] != 3 {
-			t.Errorf("node %d holds %d and leads %d", b, held[b], led[b])
-		}
-	}
-	if moved != 9 {
-		t.Errorf("%d replicas move, 9 are enough", moved)
-	}
-	if p, err = spread(parts[:1], []int32{2, 3, 1}, nil, spreadRules{}); err != nil || len(p.Partitions[0].Replicas) != 3 {
-		t.Errorf("%+v %v", p, err)
-	}
-	if _, err := spread(parts, []int32{1, 2}, nil, spreadRules{}); err == nil {
-		t.Error("three replicas on two nodes passed")
-	}
-	if p, err = spread(parts, []int32{1, 2}, nil, spreadRules{replication: 1}); err != nil || len(p.Partitions[0].Replicas) != 1 {
-		t.Errorf("%+v %v", p, err)
-	}
-}
 
 // A move begins after plan has listed the topic, and before it lists the moves. The replica that
 // leaves must not be taken out of a list that lacks the new one.
@@ -82,42 +37,11 @@ func TestAPlanRightAfterTheRemovalOfTheSecondNode(t *testing.T) {
 }
 
 // Without the Describe permission on the cluster, reassign plan can't detect one-address mode. The
-// command still prints the plan, as earlier releases did. Starting the plan needs Alter.
+// command still prints the plan. Starting the plan needs Alter.
 func TestAPlanForOneNodeNeedsNoPermissionOnTheCluster(t *testing.T) {
 	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
 	if got := c.plan(t); !slices.Equal(got, c.replicas) {
 		t.Errorf("planned on %v", got)
-	}
-}
-
-// drain --wait needs only AlterConfigs on the cluster and Describe on topics, as in e197422.
-// A single listed node may stand for several, so the command can't tell that one of them is empty.
-func TestAWaitForADrainNeedsNoDescribeOnTheCluster(t *testing.T) {
-	for _, nodes := range [][]int32{{1, 2}, {1}} {
-		c := stillCluster{nodes: nodes, replicas: []int32{1}, denial: kerr.ClusterAuthorizationFailed.Code}
-		if _, err := c.execute(t, clusterCommand(), "drain", "2", "--wait"); (err == nil) != (len(nodes) > 1) {
-			t.Errorf("nodes %v: %v", nodes, err)
-		}
-	}
-}
-
-// Behind one address, a node of an earlier release does not tell where the replicas are.
-func TestNoPlanFromTheReplicasThatProxyModeShows(t *testing.T) {
-	c := stillCluster{nodes: []int32{1}, replicas: []int32{1}}
-	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 2, ReplicaDirectoryID: [16]byte{2}}}
-	if out, err := c.run(t, "plan", "m", "--to", "1,2"); !errors.Is(err, diagnose.ErrProxyMode) {
-		t.Errorf("%v: %s", err, out)
-	}
-}
-
-// Node 1 is being restarted, so the metadata do not list it.
-func TestAPinnedReplicaDoesNotLeaveAnUnlistedNode(t *testing.T) {
-	parts := []kadm.PartitionDetail{{Topic: "t", Replicas: []int32{1, 2, 3}}}
-	for _, factor := range []int{2, 4} {
-		p, err := spread(parts, []int32{2, 3, 4, 5}, nil, spreadRules{replication: factor, pinned: true})
-		if err == nil {
-			t.Errorf("it is planned on the nodes %v", p.Partitions[0].Replicas)
-		}
 	}
 }
 
@@ -139,7 +63,7 @@ func (c stillCluster) plan(t *testing.T) []int32 {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var p plan
+	var p planFile
 	if err := json.Unmarshal(out, &p); err != nil || len(p.Partitions) != 1 {
 		t.Fatalf("%+v %v", p, err)
 	}
@@ -198,7 +122,8 @@ func (c stillCluster) serve(conn net.Conn) {
 	elections := &kmsg.ElectLeadersResponse{}
 	elections.UnknownTags.Set(uncleanTag, []byte("{}"))
 	answers := []kmsg.Response{versions, elections, metadata, cluster, quorum, &kmsg.IncrementalAlterConfigsResponse{},
-		&kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}, &kmsg.DescribeLogDirsResponse{}}
+		&kmsg.ListPartitionReassignmentsResponse{ErrorCode: c.denial, Topics: c.moves}, &kmsg.DescribeLogDirsResponse{},
+		&kmsg.DescribeConfigsResponse{}}
 	for _, a := range answers {
 		versions.ApiKeys = append(versions.ApiKeys, kmsg.ApiVersionsResponseApiKey{ApiKey: a.Key(), MaxVersion: a.MaxVersion()})
 	}

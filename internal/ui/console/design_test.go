@@ -45,7 +45,7 @@ func TestAFindingLeadsToMoreReplicas(t *testing.T) {
 	}
 	const to = "/topic/replicas?name=t"
 	until("no button", func(body string) bool { return strings.Contains(body, "3 nodes up") && strings.Contains(body, to) })
-	if status, _ := s.ask("POST", "/topic/replicas", url.Values{"name": {"t"}}); status != http.StatusConflict {
+	if status, _ := s.ask("POST", "/topic/replicas", url.Values{"name": {"t"}}); status != http.StatusBadRequest {
 		t.Errorf("a change that was not shown: %d", status)
 	}
 	until("the change is refused", func(string) bool { // new internal topics may change the plan

@@ -1,14 +1,13 @@
 package console
 
 import (
-	"fmt"
+	"cmp"
+	"html/template"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/admin/diagnose"
-	"github.com/chronik-go/chronik/internal/config"
 )
 
 type movesPage struct {
@@ -18,6 +17,10 @@ type movesPage struct {
 	Stuck  []string
 	Paused bool
 	More   int
+	// Drains has the nodes that are being emptied. Rate is the throttle as a user types it, or "".
+	Drains    []int32
+	Rate      string
+	Throttles []string
 	diagnose.Forecast
 }
 
@@ -34,6 +37,12 @@ func moves(r *request) (view, error) {
 		return view{Data: o.Moving}, nil
 	}
 	p := movesPage{Moving: o.Moving[:min(len(o.Moving), perPage)], Paused: o.Paused, More: max(len(o.Moving)-perPage, 0)}
+	p.Drains = o.Drains()
+	p.Throttles = o.Throttles()
+	if rate := o.ReassignmentRate(); rate > 0 {
+		p.Rate = client.Rate(rate)
+	}
+
 	next, bytes, stuck := o.Plan()
 	p.Next, p.Bytes, p.Stuck = next[:min(len(next), perPage)], bytes, stuck
 	forecast := o.Forecast(bytes, size)
@@ -42,126 +51,36 @@ func moves(r *request) (view, error) {
 	return view{Title: "Moves", Nav: "Moves", Live: true, Data: p}, nil
 }
 
-// pauseMoves pauses or resumes automatic partition balancing.
-func pauseMoves(r *request) (string, error) {
-	value := "false"
-	if r.PostFormValue("resume") != "" {
-		value = "true"
-	}
-	return "/moves", r.Configure(r.ctx, "", config.PartitionBalance, &value)
+func toMoves[C change.Change](C) template.URL { return "/moves" }
+
+var pauseForm = form[change.PauseBalancing]{
+	parse: func(r *request) (change.PauseBalancing, error) {
+		return change.PauseBalancing{Resume: r.PostFormValue("resume") != ""}, nil
+	},
+	back: toMoves[change.PauseBalancing],
 }
 
-// throttle limits the rate at which each node sends and receives for moves. An empty rate removes
-// the limit.
-func throttle(r *request) (string, error) {
-	text := strings.TrimSpace(r.PostFormValue("rate"))
-	if text == "" {
-		return "/moves", r.Unthrottle(r.ctx)
-	}
-	rate, err := r.ParseRate(text)
-	if err != nil {
-		return "", failure{400, err}
-	}
-	rows, err := r.Moving(r.ctx, nil)
-	if err == nil && len(rows) == 0 {
-		err = badRequest("there is no reassignment to throttle")
-	}
-	if err != nil {
-		return "", err
-	}
-	return "/moves", r.Throttle(r.ctx, rows, rate)
+var throttleForm = form[change.Throttle]{
+	parse: func(r *request) (change.Throttle, error) {
+		return change.ParseThrottle(cmp.Or(strings.TrimSpace(r.PostFormValue("rate")), "none"))
+	},
+	back: toMoves[change.Throttle],
 }
 
-func planCancel(r *request) (view, error) {
-	rows, err := r.Moving(r.ctx, nil)
-	if err != nil {
-		return view{}, err
-	}
-	p := plan{What: "These partitions will return to their original replicas.", Head: []string{"Topic", "Partition#",
-		"Cancelled replicas"}, Button: "Cancel " + times(len(rows), "move", "moves"),
-		Command: "chronik reassign cancel", Back: "/moves", Fields: [][2]string{{"seen", seen(moveNames(rows))}}}
-	for _, m := range rows[:min(len(rows), perPage)] {
-		p.Rows = append(p.Rows, []string{m.Topic, count(m.Partition), client.List(m.Adding)})
-	}
-	if len(rows) == 0 {
-		p.Blocked = "No reassignment is in progress."
-	}
-	return confirmView("Cancel reassignments", "Moves", p), nil
+var cancelMovesForm = form[change.CancelMoves]{
+	title: "Cancel reassignments", nav: "Moves", button: "Cancel the reassignments",
+	parse: func(r *request) (change.CancelMoves, error) {
+		return change.CancelMoves{Topics: r.URL.Query()["topic"]}, nil
+	},
+	back: toMoves[change.CancelMoves],
 }
 
-func moveNames(rows []client.Move) (out []string) {
-	for _, m := range rows {
-		out = append(out, client.PartitionName(m.Topic, m.Partition)+" "+client.List(m.Adding))
-	}
-	return out
-}
-
-func cancelMoves(r *request) (string, error) {
-	rows, err := r.Moving(r.ctx, nil)
-	if err != nil {
-		return "", err
-	}
-	if seen(moveNames(rows)) != r.PostFormValue("seen") {
-		return "", errChanged
-	}
-	var req kadm.AlterPartitionAssignmentsReq
-	for _, m := range rows {
-		req.CancelAssign(m.Topic, m.Partition)
-	}
-	return "/moves", r.Reassign(r.ctx, req)
-}
-
-// moreReplicas returns the moves that give a request's topic more replicas, and their hash (see seen).
-func moreReplicas(r *request) (rows []diagnose.PlannedMove, mark string, err error) {
-	t, err := r.oneTopic()
-	if err != nil {
-		return nil, "", err
-	}
-	o, err := diagnose.ReadOverview(r.ctx, r.Cluster)
-	if err != nil {
-		return nil, "", err
-	}
-	id, rows := o.MoreReplicas(t.Name)
-	state := []any{id}
-	for _, m := range rows { // without the sizes, which change with each record
-		state = append(state, m.Partition, m.From, m.To)
-	}
-	return rows, seen(state), nil
-}
-
-func planReplicas(r *request) (view, error) {
-	rows, mark, err := moreReplicas(r)
-	if err != nil {
-		return view{}, err
-	}
-	name := r.FormValue("name")
-	p := plan{Head: []string{"Partition#", "Is on", "New replicas"}, Button: "Add the replicas", Back: "/",
-		Fields: [][2]string{{"name", name}, {"seen", mark}}}
-	var bytes int64
-	for i, m := range rows {
-		if bytes += m.Bytes; i < perPage {
-			p.Rows = append(p.Rows, []string{count(m.Partition), client.List(m.From), client.List(m.To)})
-		}
-	}
-	p.What = fmt.Sprintf("Topic %s will get more replicas for %s. That copies %s to other nodes.",
-		name, times(len(rows), "partition", "partitions"), size(bytes))
-	if len(rows) == 0 {
-		p.Blocked = "Each partition has three replicas, is moving, or has no other node to go to."
-	}
-	return confirmView("Add replicas", "Topics", p), nil
-}
-
-func addReplicas(r *request) (string, error) {
-	rows, mark, err := moreReplicas(r)
-	if err != nil {
-		return "", err
-	}
-	if len(rows) == 0 || mark != r.PostFormValue("seen") {
-		return "", errChanged
-	}
-	var req kadm.AlterPartitionAssignmentsReq
-	for _, m := range rows {
-		req.Assign(m.Topic, m.Partition, m.To)
-	}
-	return "/moves", r.Reassign(r.ctx, req)
+var replicationForm = form[change.SetReplication]{
+	title: "Change the replication factor", nav: "Topics", button: "Reassign the replicas",
+	parse: func(r *request) (change.SetReplication, error) {
+		return change.ParseSetReplication(r.FormValue("name"), cmp.Or(r.FormValue("replicas"), "3"))
+	},
+	name: func(s change.SetReplication) string { return s.Topic },
+	back: func(change.SetReplication) template.URL { return "/" },
+	next: toMoves[change.SetReplication],
 }

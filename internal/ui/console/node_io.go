@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/node/history"
 )
@@ -132,7 +133,7 @@ type classGraphs struct {
 
 // nodeIO shows the last hour of a node's I/O, by class.
 func nodeIO(r *request) (view, error) {
-	id, err := nodeID(r)
+	id, err := change.ParseNode(r.FormValue("node"))
 	if err != nil {
 		return view{}, err
 	}

@@ -60,8 +60,13 @@ func (c *Console) changeRoutes() {
 	c.do("/topic/write", audit.Producing, writeRecord)
 	c.do("/record/produce", audit.Producing, produceAgain)
 	c.do("/topic/schema", audit.ReadOnly, decode)
-	c.do("/moves", audit.Logs(audit.ConfigChanged), pauseMoves)
-	c.do("/moves/throttle", audit.Logs(audit.ConfigChanged), throttle)
+	c.do("/moves", audit.Logs(audit.ConfigChanged), pauseForm.submit)
+	c.do("/moves/throttle", audit.Logs(audit.ConfigChanged), throttleForm.submit)
+	confirmed(c, "/moves/cancel", audit.Logs(audit.ReplicasReassigned), cancelMovesForm)
+	confirmed(c, "/topic/replicas", audit.Logs(audit.ReplicasReassigned), replicationForm)
+	confirmed(c, "/node/drain", audit.Logs(audit.ConfigChanged), drainForm)
+	confirmed(c, "/node/drain/cancel", audit.Logs(audit.ConfigChanged), cancelDrainForm)
+	confirmed(c, "/node/remove", audit.Logs(audit.NodeRemoved), removeNodeForm)
 	c.do("/access/user", audit.Logs(audit.CredentialChanged), createUser)
 	c.do("/schema/register", audit.Logs(audit.SchemaRegistered), registerVersion)
 
@@ -82,8 +87,6 @@ func (c *Console) changeRoutes() {
 		do   action
 		logs audit.Declaration
 	}{
-		{"/topic/replicas", planReplicas, addReplicas, audit.Logs(audit.ReplicasReassigned)},
-		{"/moves/cancel", planCancel, cancelMoves, audit.Logs(audit.ReplicasReassigned)},
 		{"/transaction/abort", planAbort, abort, audit.Logs(audit.TransactionFenced)},
 		{"/access/mode", planMode, setMode, audit.Logs(audit.ConfigChanged)},
 		{"/access/add", planAddACL, addACL, audit.Logs(audit.ACLCreated)},
@@ -95,8 +98,6 @@ func (c *Console) changeRoutes() {
 		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
 		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},
 		{"/group/requeue", planRequeue, requeue, audit.Producing},
-		{"/node/drain", planDrain, drain, audit.Logs(audit.ConfigChanged)},
-		{"/node/remove", planRemove, removeNode, audit.Logs(audit.NodeRemoved)},
 		{"/schema/delete", deleteSchema.preview, deleteSchema.apply, audit.Logs(audit.SchemaDeleted)},
 		{"/schema/compatibility", setCompatibility.preview, setCompatibility.apply, audit.Logs(audit.SchemaSettingChanged)},
 	} {

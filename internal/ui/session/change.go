@@ -30,7 +30,8 @@ func (s *Session) Carry(ctx context.Context, plan *change.Plan, consent Consent)
 	}
 
 	executes := consent.Yes || !consent.Given && !plan.NeedsConsent()
-	if executes && !consent.Dry {
+	changesNothing := !plan.Executable() && plan.Refused == nil // The plan says why.
+	if executes && !consent.Dry && !changesNothing {
 		done, err := plan.Execute(ctx)
 		return errors.Join(s.show(done), err)
 	}

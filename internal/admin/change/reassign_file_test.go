@@ -1,4 +1,4 @@
-package cli
+package change
 
 import (
 	"fmt"
@@ -24,8 +24,8 @@ func TestAnIncompleteOrAmbiguousPlanIsRejected(t *testing.T) {
 		`{"topic":"t","partition":0,"replicas":[1]},{"topic":"t","partition":0,"replicas":[2]}`: "entries 1 and 2 both name t-0",
 	} {
 		for _, version := range []string{`"version":1,`, ""} {
-			p, err := parsePlan([]byte(`{` + version + `"partitions":[` + entries + `]}`))
-			if got := fmt.Sprint(p.Partitions, err); !strings.Contains(got, want) {
+			p, err := ParsePlanFile([]byte(`{` + version + `"partitions":[` + entries + `]}`))
+			if got := fmt.Sprint(p, err); !strings.Contains(got, want) {
 				t.Errorf("%s: got %s, want %s", entries, got, want)
 			}
 		}
