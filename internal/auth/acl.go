@@ -18,13 +18,10 @@ type Resource struct {
 
 // String names the resource for messages.
 func (r Resource) String() string {
-	switch {
-	case r.Type == Cluster:
+	if r.Type == Cluster {
 		return "the cluster"
-	case r.Pattern == Prefixed:
-		return fmt.Sprintf("%s %s*", r.Type, r.Name)
 	}
-	return fmt.Sprintf("%s %s", r.Type, r.Name)
+	return r.Type.String() + " " + r.Typed()
 }
 
 // ACL allows or denies one operation on a resource to a principal.
@@ -115,6 +112,14 @@ type Filter struct {
 	Host       *string
 	Operation  Operation
 	Permission Permission
+}
+
+// Filter returns the filter that selects exactly this ACL.
+func (a ACL) Filter() Filter {
+	return Filter{
+		Type: a.Resource.Type, Name: &a.Resource.Name, Pattern: a.Resource.Pattern,
+		Principal: new(string(a.Principal)), Host: &a.Host, Operation: a.Operation, Permission: a.Permission,
+	}
 }
 
 // Everything selects every ACL.

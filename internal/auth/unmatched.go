@@ -1,7 +1,5 @@
 package auth
 
-import "strings"
-
 // Unmatched returns why an ACL for p applies to no client, or to none of those that it was meant for. It returns "" if p
 // is in order. Kafka's protocol accepts any principal, so such ACLs arrive from other tools and through links.
 func (p Principal) Unmatched(groupsEnabled bool) string {
@@ -12,7 +10,7 @@ func (p Principal) Unmatched(groupsEnabled bool) string {
 		return "groups are not enabled in this cluster (see --oidc-groups-claim)"
 	case p.IsGroup():
 		return ""
-	case !strings.HasPrefix(string(p), "User:"):
+	case !p.IsUser():
 		return "its principal begins with neither User: nor Group:"
 	case Principal(p.Name()).IsGroup():
 		return "it names a user, not the group"

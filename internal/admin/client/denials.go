@@ -163,7 +163,7 @@ func (l Lack) grants() (all []grant) {
 			all = append(all, grant{kind: n.Type, name: n.Name})
 		}
 
-		operation := strings.Replace(strings.ToLower(n.Operation.String()), "configs", "-configs", 1)
+		operation := n.Operation.Typed()
 		if !slices.Contains(all[at].operations, operation) {
 			all[at].operations = append(all[at].operations, operation)
 		}
@@ -185,16 +185,11 @@ func (g grant) resource() string {
 
 // flag names the resource for chronik acl.
 func (g grant) flag() string {
-	flag := resourceTypes[g.kind].flag
-	if g.kind == auth.Cluster {
-		return flag
+	words := ResourceFlags(auth.Resource{Type: g.kind, Name: cmp.Or(g.name, "NAME"), Pattern: auth.Literal})
+	for i, word := range words {
+		words[i] = Quoted(word)
 	}
-
-	name := cmp.Or(g.name, "NAME")
-	if strings.ContainsAny(name, `,"`) { // The flag takes a list in CSV.
-		name = `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
-	}
-	return flag + " " + Quoted(name)
+	return strings.Join(words, " ")
 }
 
 // String says what is missing, followed by the Remedy. It is empty if nothing is missing.
@@ -221,10 +216,7 @@ func (l Lack) Remedy() string {
 		return ""
 	}
 
-	who := cmp.Or(l.Who.Name(), "USER")
-	if l.Who != "" && Principal(who) != l.Who {
-		who = string(l.Who)
-	}
+	who := cmp.Or(l.Who, auth.User("USER")).Argument()
 
 	to := ""
 	if len(l.Groups) > 0 {

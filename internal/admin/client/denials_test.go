@@ -56,7 +56,7 @@ func TestALackHasCommandsForAShell(t *testing.T) {
 		{Lack{Who: "User:Group:x", Missing: []Need{OnGroup(auth.Read, "a,b")}},
 			"This needs the permission read on the group a,b." + grant + `User:Group:x read --group '"a,b"'`},
 		{Lack{Who: "User:ann", Missing: []Need{OnGroup(auth.Read, "\x1b")}},
-			`This needs the permission read on the group \x1b.` + grant + `ann read --group $'\x1b'`},
+			`This needs the permission read on the group \x1b.` + grant + `ann read --group '"\u001b"'`},
 		{Lack{Missing: []Need{OnTopic(auth.Describe, "")}},
 			"This needs the permission describe on each topic involved." + grant + "USER describe --topic NAME"},
 		{Lack{Who: "User:ann", Groups: []string{"pay"}, Missing: []Need{OnTopic(auth.Write, "t")}},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -29,56 +30,36 @@ var QuotaKinds = []QuotaKind{
 	{"connections", ConnectionQuota, "new connections per second"},
 }
 
-// bytes says whether the quota is a number of bytes.
-func (k QuotaKind) bytes() bool { return strings.HasSuffix(k.Key, "_byte_rate") }
+// InBytes says whether the quota is a number of bytes.
+func (k QuotaKind) InBytes() bool { return strings.HasSuffix(k.Key, "_byte_rate") }
 
-// Format writes a value as users type it.
+// maxSize is the largest number of bytes that may have a unit. Kafka's tools store larger ones for "no limit".
+const maxSize = 1 << 62
+
+// Format writes a value so that Parse reads it back.
 func (k QuotaKind) Format(v float64) string {
-	if k.bytes() {
+	if k.InBytes() && v <= maxSize {
 		return config.FormatBytes(int64(v))
 	}
 	return strconv.FormatFloat(v, 'f', -1, 64)
 }
 
-// quotaTypes pairs the command-line names of quota entity types with Kafka's.
-var quotaTypes = []struct{ name, key string }{{"user", "user"}, {"client", "client-id"}, {"ip", "ip"}}
-
-// Entity identifies the clients to which a quota applies. It maps Kafka's entity types to names. A nil name is the
-// default entity, which stands for all clients without a quota of their own.
-type Entity map[string]*string
-
-// String writes the entity as users type it, for example user:ann,client:*.
-func (e Entity) String() string {
-	var who []string
-	for _, t := range quotaTypes {
-		if name, ok := e[t.key]; ok && name == nil {
-			who = append(who, t.name+":*")
-		} else if ok {
-			who = append(who, t.name+":"+*name)
-		}
+// Parse reads a value as users type it.
+func (k QuotaKind) Parse(text string) (float64, error) {
+	text = strings.TrimSuffix(strings.TrimSpace(text), "/s")
+	if k.Name == "requests" {
+		text = strings.TrimSuffix(text, "%")
 	}
-	return strings.Join(who, ",")
-}
 
-// ParseEntity reads the form that String writes.
-func ParseEntity(s string) (Entity, error) {
-	e := Entity{}
-	for _, part := range strings.Split(s, ",") {
-		kind, name, ok := strings.Cut(part, ":")
-		i := slices.IndexFunc(quotaTypes, func(t struct{ name, key string }) bool { return t.name == kind })
-		if !ok || name == "" || i < 0 {
-			return nil, fmt.Errorf("%q is not a quota entity: write user:NAME, client:ID, user:NAME,client:ID or "+
-				"ip:ADDRESS, with * for the default", part)
-		}
-		key := quotaTypes[i].key
-		if _, twice := e[key]; twice {
-			return nil, fmt.Errorf("%q has two names after %s:, and a quota is for one", s, kind)
-		}
-		if e[key] = nil; name != "*" {
-			e[key] = &name
-		}
+	v, err := strconv.ParseFloat(text, 64)
+	if err != nil && k.InBytes() {
+		size, err := config.ParseBytes(text)
+		return float64(size), err
 	}
-	return e, nil
+	if err != nil {
+		return 0, fmt.Errorf("%s: %q is not a number", k.Name, text)
+	}
+	return v, nil
 }
 
 // Quota has the limits that each node applies to an entity, keyed by Kafka's quota names.
@@ -119,36 +100,17 @@ func (s *Cluster) Quotas(ctx context.Context, who Entity) ([]Quota, error) {
 	return rows, nil
 }
 
-// ParseQuota is QuotaKind.Parse with a note about an ambiguous unit.
-func (s *Cluster) ParseQuota(k QuotaKind, text string) (float64, error) {
-	if k.bytes() {
-		s.Note(config.SayBytes(sizeOfRate(text)))
-	}
-	return k.Parse(text)
-}
-
-func sizeOfRate(text string) string { return strings.TrimSuffix(strings.TrimSpace(text), "/s") }
-
-// Parse reads a value as users type it.
-func (k QuotaKind) Parse(text string) (float64, error) {
-	if !k.bytes() {
-		v, err := strconv.ParseFloat(strings.TrimSuffix(text, "%"), 64)
-		if err != nil {
-			err = fmt.Errorf("%s: %q is not a number", k.Name, text)
-		}
-		return v, err
-	}
-	n, err := config.ParseBytes(sizeOfRate(text))
-	return float64(n), err
-}
-
 // SetQuotas atomically changes an entity's quotas, which are keyed by Kafka's quota names. A nil value removes a quota.
 func (s *Cluster) SetQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
-	return s.SetOrCheckQuotas(ctx, who, values, false)
+	return s.alterQuotas(ctx, who, values, false)
 }
 
-// SetOrCheckQuotas is SetQuotas, or with dry only asks whether the change would be accepted.
-func (s *Cluster) SetOrCheckQuotas(ctx context.Context, who Entity, values map[string]*float64, dry bool) error {
+// CheckQuotas asks whether the cluster would accept SetQuotas.
+func (s *Cluster) CheckQuotas(ctx context.Context, who Entity, values map[string]*float64) error {
+	return s.alterQuotas(ctx, who, values, true)
+}
+
+func (s *Cluster) alterQuotas(ctx context.Context, who Entity, values map[string]*float64, dry bool) error {
 	entry := kmsg.AlterClientQuotasRequestEntry{}
 	for _, kind := range slices.Sorted(maps.Keys(who)) {
 		entry.Entity = append(entry.Entity, kmsg.AlterClientQuotasRequestEntryEntity{Type: kind, Name: who[kind]})
@@ -171,5 +133,5 @@ func (s *Cluster) SetOrCheckQuotas(ctx context.Context, who Entity, values map[s
 	for _, e := range resp.Entries {
 		errs = append(errs, ResponseError(e.ErrorCode, e.ErrorMessage))
 	}
-	return errors.Join(errs...)
+	return Needing(errors.Join(errs...), OnCluster(auth.AlterConfigs))
 }

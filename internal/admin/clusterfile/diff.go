@@ -46,6 +46,7 @@ func Diff(f *File, s *State, opts Options) (*Plan, error) {
 	d.rehearse()
 	d.diffGroups()
 	d.diffQuotas()
+	d.dropListedUsers()
 	if len(d.spared) > 0 {
 		d.note("not in the file, and removed only with --prune: %s", dataloss.Some(d.spared))
 	}

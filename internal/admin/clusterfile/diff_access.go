@@ -12,16 +12,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 // perRequest bounds the ACLs in one request.
 const perRequest = 500
 
-// mayAlter checks that the user has the alter permission on the cluster. It replaces a dry run for the requests about
-// users, ACLs and reassignments, which have none.
+// mayAlter checks that the user has the alter permission on the cluster. It replaces a dry run for the steps that have
+// none.
 func (c *Cluster) mayAlter(ctx context.Context) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.IncludeClusterAuthorizedOperations = true
@@ -40,6 +42,18 @@ func (d *differ) administer(when phase, at location, changes []Change, run func(
 			return c.mayAlter(ctx)
 		}
 		return run(ctx, c)
+	}})
+}
+
+// changeAccess adds a step that makes a change. Its dry run accepts that ACLs are off, because an earlier step turns
+// them on.
+func (d *differ) changeAccess(when phase, at location, changes []Change, what change.Change) {
+	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
+		err := making(what)(ctx, c, dry)
+		if dry && errors.Is(err, client.ErrACLsOff) {
+			return nil
+		}
+		return err
 	}})
 }
 
@@ -72,9 +86,7 @@ func (d *differ) diffUsers() {
 		}
 
 		changes := []Change{{Action: remove, Kind: "user", Name: name}}
-		d.administer(revoking, d.file.sections[usersSection], changes, func(ctx context.Context, c *Cluster) error {
-			return c.DeleteUsers(ctx, []string{name})
-		})
+		d.changeAccess(revoking, d.file.sections[usersSection], changes, change.DeleteUsers{Users: []string{name}})
 	}
 }
 
@@ -83,9 +95,12 @@ func (d *differ) setPassword(u user, c Change) {
 	if u.name == d.state.self {
 		when = ownLogin
 	}
-	d.administer(when, u.at, []Change{c}, func(ctx context.Context, c *Cluster) error {
-		return c.SetPassword(ctx, u.name, u.password)
-	})
+
+	set, err := change.ParseSetPassword(printable.Name(u.name), u.password)
+	if err != nil {
+		d.fail(u.at, "%v", err)
+	}
+	d.changeAccess(when, u.at, []Change{c}, set)
 }
 
 func (d *differ) diffACLs() {
@@ -99,6 +114,7 @@ func (d *differ) diffACLs() {
 	var missing, surplus []auth.ACL
 	wanted := map[auth.ACL]bool{}
 	for _, a := range d.file.acls {
+		a.ACL = a.among(have)
 		if !have[a.ACL] && !wanted[a.ACL] {
 			missing = append(missing, a.ACL)
 			d.checkNewACL(a)
@@ -122,20 +138,43 @@ func (d *differ) diffACLs() {
 	// Deny ACLs are added first and removed last, so that no client temporarily gains rights. Deny sorts before Allow.
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) })
 	slices.SortStableFunc(surplus, func(a, b auth.ACL) int { return cmp.Compare(b.Permission, a.Permission) })
-	d.changeACLs(granting, add, missing, (*Cluster).CreateACLs)
-	d.changeACLs(revoking, remove, surplus, (*Cluster).DeleteACLs)
+	d.changeACLs(granting, add, missing, addition)
+	d.changeACLs(revoking, remove, surplus, removal)
 	if d.state.aclsOff && d.file.turnsACLsOn() {
 		d.pruneDormantACLs(wanted)
 	}
 }
 
-// checkNewACL checks the principal of an ACL that the cluster lacks. Existing ACLs pass, so that every export can be applied.
-func (d *differ) checkNewACL(a acl) {
-	if err := client.CheckNewPrincipal(a.Principal); err != nil {
-		d.fail(a.at, "%v", err)
-	} else if a.Principal.IsGroup() && !d.state.groupsEnabled {
-		d.note("an ACL for %s matches no client, because %s", a.Principal, a.Principal.Unmatched(false))
+func addition(acls []auth.ACL) change.Change { return change.AddACLs{ACLs: acls} }
+
+func removal(acls []auth.ACL) change.Change { return change.RemoveExactly(acls) }
+
+// among returns the stored ACL that an item stands for, or else its own. As for chronik acl remove, a name with a colon
+// selects a stored ACL of exactly that principal. Exports of release 0.8.0 write Role:temps in that way.
+func (a acl) among(stored map[auth.ACL]bool) auth.ACL {
+	exact := a.ACL
+	exact.Principal = auth.Principal(a.principal)
+	if stored[exact] && !stored[a.ACL] {
+		return exact
 	}
+	return a.ACL
+}
+
+// checkNewACL checks an ACL that the cluster lacks. Existing ACLs pass, so that a cluster's own export can be applied.
+func (d *differ) checkNewACL(a acl) {
+	if err := change.CheckNewACL(a.ACL); err != nil {
+		d.fail(a.at, "%v", err)
+	}
+	d.principals = append(d.principals, a.Principal)
+}
+
+// dropListedUsers removes the users that the file has from the principals that the steps name.
+func (d *differ) dropListedUsers() {
+	listed := map[auth.Principal]bool{}
+	for _, u := range d.file.users {
+		listed[auth.User(u.name)] = true
+	}
+	d.principals = slices.DeleteFunc(d.principals, func(who auth.Principal) bool { return listed[who] })
 }
 
 // pruneDormantACLs handles the ACLs that stayed stored while authorization was off. The cluster lists them only after
@@ -160,7 +199,7 @@ func (d *differ) pruneDormantACLs(wanted map[auth.ACL]bool) {
 		}
 		surplus := slices.DeleteFunc(stored, func(a auth.ACL) bool { return wanted[a] || !d.Scope.coversACL(a) })
 		for acls := range slices.Chunk(surplus, perRequest) {
-			if err := c.DeleteACLs(ctx, acls); err != nil {
+			if _, err := c.DeleteACLs(ctx, change.RemoveExactly(acls).Filters); err != nil {
 				return err
 			}
 		}
@@ -192,13 +231,13 @@ func administers(who auth.Identity, acls *auth.ACLs) bool {
 	return false
 }
 
-func (d *differ) changeACLs(when phase, action string, all []auth.ACL, send func(*Cluster, context.Context, []auth.ACL) error) {
+func (d *differ) changeACLs(when phase, action string, all []auth.ACL, of func([]auth.ACL) change.Change) {
 	for acls := range slices.Chunk(all, perRequest) {
 		var changes []Change
 		for _, a := range acls {
 			changes = append(changes, Change{Action: action, Kind: "acl", Detail: a.String()})
 		}
-		d.administer(when, d.file.sections[aclsSection], changes, func(ctx context.Context, c *Cluster) error { return send(c, ctx, acls) })
+		d.changeAccess(when, d.file.sections[aclsSection], changes, of(acls))
 	}
 }
 
@@ -230,12 +269,28 @@ func (d *differ) diffQuotas() {
 	for _, name := range keysOf(have, wanted) {
 		q, listed := wanted[name]
 		if !listed {
-			q = quota{d.file.sections[quotasSection], client.Quota{Who: have[name].Who}}
+			q = quota{at: d.file.sections[quotasSection], Quota: client.Quota{Who: have[name].Who}}
 		}
 		if !listed && d.Prune {
 			d.prunesUnlisted("quota " + name)
 		}
+		d.checkStars(q, have, wanted)
 		d.diffLimits(q, have[name].Limits)
+	}
+}
+
+// checkStars refuses a * for the default if the file may mean the name *, which it was in release 0.8.0. Such a quota
+// would suddenly limit every client.
+func (d *differ) checkStars(q quota, have map[string]client.Quota, wanted map[string]quota) {
+	literal := maps.Clone(q.Who)
+	for _, kind := range q.starred {
+		literal[kind] = new(auth.Wildcard)
+	}
+
+	_, stored := have[entityName(literal)]
+	if _, listed := wanted[entityName(literal)]; len(q.starred) > 0 && stored && !listed {
+		d.fail(q.at, `the cluster has a quota for the name *: write '"*"' for it, or %s for all clients`,
+			client.DefaultName)
 	}
 }
 
@@ -264,7 +319,8 @@ func (d *differ) diffLimits(q quota, have map[string]float64) {
 		}
 		changes = append(changes, c)
 	}
-	d.add(step{limiting, q.at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
-		return client.Needing(c.SetOrCheckQuotas(ctx, q.Who, values, dry), client.OnCluster(auth.AlterConfigs))
-	}})
+
+	set := change.SetQuotas{Who: q.Who, Values: values}
+	d.principals = append(d.principals, set.Users()...)
+	d.changeAccess(limiting, q.at, changes, set)
 }

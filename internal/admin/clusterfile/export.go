@@ -127,7 +127,7 @@ func (s *State) document() *yaml.Node {
 	}
 	users := put(top, usersSection, listNode())
 	for _, name := range slices.Sorted(maps.Keys(s.users)) {
-		put(item(users), "name", textNode(name))
+		put(item(users), "name", textNode(printable.Name(name)))
 	}
 	if !s.aclsOff {
 		s.listACLs(put(top, aclsSection, listNode()))
@@ -164,13 +164,11 @@ func (s *State) listTopics(list *yaml.Node) {
 	}
 }
 
-var wordBorder = regexp.MustCompile(`([a-z])([A-Z])`)
-
 // listACLs writes one item for the ACLs that differ only in their operation.
 func (s *State) listACLs(list *yaml.Node) {
 	operations := map[auth.ACL]*yaml.Node{}
 	for _, a := range slices.SortedFunc(slices.Values(s.acls), auth.ACL.Compare) {
-		name := strings.ToLower(wordBorder.ReplaceAllString(a.Operation.String(), "$1-$2"))
+		name := a.Operation.Typed()
 		a.Operation = 0
 		if operations[a] == nil {
 			operations[a] = putACL(item(list), a)
@@ -181,7 +179,7 @@ func (s *State) listACLs(list *yaml.Node) {
 
 // putACL writes an ACL, and returns the empty list of its operations.
 func putACL(n *yaml.Node, a auth.ACL) *yaml.Node {
-	put(n, "principal", textNode(string(a.Principal)))
+	put(n, "principal", textNode(a.Principal.Typed()))
 	operations := put(n, strings.ToLower(a.Permission.String()), listNode())
 	operations.Style = yaml.FlowStyle
 	r := a.Resource
@@ -190,7 +188,7 @@ func putACL(n *yaml.Node, a auth.ACL) *yaml.Node {
 	} else {
 		put(n, resourceKeys[r.Type], textNode(r.Name))
 	}
-	if r.Pattern == auth.Prefixed || r.Name != auth.Wildcard && strings.HasSuffix(r.Name, "*") {
+	if r.Pattern == auth.Prefixed || r.Typed() != r.Name {
 		put(n, "prefix", valueNode(r.Pattern == auth.Prefixed))
 	}
 	if a.Host != auth.Wildcard {
@@ -203,11 +201,9 @@ func (s *State) listQuotas(list *yaml.Node) {
 	byName := func(a, b client.Quota) int { return strings.Compare(entityName(a.Who), entityName(b.Who)) }
 	for _, q := range slices.SortedFunc(slices.Values(s.quotas), byName) {
 		n := item(list)
-		for _, key := range entityKeys {
-			if name, ok := q.Who[key]; ok && name == nil {
-				put(n, key, textNode(defaultName))
-			} else if ok {
-				put(n, key, textNode(*name))
+		for _, kind := range client.EntityTypes {
+			if _, has := q.Who[kind]; has {
+				put(n, kind, textNode(q.Who.Typed(kind)))
 			}
 		}
 		limits := put(n, "limits", mappingNode())

@@ -15,6 +15,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
 // The sections of a file.
@@ -77,11 +78,15 @@ type user struct {
 type acl struct {
 	at location
 	auth.ACL
+	// principal is the principal as the file has it.
+	principal string
 }
 
 type quota struct {
 	at location
 	client.Quota
+	// starred has the entity's types whose default is written as *.
+	starred []string
 }
 
 // resourceKeys has the key that names each type of resource in an ACL.
@@ -90,21 +95,15 @@ var resourceKeys = map[auth.ResourceType]string{
 	auth.DelegationToken: "delegation-token", auth.UserResource: "user-resource",
 }
 
-// entityKeys are Kafka's quota entity types, which are also the YAML keys that name a quota's clients.
-var entityKeys = []string{"user", "client-id", "ip"}
-
-// defaultName stands for all clients without a quota of their own, as in Kafka's tools.
-const defaultName = "<default>"
-
-// entityName identifies an entity. Unlike Entity.String, it distinguishes the default entity from the name *.
+// entityName identifies an entity.
 func entityName(e client.Entity) string {
-	text := ""
-	for _, key := range entityKeys {
-		if name, ok := e[key]; ok && name == nil {
-			text += " " + key + " " + defaultName
-		} else if ok {
-			text += fmt.Sprintf(" %s %q", key, *name)
+	text := "of"
+	for _, kind := range client.EntityTypes {
+		if name, has := e[kind]; has && name == nil {
+			text += " " + kind + " " + client.DefaultName
+		} else if has {
+			text += " " + kind + " " + printable.Quote(*name)
 		}
 	}
-	return "of" + text
+	return text
 }

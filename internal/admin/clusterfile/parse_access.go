@@ -1,29 +1,27 @@
 package clusterfile
 
 import (
-	"fmt"
 	"maps"
-	"math"
-	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 func (p *parser) user(n *yaml.Node) {
-	name, fields := p.named(n, "user", "password")
-	if err := auth.CheckUserName(name); err != nil && name != "" {
+	text, fields := p.named(n, "user", "password")
+	name, err := change.ParseUser(text)
+	if err != nil && text != "" {
 		p.fail(n, "%w", err)
 	}
-	if strings.HasPrefix(name, "User:") {
-		p.note(n, "a user's name is written without User: here")
-	}
+
+	p.note(n, change.UserDoubt(name))
 	p.file.users = append(p.file.users, user{p.at(n), name, p.password(fields["password"])})
 }
 
@@ -71,154 +69,126 @@ func (p *parser) acl(n *yaml.Node) {
 		p.fail(n, "an ACL needs a principal, either allow or deny, and a topic, a group, a transactional-id or cluster: true")
 		return
 	}
-	a := auth.ACL{Principal: p.principal(fields["principal"]), Host: auth.Wildcard, Permission: auth.Allow}
+
+	in := change.ACLInput{Permission: auth.Allow, Principal: p.text(fields["principal"]), Resources: resources}
 	if host := fields["host"]; host != nil {
-		a.Host = p.text(host)
+		in.Host = p.text(host)
 	}
 	operations := fields["allow"]
 	if operations == nil {
-		a.Permission = auth.Deny
+		in.Permission = auth.Deny
 		operations = fields["deny"]
 	}
-	listed := p.operations(operations)
+
+	in.Operations = strings.Join(p.texts(operations), ",")
+	listed, err := change.ParseOperations(in.Operations)
+	if err != nil {
+		p.fail(operations, "%w", err)
+		return
+	}
 	if len(p.file.acls)+len(listed)*len(resources) > maxACLs {
 		p.stop(n, "the files have more than %d ACLs, and a cluster takes half as many: use prefixes or groups", maxACLs)
 		return
 	}
 
-	for _, a.Operation = range listed {
-		for _, a.Resource = range resources {
-			if err := a.Check(); err != nil {
-				p.fail(n, "%w", err)
-				return
-			}
-			p.file.acls = append(p.file.acls, acl{p.at(n), a})
-		}
+	acls, err := change.ParseACLs(in)
+	if err != nil {
+		p.fail(n, "%w", err)
+		return
+	}
+	p.note(fields["principal"], change.PrincipalDoubt(acls[0].Principal))
+	for _, a := range acls {
+		p.file.acls = append(p.file.acls, acl{p.at(n), a, in.Principal})
 	}
 }
 
-func (p *parser) principal(n *yaml.Node) auth.Principal {
-	text := p.text(n)
-	if name := strings.TrimPrefix(text, "User:"); name != auth.Wildcard && name != strings.Trim(name, "* ") {
-		p.note(n, fmt.Sprintf("%q matches only a user or group of exactly this name, with its stars and spaces", name))
-	}
-	if !strings.Contains(text, ":") {
-		return auth.User(text)
-	}
-	if why := auth.Principal(text).Unmatched(true); why != "" {
-		p.note(n, fmt.Sprintf("an ACL for %s matches no client, because %s", text, why))
-	}
-	return auth.Principal(text)
-}
-
-func (p *parser) operations(n *yaml.Node) (all []auth.Operation) {
-	for name := range strings.SplitSeq(strings.Join(p.texts(n), ","), ",") {
-		if op, err := auth.ParseOperation(strings.TrimSpace(name)); err != nil {
-			p.fail(n, "%w", err)
-		} else {
-			all = append(all, op)
-		}
-	}
-	return all
-}
-
-// resources reads the resources of an ACL. Without the key "prefix", a name that ends in * is a prefix, as on the
-// command line.
+// resources reads the resources of an ACL.
 func (p *parser) resources(fields map[string]*yaml.Node) (all []auth.Resource) {
-	pattern := auth.Literal
-	if p.boolean(fields["prefix"]) {
-		pattern = auth.Prefixed
-	}
 	for _, kind := range slices.Sorted(maps.Keys(resourceKeys)) {
+		n := fields[resourceKeys[kind]]
 		var names []string
-		switch n := fields[resourceKeys[kind]]; {
+		switch {
 		case n == nil:
 		case kind != auth.Cluster:
 			names = p.texts(n)
 		case p.boolean(n):
 			names = []string{auth.ClusterName}
 		}
+
 		for _, name := range names {
-			resource := auth.Resource{Type: kind, Name: name, Pattern: pattern}
-			switch prefix, starred := strings.CutSuffix(name, "*"); {
-			case starred && pattern == auth.Prefixed:
-				p.note(fields["prefix"], "with prefix: true, the * in "+name+" matches only a star")
-			case starred && prefix != "" && fields["prefix"] == nil:
-				resource = auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}
+			resource, err := p.resource(kind, name, fields["prefix"])
+			if err != nil {
+				p.fail(n, "%w", err)
 			}
-			if kind == auth.Topic && !topicName.MatchString(strings.TrimSuffix(name, "*")) {
-				p.note(fields["topic"], fmt.Sprintf("%q matches no topic: a * counts only at the end, and a list needs brackets", name))
-			}
+			p.note(n, change.ResourceDoubt(resource))
 			all = append(all, resource)
 		}
 	}
 	return all
 }
 
+// resource reads a name as the command line does. With the key "prefix", it takes the name literally.
+func (p *parser) resource(kind auth.ResourceType, name string, prefix *yaml.Node) (auth.Resource, error) {
+	switch {
+	case prefix == nil:
+		return auth.ParseResource(kind, name)
+	case p.boolean(prefix):
+		return auth.Resource{Type: kind, Name: name, Pattern: auth.Prefixed}, nil
+	}
+	return auth.Resource{Type: kind, Name: name, Pattern: auth.Literal}, nil
+}
+
 func (p *parser) quota(n *yaml.Node) {
-	fields := p.fields(n, slices.Concat(entityKeys, []string{"limits"})...)
+	fields := p.fields(n, slices.Concat(client.EntityTypes, []string{"limits"})...)
 	if fields == nil {
 		return
 	}
-	who := client.Entity{}
-	for _, key := range entityKeys {
-		if value := fields[key]; value != nil {
-			who[key] = p.entityPart(key, value)
+
+	names := map[string]string{}
+	for _, kind := range client.EntityTypes {
+		if value := fields[kind]; value != nil {
+			names[kind] = p.text(value)
 		}
 	}
-	_, forAddress := who["ip"]
-	if len(who) == 0 || forAddress && len(who) > 1 {
-		p.fail(n, "a quota is for a user, a client-id, both of them, or an ip")
+	who, err := client.NewEntity(names)
+	if err != nil {
+		p.fail(n, "%w", err)
 		return
 	}
+
 	p.once(n, "the quota "+entityName(who))
-	p.file.quotas = append(p.file.quotas, quota{p.at(n), client.Quota{Who: who, Limits: p.limits(fields["limits"], forAddress)}})
-}
-
-// entityPart returns a name as the cluster stores it, and nil for the default.
-func (p *parser) entityPart(key string, n *yaml.Node) *string {
-	name := p.text(n)
-	switch {
-	case name == defaultName:
-		return nil
-	case key == "ip":
-		addr, err := netip.ParseAddr(name)
-		if err != nil {
-			p.fail(n, "%q is neither an IP address nor %s", name, defaultName)
-		}
-		name = addr.Unmap().WithZone("").String()
-	case name == "*":
-		p.note(n, "* is an ordinary name here: write "+defaultName+" for all clients without a quota of their own")
-	}
-	return &name
-}
-
-func (p *parser) limits(n *yaml.Node, forAddress bool) map[string]float64 {
-	kinds := map[string]client.QuotaKind{}
-	for _, kind := range client.QuotaKinds {
-		if forAddress == (kind.Key == client.ConnectionQuota) {
-			kinds[kind.Name] = kind
-			kinds[kind.Key] = kind
+	q := quota{at: p.at(n), Quota: client.Quota{Who: who, Limits: p.limits(fields["limits"], who)}}
+	for kind, name := range names {
+		if name == auth.Wildcard {
+			q.starred = append(q.starred, kind)
 		}
 	}
-	names := slices.Sorted(maps.Keys(kinds))
+	p.file.quotas = append(p.file.quotas, q)
+}
+
+func (p *parser) limits(n *yaml.Node, who client.Entity) map[string]float64 {
+	var names []string
+	for _, kind := range who.Kinds() {
+		names = append(names, kind.Name, kind.Key)
+	}
 	fields := p.fields(n, names...)
-	limits := map[string]float64{}
+
+	set := change.SetQuotas{Who: who, Values: map[string]*float64{}}
 	for _, name := range names {
-		value := fields[name]
+		if value := fields[name]; value != nil {
+			if err := set.Add(name + "=" + value.Value); err != nil {
+				p.fail(value, "%w", err)
+			}
+		}
+	}
+
+	limits := map[string]float64{}
+	for key, value := range set.Values {
 		if value == nil {
+			p.fail(n, "%s has no value: to remove a quota, leave it out and pass --prune", key)
 			continue
 		}
-		limit, err := kinds[name].Parse(withoutExponent(value.Value))
-		switch {
-		case err != nil:
-			p.fail(value, "%w", err)
-		case limit <= 0 || math.IsNaN(limit) || math.IsInf(limit, 0):
-			p.fail(value, "%s must be a number above 0", name)
-		case limits[kinds[name].Key] != 0:
-			p.fail(value, "%s and %s are the same limit", kinds[name].Name, kinds[name].Key)
-		}
-		limits[kinds[name].Key] = limit
+		limits[key] = *value
 	}
 	return limits
 }

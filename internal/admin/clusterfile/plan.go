@@ -11,6 +11,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/dataloss"
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/base/printable"
 )
@@ -156,6 +157,8 @@ type Plan struct {
 	// executing it would not make the cluster match the file.
 	Incomplete error
 	steps      []step
+	// principals are those of new ACLs and quotas. Validate warns of the unknown ones.
+	principals []auth.Principal
 	// outdatesDryRun says that earlier steps change what the policies allow later ones, which the cluster's dry run misses.
 	outdatesDryRun bool
 }
@@ -185,6 +188,8 @@ func (p *Plan) Refuse(allowed ...Risk) error {
 // Validate asks the cluster whether it would accept each step. Unless the plan is to be executed, a
 // missing permission is no error, so that a user that may only read can compare.
 func (p *Plan) Validate(ctx context.Context, c *Cluster, toExecute bool) error {
+	p.Warnings = append(p.Warnings, change.Strangers(ctx, c.Cluster, p.principals...)...)
+
 	var errs []error
 	total := len(p.Changes())
 	done := 0

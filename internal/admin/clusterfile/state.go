@@ -45,16 +45,15 @@ type State struct {
 	groups   map[string]map[string]string
 	users    map[string]client.PasswordMatch
 	self     string
-	// selfGroups are the groups in this client's token. They are empty unless groupsEnabled is set.
-	selfGroups    []auth.Principal
-	groupsEnabled bool
-	super         map[auth.Principal]bool
-	superHidden   bool // A node shows a placeholder in place of its super users.
-	acls          []auth.ACL
-	aclsOff       bool
-	dormantACLs   bool // The cluster stores ACLs that it does not list, because they are off.
-	quotas        []client.Quota
-	policies      *policy.Set
+	// selfGroups are the groups in this client's token. They are empty unless groups are enabled.
+	selfGroups  []auth.Principal
+	super       map[auth.Principal]bool
+	superHidden bool // A node shows a placeholder in place of its super users.
+	acls        []auth.ACL
+	aclsOff     bool
+	dormantACLs bool // The cluster stores ACLs that it does not list, because they are off.
+	quotas      []client.Quota
+	policies    *policy.Set
 	// backups has the ages of the scheduled backups.
 	backups []time.Duration
 	// knowsDefaults says that defaults is complete.
@@ -114,7 +113,6 @@ func (c *Cluster) readSelf(ctx context.Context, _ *File, s *State) error {
 	}
 	s.self = caller.Principal.Name()
 	s.dormantACLs = caller.DormantACLs
-	s.groupsEnabled = caller.GroupsEnabled
 	if caller.GroupsEnabled {
 		s.selfGroups = auth.GroupsOf(caller.Groups...)
 	}

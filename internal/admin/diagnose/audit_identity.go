@@ -142,7 +142,7 @@ func (a *Audit) misspelledGroups(acls []auth.ACL) {
 }
 
 func replaceACL(who auth.Principal) string {
-	return "Add the ACL for the right user or Group:NAME, and then run: chronik acl remove " + client.Quoted(string(who))
+	return "Add the ACL for the right user or Group:NAME, and then run: chronik acl remove " + client.Quoted(who.Typed())
 }
 
 func firstACL(acls []auth.ACL) string {

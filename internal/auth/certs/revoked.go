@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,8 +43,8 @@ func parseRevocations(text []byte) (Revocations, error) {
 }
 
 // Revoke adds a line to the RevokedFile of a directory: all certificates that Authority has issued so far to a common
-// name are refused. Revoke waits for up to a second, because certificate times are in whole seconds, and the next
-// certificate that is issued must not count as revoked.
+// name or a subject are refused. Revoke waits for up to a second, because certificate times are in whole seconds, and
+// the next certificate that is issued must not count as revoked.
 func Revoke(dir, name string) error {
 	path := filepath.Join(dir, RevokedFile)
 	text, err := inputs.ReadSettings(path)
@@ -59,12 +60,53 @@ func Revoke(dir, name string) error {
 	}
 	now := time.Now().Truncate(time.Second)
 	until := now.Add(-clockSkew) // the start of validity of a certificate issued now
-	line = fmt.Appendf(line, "%s CN=%s\n", until.UTC().Format(time.RFC3339), escape(name))
+	for _, subject := range subjectsOf(name) {
+		line = fmt.Appendf(line, "%s %s\n", until.UTC().Format(time.RFC3339), subject)
+	}
 	if err := appendTo(path, line); err != nil {
 		return err
 	}
 	<-time.After(time.Until(now.Add(time.Second)))
 	return nil
+}
+
+// subjectsOf returns the subjects that a typed name may stand for. Users see a certificate as the principal
+// User:CN=alice, so they may type that.
+func subjectsOf(name string) []string {
+	subjects := []string{"CN=" + escape(name)}
+	if subject := strings.TrimPrefix(name, "User:"); strings.Contains(subject, "=") {
+		subjects = append(subjects, subject)
+	}
+	return subjects
+}
+
+// IssuedFile lists the subjects to which a CA has issued certificates, one a line. It only serves to notice a misspelt
+// name, and may be missing or incomplete.
+const IssuedFile = "issued"
+
+// RecordIssue adds the subject of a certificate to the IssuedFile of a directory.
+func RecordIssue(dir string, issued PEM) error {
+	chain, err := parseCertificates(issued.Certificate)
+	if err != nil {
+		return err
+	}
+
+	subject, err := Subject(chain[0].RawSubject)
+	if err != nil || slices.Contains(issuedSubjects(dir), subject) {
+		return err
+	}
+	return appendTo(filepath.Join(dir, IssuedFile), []byte(subject+"\n"))
+}
+
+// WasIssued says whether the IssuedFile of a directory lists a common name or a subject.
+func WasIssued(dir, name string) bool {
+	issued := issuedSubjects(dir)
+	return slices.ContainsFunc(subjectsOf(name), func(subject string) bool { return slices.Contains(issued, subject) })
+}
+
+func issuedSubjects(dir string) []string {
+	text, _ := inputs.ReadFile(filepath.Join(dir, IssuedFile), inputs.MaxList) // An unreadable file lists nothing.
+	return strings.Split(string(text), "\n")
 }
 
 // appendTo appends to a file, durably. Neither a failure nor another writer can remove the earlier

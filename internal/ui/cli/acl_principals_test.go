@@ -20,7 +20,7 @@ func privateFile(t *testing.T, name, text string) string {
 	return path
 }
 
-const roleDenial = "acls: [{principal: 'Role:temps', deny: read, topic: pay}]"
+const roleDenial = "acls: [{principal: '\"Role\":temps', deny: read, topic: pay}]"
 
 func TestPrincipalsAreKeptAsTyped(t *testing.T) {
 	single(t)

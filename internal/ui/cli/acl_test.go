@@ -86,7 +86,7 @@ func TestBadAccessCommandsSayWhatToDo(t *testing.T) {
 		"name a resource: --topic":                {"acl", "allow", "a", "read"},
 		"is not a valid operation: use one of":    {"acl", "allow", "a", "fly", "--topic", "t"},
 		"an ACL is for one address":               {"acl", "allow", "a", "read", "--topic", "t", "--host", "db"},
-		"does not exist: nobody":                  {"user", "delete", "nobody", "--execute"},
+		"user nobody does not exist":              {"user", "delete", "nobody", "--execute"},
 		"--user and --password-file must be used": {"user", "list", "--user", "a"},
 		"ACLs can be enforced only by a super ":   {"acl", "mode", "enforce"},
 	} {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/auth/certs"
 	"github.com/chronik-go/chronik/internal/base/inputs"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -146,20 +147,27 @@ func certRevokeCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "revoke NAME",
 		Short: "Revoke all certificates issued so far to a client or node",
-		Long: "Revoke all certificates issued so far to a client or node. NAME is the client's name, or node-ID. The " +
-			"command adds a line to the file " + certs.RevokedFile + " in the CA directory. Copy that file into the " +
-			"--certs-dir of every node, which reloads it within a minute. Certificates that are issued later are valid.",
+		Long: "Revoke all certificates issued so far to a client or node. NAME is the client's name, its subject, or " +
+			"node-ID. The command adds a line to the file " + certs.RevokedFile + " in the CA directory. Copy that " +
+			"file into the --certs-dir of every node, which reloads it within a minute. Certificates that are " +
+			"issued later are valid.",
 		Example: "  chronik cert revoke alice\n  chronik cert revoke node-3",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if _, err := readAuthority(ca); err != nil {
 				return err
 			}
-			if strings.TrimSpace(args[0]) == "" {
+			if strings.TrimSpace(args[0]) == "" || args[0] != printable.Line(args[0]) {
 				return fmt.Errorf("%q is not a name", args[0])
 			}
 			if err := certs.Revoke(ca, args[0]); err != nil {
 				return err
+			}
+
+			if !certs.WasIssued(ca, args[0]) {
+				fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s lists no certificate for %s: check the spelling, "+
+					"unless it was issued elsewhere, or by release 0.8.0 or earlier\n",
+					filepath.Join(ca, certs.IssuedFile), args[0])
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "copy %s into the --certs-dir of every node\n", filepath.Join(ca, certs.RevokedFile))
 			return nil
@@ -185,6 +193,9 @@ func issue(cmd *cobra.Command, ca, out, base string, make func(*certs.Authority)
 	}
 	if err := certs.Replace(out, base, issued, p.Certificate); err != nil {
 		return err
+	}
+	if err := certs.RecordIssue(ca, issued); err != nil { // The CA's directory may be read-only.
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the CA's list of certificates lacks this one: %v\n", err)
 	}
 	until, err := certs.Ends(issued)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/ui/session"
@@ -48,18 +49,27 @@ func podAdmitWriter(o *session.Options) *cobra.Command {
 
 // writerACLs returns the ACLs of a table writer. ACLs know only prefixes, so a pattern counts up to its first wildcard.
 func writerACLs(who auth.Principal, patterns []string, groupPrefix string) (acls []auth.ACL) {
-	on := resources{topics: []string{"_schemas"}, groups: []string{groupPrefix + "*"}}
+	on := []auth.Resource{{Type: auth.Topic, Name: "_schemas", Pattern: auth.Literal}, prefixed(auth.Group, groupPrefix)}
 	for _, pattern := range patterns {
 		if at := strings.IndexAny(pattern, "*?"); at >= 0 {
-			pattern = pattern[:at] + "*"
+			on = append(on, prefixed(auth.Topic, pattern[:at]))
+		} else {
+			on = append(on, auth.Resource{Type: auth.Topic, Name: pattern, Pattern: auth.Literal})
 		}
-		on.topics = append(on.topics, pattern)
 	}
 
-	for _, r := range on.list() {
+	for _, r := range on {
 		acls = append(acls, auth.ACL{Resource: r, Principal: who, Host: auth.Wildcard, Operation: auth.Read, Permission: auth.Allow})
 	}
 	return acls
+}
+
+// prefixed returns the resource for all names with a prefix, which may be empty.
+func prefixed(kind auth.ResourceType, prefix string) auth.Resource {
+	if prefix == "" {
+		return auth.Resource{Type: kind, Name: auth.Wildcard, Pattern: auth.Literal}
+	}
+	return auth.Resource{Type: kind, Name: prefix, Pattern: auth.Prefixed}
 }
 
 // grantExactly creates the ACLs of a user, and removes its permissions for other topics.
@@ -78,5 +88,6 @@ func grantExactly(ctx context.Context, s *session.Session, user string, want []a
 	if len(stale) == 0 {
 		return nil
 	}
-	return s.DeleteACLs(ctx, stale)
+	_, err = s.DeleteACLs(ctx, change.RemoveExactly(stale).Filters)
+	return err
 }

@@ -3,11 +3,11 @@ package cli
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
@@ -16,8 +16,8 @@ func quotaCommand() *cobra.Command {
 	o := &session.Options{}
 	cmd := session.AddFlags(&cobra.Command{Use: "quota", Short: "Manage client quotas",
 		Long: "Manage client quotas, which apply per node. WHO is user:NAME, client:ID, both separated by a comma, or " +
-			"ip:ADDRESS. The name * sets the default quota, which applies separately to everyone without a quota of " +
-			"their own."}, o)
+			"ip:ADDRESS. The name * or <default> sets the default quota, which applies separately to everyone " +
+			"without a quota of their own."}, o)
 	cmd.AddCommand(quotaList(o), quotaSet(o))
 	return cmd
 }
@@ -55,36 +55,11 @@ func quotaSet(o *session.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			values := map[string]*float64{}
-			for _, a := range args[1:] {
-				key, value, err := parseQuota(s, a)
-				if err != nil {
-					return err
-				}
-				if _, twice := values[key]; twice {
-					return fmt.Errorf("%s is given twice", key)
-				}
-				values[key] = value
-			}
-			return s.SetQuotas(ctx, who, values)
-		})}
-}
 
-// parseQuota reads NAME=VALUE. The value of none is nil.
-func parseQuota(s *session.Session, text string) (key string, value *float64, err error) {
-	name, typed, ok := strings.Cut(text, "=")
-	i := slices.IndexFunc(client.QuotaKinds, func(k client.QuotaKind) bool { return name == k.Name || name == k.Key })
-	if !ok || i < 0 {
-		var names []string
-		for _, k := range client.QuotaKinds {
-			names = append(names, k.Name)
-		}
-		return "", nil, fmt.Errorf("%q is not a quota: write NAME=VALUE, where NAME is one of %s", text, strings.Join(names, ", "))
-	}
-	k := client.QuotaKinds[i]
-	if typed == "none" {
-		return k.Key, nil, nil
-	}
-	v, err := s.ParseQuota(k, typed)
-	return k.Key, &v, err
+			set, err := change.ParseSetQuotas(who, args[1:]...)
+			if err != nil {
+				return err
+			}
+			return s.Make(ctx, set, session.Consent{})
+		})}
 }

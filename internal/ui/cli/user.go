@@ -3,14 +3,12 @@ package cli
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
@@ -28,18 +26,19 @@ func userList(o *session.Options) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return showUsers(s, rows)
+
+			var lines [][]string
+			for _, r := range rows {
+				lines = append(lines, []string{r.Typed(), strings.Join(r.Mechanisms, ",")})
+			}
+			return s.Print(rows, func() { s.Table("USER MECHANISMS", lines) })
 		})}
 }
 
-func showUsers(s *session.Session, rows []client.User) error {
-	return s.Print(rows, func() {
-		var lines [][]string
-		for _, r := range rows {
-			lines = append(lines, []string{r.User, strings.Join(r.Mechanisms, ",")})
-		}
-		s.Table("USER MECHANISMS", lines)
-	})
+// createdUser is the output of chronik user create. It has only a generated password, which nobody else knows.
+type createdUser struct {
+	User     string `json:"user"`
+	Password string `json:"password,omitempty"`
 }
 
 func userCreate(o *session.Options) *cobra.Command {
@@ -48,39 +47,34 @@ func userCreate(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "create USER", Short: "Create a user, or change a user's password", Args: cobra.ExactArgs(1),
 		Long: "Create a user. Without --from the command generates a password and prints it once. With --execute it " +
 			"replaces the password of an existing user.",
-		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			replaced := func(ctx context.Context) ([]string, error) { return replacedPassword(ctx, s, args[0]) }
-			if err := s.MayRisk(ctx, &do, replaced); err != nil {
+		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) (err error) {
+			var created createdUser
+			var password string
+			if from == "" {
+				password = rand.Text()
+				created.Password = password
+			} else if password, err = session.ReadPassword(from, s.In); err != nil {
 				return err
 			}
 
-			password, made := rand.Text(), from == ""
-			if !made {
-				var err error
-				if password, err = session.ReadPassword(from, s.In); err != nil {
-					return err
-				}
-			}
-			if err := s.SetPassword(ctx, args[0], password); err != nil {
+			set, err := change.ParseSetPassword(args[0], password)
+			if err != nil {
 				return err
 			}
-			if made {
-				fmt.Fprintln(s.Out, password)
+			if err := s.Make(ctx, set, do); err != nil {
+				return err
 			}
-			return nil
+
+			created.User = set.User
+			return s.Print(created, func() {
+				if created.Password != "" {
+					fmt.Fprintln(s.Out, created.Password)
+				}
+			})
 		})}
 	cmd.Flags().StringVar(&from, "from", "", "a file whose first line is the password; - reads it from standard input")
 	do.Flag(cmd.Flags())
 	return cmd
-}
-
-// replacedPassword returns what a new password for this user would lose.
-func replacedPassword(ctx context.Context, s *session.Session, user string) ([]string, error) {
-	users, err := s.Users(ctx)
-	if !slices.ContainsFunc(users, func(u client.User) bool { return u.User == user }) {
-		return nil, err
-	}
-	return []string{fmt.Sprintf("the user %s exists, and clients with its present password could no longer connect", client.Quoted(user))}, nil
 }
 
 func userDelete(o *session.Options) *cobra.Command {
@@ -88,28 +82,12 @@ func userDelete(o *session.Options) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete USER...", Short: "Delete users and close their connections", Args: cobra.MinimumNArgs(1),
 		Long: "Delete users and close their connections. " + session.ConsentHelp,
 		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
-			if do.Yes {
-				return s.DeleteUsers(ctx, names)
+			remove, err := change.ParseDeleteUsers(names...)
+			if err != nil {
+				return err
 			}
-			return showDeleteUsers(ctx, s, names)
+			return s.Make(ctx, remove, do)
 		})}
 	do.Flag(cmd.Flags())
 	return cmd
-}
-
-func showDeleteUsers(ctx context.Context, s *session.Session, names []string) error {
-	all, err := s.Users(ctx)
-	if err != nil {
-		return err
-	}
-
-	rows := []client.User{}
-	for _, name := range names {
-		i := slices.IndexFunc(all, func(u client.User) bool { return u.User == name })
-		if i < 0 {
-			return fmt.Errorf("the user %s does not exist: chronik user list shows the users", client.Quoted(name))
-		}
-		rows = append(rows, all[i])
-	}
-	return errors.Join(showUsers(s, rows), session.ErrNotExecuted)
 }

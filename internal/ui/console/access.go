@@ -1,14 +1,16 @@
 package console
 
 import (
-	"fmt"
+	"cmp"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -18,8 +20,9 @@ type accessPage struct {
 	Super []string // the principals of the super users
 	ACLs  []client.ACL
 	pager
-	Operations, Kinds []string
-	MoreUsers         int // that the page does not list
+	Operations []auth.Operation
+	Kinds      []auth.ResourceType
+	MoreUsers  int // that the page does not list
 	// Who, Op, Kind and Name are the user, operation and resource of a permission check, and Answers are its results.
 	// The first result applies to all client addresses that no other result names.
 	Who, Op, Kind, Name string
@@ -35,10 +38,7 @@ type accessDecision struct {
 	From, Rule string
 }
 
-var (
-	operations = []string{"Read", "Write", "Create", "Delete", "Alter", "Describe", "DescribeConfigs", "AlterConfigs"}
-	kinds      = []string{"Topic", "Group", "TransactionalId", "Cluster"}
-)
+var kinds = []auth.ResourceType{auth.Topic, auth.Group, auth.TransactionalID, auth.Cluster}
 
 // access shows users and permissions, and answers whether a user has a permission, and by which
 // rule.
@@ -47,25 +47,26 @@ func access(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
-	p := accessPage{Mode: values[config.AuthorizerMode], Operations: operations, Kinds: kinds,
-		Who: strings.TrimSpace(r.FormValue("who")), Op: r.FormValue("op"), Kind: r.FormValue("kind"), Name: strings.TrimSpace(r.FormValue("name"))}
+	p := accessPage{Mode: values[config.AuthorizerMode], Operations: change.CommonOperations, Kinds: kinds,
+		Who: r.trimmed("who"), Op: r.FormValue("op"), Kind: r.FormValue("kind"), Name: r.trimmed("name")}
 	p.Groups = r.FormValue("groups")
-	p.GroupsEnabled = groupsEnabled(values)
+	p.GroupsEnabled = config.EnablesGroups(values)
 	p.Super = superUsers(values)
 	if p.Users, err = r.Users(r.ctx); err != nil {
 		return view{}, err
 	}
-	acls := []client.ACL{}
+	var stored []auth.ACL
 	if p.Mode != config.AuthorizerOff {
-		if acls, err = r.ACLs(r.ctx, ""); err != nil {
+		if stored, err = r.StoredACLs(r.ctx, ""); err != nil {
 			return view{}, err
 		}
 	}
+	acls := client.ACLRows(stored)
 	if wantsJSON(r.Request) {
 		return view{Data: map[string]any{"mode": p.Mode, "users": p.Users, "acls": acls, "super_users": p.Super}}, nil
 	}
 	if p.Who != "" {
-		if err := p.answer(acls, values); err != nil {
+		if err := p.answer(stored, values); err != nil {
 			return view{}, err
 		}
 	}
@@ -102,82 +103,33 @@ func (r *request) authorizer() (map[string]string, error) {
 	return values, nil
 }
 
-// planMode shows the effect of turning ACLs on or off.
-func planMode(r *request) (view, error) {
-	values, err := r.authorizer()
-	if err != nil {
-		return view{}, err
-	}
-	mode, now := r.FormValue("mode"), values[config.AuthorizerMode]
-	p := plan{Back: "/access", Fields: [][2]string{{"mode", mode}, {"seen", now}}, Command: "chronik acl mode " + mode}
-	switch mode {
-	case config.AuthorizerOff:
-		p.What, p.Button = "Every client that reaches the cluster will be able to do everything, regardless of the ACLs.", "Disable ACLs"
-	case config.AuthorizerTrial:
-		p.What, p.Button = "All requests will be allowed, and each node will log those that the ACLs would deny.", "Switch to trial mode"
-	case config.AuthorizerEnforce:
-		p.What, p.Button = "Clients will need an ACL for every operation. This also applies to open connections.", "Enforce ACLs"
-		var super []string
-		for who := range auth.ParseSuperUsers(values[config.SuperUsers]) {
-			super = append(super, visible(who.Name()))
-		}
-		slices.Sort(super)
-		p.Notes = []string{"Super users may still do everything: " + orNone(strings.Join(super, ", ")) + ". Only one of them can enforce ACLs."}
-		if now == config.AuthorizerOff {
-			p.Notes = append(p.Notes, "Trial mode lets you see in the log first which clients would be denied.")
-		}
-	default:
-		return view{}, badRequest("%q is not a mode: use %s, %s or %s", visible(mode), config.AuthorizerOff, config.AuthorizerTrial, config.AuthorizerEnforce)
-	}
-	if now == config.AuthorizerEnforce && mode != now {
-		p.Command += " --execute"
-	}
-	if mode == now {
-		p.Blocked = "This mode is already set."
-	}
-	return confirmView("Change the authorization mode", "Access", p), nil
-}
-
-// setMode makes the change that planMode has shown.
-func setMode(r *request) (string, error) {
-	values, err := r.authorizer()
-	if err != nil {
-		return "", err
-	}
-	if values[config.AuthorizerMode] != r.PostFormValue("seen") {
-		return "", errChanged
-	}
-	mode := r.PostFormValue("mode")
-	return "/access", r.Configure(r.ctx, "", config.AuthorizerMode, &mode)
-}
-
 // answer runs the page's permission check with the same authorization rules that brokers use.
-func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
-	op, err := auth.ParseOperation(p.Op)
-	if err != nil {
-		return failure{400, err}
+func (p *accessPage) answer(acls []auth.ACL, values map[string]string) error {
+	op, opErr := auth.ParseOperation(p.Op)
+	kind, kindErr := auth.ParseResourceType(p.Kind)
+	principal, whoErr := auth.ParsePrincipal(p.Who)
+	name, nameErr := printable.ParseName(p.Name)
+	if err := cmp.Or(opErr, kindErr, whoErr, nameErr); err != nil {
+		return failure{http.StatusBadRequest, err}
 	}
-	kind := kindOf(p.Kind)
-	if kind == 0 {
-		return badRequest("%q is not a resource type: use one of %s", visible(p.Kind), strings.Join(kinds, ", "))
-	}
+
 	if p.Mode == config.AuthorizerOff {
 		p.Answers = []accessDecision{{Yes: true, Rule: "ACLs are off, so every client may do everything"}}
 		return nil
 	}
-	list := parsedACLs(acls)
-	name := p.Name
 	if kind == auth.Cluster {
 		name = auth.ClusterName
 	}
-	policy := policyOf(list, values)
-	who := identityOf(client.Principal(p.Who), config.SplitList(p.Groups)...)
+
+	policy := client.PolicyOf(acls, values)
+	who := client.IdentityOf(principal, config.SplitList(p.Groups)...)
 	at := func(host netip.Addr) accessDecision {
 		return accessDecision{Yes: policy.Allowed(who, host, kind, name).Has(op), Rule: policy.Rule(who, host, op, kind, name)}
 	}
 	p.Answers = []accessDecision{at(netip.IPv4Unspecified())}
+
 	asked := map[netip.Addr]bool{}
-	for _, a := range list {
+	for _, a := range acls {
 		applies := a.Principal == who.Principal || a.Principal == auth.Everyone || slices.Contains(who.Groups, a.Principal)
 		host, err := netip.ParseAddr(a.Host)
 		if host = host.Unmap().WithZone(""); err != nil || asked[host] || !applies {
@@ -190,102 +142,6 @@ func (p *accessPage) answer(acls []client.ACL, values map[string]string) error {
 		}
 	}
 	return nil
-}
-
-// parsedACLs returns listed ACLs in the form of package auth.
-func parsedACLs(acls []client.ACL) []auth.ACL {
-	var list []auth.ACL
-	for _, a := range acls {
-		o, err := auth.ParseOperation(a.Operation)
-		if err != nil {
-			continue
-		}
-		permission, pattern := auth.Allow, auth.Literal
-		if a.Permission == auth.Deny.String() {
-			permission = auth.Deny
-		}
-		if a.Pattern == auth.Prefixed.String() {
-			pattern = auth.Prefixed
-		}
-		list = append(list, auth.ACL{Resource: auth.Resource{Type: kindOf(a.Type), Name: a.Name, Pattern: pattern},
-			Principal: auth.Principal(a.Principal), Host: a.Host, Operation: o, Permission: permission})
-	}
-	return list
-}
-
-// policyOf returns the policy of a node with these ACLs and configs.
-func policyOf(list []auth.ACL, values map[string]string) auth.Policy {
-	return auth.Policy{ACLs: (*auth.ACLs)(nil).With(list, nil), Super: auth.ParseSuperUsers(values[config.SuperUsers]),
-		AllowUncovered: values[config.AllowWithoutACL] == "true", IgnoreGroups: !groupsEnabled(values)}
-}
-
-func groupsEnabled(values map[string]string) bool {
-	return strings.EqualFold(values[config.AuthorizerGroups], "true")
-}
-
-// identityOf returns the identity of a user with some groups. A group in place of the user stands for a member who has no
-// ACLs of their own.
-func identityOf(who auth.Principal, groups ...string) auth.Identity {
-	var names []string
-	for _, group := range groups {
-		names = append(names, strings.TrimPrefix(group, "Group:"))
-	}
-	if who.IsGroup() {
-		names = append(names, who.Name())
-		who = auth.Everyone
-	}
-	return auth.Identity{Principal: who, Groups: auth.GroupsOf(names...)}
-}
-
-// kindOf returns the type of resource with a name, 0 if there is none.
-func kindOf(name string) auth.ResourceType {
-	for k := auth.Topic; k <= auth.UserResource; k++ {
-		if k.String() == name {
-			return k
-		}
-	}
-	return 0
-}
-
-// createUser makes a user, or changes a user's password if the form asks for that.
-func createUser(r *request) (string, error) {
-	if !r.visitor.Secure {
-		return "", badRequest("this page is not encrypted, so it does not accept passwords: use chronik user create")
-	}
-	user, password := strings.TrimSpace(r.PostFormValue("user")), r.PostFormValue("password")
-	if err := auth.CheckUserName(user); err != nil {
-		return "", failure{400, err}
-	}
-	if len(password) < 8 {
-		return "", badRequest("the password has %d characters, and at least 8 are needed here", len(password))
-	}
-	if r.PostFormValue("replace") == "" {
-		all, err := r.Users(r.ctx)
-		if err != nil {
-			return "", err
-		}
-		if slices.ContainsFunc(all, func(u client.User) bool { return u.User == user }) {
-			return "", failure{http.StatusConflict,
-				fmt.Errorf("user %s exists already. To give this user a new password, go back and tick the box", visible(user))}
-		}
-	}
-	return "/access", r.SetPassword(r.ctx, user, password)
-}
-
-func planDeleteUser(r *request) (view, error) {
-	user := r.FormValue("user")
-	return confirmView("Delete a user", "Access", plan{What: "User " + visible(user) + " will no longer be able to authenticate, " +
-		"and the user's open connections will be closed.", Type: user, Button: "Delete the user",
-		Notes:  []string{"The user's ACLs are kept, and apply to any new user with the same name."},
-		Fields: [][2]string{{"user", user}}, Command: "chronik user delete " + quote(user) + " --execute", Back: "/access"}), nil
-}
-
-func deleteUser(r *request) (string, error) {
-	user := r.PostFormValue("user")
-	if err := typed(r, user); err != nil {
-		return "", err
-	}
-	return "/access", r.DeleteUsers(r.ctx, []string{user})
 }
 
 var aclColumns = columns[client.ACL]{

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -34,7 +35,7 @@ func TestOnlyTheACLOfTheButtonIsRemoved(t *testing.T) {
 			Host: "*", Operation: auth.Read, Permission: auth.Deny}
 	}
 	s.must(s.CreateACLs(t.Context(), []auth.ACL{acl("jobs*", auth.Literal), acl("jobs", auth.Prefixed)}))
-	link := regexp.MustCompile(`/access/remove\?[^"]*pattern=Literal[^"]*`).FindString(s.page("/access"))
+	link := regexp.MustCompile(`/access/remove\?[^"]*name=%22jobs[^"]*`).FindString(s.page("/access"))
 	form := s.fields(s.page(html.UnescapeString(link)), "/access/remove")
 	for _, want := range []int{http.StatusOK, http.StatusConflict} {
 		if status, body := s.ask("POST", "/access/remove", form); status != want {
@@ -220,5 +221,17 @@ func TestAccessShowsSuperUsersAndMarksDenials(t *testing.T) {
 	body := s.shows("/access", "<li>User:ANONYMOUS<li>User:root</ul>", `root <b class="mark">super user`)
 	if n := strings.Count(body, `class="denial"`); n != 1 {
 		t.Errorf("%d rows are marked as denials", n)
+	}
+}
+
+func TestARefusedUserFormDoesNotShowItsPassword(t *testing.T) {
+	s := serve(t)
+	s.must(s.SetPassword(t.Context(), "ann", "secret-ann"))
+
+	for user, password := range map[string]string{"ann": "hunter2-long", "bob": "hunter2", "": "hunter2-long"} {
+		status, body := s.ask("POST", "/access/user", url.Values{"user": {user}, "password": {password}})
+		if status == http.StatusOK || status >= http.StatusInternalServerError || strings.Contains(body, "hunter2") {
+			t.Errorf("%q: %d\n%s", user, status, body)
+		}
 	}
 }

@@ -87,7 +87,8 @@ func TestRulesAreShownBeforeTheyChange(t *testing.T) {
 	}
 	expect(s.fields(body, "/access/add"), http.StatusOK, 2)
 	body = text(s.page(strings.Replace(add, "add", "remove", 1)))
-	if !strings.Contains(body, "ann Read becomes refused") || strings.Contains(body, "chronik acl remove") { // it would remove both
+	if !strings.Contains(body, "ann, Read on Topic orders becomes refused") ||
+		strings.Contains(body, "chronik acl remove") { // it would remove both
 		t.Errorf("the page of the removal: %s", body)
 	}
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"context"
+	"html"
 	"net/http"
 	"strings"
 	"testing"
@@ -50,22 +51,31 @@ func TestGrantedRolesAreEnoughForClients(t *testing.T) {
 func TestAGrantIsPreviewedAndNeedsAnAdministrator(t *testing.T) {
 	s := serve(t, enforced)
 	const query = "role=consumer&who=ann&topic=t&group=g"
-	s.post(grantPath, s.confirmation(grantPath, query, "group", ""), http.StatusBadRequest, "consumer's group")
+	s.refusesPreview(grantPath+"?role=consumer&who=ann&topic=t", http.StatusBadRequest, "consumer's group")
 	outdated := s.confirmation(grantPath, query)
 	s.permit(auth.Deny, auth.Read, auth.Topic, "t", "*")
 	s.post(grantPath, outdated, http.StatusConflict, "has changed")
-	s.has(grantPath+"?"+query, "stays denied", "&& chronik acl allow ann read --group g")
+	s.has(grantPath+"?"+query, "stays denied", "chronik acl allow ann read --topic t --group g")
+	form := s.confirmation(grantPath, query)
 	s.logIn("ann")
 	s.permit(auth.Allow, auth.Describe, auth.Cluster, auth.ClusterName, "*")
 	s.permit(auth.Allow, auth.DescribeConfigs, auth.Cluster, auth.ClusterName, "*")
-	s.post(grantPath, s.confirmation(grantPath, query), http.StatusForbidden, "allow ann alter")
+	s.refusesPreview(grantPath+"?"+query, http.StatusForbidden, "allow ann alter")
+	s.post(grantPath, form, http.StatusForbidden, "allow ann alter")
+}
+
+func (s *site) refusesPreview(path string, want int, text string) {
+	s.t.Helper()
+	if status, body := s.ask("GET", path, nil); status != want || !strings.Contains(html.UnescapeString(body), text) {
+		s.t.Errorf("%s: %d instead of %d with %q\n%s", path, status, want, text, body)
+	}
 }
 
 func TestAGrantWarnsOfAnUnknownTopic(t *testing.T) {
 	s := serve(t, enforced)
 	s.topic("orders", 1)
 	for topic, want := range map[string]bool{"ordrs": true, "a,b": true, "orders": false, "ord*": false, "*": false} {
-		if strings.Contains(s.page(grantPath+"?role=producer&who=ann&topic="+topic), "There is no topic") != want {
+		if strings.Contains(s.page(grantPath+"?role=producer&who=ann&topic="+topic), "here is no topic") != want {
 			t.Errorf("%s: want a warning: %v", topic, want)
 		}
 	}
@@ -76,7 +86,7 @@ func TestFormsKeepAGroupAsTyped(t *testing.T) {
 	s := serve(t, enforced)
 	for path, query := range map[string]string{grantPath: "role=producer&topic=t&who=Group:pay", "/access/add": "op=Read&kind=Topic&name=t&who=Group:pay"} {
 		s.has(path+"?"+query, "groups are not enabled", "chronik acl allow ")
-		s.post(path, s.confirmation(path, query, "who", "Group:*"), http.StatusBadRequest, "matches nobody")
+		s.refusesPreview(path+"?"+strings.Replace(query, "pay", "*", 1), http.StatusBadRequest, "matches nobody")
 		s.post(path, s.confirmation(path, query), http.StatusOK, ">Group:pay")
 	}
 	if strings.Contains(s.page("/access"), "User:Group") {

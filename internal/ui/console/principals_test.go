@@ -3,15 +3,16 @@ package console
 import (
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
 func TestThePermissionCheckCountsGroups(t *testing.T) {
-	rule := func(permission, who string) client.ACL {
-		return client.ACL{Permission: permission, Principal: who, Host: "*", Operation: "Read", Type: "Topic", Name: "t"}
+	rule := func(permission auth.Permission, who auth.Principal) auth.ACL {
+		on := auth.Resource{Type: auth.Topic, Name: "t", Pattern: auth.Literal}
+		return auth.ACL{Permission: permission, Principal: who, Host: "*", Operation: auth.Read, Resource: on}
 	}
-	acls := []client.ACL{rule("Allow", "Group:staff"), rule("Deny", "Group:temps")}
+	acls := []auth.ACL{rule(auth.Allow, "Group:staff"), rule(auth.Deny, "Group:temps")}
 	for _, c := range []struct {
 		who, groups, enabled string
 		want                 bool

@@ -38,10 +38,10 @@ var (
 		"/moves": {cluster: "alter-configs"}, "/moves/throttle": {topic: "alter-configs", cluster: "describe,alter-configs"},
 		"/moves/cancel": {cluster: "alter"}, "/node/drain": {cluster: "describe,alter-configs"}, "/node/remove": {cluster: "alter"},
 		"/node/drain/cancel": {cluster: "alter-configs"},
-		"/access/user":       {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter,describe-configs"},
-		"/access/remove": {cluster: "alter,describe-configs"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
+		"/access/user":       {cluster: "alter"}, "/user/delete": {cluster: "alter"}, "/access/add": {cluster: "alter"},
+		"/access/remove": {cluster: "alter"}, "/access/mode": {cluster: "alter-configs"}, "/quota/change": {cluster: "alter-configs"},
 		"/transaction/abort": {transaction: "write"}, "/topic/replicas": {cluster: "alter"},
-		"/record/produce": {topic: "read"}, "/group/delete-offsets": {topic: "read", group: "delete"}, "/access/grant": {cluster: "alter,describe-configs"},
+		"/record/produce": {topic: "read"}, "/group/delete-offsets": {topic: "read", group: "delete"}, "/access/grant": {cluster: "alter"},
 	}
 )
 
@@ -68,7 +68,8 @@ func (r *request) refusal(err error) problem {
 	}
 	operations, flag, what := n.cluster, "--cluster", "the cluster"
 	on := func(needed, kind, noun, name, unknown string) {
-		operations, flag, what = needed, "--"+kind+" "+quote(cmp.Or(name, unknown)), noun+" "+name
+		literal := auth.Resource{Name: cmp.Or(name, unknown), Pattern: auth.Literal}
+		operations, flag, what = needed, "--"+kind+" "+quote(literal.Typed()), noun+" "+name
 		if name == "" {
 			what = "a " + noun
 		}
@@ -93,6 +94,6 @@ func (r *request) refusal(err error) problem {
 	return problem{
 		Error:   "This needs the permission " + strings.ReplaceAll(operations, ",", " and ") + " on " + what + ".",
 		Help:    "An administrator can grant it, unless an ACL denies it:",
-		Command: "chronik acl allow " + quote(cmp.Or(as.Name(), auth.Anonymous.Name())) + " " + operations + " " + flag,
+		Command: "chronik acl allow " + quote(as.Identity().Principal.Argument()) + " " + operations + " " + flag,
 	}
 }

@@ -77,6 +77,13 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/policy/change", audit.Logs(audit.PolicySet), policyChangeForm)
 	confirmed(c, "/policy/delete", audit.Logs(audit.PolicyDeleted), policyDeletionForm)
 
+	confirmed(c, "/access/mode", audit.Logs(audit.ConfigChanged), modeForm)
+	confirmed(c, "/access/add", audit.Logs(audit.ACLCreated), addACLForm)
+	confirmed(c, "/access/remove", audit.Logs(audit.ACLDeleted), removeACLForm)
+	confirmed(c, "/access/grant", audit.Logs(audit.ACLCreated), grantForm)
+	confirmed(c, "/user/delete", audit.Logs(audit.CredentialChanged), deleteUserForm)
+	confirmed(c, "/quota/change", audit.Logs(audit.QuotasChanged), quotaForm)
+
 	deleteSchema := schemaPlanner(schemaDeletion)
 	setCompatibility := schemaPlanner(compatibilityChange)
 
@@ -88,12 +95,6 @@ func (c *Console) changeRoutes() {
 		logs audit.Declaration
 	}{
 		{"/transaction/abort", planAbort, abort, audit.Logs(audit.TransactionFenced)},
-		{"/access/mode", planMode, setMode, audit.Logs(audit.ConfigChanged)},
-		{"/access/add", planAddACL, addACL, audit.Logs(audit.ACLCreated)},
-		{"/access/remove", planRemoveACL, removeACL, audit.Logs(audit.ACLDeleted)},
-		{"/access/grant", planGrant, grant, audit.Logs(audit.ACLCreated)},
-		{"/user/delete", planDeleteUser, deleteUser, audit.Logs(audit.CredentialChanged)},
-		{"/quota/change", planQuota, setQuota, audit.Logs(audit.QuotasChanged)},
 		{"/group/offsets", planOffsets, moveOffsets, audit.Logs(audit.OffsetsSet)},
 		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
 		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},

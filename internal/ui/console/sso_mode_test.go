@@ -2,7 +2,6 @@ package console
 
 import (
 	"net/http"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -43,8 +42,7 @@ func TestSSOSuperUsersCannotLockThemselvesOut(t *testing.T) {
 	s.signIn()
 	poll.NoError(t, bound, func() error { return s.node.Reaches(2) })
 	for range 8 { // The console sends the change to any node.
-		form := url.Values{"mode": {config.AuthorizerTrial}, "seen": {config.AuthorizerEnforce}}
-		if status, body := s.ask("POST", "/access/mode", form); !strings.Contains(body, "could not undo") {
+		if status, body := s.ask("GET", "/access/mode?mode=trial", nil); !strings.Contains(body, "could not undo") {
 			t.Fatalf("status %d\n%s", status, body)
 		}
 	}
