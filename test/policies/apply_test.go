@@ -38,7 +38,7 @@ func TestApplyAndExport(t *testing.T) {
 	contains(t, c.must("apply --execute --prune --prune-prefix shop- -f "+none), "the cluster matches the file")
 	contains(t, c.must("apply --execute --prune-all -f "+none), "- policy payments.")
 	if exported := c.must("export"); strings.Contains(exported, "policies") {
-		t.Errorf("earlier releases can't read this file:\n%s", exported)
+		t.Errorf("a cluster without policies exports their section:\n%s", exported)
 	}
 }
 

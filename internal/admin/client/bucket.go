@@ -49,7 +49,7 @@ func (s *Cluster) DescribeTopicInBucket(ctx context.Context, topic string) (admi
 	if err != nil {
 		return adminapi.BucketUsage{}, err
 	}
-	return st.Answering(q), nil
+	return st.BucketUsage, nil
 }
 
 // Execute has the cluster begin or delete a backup, or restore a topic.
@@ -63,22 +63,16 @@ func (s *Cluster) Execute(ctx context.Context, cmd adminapi.BucketCommand) error
 
 // RepairObject has a replica upload an object of a backup again.
 func (s *Cluster) RepairObject(ctx context.Context, backup string, object adminapi.BackupObject) error {
-	err := s.Execute(ctx, adminapi.BucketCommand{From: backup, Repair: &object})
-
-	// An older node takes the command for the creation of a backup without a name.
-	if err != nil && strings.Contains(err.Error(), `can't be named ""`) {
-		return errors.New("a repair needs release 0.7.0 or later on the nodes")
-	}
-	return err
+	return s.Execute(ctx, adminapi.BucketCommand{From: backup, Repair: &object})
 }
 
-var errNoPreview = errors.New("the cluster can't preview a restore: it has no object storage, or runs release 0.5.0 or earlier")
+var errNoPreview = errors.New("the cluster can't preview a restore: it has no object storage")
 
 // PreviewRestore returns what retention would delete of the topic that cmd restores. With an error
 // the result is incomplete.
 func (s *Cluster) PreviewRestore(ctx context.Context, cmd adminapi.BucketCommand) ([]adminapi.Expiry, error) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	req.ValidateOnly = true // Older nodes then ignore the command.
+	req.ValidateOnly = true
 	result, err := sendTagged[adminapi.BucketResult](ctx, s, req, adminapi.BucketTag, cmd, errNoPreview)
 	if err != nil {
 		return nil, err

@@ -6,52 +6,24 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-	"strings"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-var errNoClients = errors.New("this cluster does not list its clients: that needs nodes of Chronik 0.7.0 or later")
+var errNoClients = errors.New("this cluster does not list its clients: only Chronik does")
 
-// Clients returns the clients of the whole cluster. During an upgrade it looks for a node that knows the query.
+// Clients returns the clients of the whole cluster.
 func (s *Cluster) Clients(ctx context.Context, q adminapi.ClientQuery) (*adminapi.ClientList, error) {
-	list, err := describeTagged[adminapi.ClientList](ctx, s, adminapi.ClientsTag, q, errNoClients)
-	if !errors.Is(err, errNoClients) {
-		return list, err
-	}
-
-	brokers, err := s.Admin.ListBrokers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, id := range brokers.NodeIDs() {
-		req := kmsg.NewPtrDescribeClusterRequest()
-		adminapi.Put(&req.UnknownTags, adminapi.ClientsTag, q)
-		resp, err := req.RequestWith(ctx, s.Client.Broker(int(id)))
-		if err == nil && adminapi.Has(&resp.UnknownTags, adminapi.ClientsTag) {
-			return readTagged[adminapi.ClientList](&resp.UnknownTags, adminapi.ClientsTag, errNoClients)
-		}
-	}
-	return nil, errNoClients
+	return describeTagged[adminapi.ClientList](ctx, s, adminapi.ClientsTag, q, errNoClients)
 }
 
 // MissingClients returns an error if a list lacks the clients of some nodes.
 func MissingClients(list *adminapi.ClientList) error {
-	var reasons []string
-	if len(list.SilentNodes) > 0 {
-		reasons = append(reasons, NodesNamed(list.SilentNodes)+" did not respond")
-	}
-	if len(list.OlderNodes) > 0 {
-		reasons = append(reasons, NodesNamed(list.OlderNodes)+" must be upgraded to count clients")
-	}
-
-	if len(reasons) == 0 {
+	if len(list.SilentNodes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the list of clients is incomplete: %s", strings.Join(reasons, ", and "))
+	return fmt.Errorf("the list of clients is incomplete: %s did not respond", NodesNamed(list.SilentNodes))
 }
 
 // OwnClientsOnly explains adminapi.ClientList.OwnOnly.

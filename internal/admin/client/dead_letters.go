@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// ErrNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka or a node of release 0.4.0.
+// ErrNoDeadLetterStatus means that the response has no dead-letter status, as with Kafka.
 var ErrNoDeadLetterStatus = errors.New("the node does not report on dead letters")
 
 // DeadLetterStatus asks the cluster about the dead letters of share groups. The error may be ErrNoDeadLetterStatus.

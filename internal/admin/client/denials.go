@@ -89,7 +89,7 @@ func needsIn(err error) (needs []Need) {
 }
 
 // Check asks a node who the user is, and which of at most adminapi.MaxNeeds needs the ACLs allow. This leaves no denials
-// in the audit log. Caller.Allowed is empty if the node runs release 0.7.0 or earlier.
+// in the audit log.
 func (s *Cluster) Check(ctx context.Context, needs ...Need) (*adminapi.Caller, error) {
 	return describeTagged[adminapi.Caller](ctx, s, adminapi.CallerTag, adminapi.CallerQuery{Needs: needs}, ErrNoWhoAmI)
 }

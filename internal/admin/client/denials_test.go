@@ -24,7 +24,7 @@ func TestMissingNeeds(t *testing.T) {
 		{"a named topic explains the error", kerr.TopicAuthorizationFailed, []bool{false, true, false}, []Need{topic}},
 		{"only another topic explains the error", kerr.TopicAuthorizationFailed, []bool{true, true, false}, []Need{someTopic}},
 		{"it was granted meanwhile", kerr.GroupAuthorizationFailed, []bool{true, true, false}, nil},
-		{"an older node gives no answer", kerr.GroupAuthorizationFailed, nil, []Need{group}},
+		{"Kafka gives no answer", kerr.GroupAuthorizationFailed, nil, []Need{group}},
 	} {
 		if got := missingNeeds(c.denial, needs, c.allowed); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)

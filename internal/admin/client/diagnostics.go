@@ -10,7 +10,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-var errNoDiagnostics = errors.New("release 0.5.0 and earlier do not provide logs, metrics and profiles to this command")
+var errNoDiagnostics = errors.New("only nodes of Chronik provide logs, metrics and profiles to this command")
 
 // Diagnostics sends a query for a debug bundle to a client or to one of its brokers. If the user is no administrator, the
 // error matches kerr.ClusterAuthorizationFailed.

@@ -44,7 +44,7 @@ func (s *Cluster) IdleGroups(ctx context.Context, names []string, least time.Dur
 
 		ms, err := adminapi.Get[int64](&g.UnknownTags, adminapi.IdleTag)
 		if err != nil {
-			return nil, fmt.Errorf("the coordinator of group %q does not report how long groups are empty: it needs Chronik 0.7.0", name)
+			return nil, fmt.Errorf("only Chronik reports how long the group %q has been empty", name)
 		}
 		if ms >= max(least.Milliseconds(), 0) {
 			idle = append(idle, IdleGroup{Group: name, Type: g.GroupType, EmptySeconds: ms / 1000})

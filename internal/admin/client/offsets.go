@@ -75,7 +75,7 @@ func (s *Cluster) Seeker(ctx context.Context, group string, share bool) (g Seeke
 func (s *Cluster) mayExist(ctx context.Context, group string) bool {
 	found, err := s.DescribeGroups(ctx, []string{group})
 	if len(found) > 0 {
-		return found[0].State != "Dead" // Older brokers describe an unknown group so.
+		return found[0].State != "Dead" // Older versions of Kafka describe an unknown group so.
 	}
 	return !errors.Is(err, kerr.GroupIDNotFound)
 }

@@ -15,7 +15,7 @@ type PasswordMatch int
 
 // The results of ComparePassword.
 const (
-	// PasswordUnknown is the result if the node runs release 0.4.0, or if the client may not change the password.
+	// PasswordUnknown is the result with Kafka, or if the client may not change the password.
 	PasswordUnknown PasswordMatch = iota
 	PasswordSame
 	PasswordDiffers

@@ -28,7 +28,7 @@ func (r Rebalance) Why() string {
 	return why
 }
 
-// AddRebalances asks a group's coordinator for its last rebalances. Kafka and nodes before release 0.7.0 report none.
+// AddRebalances asks a group's coordinator for its last rebalances. Kafka reports none.
 func (s *Cluster) AddRebalances(ctx context.Context, g *GroupDetail) {
 	req := kmsg.NewPtrDescribeGroupsRequest()
 	req.Groups = []string{g.Group}

@@ -21,7 +21,7 @@ import (
 
 const (
 	// relayAttempts is how many connections are tried for one that is relayed. A load balancer may choose nodes that are
-	// down, or that run an earlier release.
+	// down.
 	relayAttempts = 16
 	// relayTimeout bounds the request for a relay.
 	relayTimeout = 5 * time.Second

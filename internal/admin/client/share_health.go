@@ -47,8 +47,7 @@ func (q Queue) Empty(partitions map[string]int) bool {
 		if partitions[p.Topic] == 0 {
 			continue
 		}
-		// Nodes of 0.5.0 count the waiting jobs after the lag, so the counts can include newer jobs. But without a
-		// scheduled job, any lag includes a job that can run.
+		// Without a scheduled job, any lag includes a job that can run.
 		if p.Lag < 0 || p.Lag > p.Scheduled+p.Blocked || p.Lag > 0 && p.Scheduled == 0 {
 			return false
 		}

@@ -7,8 +7,8 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// ErrNoWhoAmI is the error of WhoAmI for Apache Kafka and for nodes of release 0.5.0 or earlier.
-var ErrNoWhoAmI = errors.New("the broker does not say who its clients are: this needs a Chronik release after 0.5.0")
+// ErrNoWhoAmI is the error of WhoAmI for Apache Kafka.
+var ErrNoWhoAmI = errors.New("the broker does not say who its clients are: only Chronik does")
 
 // WhoAmI returns the client's identity as one of the nodes sees it. It needs no permission.
 func (s *Cluster) WhoAmI(ctx context.Context) (*adminapi.Caller, error) {

@@ -115,7 +115,7 @@ func valueNode(value any) *yaml.Node {
 func (s *State) document() *yaml.Node {
 	top := mappingNode()
 	clusterOwner.putConfigs(put(top, clusterSection, mappingNode()), s.cluster)
-	if s.policies.Len() > 0 { // Earlier releases reject a file with this section.
+	if s.policies.Len() > 0 {
 		s.listPolicies(put(top, policiesSection, listNode()))
 	}
 	s.listTopics(put(top, topicsSection, listNode()))

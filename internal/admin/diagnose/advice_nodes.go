@@ -50,7 +50,7 @@ func (o *Overview) checkDown(j *checker, c *census, n *Node) {
 	id := fmt.Sprint(n.ID)
 	do := suggestion{advice: "Start it again.", step: ShowNodes}
 	needed := o.headless || o.quorumLost() || slices.Contains(c.leaderless[nodesDown].nodes, n.ID) || slices.Contains(c.leaderless[cachedRecords].nodes, n.ID)
-	if !needed && o.upgraded() {
+	if !needed && o.isChronik() {
 		do.advice = "Start it again, with an empty data directory if its disk is lost. Its --peers must then name the " +
 			"other nodes, or it may bootstrap a second cluster."
 	}

@@ -218,7 +218,7 @@ func (o *Overview) checkOutage(j *checker, why outage, a *affected) {
 // offerUnclean suggests an unclean election for partitions that have lost their majority, if the cluster
 // would accept it. The command must not cover partitions that have a safer fix.
 func (o *Overview) offerUnclean(do *suggestion, a *affected, condition string) {
-	if o.headless || !o.upgraded() {
+	if o.headless || !o.isChronik() {
 		return
 	}
 	meant := map[string]bool{}

@@ -2,13 +2,11 @@ package diagnose
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
@@ -19,8 +17,7 @@ import (
 
 // agreement has the settings that must agree between the nodes of a cluster.
 type agreement struct {
-	gaps      []metadata.ListenerGap
-	gapsKnown bool
+	gaps []metadata.ListenerGap
 	// configs has the compared configs of each node that describes them. A config without a value
 	// is empty, and one that the node's release lacks is missing.
 	configs map[int32]map[string]string
@@ -44,23 +41,7 @@ func describeCluster() *kmsg.DescribeClusterRequest {
 
 // addGaps stores the listener gaps from a response to describeCluster.
 func (a *agreement) addGaps(resp *kmsg.DescribeClusterResponse) {
-	if gaps, err := adminapi.Get[[]metadata.ListenerGap](&resp.UnknownTags, adminapi.ListenerGapsTag); err == nil {
-		a.gaps = gaps
-		a.gapsKnown = true
-	}
-}
-
-// findGaps fetches the listener gaps if the first response lacked them, because it came from a node of an earlier
-// release. It tries each node that has described its configs.
-func (a *agreement) findGaps(ctx context.Context, cl *kgo.Client) {
-	for id := range a.configs {
-		if a.gapsKnown {
-			return
-		}
-		if resp, err := describeCluster().RequestWith(ctx, cl.Broker(int(id))); err == nil {
-			a.addGaps(resp)
-		}
-	}
+	a.gaps, _ = adminapi.Get[[]metadata.ListenerGap](&resp.UnknownTags, adminapi.ListenerGapsTag)
 }
 
 // addConfigs stores the configs that a node has described.

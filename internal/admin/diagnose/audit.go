@@ -61,7 +61,7 @@ func RunAudit(ctx context.Context, s *client.Cluster) (*Audit, error) {
 		nodes[n.ID] = configs
 		ports := config.ParsePorts(configs[config.NodePorts])
 		if len(ports) == 0 {
-			a.Bad("Upgrade it, and run the command again.", "node %d does not report its ports' access settings", n.ID)
+			a.Bad("Only nodes of Chronik can be audited.", "node %d does not report its ports' access settings", n.ID)
 		}
 		for _, p := range ports {
 			a.port(n.ID, p)
@@ -161,8 +161,7 @@ func (a *Audit) Certificates(ends map[string]time.Time, now time.Time) {
 func (a *Audit) deadLetters(ctx context.Context, s *client.Cluster) error {
 	status, err := s.DeadLetterStatus(ctx, adminapi.DeadLetterQuery{Unchecked: true})
 	if errors.Is(err, client.ErrNoDeadLetterStatus) {
-		a.Note("Upgrade all nodes, and run the command again.", "a node of an earlier release applies no ACLs to dead letters")
-		return nil
+		return nil // Kafka does not report them.
 	}
 	if err != nil {
 		return fmt.Errorf("the groups with dead letters: %w", err)

@@ -163,7 +163,7 @@ func (a *Audit) groupsClaim(in identities, enabled bool) {
 	case len(set) > 0 && len(unset) > 0:
 		a.Note(enableGroups, "the groups in tokens are ignored, because node %d has no --oidc-groups-claim", unset[0])
 	case len(set) > 0:
-		a.Note("Check that all nodes are up and upgraded, and that "+config.AuthorizerGroups+" is not set to false.",
+		a.Note("Check that all nodes are up, and that "+config.AuthorizerGroups+" is not set to false.",
 			"the groups in tokens are ignored, because groups are not enabled")
 	}
 }

@@ -44,7 +44,7 @@ func TestTheAuditOfPrincipalsAndSingleSignOn(t *testing.T) {
 		{groups, groups, "user:ann", auth.Deny, "true .*neither.*"},
 		{groups, nil, "Group:a", auth.Deny, "true node 2 rejects all tokens.*"},
 		{claim, nil, "User:ann", auth.Deny, "false .*node 2 has no.*"},
-		{claim, claim, "User:ann", auth.Deny, "false .*upgraded.*"},
+		{claim, claim, "User:ann", auth.Deny, "false .*all nodes are up.*"},
 		{sso, nil, "User:*", auth.Allow, "false .*applies to everybody.*"},
 		{sso, configs{config.AllowWithoutACL: "true"}, "User:*", auth.Deny, "true .*no ACL covers.*"},
 		{configs{config.OIDCClients: "c", config.OIDCWithoutACLs: "true"}, nil, "User:ann", auth.Allow, "false --oidc-allow-without-acls.*"},

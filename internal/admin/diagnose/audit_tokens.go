@@ -48,7 +48,7 @@ func (a *Audit) changedClaim(in identities) {
 
 	flags := strings.Join(in.values(config.OIDCGroupsClaim), ",")
 	if recorded != "" && flags != "" && flags != recorded {
-		a.Note("The flag applies once all nodes are up and upgraded, and have the same value.",
+		a.Note("The flag applies once all nodes are up, and have the same value.",
 			"the cluster's groups claim is %q, but the nodes' --oidc-groups-claim is %q", recorded, flags)
 	}
 }

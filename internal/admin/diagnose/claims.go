@@ -13,7 +13,7 @@ import (
 // claims lists the nodes that have restarted with an empty data directory and are waiting to rejoin under their old id.
 type claims []adminapi.Claim
 
-// claimsIn returns the claims in an answer. Kafka and earlier releases send none.
+// claimsIn returns the claims in an answer. Kafka sends none.
 func claimsIn(resp *kmsg.DescribeQuorumResponse) claims {
 	all, err := adminapi.Get[claims](&resp.UnknownTags, adminapi.ClaimsTag)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// addContainment stores what a node reports about its budgets and groups. Nodes before release 0.7.0 report nothing.
+// addContainment stores what a node reports about its budgets and groups.
 func (n *Node) addContainment(resp *kmsg.DescribeLogDirsResponse) {
 	n.containment, _ = adminapi.Get[adminapi.Containment](&resp.UnknownTags, adminapi.ContainmentTag)
 }

@@ -14,7 +14,7 @@ const damageAdvice = "Nodes repair them from other replicas, if there are any. I
 	"docs/data-corruption.md has the steps."
 
 // damage names the replicas with known corruption, and is empty if there are none. It leaves out topics
-// that the user may not describe, and nodes of an earlier release.
+// that the user may not describe.
 func (o *Overview) damage() string {
 	var replicas client.Named
 	for _, n := range o.nodes {
@@ -33,8 +33,7 @@ func (o *Overview) damage() string {
 }
 
 // lastIntact names the corrupt partitions whose only intact replica is on a node, or on any node if node is -1.
-// Replicas of an earlier release do not count as intact: if they are corrupt too, a wait for the repair would never
-// end.
+// A replica counts as intact only if its node has described its disks.
 func (o *Overview) lastIntact(node int32) (names client.Named) {
 	damaged := map[record.TopicPartition][]int32{}
 	for _, n := range o.nodes {
@@ -56,7 +55,7 @@ func (o *Overview) lastIntact(node int32) (names client.Named) {
 			for _, id := range p.ISR {
 				if slices.Contains(damaged[record.TopicPartition{Topic: *t.Topic, Partition: p.Partition}], id) {
 					repairs = true
-				} else if slices.Contains(o.reportsDamage, id) {
+				} else if _, described := o.held[id]; described {
 					healthy = append(healthy, id)
 				}
 			}

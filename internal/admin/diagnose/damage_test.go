@@ -12,7 +12,7 @@ import (
 )
 
 func TestTheLastSoundReplicaStaysForTheRepair(t *testing.T) {
-	type replica struct{ damaged, oldRelease, removed, adding bool }
+	type replica struct{ damaged, removed, adding bool }
 	healthy, damaged := replica{}, replica{damaged: true}
 	for name, c := range map[string]struct {
 		replicas []replica // on nodes 0, 1 ...
@@ -21,7 +21,6 @@ func TestTheLastSoundReplicaStaysForTheRepair(t *testing.T) {
 		"one is sound":                   {[]replica{damaged, healthy, damaged}, []int32{-1, 1}},
 		"two are sound":                  {[]replica{damaged, healthy, healthy}, nil},
 		"none is sound":                  {[]replica{damaged, damaged, damaged}, nil},
-		"an earlier release may be":      {[]replica{damaged, damaged, {oldRelease: true}}, nil},
 		"the sound one is being added":   {[]replica{damaged, {adding: true}}, nil},
 		"the sound one has been removed": {[]replica{damaged, {removed: true}}, nil},
 		"only a removed one is damaged":  {[]replica{healthy, {damaged: true, removed: true}}, nil},
@@ -44,9 +43,6 @@ func TestTheLastSoundReplicaStaysForTheRepair(t *testing.T) {
 			}
 			resp := &kmsg.DescribeLogDirsResponse{Dirs: []kmsg.DescribeLogDirsResponseDir{{
 				Topics: []kmsg.DescribeLogDirsResponseDirTopic{{Topic: of.Topic, Partitions: held}}}}}
-			if !r.oldRelease {
-				resp.UnknownTags.Set(adminapi.DamagedTag, nil)
-			}
 			answers = append(answers, kgo.ResponseShard{Meta: kgo.BrokerMetadata{NodeID: id}, Resp: resp})
 		}
 		o.topics = []kmsg.MetadataResponseTopic{{Topic: &of.Topic, Partitions: []kmsg.MetadataResponseTopicPartition{p}}}

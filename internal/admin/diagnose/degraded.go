@@ -51,7 +51,7 @@ func fromHealthyNode(ctx context.Context, s *client.Cluster, resp *kmsg.Describe
 
 // addHealth stores the node health from a response to describeCluster. o.nodes must already be filled in.
 func (o *Overview) addHealth(resp *kmsg.DescribeClusterResponse) {
-	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag) // earlier releases do not detect degraded nodes
+	h, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag) // Kafka sends none.
 	o.health = h
 	for _, s := range h.Degraded {
 		// In single-endpoint mode, the only node in the response stands for all nodes.

@@ -7,7 +7,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// addNotes stores the facts that a node has worded itself. Nodes before release 0.8.0 report none.
+// addNotes stores the facts that a node has worded itself.
 func (n *Node) addNotes(resp *kmsg.DescribeLogDirsResponse) {
 	n.notes, _ = adminapi.Get[[]adminapi.Note](&resp.UnknownTags, adminapi.NotesTag)
 }

@@ -41,9 +41,7 @@ type Overview struct {
 	Moving          []client.Move
 	changing        map[record.TopicPartition][]int32 // the nodes that get a replica
 	// held has the replicas on the disk of each node, also those of topics that are hidden.
-	held map[int32][]kmsg.DescribeLogDirsResponseDirTopic
-	// reportsDamage has the nodes that mark corrupt replicas in held. Earlier releases do not.
-	reportsDamage []int32
+	held          map[int32][]kmsg.DescribeLogDirsResponseDirTopic
 	replicaFaults replicaFaults
 	// silent has the nodes that are up and have failed to describe their disks.
 	silent []int32
@@ -183,8 +181,6 @@ func ReadOverview(ctx context.Context, s *client.Cluster) (*Overview, error) {
 	listDisks(ctx, s, o)
 	o.countAbandoned()
 	listNodeConfigs(ctx, s, o)
-	completeRacks(ctx, s, o)
-	o.agreement.findGaps(ctx, s.Client)
 	o.bucket, _ = s.DescribeBucket(ctx)
 	o.links, _ = s.DescribeLinks(ctx, "")
 	if err := o.findHidden(ctx, s.Client); err != nil {
@@ -238,7 +234,7 @@ func (o *Overview) Holds(node int32) bool {
 // ErrProxyMode is returned by a check that depends on replica placement, which single-endpoint mode
 // hides.
 var ErrProxyMode = errors.New("this address shows the cluster as one node (single-endpoint mode), so the other nodes " +
-	"and their replicas are not checked. Nodes since 0.7.0 show them to users who may describe the cluster; " +
+	"and their replicas are not checked. Users who may describe the cluster see them; " +
 	"otherwise use the console, or a listener without that mode")
 
 // ProxyMode reports whether the listener presents several nodes as one (single-endpoint mode). A real single node
@@ -400,8 +396,7 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		if n == nil {
 			continue
 		}
-		// A node of an earlier release refuses the request if another node has passed it on.
-		if shard.Err != nil || !ok || resp.ErrorCode != 0 && resp.ErrorCode != kerr.UnsupportedVersion.Code {
+		if shard.Err != nil || !ok || resp.ErrorCode != 0 {
 			if n.Up {
 				o.silent = append(o.silent, n.ID)
 			}
@@ -410,9 +405,6 @@ func (o *Overview) addDisks(shards []kgo.ResponseShard) {
 		o.addPlacement(resp)
 		n.addContainment(resp)
 		n.addNotes(resp)
-		if adminapi.Has(&resp.UnknownTags, adminapi.DamagedTag) {
-			o.reportsDamage = append(o.reportsDamage, n.ID)
-		}
 		o.replicaFaults.add(n.ID, resp)
 		n.addSigningKeys(resp)
 		for _, d := range resp.Dirs {

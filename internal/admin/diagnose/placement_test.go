@@ -20,22 +20,18 @@ func TestNoNodeIsStoppableWhileADiskIsUnknown(t *testing.T) {
 	refusal := func(e *kerr.Error) kgo.ResponseShard {
 		return kgo.ResponseShard{Resp: &kmsg.DescribeLogDirsResponse{ErrorCode: e.Code}}
 	}
-	for name, tc := range map[string]struct {
-		shard     kgo.ResponseShard
-		stoppable bool
-	}{
-		"no answer":          {kgo.ResponseShard{Err: io.EOF}, false},
-		"an error":           {refusal(kerr.RequestTimedOut), false},
-		"an earlier release": {refusal(kerr.UnsupportedVersion), true},
+	for name, shard := range map[string]kgo.ResponseShard{
+		"no answer": {Err: io.EOF},
+		"an error":  refusal(kerr.RequestTimedOut),
 	} {
 		o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}}}
-		tc.shard.Meta.NodeID = 2
-		o.addDisks([]kgo.ResponseShard{tc.shard})
-		if reason, _, err := o.Stoppable(1); err != nil || (reason == "") != tc.stoppable {
+		shard.Meta.NodeID = 2
+		o.addDisks([]kgo.ResponseShard{shard})
+		if reason, _, err := o.Stoppable(1); err != nil || reason == "" {
 			t.Errorf("%s: reason %q, error %v", name, reason, err)
 		}
-		if found := o.Report().Findings; (len(found) == 0) != tc.stoppable {
-			t.Errorf("%s: findings %v", name, found)
+		if len(o.Report().Findings) == 0 {
+			t.Errorf("%s: no findings", name)
 		}
 	}
 }
@@ -49,7 +45,7 @@ func TestUndescribedConfigsAreNotJudged(t *testing.T) {
 	}
 	for want, shards := range map[string][]kgo.ResponseShard{
 		"configs of nodes 2 were not checked": {{Err: io.EOF}, answer("2", kerr.RequestTimedOut.Code, nil)},
-		"different versions":                  {answer("2", 0, nil)}, // an earlier release
+		"different versions":                  {answer("2", 0, kmsg.StringPtr("1.1"))},
 	} {
 		for _, shard := range shards {
 			o := &Overview{nodes: []*Node{{ID: 1, Up: true}, {ID: 2, Up: true}}}

@@ -1,14 +1,12 @@
 package diagnose
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/quorum"
@@ -19,29 +17,6 @@ var usersOfTopic = map[string]string{
 	metadata.OffsetsTopic:     "consumer groups",
 	metadata.TransactionTopic: "transactions",
 	metadata.SchemasTopic:     "the schema registry",
-}
-
-// completeRacks asks the other nodes about racks if a node of an earlier release has described the cluster. The racks
-// stay unknown if no node reports them in time.
-func completeRacks(ctx context.Context, s *client.Cluster, o *Overview) {
-	ctx, cancel := context.WithTimeout(ctx, directWait)
-	defer cancel()
-
-	for _, n := range o.nodes {
-		if o.health.Racks != nil || ctx.Err() != nil {
-			return
-		}
-		if !n.Healthy() || o.Silent(n.ID) {
-			continue
-		}
-
-		resp, err := describeCluster().RequestWith(ctx, s.Client.Broker(int(n.ID)))
-		if err != nil {
-			continue
-		}
-		health, _ := adminapi.Get[adminapi.Health](&resp.UnknownTags, adminapi.HealthTag)
-		o.health.Racks = health.Racks
-	}
 }
 
 // describeLoss says what the loss of a rack would stop. The result is empty if the cluster would survive it.

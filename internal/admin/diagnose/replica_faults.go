@@ -13,7 +13,7 @@ import (
 
 // replicaFaults holds the nodes' reports about their failed replicas.
 type replicaFaults struct {
-	// byNode has an entry for each node that reports replica faults. Earlier releases do not.
+	// byNode has an entry for each node that reports replica faults. Kafka does not.
 	byNode map[int32][]adminapi.Trouble
 	causes map[replicaOn]adminapi.Cause
 }
@@ -78,8 +78,8 @@ func (o *Overview) voteless(topic string, partition int32, nodes []int32) (v vot
 	return v
 }
 
-// upgraded reports whether the running nodes have a release that supports recovery, and rejoining with an empty disk.
-func (o *Overview) upgraded() bool {
+// isChronik reports whether the running nodes are Chronik's. Kafka needs other advice for lost replicas and disks.
+func (o *Overview) isChronik() bool {
 	return !slices.ContainsFunc(o.nodes, func(n *Node) bool {
 		_, tells := o.replicaFaults.byNode[n.ID]
 		return n.Healthy() && !tells && !o.Silent(n.ID)

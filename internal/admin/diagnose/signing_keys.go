@@ -12,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// addSigningKeys stores what a node reports about its token issuers. Nodes before release 0.7.0 report nothing.
+// addSigningKeys stores what a node reports about its token issuers.
 func (n *Node) addSigningKeys(resp *kmsg.DescribeLogDirsResponse) {
 	n.signingKeys, _ = adminapi.Get[[]adminapi.SigningKeys](&resp.UnknownTags, adminapi.SigningKeysTag)
 }

@@ -2,13 +2,11 @@ package adminapi
 
 import (
 	"fmt"
-	"regexp"
-	"strings"
 
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
 
-// BucketQuery narrows a BucketStatus. Release 0.4.0 ignores it.
+// BucketQuery narrows a BucketStatus.
 type BucketQuery struct {
 	// Topic, unless it is empty, leaves out the figures and problems of all other topics.
 	Topic string `json:",omitempty"`
@@ -37,13 +35,10 @@ type BucketUsage struct {
 	// Topic repeats BucketQuery.Topic.
 	Topic string `json:"topic,omitempty"`
 	// Partitions is the partition count of Topic. Serving counts the partitions of Topic that have a leader and are
-	// not being restored. Both are 0 without a Topic, and in responses from release 0.4.0.
+	// not being restored. Both are 0 without a Topic.
 	Partitions int `json:"partitions,omitempty"`
 	Serving    int `json:"serving,omitempty"`
 }
-
-// ObjectsMissing is a substring of every entry in BucketUsage.Losses. The CLI of release 0.4.0 searches for it.
-const ObjectsMissing = "objects are missing"
 
 const maxProblems = 5
 
@@ -62,27 +57,6 @@ func (u *BucketUsage) Add(o BucketUsage) {
 		}
 		u.Gaps[topic] = append(u.Gaps[topic], partitions...)
 	}
-}
-
-// Answering filters u for q. Only a response from release 0.4.0 needs that: it ignores the query, so topics and
-// losses must be parsed from the problem texts.
-func (u BucketUsage) Answering(q BucketQuery) BucketUsage {
-	if u.Topic == q.Topic {
-		return u
-	}
-	own := regexp.MustCompile(`^(node |` + regexp.QuoteMeta(q.Topic) + `-)\d+: `)
-	all := u.Problems
-	u.Topic, u.Problems = q.Topic, nil
-	for _, p := range all {
-		if !own.MatchString(p) {
-			continue
-		}
-		u.Problems = append(u.Problems, p)
-		if strings.Contains(p, ObjectsMissing) {
-			u.Losses = append(u.Losses, p)
-		}
-	}
-	return u
 }
 
 // BucketStatus is the state of a cluster's object storage, aggregated over the nodes that respond.

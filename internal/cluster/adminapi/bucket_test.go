@@ -3,31 +3,12 @@ package adminapi
 import (
 	"encoding/json"
 	"os"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 )
-
-func TestAUsageAnswersAQuery(t *testing.T) {
-	const loss, ofOther, ofNode = "t-0: objects are missing in x", "t-0-1: objects are missing in y", "node 2: it is away"
-	for name, c := range map[string]struct{ got, want BucketUsage }{
-		"texts of 0.4.0": {
-			BucketUsage{Restoring: 1, Problems: []string{ofOther, ofNode, loss}},
-			BucketUsage{Restoring: 1, Problems: []string{ofNode, loss}, Losses: []string{loss}, Topic: "t"},
-		},
-		"fields, whatever the texts": {
-			BucketUsage{Problems: []string{loss, "gone"}, Losses: []string{"gone"}, Topic: "t"},
-			BucketUsage{Problems: []string{loss, "gone"}, Losses: []string{"gone"}, Topic: "t"},
-		},
-	} {
-		if got := c.got.Answering(BucketQuery{Topic: "t"}); !reflect.DeepEqual(got, c.want) {
-			t.Errorf("%s: %+v, want %+v", name, got, c.want)
-		}
-	}
-}
 
 func TestOtherProblemsDoNotCrowdOutALoss(t *testing.T) {
 	var sum BucketUsage

@@ -59,9 +59,8 @@ type ClientList struct {
 	Truncated bool `json:"truncated"`
 	// OwnOnly says that other users' clients are hidden, because the caller may not describe the cluster.
 	OwnOnly bool `json:"own_only"`
-	// SilentNodes have not responded, and OlderNodes run a release that counts no clients.
+	// SilentNodes have not responded.
 	SilentNodes []int32 `json:"silent_nodes,omitempty"`
-	OlderNodes  []int32 `json:"older_nodes,omitempty"`
 }
 
 // ClientName identifies a client. The client chooses ClientID and Library, so they must be escaped for display.

@@ -13,8 +13,7 @@ type Health struct {
 	Degraded []Degradation `json:"sick,omitempty"`
 	// UnknownRacks lists some of the racks that appear in leader.racks or its default, but contain no node.
 	UnknownRacks []string `json:"unknown_racks,omitempty"`
-	// Racks is nil in the responses of releases up to 0.6.0.
-	Racks *Racks `json:"racks,omitempty"`
+	Racks        *Racks   `json:"racks,omitempty"`
 	// Clocks has the responding node and the peers that it reaches.
 	Clocks []Clock `json:"clocks,omitempty"`
 }

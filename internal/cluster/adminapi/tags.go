@@ -33,8 +33,8 @@ const (
 	// describe the metadata changes in the node's log that the node does not know to be committed.
 	UndecidedTag uint32 = 0x63_6863
 
-	// DamagedTag is always empty. If a DescribeLogDirs request has the tag, the node sets it on the response and on
-	// each partition whose replica is known to be corrupt.
+	// DamagedTag is always empty. If a DescribeLogDirs request has the tag, the node sets it on each partition
+	// whose replica is known to be corrupt. It also sets it on the response, for the commands of release 0.8.0.
 	DamagedTag uint32 = 0x63_6864
 
 	// DeletionsTag has a DeletionQuery in DescribeCluster, and a DeletionResult for each of its topics in the response.

@@ -7,8 +7,7 @@ const (
 	UncleanExecute byte = 1
 )
 
-// UncleanWithoutBucket is added to either value to abandon the records that exist only in object storage. A node of
-// 0.4.0 treats both combinations as UncleanPlan.
+// UncleanWithoutBucket is added to either value to abandon the records that exist only in object storage.
 const UncleanWithoutBucket byte = 2
 
 // UncleanOrder is the decoded form of the request byte of UncleanTag.

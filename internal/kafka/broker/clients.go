@@ -2,7 +2,6 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -88,24 +87,19 @@ func (b *Broker) gatherClients(ctx context.Context, rc *request.Context, q admin
 
 			mu.Lock()
 			defer mu.Unlock()
-			switch {
-			case errors.Is(err, adminapi.ErrAbsent):
-				list.OlderNodes = append(list.OlderNodes, node.ID)
-			case err != nil:
+			if err != nil {
 				list.SilentNodes = append(list.SilentNodes, node.ID)
-			default:
+			} else {
 				activity.Merge(list, &part, q)
 			}
 		})
 	}
 	request.InParallel(b.env.Clock, work, parallelClientQueries)
 
-	slices.Sort(list.OlderNodes)
 	slices.Sort(list.SilentNodes)
 }
 
-// clientsOfNode asks a node in the name of the request's user, whose permissions that node checks. The error is
-// adminapi.ErrAbsent if the node runs an earlier release.
+// clientsOfNode asks a node in the name of the request's user, whose permissions that node checks.
 func (b *Broker) clientsOfNode(ctx context.Context, rc *request.Context, node int32, q adminapi.ClientQuery) (adminapi.ClientList, error) {
 	isPeer := node != b.env.Cluster.NodeID()
 	if isPeer && (b.env.Forwarder.PeerVersion(node) == 0 || !b.env.Cluster.Live(node)) {

@@ -38,8 +38,6 @@ func (s *Service) repair(ctx context.Context, backup string, which adminapi.Back
 			failure = fmt.Errorf("node %d: %w", replica.Node, err)
 		case outcome == tier.Repaired:
 			return nil
-		case outcome == tier.RepairUnknown:
-			failure = fmt.Errorf("node %d needs release 0.7.0 or later", replica.Node)
 		}
 	}
 	return failure

@@ -110,7 +110,7 @@ func (s *Service) Status(ctx context.Context, q adminapi.BucketQuery) adminapi.B
 		st.Partitions = len(t.Partitions)
 	}
 	for _, r := range s.askAll(ctx, Request{BucketQuery: q}) {
-		st.Add(r.Answering(q))
+		st.Add(r.BucketUsage)
 		for i, b := range st.Backups {
 			if b.State == objformat.Begun && b.ID() == r.Running.ID() {
 				st.Backups[i].Note = r.Running.Note

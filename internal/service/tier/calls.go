@@ -53,7 +53,7 @@ type Request struct {
 	StartOf uint64
 	Version int64
 
-	// Repair, if it is set, replaces all other fields. Releases before 0.7.0 ignore it, and send an empty Response.
+	// Repair, if it is set, replaces all other fields.
 	Repair *Repair `json:",omitempty"`
 }
 

@@ -23,7 +23,7 @@ type Repair struct {
 type RepairOutcome int
 
 const (
-	// RepairUnknown is the answer of a release that can't repair.
+	// RepairUnknown accompanies an error.
 	RepairUnknown RepairOutcome = iota
 	// Repaired says that the object has been overwritten with its original bytes.
 	Repaired

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/partition"
 	"github.com/chronik-go/chronik/internal/partition/share"
@@ -261,7 +260,7 @@ func (j *job) copyObject(ctx context.Context, origin objformat.View, o *objforma
 	o.Stamp(version)
 	if errors.Is(err, objstore.ErrMissing) {
 		// After the restore, reuploadMissing replaces this report with one that has the offsets.
-		j.recordOutcome(ctx, &j.loss, fmt.Errorf("%s in its origin: %w", adminapi.ObjectsMissing, err))
+		j.recordOutcome(ctx, &j.loss, fmt.Errorf("objects are missing in its origin: %w", err))
 		return nil
 	}
 	if err != nil {

@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
-	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/storage/objformat"
 	"github.com/chronik-go/chronik/internal/storage/objstore"
 )
@@ -90,9 +89,9 @@ func (j *job) lossError(g gaps) error {
 	if copied {
 		where = fmt.Sprintf("its origin %s or in its copy %s", j.originFolder(), where)
 	}
-	err := fmt.Errorf("%s in %s, with %d of the offsets %d to %d: bring them back, "+
+	err := fmt.Errorf("objects are missing in %s, with %d of the offsets %d to %d: bring them back, "+
 		"or run `chronik topic trim %s --partition %d --before %d --execute`",
-		adminapi.ObjectsMissing, where, g.lost, g.from, g.lostTo-1, j.partition.Topic(), j.partition.Index(), g.lostTo)
+		where, g.lost, g.from, g.lostTo-1, j.partition.Topic(), j.partition.Index(), g.lostTo)
 	if intact := g.lostTo - j.partition.LogStart() - g.lost; intact > 0 {
 		err = fmt.Errorf("%w, which ALSO DELETES the intact records at %d earlier offsets: "+
 			"save those first with chronik consume", err, intact)

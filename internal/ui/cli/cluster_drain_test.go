@@ -3,16 +3,11 @@ package cli
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
-	"github.com/chronik-go/chronik/internal/admin/diagnose"
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/config"
@@ -20,20 +15,14 @@ import (
 
 const rackNote = `the loss of rack "a" would stop 4 partitions`
 
-// dependingOnRack returns a cluster that deserves rackNote. Its first oldAnswers descriptions lack the racks, like
-// those of release 0.6.0.
-func dependingOnRack(oldAnswers int32) stillCluster {
+// dependingOnRack returns a cluster that deserves rackNote.
+func dependingOnRack() stillCluster {
 	racks := &adminapi.Racks{Losses: []adminapi.RackLoss{{Rack: "a", Partitions: 4}, {Rack: "b"}, {Rack: "c"}}}
 	c := stillCluster{nodes: []int32{1, 2}, replicas: []int32{1}}
 	c.quorum.CurrentVoters = []kmsg.DescribeQuorumResponseTopicPartitionReplicaState{{ReplicaID: 1}}
 
-	var answers atomic.Int32
 	c.amend = func(resp kmsg.Response) {
-		described, ok := resp.(*kmsg.DescribeClusterResponse)
-		if !ok {
-			return
-		}
-		if count := answers.Add(1); count > oldAnswers {
+		if described, ok := resp.(*kmsg.DescribeClusterResponse); ok {
 			adminapi.Put(&described.UnknownTags, adminapi.HealthTag, adminapi.Health{Racks: racks})
 		}
 	}
@@ -46,26 +35,9 @@ func TestADrainSaysThatPartitionsDependOnARack(t *testing.T) {
 	cmd := clusterCommand()
 	cmd.SetErr(&errs)
 
-	_, err := dependingOnRack(0).execute(t, cmd, "drain", "2", "--wait")
+	_, err := dependingOnRack().execute(t, cmd, "drain", "2", "--wait")
 	if err != nil || !strings.Contains(errs.String(), rackNote) {
 		t.Errorf("%v: %s", err, &errs)
-	}
-}
-
-func TestAnUpgradedNodeIsAskedAboutRacks(t *testing.T) {
-	cl, err := kgo.NewClient(kgo.SeedBrokers(dependingOnRack(2).listen(t)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer cl.Close()
-
-	cluster := client.Cluster{Client: cl, Admin: kadm.NewClient(cl)}
-	o, err := diagnose.ReadOverview(t.Context(), &cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if found := fmt.Sprint(o.Report().Findings); !strings.Contains(found, rackNote) {
-		t.Errorf("the findings are %s", found)
 	}
 }
 

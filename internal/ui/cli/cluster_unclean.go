@@ -107,7 +107,7 @@ func askUnclean(ctx context.Context, to kmsg.Requestor, req *kmsg.ElectLeadersRe
 	}
 	answer, err = adminapi.Get[adminapi.UncleanAnswer](&resp.UnknownTags, adminapi.UncleanTag)
 	if errors.Is(err, adminapi.ErrAbsent) {
-		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the cluster's release does not support --unclean: upgrade all nodes"))
+		err = cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("only Chronik supports --unclean"))
 	}
 	return answer, err
 }

@@ -122,8 +122,7 @@ func (r *reader) noteAbsence(ctx context.Context) {
 	case <-ctx.Done():
 	case <-time.After(r.c.ResponseTimeout):
 		if _, err := r.s.DescribeGroups(ctx, []string{r.c.share.group}); errors.Is(err, kerr.GroupIDNotFound) && ctx.Err() == nil {
-			r.s.Note("still waiting to join the share group, for which all nodes must run 0.4.0 or later: chronik " +
-				"cluster status shows their versions and problems")
+			r.s.Note("still waiting to join the share group: chronik cluster status shows the problems of the nodes")
 		}
 	}
 }

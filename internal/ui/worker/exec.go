@@ -119,7 +119,7 @@ func (m *groupMember) backOff(ctx, locked context.Context, job *heldJob, result 
 }
 
 // delayRetry asks the partition's leader to delay the job's next attempt, so that the member is free for other jobs.
-// Kafka and nodes before 0.7.0 can't do that. The result is then how long the member must hold the job itself.
+// Kafka can't do that. The result is then how long the member must hold the job itself.
 func (m *groupMember) delayRetry(ctx context.Context, job *heldJob, failure jobFailure) time.Duration {
 	if failure.final() {
 		return 0
@@ -166,8 +166,7 @@ func (m *groupMember) postponed(ctx context.Context, job *heldJob) bool {
 	}
 }
 
-// answersDueCheck reports whether the result of a share.CheckDue is final. That includes the refusals of Kafka and of
-// nodes before 0.7.0.
+// answersDueCheck reports whether the result of a share.CheckDue is final. That includes the refusals of Kafka.
 func answersDueCheck(err error) bool {
 	refusal, _ := errors.AsType[*kerr.Error](err)
 	if refusal == nil {

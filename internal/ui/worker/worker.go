@@ -188,7 +188,7 @@ func (w *worker) reportStatus(ctx context.Context) {
 	if err != nil {
 		return // The members report a cluster that fails.
 	}
-	blocked, _ := w.Cluster.BlockedDeadLetters(ctx, w.Group, w.Topics) // Kafka and older nodes do not report them.
+	blocked, _ := w.Cluster.BlockedDeadLetters(ctx, w.Group, w.Topics) // Kafka does not report them.
 	statuses := append(queue.Statuses(w.Group), blocked...)
 	for _, status := range statuses {
 		if !slices.Contains(w.statuses, status) {
