@@ -72,7 +72,6 @@ func accessDefs() []*Def {
 		{Name: SASLMechanisms, Type: List, Default: "SCRAM-SHA-256,SCRAM-SHA-512,PLAIN," + OAuthBearer,
 			OneOf:     []string{"SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN", OAuthBearer, GSSAPI},
 			Agreement: MustAgree,
-			// An older node would offer GSSAPI, and take its tokens for those of PLAIN.
 			Doc: "The authentication mechanisms enabled on SASL listeners. PLAIN and " + OAuthBearer +
 				" send credentials in cleartext, so without TLS they are enabled only if you list them here " +
 				"explicitly. " + OAuthBearer + " requires --oidc-issuer or " + OAuthKeys + ", and " + GSSAPI +

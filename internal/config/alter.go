@@ -39,6 +39,17 @@ func AlterTopic(set map[string]string, ops []Op, l Layers) (map[string]string, e
 	return next, ValidateTopic(next, l)
 }
 
+// KeepOnlyBroker returns the broker configs in set that have one of the names. It also keeps unknown configs, which the
+// cluster or a later release may have set.
+func KeepOnlyBroker(set map[string]string, names []string) map[string]string {
+	kept := maps.Clone(set)
+	maps.DeleteFunc(kept, func(name, _ string) bool {
+		_, known := Brokers.Lookup(name)
+		return known && !slices.Contains(names, name)
+	})
+	return kept
+}
+
 // AlterBroker applies ops to the configs set at run time on a broker or for all brokers, as
 // AlterTopic does. base has the effective values of lists. The error may also match ErrReadOnly.
 func AlterBroker(set map[string]string, ops []Op, base Layers) (map[string]string, error) {

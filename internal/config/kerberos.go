@@ -62,8 +62,8 @@ func listsGSSAPI(mechanisms string) bool { return slices.Contains(SplitList(mech
 // hasKeytab reports whether the static configs are those of a node with a keytab.
 func (l Layers) hasKeytab() bool { return l.Static[KerberosService] != "" }
 
-// mechanisms returns the list that an APPEND or SUBTRACT of SASLMechanisms starts from. The default lacks GSSAPI, because
-// storing that excludes older nodes. But a keytab enables it, and removing another mechanism must not disable it.
+// mechanisms returns the list that an APPEND or SUBTRACT of SASLMechanisms starts from. The default lacks GSSAPI. But
+// a keytab enables it, and removing another mechanism must not disable it.
 func (l Layers) mechanisms() string {
 	value := l.BrokerValue(SASLMechanisms)
 	if l.hasKeytab() && !l.IsSet(SASLMechanisms) {

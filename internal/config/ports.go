@@ -22,8 +22,7 @@ type Port struct {
 	NoLocalTrust bool
 }
 
-// noLocalTrust is the fifth word in the text of a Port with NoLocalTrust (Port.String). Earlier releases read only four
-// words.
+// noLocalTrust is the fifth word in the text of a Port with NoLocalTrust (Port.String).
 const noLocalTrust = "no-local-trust"
 
 // The names of ports that are not for Kafka clients, in lower case unlike those of listeners.

@@ -31,13 +31,10 @@ func (t *takeRequest) giveBack(by holder, offsets []int64, cause error) {
 	}
 }
 
-// withdraw ends the locks of ascending offsets without counting their delivery. A leader before 0.7.0 can only release
-// them. If the leader can't be reached, the locks expire.
+// withdraw ends the locks of ascending offsets without counting their delivery. If the leader can't be reached, the
+// locks expire.
 func (t *takeRequest) withdraw(by holder, offsets []int64) {
-	err := t.endLocks(share.Withdraw, by, offsets)
-	if err != nil {
-		_ = t.endLocks(share.Release, by, offsets)
-	}
+	_ = t.endLocks(share.Withdraw, by, offsets)
 }
 
 // endLocks acknowledges ascending offsets, even if the worker has left.

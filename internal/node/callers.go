@@ -29,7 +29,7 @@ type caller struct {
 	tried bool // the last connection attempt used addr
 }
 
-// observe remembers the address of a peer. Peers of earlier releases announce none.
+// observe remembers the address of a peer.
 func (c *callers) observe(peer transport.PeerInfo) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

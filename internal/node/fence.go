@@ -23,8 +23,7 @@ const (
 	probeInterval = time.Second
 	// probeTimeout bounds a probe, and so the delay that an unreachable member adds to a start.
 	probeTimeout = 2 * time.Second
-	// probeMarker follows the incarnation in the payload of a Hello that asks for a bootstrap.Lineage. Earlier
-	// releases treat it as an unreadable invitation, and respond without a lineage.
+	// probeMarker follows the incarnation in the payload of a Hello that asks for a bootstrap.Lineage.
 	probeMarker = "?"
 )
 
@@ -128,7 +127,7 @@ func (p *peers) probe(ctx context.Context, id bootstrap.Identity, node int32, ad
 	}
 	s := bootstrap.Sighting{Member: bootstrap.Founder{Node: node, Dir: info.Dir}, Incarnation: incarnation}
 	if json.Unmarshal(info.Payload[n:], &s.Lineage) != nil {
-		s.Lineage = bootstrap.Lineage{} // The peer runs an earlier release, or is starting.
+		s.Lineage = bootstrap.Lineage{} // The peer is starting.
 	}
 	return s, true
 }

@@ -100,9 +100,6 @@ func (c *Core) Register(ctx context.Context, at []metadata.Endpoint) error {
 	self := c.describe(at)
 	err := reconcile.Register(ctx, c.env.Clock, c.log, func(attempt context.Context) error {
 		r, err := c.controller.Register(attempt, self)
-		if err == nil && len(r.Node.Endpoints) < len(self.Endpoints) {
-			err = errors.New("the controller runs an older release that does not support this node's listeners: upgrade all nodes")
-		}
 		if err == nil {
 			_, err = c.metadata.Await(attempt, r.Index)
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/request"
@@ -53,13 +52,9 @@ func fetchBytes(cfg *config.Node) int64 {
 func endpoints(listeners []config.Listener, port func(l config.Listener) int32) []metadata.Endpoint {
 	out := make([]metadata.Endpoint, len(listeners))
 	for i, l := range listeners {
-		out[i] = metadata.Endpoint{Listener: l.Name, Host: l.Host, Port: l.Port}
-		switch {
-		case len(listeners) >= controller.MaxEndpoints: // encoding the kinds would need one more endpoint
-		case l.ProxyMode:
+		out[i] = metadata.Endpoint{Listener: l.Name, Host: l.Host, Port: l.Port, Kind: string(l.Protocol)}
+		if l.ProxyMode {
 			out[i].Kind = metadata.ProxyMode
-		default:
-			out[i].Kind = string(l.Protocol)
 		}
 		if l.Port == 0 {
 			out[i].Port = port(l)

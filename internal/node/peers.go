@@ -111,7 +111,7 @@ func (p *peers) ask(ctx context.Context, addr string) (bootstrap.Info, error) {
 		return bootstrap.Info{}, err
 	}
 	in := bootstrap.Info{Node: info.NodeID, Dir: info.Dir, ClusterID: info.ClusterID}
-	if incarnation, n := binary.Uvarint(info.Payload); n > 0 { // earlier releases send no incarnation
+	if incarnation, n := binary.Uvarint(info.Payload); n > 0 {
 		in.Incarnation, in.Joining = incarnation, len(info.Payload) > n
 	}
 	for _, f := range info.Founding {

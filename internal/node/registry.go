@@ -22,9 +22,8 @@ func newRegistry(c *Core) (*registry.Registry, error) {
 	})
 }
 
-// claimSchemas implements registry.Config.Claim. It excludes nodes of older releases, and creates the schemas topic
-// or checks that the built-in registry may use the existing one. A new topic gets the replication factor of
-// __consumer_offsets.
+// claimSchemas implements registry.Config.Claim. It creates the schemas topic, or checks that the built-in registry
+// may use the existing one. A new topic gets the replication factor of __consumer_offsets.
 func (c *Core) claimSchemas(ctx context.Context) error {
 	t := c.metadata.Image().Topics.At(metadata.SchemasTopic)
 	if !t.OfRegistry() {

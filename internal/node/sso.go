@@ -111,7 +111,7 @@ func (s *singleSignOn) EnsureSecret(ctx context.Context) error {
 		return nil
 	}
 	// The controller makes the secret with the first change to the users. The logout of an expired session is such a
-	// change, which earlier releases know too, and which leaves nothing else behind.
+	// change, and leaves nothing else behind.
 	if err := s.node.EndLogin(ctx, nil, time.Unix(0, 0)); err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func (s *singleSignOn) RouteRefresh(ctx context.Context, choice uint64, sealed [
 		if n.Reaches(id) != nil {
 			continue
 		}
-		// The call fails at a node of an earlier release, without single sign-on, or without a way to the provider.
+		// The call fails at a node without single sign-on, or without a way to the provider.
 		if answer, err := n.client.Call(ctx, id, rpc.MethodRefreshLogin, sealed); err == nil {
 			return answer, nil
 		}

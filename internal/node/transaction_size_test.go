@@ -48,7 +48,7 @@ func TestTheLongestTransactionCanEnd(t *testing.T) {
 			continue
 		}
 		if length == limit {
-			t.Fatal("a transaction above message.max.bytes has begun, which earlier releases can't end")
+			t.Fatal("a transaction above message.max.bytes has begun")
 		}
 		end := kmsg.NewPtrEndTxnRequest()
 		end.TransactionalID, end.ProducerID, end.ProducerEpoch = id, p.ProducerID, p.ProducerEpoch

@@ -29,7 +29,7 @@ type JoinRequest struct {
 	ProducerID int64
 	Epoch      int16
 	Topic      string
-	TopicID    uuid.UUID // zero: unknown, because a node of an earlier release asks
+	TopicID    uuid.UUID
 	Partition  int32
 	Add        bool // the partition is added if it does not belong to the transaction yet
 }

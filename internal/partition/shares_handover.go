@@ -44,8 +44,7 @@ func (q *shareQueue) forget(u *unsentLocks) {
 	q.unsent = slices.DeleteFunc(q.unsent, func(x *unsentLocks) bool { return x == u })
 }
 
-// sendHandover sends the locks and delays of an ended term to the other replicas. Older releases
-// ignore the message.
+// sendHandover sends the locks and delays of an ended term to the other replicas.
 func (s *Shares) sendHandover(l *shareLead) {
 	r := s.p.raft()
 	if r == nil || s.p.applied.shares.Empty() {

@@ -62,7 +62,7 @@ func TestALateReplacementDeletesNoReplicaThatIsNeeded(t *testing.T) {
 			m.put(leader, "last")
 			controller := m.w.Nodes[2].Process
 			m.w.Spawn(controller, func() {
-				if err := controller.Core.Controller().ReplaceReplica(context.Background(), group, replica, true); err != nil {
+				if err := controller.Core.Controller().ReplaceReplica(context.Background(), group, replica); err != nil {
 					t.Error(err)
 				}
 			})

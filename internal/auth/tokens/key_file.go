@@ -12,8 +12,8 @@ import (
 	"github.com/chronik-go/chronik/internal/config"
 )
 
-// keyFile keeps an issuer's public keys across restarts. It is only a cache, so a node starts without it, backups leave it
-// out, and earlier releases ignore it.
+// keyFile keeps an issuer's public keys across restarts. It is only a cache, so a node starts without it, and
+// backups leave it out.
 type keyFile struct {
 	fs          vfs.FS
 	path        string

@@ -101,11 +101,10 @@ type ConfigChange struct {
 	Ops      []config.Op
 	// Replace removes everything that Ops do not name, as the older AlterConfigs request does.
 	Replace bool
-	// KeepOnly, if not empty, removes every config of the broker that is named in neither KeepOnly nor Ops. A leader
-	// of an earlier release ignores this field.
+	// KeepOnly, if not empty, removes every config of the broker that is named in neither KeepOnly nor Ops.
 	KeepOnly []string
 	// Director, unless it is the zero value, becomes the user whose ACLs authorize the group's dead-letter writes.
-	// The controller fills in its Topic. A leader of release 0.4.0 ignores it.
+	// The controller fills in its Topic.
 	Director metadata.Director
 	// ForLink says that a cluster link copies the change from its source, so that no topic policy applies to it.
 	ForLink bool

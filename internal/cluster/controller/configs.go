@@ -265,11 +265,7 @@ func alteredConfigs(
 		have = nil
 	}
 	if len(ch.KeepOnly) > 0 {
-		have = maps.Clone(have)
-		maps.DeleteFunc(have, func(name, _ string) bool {
-			_, known := config.Brokers.Lookup(name) // Keep unknown configs, which a later release may have set.
-			return known && !slices.Contains(ch.KeepOnly, name)
-		})
+		have = config.KeepOnlyBroker(have, ch.KeepOnly)
 	}
 
 	ops := make([]config.Op, len(ch.Ops))

@@ -93,7 +93,7 @@ func (m *drainModel) stepGroup(p *metadata.Partition) {
 	}
 	for _, r := range p.All() {
 		if m.damaged[r.ID] && !p.Lost(r.ID) && m.nodes[r.Node] != nodeDown &&
-			m.c.ReplaceReplica(m.ctx, p.Group, r.ID, true) == nil {
+			m.c.ReplaceReplica(m.ctx, p.Group, r.ID) == nil {
 			return
 		}
 	}

@@ -263,7 +263,7 @@ func TestNewReplicasThatFollowTheWritesDoNotAdvance(t *testing.T) {
 func (b *balanced) replaceOn(node int32) error {
 	p := b.c.machine.Image().Topics.At("t").Partitions[0]
 	i := slices.IndexFunc(p.Target(), func(r metadata.Replica) bool { return r.Node == node })
-	return b.c.ReplaceReplica(testContext(b.t), p.Group, p.Target()[i].ID, true)
+	return b.c.ReplaceReplica(testContext(b.t), p.Group, p.Target()[i].ID)
 }
 
 // A replacement can't be cancelled. If it waits on a node that is drained, another node gets it.

@@ -9,12 +9,10 @@ import (
 )
 
 // kindsEndpoint is the name of an additional last endpoint, whose host lists the kinds (metadata.Endpoint.Kind) of
-// the real endpoints. No listener can have this name. Releases up to ca231d9d would drop a new field from
-// registrations and snapshots, so that the nodes' images would differ. Those releases do preserve an extra endpoint.
+// the real endpoints. No listener can have this name. Stored registrations and snapshots have this form.
 const kindsEndpoint = "(kinds)"
 
-// endpointsProto encodes the endpoints of a node. A node with MaxEndpoints must name no kinds,
-// because earlier releases would count one endpoint too many.
+// endpointsProto encodes the endpoints of a node.
 func endpointsProto(endpoints []metadata.Endpoint) (out []*controllerpb.Endpoint) {
 	var kinds []string
 	for _, e := range endpoints {

@@ -119,6 +119,26 @@ func TestWhatIsOrderedDuringAPlanStays(t *testing.T) {
 	}
 }
 
+// With the default policy, retention would delete committed offsets and transactional ids.
+func TestReplacingTheConfigsKeepsInternalTopicsCompacted(t *testing.T) {
+	c := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Live = func() []int32 { return []int32{1} } }).ctl(1)
+	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionTopic} {
+		compacted := map[string]string{"cleanup.policy": "compact"}
+		mustCreate(t, c, NewTopic{Name: topic, Partitions: 1, ReplicationFactor: 1, Configs: compacted})
+
+		for want, op := range map[string]config.Op{
+			"compact":        set("segment.ms", "60000"),
+			"compact,delete": set("cleanup.policy", "compact,delete"),
+		} {
+			change := ConfigChange{Resource: Resource{ResourceTopic, topic}, Ops: []config.Op{op}, Replace: true}
+			wantErr(t, "replacing", c.AlterConfigs(testContext(t), []ConfigChange{change}, false)[0].Err, nil)
+			if got := c.machine.Image().Topics.At(topic).Configs; got["cleanup.policy"] != want {
+				t.Errorf("%s has the configs %v after %s was set", topic, got, op.Name)
+			}
+		}
+	}
+}
+
 // Earlier releases let clients create an internal topic without a cleanup.policy, or remove it.
 func TestInternalTopicsWithoutAPolicyGetOne(t *testing.T) {
 	fc := newFakeCluster(t, testImage(1), 1, func(c *Config) { c.Live = func() []int32 { return []int32{1} } })

@@ -23,7 +23,7 @@ type LinkChange struct {
 	Delete bool
 	// Mirrors holds the new mirror states by topic id.
 	Mirrors map[uuid.UUID]*metadata.Mirror
-	// SchemaFloor raises metadata.Image.SchemaFloor. Nodes of release 0.4.0 ignore it.
+	// SchemaFloor raises metadata.Image.SchemaFloor.
 	SchemaFloor int32 `json:",omitempty"`
 }
 

@@ -58,11 +58,11 @@ func reassign(ctx context.Context, all []Reassignment, keepFactor bool, ask askF
 // ReplaceReplica replaces a replica whose log is corrupt or gone by a new one on the same node, which starts empty
 // and catches up from the others. It returns once this is decided; the node drops the old replica as soon as it has
 // the image. If the other replicas have no healthy majority, nothing is done, and the error matches ErrNoQuorum.
-// Replacing a replica again is not an error. It may be called on any node. confirmed says that a quorum has confirmed
-// an intact leader of the Raft group since the replica was fenced; leaders of earlier releases do not support that
-// confirmation.
-func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64, confirmed bool) error {
-	ask := &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: confirmed}
+// Replacing a replica again is not an error. It may be called on any node.
+//
+// The caller must first have a quorum confirm an intact leader of the Raft group, after the replica was fenced.
+func (c *Controller) ReplaceReplica(ctx context.Context, group, replica uint64) error {
+	ask := &controllerpb.AskReplace{Group: group, Replica: replica, Confirmed: true}
 	return c.askOne(ctx, &controllerpb.Ask{What: &controllerpb.Ask_Replace{Replace: ask}})
 }
 

@@ -174,7 +174,7 @@ func checkSameDirectory(old, n *metadata.Node) *Error {
 		return nil
 	}
 	return reject(ErrNodeIdentity, "node id %d belongs to data directory %s, this one is %s: "+
-		"if the disk was emptied or replaced, upgrade the node, or start it with a new, unused --node-id; "+
+		"if the disk was emptied or replaced, start the node with a new, unused --node-id; "+
 		"if not, start it with its own --data-dir",
 		n.ID, old.Dir, n.Dir)
 }

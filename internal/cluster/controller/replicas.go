@@ -272,7 +272,7 @@ func (r *round) replaceReplica(a *controllerpb.AskReplace) (*controllerpb.Comman
 			"%s-%d has lost too many replicas while others were being replaced: check the disk of node %d",
 			topic.Name, p.Index, corrupt.Node)
 	}
-	if err := r.checkReplaceable(topic, p, corrupt, a.Confirmed); err != nil {
+	if err := r.checkReplaceable(topic, p, corrupt); err != nil {
 		return nil, err
 	}
 
@@ -300,11 +300,9 @@ func replacement(p *metadata.Partition, lost uint64) *controllerpb.ChangeReplica
 	return m
 }
 
-// checkReplaceable rejects the replacement of a corrupt replica that the partition may still need. confirmed says that
-// a quorum has confirmed an intact leader of the Raft group since the replica was fenced.
-func (r *round) checkReplaceable(
-	topic *metadata.Topic, p *metadata.Partition, corrupt metadata.Replica, confirmed bool,
-) *Error {
+// checkReplaceable rejects the replacement of a corrupt replica that the partition may still need. A quorum has
+// confirmed an intact leader of the Raft group since the replica was fenced.
+func (r *round) checkReplaceable(topic *metadata.Topic, p *metadata.Partition, corrupt metadata.Replica) *Error {
 	// A smaller set of replicas has no majority without one of them.
 	const faultTolerantSize = 3
 
@@ -316,15 +314,15 @@ func (r *round) checkReplaceable(
 	// smallAndChanging covers a reverted shrink: it has added no replica, and two original replicas never have a
 	// majority without one of them.
 	smallAndChanging := p.Change != nil && len(p.Replicas) < faultTolerantSize
-	if confirmed && inTarget && (reachesOtherNodes(p) || smallAndChanging) {
+	if inTarget && (reachesOtherNodes(p) || smallAndChanging) {
 		return nil
 	}
 
 	// 2. Otherwise the original replicas need a healthy majority without the corrupt one, and so does the target. The
-	// target is exempt after a quorum's confirmation if the corrupt replica is a new one, or if the target is too small
-	// to have a majority without it. Requiring that majority would block the change forever.
+	// target is exempt if the corrupt replica is a new one, or if the target is too small to have a majority without
+	// it. Requiring that majority would block the change forever.
 	inSmallTarget := inTarget && len(p.Target()) < faultTolerantSize
-	targetExempt := confirmed && (inSmallTarget || !isOriginal)
+	targetExempt := inSmallTarget || !isOriginal
 	sets := [][]metadata.Replica{p.Replicas}
 	if !targetExempt {
 		sets = append(sets, p.Target())

@@ -172,10 +172,10 @@ func TestReplacementOfALostReplica(t *testing.T) {
 	was := fc.part()
 	lost := was.Replicas[1]
 	l.dead = []int32{3}
-	wantErr(t, "no majority", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, lost.ID, true), ErrNoQuorum)
+	wantErr(t, "no majority", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, lost.ID), ErrNoQuorum)
 	l.dead = nil
 	for range 2 {
-		wantErr(t, "replacing", fc.ctl(2).ReplaceReplica(testContext(t), was.Group, lost.ID, true), nil)
+		wantErr(t, "replacing", fc.ctl(2).ReplaceReplica(testContext(t), was.Group, lost.ID), nil)
 	}
 	p := fc.part()
 	held, ok := p.Held(lost.Node, lost.Dir)
@@ -186,7 +186,7 @@ func TestReplacementOfALostReplica(t *testing.T) {
 		t.Errorf("clients are told of a move: %v %v", adding, removing)
 	}
 	// Replacing a second one would leave one healthy replica of three.
-	wantErr(t, "another", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, was.Replicas[0].ID, true), ErrNoQuorum)
+	wantErr(t, "another", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, was.Replicas[0].ID), ErrNoQuorum)
 	// A further reassignment that is cancelled does not return to the lost replica.
 	wantErr(t, "moving", fc.reassign(t, 1, moveTo(4, 1, 3)), nil)
 	wantErr(t, "cancelling", fc.reassign(t, 1, Reassignment{Topic: "t", Cancel: true}), nil)
@@ -198,8 +198,8 @@ func TestReplacementOfALostReplica(t *testing.T) {
 	if now := fc.part(); now.Change != nil || now.Replicas[1] != held || len(now.Replicas) != 3 {
 		t.Fatalf("%+v", now)
 	}
-	wantErr(t, "a replica that has gone", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, lost.ID, true), nil)
-	wantErr(t, "a group that has gone", fc.ctl(1).ReplaceReplica(testContext(t), 999, lost.ID, true), nil)
+	wantErr(t, "a replica that has gone", fc.ctl(1).ReplaceReplica(testContext(t), was.Group, lost.ID), nil)
+	wantErr(t, "a group that has gone", fc.ctl(1).ReplaceReplica(testContext(t), 999, lost.ID), nil)
 }
 
 // The metadata vote of a removed node goes to a node that can't be reached at the moment if there
@@ -290,7 +290,7 @@ func TestAPartitionWithManyReplicasChanges(t *testing.T) {
 		wantErr(t, "moving", fc.reassign(t, 1, moveTo(nodes...)), nil)
 		wantErr(t, "turning back", fc.reassign(t, 1, Reassignment{Topic: "t", Cancel: true}), nil)
 		p := fc.part()
-		wantErr(t, "replacing", fc.ctl(1).ReplaceReplica(testContext(t), p.Group, p.Replicas[1].ID, true), nil)
+		wantErr(t, "replacing", fc.ctl(1).ReplaceReplica(testContext(t), p.Group, p.Replicas[1].ID), nil)
 	}
 }
 

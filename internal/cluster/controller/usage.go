@@ -21,7 +21,7 @@ type Usage struct {
 	written   map[uint64]uint64          // total bytes written, by Raft group; the maximum over its replicas
 	held      map[int32]map[uint64]int64 // the bytes of each replica, by node and Raft group
 	unhealthy map[int32]map[uint64]bool  // by node and replica id (gossip.Report.Unhealthy)
-	memory    map[int32]memory           // by node; older releases do not report it
+	memory    map[int32]memory           // by node
 	hanging   []int32                    // the nodes whose write-ahead log is stalled
 
 	// heldBefore and bytesBefore are the values of held and Bytes from the previous round of reports.

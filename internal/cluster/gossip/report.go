@@ -30,8 +30,8 @@ type ReplicaReport struct {
 const reportVersion = 4
 
 // Encode returns the version, the disk's size and free space, the number of replicas, and the three numbers of
-// each. Since version 2 the number of unhealthy replicas and their ids follow, and since version 3 a 1 if the
-// log hangs, else a 0. Version 4 adds ReplicaCapacity and MostReplicas. All but the version are uvarints.
+// each. Then follow the number of unhealthy replicas and their ids, a 1 if the log hangs or else a 0,
+// ReplicaCapacity and MostReplicas. All but the version are uvarints.
 func (r *Report) Encode() []byte {
 	b := make([]byte, 0, 32+12*len(r.Replicas))
 	b = append(b, reportVersion)
@@ -60,10 +60,10 @@ var errReport = errors.New("a node's report does not decode")
 
 // DecodeReport decodes the output of Encode. A later version may have more at the end.
 func DecodeReport(b []byte) (*Report, error) {
-	if len(b) == 0 || b[0] == 0 {
+	if len(b) == 0 || b[0] < reportVersion {
 		return nil, errReport
 	}
-	version, b := b[0], b[1:]
+	b = b[1:]
 	bad := false
 	next := func() uint64 {
 		x, n := binary.Uvarint(b)
@@ -83,18 +83,12 @@ func DecodeReport(b []byte) (*Report, error) {
 	for i := range r.Replicas {
 		r.Replicas[i] = ReplicaReport{RaftGroup: next(), Bytes: next(), Written: next()}
 	}
-	if version >= 2 {
-		for left := next(); left > 0 && !bad; left-- {
-			r.Unhealthy = append(r.Unhealthy, next())
-		}
+	for left := next(); left > 0 && !bad; left-- {
+		r.Unhealthy = append(r.Unhealthy, next())
 	}
-	if version >= 3 {
-		r.Hangs = next() != 0
-	}
-	if version >= 4 {
-		r.ReplicaCapacity = next()
-		r.MostReplicas = next()
-	}
+	r.Hangs = next() != 0
+	r.ReplicaCapacity = next()
+	r.MostReplicas = next()
 	if bad {
 		return nil, errReport
 	}

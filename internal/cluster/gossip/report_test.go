@@ -23,21 +23,12 @@ func TestReportDecodesOrIsRefused(t *testing.T) {
 	}
 }
 
-func TestAReportOfTheFirstVersionDecodes(t *testing.T) {
-	want := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}}
-	if got, err := DecodeReport([]byte{1, 9, 8, 1, 3, 4, 5}); err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v", got, err)
-	}
-}
-
-// Earlier releases accept any later version, and read as far as their own goes.
-func TestAReportBeginsAsThoseOfEarlierVersions(t *testing.T) {
-	r := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}, Unhealthy: []uint64{7}}
-	second := []byte{2, 9, 8, 1, 3, 4, 5, 1, 7}
-	if got, err := DecodeReport(second); err != nil || !reflect.DeepEqual(got, r) {
-		t.Errorf("version 2 became %+v, %v", got, err)
-	}
-	if b := r.Encode(); !bytes.HasPrefix(b[1:], second[1:]) {
-		t.Errorf("%v does not begin as %v", b, second)
+// Nodes of release 0.8.0 send and read these bytes.
+func TestAReportKeepsItsEncoding(t *testing.T) {
+	r := &Report{DiskSize: 9, DiskFree: 8, Replicas: []ReplicaReport{{3, 4, 5}}, Unhealthy: []uint64{7},
+		Hangs: true, ReplicaCapacity: 10, MostReplicas: 11}
+	want := []byte{4, 9, 8, 1, 3, 4, 5, 1, 7, 1, 10, 11}
+	if got := r.Encode(); !bytes.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -87,13 +87,13 @@ func (s *survey) toMajority(delays []time.Duration, quiet int) time.Duration {
 // baseline is a node with which others are compared.
 type baseline struct {
 	profile
-	recent *[stages]time.Duration // as in its report
+	recent [stages]time.Duration // as in its report
 }
 
 // recentlyAsSlow reports whether the node has recently come close to a delay. A slowdown of all nodes enters and leaves
 // their windows at different moments, and the first or last of them is no outlier.
 func (b baseline) recentlyAsSlow(stage Cause, delay time.Duration) bool {
-	return b.recent != nil && b.recent[stage]*2 > delay
+	return b.recent[stage]*2 > delay
 }
 
 // baselineOf returns the profile against which other nodes are compared. Seconds without samples look like

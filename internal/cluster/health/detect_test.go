@@ -45,7 +45,7 @@ func clients(node int32, work uint64) change {
 
 func recently(node int32, stage Cause, delay time.Duration) change {
 	return func(s *survey) {
-		s.reports[node].recent = new([stages]time.Duration)
+		s.reports[node].recent = [stages]time.Duration{}
 		s.reports[node].recent[stage] = delay
 	}
 }
@@ -167,11 +167,7 @@ func TestAReportIsReadWholeOrNotAtAll(t *testing.T) {
 	r := cluster(3, cut(1, 2), disk(1, time.Second, 77)).reports[1]
 	r.suspected = []Finding{{Node: 2, Cause: BrokenLink, Peer: 1, Probation: time.Minute}}
 	r.degraded = []Finding{{Node: 0, Cause: Disk, Delay: time.Second, Others: ms}}
-	earlier := r.encode()
-	if got, err := decodeReport(earlier); err != nil || !reflect.DeepEqual(got, r) {
-		t.Fatalf("a report of release 0.5.0: got %+v, %v", got, err)
-	}
-	r.recent = &[stages]time.Duration{ms, time.Second, 2 * ms}
+	r.recent = [stages]time.Duration{ms, time.Second, 2 * ms}
 	complete := r.encode()
 	r.members = fingerprint([]int32{1, 2, 3})
 	short := r.encode()
@@ -181,7 +177,7 @@ func TestAReportIsReadWholeOrNotAtAll(t *testing.T) {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 	for n := range body {
-		if _, err := decodeReport(body[:n]); err == nil && n != len(earlier) && n != len(complete) && n != len(short) {
+		if _, err := decodeReport(body[:n]); err == nil && n != len(complete) && n != len(short) {
 			t.Errorf("the first %d bytes were taken for a report", n)
 		}
 	}

@@ -47,7 +47,7 @@ func (l *local) report() *report {
 		processor:   load{l.processor.latency(), l.processorWork.perSecond()},
 		disk:        load{l.disk.latency(), l.diskWork.perSecond()},
 		clientBytes: l.clientBytes.perSecond(),
-		recent:      &[stages]time.Duration{Processor: l.processor.recent(), Disk: l.disk.recent()},
+		recent:      [stages]time.Duration{Processor: l.processor.recent(), Disk: l.disk.recent()},
 	}
 }
 

@@ -59,8 +59,8 @@ type report struct {
 	// degraded lists the nodes for which the sender has itself counted a majority of suspicions. A node at one end
 	// of a broken link misses reports, and relies on these lists instead.
 	degraded []Finding
-	// recent has each stage's recent latency (window.recent). It is nil in the reports of release 0.5.0.
-	recent *[stages]time.Duration
+	// recent has each stage's recent latency (window.recent).
+	recent [stages]time.Duration
 	// members is the fingerprint of the nodes that the sender knows, if links leaves out the quiet ones (links.go).
 	// Otherwise it is 0.
 	members uint64
@@ -91,9 +91,7 @@ func (r *report) encode() []byte {
 			put(uint64(f.Node), uint64(f.Cause), micros(f.Delay), micros(f.Others), uint64(f.Peer), micros(f.Probation))
 		}
 	}
-	if r.recent != nil {
-		put(micros(r.recent[Processor]), micros(r.recent[Disk]), micros(r.recent[Network]))
-	}
+	put(micros(r.recent[Processor]), micros(r.recent[Disk]), micros(r.recent[Network]))
 
 	hasCatchUp := r.catchingUp || len(r.catchUpPeers) > 0
 	if r.members != 0 || hasCatchUp {
@@ -127,9 +125,7 @@ func decodeReport(b []byte) (*report, error) {
 	}
 	r.suspected = d.findings()
 	r.degraded = d.findings()
-	if len(d.rest) > 0 {
-		r.recent = &[stages]time.Duration{Processor: d.duration(), Disk: d.duration(), Network: d.duration()}
-	}
+	r.recent = [stages]time.Duration{Processor: d.duration(), Disk: d.duration(), Network: d.duration()}
 	if len(d.rest) > 0 {
 		r.members = d.next(maxNumber)
 	}

@@ -11,8 +11,8 @@ const (
 	// stalledBy is the factor by which that age must exceed a peer's latency. Equal disks differ twofold, because a
 	// write may have to wait for the group commit before its own.
 	stalledBy = 5
-	// assumedLatency stands in for the recent latency of a peer that reports none, because it runs release 0.5.0 or
-	// detection is off. It is about the highest with which a hung disk costs clients less than five seconds.
+	// assumedLatency stands in for the recent latency of a peer that reports none, because detection is off.
+	// It is about the highest with which a hung disk costs clients less than five seconds.
 	assumedLatency = 650 * time.Millisecond
 )
 
@@ -38,9 +38,6 @@ func (l lastReport) latency() time.Duration {
 	}
 	// A report may be overdue because the peer is overloaded too.
 	overdue := min(l.age-reportInterval, silentAfter)
-	if r.recent == nil {
-		return max(overdue, r.processor.delay, r.disk.delay, assumedLatency)
-	}
 	return max(overdue, r.recent[Processor], r.recent[Disk])
 }
 

@@ -26,9 +26,6 @@ func TestWhichPeersAreFasterThanAStalledDisk(t *testing.T) {
 		{"its report is overdue", 3000 * ms, 0, lastReport{report: with(Disk, ms), age: 2000 * ms}, false},
 		{"it has stopped reporting", 15 * time.Second, 0, lastReport{report: with(Disk, ms), age: time.Hour}, true},
 		{"this process was paused", 9000 * ms, 8900 * ms, lastReport{report: with(Disk, ms)}, false},
-		{"release 0.5.0 may not show its stall yet", 3000 * ms, 0, lastReport{report: &report{}}, false},
-		{"a hung disk beside release 0.5.0", 3300 * ms, 0, lastReport{report: &report{}}, true},
-		{"release 0.5.0 is slow too", 6000 * ms, 0, lastReport{report: &report{disk: load{delay: 3000 * ms}}}, false},
 		{"a slow disk without detection", 3000 * ms, 0, lastReport{}, false},
 		{"a hung disk without detection", 3300 * ms, 0, lastReport{}, true},
 	} {

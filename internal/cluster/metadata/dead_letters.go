@@ -15,7 +15,7 @@ type Director struct {
 	// Host is the IP address that the user came from, for ACLs that name one.
 	Host string `json:"host"`
 	// Topic is the dead-letter topic. The Director is valid only for this topic, because a controller of release
-	// 0.4.0 may change the group's topic without updating the Director.
+	// 0.4.0 may have changed the group's topic without updating the Director.
 	Topic string `json:"topic"`
 	// Copier is the zero value unless dead-letter records include a copy of the original. It stays when another
 	// user sets the topic.
@@ -41,9 +41,7 @@ func (c Copier) Identity() auth.Identity {
 }
 
 // DirectorPrefix followed by a group id is the key under which the group's Director is stored, as JSON, in the
-// cluster-wide broker configs. Nodes of release 0.4.0 preserve unknown keys there, also in backups, whereas an
-// unknown key in a group's own configs would make them reject every further change. No release shows these keys to
-// clients, or lets clients set or remove them.
+// cluster-wide broker configs. Clients can neither see nor change these keys.
 const DirectorPrefix = "dead.letter.director/"
 
 // Encode returns the stored form.

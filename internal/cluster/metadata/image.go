@@ -224,7 +224,7 @@ type Image struct {
 	MinVersion uint32
 	// Incarnation identifies the cluster's last disaster recovery. It is 0 if there was none.
 	Incarnation uint64
-	// Ancestors are the earlier incarnations other than 0, the oldest first. Release 0.5.0 drops them.
+	// Ancestors are the earlier incarnations other than 0, the oldest first.
 	Ancestors []uint64
 	// SchemaFloor is the id above which the schema registry numbers new schemas. Lower ids may belong to schemas that
 	// were lost.

@@ -32,7 +32,7 @@ type Recovery struct {
 	Term uint64
 	// End is the offset at which the surviving log ended, once the partition has Recovered.
 	End int64
-	// At is when the partition reached the stage Recovered, in Unix milliseconds. Release 0.4.0 leaves it 0.
+	// At is when the partition reached the stage Recovered, in Unix milliseconds. It is 0 if release 0.4.0 did it.
 	At int64
 	// Torn counts the open transactions that the recovery aborted because it found no decision to commit or abort
 	// them.

@@ -27,7 +27,7 @@ type file struct {
 	Time time.Time `json:"time"`
 	// ExpiryTime is earlier than Time while deletion is postponed.
 	ExpiryTime time.Time `json:"expiry_time"`
-	// LatestTime is later than Time while the nodes' clocks differ. Releases up to 0.6.0 neither write nor read it.
+	// LatestTime is later than Time while the nodes' clocks differ. The files of releases up to 0.6.0 lack it.
 	LatestTime time.Time `json:"latest_time"`
 	// PostponedMillis is how long deletion has been postponed so far, counting only the time that the node was
 	// running.

@@ -2,7 +2,6 @@ package timesync
 
 import (
 	"context"
-	"encoding/binary"
 	"log/slog"
 	"strings"
 	"testing"
@@ -13,7 +12,7 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// machine runs node 1. Its time passes only when the test says so. Its peers run release 0.5.0.
+// machine runs node 1. Its time passes only when the test says so. Its peers have no confirmed time.
 type machine struct {
 	clock.System
 	*Monitor
@@ -43,7 +42,7 @@ func (m *machine) PeerVersion(node int32) uint32 {
 }
 
 func (m *machine) Call(_ context.Context, node int32, _ uint16, _ []byte) ([]byte, error) {
-	return binary.AppendVarint(nil, m.correct.Add(m.peers[node]).UnixMilli()), nil
+	return report{time: m.correct.Add(m.peers[node])}.encode(), nil
 }
 
 func (m *machine) start() {
@@ -239,7 +238,9 @@ func TestReportEncoding(t *testing.T) {
 	if got, ok := decodeReport(want.encode()); !ok || got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if first, _ := binary.Varint(want.encode()); first != 1234567 {
-		t.Errorf("release 0.5.0 would read %d", first)
+	for n := range len(want.encode()) {
+		if _, ok := decodeReport(want.encode()[:n]); ok {
+			t.Errorf("the first %d bytes were taken for a report", n)
+		}
 	}
 }

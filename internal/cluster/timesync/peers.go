@@ -22,8 +22,7 @@ type Peers interface {
 	PeerVersion(node int32) uint32
 }
 
-// report is the response to rpc.MethodTime. It is encoded as six varints, with times in
-// milliseconds. Releases up to 0.5.0 send and read only the first, and 0.6.0 the first four.
+// report is the response to rpc.MethodTime. It is encoded as six varints, with times in milliseconds.
 type report struct {
 	time      time.Time     // the trusted time if that is confirmed, and otherwise the machine's
 	confirmed bool          // see estimate
@@ -50,11 +49,10 @@ func (r report) encode() []byte {
 }
 
 func decodeReport(b []byte) (r report, ok bool) {
-	if _, n := binary.Varint(b); n <= 0 {
-		return r, false
-	}
-	next := func() int64 { // A missing field is 0.
+	ok = true
+	next := func() int64 {
 		v, n := binary.Varint(b)
+		ok = ok && n > 0
 		b = b[max(n, 0):]
 		return v
 	}
@@ -64,7 +62,7 @@ func decodeReport(b []byte) (r report, ok bool) {
 	r.postponed = time.Duration(next()) * time.Millisecond
 	r.earliest = next()
 	r.latest = next()
-	return r, true
+	return r, ok
 }
 
 // Report answers a call of rpc.MethodTime.
@@ -120,11 +118,8 @@ func (m *Monitor) ask(ctx context.Context, node int32) (_ sample, ok bool) {
 		node: node, trusted: offset(r.time), machine: offset(r.time.Add(r.skew)),
 		confirmed: r.confirmed, postponed: r.postponed, known: never,
 	}
-	switch {
-	case r.latest != 0:
+	if r.latest != 0 {
 		s.known = bounds{offset(time.UnixMilli(r.earliest)), offset(time.UnixMilli(r.latest))}
-	case r.confirmed: // Release 0.6.0 sends no bounds.
-		s.known = bounds{s.trusted, s.trusted}
 	}
 	return s, true
 }

@@ -22,8 +22,7 @@ func TestPlausible(t *testing.T) {
 		"a confirmed time is more recent":  {knowledge{confirmed: at(0), saved: at(-40 * day)}, times{-40 * day, 0}, times{0}},
 		"a suspended machine is confirmed": {knowledge{confirmed: at(-40 * day), saved: at(0)}, times{0, -40 * day}, times{0, -40 * day}},
 		"both sides of a dispute count":    {knowledge{confirmed: []bounds{{day, 31 * day}}}, times{0, 31 * day}, times{0, 31 * day}},
-		// A node of release 0.6.0 reads no bounds, so it would give up its correct clock if this node kept the later time.
-		"a dispute before the restart": {knowledge{confirmed: at(0), saved: []bounds{{0, 20 * day}}}, times{40 * day, 0}, times{0}},
+		"a dispute before the restart":     {knowledge{confirmed: at(0), saved: []bounds{{0, 20 * day}}}, times{40 * day, 0}, times{0}},
 	} {
 		if got := c.plausible(c.times); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

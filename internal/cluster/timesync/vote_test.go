@@ -14,7 +14,7 @@ func confirmedAt(t time.Duration) estimate {
 	return estimate{earliest: t, likely: t, latest: t, confirmed: true}
 }
 
-// unconfirmed returns peers that have just started, or run release 0.5.0.
+// unconfirmed returns peers that have just started.
 func unconfirmed(clocks ...time.Duration) (peers []sample) {
 	for _, c := range clocks {
 		peers = append(peers, sample{trusted: c, machine: c, known: never})

@@ -424,7 +424,7 @@ func (c *classicGroup) record(id string) coord.Record {
 
 	value := v.AppendTo(nil)
 	if c.awaitsDowngraded() {
-		// The members' epochs follow the value, where Kafka and earlier releases read no further.
+		// The members' epochs follow the value, where Kafka reads no further.
 		for _, m := range c.order {
 			value = binary.BigEndian.AppendUint32(value, uint32(m.consumerEpoch))
 		}

@@ -15,7 +15,7 @@ import (
 // shard therefore remembers its id for the offset retention time. Clients see nothing of such a dormant group.
 //
 // The log has a dormant group as a classic group of generation 0, with the time of its last use. The duration of its
-// use follows the value, where Kafka reads no further. Releases up to 0.7.0 delete that record when they load it.
+// use follows the value, where Kafka reads no further.
 
 // dormantBytes estimates the memory of a dormant group without its id. Dormant groups do not count against the groups'
 // budget, which their ids would otherwise fill within the retention time.

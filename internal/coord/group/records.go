@@ -49,8 +49,8 @@ func offsetRecord(group string, tp record.TopicPartition, o *offset) coord.Recor
 	var id []byte
 	switch {
 	case o.expires >= 0:
-		// Version 1 has no field for the topic's id. So the id follows the value, where Kafka and
-		// earlier releases read no further.
+		// Version 1 has no field for the topic's id. So the id follows the value, where Kafka reads
+		// no further.
 		v.Version = offsetExpiresVersion
 		v.ExpireTimestamp = o.expires
 		if o.topic != (uuid.UUID{}) {

@@ -61,7 +61,6 @@ type budgets struct {
 
 // setLimits divides Config.IDBytes and Config.OpenBytes.
 func (b *budgets) setLimits(ids, open int64) {
-	// The floor admits as many ids as release 0.7.0 did on a node, however unevenly they are spread over the partitions.
 	b.stored.limit = ids
 	b.stored.floor = ids / 16
 

@@ -48,8 +48,7 @@ type Config struct {
 	// or up to all of it if some partitions have much more of them than others.
 	OpenBytes int64
 	// MaxMessageBytes returns the configured max.message.bytes of Topic; may be nil. The record of an ongoing
-	// transaction stays within this limit, because a coordinator of an earlier release can't end a transaction with a
-	// larger record.
+	// transaction stays within this limit, as in Kafka.
 	MaxMessageBytes func() int
 	// Recovering is metadata.Image.Recovering. It may be nil unless Settle is called.
 	Recovering func(topic string, index int32) bool

@@ -41,8 +41,8 @@ func (s State) IsOpen() bool { return s == Ongoing || s.isEnding() }
 // Partition is a partition of a topic.
 type Partition struct {
 	Topic string
-	// ID is the topic's id. Zero means the topic that has the name now: nodes of earlier releases
-	// know and write only the name.
+	// ID is the topic's id. Zero means the topic that has the name now: the records of earlier releases
+	// have only the name.
 	ID    uuid.UUID
 	Index int32
 }

@@ -26,8 +26,7 @@ import (
 // answer is COORDINATOR_NOT_AVAILABLE (15), which clients retry. In proxy mode the answer is the one
 // broker that clients see there. Any node forwards their requests to the coordinator.
 //
-// The same is true for transactional ids, whose topic is __transaction_state. Nodes of an older release do not support
-// transactions: while such a node is registered, that topic can't be created.
+// The same is true for transactional ids, whose topic is __transaction_state.
 
 func init() {
 	serve(api{

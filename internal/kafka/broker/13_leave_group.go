@@ -47,7 +47,7 @@ func handleLeaveGroup(b *Broker, ctx context.Context, rc *request.Context, r kms
 // leave logs the outcome of a request, unless a member has left by itself. If the coordinator has not said who has sent the
 // request for a single member, it logs only the request.
 func (l *changeLog) leave(groupID string, members []group.LeaveMember, resp *kmsg.LeaveGroupResponse, did *effects) {
-	uncertain := did.missing || coordinatorMayHaveActed(kerr.ErrorForCode(leaveCode(resp, 0)))
+	uncertain := coordinatorMayHaveActed(kerr.ErrorForCode(leaveCode(resp, 0)))
 	switch {
 	case removesOthers(members):
 		l.removedMembers(groupID, members, resp)

@@ -36,8 +36,7 @@ func init() {
 // features are the supported features. Every cluster has finalized the highest version of each.
 // group.version 1 stands for ConsumerGroupHeartbeat, share.version 2 for share groups with dead-letter
 // queues, streams.version 1 for streams groups, and transaction.version 2 for an epoch for each
-// transaction (KIP-890). A cluster with a node of an older release has no transactions at all
-// (10_find_coordinator.go). metadata.version has no effect here, but consoles derive the cluster's
+// transaction (KIP-890). metadata.version has no effect here, but consoles derive the cluster's
 // version from it: 33 stands for Kafka 4.4.
 var features = []feature{
 	{"group.version", 0, 1}, {"metadata.version", 7, 33}, {"share.version", 0, 2}, {"streams.version", 0, 1},

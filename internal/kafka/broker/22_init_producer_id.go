@@ -103,7 +103,7 @@ func (b *Broker) logFencing(rc *request.Context, req *kmsg.InitProducerIDRequest
 	switch {
 	case did.aborted(): // The client may have to ask again while the abort completes.
 		log.result(nil, audit.TransactionFenced, log.subject...)
-	case did.missing || coordinatorMayHaveActed(err):
+	case coordinatorMayHaveActed(err):
 		log.record(nil, log.about(audit.Requested))
 	}
 }

@@ -2,13 +2,11 @@ package broker
 
 import (
 	"context"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/auth/audit"
-	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/kafka/request"
 )
@@ -40,12 +38,6 @@ func handleAlterConfigs(b *Broker, ctx context.Context, rc *request.Context, r k
 		a.kind, a.name, a.replace = in.ResourceType, in.ResourceName, true
 		for _, c := range in.Configs {
 			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: c.Name, Value: c.Value})
-		}
-		// The controller also keeps internal topics compacted, but not if the metadata leader runs an earlier release.
-		internal := a.kind == kmsg.ConfigResourceTypeTopic && metadata.IsInternal(a.name)
-		if internal && !slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == "cleanup.policy" }) {
-			compact := "compact" // Retention would delete state that a coordinator needs.
-			a.edits = append(a.edits, config.Op{Kind: config.OpSet, Name: "cleanup.policy", Value: &compact})
 		}
 	}
 	for i, err := range b.configs.alterConfigs(ctx, rc, changes, req.ValidateOnly) {

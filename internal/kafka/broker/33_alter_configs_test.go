@@ -45,28 +45,3 @@ func TestAlterConfigsReplacesEverything(t *testing.T) {
 		}
 	})
 }
-
-// With the default policy, retention would delete committed offsets and transactional ids.
-func TestAlterConfigsKeepsInternalTopicsCompacted(t *testing.T) {
-	for _, topic := range []string{metadata.OffsetsTopic, metadata.TransactionTopic} {
-		c := newAdminCluster()
-		c.edit(func(img *metadata.Image) {
-			c.addTopic(img, topic, 1, 1).Configs = map[string]string{"cleanup.policy": "compact"}
-		})
-		b := c.broker(t)
-		for _, set := range []struct{ name, value, policy string }{
-			{"segment.ms", "7", "compact"},
-			{"cleanup.policy", "compact,delete", "compact,delete"},
-		} {
-			req := kmsg.NewPtrAlterConfigsRequest()
-			req.Resources = []kmsg.AlterConfigsRequestResource{{
-				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic,
-				Configs: []kmsg.AlterConfigsRequestResourceConfig{{Name: set.name, Value: &set.value}},
-			}}
-			code := callAdmin[*kmsg.AlterConfigsResponse](t, b, 2, req).Resources[0].ErrorCode
-			if got := c.Image().Topics.At(topic).Configs; code != 0 || got["cleanup.policy"] != set.policy {
-				t.Errorf("%s after %s was set: code %d, configs %v", topic, set.name, code, got)
-			}
-		}
-	}
-}

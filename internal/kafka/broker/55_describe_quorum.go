@@ -90,7 +90,7 @@ func handleDescribeQuorum(b *Broker, ctx context.Context, rc *request.Context, r
 }
 
 // withUndecided appends to an error message the metadata changes that are not known to be committed (Config.Undecided),
-// for people who use Kafka's tools. The command line of release 0.4.0 also reads the changes from the message.
+// for people who use Kafka's tools.
 func withUndecided(err error, changes []string) error {
 	if len(changes) == 0 {
 		return err

@@ -74,8 +74,7 @@ func patternOf(req *kmsg.ListTransactionsRequest) string {
 
 type listedTransaction = kmsg.ListTransactionsResponseTransactionState
 
-// listTransactions returns the transactional ids that match a request. Its caller must check the permissions, because a node
-// of an earlier release lists ids that the client may not see.
+// listTransactions returns the transactional ids that match a request. Its caller must check the permissions.
 func (b *Broker) listTransactions(ctx context.Context, rc *request.Context, req *kmsg.ListTransactionsRequest) ([]listedTransaction, error) {
 	text := func(t *listedTransaction) int { return len(t.TransactionalID) }
 	return listAll(b, ctx, rc, txn.Topic, text, func(ctx context.Context, node int32) ([]listedTransaction, error) {

@@ -18,8 +18,7 @@ import (
 // ShareGroupHeartbeat (key 76), 1. KIP-932.
 //
 // A member of a share group joins (epoch 0), leaves (-1), and learns its partitions. A null field
-// has not changed since the last heartbeat. While a node of an older release belongs to the
-// cluster, a join gets COORDINATOR_NOT_AVAILABLE.
+// has not changed since the last heartbeat.
 func init() {
 	serve(api{
 		key: 76, min: 1, max: 1, handle: handleShareGroupHeartbeat,

@@ -26,8 +26,7 @@ import (
 // v0 a thread of Kafka Streams joins with its topology, leaves, and learns its tasks
 // v1 it learns the acceptable lag, and so can warm tasks up
 //
-// The coordinator's node creates missing internal topics with the member's permissions. While a node of an older
-// release belongs to the cluster, a join gets COORDINATOR_NOT_AVAILABLE.
+// The coordinator's node creates missing internal topics with the member's permissions.
 func init() {
 	serve(api{
 		key: 88, min: 0, max: 1, handle: handleStreamsGroupHeartbeat,

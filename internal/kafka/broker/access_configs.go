@@ -1,9 +1,7 @@
 package broker
 
 import (
-	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -37,31 +35,24 @@ var accessConfigs = config.AuthorizationConfigs()
 // them. If the request does set one of the accessConfigs, omitting the others is taken to revoke access, and only the
 // authorizer mode and the configs of groups are preserved.
 //
-// The result's keepOnly field makes the controller also remove configs that are set while the request is in flight. The
-// edits still delete the existing configs by name, because a metadata leader of an earlier release ignores keepOnly.
-func (ce *configEditor) keepingAccessConfigs(ctx context.Context, a alteration) (alteration, error) {
+// The result's keepOnly field makes the controller remove all other configs, even those that this node lacks.
+func (a alteration) keepingAccessConfigs() alteration {
 	if a.kind != kmsg.ConfigResourceTypeBroker || a.name != "" || !a.replace {
-		return a, nil
+		return a
 	}
-	img, err := ce.env.Controller.Read(ctx) // This node's own image may lack a config that must be deleted.
-	if err != nil {
-		return a, err
-	}
+
 	named := func(name string) bool {
 		return slices.ContainsFunc(a.edits, func(e config.Op) bool { return e.Name == name })
 	}
-	replaced := slices.DeleteFunc(slices.Sorted(maps.Keys(img.BrokerConfigs[-1])), func(name string) bool { return slices.Contains(accessConfigs, name) })
-	if slices.ContainsFunc(accessConfigs, named) {
-		replaced = append(replaced, config.SuperUsers, config.AllowWithoutACL) // img may not have them yet
-	}
 	edits := slices.Clone(a.edits)
-	for _, name := range replaced {
-		_, known := config.Brokers.Lookup(name) // the controller refuses other names
-		if known && !named(name) {
-			edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
+	if slices.ContainsFunc(accessConfigs, named) {
+		for _, name := range []string{config.SuperUsers, config.AllowWithoutACL} {
+			if !named(name) {
+				edits = append(edits, config.Op{Kind: config.OpDelete, Name: name})
+			}
 		}
 	}
-	return alteration{kind: a.kind, edits: edits, keepOnly: accessConfigs}, nil
+	return alteration{kind: a.kind, edits: edits, keepOnly: accessConfigs}
 }
 
 // withoutAccessConfigs returns the change without its edits of accessConfigs, for a client that is

@@ -92,8 +92,7 @@ func (b *Broker) announceCommit(rc *request.Context, did *effects, groupID strin
 
 // commits logs the offsets that a client has committed for a group of which it is not a member, and ends the log.
 // Consumers that assign their own partitions do that all day, and can't be told from an administrator. So entries are
-// merged, but only those that advance existing offsets. A coordinator of release 0.7.0 does not report the replaced
-// offsets, and then the audit log compares with the client's previous commit.
+// merged, but only those that advance existing offsets.
 func (l *changeLog) commits(results partitionResults, did *effects, fields ...any) {
 	defer l.end()
 	results.each(func(topic string, err error, offsets []audit.Offset) {
@@ -109,7 +108,7 @@ func (l *changeLog) commits(results partitionResults, did *effects, fields ...an
 		}
 
 		fields := slices.Concat(fields, []any{"topic", topic})
-		l.record(err, audit.Entry{Event: audit.OffsetsSet, Fields: fields, Offsets: offsets, Routine: routine || did.missing})
+		l.record(err, audit.Entry{Event: audit.OffsetsSet, Fields: fields, Offsets: offsets, Routine: routine})
 	})
 }
 

@@ -109,11 +109,10 @@ func TestALeaveIsLoggedUnlessItIsKnownToBeTheMembersOwn(t *testing.T) {
 		code int16
 		want audit.Event
 	}{
-		"its own":            {&effects{}, 0, ""},
-		"an unknown member":  {&effects{}, kerr.UnknownMemberID.Code, ""},
-		"another client's":   {&effects{facts: effectFacts{OtherClient: true}}, 0, audit.MemberRemoved},
-		"an old coordinator": {&effects{missing: true}, 0, audit.Requested},
-		"a timeout":          {&effects{}, kerr.RequestTimedOut.Code, audit.Requested},
+		"its own":           {&effects{}, 0, ""},
+		"an unknown member": {&effects{}, kerr.UnknownMemberID.Code, ""},
+		"another client's":  {&effects{facts: effectFacts{OtherClient: true}}, 0, audit.MemberRemoved},
+		"a timeout":         {&effects{}, kerr.RequestTimedOut.Code, audit.Requested},
 	} {
 		l, out := annsChanges(t)
 		l.leave("g", []group.LeaveMember{{Member: "m"}}, &kmsg.LeaveGroupResponse{ErrorCode: c.code}, c.did)
@@ -143,8 +142,7 @@ func TestRemovesOthers(t *testing.T) {
 	}
 }
 
-// In a rolling upgrade, either node of a forwarded commit may be of a release that knows no effects.
-func TestEffectsPassBetweenNodesOfDifferentReleases(t *testing.T) {
+func TestEffectsPassBetweenNodes(t *testing.T) {
 	for version := apis[kmsg.OffsetCommit].min; version <= apis[kmsg.OffsetCommit].max; version++ {
 		req := &kmsg.OffsetCommitRequest{Version: version}
 		resp := &kmsg.OffsetCommitResponse{Version: version, Topics: make([]kmsg.OffsetCommitResponseTopic, 1)}
@@ -164,8 +162,8 @@ func TestEffectsPassBetweenNodesOfDifferentReleases(t *testing.T) {
 		if old, ok := decode(&effects{}, withEffects).replaced("t", 3); !ok || old != 70 {
 			t.Errorf("version %d: the replaced offset is %d", version, old)
 		}
-		if !decode(&effects{}, resp.AppendTo(nil)).missing {
-			t.Errorf("version %d: the missing effects were not noticed", version)
+		if _, ok := decode(&effects{}, resp.AppendTo(nil)).replaced("t", 3); ok {
+			t.Errorf("version %d: a response without effects has replaced an offset", version)
 		}
 	}
 }
@@ -187,17 +185,5 @@ func TestACommitIsMergedOnlyIfItIsKnownToAdvance(t *testing.T) {
 		if got := strings.Count(out.String(), "\n"); got != lines {
 			t.Errorf("commits of 50 that replace %d:\n%s", old, out)
 		}
-	}
-}
-
-func TestCommitsAreMergedUnderACoordinatorOfAnEarlierRelease(t *testing.T) {
-	l, out := annsChanges(t)
-	for _, offset := range append(slices.Repeat([]int64{1}, audit.Unmerged), 2, 9, 5, 6) {
-		results := partitionResults{}
-		results.add("t", 0, audit.Offset{New: offset})
-		l.commits(results, &effects{missing: true}, "group", "g")
-	}
-	if text := out.String(); strings.Count(text, "\n") != audit.Unmerged+2 || !strings.Contains(text, "repeated=2") || !strings.Contains(text, "new=0:5") {
-		t.Errorf("want the first commits, two merged ones and the rewind:\n%s", text)
 	}
 }

@@ -124,9 +124,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		if errs[i] = ce.mayDelayJobs(rc, img, a); errs[i] != nil {
 			continue
 		}
-		if a, errs[i] = ce.keepingAccessConfigs(ctx, a); errs[i] != nil {
-			continue
-		}
+		a = a.keepingAccessConfigs()
 		sent := changes[i]
 		changes[i] = a
 		if errs[i] = ce.checkLockOut(rc, img, a); errs[i] != nil {
@@ -318,6 +316,9 @@ func (ce *configEditor) altered(img *metadata.Image, a alteration) (set map[stri
 func (a alteration) base(now map[string]string) map[string]string {
 	if a.replace {
 		return nil
+	}
+	if len(a.keepOnly) > 0 {
+		return config.KeepOnlyBroker(now, a.keepOnly)
 	}
 	return now
 }

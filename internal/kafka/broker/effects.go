@@ -12,15 +12,12 @@ import (
 
 // effects has the facts about a request that the audit log needs, and that Kafka's response lacks. The coordinator's
 // node collects them. If the request was forwarded, they follow the response as JSON, so that the client's node can log
-// them with the user. A tagged field would not reach the old versions of an API. Nodes of release 0.7.0 ignore the bytes
-// after a response, and send none.
+// them with the user. A tagged field would not reach the old versions of an API.
 //
 // A nil *effects collects nothing, and costs nothing.
 type effects struct {
 	mu    sync.Mutex // A coordinator may report an effect after the request has timed out.
 	facts effectFacts
-	// missing says that the response came from a node that reports no effects.
-	missing bool
 }
 
 // effectFacts travels between nodes of different releases, so its JSON may only get optional fields.
@@ -144,8 +141,7 @@ func (r effectsResponse) ReadFrom(body []byte) error {
 	r.effects.mu.Lock()
 	defer r.effects.mu.Unlock()
 	if len(facts) == 0 {
-		r.effects.missing = true
-		return nil
+		return nil // The request was refused before it reached the coordinator.
 	}
 	return json.Unmarshal(facts, &r.effects.facts)
 }

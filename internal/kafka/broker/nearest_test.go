@@ -115,7 +115,7 @@ func TestConsumersStayWithTheLeader(t *testing.T) {
 			c.send(12, rackReq(topic, "r2", 0))
 			c.closed()
 		},
-		"the node is of an older release": func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.unasked = 2 }) },
+		"the node refuses the question": func(f *fleet, _ *metadata.Topic) { f.edit(func() { f.unasked = 2 }) },
 	} {
 		f, topic, _ := newRackFleet(t, func(id int32, c *Config) {
 			switch {

@@ -57,7 +57,7 @@ func (nc *nodeConfigs) shownLayers(img *metadata.Image) config.Layers {
 }
 
 // isSuperUsersQuery reports whether the config names of a request are those with which a node asks another for its
-// super users (mayChangeUsers). That node needs the resolved value. Earlier releases mark the request in no other way.
+// super users (mayChangeUsers). That node needs the resolved value.
 func isSuperUsersQuery(names []string) bool { return slices.Equal(names, []string{config.SuperUsers}) }
 
 // configOfNodes returns the values that a broker config has been given on each live node, whether
@@ -123,8 +123,7 @@ func (nc *nodeConfigs) configOfNode(ctx context.Context, node int32, name string
 	return values, nil
 }
 
-// openNodes returns the ids of the live nodes that accept unauthenticated peers. Nodes of earlier
-// releases do not report this.
+// openNodes returns the ids of the live nodes that accept unauthenticated peers.
 func (nc *nodeConfigs) openNodes(ctx context.Context, img *metadata.Image) (open []string, err error) {
 	values, err := nc.configOfNodes(ctx, img, config.NodePorts)
 	for _, id := range slices.Sorted(maps.Keys(values)) {

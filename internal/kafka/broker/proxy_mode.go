@@ -77,7 +77,7 @@ func (fb *frontBroker) route(
 	answer, err = fb.env.AskPeer(ctx, may, front, req)
 	var refused *transport.RemoteError
 	if errors.As(err, &refused) {
-		return nil, false, nil // nodes of an earlier release answer such a request only to clients
+		return nil, false, nil // That node may still be starting.
 	}
 	if err != nil {
 		return nil, false, request.Coded(kerr.RequestTimedOut, err.Error())
@@ -119,7 +119,7 @@ func (b *Broker) locatePartition(
 
 // topicIDTag is the number of a tagged field that adds a topic's id to a forwarded request, for
 // APIs that have only the topic's name. On the node that answers, the name may already belong to
-// another topic. Nodes of an earlier release ignore the field.
+// another topic.
 const topicIDTag = 0x63_6872
 
 // bind adds a topic's id to a request that is forwarded.

@@ -11,28 +11,27 @@ import (
 	"github.com/chronik-go/chronik/internal/raft/transport"
 )
 
-// clientsOnly stands for connections to nodes of an earlier release, which describe configs only to
-// clients.
-type clientsOnly struct{ Forwarder }
+// starting stands for connections to nodes that refuse all calls, because they are still starting.
+type starting struct{ Forwarder }
 
-func (clientsOnly) Call(context.Context, int32, uint16, []byte) ([]byte, error) {
+func (starting) Call(context.Context, int32, uint16, []byte) ([]byte, error) {
 	return nil, &transport.RemoteError{}
 }
 
-// In one-address mode clients see one broker. While the node with that broker's id is down, or runs
-// an earlier release, any node describes the broker's configs.
+// In one-address mode clients see one broker. While the node with that broker's id is down, or is
+// starting, any node describes the broker's configs.
 func TestAnyNodeDescribesTheConfigsOfTheOneBroker(t *testing.T) {
-	for _, older := range []bool{false, true} {
+	for _, refuses := range []bool{false, true} {
 		f := newFleet(t, 2, func(_ int32, c *Config) {
-			if older {
-				c.Forwarder = clientsOnly{c.Forwarder}
+			if refuses {
+				c.Forwarder = starting{c.Forwarder}
 			}
 		})
-		f.edit(func() { f.dead[1] = !older })
+		f.edit(func() { f.dead[1] = !refuses })
 		req := kmsg.NewPtrDescribeConfigsRequest()
 		req.Resources = append(req.Resources, describeResource(kmsg.ConfigResourceTypeBroker, "1"))
 		if got := ask[*kmsg.DescribeConfigsResponse](f.nodes[2].dial(t, "one"), 4, req).Resources[0]; got.ErrorCode != 0 {
-			t.Errorf("an earlier release %t: error %d", older, got.ErrorCode)
+			t.Errorf("starting %t: error %d", refuses, got.ErrorCode)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/cluster/controller"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
 	"github.com/chronik-go/chronik/internal/cluster/metadata/metadatatest"
 	"github.com/chronik-go/chronik/internal/config"
@@ -89,7 +90,7 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 			t.Fatal(err)
 		}
 		asked := c.alters[0][0]
-		got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+		got, err := afterChange(latest, asked)
 		want := maps.Clone(latest)
 		if want[config.SASLMechanisms] = "PLAIN"; replace {
 			delete(want, "log.retention.ms")
@@ -98,6 +99,12 @@ func TestOnlySuperUsersUndoChangesOfSuperUsers(t *testing.T) {
 			t.Errorf("replace %v: the configs become %v, want %v (error %v)", replace, got, want, err)
 		}
 	}
+}
+
+// afterChange returns the broker configs that the controller makes of have.
+func afterChange(have map[string]string, ch controller.ConfigChange) (map[string]string, error) {
+	a := alteration{replace: ch.Replace, keepOnly: ch.KeepOnly}
+	return config.AlterBroker(a.base(have), ch.Ops, config.Layers{})
 }
 
 // catchingUp is a node that has an old image when it is asked first, and the latest one afterwards.
@@ -161,7 +168,7 @@ func TestAlterConfigsKeepsTheAccessConfigsThatItOmits(t *testing.T) {
 				t.Fatal(err)
 			}
 			asked := c.alters[0][0]
-			got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+			got, err := afterChange(latest, asked)
 			want := maps.Clone(kept)
 			if maps.Copy(want, set); err != nil || !maps.Equal(got, want) {
 				t.Errorf("%s, %v: the configs become %v, want %v (error %v)", name, set, got, want, err)
@@ -193,7 +200,7 @@ func TestAlterConfigsThatNamesAnAccessConfigRemovesOmittedGrants(t *testing.T) {
 				t.Fatal(err)
 			}
 			asked := c.alters[0][0]
-			got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+			got, err := afterChange(latest, asked)
 			want := map[string]string{config.AuthorizerMode: config.AuthorizerEnforce}
 			if maps.Copy(want, set); err != nil || !maps.Equal(got, want) {
 				t.Errorf("%s, %v: the configs become %v, want %v (error %v)", name, set, got, want, err)
@@ -215,7 +222,7 @@ func TestAlterConfigsRemovesAConfigThatItsNodeHasNotHeardOf(t *testing.T) {
 		t.Fatal(err)
 	}
 	asked := c.alters[0][0]
-	got, err := config.AlterBroker(alteration{replace: asked.Replace}.base(latest), asked.Ops, config.Layers{})
+	got, err := afterChange(latest, asked)
 	if err != nil || len(got) != 0 {
 		t.Errorf("the configs become %v, want none (error %v)", got, err)
 	}

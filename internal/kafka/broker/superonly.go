@@ -8,8 +8,7 @@ import (
 	"github.com/chronik-go/chronik/internal/cluster/adminapi"
 )
 
-// superOnly marks the refusal of a change that only a super user may make. The console of release 0.4.0 recognizes such
-// an error by the words "Only a super user" in its message.
+// superOnly marks the refusal of a change that only a super user may make.
 type superOnly struct{ error }
 
 func (s superOnly) Unwrap() error { return s.error }

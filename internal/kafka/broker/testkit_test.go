@@ -52,7 +52,7 @@ type fleet struct {
 	creations  int
 	asked      []controller.NewTopic // the topics of all creations
 	leaderless bool                  // topics are created without leaders
-	unasked    int32                 // a node that does not know MethodReadable
+	unasked    int32                 // a node that refuses MethodReadable
 	lagging    int32                 // a node whose replicas lack records
 	down       int                   // so many calls between nodes fail
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // EnableGroups records this node's groups claim, and enables groups unless an operator has turned them off. It fails
-// until all other nodes report the same claim. The controller excludes older nodes with the same command.
+// until all other nodes report the same claim.
 func (b *Broker) EnableGroups(ctx context.Context, claim string) error {
 	img := b.env.Cluster.Image()
 	if len(groupEdits(img, claim)) == 0 {

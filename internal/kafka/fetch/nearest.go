@@ -25,8 +25,7 @@ import (
 //
 // Before step 2 the leader asks the follower whether it can serve consumers: its replica must be intact, know the
 // leader, and have everything committed that the leader has. So no consumer is sent to a replica that is corrupt or
-// behind. A consumer is not sent to a node of an earlier release either: such a node does not support the call, and
-// refuses consumers of partitions that it does not lead.
+// behind.
 //
 // A follower agrees only if it would serve the consumer. Otherwise the consumer would go back and
 // forth between the two nodes without records.

@@ -31,7 +31,7 @@ type ShareCall struct {
 }
 
 // HasRanges reports whether the call or its answer may have many finished offset ranges for each item. Such a call is
-// sent as JSON, which release 0.4.0 can't read.
+// sent as JSON.
 func (c *ShareCall) HasRanges() bool { return c.WithFinished || len(c.Finished) > 0 }
 
 // ShareItem is the part of a ShareCall for one partition. Kind 0 asks for the group's progress.
@@ -48,9 +48,8 @@ type ShareResult struct {
 	Jobs  *adminapi.Jobs // may be nil
 }
 
-// ShareProgress is the part of a ShareResult that all releases send. An encoded response has a ShareProgress for each
-// item, then one byte for each item's Limit, and then any Jobs as JSON, keyed by item index. Release 0.4.0 neither
-// sends nor reads the limits and the jobs.
+// ShareProgress is the part of a ShareResult that has a fixed size. An encoded response has a ShareProgress for each
+// item, then one byte for each item's Limit, and then any Jobs as JSON, keyed by item index.
 type ShareProgress struct {
 	Code       int16 // the Kafka error code
 	Epoch      int32 // the leader epoch
@@ -100,6 +99,10 @@ func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
 		return nil, err
 	}
 	results, limits := make([]ShareResult, items), b[n:]
+	if len(limits) < items {
+		return nil, errMalformed
+	}
+
 	var jobs map[int]*adminapi.Jobs
 	if len(limits) > items {
 		if err := json.Unmarshal(limits[items:], &jobs); err != nil {
@@ -109,9 +112,7 @@ func decodeShareResults(b []byte, items int) ([]ShareResult, error) {
 	for i := range results {
 		results[i].Jobs = jobs[i]
 		results[i].ShareProgress = progress[i]
-		if i < len(limits) {
-			results[i].Limit = share.Limit(limits[i])
-		}
+		results[i].Limit = share.Limit(limits[i])
 	}
 	return results, nil
 }

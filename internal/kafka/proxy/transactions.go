@@ -58,14 +58,14 @@ func DecodeJoin(b []byte) (req partition.JoinRequest, err error) {
 	if req.ID, b, err = takeText(b[16:]); err == nil {
 		req.Topic, b, err = takeText(b)
 	}
-	switch {
-	case err != nil:
-	case len(b) == len(req.TopicID):
-		req.TopicID = uuid.UUID(b)
-	case len(b) > 0: // An earlier release sends no id.
-		err = errMalformed
+	if err != nil {
+		return req, err
 	}
-	return req, err
+	if len(b) != len(req.TopicID) {
+		return req, errMalformed
+	}
+	req.TopicID = uuid.UUID(b)
+	return req, nil
 }
 
 // EncodeJoined returns the answer to a call of AskJoin.

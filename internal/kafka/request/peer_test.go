@@ -19,7 +19,7 @@ func TestTheLimitOnForwardedRequestsFollowsWhatAllNodesAccept(t *testing.T) {
 		t.Errorf("%d requests were forwarded, want %d", acquired, 3*MaxPolls)
 	}
 
-	accepted = transport.LeastCalls // A smaller or older node has connected.
+	accepted = transport.LeastCalls // A smaller node has connected.
 	l.Release()
 	if l.TryAcquire() {
 		t.Error("a request was forwarded beyond what the smallest node accepts")

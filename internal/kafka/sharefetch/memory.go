@@ -9,7 +9,7 @@ import (
 // batchSizeTag keeps a forwarded ShareFetch within the memory of the client's node. That node can't drop records as it
 // does for a Fetch, because they are locked. In the request the tag is empty, and says that MaxBytes applies to the first
 // batch too. In the response it has the size of a first batch that was left out, for which the client's node then finds
-// memory. Release 0.7.0 ignores the tag, and sends the batch.
+// memory.
 const batchSizeTag = 0x63686f
 
 // reserve implements partition.ShareMember.Reserve.

@@ -74,12 +74,7 @@ func (r *Recorder) latency(q Query) *[Points]Histogram {
 }
 
 // addLatency adds the latency in a node's answer to a.
-func (a *Answer) addLatency(node int32, from *Answer) {
-	if from.Latency == nil {
-		a.WithoutLatency = append(a.WithoutLatency, node)
-		return
-	}
-
+func (a *Answer) addLatency(from *Answer) {
 	for p, h := range from.Latency {
 		a.Latency[p].add(h)
 	}

@@ -24,10 +24,9 @@ type Query struct {
 	End    time.Time // of the last point; see Latest
 
 	// Latency also asks for the produce latency of all topics, and IOPoints for that many points of each node's I/O.
-	// Releases before 0.7.0 ignore both.
 	Latency  bool `json:",omitempty"`
 	IOPoints int  `json:",omitempty"`
-	// CurrentLags also asks for each node's largest lags. Releases before 0.8.0 ignore it.
+	// CurrentLags also asks for each node's largest lags.
 	CurrentLags bool `json:",omitempty"`
 	// Nodes are the nodes to ask. Nil stands for all.
 	Nodes []int32 `json:"-"`
@@ -44,9 +43,8 @@ type Answer struct {
 	// Crowded says that values may be missing, because a node has too many topics or groups.
 	Crowded bool
 
-	// Latency is set if the query has asked for it. WithoutLatency lists the nodes that have responded without it.
-	Latency        *[Points]Histogram `json:",omitempty"`
-	WithoutLatency []int32            `json:"-"`
+	// Latency is set if the query has asked for it.
+	Latency *[Points]Histogram `json:",omitempty"`
 	// IO has an element for each node that has recorded I/O.
 	IO []NodeIO `json:",omitempty"`
 	// CurrentLags come from the newest samples, whatever the query's End. They name groups and topics that the user may not see.
@@ -141,8 +139,8 @@ func Gather(ctx context.Context, q Query, nodes []int32, call func(context.Conte
 			continue
 		}
 
-		if q.Latency {
-			all.addLatency(nodes[i], a)
+		if q.Latency && a.Latency != nil {
+			all.addLatency(a)
 		}
 		for _, io := range a.IO {
 			io.Node = nodes[i]

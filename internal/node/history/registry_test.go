@@ -2,7 +2,6 @@ package history
 
 import (
 	"context"
-	"encoding/json"
 	"math"
 	"slices"
 	"testing"
@@ -41,12 +40,9 @@ func (n *meteredNode) sample(at int) {
 	n.Record(step(at), s)
 }
 
-// gatherFrom numbers the nodes from 0. One more node follows them, which answers as release 0.6.0 does.
+// gatherFrom numbers the nodes from 0.
 func gatherFrom(t *testing.T, q Query, a, b *meteredNode) Answer {
-	all, _ := Gather(t.Context(), q, []int32{0, 1, 2}, func(_ context.Context, id int32, body []byte) ([]byte, error) {
-		if id == 2 {
-			return json.Marshal(map[string]any{"Lines": newAnswer().Lines, "Samples": 1})
-		}
+	all, _ := Gather(t.Context(), q, []int32{0, 1}, func(_ context.Context, id int32, body []byte) ([]byte, error) {
 		return []*meteredNode{a, b}[id].HandleCall(body)
 	})
 	return all
@@ -73,9 +69,6 @@ func TestLatencyWeighsNodesByTheirRecentRequests(t *testing.T) {
 	want := []Histogram{nil, {{0, 1, 9}, {4, 4, 1}}, nil}
 	if last := got.Latency[Points-3:]; !slices.EqualFunc(last, want, slices.Equal) {
 		t.Errorf("the last histograms are %v, want %v", last, want)
-	}
-	if !slices.Equal(got.WithoutLatency, []int32{2}) {
-		t.Errorf("nodes without latency: %v", got.WithoutLatency)
 	}
 }
 

@@ -75,8 +75,7 @@ const (
 )
 
 // inquiry is the State and From of a request that only asks whether the Raft group still commits without the follower.
-// The answer is Deferred, and its Throttleable flag has the result. Release 0.3.0 treats an inquiry as a request for a
-// state that it lacks: it responds with Unavailable, and its cursors and its throttle are not affected.
+// The answer is Deferred, and its Throttleable flag has the result.
 const inquiry = math.MaxInt64 - 1
 
 // Request asks another replica for records.
@@ -118,7 +117,7 @@ const (
 	// Unavailable: nothing, because the sender can't read the records, or does not have them yet.
 	Unavailable
 	// Deferred: nothing yet. Chunks follow once the sender's leader.replication.throttled.rate
-	// allows. Release 0.3.0 also sends it while it checks a file, with the request's To as From.
+	// allows.
 	Deferred
 )
 

@@ -16,8 +16,8 @@ const (
 	Renew // KIP-1222
 )
 
-// Chronik's own types of acknowledgements, which only requests without a share session may use. Nodes before 0.7.0
-// reject them as malformed and change nothing, so a sender can fall back to Kafka's types.
+// Chronik's own types of acknowledgements, which only requests without a share session may use. Kafka rejects them
+// and changes nothing, so a sender can fall back to Kafka's types.
 const (
 	// Withdraw ends the lock of a record that has never reached its worker. The delivery is not counted.
 	Withdraw int8 = 100 + iota

@@ -94,9 +94,9 @@ func TestABacklogSurvivesAStepDown(t *testing.T) {
 func TestPulsesMeasureTheRoundTrip(t *testing.T) {
 	const ms = time.Millisecond
 	var here, there distance
-	there.decode(time.Hour+15*ms, here.encode(100*ms, 0, 0)[:leastPulseBytes])
+	there.decode(time.Hour+15*ms, here.encode(100*ms, 0, 0))
 	here.decode(300*ms, there.encode(time.Hour+185*ms, 7*ms, ms))
-	here.decode(400*ms, nil) // as from release 0.5.0
+	here.decode(400*ms, make([]byte, pulseBytes-1)) // A short pulse is ignored.
 	if len(there.roundTrips) != 0 || len(here.roundTrips) != 1 || here.roundTrips[0] != 30*ms || here.sync != 7*ms || here.backlog != ms {
 		t.Errorf("here %+v, there %+v", here, there)
 	}

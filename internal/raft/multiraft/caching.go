@@ -25,8 +25,7 @@ import (
 //     two to three voters would leave one replica as the only common member of two quorums.
 //  4. While a member's node is unavailable or the members change, entries are synced, so that the
 //     next election does not need all voters (allCanVote).
-//  5. Entries are also synced while a member's node runs an earlier release. Such a node counts no
-//     doubtful vote, so no election could end if it had the longest log.
+//  5. Entries are also synced while a member's node is not connected, because its vote may be needed.
 //  6. A leader syncs before it offers a snapshot. The follower's state machine keeps the data that
 //     it fetches, even if the snapshot is never installed.
 //
@@ -120,7 +119,7 @@ func (sh *shard) mayCacheWith(node int32) bool {
 }
 
 // tell sets the RejectHint of this replica's responses to the term of which it may have lost cached entries. If there
-// is such a term, a granted vote is sent as a rejection, so that a node of an earlier release does not count it.
+// is such a term, a granted vote is sent as a rejection, so that raft does not count it.
 func (c *caching) tell(r *Replica, responses []*raftpb.Message) {
 	for i := range responses {
 		switch m := responses[i]; {

@@ -179,7 +179,7 @@ func TestEntriesAreSyncedWhileANodeIsAway(t *testing.T) {
 	}
 }
 
-// A candidate of an earlier release would count a granted vote in full.
+// Raft would count a granted vote in full.
 func TestADoubtfulVoteTravelsAsARefusal(t *testing.T) {
 	c := newCachedCluster(t)
 	c.killProcess(c.lead)

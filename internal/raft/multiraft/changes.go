@@ -8,7 +8,7 @@ import (
 
 // The winner of an election logs and counts the leader change, so each is counted once, also if the former leader is
 // dead. A leader that transfers its leadership sends the reason as the context of its MsgTimeoutNow. Raft ignores that
-// context, and so do earlier releases.
+// context.
 
 // succession is what a replica knows about the next leader change. Only the shard uses it.
 type succession struct {

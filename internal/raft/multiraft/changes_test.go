@@ -26,7 +26,7 @@ func TestEachLeaderChangeIsCountedOnceWithItsReason(t *testing.T) {
 		leadership.Unspecified: func(c *cluster, l int32) {
 			c.seen = func(_, _ int32, env *transport.Envelope) {
 				if env.Raft.GetType() == raftpb.MsgTimeoutNow {
-					env.Raft.Context = nil // as release 0.5.0 sends it
+					env.Raft.Context = nil
 				}
 			}
 			c.replica(l).TransferLeadership(-1)

@@ -12,13 +12,12 @@ import (
 //  1. The latency of a small sync on the sender's disk.
 //  2. The sender's uptime.
 //  3. The uptime in the last pulse that the sender got from the receiver, plus the time since then; 0 without one.
-//  4. The backlog of the sender's write-ahead log. Release 0.6.0 leaves it out.
+//  4. The backlog of the sender's write-ahead log.
 //
-// The receiver's uptime less the third is the round-trip time. Release 0.5.0 sends no body, and ignores one.
+// The receiver's uptime less the third is the round-trip time.
 
 const (
-	pulseBytes      = 32
-	leastPulseBytes = 24
+	pulseBytes = 32
 	// mostBacklog is how long entries may wait for their turn in a write-ahead log. A longer wait makes larger pieces, but
 	// a leadership transfer must fit into an election timeout.
 	mostBacklog = 500 * time.Millisecond
@@ -51,16 +50,13 @@ func (d *distance) encode(uptime, sync, backlog time.Duration) []byte {
 // decode takes the body of a pulse from the peer.
 func (d *distance) decode(uptime time.Duration, body []byte) {
 	const kept = 10
-	if len(body) < leastPulseBytes {
+	if len(body) < pulseBytes {
 		return
 	}
 	field := func(i int) time.Duration { return time.Duration(binary.LittleEndian.Uint64(body[8*i:])) }
 	d.known = true
 	d.sync = field(0)
-	d.backlog = 0
-	if len(body) >= pulseBytes {
-		d.backlog = field(3)
-	}
+	d.backlog = field(3)
 	d.ahead = field(1) - uptime
 	if echo := field(2); echo > 0 && echo <= uptime { // A later time is that of an earlier process.
 		d.roundTrips = append(d.roundTrips[max(len(d.roundTrips)+1-kept, 0):], uptime-echo)

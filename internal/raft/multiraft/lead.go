@@ -155,7 +155,7 @@ func (r *Replica) health() leadership.Health {
 }
 
 // reportEligibility tells another replica whether this one is eligible to lead (0), on an
-// ineligible node (1) or corrupt (2). Earlier releases send 1 for corruption too, and treat 2 as 1.
+// ineligible node (1) or corrupt (2).
 func (r *Replica) reportEligibility(to Peer) {
 	ineligible := byte(0)
 	switch r.health() {

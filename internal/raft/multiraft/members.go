@@ -94,7 +94,7 @@ func (r *Replica) needsFenced(cc *raftpb.ConfChangeV2) bool {
 // elected has it, and applies the membership change (learnCommit).
 
 // tellCommit adds the commit index and the term of its entry to refused votes, if this replica is
-// no longer a voter. Replicas of earlier releases ignore both.
+// no longer a voter.
 func (r *Replica) tellCommit(responses []*raftpb.Message) {
 	for i := range responses {
 		m := responses[i]
@@ -123,8 +123,8 @@ func (r *Replica) learnCommit(m *raftpb.Message) {
 // adopts that index (acceptCommit).
 
 // offerCommit adds the commit index to a request for a pre-vote, and the term of its entry as the
-// RejectHint. Replicas of earlier releases ignore both. A corrupt log refuses writes before the
-// replica is fenced, so it may still have an entry that the committed one has replaced.
+// RejectHint. A corrupt log refuses writes before the replica is fenced, so it may still have an
+// entry that the committed one has replaced.
 func (r *Replica) offerCommit(m *raftpb.Message) {
 	if m.GetType() != raftpb.MsgPreVote || r.log.Damage() != nil {
 		return

@@ -29,7 +29,7 @@ const (
 const smallProbe = 1024
 
 // trimmedContext marks a probe whose entries were removed. A follower drops it while it would drop the entries, because
-// its answer would bring many more of them. Raft ignores the context, and so do earlier releases.
+// its answer would bring many more of them. Raft ignores the context.
 var trimmedContext = []byte{1}
 
 func isTrimmedProbe(m *raftpb.Message) bool {

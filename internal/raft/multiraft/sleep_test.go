@@ -276,7 +276,7 @@ func TestGroupsThatMustStayAwake(t *testing.T) {
 		keep func(c *cluster, l int32)
 		asks bool // the leader can't know, and the followers refuse
 	}{
-		{"the others run an earlier release", func(c *cluster) {
+		{"the others' pulses are lost", func(c *cluster) {
 			c.cut = func(_, _ int32, env *transport.Envelope) bool { return env.Kind == transport.KindPulse }
 		}, func(*cluster, int32) {}, false},
 		{"a follower lacks entries", nil, func(c *cluster, l int32) {

@@ -17,8 +17,7 @@ type ReaderAware interface {
 	Unread() bool
 }
 
-// unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it, and so do
-// earlier releases.
+// unreadContext is the context of the MsgAppResp of a follower that no consumer reads from. Raft ignores it.
 var unreadContext = []byte{1}
 
 // bulkApplyBytes is how much an unread follower is sent before an append tells it the commit index. It bounds the
@@ -45,8 +44,7 @@ func (r *Replica) tellUnread(responses []*raftpb.Message) {
 }
 
 // RequestCommit asks the leader for the commit index, because this follower has got its first consumer. It does not
-// block. The request is a MsgReadIndex that raft never sees. If it is lost, or a leader before 0.7.0 ignores it, the next
-// heartbeat brings the commit index.
+// block. The request is a MsgReadIndex that raft never sees. If it is lost, the next heartbeat brings the commit index.
 func (r *Replica) RequestCommit() {
 	r.shard.post(event{replica: r, kind: evFunc, fn: func() {
 		st := r.rn.BasicStatus()

@@ -70,8 +70,7 @@ const (
 	MethodTier uint16 = 0x1200
 	// MethodBackup carries a backup.Request.
 	MethodBackup uint16 = 0x1201
-	// MethodMoment carries a tier.Request with a Step of a point-in-time backup. It is a separate method because older
-	// nodes would ignore that field.
+	// MethodMoment carries a tier.Request with a Step of a point-in-time backup.
 	MethodMoment uint16 = 0x1202
 	// MethodLink carries a link.Request.
 	MethodLink uint16 = 0x1300

@@ -153,7 +153,7 @@ type PeerInfo struct {
 	// Mark is the latest mark of the peer's data directory, and Known the latest one of this node's
 	// directory that the peer knows. Both are opaque to the transport, and empty in a Hello.
 	Mark, Known string
-	// Addr is the peer's Config.Advertise. It is empty in a Hello, and from earlier releases.
+	// Addr is the peer's Config.Advertise. It is empty in a Hello.
 	Addr string
 	// MaxCalls is the peer's Config.MaxCalls. It may be 0 instead of LeastCalls, and is 0 in a Hello.
 	MaxCalls int

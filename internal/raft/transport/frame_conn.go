@@ -27,9 +27,8 @@ import (
 //     front (u32, little-endian).
 //
 // If that fails, the frames travel through gRPC: a proxy between the nodes may pass nothing but
-// HTTP/2. A node of an older release sends no ticket, and asks for no connection. Whichever way
-// frames take, the server answers an empty one on the gRPC stream. So the client knows that they
-// arrive.
+// HTTP/2. Whichever way frames take, the server answers an empty one on the gRPC stream. So the
+// client knows that they arrive.
 const (
 	mdTicket = "chronik-frames" // the header with the ticket
 

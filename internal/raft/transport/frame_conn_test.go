@@ -28,9 +28,6 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
-	"github.com/chronik-go/chronik/internal/raft/transport/peerpb"
 	"github.com/chronik-go/chronik/internal/testutil/poll"
 )
 
@@ -256,89 +253,6 @@ func TestFailureOfAConnectionForFramesIsNoticed(t *testing.T) {
 			})
 		})
 	}
-}
-
-// olderPeer is the server of a node that knows no connections for frames, and answers none.
-type olderPeer struct {
-	peerpb.UnimplementedPeerServer
-	b *testNode
-}
-
-func (p olderPeer) Control(stream grpc.BidiStreamingServer[peerpb.Frame, peerpb.Frame]) error {
-	return p.receive(stream)
-}
-func (p olderPeer) Bulk(stream grpc.BidiStreamingServer[peerpb.Frame, peerpb.Frame]) error {
-	return p.receive(stream)
-}
-func (p olderPeer) Forward(stream grpc.BidiStreamingServer[peerpb.Frame, peerpb.Frame]) error {
-	return p.receive(stream)
-}
-
-func (p olderPeer) receive(stream grpc.ServerStream) error {
-	self := p.b.cfg.self()
-	if err := stream.SendHeader(self.headers()); err != nil {
-		return err
-	}
-	for {
-		var in inFrame
-		if err := stream.RecvMsg(&in); err != nil {
-			return endOfStream(err)
-		}
-		var dec envelopeDecoder
-		envs, err := dec.decode(in.bufs)
-		if err != nil || len(envs) == 0 {
-			p.b.t.Errorf("an older node gets %d envelopes, %v", len(envs), err)
-		}
-		p.b.rec.HandleEnvelopes(1, envs)
-	}
-}
-
-// startOlder starts the server of an older node 2.
-func startOlder(t *testing.T) (*testNode, string) {
-	t.Helper()
-	b := newNode(t, 2)
-	b.cfg = b.cfg.withDefaults()
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv := grpc.NewServer()
-	peerpb.RegisterPeerServer(srv, olderPeer{b: b})
-	done := make(chan struct{})
-	go func() { defer close(done); _ = srv.Serve(lis) }()
-	t.Cleanup(func() { srv.Stop(); <-done })
-	return b, lis.Addr().String()
-}
-
-func TestOlderPeerGetsMessagesThroughGRPC(t *testing.T) {
-	b, addr := startOlder(t)
-	const keep = 20 * time.Millisecond
-	a := newNode(t, 1, func(c *Config, _ *recorder) { c.KeepaliveTime, c.KeepaliveTimeout = keep, keep })
-	if err := a.cl.AddPeer(2, addr); err != nil {
-		t.Fatal(err)
-	}
-	a.awaitUp(2)
-	arriveInOrder(t, a, b)
-	for end := time.Now().Add(10 * keep); time.Now().Before(end); { // longer than a newer peer may be silent
-		a.cl.Send(2, heartbeat(1, 2, 3))
-		<-time.After(keep / 4)
-	}
-	if a.rec.history() != "up 2" || len(a.log.lines(noFrames)) != 0 {
-		t.Errorf("history %q, log %v", a.rec.history(), a.log.lines(noFrames))
-	}
-}
-
-// The client of an older node offers frames between those of gRPC. The server must not agree, and
-// gets them through gRPC then.
-func TestOlderPeerSendsThroughGRPC(t *testing.T) {
-	b := newNode(t, 2).started()
-	s, end := rawControl(t, b, 1, "chronik-direct", "1")
-	defer end()
-	if md, err := s.Header(); err != nil || len(md.Get("chronik-direct")) != 0 {
-		t.Errorf("the server agrees: %v, %v", md, err)
-	}
-	sendRaw(t, s, heartbeat(4, 2, 3))
-	poll.Until(t, bound, "the message arrives", func() bool { return len(b.rec.received()) == 1 })
 }
 
 // testAuthority issues certificates that name a node.

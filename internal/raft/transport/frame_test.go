@@ -106,7 +106,6 @@ func TestFramesKeepTheirBytes(t *testing.T) {
 	}
 }
 
-// Nodes of older releases read the same frames.
 func TestKnownChecksumsDoNotChangeAFrame(t *testing.T) {
 	asked := 0
 	w := frameWriter{checksum: func(b []byte) uint32 {

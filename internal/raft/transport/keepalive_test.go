@@ -121,40 +121,31 @@ func (v vanishing) Write(b []byte) (int, error) {
 }
 
 // This is the other end of a half-open connection. A node whose peer has lost its power notices by
-// its own probes. A peer of an older release answers only those of gRPC.
+// its own probes.
 func TestAPeerThatVanishesIsNoticed(t *testing.T) {
 	long.TestOrRace(t)
 	t.Parallel()
-	for name, start := range map[string]func(*testing.T) string{
-		"this release": func(t *testing.T) string {
-			return newNode(t, 2, func(c *Config, _ *recorder) { c.KeepaliveTime = time.Hour }).started().addr()
-		},
-		"older release": func(t *testing.T) string { _, addr := startOlder(t); return addr },
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel() // gRPC's client probes every ten seconds at most
-			var gone atomic.Bool
-			a := newNode(t, 1, func(c *Config, _ *recorder) {
-				c.KeepaliveTime, c.KeepaliveTimeout = 10*time.Second, time.Second
-				c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-					if gone.Load() {
-						return nil, errors.New("no route to host")
-					}
-					nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
-					if err != nil {
-						return nil, err
-					}
-					return vanishing{nc, &gone}, nil
-				}
-			})
-			if err := a.cl.AddPeer(2, start(t)); err != nil {
-				t.Fatal(err)
+	b := newNode(t, 2, func(c *Config, _ *recorder) { c.KeepaliveTime = time.Hour }).started()
+	var gone atomic.Bool
+	a := newNode(t, 1, func(c *Config, _ *recorder) {
+		c.KeepaliveTime, c.KeepaliveTimeout = 10*time.Second, time.Second
+		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+			if gone.Load() {
+				return nil, errors.New("no route to host")
 			}
-			a.awaitUp(2)
-			gone.Store(true)
-			poll.Until(t, bound, "the peer is known to be down", func() bool { return !a.cl.Connected(2) })
-			// On a busy machine the peer may have been reported as down and up again before.
-			poll.Until(t, bound, "raft hears of it", func() bool { return strings.HasSuffix(a.rec.history(), "up 2, down 2") })
-		})
+			nc, err := (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+			if err != nil {
+				return nil, err
+			}
+			return vanishing{nc, &gone}, nil
+		}
+	})
+	if err := a.cl.AddPeer(2, b.addr()); err != nil {
+		t.Fatal(err)
 	}
+	a.awaitUp(2)
+	gone.Store(true)
+	poll.Until(t, bound, "the peer is known to be down", func() bool { return !a.cl.Connected(2) })
+	// On a busy machine the peer may have been reported as down and up again before.
+	poll.Until(t, bound, "raft hears of it", func() bool { return strings.HasSuffix(a.rec.history(), "up 2, down 2") })
 }

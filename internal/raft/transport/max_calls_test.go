@@ -2,7 +2,7 @@ package transport
 
 import "testing"
 
-// A node with LeastCalls announces no limit, exactly as releases up to 0.7.0.
+// A node with LeastCalls announces no limit.
 func TestTheSmallestNodeDecidesTheLimitOnCalls(t *testing.T) {
 	accepting := func(id int32, calls int) *testNode {
 		return newNode(t, id, func(c *Config, _ *recorder) { c.MaxCalls = calls })

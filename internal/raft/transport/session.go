@@ -40,7 +40,6 @@ type session struct {
 	client  peerpb.PeerClient
 	timeout *time.Timer   // ends the session if it is not open in time
 	version atomic.Uint32 // the peer's
-	answers atomic.Bool   // the peer answers empty frames
 	opened  bool
 }
 
@@ -172,10 +171,6 @@ func (s *session) run() error {
 
 // watch waits for the end of the session. It ends the session if the peer does not answer.
 func (s *session) watch() {
-	if !s.answers.Load() {
-		<-s.ctx.Done()
-		return
-	}
 	tick := time.NewTicker(s.peer.pool.cfg.KeepaliveTime)
 	defer tick.Stop()
 	for {
@@ -192,8 +187,8 @@ func (s *session) watch() {
 	}
 }
 
-// open opens a stream. It returns when the peer has identified itself, and, if it can, has answered
-// a frame.
+// open opens a stream. It returns when the peer has identified itself, and has answered a frame. The
+// forward stream has no such answers.
 func (s *session) open(name string) (grpc.ClientStream, error) {
 	p, cfg := s.peer, &s.peer.pool.cfg
 	stream, err := s.begin(identify(s.ctx, cfg.to(p.id), p.id), name)
@@ -218,7 +213,6 @@ func (s *session) open(name string) (grpc.ClientStream, error) {
 	s.version.Store(info.Version)
 	p.maxCalls.Store(int64(max(info.MaxCalls, LeastCalls)))
 	if ticket := md.Get(mdTicket); len(ticket) == 1 {
-		s.answers.Store(true)
 		return s.openFrames(stream, name, ticket[0])
 	}
 	return stream, nil

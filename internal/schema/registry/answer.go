@@ -18,7 +18,7 @@ type answer struct {
 	Busy bool `json:"Busy,omitempty"`
 	// Uncertain says that the failed attempt may have written its records all the same.
 	Uncertain bool `json:"Uncertain,omitempty"`
-	// Unchanged says that the request has not changed the registry. Release 0.7.0 and earlier never set it.
+	// Unchanged says that the request has not changed the registry.
 	Unchanged bool `json:"Unchanged,omitempty"`
 	// Subjects, if not empty, restricts the response to clients that may read at least one of these subjects.
 	Subjects []string `json:"Subjects,omitempty"`

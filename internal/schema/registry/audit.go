@@ -70,7 +70,6 @@ func auditEntry(c *call, a *answer, err error) (e audit.Entry, ok bool) {
 	switch event := c.route.audit.Events[0]; event {
 	case audit.SchemaRegistered:
 		e = c.entry(event, registeredFields(a.Body)...)
-		e.Routine = true // A leader of release 0.7.0 does not say that it has had the schema before.
 		return e, !a.Unchanged || c.uncertain
 	case audit.SchemaDeleted:
 		return c.entry(event, "versions", string(a.Body), "permanent", c.flag("permanent")), true

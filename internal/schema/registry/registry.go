@@ -66,8 +66,7 @@ type Config struct {
 	Image  func() *metadata.Image
 	// LatestImage returns an image that a quorum has confirmed.
 	LatestImage func(context.Context) (*metadata.Image, error)
-	// Claim keeps older nodes out of the cluster, and creates the topic. It refuses a topic that is
-	// not marked as the registry's.
+	// Claim creates the topic. It refuses a topic that is not marked as the registry's.
 	Claim func(ctx context.Context) error
 	// Log returns this node's log of a partition of the topic, as coord.Config.Log does.
 	Log func(partition int32) (coord.Log, bool)
@@ -89,7 +88,7 @@ type Request struct {
 	Path   string `json:"Path"`
 	Query  string `json:"Query"`
 	Body   []byte `json:"Body"`
-	// Client is set by Serve. It is nil in a node's own requests, and in those that release 0.4.0 forwards.
+	// Client is set by Serve. It is nil in a node's own requests.
 	Client *Client `json:"Client,omitempty"`
 }
 

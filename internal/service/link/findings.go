@@ -27,8 +27,7 @@ func (o *outcome) note(format string, args ...any) {
 	o.notes = append(o.notes, fmt.Sprintf(format, args...))
 }
 
-// obstacle notes what the promotion of a topic waits for. The command-line tool of release 0.4.0 looks for the topic's
-// name in the note's text.
+// obstacle notes what the promotion of a topic waits for.
 func (o *outcome) obstacle(topic string, why error) {
 	o.note("the promotion of %s waits: %v", topic, why)
 	o.obstacles = append(o.obstacles, adminapi.Obstacle{Topic: topic, Note: o.notes[len(o.notes)-1]})

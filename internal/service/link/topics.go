@@ -189,8 +189,8 @@ func (d *driver) updateTopics(ctx context.Context, topics []*metadata.Topic, o *
 		}
 	}
 	if unvalidated != nil {
-		o.note("%v have schema validation enabled at the source, but not here: that is copied once the link has a mirror of %s with %s=true, "+
-			"and all nodes are upgraded", shorten(unvalidated), metadata.SchemasTopic, config.RegistryMark)
+		o.note("%v have schema validation enabled at the source, but not here: that is copied once the link has a "+
+			"mirror of %s with %s=true", shorten(unvalidated), metadata.SchemasTopic, config.RegistryMark)
 	}
 	for chunk := range slices.Chunk(changes, topicsAtOnce) {
 		for _, r := range d.Controller.AlterConfigs(ctx, chunk, false) {

@@ -37,8 +37,7 @@ func (c *source) copiesValidation(ctx context.Context, link *metadata.Link, md *
 	return len(described) == 1 && isOn(valueOf(described[0], config.RegistryMark)), err
 }
 
-// validationConfigsOf returns the validationConfigs that are set on a source's topic. Defaults are left out, because
-// any value of these configs keeps older nodes out of the cluster.
+// validationConfigsOf returns the validationConfigs that are set on a source's topic. Defaults are left out.
 func validationConfigsOf(r describedConfigs, o *outcome) map[string]string {
 	r.Configs = slices.DeleteFunc(slices.Clone(r.Configs), func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
 		return e.Source != kmsg.ConfigSourceDynamicTopicConfig

@@ -156,7 +156,7 @@ func (r *replacer) replace(ctx context.Context, d *damagedReplica) error {
 		}
 		d.marked = true
 	}
-	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica, true)
+	return r.cfg.Controller.ReplaceReplica(ctx, d.raftGroup, d.replica)
 }
 
 // keepFenced durably marks a replica's log as corrupt, so that the replica never runs again. The controller relies on

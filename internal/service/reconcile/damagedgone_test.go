@@ -13,7 +13,7 @@ import (
 // is nothing to do.
 type replacing struct{ Controller }
 
-func (replacing) ReplaceReplica(context.Context, uint64, uint64, bool) error { return nil }
+func (replacing) ReplaceReplica(context.Context, uint64, uint64) error { return nil }
 
 // A topic is deleted before a damaged replica of it was replaced. The node must not ask for the
 // replacement for ever.

@@ -172,7 +172,6 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	}
 	want := *self
 	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
-	want.Version = have.Version // A controller of an earlier release does not store the version.
 	if have.Equal(&want) {
 		return
 	}

@@ -48,9 +48,9 @@ type Metadata interface {
 // Controller takes decisions about the cluster, on whichever node they are asked for: a
 // *controller.Controller.
 type Controller interface {
-	// ReplaceReplica has a replica replaced by an empty one on the same node. confirmed says that
-	// a quorum has confirmed a leader without it.
-	ReplaceReplica(ctx context.Context, raftGroup, replica uint64, confirmed bool) error
+	// ReplaceReplica has a replica replaced by an empty one on the same node. A quorum must have
+	// confirmed a leader without it.
+	ReplaceReplica(ctx context.Context, raftGroup, replica uint64) error
 	// EndChange reports that a partition's membership change with the given number is complete: its Raft group now has
 	// these voters.
 	EndChange(ctx context.Context, raftGroup, number uint64, voters []uint64) error

@@ -35,7 +35,7 @@ func (l *savedList) continuedBy(got reply) bool {
 	case got.Reach.End <= last:
 		return false
 	case len(got.Tail.Epochs) == 0 || len(l.List.Epochs) == 0:
-		return true // The node runs 0.4.0, or all listed records are deleted.
+		return true // The survivor's epochs are unknown, or all listed records are deleted.
 	}
 	// The survivor's entry at that offset may be one that was never committed.
 	return got.Tail.Epochs.At(last) == l.List.Epochs.At(last)

@@ -58,9 +58,6 @@ func graphsFor(r *request, q history.Query) *graphs {
 		g.All = append(g.All, latencyGraph(a.Latency[:]))
 	}
 
-	if len(a.WithoutLatency) > 0 {
-		g.Remarks = append(g.Remarks, fmt.Sprintf("The latency leaves out nodes of earlier releases (%s).", client.List(a.WithoutLatency)))
-	}
 	if len(lacking) > 0 {
 		g.Remarks = append(g.Remarks,
 			fmt.Sprintf("Values may be too low: %s (%s) did not answer, or did not run all the time.",

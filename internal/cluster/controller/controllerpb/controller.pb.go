@@ -1681,7 +1681,7 @@ type ChangeUsers struct {
 	Secret []byte `protobuf:"bytes,3,opt,name=secret,proto3" json:"secret,omitempty"`
 	// The users are the first administrators, and become super users. There is one such command in the life of a cluster.
 	First bool `protobuf:"varint,4,opt,name=first,proto3" json:"first,omitempty"`
-	// Logins to the console that were ended before their time. Earlier releases, which have no console, ignore them.
+	// Logins to the console that were ended before their time.
 	EndedLogins []*EndedLogin `protobuf:"bytes,5,rep,name=ended_logins,json=endedLogins,proto3" json:"ended_logins,omitempty"`
 	// The leader's time, in seconds since 1970: which ended logins can be forgotten.
 	Now           int64 `protobuf:"varint,6,opt,name=now,proto3" json:"now,omitempty"`
@@ -2611,7 +2611,7 @@ type Ask struct {
 	ValidateOnly bool   `protobuf:"varint,2,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// The request was sent before, and may have been carried out.
 	Again bool `protobuf:"varint,19,opt,name=again,proto3" json:"again,omitempty"`
-	// The latest term in which the sender knows a leader, at least 1. Earlier releases send 0.
+	// The latest term in which the sender knows a leader, at least 1.
 	Term uint64 `protobuf:"varint,20,opt,name=term,proto3" json:"term,omitempty"`
 	// Types that are valid to be assigned to What:
 	//
@@ -3312,7 +3312,7 @@ type AskReplace struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Group   uint64                 `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	Replica uint64                 `protobuf:"varint,2,opt,name=replica,proto3" json:"replica,omitempty"`
-	// A quorum has confirmed an undamaged leader of the Raft group since the replica was fenced.
+	// Always true. A leader of release 0.8.0 needs it.
 	Confirmed     bool `protobuf:"varint,3,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4944,14 +4944,13 @@ type AskAlterConfigs_Change struct {
 	// Removes everything that ops do not name, as the older AlterConfigs request does.
 	Replace bool                  `protobuf:"varint,3,opt,name=replace,proto3" json:"replace,omitempty"`
 	Ops     []*AskAlterConfigs_Op `protobuf:"bytes,4,rep,name=ops,proto3" json:"ops,omitempty"`
-	// If not empty, the configs that are not named here or by ops are removed. A leader of an
-	// earlier release ignores it.
+	// If not empty, the configs that are not named here or by ops are removed.
 	KeepOnly []string `protobuf:"bytes,5,rep,name=keep_only,json=keepOnly,proto3" json:"keep_only,omitempty"`
 	// The user who directs the group's dead letters with this change, and its IP address. Empty if
-	// the change does not direct them. A leader of release 0.4.0 ignores both.
+	// the change does not direct them.
 	DirectorPrincipal []byte `protobuf:"bytes,6,opt,name=director_principal,json=directorPrincipal,proto3" json:"director_principal,omitempty"`
 	DirectorHost      string `protobuf:"bytes,7,opt,name=director_host,json=directorHost,proto3" json:"director_host,omitempty"`
-	// The principals of the groups in that user's token, sorted. A leader of release 0.5.0 ignores them.
+	// The principals of the groups in that user's token, sorted.
 	DirectorGroups []string `protobuf:"bytes,8,rep,name=director_groups,json=directorGroups,proto3" json:"director_groups,omitempty"`
 	// A cluster link copies the change from its source, so no topic policy applies to it.
 	ForLink       bool `protobuf:"varint,9,opt,name=for_link,json=forLink,proto3" json:"for_link,omitempty"`

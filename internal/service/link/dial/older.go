@@ -14,8 +14,8 @@ const (
 	listedStates     = 4 // KIP-518
 )
 
-// Ask implements link.Conn. It asks an older broker about groups in several requests, and joins the responses. The
-// error matches errors.ErrUnsupported if the broker lacks the request.
+// Ask implements link.Conn. It asks an older version of Kafka about groups in several requests, and joins the
+// responses. The error matches errors.ErrUnsupported if the broker lacks the request.
 func (c *Conn) Ask(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	if err := c.setVersion(req); err != nil {
 		return nil, err
