@@ -13,7 +13,7 @@ var pinned = map[uint32]byte{
 	ClientsTag:     '`',
 	ContainmentTag: '0', RebalancesTag: '1', IdleTag: '2', NotesTag: '3',
 
-	SigningKeysTag: 'K', PoliciesTag: 'T',
+	DeletionsTag: 'D', SigningKeysTag: 'K', PoliciesTag: 'T',
 
 	AllPartitionsTag: 'a', BucketTag: 'b', UndecidedTag: 'c', DamagedTag: 'd', SchemaFloorTag: 'f', HealthTag: 'h',
 	DiagnosticsTag: 'g', CallerTag: 'i', JobsTag: 'j', LinksTag: 'k', ListenerGapsTag: 'l', PlacementTag: 'P',
