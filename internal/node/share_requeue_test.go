@@ -33,7 +33,7 @@ func startWithLetter(t *testing.T, at time.Time) *jobs {
 func (j *jobs) requeue() (int64, error) {
 	c := client(j.t, j.nodes) // Like that of a new command, it remembers no earlier refusal.
 	operator := &uiclient.Cluster{Client: c, Admin: kadm.NewClient(c), Timeout: bound, Note: func(string) {}}
-	counts, err := operator.Requeue(testContext(j.t), "g", client(j.t, j.nodes, uiclient.RequeueOptions()...))
+	counts, err := operator.Requeue(testContext(j.t), "g", nil, client(j.t, j.nodes, uiclient.RequeueOptions()...))
 	return counts.Jobs["jobs"], err
 }
 

@@ -281,7 +281,7 @@ func TestMovingOffsetsByKeyboard(t *testing.T) {
 	p.until(t, `document.activeElement.name === "to"`)
 	p.keys(t, "end", "Enter")
 	p.until(t, `document.readyState === "complete" && document.body.innerText.includes("skips 1 record")`)
-	tabTo("Move 1 offset")
+	tabTo("Move the offsets")
 	p.keys(t, "", "Enter")
 	p.until(t, `document.body.innerText.includes("0 records behind")`)
 	quiet(t, p.tab)

@@ -20,6 +20,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/base/printable"
 )
 
 // Change is one administrative change. Its value survives encoding/json, because the console keeps it in a form between
@@ -48,7 +49,7 @@ type Refusal struct {
 	Err  error
 }
 
-func (r Refusal) Error() string { return r.Name + ": " + r.Err.Error() }
+func (r Refusal) Error() string { return printable.Line(r.Name) + ": " + r.Err.Error() }
 
 // Unwrap returns the reason.
 func (r Refusal) Unwrap() error { return r.Err }

@@ -95,8 +95,7 @@ func (p *Plan) doubt(warning string) {
 
 // permitted reports whether the user has a permission. Unlike a denied request, it leaves nothing in the audit log.
 func permitted(ctx context.Context, c *client.Cluster, need client.Need) bool {
-	caller, err := c.Check(ctx, need)
-	return err != nil || !slices.Contains(caller.Allowed, false)
+	return c.Require(ctx, need) == nil
 }
 
 // securityConfigs returns the client.Cluster.SecurityConfigs of a node, or nil if they are unknown.

@@ -21,7 +21,26 @@ const OffsetsHelp = "0@150,1@30 gives an offset for each partition"
 
 var offsetList = regexp.MustCompile(`^\d+@\d+(,\d+@\d+)*$`)
 
-// formatOffsets is the inverse of the list that resolve reads.
+// parseOffsets parses a list of offsets (OffsetsHelp).
+func parseOffsets(text string) (map[int32]int64, error) {
+	if !offsetList.MatchString(text) {
+		return nil, fmt.Errorf("%q is not a list of offsets: %s", text, OffsetsHelp)
+	}
+
+	offsets := map[int32]int64{}
+	for part := range strings.SplitSeq(text, ",") {
+		var partition int32
+		var offset int64
+		_, err := fmt.Sscanf(part, "%d@%d", &partition, &offset)
+		if _, repeated := offsets[partition]; err != nil || repeated {
+			return nil, fmt.Errorf("%q is out of range, or repeats a partition", part)
+		}
+		offsets[partition] = offset
+	}
+	return offsets, nil
+}
+
+// formatOffsets is the inverse of parseOffsets.
 func formatOffsets(offsets map[int32]int64) string {
 	var parts []string
 	for _, partition := range slices.Sorted(maps.Keys(offsets)) {
@@ -39,15 +58,9 @@ func resolve(ctx context.Context, c *client.Cluster, topic, text string, partiti
 		return client.TopicPosition{}, errors.New("a list of offsets names its partitions: leave out --partition")
 	}
 
-	offsets := map[int32]int64{}
-	for part := range strings.SplitSeq(text, ",") {
-		var partition int32
-		var offset int64
-		_, err := fmt.Sscanf(part, "%d@%d", &partition, &offset)
-		if _, repeated := offsets[partition]; err != nil || repeated {
-			return client.TopicPosition{}, fmt.Errorf("%q is out of range, or repeats a partition", part)
-		}
-		offsets[partition] = offset
+	offsets, err := parseOffsets(text)
+	if err != nil {
+		return client.TopicPosition{}, err
 	}
 
 	found, err := c.Lookup(ctx, topic, "end", slices.Collect(maps.Keys(offsets)))

@@ -29,6 +29,8 @@ type Cluster struct {
 	Clock clock.Clock
 	// Zone is the time zone of times without one, nil for this machine's.
 	Zone *time.Location
+	// Schemas is the schema registry. Only changes of schemas use it.
+	Schemas SchemaAPI
 	// Note receives informational messages that do not invalidate a result. An empty text means no
 	// message. The same message may be passed more than once.
 	Note func(text string)

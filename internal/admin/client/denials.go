@@ -94,6 +94,31 @@ func (s *Cluster) Check(ctx context.Context, needs ...Need) (*adminapi.Caller, e
 	return describeTagged[adminapi.Caller](ctx, s, adminapi.CallerTag, adminapi.CallerQuery{Needs: needs}, ErrNoWhoAmI)
 }
 
+// Require returns the authorization error that the cluster would answer for the first of the needs that the user lacks.
+// It serves requests without a dry run, and returns nil if the node can't tell.
+func (s *Cluster) Require(ctx context.Context, needs ...Need) error {
+	needs = needs[:min(len(needs), adminapi.MaxNeeds)]
+	caller, err := s.Check(ctx, needs...)
+	if err != nil {
+		return nil
+	}
+
+	i := slices.Index(caller.Allowed, false)
+	if i < 0 || i >= len(needs) {
+		return nil
+	}
+	return Missing{needs[i], Needing(resourceTypes[needs[i].Type].denial, needs[i])}
+}
+
+// Missing is the error of Require.
+type Missing struct {
+	Need Need
+	error
+}
+
+// Unwrap returns the authorization error.
+func (m Missing) Unwrap() error { return m.error }
+
 // ExplainDenial returns the permissions whose lack has caused an authorization error, with the commands that grant them.
 // needs are those of the whole work. The result is empty if no ACL would help.
 func (s *Cluster) ExplainDenial(ctx context.Context, denial error, needs ...Need) string {

@@ -20,6 +20,21 @@ type Seek struct {
 	Partition int32  `json:"partition"`
 	From      int64  `json:"from"` // -1: none was committed
 	To        int64  `json:"to"`
+	Start     int64  `json:"-"` // of the log
+}
+
+// CommittedOffset is a group's offset in a partition.
+type CommittedOffset struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Epoch     int32  `json:"leader_epoch"`
+	Metadata  string `json:"metadata"`
+}
+
+// CommittedOffsetOf converts an offset of the client library.
+func CommittedOffsetOf(o kadm.Offset) CommittedOffset {
+	return CommittedOffset{o.Topic, o.Partition, o.At, o.LeaderEpoch, o.Metadata}
 }
 
 const stopMembers = "the offsets of a group can't be moved while it has members: stop them first, and wait for the sessions of killed ones to time out"
@@ -93,12 +108,9 @@ func (s *Cluster) hasShareConfigs(ctx context.Context, group string) (bool, erro
 	}), err
 }
 
-// PlanSeek computes the offsets to commit.
+// PlanSeek computes the offsets to commit: those of the position to or, if that is empty, those shifted by by.
 func (s *Cluster) PlanSeek(ctx context.Context, g Seeker, topics []string, partitions []int32, to string, by int64) ([]Seek, error) {
 	relative := to == ""
-	if relative && by == 0 {
-		return nil, errors.New("--by 0 moves nothing")
-	}
 	group, committed := g.Group, g.Offsets
 	if len(topics) == 0 {
 		for _, t := range committed.Sorted() {
@@ -121,7 +133,7 @@ func (s *Cluster) PlanSeek(ctx context.Context, g Seeker, topics []string, parti
 			return nil, Needing(err, OnTopic(auth.Read, topic))
 		}
 		for _, p := range found.All {
-			row := Seek{Topic: topic, Partition: p.Partition, From: -1, To: p.At}
+			row := Seek{Topic: topic, Partition: p.Partition, From: -1, To: p.At, Start: p.Log.Start}
 			if c, ok := committed.Lookup(topic, p.Partition); ok {
 				if c.Err != nil {
 					return nil, fmt.Errorf("%s-%d: the committed offset of group %s can't be looked up now: %w", topic, p.Partition, group, c.Err)

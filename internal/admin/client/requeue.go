@@ -40,6 +40,8 @@ type Requeued struct {
 	// Gone counts the dead letters that can't be requeued: either the job was deleted and the dead letter holds no copy
 	// of it, or the group does not read the job's topic.
 	Gone int64 `json:"gone"`
+	// Ends has the offsets in the dead-letter topic at which the run has stopped.
+	Ends map[int32]int64 `json:"-"`
 }
 
 // RequeueOptions returns the options for the producer of Requeue.
@@ -58,14 +60,20 @@ type requeuing struct {
 
 // Requeue writes the jobs of a share group's new dead letters to the partitions that they came from,
 // and moves the bookmark. Without a producer it only counts them. The counts are valid after an error too.
-func (s *Cluster) Requeue(ctx context.Context, group string, producer *kgo.Client) (Requeued, error) {
+// before, unless it is nil, limits the dead letters to those before an offset of each partition.
+func (s *Cluster) Requeue(ctx context.Context, group string, before map[int32]int64, producer *kgo.Client) (Requeued, error) {
 	r := requeuing{Cluster: s, Requeued: Requeued{Jobs: map[string]int64{}}, producer: producer, seen: map[deadLetterOrigin]bool{}}
 	// Jobs that fail again during the run are dead-lettered after these end offsets.
 	ends, err := r.prepare(ctx, group)
 	if err == nil && producer != nil {
 		err = r.beginBookmark(ctx, ends)
 	}
+	r.Ends = map[int32]int64{}
 	for _, end := range ends.All {
+		if before != nil {
+			end.Log.End = min(end.Log.End, before[end.Partition])
+		}
+		r.Ends[end.Partition] = end.Log.End
 		if err == nil {
 			err = r.partition(ctx, end.Partition, end.Log)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
@@ -143,14 +144,6 @@ func showRebalances(s *session.Session, all []client.Rebalance) {
 	}
 }
 
-type committedRow struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"`
-	Epoch     int32  `json:"leader_epoch"`
-	Metadata  string `json:"metadata"`
-}
-
 func groupOffsets(o *session.Options) *cobra.Command {
 	return &cobra.Command{Use: "offsets GROUP", Short: "Show a group's committed offsets, or a share group's start offsets", Args: cobra.ExactArgs(1),
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
@@ -161,14 +154,14 @@ func groupOffsets(o *session.Options) *cobra.Command {
 			if len(all) == 0 {
 				s.NoteMissing(ctx, session.GroupKind, args[0])
 			}
-			rows := []committedRow{}
+			rows := []client.CommittedOffset{}
 			var errs []error
 			for _, r := range all.Sorted() {
 				if r.Err != nil {
 					errs = append(errs, fmt.Errorf("%s-%d: %w", r.Topic, r.Partition, r.Err))
 					continue
 				}
-				rows = append(rows, committedRow{r.Topic, r.Partition, r.At, r.LeaderEpoch, r.Metadata})
+				rows = append(rows, client.CommittedOffsetOf(r.Offset))
 			}
 			err = s.Print(rows, func() {
 				var lines [][]string
@@ -183,11 +176,10 @@ func groupOffsets(o *session.Options) *cobra.Command {
 }
 
 func groupSeek(o *session.Options) *cobra.Command {
-	var topics []string
-	var to, other, file string
-	var by int64
-	var partitions []int32
-	var execute, share bool
+	var seek change.SeekGroup
+	var other, file string
+	var lists []string
+	var do session.Consent
 	cmd := &cobra.Command{Use: "seek GROUP --to POSITION", Short: "Reset a group's committed offsets", Args: cobra.ExactArgs(1),
 		Long: "Reset a group's committed offsets. The group must have no active members. Without --execute the command " +
 			"only shows the planned changes.\n\n" + client.PositionHelp +
@@ -198,66 +190,45 @@ func groupSeek(o *session.Options) *cobra.Command {
 			"  chronik group reset-offsets billing --to 2026-01-31 -t orders    # Kafka's --to-datetime\n" +
 			"  chronik group reset-offsets billing --by -100                    # Kafka's --shift-by",
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
-			g, err := s.Seeker(ctx, args[0], share)
-			if err != nil {
+			seek.Group = args[0]
+			var err error
+			if seek.Offsets, err = givenOffsets(ctx, s, other, file, lists); err != nil {
 				return err
 			}
-			if len(g.Offsets) == 0 {
-				s.NoteSimilar(ctx, session.GroupKind, g.Group)
+			if committed, _, err := s.GroupOffsets(ctx, seek.Group); err == nil && len(committed) == 0 {
+				s.NoteSimilar(ctx, session.GroupKind, seek.Group)
 			}
-			var rows []client.Seek
-			given, err := givenOffsets(ctx, s, other, file)
-			if other == "" && file == "" {
-				rows, err = s.PlanSeek(ctx, g, topics, partitions, to, by)
-			} else if err == nil {
-				rows, err = s.PlanSeekTo(ctx, g, topics, partitions, given)
-			}
-			if err != nil {
-				return err
-			}
-			if err := s.Print(rows, func() {
-				var lines [][]string
-				for _, r := range rows {
-					lines = append(lines, []string{r.Topic, fmt.Sprint(r.Partition), client.Number(r.From), fmt.Sprint(r.To)})
-				}
-				s.Table("TOPIC PARTITION FROM TO", lines)
-			}); err != nil {
-				return err
-			}
-			if !execute {
-				return session.ErrNotExecuted
-			}
-			if err := s.Seek(ctx, g, rows); err != nil {
-				return err
-			}
-			fmt.Fprintf(s.Errs, "%d offsets of group %s moved\n", len(rows), args[0])
-			return nil
+			return s.Make(ctx, seek, do)
 		})}
 	f := cmd.Flags()
-	f.StringSliceVarP(&topics, "topic", "t", nil, "only these topics; default: all for which the group has committed offsets")
-	f.Int32SliceVarP(&partitions, "partition", "p", nil, "only these partitions")
-	f.StringVar(&to, "to", "", "the position to reset to")
+	f.StringSliceVarP(&seek.Topics, "topic", "t", nil, "only these topics; default: all for which the group has committed offsets")
+	f.Int32SliceVarP(&seek.Partitions, "partition", "p", nil, "only these partitions")
+	f.StringVar(&seek.To, "to", "", "the position to reset to")
 	f.StringVar(&other, "to-group", "", "copy the offsets of this group")
 	f.StringVar(&file, "to-file", "", "reset to the offsets in this file: the output of chronik group offsets, or "+
 		"lines of topic, partition and offset; - is standard input")
-	f.Int64Var(&by, "by", 0, "shift by this many records; negative values shift back")
-	f.BoolVar(&share, "share", false, "treat the group as a share group, even if it does not exist yet")
-	f.BoolVar(&execute, "execute", false, "reset the offsets instead of showing the plan")
-	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file")
-	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file")
+	f.Int64Var(&seek.By, "by", 0, "shift by this many records; negative values shift back")
+	f.BoolVar(&seek.Share, "share", false, "treat the group as a share group, even if it does not exist yet")
+	f.StringArrayVar(&lists, "to-offsets", nil, "reset to a topic's offsets by partition, such as orders:0@150,1@30; may be repeated")
+	do.Flag(f)
+	cmd.MarkFlagsMutuallyExclusive("to", "by", "to-group", "to-file", "to-offsets")
+	cmd.MarkFlagsOneRequired("to", "by", "to-group", "to-file", "to-offsets")
 	return cmd
 }
 
-// givenOffsets returns the offsets of a group or in a file, and nil if neither is named.
-func givenOffsets(ctx context.Context, s *session.Session, group, file string) (all kadm.Offsets, err error) {
+// givenOffsets returns the offsets of a group, in a file or in lists, and nil if none of them is named.
+func givenOffsets(ctx context.Context, s *session.Session, group, file string, lists []string) (map[string]map[int32]int64, error) {
+	var all kadm.Offsets
 	switch {
+	case len(lists) > 0:
+		return change.ParseTopicOffsets(lists)
 	case group != "":
 		committed, _, err := s.GroupOffsets(ctx, group)
 		if err = cmp.Or(err, committed.Error()); err != nil || len(committed) == 0 {
 			s.NoteSimilar(ctx, session.GroupKind, group)
 			return nil, fmt.Errorf("group %s: %w", group, cmp.Or(err, errors.New("it has no offsets: chronik group list shows all groups")))
 		}
-		return committed.Offsets(), nil
+		all = committed.Offsets()
 	case file != "":
 		raw, err := session.ReadInput(config.ExpandHome(file), s.In)
 		if err != nil {
@@ -266,8 +237,18 @@ func givenOffsets(ctx context.Context, s *session.Session, group, file string) (
 		if all, err = importer.Offsets(raw); err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
+	default:
+		return nil, nil
 	}
-	return all, nil
+
+	given := map[string]map[int32]int64{}
+	for topic, offsets := range all {
+		given[topic] = map[int32]int64{}
+		for partition, o := range offsets {
+			given[topic][partition] = o.At
+		}
+	}
+	return given, nil
 }
 
 func groupDelete(o *session.Options) *cobra.Command {
@@ -283,49 +264,15 @@ func groupDelete(o *session.Options) *cobra.Command {
 			if len(names) == 0 {
 				return err
 			}
+
+			groups := change.DeleteGroups{Groups: names}
 			if cmd.Flags().Changed("empty-for") {
-				return deleteIdleGroups(ctx, s, names, emptyFor, do.Yes)
+				groups.EmptyFor = new(emptyFor.Milliseconds())
 			}
-			if !do.Yes {
-				return showDeleteGroups(ctx, s, names)
-			}
-			all, err := s.Admin.DeleteGroups(ctx, names...)
-			if err != nil {
-				return err
-			}
-			var errs []error
-			for _, r := range all.Sorted() {
-				if r.Err != nil {
-					errs = append(errs, fmt.Errorf("%s: %w", printable.Line(r.Group), r.Err))
-					continue
-				}
-				fmt.Fprintf(s.Errs, "%s deleted\n", printable.Line(r.Group))
-			}
-			return errors.Join(errs...)
+			return s.Make(ctx, groups, do.Consent)
 		})}
 	do.flags(cmd)
 	config.DurationVar(cmd.Flags(), &emptyFor, "empty-for", 0,
 		"delete only groups that have had no members and no commits for this long")
 	return cmd
-}
-
-// showDeleteGroups shows the offsets that would be deleted with the groups.
-func showDeleteGroups(ctx context.Context, s *session.Session, names []string) error {
-	groups, err := s.DescribeGroups(ctx, names)
-	if err != nil {
-		return err
-	}
-	return errors.Join(s.Print(groups, func() {
-		var lines [][]string
-		for _, g := range groups {
-			offsets := 0
-			for _, p := range g.Partitions {
-				if p.Committed >= 0 {
-					offsets++
-				}
-			}
-			lines = append(lines, []string{g.Group, client.OrDash(g.State), fmt.Sprint(len(g.Members)), fmt.Sprint(offsets)})
-		}
-		s.Table("GROUP STATE MEMBERS OFFSETS", lines)
-	}), session.ErrNotExecuted)
 }

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/base/printable"
@@ -85,7 +85,7 @@ func txnDescribe(o *session.Options) *cobra.Command {
 }
 
 func txnAbort(o *session.Options) *cobra.Command {
-	var topic string
+	var topic, started string
 	var partition int32
 	var start int64
 	var do session.Consent
@@ -99,12 +99,10 @@ func txnAbort(o *session.Options) *cobra.Command {
 		Args: cobra.MaximumNArgs(1),
 		RunE: o.Run(func(ctx context.Context, s *session.Session, args []string) error {
 			switch {
-			case len(args) == 1 && topic == "" && !do.Yes:
-				return showAbort(ctx, s, args[0])
 			case len(args) == 1 && topic == "":
-				return s.Fence(ctx, args[0])
+				return s.Make(ctx, change.AbortTransaction{ID: args[0], Started: started}, do)
 			case len(args) == 0 && topic != "" && partition >= 0 && start >= 0:
-				return client.Needing(abortHanging(ctx, s, topic, partition, start, do.Yes), client.OnCluster(auth.Alter))
+				return s.Make(ctx, change.AbortHanging{Topic: topic, Partition: partition, Start: start}, do)
 			}
 			return errors.New("name a transactional id, or --topic, --partition and --start-offset of a transaction that hangs")
 		})}
@@ -112,58 +110,10 @@ func txnAbort(o *session.Options) *cobra.Command {
 	f.StringVar(&topic, "topic", "", "the topic of the hanging transaction")
 	f.Int32Var(&partition, "partition", -1, "its partition")
 	f.Int64Var(&start, "start-offset", -1, "the transaction's first offset in the partition")
+	f.StringVar(&started, "started", "", "abort only the transaction that is open since this time, as txn describe prints it")
+	cmd.MarkFlagsMutuallyExclusive("started", "topic")
 	do.Flag(f)
 	return cmd
-}
-
-// showAbort prints what aborting the transaction of a transactional id would do.
-func showAbort(ctx context.Context, s *session.Session, id string) error {
-	d, err := s.DescribeTransaction(ctx, id)
-	if err != nil {
-		return fmt.Errorf("transactional id %s: %w", id, err)
-	}
-
-	fmt.Fprintf(s.Errs, "the producer of %q (%s) would be fenced, and the records of an open transaction discarded\n", id, d.State)
-	return session.ErrNotExecuted
-}
-
-// abortHanging writes an abort marker for the transaction that begins at an offset, or only says so.
-func abortHanging(ctx context.Context, s *session.Session, topic string, partition int32, start int64, execute bool) error {
-	producers, err := s.OpenProducers(ctx, topic, []int32{partition})
-	if err != nil {
-		return err
-	}
-	for _, p := range producers {
-		if p.Start != start {
-			continue
-		}
-		if !execute {
-			fmt.Fprintf(s.Errs, "the records of producer %d from offset %d of %s-%d on would be discarded, even if it commits them\n",
-				p.ProducerID, start, topic, partition)
-			return session.ErrNotExecuted
-		}
-
-		req := kmsg.NewPtrWriteTxnMarkersRequest()
-		req.Markers = []kmsg.WriteTxnMarkersRequestMarker{{
-			ProducerID: p.ProducerID, ProducerEpoch: p.Epoch, CoordinatorEpoch: max(p.CoordinatorEpoch, 0),
-			Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{partition}}},
-		}}
-		resp, err := req.RequestWith(ctx, s.Client)
-		if err != nil {
-			return err
-		}
-		for _, m := range resp.Markers {
-			for _, t := range m.Topics {
-				for _, x := range t.Partitions {
-					if err := kerr.ErrorForCode(x.ErrorCode); err != nil {
-						return fmt.Errorf("%s-%d: %w", topic, partition, err)
-					}
-				}
-			}
-		}
-		return nil
-	}
-	return fmt.Errorf("no open transaction begins at offset %d of %s-%d: chronik txn find-hanging lists them", start, topic, partition)
 }
 
 func txnFindHanging(o *session.Options) *cobra.Command {

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 
@@ -10,13 +9,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/chronik-go/chronik/internal/testutil/poll"
-	"github.com/chronik-go/chronik/internal/ui/session"
 )
 
 // begin writes a record in a transaction, and leaves it open.
 func begin(t *testing.T, id, value string) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(kgo.SeedBrokers(os.Getenv(session.BrokersVariable)), kgo.TransactionalID(id), kgo.DefaultProduceTopic("t"))
+	c, err := kgo.NewClient(kgo.SeedBrokers(brokersOf(t)), kgo.TransactionalID(id), kgo.DefaultProduceTopic("t"))
 	if err != nil {
 		t.Fatal(err)
 	}

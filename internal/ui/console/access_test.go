@@ -123,6 +123,8 @@ type lagging struct {
 
 func (n *lagging) Users() *auth.Users { return n.known }
 
+func (n *lagging) RegistryAddr() string { return "" }
+
 func (n *lagging) Unreachable() ([]int32, int) { return nil, 1 }
 
 func (n *lagging) Answer(context.Context, int32, auth.Connection, []byte) ([]byte, error) {

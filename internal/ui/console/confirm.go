@@ -47,14 +47,6 @@ func seen(state any) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-// typed checks that the user has typed the name of the deleted thing.
-func typed(r *request, name string) error {
-	if r.PostFormValue("typed") != name {
-		return badRequest("nothing was deleted: type %q to confirm it", visible(name))
-	}
-	return nil
-}
-
 func confirmView(title, nav string, p plan) view { return view{Title: title, Nav: nav, Data: p} }
 
 // times returns n followed by the singular or the plural noun.

@@ -309,6 +309,7 @@ func (c *Console) with(w http.ResponseWriter, hr *http.Request, f func(*request)
 			r.notes = append(r.notes, text)
 		}
 	}}
+	r.Schemas = r.schemaAPI()
 	f(r)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/node/httpserver"
 )
@@ -117,6 +118,8 @@ func statusOf(err error) int {
 	case chosen && f.status != http.StatusBadRequest:
 		return f.status
 	case is(kerr.UnknownTopicOrPartition, kerr.UnknownTopicID, kerr.GroupIDNotFound, kerr.TransactionalIDNotFound):
+		return http.StatusNotFound
+	case is(change.ErrNoOffsets):
 		return http.StatusNotFound
 	case is(kerr.NonEmptyGroup, kerr.GroupSubscribedToTopic):
 		return http.StatusConflict

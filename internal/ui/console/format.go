@@ -14,6 +14,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/records/serde"
@@ -31,7 +32,7 @@ func functions(zone *time.Location, at Node) template.FuncMap {
 		"addressed": func(command string) string { return addressed(command, at.ClientAddr()) },
 		"size64":    func(n int) string { return size(int64(n)) },
 		"source":    sourceName, "missing": missing,
-		"parameters": parameters, "formats": serde.All, "levels": compatibilityLevels,
+		"parameters": parameters, "formats": serde.All, "levels": change.CompatibilityLevels,
 		"lines": lines, "coloured": coloured, "lower": strings.ToLower, "state": state, "host": hostOf, "clip": clip,
 		"number": func(head string) bool { return strings.HasSuffix(head, "#") },
 		"label":  func(head string) string { return strings.TrimSuffix(head, "#") },

@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"regexp"
 	"strings"
 	"testing"
@@ -60,9 +59,9 @@ func TestEveryPageOfGroupsKnowsEveryTypeOfGroup(t *testing.T) {
 			{"/group?name=NAME", "KIND group · " + state("Empty") + " · 2 records behind"},
 			{"/topic/groups?name=t", "NAME " + state("Empty") + " 1 2"},
 			{"/group/offsets?name=NAME&to=start", "reads 1 record again"},
-			{"/group/delete?name=NAME", "its offsets in 1 partition will be deleted"},
+			{"/group/delete?name=NAME", "This deletes 1 group with 1 offset"},
 		})
-		if status, body := s.ask("POST", "/group/delete", url.Values{"name": {name}, "typed": {name}}); status != http.StatusOK {
+		if status, body := s.ask("POST", "/group/delete", s.confirmation("/group/delete", "name="+name, "typed", name)); status != http.StatusOK {
 			t.Fatalf("%s is not deleted: %d\n%s", name, status, body)
 		}
 		s.reads("/groups", "There is no group yet")

@@ -75,7 +75,11 @@ func (r *request) refusal(err error) problem {
 		}
 	}
 	var other topicError
+	var missing client.Missing
 	switch {
+	case errors.As(err, &missing) && missing.Need.Type != auth.Cluster:
+		noun := map[auth.ResourceType]string{auth.Topic: "topic", auth.Group: "group", auth.TransactionalID: "transactional id"}[missing.Need.Type]
+		on(strings.ToLower(missing.Need.Operation.String()), strings.ReplaceAll(noun, " ", "-"), noun, missing.Need.Name, "")
 	case errors.As(err, &other):
 		on(other.operation, "topic", "topic", other.topic, "TOPIC")
 	case errors.Is(err, kerr.TopicAuthorizationFailed) && strings.HasPrefix(r.URL.Path, "/schema"):

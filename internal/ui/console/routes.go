@@ -84,27 +84,14 @@ func (c *Console) changeRoutes() {
 	confirmed(c, "/user/delete", audit.Logs(audit.CredentialChanged), deleteUserForm)
 	confirmed(c, "/quota/change", audit.Logs(audit.QuotasChanged), quotaForm)
 
-	deleteSchema := schemaPlanner(schemaDeletion)
-	setCompatibility := schemaPlanner(compatibilityChange)
-
-	// These changes have a page that asks for confirmation.
-	for _, x := range []struct {
-		path string
-		plan page
-		do   action
-		logs audit.Declaration
-	}{
-		{"/transaction/abort", planAbort, abort, audit.Logs(audit.TransactionFenced)},
-		{"/group/offsets", planOffsets, moveOffsets, audit.Logs(audit.OffsetsSet)},
-		{"/group/delete", planDeleteGroup, deleteGroup, audit.Logs(audit.GroupDeleted)},
-		{"/group/delete-offsets", planDeleteOffsets, deleteOffsets, audit.Logs(audit.OffsetsDeleted)},
-		{"/group/requeue", planRequeue, requeue, audit.Producing},
-		{"/schema/delete", deleteSchema.preview, deleteSchema.apply, audit.Logs(audit.SchemaDeleted)},
-		{"/schema/compatibility", setCompatibility.preview, setCompatibility.apply, audit.Logs(audit.SchemaSettingChanged)},
-	} {
-		c.show(x.path, "confirm", x.plan)
-		c.do(x.path, x.logs, x.do)
-	}
+	confirmed(c, "/group/offsets", audit.Logs(audit.OffsetsSet), seekForm)
+	confirmed(c, "/group/delete", audit.Logs(audit.GroupDeleted), deleteGroupForm)
+	confirmed(c, "/group/delete-offsets", audit.Logs(audit.OffsetsDeleted), deleteOffsetsForm)
+	c.show("/group/requeue", "confirm", requeueForm.preview)
+	c.do("/group/requeue", audit.Producing, requeue)
+	confirmed(c, "/transaction/abort", audit.Logs(audit.TransactionFenced), abortForm)
+	confirmed(c, "/schema/delete", audit.Logs(audit.SchemaDeleted), deleteSchemaForm)
+	confirmed(c, "/schema/compatibility", audit.Logs(audit.SchemaSettingChanged), compatibilityForm)
 }
 
 // AuditDeclarations returns what each route writes to the audit log, by method and path.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/chronik-go/chronik/internal/admin/client"
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/auth"
 	"github.com/chronik-go/chronik/internal/config"
 	"github.com/chronik-go/chronik/internal/schema/registry"
@@ -37,25 +37,27 @@ func TestSchemasAreDeletedInTwoSteps(t *testing.T) {
 	soft := s.confirmation(path, "name=a/b&version=1", "typed", "a/b")
 	s.post(path, soft, http.StatusOK, "Delete this version permanently")
 	s.post(path, soft, http.StatusConflict, "has changed") // A double click must not delete permanently.
-	s.post(path, s.confirmation(path, "name=a/b&version=1", "typed", "a/b"), http.StatusOK, ">a/b<")
-	s.post(path, soft, http.StatusNotFound, "does not exist")
+	s.post(path, s.confirmation(path, "name=a/b&version=1&permanent=true", "typed", "a/b"), http.StatusOK, ">a/b<")
+	s.has(path+"?name=a/b&version=1", "does not exist")
 	s.post(path, s.confirmation(path, "name=a/b", "typed", "a/b"), http.StatusOK, "Delete the subject permanently")
 	s.has("/schemas", "Include 1 deleted subject")
 	s.has("/schemas?deleted=1", ">a/b<")
-	s.post(path, s.confirmation(path, "name=a/b", "typed", "a/b"), http.StatusOK, "No schema is registered yet. Register the first")
+	s.post(path, s.confirmation(path, "name=a/b&permanent=true", "typed", "a/b"), http.StatusOK, "No schema is registered yet. Register the first")
 	s.has("/schemas", "order.avsc --registry "+s.node.RegistryAddr())
 }
 
 func TestCompatibilityIsSetForASubjectOrForAll(t *testing.T) {
 	s := serveSubject(t)
 	const path = "/schema/compatibility"
-	for _, level := range compatibilityLevels() {
+	for _, level := range change.CompatibilityLevels() {
 		s.post(path, s.confirmation(path, "name=a/b&level="+level), http.StatusOK, "· "+level+"<")
 	}
 	s.post(path, s.confirmation(path, "level=FULL"), http.StatusOK, "<td>NONE<")
 	s.has(path+"?name=a/b&level=default", "from NONE to FULL")
 	s.post(path, s.confirmation(path, "name=a/b&level=default"), http.StatusOK, "· FULL<")
-	s.post(path, s.confirmation(path, "level=FULL", "level", "default"), http.StatusBadRequest, "must be one of")
+	if status, body := s.ask("GET", path+"?level=default", nil); status != http.StatusBadRequest || !strings.Contains(body, "must be one of") {
+		t.Errorf("the default of all subjects is removed: %d\n%s", status, body)
+	}
 }
 
 func TestSchemaChangesObeyTheModeAndACLs(t *testing.T) {
@@ -68,12 +70,11 @@ func TestSchemaChangesObeyTheModeAndACLs(t *testing.T) {
 		s.post("/schema/compatibility", level, status, text)
 	}
 	s.registry("PUT", "/mode", `{"mode":"READONLY"}`)
-	both(http.StatusUnprocessableEntity, "read-only mode")
+	s.has("/schema/delete?name=a/b", "read-only mode")
+	s.has("/schema/compatibility?name=a/b&level=NONE", "read-only mode")
 	s.registry("PUT", "/mode", `{"mode":"READWRITE"}`)
 	s.logIn("ann")
-	both(http.StatusForbidden, "allow ann read --topic _schemas")
-	s.permit(auth.Allow, auth.Read, auth.Topic, client.SchemasTopic, "*")
-	s.shows("/schemas", "a/b") // The client caches the denied metadata for a moment.
+	s.permit(auth.Allow, auth.Read, auth.Topic, "_schemas/a/b", "*")
 	both(http.StatusForbidden, "lacks the permission")
 }
 
@@ -83,7 +84,7 @@ func TestADeletionAnnouncesThatItResetsTheCompatibility(t *testing.T) {
 	s.registry("PUT", "/config/a%2Fb", `{"compatibility":"NONE"}`)
 	s.has(preview+"&version=1", reset)
 	s.registry("POST", "/subjects/a%2Fb/versions", `{"schema":"\"long\""}`)
-	s.has(preview, "will be soft-deleted", reset)
+	s.has(preview, "soft-deletes", reset)
 	if strings.Contains(s.page(preview+"&version=1"), reset) {
 		t.Error("a reset is announced, although a version remains")
 	}

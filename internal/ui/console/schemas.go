@@ -55,7 +55,8 @@ var subjectColumns = columns[subjectRow]{
 // subjects lists the subjects with their latest versions.
 func subjects(r *request) (view, error) {
 	all := []subjectRow{}
-	p := subjectsPage{Enabled: r.console.node.RegistryAddr() != "", Register: "chronik schema register orders-value order.avsc" + r.registryFlag()}
+	register := append([]string{"chronik schema register orders-value order.avsc"}, r.Schemas.Flags()...)
+	p := subjectsPage{Enabled: r.console.node.RegistryAddr() != "", Register: strings.Join(register, " ")}
 	err := r.withSchemas(func(g *client.Registry) error {
 		p.Level = levelOf(g, "")
 		for _, name := range g.Subjects() {

@@ -56,7 +56,7 @@ func TestTheOffsetOfOnePartitionMoves(t *testing.T) {
 	s.write(&kgo.Record{Topic: "t"}, &kgo.Record{Topic: "t", Partition: 1})
 	s.commit("g", "t", 0)
 	const page = "/group/offsets?name=g&to=end&partition=1"
-	s.shows(page, "--to end --partition 1 --execute -b "+s.node.ClientAddr())
+	s.shows(page, "--to-offsets t:1@1 --execute -b "+s.node.ClientAddr())
 	s.ask("POST", "/group/offsets", s.fields(s.page(page), "/group/offsets"))
 	if all, err := s.Admin.FetchOffsets(t.Context(), "g"); err != nil || all["t"][0].At != 0 || all["t"][1].At != 1 {
 		t.Errorf("%v, %v", all, err)

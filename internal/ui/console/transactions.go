@@ -1,11 +1,12 @@
 package console
 
 import (
-	"fmt"
+	"html/template"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 )
 
@@ -89,33 +90,10 @@ func transactions(r *request) (view, error) {
 	return view{Title: "Transactions", Nav: "Transactions", Live: true, Data: p}, nil
 }
 
-func planAbort(r *request) (view, error) {
-	id := r.FormValue("id")
-	d, err := r.DescribeTransaction(r.ctx, id)
-	if err != nil {
-		return view{}, err
-	}
-	p := plan{What: fmt.Sprintf("The open transaction of %s will be aborted. Its producer can't write any more until "+
-		"it starts again.", visible(id)), Button: "Abort it",
-		Fields: [][2]string{{"id", id}, {"seen", seen(d)}}, Command: "chronik txn abort " + quote(id) + " --execute", Back: "/transactions",
-		Head: []string{"Topic", "Partition#"}}
-	for _, x := range d.Partitions[:min(len(d.Partitions), perPage)] {
-		p.Rows = append(p.Rows, []string{x.Topic, count(x.Partition)})
-	}
-	if !open(d.State) {
-		p.Blocked = "It has no open transaction."
-	}
-	return confirmView("Abort a transaction", "Transactions", p), nil
-}
-
-func abort(r *request) (string, error) {
-	id := r.PostFormValue("id")
-	d, err := r.DescribeTransaction(r.ctx, id)
-	if err != nil {
-		return "", err
-	}
-	if seen(d) != r.PostFormValue("seen") {
-		return "", errChanged
-	}
-	return "/transactions", r.Fence(r.ctx, id)
+var abortForm = form[change.AbortTransaction]{
+	title: "Abort a transaction", nav: "Transactions", button: "Abort it",
+	parse: func(r *request) (change.AbortTransaction, error) {
+		return change.AbortTransaction{ID: r.FormValue("id")}, nil
+	},
+	back: func(change.AbortTransaction) template.URL { return "/transactions" },
 }

@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,7 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/schema"
 	"github.com/chronik-go/chronik/internal/schema/catalog"
-	"github.com/chronik-go/chronik/internal/schema/registry"
+	"github.com/chronik-go/chronik/internal/schema/resolver"
 )
 
 // versionPage is the form for a new version of a subject, and the result of its check.
@@ -66,33 +65,16 @@ func (p versionPage) posted() (*catalog.Version, error) {
 
 // askRegistry sends the schema registry a GET request, or a POST if posted is not nil. A 404 leaves result unchanged.
 func (r *request) askRegistry(target string, posted *catalog.Version, result any) error {
-	req := registry.Request{Method: "GET"}
-	req.Path, req.Query, _ = strings.Cut(target, "?")
-	if posted != nil {
-		req.Method = "POST"
-		req.Body = catalog.Marshal(posted)
+	var err error
+	if posted == nil {
+		err = r.Schemas.Get(r.ctx, target, result)
+	} else {
+		err = r.Schemas.Call(r.ctx, http.MethodPost, target, posted, result)
 	}
-	err := r.callRegistry(req, result)
-	if f, ok := errors.AsType[failure](err); ok && f.status == http.StatusNotFound {
+	if resolver.IsNotFound(err) {
 		return nil
 	}
 	return err
-}
-
-// callRegistry sends the schema registry a request as the user. A refusal is a failure with the registry's status.
-func (r *request) callRegistry(req registry.Request, result any) error {
-	status, body, err := r.console.node.AskRegistry(r.ctx, r.as(), req)
-	switch {
-	case err != nil:
-		return failure{http.StatusServiceUnavailable, err}
-	case status == http.StatusOK:
-		return json.Unmarshal(body, result)
-	}
-	refusal := new(registry.Refusal)
-	if err := json.Unmarshal(body, refusal); err != nil {
-		return err
-	}
-	return failure{status, refusal}
 }
 
 // newVersion shows the form, with the latest version if there is one. It reads the schemas topic directly, because the

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config/charset"
@@ -51,7 +52,9 @@ func (c *registryClient) command(work func(ctx context.Context, s *session.Sessi
 		if cmd.Name() == "show" && !onScreen(out.Writer) {
 			out.Writer = printable.Raw(out.Writer) // A saved schema must be the registered one.
 		}
-		err := work(cmd.Context(), &session.Session{Options: c.Options, In: cmd.InOrStdin(), Out: out, Errs: cmd.ErrOrStderr()}, args)
+		s := &session.Session{Options: c.Options, In: cmd.InOrStdin(), Out: out, Errs: cmd.ErrOrStderr()}
+		s.Cluster = &client.Cluster{Schemas: client.SchemaAPI{Call: c.Call}}
+		err := work(cmd.Context(), s, args)
 		return errors.Join(err, out.Failed)
 	}
 }
@@ -211,21 +214,25 @@ func schemaCheck(c *registryClient) *cobra.Command {
 func schemaCompatibility(c *registryClient) *cobra.Command {
 	var level string
 	cmd := &cobra.Command{Use: "compatibility [SUBJECT]", Short: "Show or set the compatibility level, globally or for a subject", Args: cobra.MaximumNArgs(1),
-		RunE: c.command(func(ctx context.Context, s *session.Session, args []string) (err error) {
-			path := strings.TrimSuffix("/config/"+url.PathEscape(strings.Join(args, "")), "/")
+		RunE: c.command(func(ctx context.Context, s *session.Session, args []string) error {
+			subject := strings.Join(args, "")
 			if level != "" {
-				err = c.Call(ctx, "PUT", path, map[string]string{"compatibility": strings.ToUpper(level)}, new(any))
+				set, err := change.ParseSetCompatibility(subject, level)
+				if err != nil {
+					return err
+				}
+				if err := s.Make(ctx, set, session.Consent{Yes: true}); err != nil {
+					return err
+				}
 			}
+
 			var now map[string]any
-			if err == nil {
-				err = c.Call(ctx, "GET", path+"?defaultToGlobal=true", nil, &now)
-			}
-			if err != nil {
+			if err := c.Get(ctx, client.SettingPath("config", subject)+"?defaultToGlobal=true", &now); err != nil {
 				return err
 			}
 			return s.Print(now, func() { fmt.Fprintln(s.Out, now["compatibilityLevel"]) })
 		})}
-	cmd.Flags().StringVar(&level, "set", "", "backward, forward or full, each also with _transitive, or none")
+	cmd.Flags().StringVar(&level, "set", "", "backward, forward or full, each also with _transitive, none, or default for a subject")
 	return cmd
 }
 
@@ -234,22 +241,11 @@ func schemaDelete(c *registryClient) *cobra.Command {
 	cmd := &cobra.Command{Use: "delete SUBJECT [VERSION]",
 		Short: "Soft-delete a subject or version; records that use it stay readable", Args: cobra.RangeArgs(1, 2),
 		RunE: c.command(func(ctx context.Context, s *session.Session, args []string) error {
-			path := resolver.SubjectPath(args[0])
-			what := "all versions of " + args[0]
-			if len(args) == 2 {
-				path = path + "/versions/" + url.PathEscape(args[1])
-				what = "version " + args[1] + " of " + args[0]
-			}
-			if permanent && !execute {
-				fmt.Fprintf(s.Errs, "would delete %s for good, which needs a delete without --permanent first: "+
-					"records that have these schemas could not be read any more\n", what)
-				return session.ErrNotExecuted
-			}
-			var versions any
-			if err := c.Call(ctx, "DELETE", fmt.Sprint(path, "?permanent=", permanent), nil, &versions); err != nil {
+			deletion, err := change.ParseDeleteSchema(args[0], append(args, "")[1], permanent)
+			if err != nil {
 				return err
 			}
-			return s.Print(versions, func() { fmt.Fprintln(s.Out, "deleted", what) })
+			return s.Make(ctx, deletion, session.Consent{Yes: execute || !permanent})
 		})}
 	cmd.Flags().BoolVar(&permanent, "permanent", false, "permanently delete soft-deleted versions; requires --execute")
 	cmd.Flags().BoolVar(&execute, "execute", false, "confirm --permanent")
