@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -150,6 +151,22 @@ func (p *Plan) CommandLine() string {
 
 // refuse records that the cluster would refuse a part of the change.
 func (p *Plan) refuse(err error) { p.Refused = errors.Join(p.Refused, err) }
+
+// block records that the cluster would refuse the whole change, unless err is nil.
+func (p *Plan) block(err error) {
+	if err != nil {
+		p.refuse(err)
+		p.execute = nil
+	}
+}
+
+// commandOn returns the arguments of a command on some names. It returns nil if a name would be taken for a flag.
+func commandOn(command string, names []string, flags ...string) []string {
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
+		return nil
+	}
+	return slices.Concat(strings.Fields(command), names, flags)
+}
 
 // say adds a line to a report.
 func (r *Report) say(format string, args ...any) {

@@ -29,7 +29,8 @@ func (d DeleteOffsets) Plan(ctx context.Context, c *client.Cluster) (*Plan, erro
 		return nil, fmt.Errorf("group %q: %w", d.Group, err)
 	}
 	if len(all[d.Topic]) == 0 {
-		return nil, fmt.Errorf("group %q has %w in topic %q: chronik group offsets lists them", d.Group, ErrNoOffsets, d.Topic)
+		return nil, fmt.Errorf("group %q has %w in topic %q: chronik group offsets lists them",
+			d.Group, ErrNoOffsets, d.Topic)
 	}
 
 	p := &Plan{Command: commandOn("group delete-offsets", []string{d.Group}, "--topic", d.Topic)}

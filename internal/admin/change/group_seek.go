@@ -103,7 +103,7 @@ func (s SeekGroup) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 func (s SeekGroup) seeks(ctx context.Context, c *client.Cluster, g client.Seeker) ([]client.Seek, error) {
 	if s.Offsets == nil {
 		if s.To == "" && s.By == 0 {
-			return nil, errors.New("this moves nothing: give a position, such as start, end, an offset, 2h or 2026-01-31T12:00")
+			return nil, errors.New("this moves nothing: give a position, such as start, end, an offset or a time")
 		}
 		return c.PlanSeek(ctx, g, s.Topics, s.Partitions, s.To, s.By)
 	}

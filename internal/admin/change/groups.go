@@ -3,27 +3,10 @@ package change
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/chronik-go/chronik/internal/admin/client"
 )
-
-// block records that the cluster would refuse the whole change, unless err is nil.
-func (p *Plan) block(err error) {
-	if err != nil {
-		p.refuse(err)
-		p.execute = nil
-	}
-}
-
-// commandOn returns the arguments of a command on some names. It returns nil if a name would be taken for a flag.
-func commandOn(command string, names []string, flags ...string) []string {
-	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
-		return nil
-	}
-	return slices.Concat(strings.Fields(command), names, flags)
-}
 
 // describeGroup returns a group, or the zero value if it is unknown. The coordinator has the last word in any case.
 func describeGroup(ctx context.Context, c *client.Cluster, name string) client.GroupDetail {

@@ -24,9 +24,9 @@ const defaultLevel = "DEFAULT"
 // levelRules explains the compatibility levels.
 var levelRules = map[string]string{
 	"BACKWARD":            "A new version must be able to read the records of the latest one. Upgrade consumers first.",
-	"BACKWARD_TRANSITIVE": "A new version must be able to read the records of all earlier ones. Upgrade consumers first.",
+	"BACKWARD_TRANSITIVE": "A new version must be able to read all earlier ones' records. Upgrade consumers first.",
 	"FORWARD":             "The latest version must be able to read the records of a new one. Upgrade producers first.",
-	"FORWARD_TRANSITIVE":  "All earlier versions must be able to read the records of a new one. Upgrade producers first.",
+	"FORWARD_TRANSITIVE":  "All earlier versions must be able to read a new one's records. Upgrade producers first.",
 	"FULL":                "A new version and the latest one must be able to read each other's records.",
 	"FULL_TRANSITIVE":     "A new version and all earlier ones must be able to read each other's records.",
 	"NONE":                "New versions are not checked, so they can break consumers.",
@@ -59,7 +59,8 @@ func (s SetCompatibility) Plan(_ context.Context, c *client.Cluster) (*Plan, err
 		if s.Level == defaultLevel {
 			return Report{}, c.Schemas.Call(ctx, http.MethodDelete, path, nil, new(any))
 		}
-		return Report{}, c.Schemas.Call(ctx, http.MethodPut, path, map[string]string{"compatibility": s.Level}, new(any))
+		config := map[string]string{"compatibility": s.Level}
+		return Report{}, c.Schemas.Call(ctx, http.MethodPut, path, config, new(any))
 	}
 	return p, nil
 }

@@ -157,7 +157,9 @@ func (d DeleteSchema) versions(ctx context.Context, api client.SchemaAPI) (numbe
 	} else if d.Version != "" {
 		named := func(number int32) bool { return fmt.Sprint(number) == d.Version }
 		if !slices.ContainsFunc(all, named) {
-			return nil, false, &resolver.Error{Status: http.StatusNotFound, Code: 40402, Message: d.String() + " does not exist"}
+			const noVersion = 40402 // the registry's code
+			message := d.String() + " does not exist"
+			return nil, false, &resolver.Error{Status: http.StatusNotFound, Code: noVersion, Message: message}
 		}
 		numbers = slices.DeleteFunc(slices.Clone(numbers), func(number int32) bool { return !named(number) })
 	}
@@ -176,8 +178,8 @@ func lostSettings(ctx context.Context, api client.SchemaAPI, subject string) (lo
 	var own catalog.Settings
 	if api.Get(ctx, client.SettingPath("config", subject), &own) == nil {
 		inherited, _ := api.Level(ctx, catalog.ContextOf(subject)) // The subject's own was just read.
-		losses = append(losses, fmt.Sprintf("The subject's own config is removed, so its compatibility is reset from %v to "+
-			"the default, %s.", own[catalog.LevelField], inherited))
+		losses = append(losses, fmt.Sprintf("The subject's own config is removed, so its compatibility is "+
+			"reset from %v to the default, %s.", own[catalog.LevelField], inherited))
 	}
 	if api.Get(ctx, client.SettingPath("mode", subject), &own) == nil {
 		losses = append(losses, "The subject's mode is reset to the default.")

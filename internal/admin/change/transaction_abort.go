@@ -19,7 +19,7 @@ const maxShownPartitions = 100
 // AbortTransaction fences the producer of a transactional id, which aborts its open transaction.
 type AbortTransaction struct {
 	ID string
-	// Started, unless it is empty, is the start that the open transaction must have, as client.TransactionDetail has it.
+	// Started, unless it is empty, must equal the open transaction's client.TransactionDetail.Started.
 	Started string
 }
 
@@ -72,14 +72,15 @@ func (a AbortHanging) Plan(ctx context.Context, c *client.Cluster) (*Plan, error
 	}
 	i := slices.IndexFunc(producers, func(p client.OpenTransaction) bool { return p.Start == a.Start })
 	if i < 0 {
-		return nil, fmt.Errorf("no open transaction begins at offset %d of %s: chronik txn find-hanging lists them", a.Start, name)
+		return nil, fmt.Errorf("no open transaction begins at offset %d of %s: chronik txn find-hanging lists them",
+			a.Start, name)
 	}
 	producer := producers[i]
 
 	p := &Plan{Command: []string{"txn", "abort", "--topic", a.Topic, "--partition", strconv.Itoa(int(a.Partition)),
 		"--start-offset", strconv.FormatInt(a.Start, 10)}}
-	p.Losses = []string{fmt.Sprintf("The records of producer %d from offset %d of %s on are discarded, even if it commits them.",
-		producer.ProducerID, a.Start, name)}
+	p.Losses = []string{fmt.Sprintf("The records of producer %d from offset %d of %s on are discarded, "+
+		"even if it commits them.", producer.ProducerID, a.Start, name)}
 	p.measure = func(ctx context.Context) { p.block(c.Require(ctx, client.OnCluster(auth.Alter))) }
 	p.execute = func(ctx context.Context) (Report, error) {
 		return Report{}, client.Needing(a.writeMarker(ctx, c, producer), client.OnCluster(auth.Alter))

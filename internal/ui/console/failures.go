@@ -34,7 +34,8 @@ func badRequest(format string, args ...any) error {
 	return failure{http.StatusBadRequest, fmt.Errorf(format, args...)}
 }
 
-var errStarting = failure{http.StatusServiceUnavailable, errors.New("the node is still starting. This page reloads when it is ready")}
+var errStarting = failure{http.StatusServiceUnavailable,
+	errors.New("the node is still starting. This page reloads when it is ready")}
 
 // problem is the content of an error page.
 type problem struct {
@@ -44,18 +45,18 @@ type problem struct {
 }
 
 // fail shows an error with a suggested action.
-func (c *Console) fail(w http.ResponseWriter, r *request, err error) { c.failWith(w, r, err, nil) }
+func (c *Console) fail(w http.ResponseWriter, r *request, err error) { c.failWith(w, r, err, false) }
 
 // failForm is fail for a request that may come from a form. The page then has that form, with what the user has typed.
 func (c *Console) failForm(w http.ResponseWriter, r *request, err error) {
-	c.failWith(w, r, err, c.retry)
+	c.failWith(w, r, err, true)
 }
 
-func (c *Console) failWith(w http.ResponseWriter, r *request, err error, retry func(*request) *retry) {
+func (c *Console) failWith(w http.ResponseWriter, r *request, err error, withForm bool) {
 	status, p := c.explain(r, err)
 	v := view{Title: "The request failed", Data: p}
-	if retry != nil {
-		v.Retry = retry(r)
+	if withForm {
+		v.Retry = c.retry(r)
 	}
 
 	passes := status == http.StatusServiceUnavailable && !errors.Is(err, client.ErrUnread)

@@ -12,7 +12,8 @@ func linkToGroup(name string) template.URL { return path("/group", "name", name)
 var seekForm = form[change.SeekGroup]{
 	title: "Reset offsets", nav: "Groups", button: "Move the offsets",
 	parse: func(r *request) (change.SeekGroup, error) {
-		return change.ParseSeekGroup(r.FormValue("name"), r.FormValue("topic"), r.FormValue("partition"), r.FormValue("to"))
+		field := r.FormValue
+		return change.ParseSeekGroup(field("name"), field("topic"), field("partition"), field("to"))
 	},
 	back: func(s change.SeekGroup) template.URL { return linkToGroup(s.Group) },
 }

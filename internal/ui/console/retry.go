@@ -192,7 +192,8 @@ func fill(form *html.Node, sent url.Values) {
 			for field.FirstChild != nil {
 				field.RemoveChild(field.FirstChild)
 			}
-			field.AppendChild(&html.Node{Type: html.TextNode, Data: strings.ReplaceAll(values[len(values)-1], "\r\n", "\n")})
+			text := strings.ReplaceAll(values[len(values)-1], "\r\n", "\n")
+			field.AppendChild(&html.Node{Type: html.TextNode, Data: text})
 		default:
 			setAttribute(field, "value", values[len(values)-1])
 		}
