@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	uiclient "github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
@@ -82,7 +83,8 @@ func secure(t *testing.T, cl *kgo.Client) {
 		Host: "*", Operation: auth.Read, Permission: auth.Deny,
 	}
 	for _, err := range []error{c.SetPassword(t.Context(), "ann", "correct horse"),
-		c.Configure(t.Context(), "", config.AuthorizerMode, &trial), c.CreateACLs(t.Context(), []auth.ACL{read}),
+		c.Alter(t.Context(), kmsg.ConfigResourceTypeBroker, []string{""}, kadm.AlterConfig{Name: config.AuthorizerMode, Value: &trial}),
+		c.CreateACLs(t.Context(), []auth.ACL{read}),
 		c.SetQuotas(t.Context(), uiclient.Entity{"user": nil}, map[string]*float64{"producer_byte_rate": &rate})} {
 		if err != nil {
 			t.Fatal(err)

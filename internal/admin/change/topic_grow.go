@@ -29,7 +29,7 @@ func ParseGrowTopics(topics []string, partitions string) (GrowTopics, error) {
 func parseCount(text, of string, bits int) (int, error) {
 	n, err := strconv.ParseInt(strings.TrimSpace(text), 10, bits)
 	if err != nil || n < 1 {
-		return 0, fmt.Errorf("%q is not a number of %s", text, of)
+		return 0, fmt.Errorf("%q is not a number of %s in the range from 1 to %d", text, of, 1<<(bits-1)-1)
 	}
 	return int(n), nil
 }

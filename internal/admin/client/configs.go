@@ -187,15 +187,6 @@ func (s *Cluster) AlterEach(
 	return failures
 }
 
-// Configure sets a config of one broker, or of all brokers if broker is empty. A nil value unsets the config.
-func (s *Cluster) Configure(ctx context.Context, broker, name string, value *string) error {
-	edit := kadm.AlterConfig{Name: name, Value: value}
-	if value == nil {
-		edit.Op = kadm.DeleteConfig
-	}
-	return s.ConfigureOrCheck(ctx, broker, false, edit)
-}
-
 // ConfigureOrCheck is like Configure for several configs. If dry is set, it only asks whether they would be accepted.
 func (s *Cluster) ConfigureOrCheck(ctx context.Context, broker string, dry bool, edits ...kadm.AlterConfig) error {
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: broker}

@@ -9,9 +9,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
@@ -22,24 +19,11 @@ import (
 // perRequest bounds the ACLs in one request.
 const perRequest = 500
 
-// mayAlter checks that the user has the alter permission on the cluster. It replaces a dry run for the steps that have
-// none.
-func (c *Cluster) mayAlter(ctx context.Context) error {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeClusterAuthorizedOperations = true
-	resp, err := req.RequestWith(ctx, c.Client)
-	if err == nil && !auth.Operations(resp.ClusterAuthorizedOperations).Has(auth.Alter) {
-		denial := client.Refusal(kerr.ClusterAuthorizationFailed, "this needs alter on the cluster")
-		return client.Needing(denial, client.OnCluster(auth.Alter))
-	}
-	return err
-}
-
-// administer adds a step whose request has no dry run.
+// administer adds a step that changes ACLs which are not known before its turn.
 func (d *differ) administer(when phase, at location, changes []Change, run func(context.Context, *Cluster) error) {
 	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
 		if dry {
-			return c.mayAlter(ctx)
+			return c.MayChangeACLs(ctx)
 		}
 		return run(ctx, c)
 	}})

@@ -183,7 +183,7 @@ func TestAMemberWhoMayOnlyCreateReadAndWrite(t *testing.T) {
 		attempt{"topic describe payments-orders", 0, "2 partitions PARTITION LEADER", configs},
 		attempt{"topic describe payments-orders -o json", 0, `"configs": null, "configs_hidden": true`, configs},
 		attempt{"topic describe payments-orders --all-configs", 1, "PARTITION LEADER", configs},
-		attempt{"topic delete payments-six --execute=false", 1, "payments-six 6 0", nil},
+		lacks("topic delete payments-six --execute=false", "delete --topic payments-six"),
 		attempt{"consume payments-orders -e --decode", 1, "can't be read", schemas},
 		lacks("produce payments-orders --subject payments-orders-value", schemas...),
 		lacks("consume payments-orders -g payments-billing -n 1", "read --group payments-billing"),

@@ -58,7 +58,7 @@ func topicCreate(o *session.Options) *cobra.Command {
 	var create change.CreateTopics
 	var do session.Consent
 	cmd := &cobra.Command{Use: "create TOPIC...", Short: "Create topics", Args: cobra.MinimumNArgs(1),
-		RunE: o.Run(func(ctx context.Context, s *session.Session, names []string) error {
+		PreRunE: func(_ *cobra.Command, names []string) error {
 			edits, err := change.ParseEdits(config.Topics, kadm.SetConfig, configs)
 			if err != nil {
 				return err
@@ -71,8 +71,9 @@ func topicCreate(o *session.Options) *cobra.Command {
 				}
 				create.Topics = append(create.Topics, topic)
 			}
-			return s.Make(ctx, create, do)
-		})}
+			return nil
+		},
+		RunE: o.Run(func(ctx context.Context, s *session.Session, _ []string) error { return s.Make(ctx, create, do) })}
 	f := cmd.Flags()
 	f.StringVarP(&partitions, "partitions", "p", "", "the `number` of partitions, instead of the cluster's default")
 	f.StringVarP(&replicas, "replication-factor", "r", "", "the `number` of replicas of each partition, instead of the cluster's default")

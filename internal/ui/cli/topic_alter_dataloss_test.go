@@ -99,5 +99,5 @@ func TestADryRunSucceedsIfTheCheckForDataLossHangs(t *testing.T) {
 	long.Test(t)
 	beside(t)
 	singleBehindFilter(t, kmsg.DescribeConfigs, func([]byte) bool { return false })
-	answers(t, "config alter brokers --set log.retention.ms=1d --dry-run --timeout 9s", 0, "timed out would accept")
+	answers(t, "config alter brokers --set log.retention.ms=1d --dry-run --timeout 9s", 0, "check for data loss failed")
 }

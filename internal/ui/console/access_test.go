@@ -215,7 +215,7 @@ func TestANewPasswordSetsBothMechanisms(t *testing.T) {
 
 func TestAccessShowsSuperUsersAndMarksDenials(t *testing.T) {
 	s := serve(t, enforced)
-	s.must(s.Configure(t.Context(), "", config.SuperUsers, new("User:root")))
+	s.configure(config.SuperUsers, "User:root")
 	s.must(s.SetPassword(t.Context(), "root", "secret-root"))
 	s.permit(auth.Allow, auth.Read, auth.Topic, "*", "*")
 	s.permit(auth.Deny, auth.Read, auth.Topic, "salaries", "*")

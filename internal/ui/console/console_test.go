@@ -116,6 +116,12 @@ func (s *site) must(err error) {
 	}
 }
 
+// configure sets a config of all brokers.
+func (s *site) configure(name, value string) {
+	s.t.Helper()
+	s.must(s.Alter(s.t.Context(), kmsg.ConfigResourceTypeBroker, []string{""}, kadm.AlterConfig{Name: name, Value: &value}))
+}
+
 func (s *site) topic(name string, partitions int32) {
 	s.t.Helper()
 	_, err := s.Admin.CreateTopic(s.t.Context(), partitions, 1, nil, name)
@@ -278,12 +284,12 @@ func TestAUserSeesWhatTheUserMay(t *testing.T) {
 		s.must(s.SetPassword(t.Context(), user, "secret-"+user))
 	}
 	mode := config.AuthorizerTrial
-	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, &mode))
+	s.configure(config.AuthorizerMode, mode)
 	s.must(s.CreateACLs(t.Context(),
 		[]auth.ACL{{Resource: auth.Resource{Type: auth.Topic, Name: "hers", Pattern: auth.Literal}, Principal: "User:ann",
 			Host: "*", Operation: auth.Describe, Permission: auth.Allow}}))
 	mode = config.AuthorizerEnforce
-	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, &mode))
+	s.configure(config.AuthorizerMode, mode)
 	if status, _ := login("ann", "wrong"); status != http.StatusUnauthorized {
 		t.Errorf("a wrong password: %d", status)
 	}

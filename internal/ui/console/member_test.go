@@ -107,7 +107,7 @@ func TestTheMenuHasExactlyThePagesThatOpen(t *testing.T) {
 	check("with describe and describe-configs")
 	s.permit(auth.Deny, auth.Describe, auth.Cluster, auth.ClusterName, "127.0.0.1")
 	check("with a denial of describe")
-	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, new(config.AuthorizerTrial)))
+	s.configure(config.AuthorizerMode, config.AuthorizerTrial)
 	check("in trial mode")
 }
 

@@ -183,7 +183,7 @@ func TestSearchesEndAmongLargeRecords(t *testing.T) {
 // Super users that a node was started with stay super users when the cluster has a list of its own.
 func TestSuperUsersOfANodesStartAreNotHidden(t *testing.T) {
 	s := serve(t, enforced)
-	s.must(s.Configure(t.Context(), "", config.SuperUsers, new("User:root")))
+	s.configure(config.SuperUsers, "User:root")
 	a, err := diagnose.RunAudit(t.Context(), s.Cluster)
 	s.must(err)
 	if want := []auth.Principal{auth.Anonymous, "User:root"}; !slices.Equal(a.SuperUsers, want) {

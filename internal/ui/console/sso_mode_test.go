@@ -29,7 +29,7 @@ func TestSSOConnectionsGainNothingWhenACLsAreTurnedOff(t *testing.T) {
 		if resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), connection); err != nil || len(resp.Topics) > 0 {
 			t.Fatalf("with ACLs: %+v, %v", resp, err)
 		}
-		s.must(s.Configure(t.Context(), "", config.AuthorizerMode, new(config.AuthorizerTrial)))
+		s.configure(config.AuthorizerMode, config.AuthorizerTrial)
 		if _, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), connection); (err == nil) != optOut {
 			t.Errorf("with --oidc-allow-without-acls=%t, listing all topics returns the error %v", optOut, err)
 		}

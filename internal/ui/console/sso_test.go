@@ -322,7 +322,7 @@ func TestSSOAndPasswordLoginsReplaceEachOther(t *testing.T) {
 func TestSSONeedsEnforcedACLsOrTheOptOut(t *testing.T) {
 	s := serveSSO(t, 1)
 	s.signIn()
-	s.must(s.Configure(t.Context(), "", config.AuthorizerMode, new(config.AuthorizerTrial)))
+	s.configure(config.AuthorizerMode, config.AuthorizerTrial)
 	poll.Until(t, bound, "the mode applies", func() bool { return s.node.AdmitLogins() != nil })
 	for _, path := range []string{"/account", beginPath, oidc.ConfigPath} {
 		s.expect(path, http.StatusForbidden, "--oidc-allow-without-acls")

@@ -44,7 +44,9 @@ func (s *Session) Carry(ctx context.Context, plan *change.Plan, consent Consent)
 	case !plan.Executable():
 		return err
 	case consent.Dry:
-		s.WarnUnchecked(ctx, plan.Unchecked)
+		if plan.Unchecked != nil {
+			s.Warn(fmt.Sprint("the check for data loss failed: ", plan.Unchecked))
+		}
 		fmt.Fprintln(s.Errs, "this was a dry run: the cluster would accept the change")
 		return err
 	case plan.Unchecked != nil:

@@ -1,7 +1,6 @@
 package session
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 
 	"github.com/spf13/pflag"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/chronik-go/chronik/internal/base/printable"
 )
@@ -49,41 +47,6 @@ func (c *Consent) DryFlag(f *pflag.FlagSet) {
 
 // ErrNotExecuted is the error of a command that has only shown its plan.
 var ErrNotExecuted = errors.New("nothing was changed: --execute does it")
-
-// MayRisk returns an error if a command that is often harmless must not make its change. preview returns a sentence for
-// each loss that the command would cause, which is printed as a warning. The error is ErrNotExecuted if the command must
-// only show its plan.
-func (s *Session) MayRisk(ctx context.Context, c *Consent, preview func(context.Context) ([]string, error)) error {
-	if c.Yes {
-		return nil
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, s.ResponseTimeout)
-	defer cancel()
-	losses, err := preview(ctx)
-	for _, loss := range losses {
-		s.Warn(loss)
-	}
-
-	switch {
-	case err != nil:
-		return fmt.Errorf("%w\nnothing was changed, because the check for losses has failed: --execute skips it", err)
-	case c.Given || len(losses) > 0:
-		return ErrNotExecuted
-	}
-	return nil
-}
-
-// WarnUnchecked warns if the check for data loss, which ran with ctx, has failed with err or timed out.
-func (s *Session) WarnUnchecked(ctx context.Context, err error) {
-	switch {
-	case ctx.Err() != nil:
-		s.Warn("the check for data loss timed out")
-	case errors.Is(err, kerr.UnknownTopicOrPartition): // The change itself reports that, and loses nothing there.
-	case err != nil:
-		s.Warn(fmt.Sprintf("the check for data loss failed: %v", err))
-	}
-}
 
 // Warn prints a warning to standard error.
 func (s *Session) Warn(text string) { fmt.Fprintln(s.Errs, "warning: "+printable.Line(text)) }
