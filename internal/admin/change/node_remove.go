@@ -41,7 +41,7 @@ func (r RemoveNode) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) 
 	p.row(r.Node, replicas)
 	p.Data = removal{r.Node, replicas}
 
-	p.refuse(requireAlter(ctx, c))
+	p.refuse(c.Require(ctx, alterCluster))
 	if o := overview(ctx, c); o != nil {
 		p.refuse(r.check(o))
 	}

@@ -70,7 +70,7 @@ func (r Reassign) plan(ctx context.Context, c *client.Cluster, o *diagnose.Overv
 	p := &Plan{Basis: r.Partitions}
 	moves := r.describe(p, topics, o)
 
-	mistakes := errors.Join(requireAlter(ctx, c), r.mistakes(topics, o), r.violations(ctx, c))
+	mistakes := errors.Join(c.Require(ctx, alterCluster), r.mistakes(topics, o), r.violations(ctx, c))
 	if mistakes == nil && r.Rate > 0 {
 		mistakes = throttleListed(ctx, c, moves, r.Rate, true)
 	}
@@ -219,12 +219,5 @@ func freshTopics(ctx context.Context, c *client.Cluster, names []string) (kadm.T
 	return topics, nil
 }
 
-// requireAlter returns an error if the user is known to lack Alter on the cluster. It serves requests without a dry run.
-func requireAlter(ctx context.Context, c *client.Cluster) error {
-	need := client.OnCluster(auth.Alter)
-	caller, err := c.Check(ctx, need)
-	if err != nil || !slices.Contains(caller.Allowed, false) {
-		return nil
-	}
-	return client.Needing(client.Refusal(kerr.ClusterAuthorizationFailed, "this needs alter on the cluster"), need)
-}
+// alterCluster is what reassignments and removals need. Their requests have no dry run.
+var alterCluster = client.OnCluster(auth.Alter)

@@ -55,7 +55,7 @@ func (m CancelMoves) Plan(ctx context.Context, c *client.Cluster) (*Plan, error)
 			"chronik cluster balance --pause prevents that")
 	}
 
-	if err := requireAlter(ctx, c); err != nil {
+	if err := c.Require(ctx, alterCluster); err != nil {
 		p.refuse(err)
 		return p, nil
 	}

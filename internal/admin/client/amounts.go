@@ -125,8 +125,7 @@ func (m *Scales) count(ctx context.Context, parts TopicPosition, estimate Amount
 
 // mayRead asks instead of trying, which would leave a denial in the audit log.
 func (m *Scales) mayRead(ctx context.Context, topic string) bool {
-	caller, err := m.cluster.Check(ctx, OnTopic(auth.Read, topic))
-	return err != nil || !slices.Contains(caller.Allowed, false)
+	return m.cluster.Require(ctx, OnTopic(auth.Read, topic)) == nil
 }
 
 // Cut is the place up to which a retention deletes a topic's records.

@@ -23,7 +23,7 @@ const perRequest = 500
 func (d *differ) administer(when phase, at location, changes []Change, run func(context.Context, *Cluster) error) {
 	d.add(step{when, at, changes, func(ctx context.Context, c *Cluster, dry bool) error {
 		if dry {
-			return c.MayChangeACLs(ctx)
+			return c.Require(ctx, client.OnCluster(auth.Alter))
 		}
 		return run(ctx, c)
 	}})

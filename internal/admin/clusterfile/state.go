@@ -149,8 +149,7 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 
 // readDefaults asks the brokers for the defaults of topics, if the user may. That is for a user who sees no topic.
 func (c *Cluster) readDefaults(ctx context.Context, s *State) error {
-	caller, err := c.Check(ctx, client.OnCluster(auth.DescribeConfigs))
-	if err != nil || slices.Contains(caller.Allowed, false) {
+	if c.Require(ctx, client.OnCluster(auth.DescribeConfigs)) != nil {
 		return nil // The cluster decides alone then.
 	}
 

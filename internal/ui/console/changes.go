@@ -66,7 +66,7 @@ func (f form[C]) preview(r *request) (view, error) {
 		page.Blocked = "There is nothing to change."
 		page.Command = ""
 	}
-	return confirmView(f.title, f.nav, page), nil
+	return view{Title: f.title, Nav: f.nav, Data: page}, nil
 }
 
 // confirm executes the change that preview has stored, unless its plan has become another.

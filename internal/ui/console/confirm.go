@@ -47,8 +47,6 @@ func seen(state any) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:12])
 }
 
-func confirmView(title, nav string, p plan) view { return view{Title: title, Nav: nav, Data: p} }
-
 // times returns n followed by the singular or the plural noun.
 func times(n int, one, many string) string {
 	if n == 1 {
