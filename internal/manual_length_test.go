@@ -25,9 +25,16 @@ func TestEachReleaseHasAShortChangelog(t *testing.T) {
 	}
 	for _, release := range releases {
 		name, _, _ := strings.Cut(release, "\n")
-		words := len(strings.Fields(release))
+
+		// Each breaking change must be listed with its step, however many there are.
+		words := 0
+		for section := range strings.SplitSeq(release, "\n### ") {
+			if !strings.HasPrefix(section, "Breaking changes") {
+				words += len(strings.Fields(section))
+			}
+		}
 		if words > maxReleaseWords {
-			t.Errorf("the changelog of %s has %d words, and may have %d", name, words, maxReleaseWords)
+			t.Errorf("the changelog of %s has %d words beside its breaking changes, and may have %d", name, words, maxReleaseWords)
 		}
 	}
 }
