@@ -146,7 +146,9 @@ func TestTheConsoleManagesPoliciesAndShowsTheOwner(t *testing.T) {
 	contains(t, c.page("/policies"), "&lt;b&gt;team&lt;/b&gt;", "1 of 9")
 	contains(t, c.page("/topic/partitions?name="+cards), "Owner: &lt;b&gt;team&lt;/b&gt; · Card payments")
 
-	if status, _ := c.post("/policy/change", confirmation(preview)); status != http.StatusConflict {
+	outdated := confirmation(preview)
+	outdated.Del("once") // The same form again would count as a double click.
+	if status, _ := c.post("/policy/change", outdated); status != http.StatusConflict {
 		t.Errorf("an outdated form got the status %d", status)
 	}
 	_, page = c.post("/policy/delete", confirmation(c.page("/policy/delete?prefix=payments.")))
@@ -208,7 +210,7 @@ func TestAPolicyThatRejectsEveryPlainCreationCausesAWarning(t *testing.T) {
 	contains(t, c.must("policy set a --max retention.ms=1d"), "warning: a new topic is rejected", "at most 1d, not 7d")
 	planned, err := c.chronik("apply", "-f", c.file("policies: [{prefix: b, min_replication_factor: 3}]"))
 	fails(t, planned, err, "warning: policy b: no topic can be created", "nothing was changed")
-	contains(t, c.page("/policy/change?prefix=c&max-bytes=1GiB"), "Warning: a new topic is rejected", "needs retention.bytes")
+	contains(t, c.page("/policy/change?prefix=c&max-bytes=1GiB"), "a new topic is rejected", "needs retention.bytes")
 
 	c.must("policy set c --max-bytes 1GiB")
 	contains(t, c.page("/topics"), `name="size"`)

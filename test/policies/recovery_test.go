@@ -125,7 +125,7 @@ func TestAnExportWithAnOldTopicCanBeAppliedToANewCluster(t *testing.T) {
 
 	fresh := start(t, 1)
 	exported := c.must("export")
-	contains(t, fresh.apply(exported), "before their new policy")
+	contains(t, fresh.must("apply --execute --policies-last -f "+fresh.file(exported)), "before their new policy")
 	if rebuilt := fresh.must("export"); rebuilt != exported {
 		t.Errorf("the new cluster has:\n%s\nwant:\n%s", rebuilt, exported)
 	}

@@ -412,5 +412,5 @@ func TestThePlanOfAnUnsetShowsThePolicysDefault(t *testing.T) {
 	c.must("topic create payments.cards -p 1 -c retention.ms=30d")
 
 	plan, _ := c.chronik("topic", "alter", "payments.cards", "--unset", "retention.ms")
-	contains(t, plan, "retention.ms 2592000000 7200000")
+	contains(t, plan, "retention.ms 30d 2h")
 }

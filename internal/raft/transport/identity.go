@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"regexp"
 	"strconv"
 	"uuid"
 
@@ -129,13 +130,29 @@ func parseHeaders(md metadata.MD) (p PeerInfo, err error) {
 	return p, nil
 }
 
+// tooOld is the mismatch with a peer of a release before 0.8.0.
+func tooOld(peer, self int32) string {
+	return fmt.Sprintf("node %d runs a release before 0.8.0, which can't work with that of node %d: "+
+		"upgrade all nodes to 0.8.0 first, or stop them all and start them with the new release", peer, self)
+}
+
+// refusalOfTooOld matches the reason that such a peer gives. Its advice, to upgrade that peer, would end the quorum.
+var refusalOfTooOld = regexp.MustCompile(`speaks \d to [1-7]: upgrade the older one$`)
+
+// reasonOf returns the reason for a peer's refusal of this node.
+func reasonOf(refusal string, peer, self int32) string {
+	if refusalOfTooOld.MatchString(refusal) {
+		return tooOld(peer, self)
+	}
+	return refusal
+}
+
 // mismatch returns a sentence for the operator that says why two nodes can't work together, "" if
 // they can.
 func mismatch(self, peer PeerInfo) string {
 	switch {
 	case peer.Version < MinProtocolVersion && self.MinVersion >= MinProtocolVersion:
-		return fmt.Sprintf("node %d runs a release before 0.8.0, which can't work with that of node %d: "+
-			"upgrade all nodes to 0.8.0 first, or stop them all and start them with the new release", peer.NodeID, self.NodeID)
+		return tooOld(peer.NodeID, self.NodeID)
 	case peer.Version < self.MinVersion || peer.MinVersion > self.Version:
 		return fmt.Sprintf("node %d speaks peer protocol %d to %d, node %d speaks %d to %d: upgrade the older one",
 			peer.NodeID, peer.MinVersion, peer.Version, self.NodeID, self.MinVersion, self.Version)

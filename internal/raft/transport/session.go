@@ -234,7 +234,8 @@ func (s *session) begin(ctx context.Context, name string) (grpc.ClientStream, er
 func (s *session) classify(err error) error {
 	switch status.Code(err) {
 	case codeRefused:
-		return &RefusedError{Node: s.peer.id, Addr: s.addr, Reason: status.Convert(err).Message()}
+		reason := reasonOf(status.Convert(err).Message(), s.peer.id, s.peer.pool.cfg.self().NodeID)
+		return &RefusedError{Node: s.peer.id, Addr: s.addr, Reason: reason}
 	case codeNotFormed:
 		return fmt.Errorf("the peer: %w", errNotFormed)
 	}

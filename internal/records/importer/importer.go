@@ -68,7 +68,7 @@ func (o *Options) Check() error {
 	case !slices.Contains([]string{Lines, CSV, JSON, Objects}, o.Format):
 		return fmt.Errorf("--input is lines, csv, objects or json, not %q", o.Format)
 	case o.Encoding != "" && !charset.Known(o.Encoding):
-		return fmt.Errorf("--encoding %q is unknown: the usual ones are %s", o.Encoding, strings.Join(Encodings, ", "))
+		return fmt.Errorf("--encoding %q is unknown: leave it out for UTF-8, or name one such as %s", o.Encoding, strings.Join(Encodings, ", "))
 	case o.Encoding != "" && (o.Raw || o.Whole):
 		return errors.New("--encoding is for text: leave it out with --raw and --whole")
 	case (o.Format == CSV || o.Format == Objects) && (o.KeySeparator != "" || o.Whole || o.Raw):

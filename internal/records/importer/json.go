@@ -61,7 +61,7 @@ func (w *Reader) values(r io.Reader, convert func(json.RawMessage) (*kgo.Record,
 		case malformed && syntax.Err == io.ErrUnexpectedEOF && in.StackDepth() > 0:
 			err = errors.New("the array does not end")
 		case malformed && syntax.Err != io.ErrUnexpectedEOF && n == 1:
-			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv", syntax.Err)
+			err = fmt.Errorf("it is not JSON (%w): for a table, give --input csv, and for UTF-16, --encoding utf-16le", syntax.Err)
 		case malformed:
 			err = syntax.Err // The decoder only adds its name and an offset in the converted text.
 		case err == nil && w.sent >= w.Skip:

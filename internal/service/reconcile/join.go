@@ -170,18 +170,25 @@ func (r *Reconciler) correctRegistration(ctx context.Context) {
 	if self == nil || have == nil || have.Dir != self.Dir {
 		return
 	}
-	want := *self
-	want.MetadataReplica, want.Voter = have.MetadataReplica, have.Voter
-	if have.Equal(&want) {
+	if isRegisteredAs(have, *self) {
 		return
 	}
 	ctx, cancel := clock.WithTimeout(ctx, cfg.Clock, registerTimeout)
 	defer cancel()
-	if err := cfg.Controller.RegisterNode(ctx, want); err != nil {
+	if err := cfg.Controller.RegisterNode(ctx, *self); err != nil {
 		cfg.Logger.Warn("the cluster has other addresses for this node, which can't register again yet", "error", err)
 		return
 	}
 	cfg.Logger.Warn("the cluster had other addresses for this node, which has registered again")
+}
+
+// isRegisteredAs reports whether a registration has what a node says about itself. It skips the fields that the
+// controller fills in.
+func isRegisteredAs(registered *metadata.Node, self metadata.Node) bool {
+	self.MetadataReplica = registered.MetadataReplica
+	self.Voter = registered.Voter
+	self.Version = registered.Version
+	return registered.Equal(&self)
 }
 
 // followMetadata reads the present metadata whenever the node's image has not advanced, until ctx ends. The answers
