@@ -73,6 +73,8 @@ type ManagerConfig struct {
 	Logger *slog.Logger
 	// Context ends when the node stops, and interrupts an Open that migrates a directory. It may be nil.
 	Context context.Context
+	// Migrating is told whether some directory is being migrated. It may be nil.
+	Migrating func(active bool)
 	// Service and Log are the node's raft service and log. A simulator sets Host in their place.
 	Service *multiraft.Service
 	Log     *wal.Log
@@ -140,6 +142,7 @@ type Manager struct {
 	stats         stats
 	traffic       traffic
 	migration     func() *migrate.Progress // calls beginMigration once
+	migrations    migrations
 
 	// Shared by the parts of all partitions (parts.go).
 	integrity integrity.Node

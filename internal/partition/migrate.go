@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 
 	"github.com/chronik-go/chronik/internal/base/clock"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
@@ -18,6 +19,27 @@ import (
 
 // migrationSaveBytes is migrate.Job.SaveBytes.
 const migrationSaveBytes = 1 << 30
+
+// migrations counts the migrations that are running.
+type migrations struct {
+	mu      sync.Mutex
+	running int
+}
+
+// begin counts a migration until end is called. tell, unless it is nil, learns whether any is running.
+func (m *migrations) begin(tell func(active bool)) (end func()) {
+	add := func(n int) {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.running += n
+		if tell != nil {
+			tell(m.running > 0)
+		}
+	}
+
+	add(1)
+	return func() { add(-1) }
+}
 
 // storedManifest returns the manifest of a replica that has run before. It first migrates the directory of an earlier
 // release, which reads all of its records. numbers lists the generations on disk.
@@ -33,6 +55,8 @@ func (p *Partition) storedManifest(
 		if !migrate.Needed(m) {
 			return m, nil
 		}
+
+		defer p.manager.migrations.begin(p.manager.cfg.Migrating)()
 		plan, err := migrate.Resume(fsys, p.store.Path(m.Generation), m)
 		if err != nil {
 			return nil, p.migrationError(err)
@@ -40,6 +64,7 @@ func (p *Partition) storedManifest(
 		return p.migrate(plan, cp, part)
 	}
 
+	defer p.manager.migrations.begin(p.manager.cfg.Migrating)()
 	at := migrate.Checkpoint(st.summary(len(cp.State) == 0))
 	number, copied, err := migrate.Generation(at, p.self, numbers)
 	if err != nil {

@@ -16,6 +16,7 @@ const (
 	drained
 	wrongClock
 	avoided
+	migrating
 )
 
 // reasons is the set of reasons that currently make this node ineligible to lead.
@@ -39,6 +40,9 @@ func (b *Balancer) setIneligible(why reason, applies bool) (changed bool) {
 
 // DiskFull makes this node ineligible to lead while its disk is full.
 func (b *Balancer) DiskFull(full bool) { b.setIneligible(diskFull, full) }
+
+// Migrating makes this node ineligible to lead while it migrates old data, because it serves no clients until then.
+func (b *Balancer) Migrating(active bool) { b.setIneligible(migrating, active) }
 
 // ImageChanged makes this node ineligible to lead while the metadata say that it is drained, or that it lacks a
 // listener of the other nodes.

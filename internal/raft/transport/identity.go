@@ -137,7 +137,7 @@ func tooOld(peer, self int32) string {
 }
 
 // refusalOfTooOld matches the reason that such a peer gives. Its advice, to upgrade that peer, would end the quorum.
-var refusalOfTooOld = regexp.MustCompile(`speaks \d to [1-7]: upgrade the older one$`)
+var refusalOfTooOld = regexp.MustCompile(`protocol 8 to \d+, node \d+ speaks \d to [1-7]: upgrade the older one$`)
 
 // reasonOf returns the reason for a peer's refusal of this node.
 func reasonOf(refusal string, peer, self int32) string {
