@@ -61,5 +61,5 @@ func (m *moveThrottle) applies(topic string, partition, node int32) bool {
 	if t == nil || int(partition) >= len(t.Partitions) {
 		return false
 	}
-	return m.rate() != throttle.Unlimited && controller.Throttles(img, t.Partitions[partition], node, m.live)
+	return m.rate() != throttle.Unlimited && controller.Throttles(t.Partitions[partition], node, m.live)
 }

@@ -129,7 +129,12 @@ func (c *Controller) startMoves(
 			changing++
 		}
 	}
-	free := c.moveLimit(img, use.absent) - changing
+	free := maxConcurrentMoves - changing
+	onlyRebuilds := free <= 0 && len(use.absent) > 0
+	if onlyRebuilds {
+		free = min(free+c.throttledMoves(img), maxConcurrentMoves)
+		onlyLeaving = true
+	}
 	if free <= 0 {
 		return true, nil
 	}
@@ -150,6 +155,9 @@ func (c *Controller) startMoves(
 		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return m.Goal != placement.Empty })
 	} else if !b.awaitsSizes(&state, now) {
 		history.Finish(state, plan)
+	}
+	if onlyRebuilds {
+		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return !rebuilds(img, m, use.absent) })
 	}
 	c.logStuck(plan.Stuck)
 	c.logDeferred(plan)

@@ -54,6 +54,9 @@ func (r *round) alterConfigs(d *decision, asked []*controllerpb.AskAlterConfigs_
 			drained = append(drained, u.Node)
 			r.passThrottleToDrain(u, forAll, ch)
 		}
+		if isBroker {
+			r.endThrottleWithDrain(u)
+		}
 		bytes := 0
 		if u.Group != "" {
 			bytes += r.updateDirector(forAll, ch, u)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/chronik-go/chronik/internal/cluster/controller/controllerpb"
 	"github.com/chronik-go/chronik/internal/cluster/metadata"
+	"github.com/chronik-go/chronik/internal/cluster/placement"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -48,14 +49,14 @@ func holdsReplicas(img *metadata.Image, node int32) bool {
 
 // Throttles reports whether ReassignmentRate applies to a partition's replica on a node. It applies to the new replicas
 // of a reassignment, unless that reassignment is a repair.
-func Throttles(img *metadata.Image, p *metadata.Partition, node int32, live func(node int32) bool) bool {
+func Throttles(p *metadata.Partition, node int32, live func(node int32) bool) bool {
 	adding, removing := p.Moves()
 	if !slices.Contains(adding, node) {
 		return false
 	}
 
 	isLost := func(r metadata.Replica) bool { return p.Lost(r.ID) }
-	hasFailed := func(id int32) bool { return !live(id) && !Drains(img.BrokerConfigs[id]) }
+	hasFailed := func(id int32) bool { return !live(id) }
 	followsRecovery := p.Wanted > 0
 	repairs := followsRecovery || slices.ContainsFunc(p.Replicas, isLost) || slices.ContainsFunc(removing, hasFailed)
 	return !repairs
@@ -76,11 +77,33 @@ func (r *round) passThrottleToDrain(u, forAll *controllerpb.ConfigUpdate, ch *co
 	}
 }
 
-// moveLimit returns how many reassignments the balancer may run at a time. Throttled ones can take days, so the
-// rebuilds of absent nodes get slots of their own. The planner starts those first.
-func (c *Controller) moveLimit(img *metadata.Image, absent []int32) int {
-	if len(absent) == 0 || ReassignmentRate(img, c.configLayers(img)) == noThrottle {
-		return maxConcurrentMoves
+// endThrottleWithDrain adds the removal of a drain's rate to u, if u ends that drain.
+func (r *round) endThrottleWithDrain(u *controllerpb.ConfigUpdate) {
+	have := r.builder.BrokerConfigs(u.Node)
+	next := updatedConfigs(have, u)
+	if Drains(have) && !Drains(next) && next[config.DrainRate] != "" {
+		u.Remove = append(u.Remove, config.DrainRate)
 	}
-	return 2 * maxConcurrentMoves
+}
+
+// throttledMoves counts the reassignments that the throttle limits. They can take days, so rebuilds do not wait for them.
+func (c *Controller) throttledMoves(img *metadata.Image) (count int) {
+	if ReassignmentRate(img, c.configLayers(img)) == noThrottle {
+		return 0
+	}
+
+	live := func(node int32) bool { return slices.Contains(c.balancing.live, node) }
+	for _, ref := range img.Groups.All() {
+		adding, _ := ref.Partition.Moves()
+		if slices.ContainsFunc(adding, func(node int32) bool { return Throttles(ref.Partition, node, live) }) {
+			count++
+		}
+	}
+	return count
+}
+
+// rebuilds reports whether a move replaces a replica on an absent node.
+func rebuilds(img *metadata.Image, m placement.Move, absent []int32) bool {
+	leaves := func(node int32) bool { return slices.Contains(absent, node) && !slices.Contains(m.Nodes, node) }
+	return slices.ContainsFunc(img.Topics.At(m.Topic).Partitions[m.Index].Nodes(), leaves)
 }

@@ -62,9 +62,8 @@ func TestAThrottledDrainHoldsUpNoRebuild(t *testing.T) {
 }
 
 func TestOnlyNewReplicasAreThrottledAndNoRepairs(t *testing.T) {
-	const drained, down = 7, 8
-	img := &metadata.Image{BrokerConfigs: map[int32]map[string]string{drained: {config.Drain: "true"}}}
-	live := func(node int32) bool { return node != drained && node != down }
+	const down = 8
+	live := func(node int32) bool { return node != down }
 	moveOff := func(from int32, lost ...uint64) *metadata.Partition {
 		return &metadata.Partition{
 			Replicas: []metadata.Replica{{ID: 1, Node: from}, {ID: 2, Node: 2}, {ID: 3, Node: 3}},
@@ -81,14 +80,13 @@ func TestOnlyNewReplicasAreThrottledAndNoRepairs(t *testing.T) {
 		want      bool
 	}{
 		{"a new replica", moveOff(1), 4, true},
-		{"the drain of a node that is down", moveOff(drained), 4, true},
 		{"a replica that stays", moveOff(1), 2, false},
 		{"a partition that is not moving", &metadata.Partition{Replicas: moveOff(1).Replicas}, 2, false},
 		{"the rebuild of a node that is down", moveOff(down), 4, false},
 		{"the replacement of a corrupt replica", moveOff(1, 1), 4, false},
 		{"after a recovery", recovered, 4, false},
 	} {
-		if got := Throttles(img, c.partition, c.node, live); got != c.want {
+		if got := Throttles(c.partition, c.node, live); got != c.want {
 			t.Errorf("%s: throttled is %v", c.name, got)
 		}
 	}
