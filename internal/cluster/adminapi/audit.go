@@ -12,8 +12,9 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		PoliciesTag:    audit.Logs(audit.PolicySet, audit.PolicyDeleted),
 		UncleanTag:     audit.Logs(audit.UncleanElection),
 
-		PasswordTag: audit.Exempt("it changes nothing, and a mismatch is logged as an authentication failure"),
-		RelayTag:    audit.Exempt("the named node logs each relayed request"),
+		DeletionsTag: audit.Exempt("it changes nothing, and a policy's refusal is logged as a failure"),
+		PasswordTag:  audit.Exempt("it changes nothing, and a mismatch is logged as an authentication failure"),
+		RelayTag:     audit.Exempt("the named node logs each relayed request"),
 
 		AllPartitionsTag: audit.ReadOnly,
 		CallerTag:        audit.ReadOnly,
@@ -22,7 +23,6 @@ func AuditDeclarations() map[uint32]audit.Declaration {
 		ContainmentTag:   audit.ReadOnly,
 		DamagedTag:       audit.ReadOnly,
 		DeadLetterTag:    audit.ReadOnly,
-		DeletionsTag:     audit.ReadOnly,
 		HealthTag:        audit.ReadOnly,
 		IdleTag:          audit.ReadOnly,
 		JobsTag:          audit.ReadOnly,

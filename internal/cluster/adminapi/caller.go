@@ -19,6 +19,8 @@ const MaxNeeds = 1000
 // CallerQuery asks which of some permissions the client has. Releases before 0.8.0 ignore it.
 type CallerQuery struct {
 	Needs []Need `json:"needs"`
+	// Attempt says that the client is about to make a change, so that a denial is logged.
+	Attempt bool `json:"attempt,omitempty"`
 }
 
 // Caller tells a client who it is for the responding node.

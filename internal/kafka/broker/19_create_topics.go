@@ -80,6 +80,7 @@ func handleCreateTopics(b *Broker, ctx context.Context, rc *request.Context, r k
 	}
 
 	log := b.changesOf(rc)
+	log.dryRun = req.ValidateOnly
 	defer log.end()
 	if !req.ValidateOnly {
 		log.announceList("topics", namesOf(at, func(slot int) string { return resp.Topics[slot].Topic }))

@@ -74,6 +74,7 @@ func handleCreatePartitions(b *Broker, ctx context.Context, rc *request.Context,
 	}
 
 	log := b.changesOf(rc)
+	log.dryRun = req.ValidateOnly
 	defer log.end()
 	if !req.ValidateOnly {
 		log.announceList("topics", namesOf(at, func(slot int) string { return resp.Topics[slot].Topic }))

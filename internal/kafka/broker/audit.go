@@ -45,6 +45,10 @@ type changeLog struct {
 	// routine says that applications send this request all day, so that its announcement may be merged.
 	routine bool
 
+	// dryRun says that the request changes nothing. Only a policy's refusals are logged then, because Chronik's tools
+	// send no change whose dry run has failed.
+	dryRun bool
+
 	announced bool
 	failures  []audit.Entry  // each names a failed item
 	unnamed   map[string]int // counts the other failed items by their error
@@ -139,6 +143,10 @@ func (l *changeLog) commandFailure(err error, fields ...any) {
 // their own, so that a rejected request can't fill the log. So do all offsets that may have been set nevertheless.
 func (l *changeLog) failedWith(text string, cause error, item audit.Entry) {
 	code := request.ErrorOf(cause)
+	if l.dryRun && code != kerr.PolicyViolation {
+		return
+	}
+
 	uncertain := len(item.Offsets) > 0 && (coordinatorMayHaveActed(cause) || code == kerr.NotLeaderForPartition)
 	if len(l.failures) >= loggedNames && !uncertain {
 		if l.unnamed == nil {
@@ -151,6 +159,10 @@ func (l *changeLog) failedWith(text string, cause error, item audit.Entry) {
 	fields := append(l.withoutSubject(item.Fields), "error", text)
 	if code == kerr.PolicyViolation && cause != error(code) {
 		fields = append(fields, "reason", cause.Error())
+	}
+
+	if l.dryRun {
+		fields = append(fields, "dry_run", true)
 	}
 
 	e := l.about(audit.Failed, fields...)
@@ -196,7 +208,7 @@ func (l *changeLog) end() {
 		l.Info(audit.ConfigsRepeated, args...)
 	}
 
-	if l.announced {
+	if l.announced || l.dryRun && !l.rc.FromPeer {
 		for _, e := range l.failures {
 			l.audit.Record(e)
 		}

@@ -152,7 +152,7 @@ func (ce *configEditor) alterConfigs(ctx context.Context, rc *request.Context, c
 		return errs
 	}
 
-	log := changeLog{audit: ce.audit, rc: rc}
+	log := changeLog{audit: ce.audit, rc: rc, dryRun: validateOnly}
 	defer log.end()
 	if !validateOnly {
 		log.announceList("resources", namesOf(requested, alteration.logName))

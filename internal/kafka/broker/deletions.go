@@ -35,10 +35,15 @@ func (b *Broker) describeDeletions(rc *request.Context, from, to *kmsg.Tags) {
 		return
 	}
 
+	log := b.changesOf(rc)
+	log.dryRun = true
+	defer log.end()
+
 	img := b.env.Cluster.Image()
 	results := make([]adminapi.DeletionResult, len(query.Topics))
 	for i, name := range query.Topics {
 		if refusal := b.deletionRefusal(rc, img, name, query.Records); refusal != nil {
+			log.failure(refusal, "topics", name)
 			results[i] = adminapi.DeletionResult{Code: request.CodeOf(refusal), Error: request.MessageOf(refusal)}
 		}
 	}

@@ -62,9 +62,14 @@ func (b *Broker) checkNeeds(rc *request.Context, tags *kmsg.Tags) (allowed []boo
 		return nil
 	}
 
+	allows := b.guard.Sees
+	if query.Attempt {
+		allows = b.guard.May
+	}
+
 	for _, n := range query.Needs {
 		known := n.Type >= auth.Topic && n.Type <= auth.TransactionalID && n.Operation >= auth.Read && n.Operation <= auth.TwoPhaseCommit
-		allowed = append(allowed, known && b.guard.Sees(rc.Subject, n.Operation, n.Type, n.Name))
+		allowed = append(allowed, known && allows(rc.Subject, n.Operation, n.Type, n.Name))
 	}
 	return allowed
 }
