@@ -75,6 +75,7 @@ func (m SetACLMode) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) 
 
 	m.describe(p, securityConfigs(ctx, c))
 	p.doubtPrincipals(ctx, c, m.SuperUsers...)
+	p.doubt(m.lockout(ctx, c))
 
 	p.execute = func(ctx context.Context) (done Report, _ error) {
 		if err := m.send(ctx, c, false); err != nil {
@@ -88,6 +89,24 @@ func (m SetACLMode) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) 
 		return done, nil
 	}
 	return p, nil
+}
+
+// lockout warns a caller who is not among the new super users, because only they can undo the change.
+func (m SetACLMode) lockout(ctx context.Context, c *client.Cluster) string {
+	if len(m.SuperUsers) == 0 {
+		return ""
+	}
+	caller, err := c.WhoAmI(ctx)
+	if err != nil {
+		return ""
+	}
+
+	own := append(auth.GroupsOf(caller.Groups...), caller.Principal)
+	if slices.ContainsFunc(own, func(p auth.Principal) bool { return slices.Contains(m.SuperUsers, p) }) {
+		return ""
+	}
+	return fmt.Sprintf("you, %s, are not among these super users: only they and those in the nodes' settings can undo this",
+		caller.Principal.Argument())
 }
 
 // describe adds to a plan what the mode changes. configs are nil if they are unknown.

@@ -37,6 +37,10 @@ func ParseConfigValue(table *config.Table, name, typed string) (string, error) {
 		return typed, nil
 	}
 
+	if strings.Contains(name, "retention.") && def.LosesData && def.Min < 0 && strings.EqualFold(typed, "forever") {
+		return "-1", nil
+	}
+
 	n, err := strconv.Atoi(strings.TrimSpace(typed))
 	unit, likelier := impliedUnit(table, def)
 	if err == nil && unit != "" && n > 0 && n < leastPlain {
@@ -59,6 +63,15 @@ func TypedValue(table *config.Table, name, value string) string {
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && n > 0 && n < 1e12 { // A duration ends at 292 years.
 		unit, _ := impliedUnit(table, def)
 		return value + unit
+	}
+	return value
+}
+
+// PlainValue returns a value in Kafka's form, but with its unit if ParseConfigValue needs that.
+func PlainValue(table *config.Table, name, value string) string {
+	_, err := ParseConfigValue(table, name, value)
+	if err != nil {
+		return TypedValue(table, name, value)
 	}
 	return value
 }

@@ -132,7 +132,7 @@ func (d CancelDrain) Plan(ctx context.Context, c *client.Cluster) (*Plan, error)
 
 	// The reassignments off a node that is down are repairs, and must finish.
 	o := overview(ctx, c)
-	cancelsMoves := o != nil && o.Draining(d.Node) && o.Node(d.Node) != nil && o.Node(d.Node).Up && c.Require(ctx, alterCluster) == nil
+	cancelsMoves := o != nil && o.Draining(d.Node) && o.Node(d.Node) != nil && o.Node(d.Node).Up && !c.Lacks(ctx, alterCluster)
 	if cancelsMoves {
 		p.say("It keeps the replicas that have not moved yet, and their partial copies are discarded.")
 	} else if o == nil || len(d.movesOff(o.Moving)) > 0 {

@@ -24,7 +24,7 @@ func worded(a client.Amount) string {
 		text = "up to " + counted(a.Records, "record")
 	}
 
-	if a.Bytes > 0 {
+	if a.Records > 0 && a.Bytes > 0 {
 		text += " (about " + client.Size(a.Bytes) + ")"
 	}
 	return text
@@ -88,13 +88,16 @@ func (e Explainer) Explain(ctx context.Context, loss dataloss.Loss) string {
 
 // ofTopic returns what a new retention deletes in a topic, also as a sentence.
 func (e Explainer) ofTopic(ctx context.Context, topic string, r dataloss.Retention) (client.Amount, string) {
-	if r.Unpredictable {
+	var cut client.Cut
+	amount := client.Amount{Records: -1}
+	if !r.Unpredictable {
+		cut = e.scales.Cut(ctx, topic, r.Age, r.Bytes)
+		amount = e.scales.Before(ctx, topic, func(p client.Partition) int64 { return cut.Offsets[p.Partition] })
+	}
+	if amount.Records < 0 {
 		all := e.scales.All(ctx, topic)
 		return all, fmt.Sprintf("that puts %s of %s at risk", worded(all), topic)
 	}
-
-	cut := e.scales.Cut(ctx, topic, r.Age, r.Bytes)
-	amount := e.scales.Before(ctx, topic, func(p client.Partition) int64 { return cut.Offsets[p.Partition] })
 
 	figure := worded(amount)
 	if cut.Estimated && amount.Records > 0 {

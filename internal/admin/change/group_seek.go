@@ -144,10 +144,10 @@ func (s SeekGroup) measure(ctx context.Context, c *client.Cluster, p *Plan, seek
 	p.Idle = moved == 0
 	p.say("Group %s will move %s.", s.Group, counted(moved, "offset"))
 	if again > 0 {
-		p.say("It reads %s again.", counted(again, "record"))
+		p.say("It reads up to %s again.", counted(again, "record"))
 	}
 	if skipped > 0 {
-		p.Losses = append(p.Losses, fmt.Sprintf("The group skips %s.", counted(skipped, "record")))
+		p.Losses = append(p.Losses, fmt.Sprintf("The group skips up to %s.", counted(skipped, "record")))
 	}
 
 	ids := map[string]string{} // A topic may be created again.

@@ -97,6 +97,7 @@ func measureDeletion(ctx context.Context, c *client.Cluster, p *Plan, topics []c
 	p.say("That deletes %s with all records, and can't be undone.", dataloss.Some(names))
 	p.Head = []string{"Topic", "Partitions#", "Records#", "Bytes#"}
 	rows := []deletedTopic{}
+	var empty []string
 	for _, t := range topics {
 		all := scales.All(ctx, t.Name)
 		row := deletedTopic{t.Name, t.Partitions, all.Records, all.Exact, all.Bytes, []string{}}
@@ -115,9 +116,13 @@ func measureDeletion(ctx context.Context, c *client.Cluster, p *Plan, topics []c
 			loss += ", and is read by " + counted(len(groups), "group") + ": " + dataloss.Some(groups)
 		}
 
+		if all.Records == 0 {
+			empty = append(empty, t.Name)
+		}
 		rows = append(rows, row)
 		p.row(t.Name, t.Partitions, client.Number(all.Records), client.Number(all.Bytes))
 		p.Losses = append(p.Losses, loss)
 	}
 	p.Data = rows
+	p.Basis = []any{p.Basis, empty} // Whoever was shown an empty topic must not delete records.
 }

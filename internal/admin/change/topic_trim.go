@@ -116,7 +116,7 @@ func (t TrimTopic) Plan(ctx context.Context, c *client.Cluster) (*Plan, error) {
 	}
 
 	p := &Plan{Final: true, Basis: identities([]client.Topic{topic})}
-	p.Head = []string{"Partition#", "Start#", "New start#", "Deleted#", "End#"}
+	p.Head = []string{"Partition#", "Start#", "New start#", "Deleted offsets#", "End#"}
 	rows := []trimming{}
 	offsets := map[int32]int64{}
 	for _, f := range found.All {

@@ -19,6 +19,9 @@ const (
 	mostCountedRecords = 500_000
 )
 
+// earliestLocal stands for the first offset on a node's disk in ListOffsets (KIP-405).
+const earliestLocal = -4
+
 // Amount is a part of a topic. A negative number is unknown.
 type Amount struct {
 	// Records is an upper limit, unless Exact is set.
@@ -45,7 +48,13 @@ func (s *Cluster) Scales(ctx context.Context, topics []string) *Scales {
 	}
 
 	scales.survey, _ = s.survey(ctx, topics...)
+	local := s.askLeaders(ctx, scales.survey.Topics, earliestLocal)
 	for _, detail := range scales.survey.DescribePartitions(ctx, s) {
+		for i, p := range detail.Partitions {
+			if local[detail.Name][p.Partition].Offset > p.Start { // The size lacks the records in object storage.
+				detail.Partitions[i].Bytes = -1
+			}
+		}
 		scales.topics[detail.Name] = detail
 	}
 	return scales
@@ -105,13 +114,20 @@ func (m *Scales) count(ctx context.Context, parts TopicPosition, estimate Amount
 	if cost < 0 {
 		cost = min(estimate.Records, mostCountedRecords) << 10
 	}
-	if cost > m.bytesLeft || !m.mayRead(ctx, parts.Topic) {
+	if cost > m.bytesLeft || m.cluster.Lacks(ctx, OnTopic(auth.Read, parts.Topic)) {
 		return 0, false
 	}
 	m.bytesLeft -= cost
 
+	// Reading stops at an open transaction.
+	stable, err := StableOffsets(ctx, m.cluster.Admin, parts.Topic, nil)
+	isOpen := func(p PartitionPosition) bool { return offsetOf(stable.Lookup(parts.Topic, p.Partition)) < p.Log.End }
+	if err != nil || slices.ContainsFunc(parts.All, isOpen) {
+		return 0, false
+	}
+
 	var total atomic.Int64
-	err := m.cluster.readEach(ctx, parts, func(r logReader, p *PartitionPosition) error {
+	err = m.cluster.readEach(ctx, parts, func(r logReader, p *PartitionPosition) error {
 		left := mostCountedRecords - total.Load()
 		if left <= 0 {
 			return nil
@@ -121,11 +137,6 @@ func (m *Scales) count(ctx context.Context, parts TopicPosition, estimate Amount
 		return err
 	})
 	return total.Load(), err == nil && total.Load() < mostCountedRecords
-}
-
-// mayRead asks instead of trying, which would leave a denial in the audit log.
-func (m *Scales) mayRead(ctx context.Context, topic string) bool {
-	return m.cluster.Require(ctx, OnTopic(auth.Read, topic)) == nil
 }
 
 // Cut is the place up to which a retention deletes a topic's records.
@@ -150,7 +161,7 @@ func (m *Scales) Cut(ctx context.Context, topic string, age time.Duration, bytes
 	young := m.cluster.askLeaders(ctx, kadm.TopicDetails{topic: details}, since)[topic]
 
 	cut := Cut{Offsets: map[int32]int64{}}
-	mayRead := bytes >= 0 && m.mayRead(ctx, topic)
+	mayRead := bytes >= 0 && !m.cluster.Lacks(ctx, OnTopic(auth.Read, topic))
 	var times []time.Time
 	for _, p := range m.Partitions(topic) {
 		first := young[p.Partition]

@@ -95,10 +95,11 @@ func (s *Cluster) Check(ctx context.Context, needs ...Need) (*adminapi.Caller, e
 }
 
 // Require returns the authorization error that the cluster would answer for the first of the needs that the user lacks.
-// It serves requests without a dry run, and returns nil if the node can't tell.
+// It serves requests without a dry run, and returns nil if the node can't tell. The node logs the denial.
 func (s *Cluster) Require(ctx context.Context, needs ...Need) error {
 	needs = needs[:min(len(needs), adminapi.MaxNeeds)]
-	caller, err := s.Check(ctx, needs...)
+	query := adminapi.CallerQuery{Needs: needs, Attempt: true}
+	caller, err := describeTagged[adminapi.Caller](ctx, s, adminapi.CallerTag, query, ErrNoWhoAmI)
 	if err != nil {
 		return nil
 	}
@@ -108,6 +109,12 @@ func (s *Cluster) Require(ctx context.Context, needs ...Need) error {
 		return nil
 	}
 	return Missing{needs[i], Needing(resourceTypes[needs[i].Type].denial, needs[i])}
+}
+
+// Lacks reports whether the user is known to lack a permission. It leaves no denial in the audit log.
+func (s *Cluster) Lacks(ctx context.Context, need Need) bool {
+	caller, err := s.Check(ctx, need)
+	return err == nil && slices.Contains(caller.Allowed, false)
 }
 
 // Missing is the error of Require.

@@ -56,7 +56,10 @@ func Diff(f *File, s *State, opts Options) (*Plan, error) {
 			dataloss.Some(d.unowned)))
 	}
 	slices.SortStableFunc(d.steps, func(a, b step) int { return cmp.Compare(a.phase, b.phase) })
-	return &d.Plan, errors.Join(d.errs...)
+
+	// An item of a file stands for an ACL for each of its operations, which all have the same mistake.
+	errs := slices.CompactFunc(d.errs, func(a, b error) bool { return a.Error() == b.Error() })
+	return &d.Plan, errors.Join(errs...)
 }
 
 type differ struct {

@@ -98,7 +98,6 @@ func (d *differ) diffACLs() {
 	var missing, surplus []auth.ACL
 	wanted := map[auth.ACL]bool{}
 	for _, a := range d.file.acls {
-		a.ACL = a.among(have)
 		if !have[a.ACL] && !wanted[a.ACL] {
 			missing = append(missing, a.ACL)
 			d.checkNewACL(a)
@@ -132,17 +131,6 @@ func (d *differ) diffACLs() {
 func addition(acls []auth.ACL) change.Change { return change.AddACLs{ACLs: acls} }
 
 func removal(acls []auth.ACL) change.Change { return change.RemoveExactly(acls) }
-
-// among returns the stored ACL that an item stands for, or else its own. As for chronik acl remove, a name with a colon
-// selects a stored ACL of exactly that principal. Exports of release 0.8.0 write Role:temps in that way.
-func (a acl) among(stored map[auth.ACL]bool) auth.ACL {
-	exact := a.ACL
-	exact.Principal = auth.Principal(a.principal)
-	if stored[exact] && !stored[a.ACL] {
-		return exact
-	}
-	return a.ACL
-}
 
 // checkNewACL checks an ACL that the cluster lacks. Existing ACLs pass, so that a cluster's own export can be applied.
 func (d *differ) checkNewACL(a acl) {
@@ -258,23 +246,7 @@ func (d *differ) diffQuotas() {
 		if !listed && d.Prune {
 			d.prunesUnlisted("quota " + name)
 		}
-		d.checkStars(q, have, wanted)
 		d.diffLimits(q, have[name].Limits)
-	}
-}
-
-// checkStars refuses a * for the default if the file may mean the name *, which it was in release 0.8.0. Such a quota
-// would suddenly limit every client.
-func (d *differ) checkStars(q quota, have map[string]client.Quota, wanted map[string]quota) {
-	literal := maps.Clone(q.Who)
-	for _, kind := range q.starred {
-		literal[kind] = new(auth.Wildcard)
-	}
-
-	_, stored := have[entityName(literal)]
-	if _, listed := wanted[entityName(literal)]; len(q.starred) > 0 && stored && !listed {
-		d.fail(q.at, `the cluster has a quota for the name *: write '"*"' for it, or %s for all clients`,
-			client.DefaultName)
 	}
 }
 

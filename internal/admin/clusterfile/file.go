@@ -78,15 +78,11 @@ type user struct {
 type acl struct {
 	at location
 	auth.ACL
-	// principal is the principal as the file has it.
-	principal string
 }
 
 type quota struct {
 	at location
 	client.Quota
-	// starred has the entity's types whose default is written as *.
-	starred []string
 }
 
 // resourceKeys has the key that names each type of resource in an ACL.

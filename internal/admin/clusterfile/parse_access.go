@@ -11,6 +11,7 @@ import (
 	"github.com/chronik-go/chronik/internal/admin/change"
 	"github.com/chronik-go/chronik/internal/admin/client"
 	"github.com/chronik-go/chronik/internal/auth"
+	"github.com/chronik-go/chronik/internal/base/printable"
 	"github.com/chronik-go/chronik/internal/config"
 )
 
@@ -96,9 +97,13 @@ func (p *parser) acl(n *yaml.Node) {
 		p.fail(n, "%w", err)
 		return
 	}
+	if who := acls[0].Principal; who == auth.User(in.Principal) && strings.Contains(in.Principal, ":") {
+		p.fail(fields["principal"], "%s is ambiguous in a file: write %s for a user, or '%s' for another type of principal",
+			printable.Line(in.Principal), who.Typed(), auth.Principal(in.Principal).Typed())
+	}
 	p.note(fields["principal"], change.PrincipalDoubt(acls[0].Principal))
 	for _, a := range acls {
-		p.file.acls = append(p.file.acls, acl{p.at(n), a, in.Principal})
+		p.file.acls = append(p.file.acls, acl{p.at(n), a})
 	}
 }
 
@@ -158,10 +163,8 @@ func (p *parser) quota(n *yaml.Node) {
 
 	p.once(n, "the quota "+entityName(who))
 	q := quota{at: p.at(n), Quota: client.Quota{Who: who, Limits: p.limits(fields["limits"], who)}}
-	for kind, name := range names {
-		if name == auth.Wildcard {
-			q.starred = append(q.starred, kind)
-		}
+	if slices.Contains(slices.Collect(maps.Values(names)), auth.Wildcard) {
+		p.fail(n, `* is ambiguous in a file: write %s for all clients, or '"*"' for that name`, client.DefaultName)
 	}
 	p.file.quotas = append(p.file.quotas, q)
 }

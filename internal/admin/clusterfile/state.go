@@ -149,7 +149,7 @@ func (c *Cluster) readTopics(ctx context.Context, _ *File, s *State) error {
 
 // readDefaults asks the brokers for the defaults of topics, if the user may. That is for a user who sees no topic.
 func (c *Cluster) readDefaults(ctx context.Context, s *State) error {
-	if c.Require(ctx, client.OnCluster(auth.DescribeConfigs)) != nil {
+	if c.Lacks(ctx, client.OnCluster(auth.DescribeConfigs)) {
 		return nil // The cluster decides alone then.
 	}
 

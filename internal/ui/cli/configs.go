@@ -44,7 +44,7 @@ func configShow(o *session.Options) *cobra.Command {
 				for _, r := range rows {
 					value := "(none)"
 					if r.Value != nil {
-						value = client.OrDash(*r.Value)
+						value = client.OrDash(change.PlainValue(of.Table, r.Name, *r.Value))
 					}
 					lines = append(lines, []string{r.Name, value, r.Source})
 				}

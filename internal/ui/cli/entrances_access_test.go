@@ -57,7 +57,7 @@ func TestAllEntrancesChangeACLsAlike(t *testing.T) {
 			name:    "a consumer whose name has colons",
 			command: "acl allow k8s:{n} read --topic t --group 'g-*'",
 			form:    "/access/grant?role=consumer&who=k8s:{n}&topic=t&group=g-*",
-			file:    "acls: [{principal: 'k8s:{n}', allow: read, topic: t, group: g-*}]",
+			file:    "acls: [{principal: 'User:k8s:{n}', allow: read, topic: t, group: g-*}]",
 			check:   "acl list --of k8s:{n}", want: "User:k8s:{n} * Read Group:g-*",
 		}, {
 			name:    "all groups",
@@ -125,7 +125,7 @@ func TestAllEntrancesChangeQuotasAndUsersAlike(t *testing.T) {
 func TestAllEntrancesNameAQuotasUserAlike(t *testing.T) {
 	for _, c := range []struct{ typed, listed string }{
 		{"CN=ops,OU=Platform,O=Example", "CN=ops,OU=Platform,O=Example"},
-		{"<default>", "*"}, {"*", "*"}, {`"<default>"`, `"<default>"`}, {`"*"`, `"*"`},
+		{"<default>", "*"}, {`"<default>"`, `"<default>"`}, {`"*"`, `"*"`},
 	} {
 		t.Run(c.typed, func(t *testing.T) {
 			sendThroughAllEntrances(t, []entranceCase{{
@@ -162,7 +162,6 @@ func TestOddACLsOfOtherToolsAreListedExportedAndRemoved(t *testing.T) {
 
 	export := must(t, "", "export")
 	must(t, export, "apply", "--check", "--prune-all", "-f", "-")
-	must(t, strings.ReplaceAll(export, `'"Role":temps'`, "Role:temps"), "apply", "--check", "--prune-all", "-f", "-")
 
 	rows := strings.Split(strings.TrimSpace(must(t, "", "acl", "list")), "\n")[1:]
 	if len(rows) != len(acls) {
@@ -189,7 +188,7 @@ func TestChangesForAnUnknownUserWarn(t *testing.T) {
 			{"apply --execute -f -", "acls: [{principal: '{u}', allow: read, group: h}]"},
 			{"apply --execute -f -", "quotas: [{user: '{u}', limits: {fetch: 1MiB}}]"},
 		} {
-			named := strings.NewReplacer("{u}", user).Replace
+			named := strings.NewReplacer("user: '{u}'", "user: '"+strings.ReplaceAll(user, "*", "<default>")+"'", "{u}", user).Replace
 			code, _, errs := chronik(t, named(c.file), strings.Fields(named(c.command))...)
 			if code != 0 || strings.Contains(errs, "there is no user") != warns {
 				t.Errorf("%s: %v: code %d, %s", user, c, code, errs)
@@ -212,18 +211,6 @@ func TestASubjectIsOneSuperUser(t *testing.T) {
 		exchange{"acl mode trial --super-users ANONYMOUS,CN=ann,CN=bob", 1, "", "not clear"},
 		exchange{"acl mode trial --super-users ANONYMOUS,CN=ops,OU=Platform,O=Example", 0, "", ""})
 	answers(t, "config show brokers super.users", 0, "User:ANONYMOUS;User:CN=ops,OU=Platform,O=Example")
-}
-
-func TestAStarInAFileDoesNotTurnOneQuotaIntoTheDefault(t *testing.T) {
-	beside(t)
-	single(t)
-	must(t, "", "quota", "set", `user:"*"`, "produce=1")
-	must(t, must(t, "", "export"), "apply", "--check", "--prune-all", "-f", "-")
-
-	code, _, errs := chronik(t, "quotas: [{user: '*', limits: {produce: 1}}]", "apply", "--execute", "-f", "-")
-	if code != 1 || !strings.Contains(errs, "has a quota for the name *") {
-		t.Errorf("code %d, %s", code, errs)
-	}
 }
 
 func TestAccessCommandsPrintJSON(t *testing.T) {
@@ -294,5 +281,16 @@ func TestRevokingAnUnknownCertificateWarns(t *testing.T) {
 	revoked, err := os.ReadFile("ca/revoked")
 	if err != nil || !strings.Contains(string(revoked), " CN=alice\n") {
 		t.Errorf("%s, %v", revoked, err)
+	}
+}
+
+func TestNamingOtherSuperUsersWarnsOfALockout(t *testing.T) {
+	beside(t)
+	single(t)
+	for users, warns := range map[string]bool{"ops": true, "ops,ANONYMOUS": false} {
+		_, _, errs := chronik(t, "", "acl", "mode", "trial", "--super-users", users, "--execute=false")
+		if strings.Contains(errs, "are not among these super users") != warns {
+			t.Errorf("%s: %s", users, errs)
+		}
 	}
 }

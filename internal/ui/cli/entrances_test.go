@@ -165,6 +165,10 @@ func (e *entrances) submit(form string) (done bool, said string) {
 		return false, html.UnescapeString(page)
 	}
 
+	if strings.Contains(page, "Equivalent command") && !strings.Contains(confirmation, " -b 127.0.0.1:") {
+		e.t.Errorf("the command of %s would go to the default cluster: %s", form, confirmation)
+	}
+
 	fields := url.Values{}
 	for _, field := range hiddenField.FindAllStringSubmatch(confirmation, -1) {
 		fields.Add(field[1], html.UnescapeString(field[2]))

@@ -34,6 +34,7 @@ func TestAllEntrancesCreateTopicsAlike(t *testing.T) {
 
 	sendThroughAllEntrances(t, []entranceCase{
 		creation("with units", "3", "7d", "", "3 partitions retention.ms=604800000"),
+		creation("without a limit", "1", "forever", "", "retention.ms=-1"),
 		creation("days without a unit", "1", "7", "needs a unit", ""),
 		creation("no duration", "1", "soon", "is not a duration", ""),
 		creation("no partitions", "0", "7d", `"0" is not a number`, ""),
@@ -65,7 +66,8 @@ func TestAllEntrancesAlterConfigsAlike(t *testing.T) {
 
 	sendThroughAllEntrances(t, []entranceCase{
 		ofTopic("retention.ms", "1h", "", "retention.ms=3600000"),
-		ofTopic("retention.ms", "7ms", "", "retention.ms=7 "),
+		ofTopic("retention.ms", "7ms", "", "retention.ms=7ms "),
+		ofTopic("retention.ms", "forever", "", "retention.ms=-1"),
 		ofTopic("retention.ms", "86400000", "", "retention.ms=86400000"),
 		ofTopic("retention.ms", "7", "write 7h, 7d or 7ms", ""),
 		ofTopic("retention.bytes", "10", "write 10MiB, 10GiB or 10B", ""),

@@ -136,7 +136,7 @@ func showTopic(s *session.Session, d client.TopicDetail) {
 	for _, c := range d.Configs {
 		value := "(none)"
 		if c.Value != nil {
-			value = *c.Value
+			value = change.PlainValue(config.Topics, c.Name, *c.Value)
 		}
 		fmt.Fprintf(s.Out, "  %s=%s\n", c.Name, printable.Line(value))
 	}

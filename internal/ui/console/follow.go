@@ -60,6 +60,10 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	if err != nil {
 		return err
 	}
+	lines := wantsJSON(r.Request)
+	if !lines && len(unread) == t.Partitions {
+		return failure{http.StatusServiceUnavailable, errors.New(unread.String())}
+	}
 	for p, end := range v.Ends[t.Name] {
 		switch at, known := since[p]; {
 		case only != "" && only != strconv.Itoa(int(p)):
@@ -78,7 +82,6 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	}
 	defer cl.Close()
 	out := http.NewResponseController(w)
-	lines := wantsJSON(r.Request)
 	w.Header().Set("Content-Type", map[bool]string{true: "application/x-ndjson", false: "text/html; charset=utf-8"}[lines])
 	w.Header().Set("X-Accel-Buffering", "no")
 	wanted, rows := search.Parse(r.FormValue("find")), c.templates.in(r.zone)["records"]
@@ -98,6 +101,9 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		_ = out.SetWriteDeadline(time.Now().Add(30 * time.Second))
 		if !c.still(r) || slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return final(e.Err) }) {
 			return nil
+		}
+		if !lines && fetches.NumRecords() == 0 && !hasLeader(r, t.Name) {
+			return nil // The browser connects again, and learns the cause.
 		}
 		d, err := r.decoder(r.Context())
 		if err == nil {
@@ -126,6 +132,15 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		}
 	}
 	return nil
+}
+
+// hasLeader reports whether some partition of a topic has a leader.
+func hasLeader(r *request, topic string) bool {
+	ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
+	defer cancel()
+
+	t, err := r.Topic(ctx, topic)
+	return err == nil && t.Leaderless < t.Partitions
 }
 
 // final says whether a topic can't be followed any more after an error: the user may not read it,

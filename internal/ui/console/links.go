@@ -35,7 +35,8 @@ var (
 	// simpleCommand matches one command of a pipeline or a list, with its quoted arguments.
 	simpleCommand = regexp.MustCompile(`(?:'[^']*'|\\.|[^|&;'\\])+`)
 	// connects matches the commands that talk to a cluster.
-	connects = regexp.MustCompile(`^ *(?:kcat|chronik (?:acl|backup|cluster|config|consume|group|link|produce|quota|reassign|schema|topic|txn|user)) `)
+	connects = regexp.MustCompile(`^ *(?:kcat|chronik (?:acl|apply|backup|client|cluster|config|consume|export|group|link|` +
+		`policy|produce|quota|reassign|schema|topic|txn|user|whoami)) `)
 )
 
 // addressed adds the address of a node to the commands of a line that users copy. Without it, they

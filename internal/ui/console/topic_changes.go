@@ -100,7 +100,7 @@ func newConfigs(r *request) ([]change.Edit, error) {
 	case strings.EqualFold(strings.ReplaceAll(retention, " ", ""), "forever"):
 		retention = "-1"
 	case retention != "" && strings.Trim(retention, "0123456789") == "": // The field's label names no unit.
-		return nil, fmt.Errorf("the retention needs a unit, as in %sd or %[1]sh", retention)
+		return nil, fmt.Errorf("the retention needs a unit: write %sd, %[1]sh or %[1]sms", retention)
 	}
 
 	var typed []string

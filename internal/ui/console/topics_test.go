@@ -62,3 +62,15 @@ func TestTheOffsetOfOnePartitionMoves(t *testing.T) {
 		t.Errorf("%v, %v", all, err)
 	}
 }
+
+func TestATopicThatWasShownEmptyIsNotDeletedWithRecords(t *testing.T) {
+	s := serve(t)
+	s.topic("t", 1)
+	form := s.fields(s.page("/topic/delete?name=t"), "/topic/delete")
+	form.Set("typed", "t")
+
+	s.write(&kgo.Record{Topic: "t", Value: []byte("new")})
+	if status, body := s.ask("POST", "/topic/delete", form); status != 409 {
+		t.Errorf("status %d\n%s", status, body)
+	}
+}

@@ -47,7 +47,9 @@ func (s *Session) Carry(ctx context.Context, plan *change.Plan, consent Consent)
 		if plan.Unchecked != nil {
 			s.Warn(fmt.Sprint("the check for data loss failed: ", plan.Unchecked))
 		}
-		fmt.Fprintln(s.Errs, "this was a dry run: the cluster would accept the change")
+		if err == nil {
+			fmt.Fprintln(s.Errs, "this was a dry run: the cluster would accept the change")
+		}
 		return err
 	case plan.Unchecked != nil:
 		const skip = "nothing was changed, because the check for losses has failed: --execute skips it"
