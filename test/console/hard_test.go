@@ -280,7 +280,7 @@ func TestMovingOffsetsByKeyboard(t *testing.T) {
 	p.keys(t, "", "Enter")
 	p.until(t, `document.activeElement.name === "to"`)
 	p.keys(t, "end", "Enter")
-	p.until(t, `document.readyState === "complete" && document.body.innerText.includes("skips 1 record")`)
+	p.until(t, `document.readyState === "complete" && document.body.innerText.includes("skips up to 1 record")`)
 	tabTo("Move the offsets")
 	p.keys(t, "", "Enter")
 	p.until(t, `document.body.innerText.includes("0 records behind")`)

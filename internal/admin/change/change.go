@@ -35,7 +35,7 @@ type Change interface {
 type Report struct {
 	// Lines say what will happen, or what has happened.
 	Lines []string
-	// Head and Rows are a table. A head that ends in # has numbers in its column.
+	// Head and Rows are a table, which may lack a head. A head that ends in # has numbers in its column.
 	Head []string
 	Rows [][]string
 	// Data is the report for programs, which get it as JSON.

@@ -101,6 +101,8 @@ func (d Drain) describeThrottle(o *diagnose.Overview) []string {
 	}
 
 	switch {
+	case o != nil && o.Node(d.Node) != nil && !o.Node(d.Node).Up:
+		return []string{"The node is down, so its replicas are rebuilt without a throttle."}
 	case rate > 0:
 		return []string{fmt.Sprintf("Reassignments are throttled to %s on each node until the drain has ended.", client.Rate(rate))}
 	case o != nil:

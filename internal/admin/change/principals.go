@@ -95,7 +95,7 @@ func (p *Plan) doubt(warning string) {
 
 // permitted reports whether the user has a permission. Unlike a denied request, it leaves nothing in the audit log.
 func permitted(ctx context.Context, c *client.Cluster, need client.Need) bool {
-	return c.Require(ctx, need) == nil
+	return !c.Lacks(ctx, need)
 }
 
 // securityConfigs returns the client.Cluster.SecurityConfigs of a node, or nil if they are unknown.

@@ -59,7 +59,7 @@ func (d DeleteSchema) Plan(_ context.Context, c *client.Cluster) (*Plan, error) 
 	p.execute = func(ctx context.Context) (done Report, _ error) {
 		err := c.Schemas.Call(ctx, http.MethodDelete, fmt.Sprint(d.path(), "?permanent=", d.Permanent), nil, &done.Data)
 		if err == nil {
-			done.say("deleted %s", d)
+			done.row("deleted " + d.String())
 		}
 		return done, err
 	}

@@ -19,6 +19,8 @@ const (
 	Requested Event = "a change was requested"
 	// Failed has the error of a request, or of some of its items. After a timeout, they may take effect all the same.
 	Failed Event = "a requested change has failed"
+	// DryRunRefused has a policy's reason for refusing a request that only validates.
+	DryRunRefused Event = "a policy has refused a dry run"
 )
 
 // Events of topics.

@@ -130,9 +130,10 @@ func (c *Controller) startMoves(
 		}
 	}
 	free := maxConcurrentMoves - changing
-	onlyRebuilds := free <= 0 && len(use.absent) > 0
+	lost := slices.DeleteFunc(slices.Clone(b.leaving), func(id int32) bool { return slices.Contains(b.live, id) })
+	onlyRebuilds := free <= 0 && len(lost) > 0
 	if onlyRebuilds {
-		free = min(free+c.throttledMoves(img), maxConcurrentMoves)
+		free = min(free+c.throttledMoves(img, &state), maxConcurrentMoves)
 		onlyLeaving = true
 	}
 	if free <= 0 {
@@ -157,7 +158,7 @@ func (c *Controller) startMoves(
 		history.Finish(state, plan)
 	}
 	if onlyRebuilds {
-		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return !rebuilds(img, m, use.absent) })
+		plan.Moves = slices.DeleteFunc(plan.Moves, func(m placement.Move) bool { return !rebuilds(img, m, lost) })
 	}
 	c.logStuck(plan.Stuck)
 	c.logDeferred(plan)

@@ -87,15 +87,20 @@ func (r *round) endThrottleWithDrain(u *controllerpb.ConfigUpdate) {
 }
 
 // throttledMoves counts the reassignments that the throttle limits. They can take days, so rebuilds do not wait for them.
-func (c *Controller) throttledMoves(img *metadata.Image) (count int) {
+func (c *Controller) throttledMoves(img *metadata.Image, state *placement.State) (count int) {
 	if ReassignmentRate(img, c.configLayers(img)) == noThrottle {
 		return 0
 	}
 
 	live := func(node int32) bool { return slices.Contains(c.balancing.live, node) }
-	for _, ref := range img.Groups.All() {
-		adding, _ := ref.Partition.Moves()
-		if slices.ContainsFunc(adding, func(node int32) bool { return Throttles(ref.Partition, node, live) }) {
+	for i := range state.Partitions {
+		part := &state.Partitions[i]
+		if !part.Changing || state.Waits(part) {
+			continue
+		}
+		p := img.Topics.At(part.Topic).Partitions[part.Index]
+		adding, _ := p.Moves()
+		if slices.ContainsFunc(adding, func(node int32) bool { return Throttles(p, node, live) }) {
 			count++
 		}
 	}

@@ -59,12 +59,12 @@ func (p *planner) evacuate() {
 	}
 }
 
-// byUrgency puts internal topics first, and then the partitions that lack a replica already. Large partitions come
+// byUrgency puts the partitions that lack a replica already first, and then internal topics. Large partitions come
 // before small ones, which can fill the gaps that are left.
 func byUrgency(a, b *partition) int {
 	return cmp.Or(
-		cmp.Compare(penalty(!a.Internal), penalty(!b.Internal)),
 		cmp.Compare(penalty(a.firstToLeave().Up), penalty(b.firstToLeave().Up)),
+		cmp.Compare(penalty(!a.Internal), penalty(!b.Internal)),
 		cmp.Compare(b.Bytes, a.Bytes),
 	)
 }

@@ -161,13 +161,16 @@ func (l *changeLog) failedWith(text string, cause error, item audit.Entry) {
 		fields = append(fields, "reason", cause.Error())
 	}
 
-	if l.dryRun {
-		fields = append(fields, "dry_run", true)
-	}
-
-	e := l.about(audit.Failed, fields...)
+	e := l.about(l.failureEvent(), fields...)
 	e.Offsets = item.Offsets
 	l.failures = append(l.failures, e)
+}
+
+func (l *changeLog) failureEvent() audit.Event {
+	if l.dryRun {
+		return audit.DryRunRefused
+	}
+	return audit.Failed
 }
 
 // withoutSubject returns the fields that the request's subject lacks.
@@ -213,7 +216,7 @@ func (l *changeLog) end() {
 			l.audit.Record(e)
 		}
 		for _, text := range slices.Sorted(maps.Keys(l.unnamed)) {
-			l.audit.Record(l.about(audit.Failed, "error", text, "and_others", l.unnamed[text]))
+			l.audit.Record(l.about(l.failureEvent(), "error", text, "and_others", l.unnamed[text]))
 		}
 	}
 

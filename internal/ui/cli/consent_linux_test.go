@@ -161,7 +161,7 @@ func TestCommandsThatDestroyNeedExecute(t *testing.T) {
 		return atTerminal(t, append([]string{bins.chronik}, append(strings.Fields(line), "--timeout", bound.String())...)...)
 	}
 	for _, c := range []struct{ line, shows string }{
-		{"topic trim t --before 2", "0          0      2          2        3"},
+		{"topic trim t --before 2", "0          0      2          2                3"},
 		{"topic delete t", "t      1           3"},
 		{"topic grow t -p 4", "t      1           4"},
 		{"topic alter t --set retention.ms=7ms", "retention.ms  25h   7ms  records"},

@@ -54,7 +54,7 @@ func TestALagLeavesOutDeletedRecords(t *testing.T) {
 
 	answers(t, "group lag g", 0, "g Empty 0 t 1 2")
 	answers(t, "group describe g", 0, "t 0 0 5 2")
-	answers(t, "group seek g --to end", 1, "skips 2 records")
+	answers(t, "group seek g --to end", 1, "skips up to 2 records")
 }
 
 // openEntrances starts a node with a console and a schema registry.

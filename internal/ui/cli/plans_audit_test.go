@@ -24,7 +24,7 @@ func TestTheAuditLogHasTheAttemptsThatAPlanStops(t *testing.T) {
 		return string(text)
 	}
 
-	const failed = "a requested change has failed"
+	const failed = "a policy has refused a dry run"
 	const denied = "operation=Alter resource=Cluster"
 	for _, c := range [][2]string{
 		{"topic delete wages --execute", failed},

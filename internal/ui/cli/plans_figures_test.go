@@ -101,7 +101,7 @@ func TestASeekIsPlannedInRecords(t *testing.T) {
 	must(t, "", "group", "seek", "billing", "-t", "orders", "--to", "start", "--execute")
 
 	plan := printed(t, "", "group seek billing --to end")
-	if !strings.Contains(plan, "skips 2 records") && !strings.Contains(plan, "skips up to") {
+	if !strings.Contains(plan, "skips up to") {
 		t.Errorf("the topic has 2 records: %s", plan)
 	}
 }

@@ -382,7 +382,7 @@ func TestOffsetsMoveAsShownOrNotAtAll(t *testing.T) {
 		return o.At
 	}
 	body := s.page("/group/offsets?name=g&to=start")
-	if !strings.Contains(body, "reads 3 records again") {
+	if !strings.Contains(body, "reads up to 3 records again") {
 		t.Errorf("the page shows\n%s", body)
 	}
 	form := s.fields(body, "/group/offsets")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -61,9 +62,6 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		return err
 	}
 	lines := wantsJSON(r.Request)
-	if !lines && len(unread) == t.Partitions {
-		return failure{http.StatusServiceUnavailable, errors.New(unread.String())}
-	}
 	for p, end := range v.Ends[t.Name] {
 		switch at, known := since[p]; {
 		case only != "" && only != strconv.Itoa(int(p)):
@@ -75,6 +73,11 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 			from[p] = kgo.NewOffset().At(end.Offset)
 		}
 	}
+	partitions := slices.Collect(maps.Keys(from))
+	if !lines && allUnread(partitions, unread) {
+		return failure{http.StatusServiceUnavailable, errors.New(unread.String())}
+	}
+
 	cl, err := c.pool.client(r.as(), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{t.Name: from}),
 		kgo.FetchMaxWait(2*time.Second), kgo.FetchMaxBytes(4<<20), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
@@ -102,7 +105,7 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 		if !c.still(r) || slices.ContainsFunc(fetches.Errors(), func(e kgo.FetchError) bool { return final(e.Err) }) {
 			return nil
 		}
-		if !lines && fetches.NumRecords() == 0 && !hasLeader(r, t.Name) {
+		if !lines && fetches.NumRecords() == 0 && !canRead(r, t.Name, partitions) {
 			return nil // The browser connects again, and learns the cause.
 		}
 		d, err := r.decoder(r.Context())
@@ -134,13 +137,17 @@ func (c *Console) stream(w http.ResponseWriter, r *request, t client.Topic) erro
 	return nil
 }
 
-// hasLeader reports whether some partition of a topic has a leader.
-func hasLeader(r *request, topic string) bool {
+// canRead reports whether some of a topic's given partitions can be read.
+func canRead(r *request, topic string, partitions []int32) bool {
 	ctx, cancel := context.WithTimeout(r.Context(), heartbeat)
 	defer cancel()
 
-	t, err := r.Topic(ctx, topic)
-	return err == nil && t.Leaderless < t.Partitions
+	_, unread, err := r.SurveyTopic(ctx, topic, partitions)
+	return err == nil && !allUnread(partitions, unread)
+}
+
+func allUnread(partitions []int32, unread client.Unread) bool {
+	return len(partitions) > 0 && !slices.ContainsFunc(partitions, func(p int32) bool { return unread[p] == nil })
 }
 
 // final says whether a topic can't be followed any more after an error: the user may not read it,

@@ -58,7 +58,7 @@ func TestEveryPageOfGroupsKnowsEveryTypeOfGroup(t *testing.T) {
 			{"/groups", "NAME KIND " + state("Empty") + " 0 1 2"},
 			{"/group?name=NAME", "KIND group · " + state("Empty") + " · 2 records behind"},
 			{"/topic/groups?name=t", "NAME " + state("Empty") + " 1 2"},
-			{"/group/offsets?name=NAME&to=start", "reads 1 record again"},
+			{"/group/offsets?name=NAME&to=start", "reads up to 1 record again"},
 			{"/group/delete?name=NAME", "This deletes 1 group with 1 offset"},
 		})
 		if status, body := s.ask("POST", "/group/delete", s.confirmation("/group/delete", "name="+name, "typed", name)); status != http.StatusOK {

@@ -68,7 +68,10 @@ func (s *Session) show(r change.Report) error {
 	}
 
 	return s.Print(r.Data, func() {
-		if len(r.Rows) == 0 {
+		if len(r.Head) == 0 || len(r.Rows) == 0 {
+			for _, row := range r.Rows {
+				fmt.Fprintln(s.Out, printable.Line(strings.Join(row, " ")))
+			}
 			return
 		}
 
