@@ -53,7 +53,7 @@ func TestCompactionIsNoGap(t *testing.T) {
 	long.Test(t)
 	w := newWorld(t)
 	w.must("topic delete orders --execute")
-	w.must("topic create orders -p 1 -c cleanup.policy=compact -c segment.ms=100 -c max.compaction.lag.ms=100 -c delete.retention.ms=1")
+	w.must("topic create orders -p 1 -c cleanup.policy=compact -c segment.ms=100 -c max.compaction.lag.ms=100 -c delete.retention.ms=1ms")
 	w.produce(1, 0)
 	w.catchUp("")
 	w.send(w.client(), 5, 0)
